@@ -5,18 +5,22 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"ayder/aof"
 	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
+	"ayder/netpoll"
 	"ayder/raftlog"
 )
 
 const (
-	singleNodeID   = "single" // a single node's id
-	singleNodeTerm = 1        // the term of every frame that it writes
-	readyLagMax    = 10_000   // entries behind the leader from which on a node is not ready
+	singleNodeID   = "single"      // a single node's id
+	singleNodeTerm = 1             // the term of every frame that it writes
+	readyLagMax    = health.LagMax // entries behind the leader from which on a node is not ready
 )
 
 // Status is the cluster as this node sees it at one moment.
@@ -158,6 +162,54 @@ func (b *Broker) noSpaceReason(st *Status) string {
 		return "the disk is full: this node will fall behind unless data is deleted or space is added"
 	}
 	return "the disk is full: writes are refused until data is deleted or space is added"
+}
+
+// LoopTrouble is what only the loops know to be wrong.
+type LoopTrouble struct {
+	CommitWait      time.Duration    // of the oldest batch that the log has not committed
+	FailedPipelines []FailedPipeline // of all tokens, by name; see Call.CanSee
+}
+
+// FailedPipeline is a pipeline that has stopped on this node.
+type FailedPipeline struct {
+	*engine.Pipeline
+	Reason string
+}
+
+// CanSee reports whether the token may know of a pipeline.
+func (c *Call) CanSee(p FailedPipeline) bool {
+	return !c.HasPrefix() || c.canAccessPipeline(p.Pipeline)
+}
+
+// LoopTrouble waits for the shards' loops, or until the broker stops. It belongs to no call, so one may give up on it.
+func (b *Broker) LoopTrouble() (t LoopTrouble) {
+	parts := make(chan LoopTrouble, len(b.loops))
+	for _, l := range b.owners {
+		l.net.Post(func() { parts <- l.trouble() })
+	}
+	for range b.owners {
+		select {
+		case part := <-parts:
+			t.CommitWait = max(t.CommitWait, part.CommitWait)
+			t.FailedPipelines = append(t.FailedPipelines, part.FailedPipelines...)
+		case <-b.lifetime.Done():
+		}
+	}
+	byName := func(a, b FailedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
+	slices.SortFunc(t.FailedPipelines, byName)
+	return t
+}
+
+func (l *Loop) trouble() (t LoopTrouble) {
+	if waiting := l.batches.inFlight; len(waiting) > 0 {
+		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
+	}
+	for id, p := range l.pipelines.running {
+		if of := l.engine.PipelineByID(id); of != nil && p.state == stateFailed {
+			t.FailedPipelines = append(t.FailedPipelines, FailedPipeline{of, p.reason})
+		}
+	}
+	return t
 }
 
 // Queues returns how many requests wait on this loop, and for what.

@@ -91,6 +91,13 @@ func (c *clockSkew) observe(id raft.ServerID, ms uint64) {
 	c.updateCorrection(voters)
 }
 
+// ahead is by how much a node's clock was last seen ahead of this one's; 0 if it never was seen.
+func (c *clockSkew) ahead(id raft.ServerID) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.seen[id].ahead
+}
+
 // updateCorrection sets the correction. Under mu.
 func (c *clockSkew) updateCorrection(voters []raft.ServerID) {
 	correction := c.median(voters)

@@ -57,6 +57,7 @@ type MemberStatus struct {
 	Lag         uint64    // entries behind the leader's last
 	LastContact time.Time // when it last answered; zero: never, or this node
 	Connected   bool
+	ClockAhead  time.Duration // of this node's clock, when it last answered
 }
 
 // Status is put together from raft, the transport and the log at every call. Any goroutine.
@@ -120,6 +121,7 @@ func (n *Node) addMembers(s *Status) {
 			x.Match, x.Connected = s.DurableIndex, true
 		} else if p, ok := seen[x.ID]; ok {
 			x.Match, x.Connected, x.LastContact = p.Match, p.Connected, p.LastContact
+			x.ClockAhead = n.clockSkew.ahead(m.ID)
 		}
 		x.Lag = s.LastIndex - min(x.Match, s.LastIndex)
 		s.Members = append(s.Members, x)

@@ -10,15 +10,27 @@ import (
 // expiryNotice is how long before a certificate expires the warnings start. The alert uses the same value.
 const expiryNotice = 30 * 24 * time.Hour
 
-// certificates lists those that are in force.
-func (s *secrets) certificates() (all []metrics.Certificate) {
+// usedCertificate is the certificate of a chain that expires first.
+type usedCertificate struct {
+	use string // https, node or authority
+	*x509.Certificate
+}
+
+// inForce lists the certificates that the server depends on.
+func (s *secrets) inForce() (all []usedCertificate) {
 	if s.https != nil {
-		all = append(all, metrics.Certificate{Use: "https", NotAfter: s.https.notAfter()})
+		all = append(all, usedCertificate{"https", s.https.expiring()})
 	}
 	if s.nodes != nil {
-		node, authority := s.nodes.NotAfter()
-		all = append(all, metrics.Certificate{Use: "node", NotAfter: node})
-		all = append(all, metrics.Certificate{Use: "authority", NotAfter: authority})
+		node, authority := s.nodes.Expiring()
+		all = append(all, usedCertificate{"node", node}, usedCertificate{"authority", authority})
+	}
+	return all
+}
+
+func (s *secrets) certificates() (all []metrics.Certificate) {
+	for _, c := range s.inForce() {
+		all = append(all, metrics.Certificate{Use: c.use, NotAfter: c.NotAfter})
 	}
 	return all
 }
@@ -34,14 +46,14 @@ func (s *secrets) warnOfExpiry() {
 	}
 }
 
-// notAfter is when the first certificate of the chain expires.
-func (c *keyPair) notAfter() time.Time {
+// expiring is the certificate of the chain that expires first.
+func (c *keyPair) expiring() *x509.Certificate {
 	pair := c.now.Load()
-	end := pair.Leaf.NotAfter
+	first := pair.Leaf
 	for _, der := range pair.Certificate[1:] {
-		if issuer, err := x509.ParseCertificate(der); err == nil && issuer.NotAfter.Before(end) {
-			end = issuer.NotAfter
+		if issuer, err := x509.ParseCertificate(der); err == nil && issuer.NotAfter.Before(first.NotAfter) {
+			first = issuer
 		}
 	}
-	return end
+	return first
 }

@@ -12,10 +12,12 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"ayder/api/proxy"
 	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/budget"
+	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
 	"ayder/link"
@@ -28,9 +30,12 @@ type Handler func(*Request) (any, error)
 // Options are what only the program around the broker knows.
 type Options struct {
 	Exposition   *metrics.Exposition
-	Observe      func(*metrics.Sample) // adds the log, the network and the backend
-	Backup       Backup                // nil: the log cannot be copied
-	Self         func() Self           // may block, and may be nil
+	Observe      func(*metrics.Sample)              // adds the log, the network and the backend
+	Backup       Backup                             // nil: the log cannot be copied
+	Self         func() Self                        // may block, and may be nil
+	Problems     func(l *health.List, details bool) // adds memory, certificates and the backup; may be nil
+	Host         func() []health.Finding            // may block, and may be nil
+	Peers        *proxy.Proxy                       // nil: the other nodes are not asked for their problems
 	Storage      Storage
 	Push         *push.Service
 	Links        *link.Service
@@ -48,6 +53,7 @@ type Server struct {
 	Recorders []*timing.Recorder // by loop, which alone may use its own
 
 	selfCalls atomic.Int32 // calls of Self under way
+	examiner  examiner
 }
 
 // Request is one request, with its access to the broker. It owns its bytes.
@@ -62,7 +68,7 @@ type Request struct {
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
 
-	// For a list that asks other clusters.
+	// For a call that asks other clusters or nodes.
 	Authorization []byte
 	Secure        bool // it came over TLS
 

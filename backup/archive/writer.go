@@ -46,7 +46,14 @@ type Stats struct {
 	FreshMs         atomic.Int64 // when the archive last had every write; at first, the start
 	Index           atomic.Uint64
 	Failing         atomic.Bool
-	Requests, Bytes atomic.Uint64 // a listing counts once; bytes that were uploaded
+	Failure         atomic.Pointer[Failure] // why it is failing, or nil
+	Requests, Bytes atomic.Uint64           // a listing counts once; bytes that were uploaded
+}
+
+// Failure is why a round has failed.
+type Failure struct {
+	Reason string
+	Final  bool // there will be no other round
 }
 
 // Writer keeps an archive up with a log. It belongs to one goroutine.
@@ -104,11 +111,15 @@ func (w *Writer) run(ctx context.Context, maintain bool) {
 		return
 	}
 	text := ""
+	var failure *Failure
+	w.stopped = errors.Is(err, errForeign)
 	if err != nil {
 		text = err.Error()
+		failure = &Failure{Reason: text, Final: w.stopped}
 	}
+	w.Stats.Failure.Store(failure)
 	w.Stats.Failing.Store(err != nil)
-	switch w.stopped = errors.Is(err, errForeign); {
+	switch {
 	case w.stopped:
 		w.o.Logger.Error("the backup has stopped: restore from that destination, or give --backup-to an empty one",
 			"to", w.a.name, "error", err)

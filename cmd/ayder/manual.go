@@ -42,6 +42,7 @@ Client:
   pipeline    keep a query or join running
   schema      register Avro and Protobuf schemas
   health      check whether a server is up
+  doctor      show what is wrong, and why requests were slow
   bench       measure a server's or a cluster's speed
   cluster     show a cluster's state, add and remove nodes
   routes      show which cluster has which names

@@ -11,6 +11,14 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: Check the process and its log. A cluster keeps working while a majority is up.
 
+      # This covers every kind, also those that later versions add. The series has the severity.
+      - alert: AyderProblem
+        expr: ayder_problems > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem of the kind {{ $labels.kind }}"
+          description: The command ayder doctor and the console's overview give the reason, and say what to do.
+
       - alert: AyderNotReady
         expr: ayder_ready == 0
         for: 1m

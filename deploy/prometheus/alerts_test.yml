@@ -351,3 +351,22 @@ tests:
               description: &check GET /broker/routes?check=1 says which cluster is unreachable or has other routes.
           - exp_labels: {severity: critical, instance: a1}
             exp_annotations: {summary: a1 has routes that are not settled, description: *check}
+
+  - name: a problem that lasts, one that passes, and none
+    interval: 1m
+    input_series:
+      - {series: 'ayder_problems{instance="a",kind="backup",severity="critical"}', values: 1x10}
+      - {series: 'ayder_problems{instance="a",kind="runner",severity="warning"}', values: 1 30x9}
+      - {series: 'ayder_problems{instance="a",kind="no_leader",severity="critical"}', values: 1 0x9}
+      - {series: 'ayder_problems{instance="b",kind="backup",severity="critical"}', values: 0x10}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: AyderProblem}
+      - eval_time: 6m
+        alertname: AyderProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, kind: backup}
+            exp_annotations:
+              summary: a reports a problem of the kind backup
+              description: &doctor The command ayder doctor and the console's overview give the reason, and say what to do.
+          - exp_labels: {severity: warning, instance: a, kind: runner}
+            exp_annotations: {summary: a reports a problem of the kind runner, description: *doctor}

@@ -22,6 +22,8 @@ type family struct {
 var families = []family{
 	gauge("ready", "Whether the server is ready to serve (1) or not (0).",
 		func(s *Sample) float64 { return flag(s.Ready) }),
+	labelled("problems", "Problems that this node knows of; GET /admin/problems has their reasons.",
+		collectProblems, "kind", "severity"),
 	labelled("backend_info", "The network backend in use and why it was chosen; always 1.",
 		collectBackend, "backend", "reason"),
 	gauge("loops", "Event loops that run.", func(s *Sample) float64 { return float64(s.Loops) }),

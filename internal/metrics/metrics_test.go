@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"ayder/internal/health"
 	"ayder/internal/timing"
 )
 
@@ -45,6 +46,7 @@ func fullSample() *Sample {
 		Push:        &Push{},
 		Backup:      &Backup{},
 
+		Problems:     &health.List{},
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
 		Log: Log{

@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"ayder/internal/health"
 	"ayder/internal/slow"
 	"ayder/internal/timing"
 )
@@ -68,6 +69,7 @@ type Sample struct {
 	QueueGroups        []QueueGroup // those that are shown
 	QueueGroupsOmitted int
 
+	Problems     *health.List // nil: unknown
 	Certificates []Certificate
 	Routing      *Routing // nil without routes
 

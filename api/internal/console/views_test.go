@@ -63,7 +63,9 @@ func TestOverviewShowsTheBackup(t *testing.T) {
 	p, dest := newTab(t), filepath.Join(t.TempDir(), "not-mounted")
 	s := proc.Run(t, proc.Options{Args: []string{"--backup-to", dest, "--backup-every", "100ms"}})
 	p.open(s.Addr, "dev", "")
-	p.sees("s old. It is failing")
+	p.sees("s old.")
+	p.sees("single: the backup is failing: ")
+	p.sees("not-mounted")
 	p.mustBeClean()
 }
 

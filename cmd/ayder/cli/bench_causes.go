@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"ayder/internal/health"
 )
 
 // benchNode is what one node says about its slow requests during a run, those of other clients included.
@@ -63,23 +65,23 @@ func (b *benchmark) findNodes() (nodes benchNodes, _ error) {
 			return nil, err
 		}
 	}
-	v := &survey{client: s.client, timeout: nodeTimeout}
-	if err := v.begin(s.ctx); err != nil {
+	v, err := s.survey(health.NodeTimeout)
+	if err != nil {
 		return nil, err
 	}
-	v.ask(s.ctx)
-	for _, member := range v.nodes {
+	first := v.First()
+	for _, member := range v.Nodes {
 		n := &benchNode{Node: member.NodeID}
 		nodes = append(nodes, n)
-		if !member.answered() && n.Node == v.first.status.NodeID { // Behind NAT, only the given address leads to it.
-			member = &v.first
-		} else if !member.answered() {
-			n.Role, n.Unknown = "unreachable", whyNoCauses(cmp.Or(member.failure, errNoAddress))
+		if !member.Answered() && n.Node == first.Status.NodeID { // Behind NAT, only the given address leads to it.
+			member = first
+		} else if !member.Answered() {
+			n.Role, n.Unknown = "unreachable", whyNoCauses(cmp.Or(member.Failure, health.ErrNoAddress))
 			continue
 		}
-		n.client = s.client.of(member.at)
-		if len(v.nodes) > 1 {
-			n.Role = member.status.Role
+		n.client = s.client.of(member.At)
+		if len(v.Nodes) > 1 {
+			n.Role = member.Status.Role
 		}
 	}
 	return nodes, nil
@@ -97,7 +99,7 @@ func (nodes benchNodes) each(f func(*benchNode)) {
 }
 
 func (n *benchNode) read(ctx context.Context) (log benchSlowLog) {
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, health.NodeTimeout)
 	defer cancel()
 	if err := n.client.fetch(ctx, getCall("/admin/slow", nil), &log); err != nil {
 		n.Unknown = whyNoCauses(err)
@@ -113,7 +115,7 @@ func whyNoCauses(err error) string {
 		return "the token may not read /admin/slow"
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Sprintf("no response within %v", nodeTimeout)
+		return fmt.Sprintf("no response within %v", health.NodeTimeout)
 	}
 	return err.Error()
 }

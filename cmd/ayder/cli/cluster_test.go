@@ -24,6 +24,7 @@ type staged struct {
 	*httptest.Server
 	says    map[string]any
 	self    map[string]any // as a member
+	routes  map[string]any // the answers below /admin/
 	unready string
 	before  func() // called when it is asked
 	refuses bool   // the token
@@ -43,6 +44,10 @@ func (n *staged) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"ready": false, "reason": n.unready}
 	case r.URL.Path == "/ready":
 		answer = map[string]any{"ready": true}
+	case strings.HasPrefix(r.URL.Path, "/admin/"):
+		if answer = n.routes[r.URL.Path]; answer == nil {
+			w.WriteHeader(http.StatusNotFound)
+		}
 	default:
 		if ahead, ok := n.says["ahead"].(time.Duration); ok {
 			says := maps.Clone(n.says) // it may be asked twice at a time
@@ -59,7 +64,7 @@ func stage(t *testing.T) []*staged {
 	var all []*staged
 	var members []any
 	for i, id := range []string{"n1", "n2", "n3"} {
-		n := &staged{}
+		n := &staged{routes: map[string]any{"/admin/problems": struct{}{}}}
 		n.Server = httptest.NewServer(n)
 		t.Cleanup(n.Close)
 		role := "follower"
@@ -87,6 +92,7 @@ func stage(t *testing.T) []*staged {
 
 // downgrade makes it a node of the first release, which says nothing of itself.
 func (n *staged) downgrade() {
+	clear(n.routes)
 	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes"} {
 		delete(n.says, name)
 	}

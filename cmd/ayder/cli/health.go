@@ -8,14 +8,18 @@ import (
 
 var healthCommands = []command{
 	{
-		name: "health", count: [2]int{0, 0}, build: health, nodes: true,
+		name: "health", count: [2]int{0, 0}, build: checkHealth, nodes: true,
 		help: "Check that a server is up, or with --ready that it accepts writes; exit code 0 or 1",
+	},
+	{
+		name: "doctor", count: [2]int{0, 0}, build: doctor, nodes: true,
+		help: "Show every node's problems, why requests were slow, and advice on its host; exit code 1 for a problem",
 	},
 }
 
-// health checks whether the server responds, or accepts writes. The exit code is the result, for container engines,
-// scripts and service units.
-func health(f *pflag.FlagSet) func(*session, []string) error {
+// checkHealth checks whether the server responds, or accepts writes. The exit code is the result, for container
+// engines, scripts and service units.
+func checkHealth(f *pflag.FlagSet) func(*session, []string) error {
 	ready := f.Bool("ready", false,
 		"check that it accepts writes: not recovering, has a leader, disk healthy")
 	wait := f.Duration("wait", 0, "how long to wait for it")

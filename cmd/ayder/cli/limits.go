@@ -32,9 +32,7 @@ const (
 	listLimit      = 1000 // keys or groups asked for at once
 	searchMatches  = 50   // that search prints, unless asked otherwise
 	consumeGroup   = "ayder-cli"
-	nodeTimeout    = 3 * time.Second
-	clockTolerance = time.Second // by which clocks may differ
-	clockShown     = 100 * time.Millisecond
+	doctorSince    = time.Hour // how far back doctor looks for slow requests
 	catchUpWait    = time.Hour // of a node that is to vote
 	readyWait      = 5 * time.Minute
 )

@@ -61,17 +61,17 @@ func (t *TLS) Server() *tls.Config {
 // Client is for the next connection that is dialed.
 func (t *TLS) Client() *tls.Config { return t.now.Load().client }
 
-// NotAfter tells when this node's certificate expires, and when the first of its issuers does.
-func (t *TLS) NotAfter() (node, authority time.Time) {
+// Expiring returns this node's certificate, and that of its issuers which expires first.
+func (t *TLS) Expiring() (node, authority *x509.Certificate) {
 	chains := t.now.Load().chains
 	for _, chain := range chains { // several where a CA was renewed; the one that lasts longest counts
 		issuers := chain[min(1, len(chain)-1):] // a self-signed certificate is its own
 		first := slices.MinFunc(issuers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-		if first.NotAfter.After(authority) {
-			authority = first.NotAfter
+		if authority == nil || first.NotAfter.After(authority.NotAfter) {
+			authority = first
 		}
 	}
-	return chains[0][0].NotAfter, authority
+	return chains[0][0], authority
 }
 
 // loadConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA after it

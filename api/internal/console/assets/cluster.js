@@ -7,6 +7,7 @@ import { confirm, form } from './dialog.js';
 import { button, Facts, head, input, panel } from './parts.js';
 import { isHeard, nodeRows, nodeTable } from './nodes.js';
 import { showClusters } from './clusters.js';
+import { problemsPanel } from './problems.js';
 import { count, dateTime, duration, plural } from './format.js';
 
 export async function show({ main, signal, say }) {
@@ -31,8 +32,9 @@ export async function show({ main, signal, say }) {
   add.hidden = history.hidden = true;
   const unerased = h('ul', { class: 'problem', role: 'status' });
   const wipe = button('Erase deleted data', () => act(erase, unerased));
-  main.append(head('Cluster', wipe, add), notice.node, panel('This node', facts.node, unerased), panel('Nodes', nodes.node, hint), history);
-  showClusters(notice.node.nextSibling, signal);
+  const own = panel('This node', facts.node, unerased);
+  main.append(head('Cluster', wipe, add), notice.node, problemsPanel(signal), own, panel('Nodes', nodes.node, hint), history);
+  showClusters(own, signal);
 
   async function refresh() {
     const [status, ready] = await Promise.all([clusterStatus({ signal }), get('/ready', { any: true, signal })]);

@@ -1,4 +1,4 @@
-// The server at a glance: incoming messages, lagging groups, large topics and nodes.
+// The server at a glance: problems, incoming messages, lagging groups, large topics and nodes.
 
 import { h, Table } from './dom.js';
 import { clusterStatus, get } from './api.js';
@@ -8,6 +8,7 @@ import { columns, worstGroups } from './lag.js';
 import { largestTopics } from './names.js';
 import { nodeRows, nodeTable } from './nodes.js';
 import { showClusters } from './clusters.js';
+import { problemsPanel } from './problems.js';
 import { Rates } from './topics.js';
 import { bytes, count, rate } from './format.js';
 
@@ -23,7 +24,7 @@ export async function show({ main, signal }) {
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
-  main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node, activity.backup),
+  main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { 'aria-label': 'Activity' }, activity.node, activity.backup),
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
   showClusters(main.lastChild, signal);
   poll(signal, notice, async () => {
@@ -71,7 +72,7 @@ class Activity {
     const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`];
     this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', notes.filter(Boolean).join(' · '));
     this.backup.hidden = !now.backupEvery;
-    this.backup.textContent = `The backup is ${count(Math.round(now.backupAge))} s old.${now.backupFailing ? " It is failing: the server's log says why." : ''}`;
+    this.backup.textContent = `The backup is ${count(Math.round(now.backupAge))} s old.`;
     this.meter.hidden = !now.diskSize;
     this.meter.value = now.diskSize ? 1 - now.diskFree / now.diskSize : 0;
   }
@@ -87,7 +88,7 @@ function read(metrics) {
   return {
     messages: sum('ayder_messages_appended_total'), bytes: sum('ayder_appended_bytes_total'), requests: sum('ayder_http_requests_total'),
     connections: sum('ayder_http_connections'), diskFree: sum('ayder_disk_free_bytes'), diskSize: sum('ayder_disk_size_bytes'),
-    backupEvery: sum('ayder_backup_interval_seconds'), backupAge: sum('ayder_backup_age_seconds'), backupFailing: sum('ayder_backup_failing'),
+    backupEvery: sum('ayder_backup_interval_seconds'), backupAge: sum('ayder_backup_age_seconds'),
     compressed: sum('ayder_log_compressed_bytes'), original: sum('ayder_log_compressed_original_bytes'),
   };
 }

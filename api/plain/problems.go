@@ -1,0 +1,312 @@
+package plain
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/api/proxy"
+	"ayder/api/routing"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/httpparse"
+	"ayder/internal/health"
+	"ayder/internal/metrics"
+)
+
+const (
+	// examineTimeout is how long a node waits for its disk, its loops and other clusters. It is shorter than
+	// health.NodeTimeout, so that whoever asks hears what hangs.
+	examineTimeout  = 2 * time.Second
+	commitWaitMax   = 5 * time.Second  // from which on a commit is stalled
+	routesCheckAge  = 10 * time.Second // from which on a scrape has the other clusters checked again
+	surveysMax      = 32               // at a time; each has a connection to every other node
+	looksMax        = 256              // goroutines of look, which may each hold a thread
+	peerAnswerBytes = 1 << 20
+)
+
+var errManyLooks = problem.Overloaded.With("too many requests are waiting for the state of a node")
+
+// examiner is what the requests for problems share. It does nothing between them.
+type examiner struct {
+	surveys, looks atomic.Int32 // under way
+
+	routes   atomic.Pointer[[]health.Problem] // what the last check of the other clusters has found
+	routesAt atomic.Pointer[time.Time]        // when that began, or else the first scrape
+}
+
+// Problems lists what is wrong on every node, or with local what this one knows without asking the others.
+func Problems(r *Request) (any, error) {
+	list, err := r.problems()
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		OK      ok   `json:"ok"`
+		Healthy bool `json:"healthy"`
+		*health.List
+		Omitted int `json:"omitted"`
+	}{Healthy: list.Wrong() == 0, List: list, Omitted: list.Omitted()}, nil
+}
+
+func (r *Request) problems() (list *health.List, err error) {
+	s := r.Server
+	self, err := r.examine(s.checkRoutes)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.flag("local"):
+		return health.Alone(self), nil
+	case len(self.Status.Peers) > 1 && (s.Peers == nil || r.Authorization == nil):
+		list = health.Alone(self)
+		list.Add(health.Problem{
+			Kind:   health.Unchecked,
+			Reason: "the other nodes were not asked, because this one does not forward requests, or got only a ticket",
+			Advice: "run ayder doctor, which asks each node itself",
+		})
+		return list, nil
+	}
+	defer s.examiner.surveys.Add(-1)
+	if s.examiner.surveys.Add(1) > surveysMax {
+		return nil, errManyLooks
+	}
+	v, scheme := &health.Survey{Get: r.getFromPeer, Timeout: health.NodeTimeout}, "http"
+	if r.Secure {
+		scheme = "https"
+	}
+	// The other nodes may be asking this one, and would wait for the turn.
+	r.YieldTurn(func() { v.FromInside(context.Background(), self, scheme) })
+	return v.Problems(), nil
+}
+
+// getFromPeer asks with the client's token, so that a node shows only what the client may see.
+func (r *Request) getFromPeer(ctx context.Context, at *url.URL, path string, query url.Values) ([]byte, error) {
+	to, target := proxy.Target{Addr: at.Host, TLS: r.Secure}, url.URL{Path: path, RawQuery: query.Encode()}
+	request := proxy.NewRequest(&httpparse.Request{
+		MethodText: []byte("GET"), Target: []byte(target.String()),
+		Fields: []httpparse.Field{
+			{Name: []byte("Authorization"), Value: r.Authorization},
+			{Name: []byte("Accept"), Value: []byte("application/json")},
+			{Name: []byte("Ayder-Compat"), Value: []byte("off")}, // or a refusal may have the status 200
+		},
+	}, to, nil, false, proxy.Client{})
+	request.AwaitMemory = func(size int) error {
+		if size > peerAnswerBytes {
+			return errors.New("the answer is too large")
+		}
+		return nil
+	}
+	r.Server.Peers.Reached(to) // a node that is back must not be shunned for an earlier timeout
+	a, err := r.Server.Peers.Do(ctx, to, request, nil)
+	if both, is := err.(interface{ Unwrap() []error }); is && errors.Is(err, proxy.ErrNotSent) {
+		err = both.Unwrap()[1] // the first speaks of the leader
+	}
+	if err != nil {
+		return nil, err
+	}
+	if a.Status == 200 {
+		return a.Body, nil
+	}
+	var said struct{ Message, Reason string }
+	_ = json.Unmarshal(a.Body, &said) // otherwise the status has to do
+	err = fmt.Errorf("status %d: %s", a.Status, said.Message)
+	return nil, &health.Refusal{Status: a.Status, Reason: said.Reason, Err: err}
+}
+
+// look runs f, which may hang, on a goroutine. The function that it returns waits for the result until ctx ends.
+func look[T any](ctx context.Context, e *examiner, f func() T) func() (result T, done bool) {
+	results := make(chan T, 1)
+	e.looks.Add(1)
+	go func() {
+		defer e.looks.Add(-1)
+		results <- f()
+	}()
+	return func() (result T, done bool) {
+		select {
+		case result = <-results:
+			return result, true
+		case <-ctx.Done():
+		}
+		select { // the time may have gone on waiting for something else
+		case result = <-results:
+			return result, true
+		default:
+			return result, false
+		}
+	}
+}
+
+// examine has this node report on itself, as far as the token may know.
+func (r *Request) examine(routes func(context.Context) []health.Problem) (report health.Report, err error) {
+	s, b := r.Server, r.Server.Broker
+	if s.examiner.looks.Load() >= looksMax {
+		return report, errManyLooks
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+	defer cancel()
+	own, self := &health.List{Prefixed: r.HasPrefix()}, Self{}
+	stalled := func(reason string) {
+		own.Add(health.Problem{
+			Kind: health.Stalled, Reason: reason,
+			Advice: "check the disk (dmesg, iostat), the load of the machine and, in a cluster, the followers",
+		})
+	}
+	r.YieldTurn(func() {
+		awaitLoops := look(ctx, &s.examiner, b.LoopTrouble)
+		awaitSelf := look(ctx, &s.examiner, func() (self Self) {
+			if s.Self != nil {
+				self = s.Self()
+			}
+			return self
+		})
+		for _, p := range routes(ctx) {
+			own.Add(p)
+		}
+		var done bool
+		self, done = awaitSelf()
+		if !done {
+			stalled(fmt.Sprintf("its file system has not answered within %v", examineTimeout))
+		}
+		loops, done := awaitLoops()
+		if !done {
+			stalled(fmt.Sprintf("an event loop has not answered within %v", examineTimeout))
+		} else if loops.CommitWait >= commitWaitMax {
+			stalled(fmt.Sprintf("a write has been waiting for its commit for %v", loops.CommitWait.Round(time.Second)))
+		}
+		r.addPipelines(own, loops.FailedPipelines)
+	})
+	r.addRunners(own)
+	if s.Problems != nil {
+		s.Problems(own, !r.HasPrefix())
+	}
+	return health.Report{Status: s.status(self), NotReady: b.NotReadyReason(), Own: own}, nil
+}
+
+func (r *Request) addPipelines(l *health.List, failed []broker.FailedPipeline) {
+	for _, p := range failed {
+		if r.CanSee(p) {
+			name := p.Spec().Name
+			l.Add(health.Problem{
+				Kind: health.Pipeline, Subject: name, Reason: "the pipeline " + name + " has failed: " + p.Reason,
+				Advice: "remove the cause, then delete the pipeline and create it again",
+			})
+		}
+	}
+}
+
+// addRunners covers every kind of runner, since all report to the supervisor. Only the leader has any.
+func (r *Request) addRunners(l *health.List) {
+	for _, d := range r.Definitions() {
+		if is := r.Server.Broker.RunnerStatus(d); is.State == broker.RunnerFailing {
+			l.Add(health.Problem{
+				Kind: health.Runner, Subject: d.Kind + " " + d.Name,
+				Reason: fmt.Sprintf("the %s %s is failing: %s", d.Kind, d.Name, is.Reason),
+				Advice: "remove the cause, or pause or delete the " + d.Kind + "; ayder runner list shows all runners",
+			})
+		}
+	}
+}
+
+// status is what GET /metrics_ha would tell a survey.
+func (s *Server) status(self Self) *health.Status {
+	st := s.Broker.Status()
+	status := &health.Status{
+		NodeID: st.NodeID, Role: st.Role.String(), Term: st.Term, Lag: st.Lag(), LostIndex: st.Lost,
+		Version: self.Version, AdvertiseAddr: self.AdvertiseAddr, Damaged: self.Damaged,
+		DiskFree: self.DiskFree, DiskSize: self.DiskSize, DiskFull: self.DiskFull, ClockMs: time.Now().UnixMilli(),
+	}
+	if st.Leader != "" {
+		status.Leader = &health.Leader{NodeID: st.Leader}
+	}
+	if correction := s.Broker.Options().ClockCorrection; correction != nil {
+		status.ClockCorrection = correction().Milliseconds()
+	}
+	for i, n := range nodesOf(st) {
+		status.Peers = append(status.Peers, health.Member{
+			NodeID: n.NodeID, RaftAddr: n.RaftAddr, HTTPAddr: n.HTTPAddr, HTTPSAddr: n.HTTPSAddr, Voter: n.Voter,
+			Connected: n.Connected, Lag: n.Lag, LastContactMs: n.LastContactMs, ClockAhead: st.Members[i].ClockAhead,
+		})
+	}
+	return status
+}
+
+// checkRoutes asks the leader of every cluster that the routes name.
+func (s *Server) checkRoutes(ctx context.Context) (found []health.Problem) {
+	if s.Router == nil {
+		return nil
+	}
+	s.examiner.routesAt.Store(new(time.Now()))
+	v := s.Router.View()
+	clusters := v.Sorted()
+	states, checks := make([]routing.Status, len(clusters)), sync.WaitGroup{}
+	for i, c := range clusters {
+		checks.Go(func() { states[i] = s.Router.Check(ctx, v, c) })
+	}
+	checks.Wait()
+	for i, c := range clusters {
+		// That this cluster has no leader is a problem of another kind.
+		if is := states[i]; is.Reason != "" && (c.Name != v.Self || is.Leader != "") {
+			found = append(found, health.Problem{
+				Kind: health.Routes, Subject: c.Name, Reason: "the route to cluster " + c.Name + " fails: " + is.Reason,
+				Advice: "run ayder doctor --cluster " + c.Name + ", and give every node the same routes file",
+			})
+		}
+	}
+	s.examiner.routes.Store(&found)
+	return found
+}
+
+// lastRoutes is checkRoutes for a scrape, which must not wait for other clusters. It shows what an earlier one began.
+func (s *Server) lastRoutes(context.Context) []health.Problem {
+	e := &s.examiner
+	at := e.routesAt.Load()
+	if s.Router == nil || (at == nil && e.routesAt.CompareAndSwap(nil, new(time.Now()))) {
+		return nil
+	}
+	if at != nil && time.Since(*at) >= routesCheckAge && e.routesAt.CompareAndSwap(at, new(time.Now())) {
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+			defer cancel()
+			s.checkRoutes(ctx)
+		}()
+	}
+	if found := e.routes.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
+
+// observeProblems leaves the metric out if the node cannot be examined, because zeros would say that all is well.
+func observeProblems(r *Request, s *metrics.Sample) {
+	if self, err := r.examine(r.Server.lastRoutes); err == nil {
+		s.Problems = health.Alone(self)
+	}
+}
+
+// Host says what on this node's machine hurts latency or durability.
+func Host(r *Request) (any, error) {
+	s := r.Server
+	answer := struct {
+		OK       ok               `json:"ok"`
+		Findings []health.Finding `json:"findings"`
+	}{Findings: []health.Finding{}}
+	if s.Host == nil {
+		return answer, nil
+	}
+	if s.examiner.looks.Load() >= looksMax {
+		return nil, errManyLooks
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+	defer cancel()
+	var done bool
+	r.YieldTurn(func() { answer.Findings, done = look(ctx, &s.examiner, s.Host)() })
+	if !done {
+		return nil, problem.Overloaded.With("the file system has not answered within %v", examineTimeout)
+	}
+	return answer, nil
+}

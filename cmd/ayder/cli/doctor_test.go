@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/internal/health"
+)
+
+func mustShow(t *testing.T, out string, code, wantCode int, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if code != wantCode || !strings.Contains(out, part) {
+			t.Errorf("exit status %d, want %d with %q:\n%s", code, wantCode, part, out)
+		}
+	}
+}
+
+func TestStatusAndDoctorShowEveryKind(t *testing.T) {
+	plants := map[health.Kind]func(a []*staged){
+		health.NoLeader: func(a []*staged) {
+			for _, n := range a {
+				n.says["role"], n.says["leader"] = "follower", nil
+			}
+		},
+		health.Unreachable:   func(a []*staged) { a[2].Close() },
+		health.LogStopped:    func(a []*staged) { a[2].unready = "storage failed: EIO" },
+		health.Damage:        func(a []*staged) { a[2].says["damaged_segments"] = 1 },
+		health.DiskFull:      func(a []*staged) { a[2].says["disk_full"] = true },
+		health.NotReady:      func(a []*staged) { a[2].unready = "stopping" },
+		health.Lagging:       func(a []*staged) { a[2].self["lag"] = health.LagMax + 1 },
+		health.DiskLow:       func(a []*staged) { a[2].says["disk_size_bytes"] = int64(1 << 40) },
+		health.Clock:         func(a []*staged) { a[2].says["ahead"] = time.Hour },
+		health.MixedVersions: func(a []*staged) { a[2].says["version"] = "2.0.0" },
+	}
+	for _, k := range health.Kinds {
+		all, own := stage(t), &health.List{}
+		if !k.Surveyed {
+			own.Add(health.Problem{Kind: k.Kind, Reason: "a reason of its own", Advice: "some advice"})
+			all[2].routes["/admin/problems"] = own
+		} else if plant := plants[k.Kind]; plant != nil {
+			plant(all)
+		}
+		wantCode := 1
+		if k.Severity == health.Notice {
+			wantCode = 0
+		}
+		var got health.List
+		out, _ := run(t, all[1].URL, "doctor", "--timeout", "1m", "-o", "json")
+		err := json.NewDecoder(strings.NewReader(out)).Decode(&got)
+		if err != nil || len(got.Problems) != 1 || got.Problems[0].Kind != k.Kind {
+			t.Fatalf("%s: %v:\n%s", k.Kind, err, out)
+		}
+		for _, command := range [][]string{{"doctor"}, {"cluster", "status"}} {
+			out, code := run(t, all[1].URL, append(command, "--timeout", "1m")...)
+			mustShow(t, out, code, wantCode, headline(&got.Problems[0])[:12], "\n  "+got.Problems[0].Advice+"\n")
+		}
+		out, code := run(t, all[1].URL, "cluster", "status", "--timeout", "1m", "-o", "json")
+		mustShow(t, out, code, wantCode, `"kind":"`+string(k.Kind)+`"`)
+	}
+}
+
+func TestDoctorExplainsWithoutFailing(t *testing.T) {
+	all := stage(t)
+	all[0].routes["/admin/slow"] = json.RawMessage(`{"slow_after_us":10000,"now_ms":9000000,"causes":[
+		{"cause":"paused","count":99,"meaning":"It did not run.","advice":"Let it."},
+		{"cause":"disk","count":99,"meaning":"A sync was slow."},{"cause":"gc","count":99,"meaning":"Garbage."}],
+		"slow":[{"at_ms":8998000,"route":"GET /a","total_us":20000,"count":2,"cause":"paused"},
+		{"at_ms":8997000,"route":"GET /b","total_us":15000,"count":30,"cause":"disk"},
+		{"at_ms":8000000,"route":"GET /c","total_us":503000,"count":10,"cause":"paused"},
+		{"at_ms":1000000,"route":"GET /d","total_us":900000,"count":5,"cause":"gc"}]}`)
+	all[1].routes["/admin/host"] = map[string]any{"findings": []health.Finding{
+		{Check: "swap", State: health.Hurts, Found: "It swaps.", Advice: "Stop that."},
+	}}
+	all[2].downgrade()
+	out, code := run(t, all[0].URL, "doctor", "--timeout", "1m")
+	mustShow(t, out, code, 0, "slower than 10ms in the last 1h\n    disk       30,",
+		"paused     12, the last 2s ago; the slowest took 503ms (GET /c)", "It did not run.", "Let it.",
+		"hurts      It swaps.", "Stop that.", "Could not see the host: the node's version is too old",
+		"note: n3: its version cannot report", "nothing is wrong\n")
+	if strings.Contains(out, "Garbage") {
+		t.Errorf("a cause of two hours ago is shown:\n%s", out)
+	}
+}
+
+func TestAReasonCannotSteerTheTerminal(t *testing.T) {
+	l := &health.List{}
+	l.Add(health.Problem{Kind: health.Runner, Reason: "the endpoint says \x1b[2J"})
+	if text := describeProblems(l); strings.Contains(text, "\x1b") {
+		t.Errorf("%q", text)
+	}
+}

@@ -1,0 +1,233 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	makeSpace  = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
+	awaitVotes = "an election should finish within seconds; if not, " +
+		"check the nodes' logs and that they can reach each other's raft ports"
+)
+
+// Problems lists what is wrong with the cluster, and what to do about it. The reason that a node is not ready is quoted
+// from its GET /ready, and the advice is derived from its status. A missing leader is reported once rather than per
+// node, and advice that needs a leader is then omitted.
+func (v *Survey) Problems() *List {
+	l := &List{}
+	v.judgeLeadership(l)
+	for _, n := range v.Nodes {
+		switch {
+		case n.Status == nil:
+			l.Add(v.silence(n))
+		case !n.Answered():
+			l.add(Unreachable, n.NodeID, fmt.Sprintf("its address %s is answered by %s", n.At.Host, n.Status.NodeID),
+				"correct that address in AYDER_HA_NODES and restart the node")
+		default:
+			v.judge(l, n)
+		}
+	}
+	v.judgeVersions(l)
+	if l.Prefixed {
+		l.add(Unchecked, "", "the token has a prefix, so only its own runners and pipelines were checked",
+			"ask with a token that has none to check them all")
+	}
+	return l.sorted()
+}
+
+// Alone lists what a node knows without asking: its own problems and, if it leads, what Raft shows of the others.
+func Alone(self Report) *List {
+	l, s := &List{}, self.Status
+	n := &Node{Member: Member{NodeID: s.NodeID, RaftAddr: s.AdvertiseAddr}, Report: self}
+	v := &Survey{Nodes: []*Node{n}}
+	if s.Leader == nil {
+		l.add(NoLeader, s.NodeID, "it knows no leader", awaitVotes)
+	}
+	v.judge(l, n)
+	if s.Role != "leader" {
+		return l.sorted()
+	}
+	for _, m := range s.Peers {
+		if !m.Connected || m.LastContactMs == nil || *m.LastContactMs >= silenceMax.Milliseconds() {
+			l.add(Unreachable, m.NodeID, "it does not answer the leader",
+				"restart it, or check that "+m.RaftAddr+" is reachable from the leader")
+			continue
+		}
+		l.judgeLag(&m)
+		l.judgeClock(m.NodeID, m.ClockAhead-s.correction())
+	}
+	return l.sorted()
+}
+
+func (l *List) add(kind Kind, node, reason, advice string) {
+	l.Add(Problem{Kind: kind, Node: node, Reason: reason, Advice: advice})
+}
+
+// judge adds the problems of a node that has answered.
+func (v *Survey) judge(l *List, n *Node) {
+	s := n.Status
+	if kind, advice := v.unreadiness(n); n.NotReady != "" && advice != "" {
+		l.add(kind, n.NodeID, n.NotReady, advice)
+	}
+	switch {
+	case s.DiskFull && n.NotReady == "":
+		l.add(DiskFull, n.NodeID, "the disk is full: there is no space for another segment", makeSpace)
+	case !s.DiskFull && s.DiskFree < min(s.DiskSize/diskLowDivisor, diskLowBytes):
+		l.add(DiskLow, n.NodeID,
+			fmt.Sprintf("the disk is nearly full: %d of %d MiB are free", s.DiskFree>>20, s.DiskSize>>20),
+			"free some space or reduce retention (ayder topic retention); a full disk refuses writes")
+	}
+	if s.Damaged > 0 {
+		advice := "stop the server and run ayder repair, with a backup if there is one"
+		if len(v.Nodes) > 1 || len(s.Peers) > 1 {
+			advice = "wait: it refills them from any node that has a copy; if this lasts, its log says why"
+		}
+		l.add(Damage, n.NodeID, fmt.Sprintf("its log has damaged segments: %d", s.Damaged), advice)
+	}
+	if v.leader != nil && v.leader != n && n.NotReady == "" {
+		l.judgeLag(&n.Member)
+	}
+	ahead, _ := v.ClockSkew(n)
+	l.judgeClock(n.NodeID, ahead)
+	switch {
+	case n.Failure != nil:
+		l.add(Unreachable, n.NodeID, fmt.Sprintf("it does not list its problems: %v", n.Failure),
+			"ask again; if this lasts, see its log")
+	case n.Own == nil:
+		l.add(Unchecked, n.NodeID,
+			"its version cannot report on memory, certificates, routes, the backup, runners or pipelines",
+			"upgrade it; until then, see its metrics and its log")
+	default:
+		l.adopt(n.NodeID, n.Own)
+	}
+}
+
+func (l *List) judgeLag(m *Member) {
+	if m.Lag > LagMax {
+		l.add(Lagging, m.NodeID, fmt.Sprintf("it is %d entries behind the leader", m.Lag),
+			"wait if it has just started; otherwise check its disk and its network")
+	}
+}
+
+func (l *List) judgeClock(node string, ahead time.Duration) {
+	if ahead.Abs() < clockTolerance {
+		return
+	}
+	word := "ahead"
+	if ahead < 0 {
+		word = "behind"
+	}
+	l.add(Clock, node, fmt.Sprintf("its clock is %v %s", ahead.Abs().Round(ClockShown), word),
+		"correct the clock and keep it in sync (NTP): expiry follows the leader's clock")
+}
+
+// judgeVersions gives only a notice, because scripts that upgrade node by node wait for the status to be clean.
+func (v *Survey) judgeVersions(l *List) {
+	var each []string
+	versions := map[string]bool{}
+	for _, n := range v.Nodes {
+		if n.Answered() && (n.Status.Version != "" || n.Own == nil) { // a stalled node may not know its own
+			versions[n.Status.Version] = true
+			each = append(each, n.NodeID+" has "+cmp.Or(n.Status.Version, "an early one"))
+		}
+	}
+	if len(versions) > 1 {
+		l.add(MixedVersions, "", "the nodes run different versions: "+strings.Join(each, ", "),
+			"finish the upgrade; new features wait until every node has them")
+	}
+}
+
+// hasLeader reports whether a node knows who leads, even if that one could not be asked.
+func (v *Survey) hasLeader() bool {
+	return slices.ContainsFunc(v.Nodes, func(n *Node) bool { return n.Status != nil && n.Status.Leader != nil })
+}
+
+// judgeLeadership says why nobody leads, if that is so.
+func (v *Survey) judgeLeadership(l *List) {
+	voters, answer := 0, 0
+	for _, n := range v.Nodes {
+		if n.Voter {
+			voters++
+			if n.Answered() {
+				answer++
+			}
+		}
+	}
+	switch {
+	case v.hasLeader() || voters == 0:
+	case answer > voters/2:
+		l.add(NoLeader, "", fmt.Sprintf("no leader is known, although %d of %d voters responded", answer, voters),
+			awaitVotes)
+	default:
+		l.add(NoLeader, "", fmt.Sprintf("no leader is known: only %d of %d voters responded, which is not a majority, "+
+			"so nothing can be written", answer, voters),
+			fmt.Sprintf("restart other nodes, each with its own data, until %d are running", voters/2+1))
+	}
+}
+
+// silence is the problem of a node that did not say how it is.
+func (v *Survey) silence(n *Node) Problem {
+	p := Problem{Kind: Unreachable, Node: n.NodeID}
+	switch status := refusal(n.Failure).Status; {
+	case errors.Is(n.Failure, ErrNoAddress) && v.first.At.Scheme == "https":
+		p.Reason, p.Advice = "its TLS address is unknown", "give it an https_port in AYDER_HA_NODES"
+	case errors.Is(n.Failure, ErrNoAddress):
+		p.Reason, p.Advice = "it has never responded", "start it, with its own address in AYDER_HA_NODES"
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		p.Reason = fmt.Sprintf("it rejects the token: %v", n.Failure)
+		p.Advice = "give all nodes the same tokens (AYDER_BEARER_TOKENS)"
+	case status == http.StatusTooManyRequests:
+		p.Reason = fmt.Sprintf("it limits the token: %v", n.Failure)
+		p.Advice = "ask again, or with a token that has no rate limit"
+	default:
+		p.Reason = fmt.Sprintf("it does not respond at %s: %v", n.At.Host, n.Failure)
+		p.Advice = "restart it; if it exited on its own, its log says why"
+		if v.hasLeader() {
+			p.Advice += "; if it will not come back: ayder cluster remove " + n.NodeID
+		}
+	}
+	return p
+}
+
+// unreadiness classifies a node that is not ready. The advice is "" if that for the cluster is enough. Every version
+// words its reasons alike.
+func (v *Survey) unreadiness(n *Node) (kind Kind, advice string) {
+	s := n.Status
+	address := cmp.Or(s.AdvertiseAddr, n.RaftAddr) // an older version does not say
+	add := fmt.Sprintf("ayder cluster add %s %s, with --server set to a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
+	switch {
+	case strings.HasPrefix(n.NotReady, "storage failed"):
+		return LogStopped, "check dmesg, fix or replace the disk, and restart the node; no acknowledged write is lost"
+	case s.DiskFull || strings.Contains(n.NotReady, "full disks") || strings.Contains(n.NotReady, "disk is full"):
+		return DiskFull, makeSpace
+	case s.LostIndex > 0:
+		return Damage, "wait: it fetches them automatically while a majority is running"
+	case len(s.Peers) == 0:
+		return NotReady, "it is not in a cluster yet: " + add
+	case n == &v.first && s.Leader == nil:
+		return NotReady, "stop it, or add it again: " + add
+	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
+		return NotReady, fmt.Sprintf("it is configured at %s, but the cluster has it at %s: "+
+			"the leader should correct this; if it persists, check AYDER_HA_NODES on all nodes",
+			s.AdvertiseAddr, n.RaftAddr)
+	case !v.hasLeader():
+		return NotReady, ""
+	case v.leader != nil && v.leader != n && !n.Connected:
+		return NotReady, fmt.Sprintf("the leader, %s, has no connection to it: check that %s is reachable from there, "+
+			"and both nodes' logs", v.leader.NodeID, n.RaftAddr)
+	}
+	advice = "wait for it: ayder cluster wait-ready"
+	if n.At != nil && n.At.Host != "" {
+		advice += " --server " + n.At.String()
+	}
+	if strings.HasPrefix(n.NotReady, "catching up") {
+		return Lagging, advice
+	}
+	return NotReady, advice
+}

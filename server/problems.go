@@ -1,0 +1,85 @@
+package server
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"ayder/api/proxy"
+	"ayder/internal/health"
+)
+
+const (
+	// backupGrace is how much longer than two intervals a backup may take. The alert AyderBackupOld has the same.
+	backupGrace = time.Minute
+	// peerConnsMax bounds the connections on which a node asks the others for their problems.
+	peerConnsMax = 512
+)
+
+// problems adds what only the program around the broker knows. It does not block. Without details, it leaves out what
+// is for operators alone.
+func (s *Server) problems(l *health.List, details bool) {
+	if s.o.MemoryFull() {
+		l.Add(health.Problem{
+			Kind: health.MemoryFull, Reason: "its memory is full, so new keys, topics and delayed jobs are refused",
+			Advice: "delete keys, topics or jobs, or give the server more memory (--memory-limit)",
+		})
+	}
+	for _, c := range s.secrets.inForce() {
+		left, tense := c.NotAfter.Sub(s.o.Clock.Now()), "expires"
+		if left <= 0 {
+			tense = "has expired"
+		}
+		if left < min(expiryNotice, c.NotAfter.Sub(c.NotBefore)/3) { // a short one is renewed after two thirds
+			l.Add(health.Problem{
+				Kind: health.Certificate, Subject: c.use,
+				Reason: fmt.Sprintf("its %s certificate %s on %s", c.use, tense, c.NotAfter.UTC().Format(time.RFC1123)),
+				Advice: "renew it, or new connections will fail; the server loads the new file by itself",
+			})
+		}
+	}
+	if p, is := s.store.backupProblem(details); is {
+		l.Add(p)
+	}
+}
+
+func (st *store) backupProblem(details bool) (p health.Problem, is bool) {
+	m := st.archiveMetrics()
+	if m == nil {
+		return p, false
+	}
+	p.Kind = health.Backup
+	failure := st.archive.Stats.Failure.Load()
+	switch {
+	case failure != nil && failure.Final:
+		p.Reason = "the backup has stopped"
+		p.Advice = "restore from that destination, or restart with an empty one in --backup-to"
+	case failure != nil:
+		p.Reason, p.Advice = "the backup is failing", "remove the cause; the backup tries again by itself"
+	case m.Age > 2*m.Every+backupGrace && m.Index < st.Synced():
+		p.Reason = fmt.Sprintf("the backup is behind: it last had every write %v ago", m.Age.Round(time.Second))
+		p.Advice = "wait if it has much to upload; otherwise check that its destination is reachable and fast enough"
+		return p, true
+	default:
+		return p, false
+	}
+	if details { // the error may name the destination
+		p.Reason += ": " + failure.Reason
+	} else {
+		p.Reason += "; a token without a prefix sees why"
+	}
+	return p, true
+}
+
+// newPeers returns nil if this node does not forward, because its operator may not want tokens to travel between nodes.
+// It is not the proxy that forwards, which a silent follower must not disturb.
+func (s *Server) newPeers() *proxy.Proxy {
+	c := &s.o.Config
+	if forwardConns(c) == 0 {
+		return nil
+	}
+	return proxy.New(proxy.Options{
+		ConnsMax: peerConnsMax, IdleTimeout: c.IdleTimeout, TLS: s.secrets.leaderTLS,
+		Logger: slog.New(slog.DiscardHandler), // a failure is in the answer
+	})
+}
