@@ -257,6 +257,7 @@ var badValues = map[string][]string{
 	"clusters":        {"", "a", "1"},
 	"check":           {"", "2", "yes"},
 	"totals":          {"", "2", "yes"},
+	"local":           {"", "2", "yes"},
 	"watch":           {"", "2", "yes"},
 	"token":           {"", strings.Repeat("t", 129)},
 	"cursor":          {""},

@@ -60,7 +60,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		TrailingSlash:  bytes.HasSuffix(x.req.Path, []byte("/")),
 		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
 	}
-	if x.args.has(pClusters) {
+	if x.args.has(pClusters) || x.route.params.has(pLocal) {
 		r.Authorization, r.Secure = bytes.Clone(x.req.Authorization), x.conn.net.Secure()
 	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)

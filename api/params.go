@@ -86,6 +86,7 @@ const (
 	pTotals
 	pReset
 	pCheck
+	pLocal
 	pClusters
 	pSeconds
 	pDebug
@@ -185,6 +186,7 @@ var paramTable = [paramCount]struct {
 	pTotals:      {"totals", asBool(nil)},
 	pReset:       {"reset", asBool(nil)},
 	pCheck:       {"check", asBool(nil)},
+	pLocal:       {"local", asBool(nil)},
 	pClusters:    {"clusters", asWord("all", nil)},
 	pSeconds:     {"seconds", as(fmt.Sprint("a number above 0, at most ", plain.ProfileSecondsMax), isSeconds)},
 	pDebug:       {"debug", asNumber(2, func(*args, uint64) {}).wanting("0, 1 or 2")},

@@ -225,6 +225,8 @@ func serverRoutes() []route {
 		offLoop("POST /ha/transfer", plain.Transfer, admin, leader, noParams, global),
 		offLoop("GET /admin/timing", plain.Timing, read, anywhere, accepts(pReset)),
 		offLoop("GET /admin/slow", plain.SlowLog, read, anywhere, noParams),
+		offLoop("GET /admin/problems", plain.Problems, read, anywhere, accepts(pLocal)),
+		offLoop("GET /admin/host", plain.Host, read, anywhere, noParams, global),
 		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, noParams),
 		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, noParams, global),
 		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, noParams, global),

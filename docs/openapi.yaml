@@ -2358,7 +2358,7 @@ paths:
       summary: Metrics in Prometheus text format
       x-role: read
       parameters:
-        - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups and pipelines', schema: {type: boolean, default: false}}
+        - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups, pipelines and problems', schema: {type: boolean, default: false}}
       responses:
         '200': {description: Metrics, content: {text/plain: {}}}
         default: {$ref: '#/components/responses/Error'}
@@ -2453,6 +2453,73 @@ paths:
       x-role: read
       responses:
         '200': {description: The slow log, content: {application/json: {schema: {$ref: '#/components/schemas/SlowLog'}}}}
+        default: {$ref: '#/components/responses/Error'}
+  /admin/problems:
+    get:
+      operationId: listProblems
+      summary: List what is wrong on every node
+      description: The node asks the others with the same token. A token with a prefix sees only its own runners and pipelines.
+      x-role: read
+      parameters:
+        - {name: local, in: query, description: list only what this node knows without asking the others, schema: {type: boolean, default: false}}
+      responses:
+        '200':
+          description: The problems, the worst first
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, healthy, problems, counts, omitted]
+                properties:
+                  ok: {type: boolean}
+                  healthy: {type: boolean, description: there is nothing but notices}
+                  problems:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, severity, reason, advice]
+                      properties:
+                        kind:
+                          type: string
+                          description: >-
+                            no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup, lagging,
+                            disk_low, memory_full, certificate, clock, runner, pipeline, mixed_versions or unchecked. Later
+                            versions may add some.
+                        severity: {type: string, enum: [critical, warning, notice]}
+                        node_id: {type: string, description: absent for the cluster as a whole}
+                        subject: {type: string, description: 'which runner, pipeline, certificate or cluster'}
+                        reason: {type: string}
+                        advice: {type: string}
+                  counts: {type: object, description: 'by kind, with those that are omitted', additionalProperties: {type: integer}}
+                  omitted: {type: integer, description: a node lists only 20 of a kind}
+                  prefixed: {type: boolean, description: the token has a prefix}
+        default: {$ref: '#/components/responses/Error'}
+  /admin/host:
+    get:
+      operationId: checkHost
+      summary: What on this node's host hurts latency or durability
+      description: It only reads. The token must have no prefix.
+      x-role: read
+      responses:
+        '200':
+          description: A finding for each check
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, findings]
+                properties:
+                  ok: {type: boolean}
+                  findings:
+                    type: array
+                    items:
+                      type: object
+                      required: [check, state, found]
+                      properties:
+                        check: {type: string, description: 'sync, file_system, mount_options, discard, cpu_quota, steal, governor, swap or open_files'}
+                        state: {type: string, enum: [ok, hurts, unknown]}
+                        found: {type: string}
+                        advice: {type: string}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/status:
     get:

@@ -86,6 +86,7 @@ func table() []section {
 			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
 			guide("latency", "Slow requests"),
+			guide("problems", "Finding what is wrong"),
 			guide("console", "Console"),
 			guide("cluster", "Running a cluster"),
 			guide("compression", "Compression"),

@@ -185,6 +185,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
 			Router: s.secrets.router, Erase: s.store.erase,
+			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(),
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

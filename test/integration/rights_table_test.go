@@ -219,6 +219,8 @@ var httpRights = []expectation{
 	route("read", `GET /admin/slow`),
 	route("read", `GET /admin/timing`),
 	route("read+admin", `GET /admin/timing?reset=1`, wholeServer),
+	route("read", `GET /admin/problems`),
+	route("read", `GET /admin/host`, wholeServer),
 	route("read", `GET /admin/sealed/status`),
 	route("admin", `POST /admin/compact`, wholeServer),
 	route("admin", `POST /admin/sealed/gc {}`, wholeServer),

@@ -288,6 +288,8 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/topics/c/produce-ndjson?durable=1&keep_headers=a", "1", ""},
 	{200, "GET", "/broker/consume/c/g/0?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
 	{200, "POST", "/broker/commit?timeout_ms=600000", `{"topic":"c","group":"c","partition":0,"offset":1}`, ""},
+	{200, "GET", "/admin/problems?local=0", "", ""},
+	{200, "GET", "/admin/host", "", ""},
 	{200, "GET", "/admin/sealed/status", "", ""},
 	{200, "POST", "/admin/compact", "", ""},
 	{200, "POST", "/admin/erase", `{}`, ""},

@@ -60,7 +60,7 @@ var arrows = map[string][]string{
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "api/proxy", "api/routing", "httpparse",
+		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health",
 	},
 	"api/page": {
 		"internal/headerjson",
@@ -106,6 +106,7 @@ var arrows = map[string][]string{
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
+		"internal/health",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
