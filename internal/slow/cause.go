@@ -50,7 +50,7 @@ var causes = [CauseCount]struct{ name, meaning, advice string }{
 	},
 	Disk: {
 		"disk", "A synced write to this node's disk took long.",
-		"See which housekeeping was at work, and what else uses the disk.",
+		"See which housekeeping was at work, what else uses the disk, and whether a host steals time.",
 	},
 	Follower: {
 		"follower", "The leader waited for its followers, or this follower was behind.",
