@@ -364,6 +364,7 @@ func (l *Loop) applied(f *record.Frame, err error) {
 	}
 	l.broker.clock.observeFrame(f.TimeMs)
 	l.notifier.applied(f)
+	l.broker.wakeRetention()
 }
 
 // recycle makes a commit whose waiters were all told ready for use again.

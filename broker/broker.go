@@ -50,6 +50,7 @@ type Broker struct {
 	failure        atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
 	lastProducerID atomic.Uint64         // the last number in a producer's id
 	changing       atomic.Int32          // changes of the cluster under way
+	retentionRests atomic.Bool           // on some loop
 	inRounds       atomic.Bool           // requests wait for a round or are in one, so no loop may exit
 	unapplied      int                   // bytes that ApplyCommitted has posted since it waited for the loops
 }

@@ -16,6 +16,7 @@ import (
 
 const (
 	retentionEvery    = 2 * time.Second      // between retention checks
+	retentionRest     = 15                   // times as long, while there is no policy and nothing is written
 	retentionStep     = 5 * time.Millisecond // where there are so many topics that a check is taken in steps
 	retentionCommands = 1000                 // floors that one step moves, besides those of one more topic
 	retentionBytes    = 128 << 10            // that the commands of one step take at most
@@ -26,9 +27,10 @@ func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(re
 // retention applies the retention policies to a loop's partitions, on the leader. The next leader does the same, so a
 // floor that is lost with its batch is decided again.
 type retention struct {
-	loop   *Loop
-	timer  Timer
-	bucket uint32 // of keys, with which freeMemory goes on
+	loop    *Loop
+	timer   Timer
+	bucket  uint32 // of keys, with which freeMemory goes on
+	applied uint64 // the broker's index at the last check
 }
 
 func (r *retention) start(l *Loop) {
@@ -44,8 +46,31 @@ func (r *retention) retain(now int64) {
 	pause := l.broker.options.retentionEvery()
 	if !r.retainSome() || !relieved {
 		pause = int64(retentionStep)
+	} else if r.mayRest() {
+		pause *= retentionRest
 	}
 	l.SetTimer(&r.timer, now+pause, r.retain)
+}
+
+// mayRest reports that the checks have nothing to do before the next write, which calls wakeRetention.
+func (r *retention) mayRest() bool {
+	b := r.loop.broker
+	if b.options.Cluster != nil || b.Engine().HasRetention() || b.MayGrow() != nil {
+		return false
+	}
+	before := r.applied
+	if r.applied = b.Applied(); r.applied != before {
+		return false
+	}
+	b.retentionRests.Store(true)
+	return b.Applied() == before // a write that has not seen the flag
+}
+
+// wakeRetention is called after a frame was applied.
+func (b *Broker) wakeRetention() {
+	if b.retentionRests.Load() && b.retentionRests.Swap(false) {
+		postAll(b.loops, func(l *Loop) { l.retention.start(l) })
+	}
 }
 
 // retainSome moves some floors. It returns false if there are topics left to check.

@@ -156,5 +156,6 @@ func (st *store) writeCheckpoint(index uint64, payload []byte) bool {
 		return false
 	}
 	c.newest.Store(max(index, c.newest.Load()))
+	st.maintenance.Wake()
 	return true
 }

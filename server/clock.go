@@ -13,8 +13,21 @@ import (
 
 const (
 	clockFile         = "clock.json"
-	clockSaveInterval = 5 * time.Second // how often clockFile is saved, if its content has changed
+	clockSaveInterval = 5 * time.Second  // how often clockFile is saved, if its content has changed
+	clockRest         = 30 * time.Second // the same, while nothing is written and no retention depends on it
 )
+
+// watchClock keeps clockFile up to date until the store's lifetime ends.
+func (st *store) watchClock(b *broker.Broker) {
+	st.o.Clock.Poll(st.lifetime, clockSaveInterval, st.clockAlarm, func(time.Time) time.Duration {
+		b.SaveClockNotes()
+		if st.engine.HasRetention() {
+			return 0
+		}
+		return clockRest
+	})
+	b.SaveClockNotes()
+}
 
 func (st *store) loadClockNotes() (notes broker.ClockNotes) {
 	text, err := aof.ReadFile(st.o.FS, filepath.Join(st.o.Config.DataDir, clockFile))

@@ -15,6 +15,7 @@ import (
 	"ayder/backup/archive"
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 	"ayder/netpoll"
@@ -33,8 +34,9 @@ type store struct {
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
 	maintenance *maintenance.Maintainer
-	incomplete  bool   // messages were missing at the start
-	installed   uint64 // the index up to which this start has installed the leader's files, or 0
+	clockAlarm  clock.Alarm // of watchClock
+	incomplete  bool        // messages were missing at the start
+	installed   uint64      // the index up to which this start has installed the leader's files, or 0
 
 	archive  *archive.Writer // nil without a continuous backup
 	stopping atomic.Bool     // the node ends by Stop, not by a fault
@@ -68,7 +70,7 @@ func openStore(o *Options, slowLog *slow.Log) (*store, error) {
 
 func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	began, c, logger := time.Now(), &o.Config, o.Logger
-	st := &store{o: o, slow: slowLog, pools: make([]*aof.PoolSubmitter, c.Shards)}
+	st := &store{o: o, slow: slowLog, clockAlarm: clock.NewAlarm(), pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
@@ -95,7 +97,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 		LowMemory: c.Budget().Small(), KeepFrom: st.keepFrom, ColdBefore: st.coldBefore,
-		Slow: slowLog, OnCommit: func(ns int64, _ int) { slowLog.Wrote(ns) },
+		Slow: slowLog, OnCommit: st.wrote,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -198,6 +200,13 @@ func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
 	return st.log.NewWriter(pool, wake), nil
 }
 
+// wrote is called after each of the log's writes.
+func (st *store) wrote(tookNs int64, _ int) {
+	st.slow.Wrote(tookNs)
+	st.maintenance.Wake()
+	st.clockAlarm.Ring()
+}
+
 // newReader returns a reader of the log for one goroutine.
 func (st *store) newReader() broker.Reader { return st.log.NewReader() }
 
@@ -251,10 +260,7 @@ func (st *store) startBackground(b *broker.Broker) {
 		st.tasks.Go(func() { st.Checkpoint(st.installed) })
 	}
 	st.maintenance.Start(b)
-	st.tasks.Go(func() {
-		st.o.Clock.Every(st.lifetime, clockSaveInterval, func(time.Time) { b.SaveClockNotes() })
-		b.SaveClockNotes()
-	})
+	st.tasks.Go(func() { st.watchClock(b) })
 }
 
 // close makes a last checkpoint and closes the log, after the loops have stopped.

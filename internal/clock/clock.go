@@ -17,6 +17,33 @@ type Clock interface {
 	// Every calls f once in each period, one call at a time, and returns when ctx has ended and f has returned. The
 	// argument of f never decreases, and is only for comparing with that of other calls.
 	Every(ctx context.Context, period time.Duration, f func(now time.Time))
+	// Poll is Every for work that an idle server should not wake for. f returns for how long it can rest. That is
+	// ignored in a period in which the alarm has rung, and ends when it rings.
+	Poll(ctx context.Context, period time.Duration, alarm Alarm, f func(now time.Time) (rest time.Duration))
+}
+
+// Alarm ends the rest of one Poll. A nil one never rings.
+type Alarm chan struct{}
+
+// NewAlarm returns one that has not rung.
+func NewAlarm() Alarm { return make(Alarm, 1) }
+
+// Ring never blocks, and costs next to nothing if the alarm has rung already.
+func (a Alarm) Ring() {
+	select {
+	case a <- struct{}{}:
+	default:
+	}
+}
+
+// Reset reports whether the alarm has rung since the last call.
+func (a Alarm) Reset() bool {
+	select {
+	case <-a:
+		return true
+	default:
+		return false
+	}
 }
 
 // System is the machine's clock.
@@ -34,13 +61,31 @@ func (System) Read() (time.Time, time.Duration) {
 }
 
 // Every implements Clock. Calls that are missed, because f was slow or the machine was paused, are not made up for.
-func (System) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
-	for {
+func (s System) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
+	s.Poll(ctx, period, nil, func(now time.Time) time.Duration {
+		f(now)
+		return 0
+	})
+}
+
+// Poll implements Clock.
+func (System) Poll(ctx context.Context, period time.Duration, alarm Alarm, f func(now time.Time) time.Duration) {
+	for wait := period; ; {
+		var wake Alarm
+		if wait > period {
+			wake = alarm
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(period):
-			f(time.Now())
+		case <-wake:
+			wait = period
+		case <-time.After(wait):
+			rung := alarm.Reset()
+			wait = max(period, f(time.Now()))
+			if rung {
+				wait = period
+			}
 		}
 	}
 }

@@ -48,6 +48,20 @@ func (c *machineClock) Every(ctx context.Context, period time.Duration, f func(n
 	c.testClock.Every(ctx, period, func(now time.Time) { f(now.Add(skew)) })
 }
 
+func (c *machineClock) Poll(
+	ctx context.Context, period time.Duration, alarm clock.Alarm, f func(now time.Time) time.Duration,
+) {
+	var restsUntil time.Time
+	c.Every(ctx, period, func(now time.Time) {
+		if alarm.Reset() {
+			f(now)
+			restsUntil = now
+		} else if !now.Before(restsUntil) {
+			restsUntil = now.Add(f(now))
+		}
+	})
+}
+
 // job is one call of Every.
 type job struct {
 	ctx    context.Context

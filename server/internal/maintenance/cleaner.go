@@ -126,6 +126,15 @@ func (c *cleaner) tick(now time.Time) {
 	}
 }
 
+func (c *cleaner) rest() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.partitions) == 0 {
+		return restMax
+	}
+	return c.lastRound.Add(cleanBackoff).Sub(c.now)
+}
+
 // erase removes from the files all that compaction would, and names the topics that may still hold replaced messages.
 func (c *cleaner) erase(e *eraser) error {
 	c.mu.Lock()
@@ -384,6 +393,7 @@ func (c *cleaner) publish() map[record.Stream]*liveList {
 			}
 		}
 		c.lists.Store(now)
+		c.m.reclaimAlarm.Ring()
 		c.stats.listBytes.Store(uint64(c.listBytes))
 	}
 	c.changed = false

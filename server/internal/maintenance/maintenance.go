@@ -82,6 +82,8 @@ type Maintainer struct {
 	tasks    sync.WaitGroup
 	cleaner  *cleaner
 
+	reclaimAlarm, cleanAlarm clock.Alarm
+
 	passWanted  atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
 	offerFailed atomic.Bool                   // set by OfferFailed, taken by the scrubber
 
@@ -91,7 +93,7 @@ type Maintainer struct {
 
 // New returns a Maintainer that works from Start until lifetime ends. The engine must have replayed the log.
 func New(lifetime context.Context, o Options) *Maintainer {
-	m := &Maintainer{Options: o, lifetime: lifetime}
+	m := &Maintainer{Options: o, lifetime: lifetime, reclaimAlarm: clock.NewAlarm(), cleanAlarm: clock.NewAlarm()}
 	m.cleaner = newCleaner(m)
 	return m
 }
@@ -99,14 +101,40 @@ func New(lifetime context.Context, o Options) *Maintainer {
 // Start begins the goroutines of the reclaimer, the cleaner and the scrubber. It must precede Erase.
 func (m *Maintainer) Start(b Broker) {
 	m.broker = b
-	m.tasks.Go(func() { m.Clock.Every(m.lifetime, reclaimPollInterval, (&reclaimer{m: m}).tick) })
+	m.tasks.Go(func() { m.poll(reclaimPollInterval, m.reclaimAlarm, &reclaimer{m: m}) })
 	m.tasks.Go(func() {
-		m.Clock.Every(m.lifetime, cleanPollInterval, m.cleaner.tick)
+		m.poll(cleanPollInterval, m.cleanAlarm, m.cleaner)
 		m.cleaner.mu.Lock()
 		defer m.cleaner.mu.Unlock()
 		_ = m.cleaner.saveProgress() // the next start does without them
 	})
-	m.tasks.Go(func() { m.Clock.Every(m.lifetime, scrubPollInterval, (&scrubber{m: m}).tick) })
+	m.tasks.Go(func() { m.poll(scrubPollInterval, nil, &scrubber{m: m}) })
+}
+
+// restMax bounds how late a job notices what rings no alarm, such as a disk that has been found full.
+const restMax = 30 * time.Second
+
+// job is periodic work. After a tick, rest is how long it has nothing to do unless Wake is called.
+type job interface {
+	tick(now time.Time)
+	rest() time.Duration
+}
+
+// poll runs a job until the lifetime ends. On a cluster node it never rests, because Raft wakes all the time anyway.
+func (m *Maintainer) poll(period time.Duration, alarm clock.Alarm, j job) {
+	m.Clock.Poll(m.lifetime, period, alarm, func(now time.Time) time.Duration {
+		j.tick(now)
+		if m.Cluster != nil || m.Log.Full() {
+			return 0
+		}
+		return min(j.rest(), restMax)
+	})
+}
+
+// Wake says that the log or its checkpoints have changed. It does not block.
+func (m *Maintainer) Wake() {
+	m.reclaimAlarm.Ring()
+	m.cleanAlarm.Ring()
 }
 
 // Stop aborts any rewrite, and waits for the goroutines. The lifetime must have ended.

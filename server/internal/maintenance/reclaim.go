@@ -65,6 +65,7 @@ type progress struct{ freed, applied, sealed, checkpoint uint64 }
 // that pass.
 func (m *Maintainer) Reclaim() <-chan struct{} {
 	m.cleaner.thorough.Store(true)
+	defer m.Wake()
 	for {
 		if done := m.passWanted.Load(); done != nil {
 			return *done
@@ -94,8 +95,7 @@ func (r *reclaimer) tick(now time.Time) {
 		r.endPass(r.fullDiskPass())
 		return
 	}
-	freed, applied, c := r.m.Engine.Freed()+lists.version, r.m.Node.Applied(), r.m.Node.Checkpoints()
-	at := progress{freed, applied, c.Sealed, c.Newest}
+	at := r.progress(lists)
 	if !r.lastPass.IsZero() && (at == r.idleAt || (at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval)) {
 		return
 	}
@@ -108,6 +108,22 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	r.lastPass = now.Add(time.Since(began))
 	r.endPass(err)
+}
+
+func (r *reclaimer) rest() time.Duration {
+	rest := restMax
+	if r.idleAt != r.progress(r.m.cleaner.lists.Load()) {
+		rest = r.lastPass.Add(reclaimInterval).Sub(r.now)
+	}
+	if r.m.CompressAfter != 0 {
+		rest = min(rest, r.compressAt.Sub(r.now))
+	}
+	return rest
+}
+
+func (r *reclaimer) progress(lists *liveLists) progress {
+	freed, applied, c := r.m.Engine.Freed()+lists.version, r.m.Node.Applied(), r.m.Node.Checkpoints()
+	return progress{freed, applied, c.Sealed, c.Newest}
 }
 
 // normalPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.

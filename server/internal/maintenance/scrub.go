@@ -31,6 +31,7 @@ type scrubber struct {
 	segments    []uint64  // of the round, by first index
 	done        int       // how many of them
 	dueAtOnce   int
+	behind      bool      // the last tick has left some that were due
 	pausedUntil time.Time // no read begins before
 }
 
@@ -49,6 +50,7 @@ func (s *scrubber) tick(now time.Time) {
 		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
 	}
 	due := s.dueAtOnce + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubPeriod))
+	s.behind = true
 	for s.done < min(due, len(s.segments)) {
 		if !s.pausedUntil.Before(now) || s.m.lifetime.Err() != nil {
 			return
@@ -58,9 +60,17 @@ func (s *scrubber) tick(now time.Time) {
 		s.done++
 		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
 	}
+	s.behind = false
 	if s.pausedUntil.Before(now) {
 		s.pausedUntil = now // time in which nothing was due is not saved up
 	}
+}
+
+func (s *scrubber) rest() time.Duration {
+	if s.behind {
+		return 0
+	}
+	return scrubPeriod / time.Duration(len(s.segments)+1)
 }
 
 // verify reads a segment. The log itself reports and marks a damaged one.
