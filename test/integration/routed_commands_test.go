@@ -94,6 +94,7 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 		{"runner list --all-clusters", "", `"cluster":"a"`},
 		{"link delete a.l"},
 		{"schedule delete a.s"},
+		{"schedule delete any --cluster a"}, // or it would fail without its topic, and the status with it
 		{"topic grow a.t 2"},
 		{"topic retention a.t --ttl 1d"},
 		{"topic compact a.new"},
