@@ -145,7 +145,8 @@ func (v *Survey) judgeVersions(l *List) {
 
 // hasLeader reports whether a node knows who leads, even if that one could not be asked.
 func (v *Survey) hasLeader() bool {
-	return slices.ContainsFunc(v.Nodes, func(n *Node) bool { return n.Status != nil && n.Status.Leader != nil })
+	knows := func(n *Node) bool { return n.Status != nil && n.Status.Leader != nil }
+	return knows(&v.first) || slices.ContainsFunc(v.Nodes, knows)
 }
 
 // judgeLeadership says why nobody leads, if that is so.

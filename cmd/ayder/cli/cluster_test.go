@@ -251,6 +251,18 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 	}
 }
 
+// Behind NAT, or over TLS without https_port, only the given address leads to a node.
+func TestClusterStatusBelievesTheOnlyNodeThatItReaches(t *testing.T) {
+	all := stage(t)
+	for _, n := range all {
+		n.self["http_addr"] = ""
+	}
+	out, code := run(t, all[1].URL, "cluster", "status", "--timeout", "1m")
+	if code != 1 || strings.Contains(out, "no leader") {
+		t.Errorf("exit status %d:\n%s", code, out)
+	}
+}
+
 // Each node of these answers when both others have been asked.
 func TestClusterStatusAsksAllNodesAtATime(t *testing.T) {
 	all := stage(t)
