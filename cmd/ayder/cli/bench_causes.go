@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ayder/internal/health"
+	"ayder/internal/slow"
 )
 
 // benchNode is what one node says about its slow requests during a run, those of other clients included.
@@ -23,27 +24,12 @@ type benchNode struct {
 	Unknown     string       `json:"unknown,omitempty"` // why there are no causes
 
 	client *client
-	before benchSlowLog
+	before slow.Report
 }
 
 type benchCause struct {
-	Cause     string `json:"cause"`
-	Count     int64  `json:"count"`
-	LongestUs int64  `json:"longest_us,omitempty"` // of the entries that the node still has
-	Meaning   string `json:"meaning"`
-	Advice    string `json:"advice"`
-}
-
-// benchSlowLog is the response of /admin/slow.
-type benchSlowLog struct {
-	SlowAfterUs int64 `json:"slow_after_us"`
-	NowMs       int64 `json:"now_ms"`
-	Causes      []benchCause
-	Slow        []struct {
-		AtMs    int64 `json:"at_ms"`
-		TotalUs int64 `json:"total_us"`
-		Cause   string
-	}
+	slow.CauseTotal
+	LongestUs int64 `json:"longest_us,omitempty"` // of the entries that the node still has
 }
 
 type benchNodes []*benchNode
@@ -98,7 +84,7 @@ func (nodes benchNodes) each(f func(*benchNode)) {
 	asked.Wait()
 }
 
-func (n *benchNode) read(ctx context.Context) (log benchSlowLog) {
+func (n *benchNode) read(ctx context.Context) (log slow.Report) {
 	ctx, cancel := context.WithTimeout(ctx, health.NodeTimeout)
 	defer cancel()
 	if err := n.client.fetch(ctx, getCall("/admin/slow", nil), &log); err != nil {
@@ -130,21 +116,25 @@ func (nodes benchNodes) finish(ctx context.Context) {
 	})
 }
 
-func (n *benchNode) subtract(after benchSlowLog) {
+func (n *benchNode) subtract(after slow.Report) {
 	causes := []benchCause{}
-	for _, c := range after.Causes {
-		if i := slices.IndexFunc(n.before.Causes, func(old benchCause) bool { return old.Cause == c.Cause }); i >= 0 {
-			c.Count -= n.before.Causes[i].Count
+	before := map[string]uint64{}
+	for _, c := range n.before.Causes {
+		before[c.Cause] = c.Count
+	}
+	for _, total := range after.Causes {
+		c := benchCause{CauseTotal: total}
+		if c.Count < before[c.Cause] {
+			n.Unknown = "it has restarted during the run"
+			return
 		}
+		c.Count -= before[c.Cause]
 		for _, entry := range after.Slow {
 			if entry.Cause == c.Cause && entry.AtMs >= n.before.NowMs {
 				c.LongestUs = max(c.LongestUs, entry.TotalUs)
 			}
 		}
-		if c.Count < 0 {
-			n.Unknown = "it has restarted during the run"
-			return
-		} else if c.Count > 0 {
+		if c.Count > 0 {
 			causes = append(causes, c)
 		}
 	}

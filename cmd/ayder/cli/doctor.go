@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ayder/internal/health"
+	"ayder/internal/slow"
 )
 
 // examination is what doctor has learnt of one node besides its problems. What it could not see is null.
@@ -27,27 +28,10 @@ type examination struct {
 
 // slowCause sums up a node's recent slow requests that have one cause.
 type slowCause struct {
-	Cause     string `json:"cause"`
-	Count     uint64 `json:"count"`
+	slow.CauseTotal
 	SlowestUs int64  `json:"slowest_us"`
 	Route     string `json:"route"` // of the slowest
 	LastAgoMs int64  `json:"last_ago_ms"`
-	Meaning   string `json:"meaning"`
-	Advice    string `json:"advice"`
-}
-
-// slowLog is GET /admin/slow.
-type slowLog struct {
-	SlowAfterUs int64       `json:"slow_after_us"`
-	NowMs       int64       `json:"now_ms"`
-	Causes      []slowCause `json:"causes"`
-	Slow        []struct {
-		AtMs    int64  `json:"at_ms"`
-		Route   string `json:"route"`
-		TotalUs int64  `json:"total_us"`
-		Count   uint64 `json:"count"`
-		Cause   string `json:"cause"`
-	} `json:"slow"`
 }
 
 func doctor(f *pflag.FlagSet) func(*session, []string) error {
@@ -103,9 +87,9 @@ func (s *session) examine(n *health.Node, timeout, since time.Duration) examinat
 		}
 		return err == nil
 	}
-	var log slowLog
+	var log slow.Report
 	if see("slow requests", "/admin/slow", &log) {
-		e.Slow, e.slowAfter = log.recent(since), time.Duration(log.SlowAfterUs)*time.Microsecond
+		e.Slow, e.slowAfter = recentCauses(&log, since), time.Duration(log.SlowAfterUs)*time.Microsecond
 	}
 	var host struct{ Findings []health.Finding }
 	if see("the host", "/admin/host", &host) {
@@ -114,11 +98,12 @@ func (s *session) examine(n *health.Node, timeout, since time.Duration) examinat
 	return e
 }
 
-// recent goes by the server's clock, and puts the commonest cause first.
-func (l *slowLog) recent(since time.Duration) []slowCause {
+// recentCauses goes by the server's clock, and puts the commonest cause first.
+func recentCauses(l *slow.Report, since time.Duration) []slowCause {
 	causes := []slowCause{}
-	for _, c := range l.Causes {
-		c.Count, c.LastAgoMs = 0, since.Milliseconds()
+	for _, total := range l.Causes {
+		c := slowCause{CauseTotal: total, LastAgoMs: since.Milliseconds()}
+		c.Count = 0
 		for _, entry := range l.Slow {
 			if ago := max(l.NowMs-entry.AtMs, 0); entry.Cause == c.Cause && ago <= since.Milliseconds() {
 				c.Count, c.LastAgoMs = c.Count+entry.Count, min(c.LastAgoMs, ago)
