@@ -166,18 +166,19 @@ func (b *Broker) noSpaceReason(st *Status) string {
 
 // LoopTrouble is what only the loops know to be wrong.
 type LoopTrouble struct {
-	CommitWait      time.Duration    // of the oldest batch that the log has not committed
-	FailedPipelines []FailedPipeline // of all tokens, by name; see Call.CanSee
+	CommitWait time.Duration     // of the oldest batch that the log has not committed
+	Pipelines  []StoppedPipeline // of all tokens, by name; see Call.CanSee
 }
 
-// FailedPipeline is a pipeline that has stopped on this node.
-type FailedPipeline struct {
+// StoppedPipeline is a pipeline that has failed on this node, or waits for something other than a message.
+type StoppedPipeline struct {
 	*engine.Pipeline
 	Reason string
+	Failed bool // it will not go on by itself
 }
 
 // CanSee reports whether the token may know of a pipeline.
-func (c *Call) CanSee(p FailedPipeline) bool {
+func (c *Call) CanSee(p StoppedPipeline) bool {
 	return !c.HasPrefix() || c.canAccessPipeline(p.Pipeline)
 }
 
@@ -191,12 +192,12 @@ func (b *Broker) LoopTrouble() (t LoopTrouble) {
 		select {
 		case part := <-parts:
 			t.CommitWait = max(t.CommitWait, part.CommitWait)
-			t.FailedPipelines = append(t.FailedPipelines, part.FailedPipelines...)
+			t.Pipelines = append(t.Pipelines, part.Pipelines...)
 		case <-b.lifetime.Done():
 		}
 	}
-	byName := func(a, b FailedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
-	slices.SortFunc(t.FailedPipelines, byName)
+	byName := func(a, b StoppedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
+	slices.SortFunc(t.Pipelines, byName)
 	return t
 }
 
@@ -205,8 +206,8 @@ func (l *Loop) trouble() (t LoopTrouble) {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}
 	for id, p := range l.pipelines.running {
-		if of := l.engine.PipelineByID(id); of != nil && p.state == stateFailed {
-			t.FailedPipelines = append(t.FailedPipelines, FailedPipeline{of, p.reason})
+		if of := l.engine.PipelineByID(id); of != nil && p.reason != "" {
+			t.Pipelines = append(t.Pipelines, StoppedPipeline{of, p.reason, p.state == stateFailed})
 		}
 	}
 	return t

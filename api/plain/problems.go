@@ -178,7 +178,7 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 		} else if loops.CommitWait >= commitWaitMax {
 			stalled(fmt.Sprintf("a write has been waiting for its commit for %v", loops.CommitWait.Round(time.Second)))
 		}
-		r.addPipelines(own, loops.FailedPipelines)
+		r.addPipelines(own, loops.Pipelines)
 	})
 	r.addRunners(own)
 	if s.Problems != nil {
@@ -187,15 +187,19 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 	return health.Report{Status: s.status(self), NotReady: b.NotReadyReason(), Own: own}, nil
 }
 
-func (r *Request) addPipelines(l *health.List, failed []broker.FailedPipeline) {
-	for _, p := range failed {
-		if r.CanSee(p) {
-			name := p.Spec().Name
-			l.Add(health.Problem{
-				Kind: health.Pipeline, Subject: name, Reason: "the pipeline " + name + " has failed: " + p.Reason,
-				Advice: "remove the cause, then delete the pipeline and create it again",
-			})
+func (r *Request) addPipelines(l *health.List, stopped []broker.StoppedPipeline) {
+	for _, p := range stopped {
+		if !r.CanSee(p) {
+			continue
 		}
+		name, state, advice := p.Spec().Name, "is held up", "remove the cause; the pipeline then goes on by itself"
+		if p.Failed {
+			state, advice = "has failed", "remove the cause, then delete the pipeline and create it again"
+		}
+		l.Add(health.Problem{
+			Kind: health.Pipeline, Subject: name, Advice: advice,
+			Reason: fmt.Sprintf("the pipeline %s %s: %s", name, state, p.Reason),
+		})
 	}
 }
 

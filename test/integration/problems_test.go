@@ -113,6 +113,19 @@ func TestProblemsOfASingleNode(t *testing.T) {
 	awaitProblemMetric(t, s.Addr, health.LogStopped)
 }
 
+func TestAPipelineThatIsHeldUpIsAProblem(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"in"}`)
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"out","compact":true}`)
+	c.MustDo(t, "POST", "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"in"}},"into":"out"}`)
+	c.MustProduce(t, "in", 0, []byte(`{"a":1}`))
+	awaitProblems(t, s.Addr, "pipeline single the pipeline copy is held up: a row has no key")
+	c.MustDo(t, "POST", "/broker/topics/out/compaction", `{"compact":false}`)
+	awaitProblems(t, s.Addr)
+}
+
 func TestABackupThatHangsIsAProblem(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Args: []string{"--backup-to", servertest.BackupDir}})
