@@ -37,7 +37,7 @@ type Leader struct {
 }
 
 // KnowsDisk reports that DiskFree means something.
-func (s *Status) KnowsDisk() bool { return s.DiskFree > 0 || s.DiskFull }
+func (s *Status) KnowsDisk() bool { return s.DiskFree > 0 || s.DiskSize > 0 || s.DiskFull }
 
 func (s *Status) correction() time.Duration {
 	return time.Duration(s.ClockCorrection) * time.Millisecond

@@ -251,6 +251,13 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 	}
 }
 
+func TestClusterStatusShowsADiskWithNothingFree(t *testing.T) {
+	all := stage(t)
+	all[2].says["disk_free_bytes"], all[2].says["disk_size_bytes"] = 0, 1<<30
+	out, code := run(t, all[0].URL, "cluster", "status", "--timeout", "1m")
+	mustShow(t, out, code, 1, " 0.0 GiB ")
+}
+
 // Behind NAT, or over TLS without https_port, only the given address leads to a node.
 func TestClusterStatusBelievesTheOnlyNodeThatItReaches(t *testing.T) {
 	all := stage(t)
