@@ -87,9 +87,14 @@ func (d *diskWatch) check(n *Node) {
 	durable, now := n.o.Log.Durable(), n.runningTime()
 	if d.since.IsZero() || durable != d.durable || n.o.Log.LastIndex() == durable {
 		*d = diskWatch{durable: durable, since: now}
+		n.diskHung.Store(0)
 		return
 	}
-	switch stuck := now.Sub(d.since); {
+	stuck := now.Sub(d.since)
+	if stuck > diskHangsTransfer {
+		n.diskHung.Store(int64(stuck))
+	}
+	switch {
 	case stuck > diskHangsExit:
 		n.fatal(fmt.Errorf("no write has reached the disk for %v", stuck.Round(time.Second)))
 	case stuck > diskHangsTransfer && !d.moved && n.Leading():
@@ -102,3 +107,6 @@ func (d *diskWatch) check(n *Node) {
 		}
 	}
 }
+
+// DiskHung is for how long no write has reached the disk, or 0 while that is too short to be a fault.
+func (n *Node) DiskHung() time.Duration { return time.Duration(n.diskHung.Load()) }

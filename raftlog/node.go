@@ -60,6 +60,7 @@ type Node struct {
 	applied  atomic.Uint64
 	caughtUp atomic.Bool
 	ticks    atomic.Int64 // of the monitor
+	diskHung atomic.Int64 // see DiskHung
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier
 	stopping atomic.Bool   // stop is closed, or is being

@@ -85,7 +85,7 @@ func (st *store) archiveMetrics() *metrics.Backup {
 	s := &st.archive.Stats
 	return &metrics.Backup{
 		Age: max(0, st.o.Clock.Now().Sub(time.UnixMilli(s.FreshMs.Load()))), Every: st.o.Config.Backup.Every,
-		Index: s.Index.Load(), Failing: s.Failing.Load(), Requests: s.Requests.Load(), Bytes: s.Bytes.Load(),
+		Index: s.Index.Load(), Failing: s.Failing(), Requests: s.Requests.Load(), Bytes: s.Bytes.Load(),
 	}
 }
 

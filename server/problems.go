@@ -25,6 +25,13 @@ func (s *Server) problems(l *health.List, details bool) {
 			Advice: "delete keys, topics or jobs, or give the server more memory (--memory-limit)",
 		})
 	}
+	if cl := s.store.cluster; cl != nil && cl.DiskHung() > 0 { // its commits need not wait, if the others have them
+		l.Add(health.Problem{
+			Kind:   health.Stalled,
+			Reason: fmt.Sprintf("no write has reached its disk for %v", cl.DiskHung().Round(time.Second)),
+			Advice: "check the disk (dmesg, iostat); the node stops if this lasts ten seconds",
+		})
+	}
 	for _, c := range s.secrets.inForce() {
 		left, tense := c.NotAfter.Sub(s.o.Clock.Now()), "expires"
 		if left <= 0 {

@@ -30,7 +30,7 @@ func (r *rig) rot() {
 func (r *rig) failing(why string) {
 	r.Helper()
 	r.w.Round(r.Context())
-	if !r.w.Stats.Failing.Load() || !strings.Contains(r.said.String(), why) {
+	if !r.w.Stats.Failing() || !strings.Contains(r.said.String(), why) {
 		r.Fatalf("want a failure with %q:\n%s", why, &r.said)
 	}
 }

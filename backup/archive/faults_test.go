@@ -74,7 +74,7 @@ func everyState(r *rig, seed uint64) {
 		return fault == "error", fault != "error"
 	}
 	r.story(func() {
-		for try := 0; try == 0 || r.w.Stats.Failing.Load(); try++ {
+		for try := 0; try == 0 || r.w.Stats.Failing(); try++ {
 			r.store.mu.Lock()
 			if dead {
 				dead = false

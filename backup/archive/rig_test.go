@@ -167,7 +167,7 @@ func (r *rig) round() {
 	r.Helper()
 	index := r.index()
 	r.w.Round(r.Context())
-	if r.w.Stats.Failing.Load() || r.w.Stats.Index.Load() < index {
+	if r.w.Stats.Failing() || r.w.Stats.Index.Load() < index {
 		r.Fatalf("the archive has index %d of %d:\n%s", r.w.Stats.Index.Load(), index, &r.said)
 	}
 }
@@ -177,7 +177,7 @@ func (r *rig) refused(why string) {
 	r.Helper()
 	before := maps.Clone(r.store.objects)
 	r.w.Round(r.Context())
-	if !r.w.Stats.Failing.Load() || !strings.Contains(r.said.String(), why) {
+	if !r.w.Stats.Failing() || !strings.Contains(r.said.String(), why) {
 		r.Fatalf("want a failure with %q:\n%s", why, &r.said)
 	}
 	if !maps.EqualFunc(before, r.store.objects, bytes.Equal) {

@@ -45,10 +45,12 @@ type Options struct {
 type Stats struct {
 	FreshMs         atomic.Int64 // when the archive last had every write; at first, the start
 	Index           atomic.Uint64
-	Failing         atomic.Bool
 	Failure         atomic.Pointer[Failure] // why it is failing, or nil
 	Requests, Bytes atomic.Uint64           // a listing counts once; bytes that were uploaded
 }
+
+// Failing reports that the last round has failed.
+func (s *Stats) Failing() bool { return s.Failure.Load() != nil }
 
 // Failure is why a round has failed.
 type Failure struct {
@@ -118,7 +120,6 @@ func (w *Writer) run(ctx context.Context, maintain bool) {
 		failure = &Failure{Reason: text, Final: w.stopped}
 	}
 	w.Stats.Failure.Store(failure)
-	w.Stats.Failing.Store(err != nil)
 	switch {
 	case w.stopped:
 		w.o.Logger.Error("the backup has stopped: restore from that destination, or give --backup-to an empty one",

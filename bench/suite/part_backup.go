@@ -145,7 +145,7 @@ func simulateDay(l *lab, scratch, name string, every, messages int) error {
 		}
 		now = now.Add(backupEvery)
 		w.Round(l.ctx)
-		if err != nil || w.Stats.Failing.Load() || l.ctx.Err() != nil {
+		if err != nil || w.Stats.Failing() || l.ctx.Err() != nil {
 			return errors.Join(fmt.Errorf("the %s day ends at interval %d", name, i), err)
 		}
 	}

@@ -173,3 +173,17 @@ func TestADiskThatHangsIsAProblem(t *testing.T) {
 	end()
 	awaitProblems(t, s.Addr)
 }
+
+func TestAFollowersDiskThatHangsIsAProblem(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{})
+	follower, thaw := c.Follower(), make(chan struct{})
+	end := sync.OnceFunc(func() { close(thaw) })
+	defer end()
+	c.Machine(follower).Disk().Pace(func(int) { <-thaw })
+	c.Produce("t", 0, []byte("x"))
+	awaitProblems(t, c.Leader().Addr(), "stalled "+follower.ID+" no write has reached its disk")
+	end()
+	awaitProblems(t, follower.Addr())
+}
