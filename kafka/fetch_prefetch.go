@@ -76,6 +76,7 @@ func (a *prefetch) tryServe(f *fetch) bool {
 		a.conn.loop.broker.StopTimer(&a.expiry)
 		binary.BigEndian.PutUint32(a.answer[sizeBytes:], uint32(f.header.correlation))
 		f.memory.Release()
+		a.life = f.life
 		a.conclude(a.answer)
 		a.prefetchNext(f)
 	default:
