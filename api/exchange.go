@@ -95,6 +95,7 @@ func (l *loop) execute(x *exchange) {
 // serve runs a request on this loop.
 func (l *loop) serve(x *exchange) {
 	if x.behindForwardedWrites(l) {
+		x.queued = slow.ForLog
 		l.joinForwardQueue(x)
 	} else {
 		l.broker.Run(x)

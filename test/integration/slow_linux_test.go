@@ -238,6 +238,26 @@ func TestTimeBeforeReadingCounts(t *testing.T) {
 	})
 }
 
+// Writes that are pipelined to several loops wait for the commits of those before them.
+func TestPipelinedWritesWaitForTheDiskToo(t *testing.T) {
+	t.Parallel()
+	n := newSlowNode(t, servertest.Start(t, servertest.Options{Args: []string{"--loops=4", "--shards=4"}}))
+	testkit.Must(t, n.client.CreateTopic("four", 4))
+	var writes []byte
+	for i := range 4 {
+		target := fmt.Sprint("/broker/topics/four/produce?partition=", i)
+		writes = n.client.AppendRequest(writes, "POST", target, []byte("x"))
+	}
+	n.names(slow.Disk, produceRoute, func() {
+		withSlowDisks(func() {
+			testkit.Must(t, n.client.Send(writes))
+			for range 4 {
+				n.receive()
+			}
+		}, n.server)
+	})
+}
+
 func fetchAt(offset int64, wait time.Duration) kmsg.Request {
 	partitions := []kmsg.FetchRequestTopicPartition{
 		{CurrentLeaderEpoch: -1, FetchOffset: offset, PartitionMaxBytes: 1 << 20},
