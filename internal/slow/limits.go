@@ -23,6 +23,9 @@ const (
 	// for a shorter one.
 	stallNsMin, stallNsMax = int64(2 * time.Millisecond), int64(25 * time.Millisecond)
 
+	// quotaPeriodNsMax is the longest period that the kernel allows for a CPU quota.
+	quotaPeriodNsMax = int64(time.Second)
+
 	// judgeDelayNs is how long a request waits to be judged. A loop reports a stall only at the end of its turn, and
 	// the collector tells of a collection only when that is over.
 	judgeDelayNs = int64(100 * time.Millisecond)

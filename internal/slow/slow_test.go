@@ -111,6 +111,14 @@ func TestCauses(t *testing.T) {
 			r.wrote(100, 200)
 			r.throttled = 95 * time.Millisecond
 		}, CPU, CPU},
+		{"a quota has stopped it an hour before", spending(commit, 3600_100, 3600_200), func(r *rig) {
+			r.throttled = 5 * time.Minute
+			r.wrote(3600_100, 3600_200)
+		}, Disk, Disk},
+		{"a quota stops it after a quiet hour", spending(commit, 3600_100, 3600_200), func(r *rig) {
+			r.throttled = 95 * time.Millisecond
+			r.wrote(3600_100, 3600_200)
+		}, CPU, CPU},
 		{"a long turn", in(unread), func(r *rig) { r.stall(90, 200, BusyLoop) }, BusyLoop, BusyLoop},
 		{"a blocked loop", in(commit), func(r *rig) { r.stall(100, 200, Unknown) }, Unknown, Unknown},
 		{"the collector has the cores", in(commit), func(r *rig) {
@@ -135,7 +143,15 @@ func TestCauses(t *testing.T) {
 		{"no leader", queued(ForLeader), func(*rig) {}, Election, Election},
 		{"forwarded", forwarded, func(r *rig) { r.wrote(100, 200) }, Leader, Leader},
 		{"forwarded to a leader that is replaced", forwarded, func(r *rig) { r.elected(190) }, Election, Election},
-		{"the leader gives up on its followers", in(commit), func(r *rig) { r.elected(200) }, Overload, Follower},
+		{"the leader gives up on its followers", in(commit), func(r *rig) {
+			r.wrote(100, 101)
+			r.elected(200)
+		}, Overload, Follower},
+		{"it is refused after a handover", in(commit), func(r *rig) { r.elected(200) }, Overload, Election},
+		{"it is written once the leader has changed", in(commit), func(r *rig) {
+			r.elected(195)
+			r.wrote(196, 197)
+		}, Overload, Election},
 	} {
 		for replicated, want := range map[bool]Cause{false: c.one, true: c.three} {
 			r := newRig(replicated)

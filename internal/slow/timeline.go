@@ -2,6 +2,7 @@ package slow
 
 import (
 	"cmp"
+	"runtime"
 	"slices"
 )
 
@@ -51,10 +52,22 @@ func (l *Log) noteThrottling() {
 	before := l.o.Now()
 	total := int64(l.o.Throttled())
 	now := l.o.Now() // the quota may have run out during the reading
-	if lost := total - l.throttledNs; lost >= l.stallNs {
+	if lost := total - l.throttledNs; lost >= l.stallNs && l.isRecent(lost, now) {
 		l.note(event{span: span{max(now-lost, l.throttledAt), now}, cause: CPU, quota: true})
 	}
 	l.throttledNs, l.throttledAt = total, before
+}
+
+// isRecent reports whether the pending requests can have met the time that a quota has cost. While none is slow, nobody
+// reads the total, so it may have grown long ago. It adds up the times of all cores.
+func (l *Log) isRecent(lostNs, now int64) bool {
+	if now-l.throttledAt <= quotaPeriodNsMax {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	cores := int64(runtime.GOMAXPROCS(0))
+	return slices.ContainsFunc(l.pending, func(g group) bool { return lostNs <= cores*(now-g.Arrived) })
 }
 
 // writeAfter returns the first write that began at or after a time, or zero if it is forgotten. One that has not ended
