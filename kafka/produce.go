@@ -67,6 +67,8 @@ type write struct {
 	concern   broker.Concern
 	offset    uint64
 	err       error
+	kept      bool  // it has had to wait before it was placed,
+	placedAt  int64 // until then
 }
 
 // buffer is memory for a large request.
@@ -318,8 +320,12 @@ func (w *write) find() *engine.Partition {
 
 // Begin, Try, Refuse, Keep and Abandon implement broker.Task.
 func (w *write) Begin(*broker.Loop) (*broker.Request, error) { return &w.request, w.err }
-func (w *write) Keep(*broker.Loop) broker.ParkedTask         { return broker.ParkedTask{Task: w} }
 func (w *write) Abandon(*broker.Loop, bool) bool             { return false }
+
+func (w *write) Keep(*broker.Loop) broker.ParkedTask {
+	w.kept = true
+	return broker.ParkedTask{Task: w}
+}
 
 func (w *write) Try(l *broker.Loop) (err error) {
 	var batch *record.Batch
@@ -345,6 +351,7 @@ func (w *write) Refuse(_ *broker.Loop, err error, after *record.Batch) {
 // conclude counts the write as placed, and as finished now or, if it waits, once its concern is met.
 func (w *write) conclude(batch *record.Batch, waits bool) {
 	p, l := w.produce, w.loop
+	w.placedAt = l.net.Now()
 	if !waits {
 		p.placed(l)
 		p.committed(l)
@@ -458,7 +465,7 @@ func (p *produce) finish() {
 	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
 		c.pending[n].answer()
-		c.recordIfSlow(kmsg.Produce, &c.pending[n].life)
+		c.recordIfSlow(kmsg.Produce, c.pending[n].lifeAtEnd())
 		c.pending[n].recycle()
 		c.net.Hold(-1)
 	}

@@ -24,6 +24,16 @@ func (h *header) life() slow.Request {
 	return slow.Request{Arrived: h.arrived, Read: h.read, Complete: h.began, Started: h.began}
 }
 
+// lifeAtEnd is for a request that is answered. The time for which a write has waited to be placed is not its commit's.
+func (p *produce) lifeAtEnd() *slow.Request {
+	for i := range p.writes {
+		if w := &p.writes[i]; w.kept && w.placedAt > p.life.Started {
+			p.life.Queued, p.life.Started, p.life.Appended = slow.ForLog, w.placedAt, w.placedAt
+		}
+	}
+	return &p.life
+}
+
 // recordIfSlow is called when a request is answered. A commit that r has begun and not ended ends now.
 func (c *conn) recordIfSlow(key kmsg.Key, r *slow.Request) {
 	now, slowLog := netpoll.Now(), c.loop.broker.Slow()

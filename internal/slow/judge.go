@@ -32,8 +32,7 @@ func (l *Log) explain(g *group, st stage, s span, timeline []event, all *shares)
 		case !e.overlaps(s):
 		case e.cause == Election:
 			// A leader that has lost its majority ends its commits by stepping down, and its followers are the cause.
-			// They are not for a request that it had yet to write.
-			if st == queue || otherwise == Leader || (st == commit && e.to <= g.write.to) {
+			if st == queue || otherwise == Leader {
 				otherwise = Election
 			}
 		case e.cause == Disk:

@@ -147,11 +147,8 @@ func TestCauses(t *testing.T) {
 			r.wrote(100, 101)
 			r.elected(200)
 		}, Overload, Follower},
-		{"it is refused after a handover", in(commit), func(r *rig) { r.elected(200) }, Overload, Election},
-		{"it is written once the leader has changed", in(commit), func(r *rig) {
-			r.elected(195)
-			r.wrote(196, 197)
-		}, Overload, Election},
+		{"it gives up before this one's batch", in(commit), func(r *rig) { r.elected(200) }, Overload, Follower},
+		{"it waits for a new leader to serve", queued(ForLog), func(r *rig) { r.elected(195) }, Election, Election},
 	} {
 		for replicated, want := range map[bool]Cause{false: c.one, true: c.three} {
 			r := newRig(replicated)
