@@ -14,6 +14,7 @@ import (
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 )
 
 // restoreProgress is the time between two lines in the log during a restore.
@@ -65,9 +66,15 @@ func (st *store) startArchiving(a *archive.Archive) {
 	st.tasks.Go(func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with its policy
 		background()
-		st.archive.Round(st.lifetime)
-		st.o.Clock.Every(st.lifetime, c.Backup.Every, func(time.Time) { st.archive.Round(st.lifetime) })
+		st.archiveRound()
+		st.o.Clock.Every(st.lifetime, c.Backup.Every, func(time.Time) { st.archiveRound() })
 	})
+}
+
+// archiveRound counts as housekeeping throughout, because its writes may go to the log's own disk.
+func (st *store) archiveRound() {
+	defer st.slow.Begin(slow.Backup).End()
+	st.archive.Round(st.lifetime)
 }
 
 // flushArchive uploads the last writes at a clean stop.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -359,4 +360,24 @@ func TestAbandonedWritesAreNotCarriedOut(t *testing.T) {
 			}
 		}
 	})
+}
+
+// It is by writing that a backup slows a disk down which it shares with the log.
+func TestBackupIsNamedWhileItWrites(t *testing.T) {
+	t.Parallel()
+	s := servertest.New(t, servertest.Options{Args: []string{"--backup-to", servertest.BackupDir}})
+	writing, released := make(chan struct{}), make(chan struct{})
+	defer close(released)
+	begun := sync.OnceFunc(func() { close(writing) })
+	s.BackupDisk().Pace(func(int) {
+		begun()
+		<-released
+	})
+	s.Start()
+	<-writing
+	n := newSlowNode(t, s)
+	e := n.names(slow.Disk, produceRoute, func() { withSlowDisks(n.produce, s) })
+	if !slices.Contains(e.Housekeeping, "backup") {
+		t.Errorf("housekeeping is %q", e.Housekeeping)
+	}
 }
