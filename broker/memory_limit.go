@@ -14,6 +14,7 @@ import (
 // MayGrow returns problem.MemoryFull if nothing may be stored that stays in memory. It is cheap.
 func (b *Broker) MayGrow() error {
 	if full := b.options.MemoryFull; full != nil && full() {
+		b.wakeRetention() // which frees memory
 		return problem.MemoryFull
 	}
 	return nil

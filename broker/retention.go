@@ -66,7 +66,7 @@ func (r *retention) mayRest() bool {
 	return b.Applied() == before // a write that has not seen the flag
 }
 
-// wakeRetention is called after a frame was applied.
+// wakeRetention is called after a frame was applied, and when memory is found full. Any goroutine may call it.
 func (b *Broker) wakeRetention() {
 	if b.retentionRests.Load() && b.retentionRests.Swap(false) {
 		postAll(b.loops, func(l *Loop) { l.retention.start(l) })
