@@ -56,7 +56,7 @@ const (
 	waitWorkNsMax = 100_000
 	// longWorkFactor is how many times Options.StallNs a loop must work for its wait for a core to count as work.
 	longWorkFactor = 16
-	// crowdedNsMax is the time per receive up to which a long turn is due to their number.
+	// crowdedNsMax is the time per receive or send up to which a long turn is due to their number.
 	crowdedNsMax = 100_000
 
 	// ReceiveBuffers of ReceiveBufferBytes each are shared by the connections of one io_uring loop. Both are what

@@ -69,6 +69,7 @@ func (l *Loop) send(c *Conn) {
 
 // transmit begins a send whose turn has come, and returns how many bytes it counts for. Only now is it encrypted.
 func (l *Loop) transmit(c *Conn) (cost int) {
+	l.stalls.sends++
 	weight := 1
 	if c.tls != nil && !c.sending.sealed {
 		if err := l.seal(c); err != nil {

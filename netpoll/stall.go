@@ -12,7 +12,7 @@ type StallKind uint8
 // The kinds of stall.
 const (
 	StallWorking  StallKind = iota // it worked on few things
-	StallCrowded                   // it worked on the input of many connections
+	StallCrowded                   // it worked on the input or output of many connections
 	StallRunnable                  // it waited for a core; only Linux tells
 	StallBlocked                   // it slept while other threads ran, or waited for a page from the disk
 	StallStopped                   // no thread of the process ran
@@ -36,6 +36,7 @@ type stallWatch struct {
 	sleptAt, dueAt int64 // of the last wait; dueAt is 0 if it had no timeout
 	wokeAt         int64 // the beginning of this turn
 	receives       int64 // in this turn
+	sends          int64 // in this turn
 
 	gapEndedAt  int64 // of the last long wait or turn: input that came before may have lain unread
 	absentUntil int64 // the end of the last such gap of at least AbandonedMs, be it only an idle sleep
@@ -44,6 +45,7 @@ type stallWatch struct {
 	longWait struct { // the last one
 		from, to   int64
 		lateFrom   int64 // the loop should have woken then
+		sends      int64 // of the turn before it, which a ring carries out in the wait
 		reported   bool  // from lateFrom on
 		used       usage // in the period that it is part of
 		usedIsRead bool
@@ -75,13 +77,15 @@ func (l *Loop) awake() {
 	if !w.asleep {
 		return
 	}
-	w.asleep, w.wokeAt, w.receives = false, now, 0
+	sends := w.sends
+	w.asleep, w.wokeAt, w.receives, w.sends = false, now, 0, 0
 	w.activeNs += min(now-w.sleptAt, waitWorkNsMax)
 	if now-w.sleptAt < w.minNs {
 		return
 	}
 	wait := &w.longWait
 	wait.from, wait.to, wait.lateFrom, wait.reported, wait.usedIsRead = w.sleptAt, now, now, true, false
+	wait.sends = sends
 	if w.dueAt != 0 {
 		w.missed(w.dueAt)
 	}
@@ -136,16 +140,16 @@ func (w *stallWatch) reportStalls(now int64, used usage) {
 	}
 	if !wait.reported {
 		wait.reported = true
-		w.report(w.stall(wait.lateFrom, wait.to, wait.used))
+		w.report(w.stall(wait.lateFrom, wait.to, wait.sends+w.receives, wait.used))
 	}
 	if turnNs >= w.minNs {
 		used.threadNs += turnNs
-		w.report(w.stall(w.wokeAt, now, used))
+		w.report(w.stall(w.wokeAt, now, w.sends+w.receives, used))
 	}
 }
 
 // stall tells what the thread did from one time to another, by what it has used in a period around them.
-func (w *stallWatch) stall(from, to int64, used usage) Stall {
+func (w *stallWatch) stall(from, to, transfers int64, used usage) Stall {
 	s, length := Stall{From: from, To: to}, to-from
 	worked, runnable := min(max(used.threadNs, 0), length), min(used.runnableNs, length)
 	asleep := length - worked - runnable
@@ -153,7 +157,7 @@ func (w *stallWatch) stall(from, to int64, used usage) Stall {
 		worked, runnable = worked+runnable, 0
 	}
 	switch {
-	case worked >= max(runnable, asleep) && w.receives*crowdedNsMax >= length:
+	case worked >= max(runnable, asleep) && transfers*crowdedNsMax >= length:
 		s.Kind = StallCrowded
 	case worked >= max(runnable, asleep):
 		s.Kind = StallWorking

@@ -27,11 +27,31 @@ func TestKindOfStall(t *testing.T) {
 		{usage{periodNs: 102, threadNs: 2, runnableNs: 3, othersNs: 2}, 0, StallStopped},
 		{usage{periodNs: 1000, othersNs: 900}, 0, StallStopped},
 	} {
-		u, w := c.used, stallWatch{minNs: StallNsDefault, receives: c.receives}
+		u, w := c.used, stallWatch{minNs: StallNsDefault}
 		used := usage{ms(u.periodNs), ms(u.threadNs), ms(u.othersNs), ms(u.runnableNs), u.pagedIn}
-		if got := w.stall(ms(1000), ms(1100), used).Kind; got != c.want {
+		if got := w.stall(ms(1000), ms(1100), c.receives, used).Kind; got != c.want {
 			t.Errorf("%+v: kind %d, want %d", c, got, c.want)
 		}
+	}
+}
+
+// A commit is answered in one turn, in which nothing need be received. With a ring, the wait after it does the sending.
+func TestAnsweringManyIsACrowd(t *testing.T) {
+	l, _ := newTestLoop(t, &funcs{}, Options{})
+	var kinds []StallKind
+	w := &l.stalls
+	w.minNs, w.report = StallNsDefault, func(s Stall) { kinds = append(kinds, s.Kind) }
+	w.longWait.reported = true
+	for range 500 {
+		newTestConn(l).Write([]byte("x"))
+	}
+	l.flush()
+	w.reportStalls(w.wokeAt+ms(20), usage{periodNs: ms(20), threadNs: ms(20)})
+	w.asleep, w.sleptAt, w.dueAt = true, Now()-ms(20), 1
+	l.awake()
+	w.reportStalls(w.wokeAt, usage{periodNs: ms(20), threadNs: ms(20)})
+	if want := []StallKind{StallCrowded, StallCrowded}; !slices.Equal(kinds, want) {
+		t.Errorf("the turn and the wait are of the kinds %v, want %v", kinds, want)
 	}
 }
 
