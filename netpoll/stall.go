@@ -38,7 +38,7 @@ type stallWatch struct {
 	receives       int64 // in this turn
 	sends          int64 // in this turn
 
-	gapEndedAt  int64 // of the last long wait or turn: input that came before may have lain unread
+	gapEndedAt  int64 // of the last turn and wait of gapMsMin: input that came before may have lain unread
 	absentUntil int64 // the end of the last such gap of at least AbandonedMs, be it only an idle sleep
 	frozenUntil int64 // the end of the last stall of at least AbandonedMs
 
@@ -67,7 +67,7 @@ func (w *stallWatch) stop() { w.meter.scheduler.close() }
 // awake sets the loop's time, before it does anything.
 func (l *Loop) awake() {
 	w, now := &l.stalls, Now()
-	if now-l.now >= w.minNs {
+	if now-l.now >= ms(gapMsMin) {
 		w.gapEndedAt = now
 	}
 	if now-l.now >= ms(AbandonedMs) {
