@@ -2490,8 +2490,8 @@ paths:
                         subject: {type: string, description: 'which runner, pipeline, certificate or cluster'}
                         reason: {type: string}
                         advice: {type: string}
-                  counts: {type: object, description: 'by kind, with those that are omitted', additionalProperties: {type: integer}}
-                  omitted: {type: integer, description: a node lists only 20 of a kind}
+                  counts: {type: object, description: 'by kind, with those that are omitted', additionalProperties: {type: integer, format: int64}}
+                  omitted: {type: integer, format: int64, description: a node lists only 20 of a kind}
                   prefixed: {type: boolean, description: the token has a prefix}
         default: {$ref: '#/components/responses/Error'}
   /admin/host:

@@ -43,9 +43,9 @@ const (
 	HandshakeMs = 10_000
 	// AbandonedMs is the stall after which a peer that has hung up is taken to have given up, see Conn.Abandoned.
 	AbandonedMs = 2000
-	// gapMsMin is how long a turn and its wait must last for the sockets to be asked for the age of their input. That is
-	// two ticks of most kernels, below which the answer says little. Asking after every 2.5 ms took 6 % of the CPU time
-	// with 400 busy connections.
+	// gapMsMin is how long a turn and its wait must last for the sockets to be asked for the age of their input.
+	// That is two ticks of most kernels, below which the answer says little. Asking after 2.5 ms would take 6 % of the
+	// CPU time with 400 busy connections.
 	gapMsMin = 8
 	// closeNotifyAgeMs is how long a peer's last TLS record must have lain unread to show such a stall.
 	closeNotifyAgeMs = 100

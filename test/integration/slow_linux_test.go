@@ -81,18 +81,17 @@ func (n slowNode) receive() testkit.Response {
 	return r
 }
 
-// onLoops has every loop do something, one after the other.
-func (n slowNode) onLoops(do func()) {
-	call, cancel := n.server.Broker().OwnCall()
-	defer cancel()
-	testkit.Must(n, call.OnEachLoop(func(*broker.Loop) { do() }))
-}
-
 // produceWhileLoopDoes sends a write when the loop that stores it has begun to do something.
 func (n slowNode) produceWhileLoopDoes(do func()) testkit.Response {
-	n.onLoops(sync.OnceFunc(func() {
-		n.send("POST", produceTo, "x")
-		do()
+	p, err := n.server.Broker().Partition([]byte("t"), 0)
+	testkit.Must(n, err)
+	call, cancel := n.server.Broker().OwnCall()
+	defer cancel()
+	testkit.Must(n, call.OnEachLoop(func(l *broker.Loop) {
+		if l.Index() == p.Shard() {
+			n.send("POST", produceTo, "x")
+			do()
+		}
 	}))
 	return n.receive()
 }
