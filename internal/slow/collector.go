@@ -1,7 +1,6 @@
 package slow
 
 import (
-	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -15,8 +14,8 @@ type collection struct {
 
 // collector tells when the garbage collector ran.
 //
-// The runtime records only when a cycle ended, and its pauses. But while it marks, it books a quarter of all
-// processors' time as dedicated to that, so the mean length of the recent cycles can be worked out.
+// The runtime records only when a cycle ended, and its pauses. So the time for which its dedicated workers have marked,
+// as a mean of the recent cycles, stands for the length. That is right for one worker, and too long for many.
 type collector struct {
 	stats      debug.GCStats
 	cycles     int64
@@ -31,7 +30,7 @@ func (c *collector) since(from, now int64) (found []collection) {
 		sample := []metrics.Sample{{Name: "/cpu/classes/gc/mark/dedicated:cpu-seconds"}}
 		metrics.Read(sample)
 		dedicatedS := sample[0].Value.Float64()
-		c.markNs = int64((dedicatedS - c.dedicatedS) * 4e9 / float64(runtime.GOMAXPROCS(0)) / float64(cycles))
+		c.markNs = int64((dedicatedS - c.dedicatedS) * 1e9 / float64(cycles))
 		c.cycles, c.dedicatedS = c.stats.NumGC, dedicatedS
 	}
 	for i, ended := range c.stats.PauseEnd { // newest first

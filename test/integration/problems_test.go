@@ -178,12 +178,15 @@ func TestAFollowersDiskThatHangsIsAProblem(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
+	c.MustAllHold("t", 0, c.ProduceCounted("t", 0, 1, 10))
 	follower, thaw := c.Follower(), make(chan struct{})
 	end := sync.OnceFunc(func() { close(thaw) })
 	defer end()
 	c.Machine(follower).Disk().Pace(func(int) { <-thaw })
 	c.Produce("t", 0, []byte("x"))
-	awaitProblems(t, c.Leader().Addr(), "stalled "+follower.ID+" no write has reached its disk")
+	testkit.Eventually(t, "the leader lists it", func() bool { // it may list that the follower is behind as well
+		return strings.Contains(string(c.Do("GET", "/admin/problems", nil).Body), "no write has reached its disk")
+	})
 	end()
 	awaitProblems(t, follower.Addr())
 }

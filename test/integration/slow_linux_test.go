@@ -167,22 +167,27 @@ func (n slowNode) plantCollection() {
 	runtime.KeepAlive(chain)
 }
 
-// goFirst gives this process's threads the cores before other tests, if it may. Otherwise the cause is often theirs.
-func goFirst() {
+// undisturbed is testkit.OwnProcess for a test of causes, which are those of a whole process. There the threads get the
+// cores before other tests if they may, and the loops have processors of Go's to spare, as in the real program.
+func undisturbed(t *testing.T) bool {
+	testkit.Slow(t)
+	testkit.Bulky(t) // the race detector is a cause of its own
+	if !testkit.OwnProcess(t) {
+		return false
+	}
+	runtime.GOMAXPROCS(16)
 	threads, _ := os.ReadDir("/proc/self/task")
 	for _, thread := range threads {
 		id, _ := strconv.Atoi(thread.Name())
 		_ = unix.Setpriority(unix.PRIO_PROCESS, id, -20)
 	}
+	return true
 }
 
-// The causes are those of a whole process, so this one does nothing else.
 func TestEachCauseIsNamed(t *testing.T) {
-	testkit.Slow(t)
-	if !testkit.OwnProcess(t) {
+	if !undisturbed(t) {
 		return
 	}
-	goFirst()
 	for _, backend := range servertest.Backends() {
 		t.Run(backend, func(t *testing.T) {
 			s := servertest.Start(t, servertest.Options{Backend: backend, Args: []string{"--slow-after=5ms"}})
@@ -241,6 +246,9 @@ func TestTimeBeforeReadingCounts(t *testing.T) {
 // Writes that are pipelined to several loops wait for the commits of those before them.
 func TestPipelinedWritesWaitForTheDiskToo(t *testing.T) {
 	t.Parallel()
+	if !undisturbed(t) {
+		return
+	}
 	n := newSlowNode(t, servertest.Start(t, servertest.Options{Args: []string{"--loops=4", "--shards=4"}}))
 	testkit.Must(t, n.client.CreateTopic("four", 4))
 	var writes []byte
@@ -284,6 +292,9 @@ func kafkaProduce(acks int16) kmsg.Request {
 // Neither a wait that a client has asked for is slow, nor the request behind it.
 func TestSlowLogOfKafkaAndOfWaits(t *testing.T) {
 	t.Parallel()
+	if !undisturbed(t) {
+		return
+	}
 	o := servertest.Options{Args: []string{"--slow-after=80ms"}}
 	addr := listenForKafka(t, &o.Args)
 	n, conn := newSlowNode(t, servertest.Start(t, o)), dialKafka(t, addr)
@@ -364,6 +375,9 @@ func TestAbandonedWritesAreNotCarriedOut(t *testing.T) {
 // It is by writing that a backup slows a disk down which it shares with the log.
 func TestBackupIsNamedWhileItWrites(t *testing.T) {
 	t.Parallel()
+	if !undisturbed(t) {
+		return
+	}
 	s := servertest.New(t, servertest.Options{Args: []string{"--backup-to", servertest.BackupDir}})
 	writing, released := make(chan struct{}), make(chan struct{})
 	defer close(released)
