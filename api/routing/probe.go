@@ -60,7 +60,11 @@ func (c *Cluster) Watch() {
 // Check tells an operator how c is doing. This cluster is not well while this node's file is not in effect.
 func (r *Router) Check(ctx context.Context, v *View, c *Cluster) Status {
 	s := c.check(ctx, v.Hash)
-	if c.Name == v.Self && s.State == stateOK {
+	if c.Name != v.Self {
+		return s
+	}
+	c.remote.Transport.CloseIdleConnections() // or a node that is scraped would always be its own client
+	if s.State == stateOK {
 		if t, err := r.read(); err != nil || t.Hash != v.Hash {
 			s.State, s.Reason = stateChanging, "this node has yet to load its file, or has refused it; see its log"
 		}

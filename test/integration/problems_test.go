@@ -158,6 +158,18 @@ func TestAnUnreachableClusterIsAProblem(t *testing.T) {
 	awaitProblemMetric(t, a.Nodes[0].Addr(), health.Routes)
 }
 
+func TestCheckOfRoutesLeavesNoConnectionToItself(t *testing.T) {
+	t.Parallel()
+	node := servertest.StartRouted(t, 1, "shop. main", servertest.Options{}).Clusters["main"].Nodes[0]
+	c := testkit.Connect(t, node.Addr())
+	c.MustDo(t, "GET", "/admin/problems", "")
+	if !testkit.Within(30*time.Second, func() bool { // an idle connection would end by itself after 90
+		return strings.Contains(string(c.MustDo(t, "GET", "/metrics", "").Body), "\nayder_http_connections 1\n")
+	}) {
+		t.Error("there are other connections than the test's")
+	}
+}
+
 func TestADiskThatHangsIsAProblem(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
