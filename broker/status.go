@@ -184,17 +184,13 @@ func (c *Call) CanSee(p StoppedPipeline) bool {
 
 // LoopTrouble waits for the shards' loops, or until the broker stops. It belongs to no call, so one may give up on it.
 func (b *Broker) LoopTrouble() (t LoopTrouble) {
-	parts := make(chan LoopTrouble, len(b.loops))
-	for _, l := range b.owners {
-		l.net.Post(func() { parts <- l.trouble() })
+	parts := make([]LoopTrouble, len(b.owners))
+	if !b.onLoops(b.owners, func(l *Loop) { parts[l.index] = l.trouble() }) {
+		return t
 	}
-	for range b.owners {
-		select {
-		case part := <-parts:
-			t.CommitWait = max(t.CommitWait, part.CommitWait)
-			t.Pipelines = append(t.Pipelines, part.Pipelines...)
-		case <-b.lifetime.Done():
-		}
+	for _, part := range parts {
+		t.CommitWait = max(t.CommitWait, part.CommitWait)
+		t.Pipelines = append(t.Pipelines, part.Pipelines...)
 	}
 	byName := func(a, b StoppedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
 	slices.SortFunc(t.Pipelines, byName)

@@ -1,10 +1,8 @@
 package server
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"ayder/internal/slow"
@@ -36,15 +34,10 @@ func (s *Server) onStall(stall netpoll.Stall) {
 
 // throttledTime is for how long the CPU quotas of this process's control groups have stopped it so far.
 func throttledTime(root fs.FS) (total time.Duration) {
-	units := map[string]time.Duration{"throttled_time": time.Nanosecond, "throttled_usec": time.Microsecond}
 	for _, stats := range groupLimits(root, "cpu", "cpu.stat") {
-		for line := range strings.Lines(stats) {
-			var name string
-			var n time.Duration
-			if _, err := fmt.Sscan(line, &name, &n); err == nil {
-				total += n * units[name]
-			}
-		}
+		ns, _ := numberAfter(stats, "throttled_time") // version 1
+		us, _ := numberAfter(stats, "throttled_usec") // version 2
+		total += time.Duration(ns) + time.Duration(us)*time.Microsecond
 	}
 	return total
 }

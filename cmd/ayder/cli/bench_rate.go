@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -163,8 +162,7 @@ func (r *rateReport) explain(l *openLoad) {
 
 func (r *rateReport) show(s *session) error {
 	if s.json {
-		body, err := json.Marshal(r)
-		return errors.Join(err, s.printJSON(body))
+		return s.printValue(r)
 	}
 	row := fmt.Sprintf("%d\t%d\t%d\t%d\t%d\t%d", r.Rate, r.MessagesPerS, r.Due, r.Answered, r.Failed, r.Unsent)
 	err := s.table("RATE\tREACHED\tDUE\tANSWERED\tFAILED\tUNSENT", []string{row})
