@@ -105,10 +105,21 @@ func withSlowDisks(do func(), servers ...*servertest.Server) {
 	do()
 }
 
-func threadTime() time.Duration {
+func cpuTime(clock int32) time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t)
+	_ = unix.ClockGettime(clock, &t)
 	return time.Duration(t.Nano())
+}
+
+func threadTime() time.Duration { return cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) }
+
+// awaitQuiet waits a while for the process to rest. A loop that sleeps stands for a pause only if nothing else runs.
+func awaitQuiet() {
+	testkit.Within(3*time.Second, func() bool {
+		before := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
+		time.Sleep(plantedStall)
+		return cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)-before < plantedStall/10
+	})
 }
 
 // plantLocalCauses plants those that a node can have by itself. The quota and the stopped process are in test/e2e.
@@ -127,7 +138,10 @@ func (n slowNode) plantLocalCauses(disks ...*servertest.Server) {
 			}
 		})
 	})
-	n.names(slow.Paused, produceRoute, func() { n.produceWhileLoopDoes(func() { time.Sleep(plantedStall) }) })
+	n.names(slow.Paused, produceRoute, func() {
+		awaitQuiet()
+		n.produceWhileLoopDoes(func() { time.Sleep(plantedStall) })
+	})
 	n.names(slow.Unknown, produceRoute, func() {
 		var over atomic.Bool
 		n.produceWhileLoopDoes(func() { // it waits for another thread, as it would for a lock
