@@ -56,7 +56,7 @@ func (c *Call) FindQueue(topic, group string) (id uint64, s engine.QueueSettings
 
 // NewWorker begins to work for the queue group with that id. Close must follow.
 func (r *Runner) NewWorker(topic, group string, id uint64) (*Worker, error) {
-	w := &Worker{call: r.Call, verdictCall: r.NewCall(), woken: make(chan struct{}, 1)}
+	w := &Worker{call: r.Call, verdictCall: r.newLastingCall(), woken: make(chan struct{}, 1)}
 	err := r.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
 		if q == nil || q.ID() != id {
 			return command{}, problem.UnknownQueue

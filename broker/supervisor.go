@@ -62,10 +62,10 @@ type Runner struct {
 // Context ends when the definition changes or is deleted, the term ends, or the server stops.
 func (r *Runner) Context() context.Context { return r.ctx }
 
-// NewCall returns a call for another goroutine of the runner. It is cancelled with the runner.
-func (r *Runner) NewCall() *Call {
+// newLastingCall returns a call that goes on when the runner is stopped, to finish what that has begun.
+func (r *Runner) newLastingCall() *Call {
 	own := Request{Access: LeaderOnly, Engine: r.broker.Engine()}
-	return &Call{Request: own, broker: r.broker, home: r.home, ctx: r.ctx}
+	return &Call{Request: own, broker: r.broker, home: r.home, ctx: r.broker.lifetime}
 }
 
 // Report sets the state and its reason, which readers of the definition's topic can see.
