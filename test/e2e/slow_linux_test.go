@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -82,11 +83,16 @@ func stopping(t *testing.T, servers ...*proc.Server) func() {
 	}
 }
 
-func freezing(t *testing.T, d *proc.Disk) func() {
+// freezing freezes the first disk first and thaws it last, so that no write waits for the others alone.
+func freezing(t *testing.T, disks ...*proc.Disk) func() {
 	return func() {
-		testkit.Must(t, exec.Command("fsfreeze", "--freeze", d.Mount).Run())
+		for _, d := range disks {
+			testkit.Must(t, exec.Command("fsfreeze", "--freeze", d.Mount).Run())
+		}
 		time.Sleep(plantedStall)
-		testkit.Must(t, exec.Command("fsfreeze", "--unfreeze", d.Mount).Run())
+		for _, d := range slices.Backward(disks) {
+			testkit.Must(t, exec.Command("fsfreeze", "--unfreeze", d.Mount).Run())
+		}
 	}
 }
 
@@ -111,9 +117,9 @@ func throttling(t *testing.T, s *proc.Server) func() {
 	}
 }
 
-func plantStalls(t *testing.T, s *proc.Server, d *proc.Disk) {
+func plantStalls(t *testing.T, s *proc.Server, disks ...*proc.Disk) {
 	mustNameStalls(t, s, slow.Paused, stopping(t, s))
-	mustNameStalls(t, s, slow.Disk, freezing(t, d))
+	mustNameStalls(t, s, slow.Disk, freezing(t, disks...))
 	t.Run("quota", func(t *testing.T) { mustNameStalls(t, s, slow.CPU, throttling(t, s)) })
 }
 
@@ -129,17 +135,21 @@ func TestRealStallsAreNamed(t *testing.T) {
 		})
 	}
 	t.Run("cluster", func(t *testing.T) {
-		d := mount(t, proc.NewDisk, 768<<20, "fsfreeze")
+		var disks [3]*proc.Disk // before the nodes, which must end before their disks do
+		for i := range disks {
+			disks[i] = mount(t, proc.NewDisk, 256<<20, "fsfreeze")
+		}
 		c := cluster.Prepare(t, 3, proc.Options{
 			Args: []string{slowAfter, "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=2000"},
 		})
-		for _, n := range c.Nodes {
-			n.Options.Dir = filepath.Join(d.Mount, n.ID)
+		diskOf := map[*cluster.Node]*proc.Disk{}
+		for i, n := range c.Nodes {
+			diskOf[n], n.Options.Dir = disks[i], filepath.Join(disks[i].Mount, n.ID)
 		}
 		c.Start(c.Nodes...)
 		leader := c.Leader()
 		others := c.Others(leader)
 		mustNameStalls(t, leader.Process(), slow.Follower, stopping(t, others[0].Process(), others[1].Process()))
-		plantStalls(t, leader.Process(), d)
+		plantStalls(t, leader.Process(), diskOf[leader], diskOf[others[0]], diskOf[others[1]])
 	})
 }
