@@ -3,6 +3,7 @@ package netpoll
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"flag"
@@ -98,7 +99,7 @@ func listen(t *testing.T, o Options, h Handler) (*Server, error) {
 		o.Logger = slog.New(slog.NewTextHandler(testWriter{t}, nil))
 	}
 	if backend, ok := strings.CutSuffix(o.Backend, overTLS); ok {
-		o.Backend, o.TLSAddr, o.TLSConfig = backend, "127.0.0.1:0", serverTLS(t)
+		o.Backend, o.TLSAddr, o.TLSConfig = backend, "127.0.0.1:0", cmp.Or(o.TLSConfig, serverTLS(t))
 	}
 	return Listen(o, h)
 }

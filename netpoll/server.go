@@ -37,6 +37,7 @@ type Server struct {
 	loops        []*Loop
 	engine       engine
 	tlsListeners []*tlsListener
+	handshakes   handshakeTurns
 	uploads      *budget.Buffers // for input of more than largeInputBytes
 
 	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops

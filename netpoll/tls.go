@@ -24,6 +24,8 @@ type tlsListener struct {
 	srv      *Server
 	listener *net.TCPListener
 	alt      bool
+	open     context.Context // ends with abort, for the handshakes that wait for a turn
+	endOpen  context.CancelFunc
 
 	mu     sync.Mutex
 	conns  map[net.Conn]bool // that are shaking hands; under mu
@@ -40,9 +42,12 @@ func (s *Server) listenTLS(addr string, alt bool) error {
 	if err != nil {
 		return fmt.Errorf("netpoll: TLS: %w", err)
 	}
-	s.tlsListeners = append(s.tlsListeners, &tlsListener{
-		srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool),
-	})
+	if s.handshakes == nil {
+		s.handshakes = newHandshakeTurns(len(s.loops))
+	}
+	l := &tlsListener{srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool)}
+	l.open, l.endOpen = context.WithCancel(context.Background())
+	s.tlsListeners = append(s.tlsListeners, l)
 	return nil
 }
 
@@ -101,9 +106,12 @@ func (l *tlsListener) warn(c net.Conn, err error) {
 func (l *tlsListener) run(c net.Conn) error {
 	defer c.Close()
 	s := newSession(c, l.srv.opts.TLSConfig)
-	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)
+	ctx, cancel := context.WithTimeout(l.open, HandshakeMs*time.Millisecond)
 	defer cancel()
+	s.turn = turn{of: l.srv.handshakes, ctx: ctx}
 	err := s.tls.HandshakeContext(ctx)
+	s.turn.give()
+	s.turn = turn{}
 	if err != nil {
 		l.reject(c.(*net.TCPConn), err)
 	}
@@ -174,6 +182,7 @@ func (l *tlsListener) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	l.endOpen()
 	for c := range l.conns {
 		_ = c.Close()
 	}

@@ -29,6 +29,7 @@ type session struct {
 	tls  *tls.Conn
 	left int      // bytes of the handshake's current record that are still in the socket
 	pool *bufPool // of the loop; nil during the handshake
+	turn turn     // of the handshake
 
 	record *bytes.Buffer // what crypto/tls is to decrypt next, see private
 	plain  *bytes.Reader // its view of the last plaintext
@@ -58,6 +59,7 @@ func private[T any](c *tls.Conn, name string) *T {
 
 // Read never reads beyond a record, so that what follows the handshake stays in the socket for the loop.
 func (s *session) Read(p []byte) (n int, err error) {
+	s.turn.give()
 	switch {
 	case s.pool != nil && s.record.Len() == 0:
 		return 0, os.ErrDeadlineExceeded // the one error after which crypto/tls can go on
@@ -70,11 +72,15 @@ func (s *session) Read(p []byte) (n int, err error) {
 		n, err = s.Conn.Read(p[:min(len(p), s.left)])
 		s.left -= n
 	}
+	if err == nil && s.left == 0 {
+		err = s.turn.take()
+	}
 	return n, err
 }
 
 func (s *session) Write(p []byte) (int, error) {
 	if s.pool == nil {
+		s.turn.give()
 		return s.Conn.Write(p)
 	}
 	s.out = append(s.pool.grow(s.out, len(p)), p...)

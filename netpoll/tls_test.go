@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -286,4 +288,31 @@ func TestBadRecordGetsAnAlert(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// Handshakes that compute at the same time would take the loops' processors. One that waits for its peer holds up none.
+func TestHandshakesTakeTurns(t *testing.T) {
+	var computing, most atomic.Int32
+	config := serverTLS(t)
+	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		defer computing.Add(-1)
+		for n := computing.Add(1); n > most.Load(); {
+			most.Store(n)
+		}
+		time.Sleep(time.Millisecond)
+		return nil, nil
+	}
+	s, connect := startTLS(t, Options{Backend: "evio", TLSConfig: config}, &script{})
+	turns := cap(s.handshakes)
+	for range turns {
+		dialPlain(t, s.TLSAddr()).send("\x16\x03\x01\x00\x01\x01") // a whole record, with the start of a hello
+	}
+	var clients sync.WaitGroup
+	for range 8 * turns {
+		clients.Go(func() { connect() })
+	}
+	clients.Wait()
+	if got := int(most.Load()); got == 0 || got > turns || s.RefusedTLS() > 0 {
+		t.Errorf("%d handshakes at once, want at most %d; %d were refused", got, turns, s.RefusedTLS())
+	}
 }
