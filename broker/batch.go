@@ -28,6 +28,7 @@ type batcher struct {
 	stats  *metrics.CommitStats
 
 	held            bool          // for an atomic request: nobody else adds to the open batch, or submits it
+	upkeep          bool          // the loop does its own work, which may ride in a batch that is full
 	open            *commit       // being filled; nil until a request needs it
 	inFlight        []*commit     // given to the log, oldest first
 	idle            []*commit     // for reuse
@@ -84,6 +85,7 @@ type commit struct {
 	waiters   []Waiter
 	submitted int64
 	messages  int
+	riding    int // bytes that upkeep has reserved since it was full
 
 	// As of when it was opened.
 	wallMs   uint64 // the time of messages that bring none
@@ -117,14 +119,22 @@ func (bs *batcher) reserve(refused aof.Shortage, size int) (*commit, error) {
 	case c.shortage >= refused:
 		return nil, problem.DiskFull
 	case c.fits(size):
-		if !bs.reserveLogSpace(c.batch.Size() + size) {
-			return nil, ErrStall
-		}
-		return c, nil
-	case !bs.submit():
+		return bs.extend(c, size)
+	case bs.submit():
+	case bs.upkeep && c.mayCarry(size):
+		c.riding += size
+		return bs.extend(c, size)
+	default:
 		return nil, ErrStall
 	}
 	return bs.openCommit(refused, size)
+}
+
+func (bs *batcher) extend(c *commit, size int) (*commit, error) {
+	if !bs.reserveLogSpace(c.batch.Size() + size) {
+		return nil, ErrStall
+	}
+	return c, nil
 }
 
 // opener is reserve for the engine's commands, which ask for a batch only if they have something to write.
@@ -161,7 +171,7 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 
 func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
 	l, c := bs.loop, bs.newCommit()
-	c.shortage, c.term = shortage, l.term.number
+	c.shortage, c.term, c.riding = shortage, l.term.number, 0
 	c.wallMs, c.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(c.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
@@ -187,6 +197,13 @@ func (c *commit) fits(size int) bool {
 		most = c.loop.broker.options.ShortBatchBytes
 	}
 	return c.batch.Fits(size, most) && len(c.waiters) < waitersMax
+}
+
+// mayCarry reports whether a full batch may take size more bytes of the loop's own work. That does not queue up as
+// requests do, so producers who fill every batch would keep floors from moving and keys from expiring.
+func (c *commit) mayCarry(size int) bool {
+	return c.shortage == aof.NoShortage && c.riding+size <= BatchBytes &&
+		c.batch.Fits(size, c.loop.broker.options.FrameBytesMax-batchOverheadMax)
 }
 
 // admit asks the log whether another batch may be opened, and during what shortage.

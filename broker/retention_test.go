@@ -1,9 +1,14 @@
 package broker
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/broker/brokertest"
+	"ayder/engine"
+	"ayder/test/testkit"
 )
 
 // A write that is refused applies no frame, and may be all that a node with full memory gets.
@@ -27,4 +32,29 @@ func TestFullMemoryEndsTheRestOfRetention(t *testing.T) {
 	if dueIn > time.Hour {
 		t.Errorf("memory is freed only in %v", dueIn)
 	}
+}
+
+// Producers that fill every batch must not keep retention from freeing the disk.
+func TestFloorsMoveThoughEveryBatchIsFull(t *testing.T) {
+	f := newFixture(t, 1, func(o *Options) { o.RetentionNs = int64(time.Millisecond) })
+	_, _, err := f.call().CreateTopic(engine.TopicSpec{Name: "t", Partitions: 1, MaxBytes: 1})
+	testkit.Must(t, err)
+	p, value := f.Engine().Topic([]byte("t")).Partition(0), strings.Repeat("x", BatchBytes)
+	f.hold()
+	const writes = 24
+	for range writes {
+		f.append(p, value)
+	}
+	for p.Floor() == 0 {
+		if p.Next() > writes-4 {
+			t.Fatal("the floor waits for the producers to end")
+		}
+		f.awaitCommits(f.options.CommitsInFlight)
+		f.AdvanceTimers(time.Second)
+		f.log.Set(func(l *brokertest.Log) {
+			l.Held[0]()
+			l.Held = l.Held[1:]
+		})
+	}
+	f.log.Release()
 }

@@ -58,6 +58,8 @@ func (b *Broker) AdvanceTimers(d time.Duration) {
 
 // fireTimers fires one turn's share of the timers that are due, and reports whether more are.
 func (l *Loop) fireTimers(now int64) (more bool) {
+	l.batches.upkeep = true
+	defer func() { l.batches.upkeep = false }()
 	for n := 0; n < timersPerTurn && len(l.timers) > 0 && l.timers[0].at <= now; n++ {
 		l.shard.Work.Add(queueWakeSteps)
 		heap.Pop(&l.timers).(*Timer).fire(now)
