@@ -4,6 +4,8 @@
 #   bench/compare.sh OLD NEW [MORE…]                  1, 64 and 400 connections, one node and three
 #   PARTS=compare3 bench/compare.sh OLD NEW           three nodes only (compare: one node only)
 #   PARTS="tails tails3" bench/compare.sh OLD NEW     p99 and p99.9 at 5, 20 and 50 k/s, alone and beside queries
+#   PARTS="housekeeping housekeeping3" ROUNDS=2 DUR=5m bench/compare.sh OLD NEW    the tail of a server that lives
+#   PARTS=retention bench/compare.sh OLD NEW          the highest rate while segments are removed
 #   WRK= bench/compare.sh OLD NEW                     with ayder-bench as the client instead of wrk
 #
 # The variables of bench/run.sh apply. To compare settings, name a script that sets them and ends in `exec ayder "$@"`.

@@ -24,6 +24,7 @@ type config struct {
 	expect     string
 	size       int // bytes of a message
 	objects    bool
+	idempotent bool
 	spread     string
 	keys       int
 	lines      int // of one NDJSON request
@@ -121,6 +122,7 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.StringVar(&c.engine, "engine", "auto", "uring, epoll, or auto: uring where the kernel allows it")
 	f.IntVar(&c.size, "size", 64, "`bytes` of a message")
 	f.BoolVar(&c.objects, "objects", false, "messages are JSON objects, and pages show them as text, not in base64")
+	f.BoolVar(&c.idempotent, "idempotent", false, "each produce has an idempotency key of its own")
 	f.IntVar(&c.lines, "lines", 100, "messages of one NDJSON request")
 	f.IntVar(&c.limit, "limit", 100, "messages of one page")
 	f.IntVar(&c.partitions, "partitions", 1, "spread over so many; 0 leaves the choice to the server")
@@ -188,6 +190,9 @@ func (c *config) checkWorkload() error {
 	}
 	if c.objects && c.size < len(emptyObject) {
 		return fmt.Errorf("-size %d: an object has at least %d bytes", c.size, len(emptyObject))
+	}
+	if c.idempotent && (c.target != "ayder" || c.workload != "produce") {
+		return errors.New("-idempotent: want the target ayder and the workload produce")
 	}
 	lines := c.workload == "ndjson"
 	if c.size < 2 && (c.prefill > 0 || lines) {

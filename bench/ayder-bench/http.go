@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"encoding/binary"
+	"encoding/hex"
 	"io"
 	"math/rand/v2"
 )
@@ -14,31 +16,51 @@ import (
 // Framing alone would let a server that answers 200 to everything look fast, so a workload may name a text which
 // every answer must contain near its end (`"synced":true` for a produce that waits, `"count":100` for a page).
 type httpDialect struct {
-	requests [][]byte // they take turns
-	random   bool     // or are drawn at random
-	turn     int
-	sticky   bool   // no turns: each connection repeats one request
-	messages int    // of one request
-	expect   []byte // part of every good answer; empty: the status is enough
+	requests   [][]byte // they take turns
+	random     bool     // or are drawn at random
+	turn       int
+	sticky     bool   // no turns: each connection repeats one request
+	idempotent bool   // each request gets a new key in place of its zeros
+	messages   int    // of one request
+	expect     []byte // part of every good answer; empty: the status is enough
 }
 
 func (d *httpDialect) greet(io.ReadWriter, int) error { return nil }
 
 func (d *httpDialect) perRequest() int { return d.messages }
 
+// The idempotency key of a request.
+const (
+	keyParameter = "idempotency_key"
+	keyDigits    = 16
+)
+
 func (d *httpDialect) request(dst []byte, connection int) []byte {
+	start := len(dst)
+	dst = append(dst, d.next(connection)...)
+	if d.idempotent {
+		var key [keyDigits / 2]byte
+		binary.LittleEndian.PutUint64(key[:], rand.Uint64())
+		_, digits, _ := bytes.Cut(dst[start:], []byte(keyParameter+"="))
+		hex.Encode(digits, key[:])
+	}
+	return dst
+}
+
+// next is the request whose turn it is.
+func (d *httpDialect) next(connection int) []byte {
 	if d.sticky {
-		return append(dst, d.requests[connection%len(d.requests)]...)
+		return d.requests[connection%len(d.requests)]
 	}
 	if d.random {
 		d.turn = rand.IntN(len(d.requests))
 	}
-	dst = append(dst, d.requests[d.turn]...)
+	request := d.requests[d.turn]
 	d.turn++
 	if d.turn == len(d.requests) {
 		d.turn = 0
 	}
-	return dst
+	return request
 }
 
 func (d *httpDialect) reply(buf []byte) (reply, error) {

@@ -15,6 +15,7 @@ func newHTTPDialect(c *config) (*httpDialect, error) {
 	switch c.workload {
 	case "produce":
 		d.requests, d.expect = produceRequests(c, "produce", c.message()), []byte(`"synced":true`)
+		d.idempotent = c.idempotent
 	case "ndjson":
 		d.messages = c.lines
 		d.requests, d.expect = produceRequests(c, "produce-ndjson", c.ndjson()), []byte(`"synced":true`)
@@ -49,6 +50,9 @@ func produceRequests(c *config, call string, body []byte) [][]byte {
 			query.Set("key", "user-"+strconv.Itoa(i))
 		} else if c.partitions > 0 {
 			query.Set("partition", strconv.Itoa(i))
+		}
+		if c.idempotent && call == "produce" {
+			query.Set(keyParameter, strings.Repeat("0", keyDigits))
 		}
 		list = append(list, newRequest(c, "POST", c.topicPath()+"/"+call+join(query, c.query), body))
 	}

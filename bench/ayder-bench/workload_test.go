@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 )
 
@@ -36,5 +37,22 @@ func TestRequestAllocates(t *testing.T) {
 		if n := testing.AllocsPerRun(100, func() { d.request(buf, 0) }); n != 0 {
 			t.Errorf("%s: %v allocations per request", workload, n)
 		}
+	}
+}
+
+func TestEachIdempotentRequestHasItsOwnKey(t *testing.T) {
+	c := testConfig("produce")
+	c.idempotent = true
+	d, err := newHTTPDialect(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]bool{}
+	for range 100 {
+		line, _, _ := strings.Cut(string(d.request([]byte("before"), 0)), "\r\n")
+		if seen[line] || !strings.HasPrefix(line, "beforePOST ") || !strings.Contains(line, "?idempotency_key=") {
+			t.Fatal(line)
+		}
+		seen[line] = true
 	}
 }

@@ -47,7 +47,7 @@ func comparisons() []part {
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
 		{collector.part, "Tail latency while collecting garbage", collectorAbout, runCollector, collector.reportTails},
-	}, limitParts()...)
+	}, slices.Concat(limitParts(), housekeepingParts())...)
 }
 
 func isComparison(name string) bool {
