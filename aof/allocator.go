@@ -217,7 +217,9 @@ func (a *allocator) addReady(s *segment) {
 // may be what is filling the disk.
 func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l := a.l
-	defer l.o.Slow.Begin(slow.NewSegment).End()
+	job := l.budget.Begin(slow.NewSegment)
+	defer job.End()
+	job.Quota = max(job.Quota, 3*size/2/max(l.space.headroom(), BlockBytes)+1) // done when a third of that is left
 	img, err := l.pool.fresh(size)
 	if err != nil {
 		return nil, err
@@ -230,7 +232,7 @@ func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l.mu.Unlock()
 	tmp := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix)
 	ready := format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
-	written, err := a.writeSpare(tmp, &h)
+	written, err := a.writeSpare(job, tmp, &h)
 	if err == nil {
 		err = l.fs.Rename(tmp, ready)
 	}
@@ -264,8 +266,8 @@ func (a *allocator) openSpare(path string, h format.SegmentHeader, img *image) (
 
 // writeSpare allocates the file, writes its header block, and syncs. It goes on with zeros for as long as they pay, or
 // to the end if the file system cannot allocate ahead, and returns how far it has written.
-func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written int64, err error) {
-	f, err := a.l.fs.Open(path, CreateBlocks)
+func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (written int64, err error) {
+	f, err := fsys.Open(path, CreateBlocks)
 	if err != nil {
 		return 0, err
 	}
@@ -291,8 +293,11 @@ func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written in
 			}
 			part = part[:BlockBytes]
 		}
-		if err := a.paced(func() error { return disk.WriteBlocks(f, part, written) }); err != nil {
+		if err := disk.WriteBlocks(f, part, written); err != nil {
 			return 0, err
+		}
+		if a.stopping() {
+			return 0, ErrClosed
 		}
 		written += int64(len(part))
 		clear(chunk[:BlockBytes])
@@ -300,22 +305,6 @@ func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written in
 	}
 	defer disk.DropCache(f)
 	return written, f.Sync()
-}
-
-// paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless capacity is short.
-func (a *allocator) paced(write func() error) error {
-	started := time.Now()
-	err := write()
-	if a.l.o.manual || err != nil {
-		return err
-	}
-	if a.stop != nil && a.stopping() {
-		return ErrClosed
-	}
-	if a.l.space.frames.Load() >= 2*a.l.space.framesNeeded.Load() {
-		time.Sleep(time.Since(started))
-	}
-	return nil
 }
 
 // evictImages gives up the oldest images while they and those kept for reuse are over the bound, and unmaps what nobody

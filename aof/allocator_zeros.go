@@ -31,39 +31,57 @@ func (a *allocator) zerosWorthwhile() bool {
 	return a.largeCommitExcess == 0
 }
 
-// zeroAhead writes one chunk of the zeros that were left out, and returns the pause before the next; 0 if none is due.
+// zeroAhead writes one chunk of the zeros that were left out, and returns the delay until the next; 0 if none is due.
 // Under reserve.mu, which keeps the spares open.
-func (a *allocator) zeroAhead() time.Duration {
+func (a *allocator) zeroAhead() (again time.Duration) {
 	l := a.l
 	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
-	s, from, to := a.beginZeros()
+	l.mu.Lock()
+	s, _, _ := a.nextZeros()
+	l.mu.Unlock()
+	l.maintenance.Unlock()
 	if s == nil {
 		return 0
 	}
-	defer a.endZeros()
-	defer l.o.Slow.Begin(slow.NewSegment).End()
 	if free, size := l.fs.Space(l.dir); size > 0 && free < uint64(l.o.SegmentBytes) {
 		return 0 // with copy-on-write, zeros could find the disk full
 	}
-	zeros, free, err := disk.AnonBlocks(int(to-from) / BlockBytes)
+	zeros, free, err := disk.AnonBlocks(zeroChunkBytes / BlockBytes)
 	if err != nil {
 		return allocatorRetry
 	}
 	defer free()
-	started := time.Now()
-	if err := disk.WriteBlocks(s.file, zeros, from); err != nil {
-		l.fail("write zeros to "+s.Path(), err) // it may have taken the error of a commit's sync
-	}
-	s.unwritten = to
-	return max(time.Since(started), 1)
+	job := l.budget.Begin(slow.NewSegment)
+	defer job.End()
+	// The blocks are chosen only after the rest, because commits to them have to wait.
+	_ = job.Piece(zeroChunkBytes, func() error { return a.writeZeros(zeros) })
+	return time.Nanosecond
 }
 
-// beginZeros chooses the next blocks to zero, which no frame has been placed in, and keeps commits away from them.
-func (a *allocator) beginZeros() (s *segment, from, to int64) {
+// writeZeros writes the next chunk, and stops the log if that fails: it may have taken the error of a commit's sync.
+func (a *allocator) writeZeros(zeros []byte) error {
 	l := a.l
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	s, from, to := a.nextZeros()
+	l.queue.zeroing, l.queue.zeroingFrom = s, from
+	l.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	defer a.endZeros()
+	err := disk.WriteBlocks(s.file, zeros[:to-from], from)
+	if err != nil {
+		l.fail("write zeros to "+s.Path(), err)
+	}
+	s.unwritten = to
+	return err
+}
+
+// nextZeros chooses the next blocks to zero, which no frame has been placed in. Under Log.maintenance and Log.mu.
+func (a *allocator) nextZeros() (s *segment, from, to int64) {
+	l := a.l
 	for _, s := range append([]*segment{l.active}, l.ready...) {
 		if s == nil {
 			continue
@@ -78,7 +96,6 @@ func (a *allocator) beginZeros() (s *segment, from, to int64) {
 		if a.zerosPending = a.largeCommitExcess > 0; a.zerosPending {
 			break
 		}
-		l.queue.zeroing, l.queue.zeroingFrom = s, from
 		return s, from, min(from+zeroChunkBytes, s.Size)
 	}
 	return nil, 0, 0

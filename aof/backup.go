@@ -144,9 +144,10 @@ func (c *Contents) finish(l *Log, at *segment) error {
 //
 // It verifies nothing: the copier has to check the checksums anyway.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {
-	defer l.o.Slow.Begin(slow.Backup).End()
+	job := l.budget.Begin(slow.Backup)
+	defer job.End()
 	if index, ok := format.ParseCheckpointName(name); ok {
-		return l.checkpoints.readPiece(index, id, p, off)
+		return l.checkpoints.readPiece(job, index, id, p, off)
 	}
 	first, ok := format.ParseSegmentName(name)
 	if !ok {
@@ -167,9 +168,9 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 		return 0, io.EOF
 	}
 	p = p[:min(int64(len(p)), end.Pos-off)]
-	n, err := l.files.readAt(s, p, off)
+	n, err := l.files.readAt(job, s, p, off)
 	if now, _ := l.pieceOf(first, id); err != nil && now != nil && now != s { // it has just been compressed
-		n, err = l.files.readAt(now, p, off)
+		n, err = l.files.readAt(job, now, p, off)
 	}
 	if errors.Is(err, format.ErrGone) || errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)

@@ -52,7 +52,7 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	info.Reach = max(l.Durable(), c.reach())
 	header := info.HeaderOf(payload)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
-	write := func() error { return disk.WriteAtomically(l.fs, path, header, payload) }
+	write := func() error { return disk.WriteAtomically(l.budget.Job(slow.Checkpoint), path, header, payload) }
 	if err := l.WithReserve(write); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
@@ -114,7 +114,7 @@ func (c *checkpoints) newestValid() (newest []uint64, err error) {
 		sound, known := c.valid[index]
 		if !known {
 			path := format.CheckpointPath(l.dir, index)
-			_, err := format.VerifyCheckpoint(l.fs, path, index)
+			_, err := format.VerifyCheckpoint(l.budget.Job(slow.Checkpoint), path, index)
 			if err != nil && !errors.Is(err, ErrDamaged) {
 				return nil, fmt.Errorf("aof: %s: %w", path, err)
 			}
@@ -241,8 +241,8 @@ func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
 	return Piece{Name: filepath.Base(path), ID: c.ID, Size: size, First: index, Last: index, Reach: c.Reach}, err
 }
 
-func (c *checkpoints) readPiece(index uint64, id string, p []byte, off int64) (int, error) {
-	f, err := (&disk.TolerantFS{FS: c.l.fs}).Open(format.CheckpointPath(c.l.dir, index), ReadOnly)
+func (c *checkpoints) readPiece(fsys FS, index uint64, id string, p []byte, off int64) (int, error) {
+	f, err := (&disk.TolerantFS{FS: fsys}).Open(format.CheckpointPath(c.l.dir, index), ReadOnly)
 	if err != nil {
 		return 0, fmt.Errorf("%w: checkpoint at index %d no longer exists", ErrNotFound, index)
 	}

@@ -102,6 +102,7 @@ func (l *Log) recordWrite(c *commit, took time.Duration, err error) {
 	}
 	l.stats.Commits.Add(1)
 	l.stats.WrittenBytes.Add(uint64(c.to - c.from))
+	l.budget.NoteCommit(took, c.to-c.from)
 	if l.o.OnCommit != nil {
 		l.o.OnCommit(took.Nanoseconds(), int(c.to-c.from))
 	}

@@ -27,7 +27,7 @@ type RetainedFunc func(s record.Stream, offsets Range, timeMs uint64) uint64
 
 // Compress takes the oldest segment that is due by Options.ColdBefore, and replaces its file with a cold one. It
 // returns false if none was due, and during an erasure. A segment that fails, or most of which will not last, is left
-// for an hour. Like Reclaim, it is deliberately slow, touches only what both checkpoints cover, and is ended by
+// for an hour. Like Reclaim, it rests beside commits, touches only what both checkpoints cover, and is ended by
 // EndReclaim.
 func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 	r := &l.reclaimer
@@ -47,7 +47,7 @@ func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 	defer s.replacing.Store(false)
 	defer l.o.Slow.Begin(slow.Compression).End()
 	defer l.allocator.kick() // it may be waiting for the space
-	err = l.reserve.withSurplus(func() error { return newRewriter(l, s).compress() })
+	err = l.reserve.withSurplus(func() error { return newRewriter(l, slow.Compression, s).compress() })
 	if disk.Failed(err) {
 		l.fail("compress a segment", err)
 		err = l.Err()
@@ -97,13 +97,14 @@ func (r *reclaimer) mostlyRetained(s *segment, lasting RetainedFunc) bool {
 // compress replaces the rewriter's one segment with the same in a cold file.
 func (w *rewriter) compress() error {
 	l, s := w.l, w.in[0]
-	in, err := l.files.open(s)
+	in, err := l.openFor(w.job, s)
 	if err != nil {
 		return l.reportDamage(s, err)
 	}
-	free, size := l.fs.Space(l.dir)
-	w.pace.lowPriority = free >= size/lowPriorityFreeDivisor
-	made, err := s.Compress(l.fs, in, w.filePath(), w.pace.pause)
+	if free, size := l.fs.Space(l.dir); free < size/compressFreeDivisor {
+		w.job.Quota = compressQuota
+	}
+	made, err := s.Compress(w.job, in, w.filePath(), w.pause)
 	_ = in.Close() // it was only read
 	err = l.reportDamage(s, err)
 	var side *format.Sidecar

@@ -240,17 +240,14 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 
 func TestCompressionGivesWay(t *testing.T) {
 	r := eventLog(t, 1)
-	pace := r.log.LowPriorityPace()
-	r.events(one)
-	mustEqual(t, []int{pace(), pace()}, "[12 3]")
 	r.events(one)
 	var during []any
 	_, _, err := r.log.Erase(aof.Erasure{Live: floors{}.live(), Only: func(record.Stream, aof.Usage) bool {
 		more, err := r.log.Compress(allLasting) // it must not queue up for the lock
-		during = append(during, more, err, pace())
+		during = append(during, more, err)
 		return true
 	}}, 1)
-	mustEqual(t, fmt.Sprint(during, err), "[false <nil> 3] <nil>")
+	mustEqual(t, fmt.Sprint(during, err), "[false <nil>] <nil>")
 	r.compress()
 	if r.coldBytes() == 0 {
 		t.Error("compression has not resumed")

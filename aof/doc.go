@@ -8,7 +8,8 @@
 //	space.go       the capacity that is left; shortage.go and reserve.go: living with a full disk
 //	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
 //	segment.go     a file in use; image.go: its copy in memory; segment_files.go: reading it
-//	allocator*.go  preallocated spares
+//	allocator*.go  preallocated spares; prefault.go: pages for the active image
+//	background.go  the budget that all work on the disk but commits and readers shares (internal/pacing)
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
 //	summary*.go    one index for many old segments
 //	reader*.go     reading by offset, time or index, from memory or files; sweep.go: many streams at once
@@ -24,7 +25,7 @@
 // docs/FORMAT.md specifies every byte and numbers the steps of recovery.
 //
 // Ownership: a Writer and its batches belong to one loop, and a Thread's Append to one goroutine at a time. Log.mu
-// guards placement and the durable prefix, and is held for a few dozen instructions. Two background goroutines, the
+// guards placement and the durable prefix, and is held for a few dozen instructions. Two of its goroutines, the
 // allocator and the indexer, create, rename and retire files. Like the reserve, the checkpoints and the reclaimer, each
 // is a separate type that shares the segment list with the Log. Any goroutine may create a Reader.
 //

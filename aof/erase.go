@@ -10,6 +10,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Erasure says what must leave the log's files. Erasing is reclaiming without a threshold, and takes the same steps on
@@ -145,6 +146,7 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 
 // FinishRemovals makes sure that no file is left of a segment that has gone, whenever that was, even after a power cut.
 func (l *Log) FinishRemovals() error {
+	defer l.budget.AwaitFreed()
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	return errors.Join(l.removeSegments(nil), l.fs.SyncDir(l.dir))
@@ -290,7 +292,7 @@ func (l *Log) visitFrames(s *segment, last uint64, visit func(*format.Frame) err
 		defer img.release()
 		w = format.ImageWalker(img.mem[:end], s.Seed)
 	} else {
-		file, err := l.files.open(s)
+		file, err := l.openFor(l.budget.Job(slow.Rewrite), s)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Excerpt is a stretch of a log, for a replica that cannot read its own copy (see Refill).
@@ -41,7 +42,9 @@ func (l *Log) Excerpt(from, to uint64) (*Excerpt, error) {
 		defer img.release()
 		return s.excerpt(format.ImageWalker(img.mem[:end], s.Seed), mark.Pos, from, to)
 	}
-	f, err := l.files.open(s)
+	job := l.budget.Begin(slow.CatchUp)
+	defer job.End()
+	f, err := l.openFor(job, s)
 	if err != nil {
 		return nil, l.reportDamage(s, err)
 	}

@@ -15,12 +15,6 @@ func (o *Options) Compressing() {
 	o.ColdBefore, o.coldBytesMin = func() uint64 { return 1 << 62 }, BlockBytes+1
 }
 
-// LowPriorityPace returns how long Compress would rest after each piece of work, as a multiple of it.
-func (l *Log) LowPriorityPace() func() int {
-	p := pacer{l: l, lowPriority: true, durable: l.Durable()}
-	return func() int { return int(p.factor()) }
-}
-
 // LargeCommits makes commits count as large from this size on.
 func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
 
@@ -132,3 +126,15 @@ func (l *Log) Images() (inUse int, reused []bool) {
 	}
 	return inUse, reused
 }
+
+// StepPrefaulter runs the prefaulter if it has been woken, and reports that.
+func (l *Log) StepPrefaulter() (woken bool) {
+	if woken = len(l.prefaulter.kicks) > 0; woken {
+		<-l.prefaulter.kicks
+		l.prefaulter.step()
+	}
+	return woken
+}
+
+// Prefaulted returns the end of the active segment's frames, and of the pages that its image has been given.
+func (l *Log) Prefaulted() (end, ready int64) { return l.pos, l.active.img.Load().prefaulted }

@@ -14,6 +14,8 @@ type (
 	FS = disk.FS
 	// File is an open file.
 	File = disk.File
+	// Held is a file that is about to lose its name.
+	Held = disk.Held
 	// Mode says how a file is to be used.
 	Mode = disk.Mode
 )

@@ -2,6 +2,7 @@ package aof
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -23,7 +24,8 @@ type image struct {
 	refs atomic.Int32
 	pool *imagePool
 
-	reused bool // mem has been another image's
+	reused     bool  // mem has been another image's
+	prefaulted int64 // mem has its pages up to here; under Log.mu
 }
 
 // reuse exchanges the new mapping of a spare's image for memory from the pool, if there is some, and returns it.
@@ -68,7 +70,7 @@ type imagePool struct {
 	free [][]byte
 }
 
-// fresh returns an image of size bytes with one reference. It takes no memory until it is written to.
+// fresh returns an image of size bytes with one reference. It takes no memory until it is used.
 func (p *imagePool) fresh(size int64) (*image, error) {
 	b, err := uring.Anon(int(size))
 	if err != nil {
@@ -112,7 +114,11 @@ func (p *imagePool) trim(keep int) {
 	}
 }
 
+// unmap frees the pages in steps first. While the kernel is at that, no thread of the process can map memory.
 func (p *imagePool) unmap(b []byte) {
+	for part := range slices.Chunk(b, unmapStepBytes) {
+		disk.FreePages(part)
+	}
 	p.mapped.Add(-int64(len(b)))
 	disk.MustFree(b)
 }

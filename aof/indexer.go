@@ -108,7 +108,7 @@ func (x *indexer) nextSealed() *segment {
 func (x *indexer) writeSidecar(s *segment) error {
 	l := x.l
 	if img := s.acquireImage(); img != nil {
-		s.SumImage(img.mem)
+		s.SumImage(img.mem, l.Pauser(slow.Index))
 		img.release()
 	}
 	c := format.EncodeSidecar(s.Segment)

@@ -5,6 +5,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 )
 
 // BlockBytes is the unit of durable writes and of segment sizes.
@@ -27,12 +28,23 @@ const largeCommitBytes = 128 << 10
 
 // Limits of compression.
 const (
-	coldBytesMin           = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
-	compressRetryMs        = 60 * 60 * 1000 // until a segment that was left plain is looked at again
-	lowPriorityPauseFactor = 12             // in place of pauseFactor beside commits, as for queries
-	lowPriorityFreeDivisor = 4              // applies while at least 1/n of the disk is free
-	stripesKept            = 2              // in the stripeCache
-	stripeKept             = time.Second
+	coldBytesMin        = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
+	compressRetryMs     = 60 * 60 * 1000 // until a segment that was left plain is looked at again
+	compressFreeDivisor = 4              // with less than 1/n of the disk free, it must keep up with the log:
+	compressQuota       = 2              // it reads each byte, and writes and reads back what is left of it
+	stripesKept         = 2              // in the stripeCache
+	stripeKept          = time.Second
+)
+
+// Limits of background work.
+const (
+	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
+	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited
+	shortSegments      = 4                    // space is short when so many no longer fit
+	sweepStepBytes     = 256 << 10            // that a sweep reads between two pauses
+	prefaultAheadBytes = 1 << 20              // of the log's end
+	prefaultStepBytes  = 256 << 10            // that get their pages at once
+	unmapStepBytes     = 2 << 20              // that lose them at once: a huge page
 )
 
 // Inner limits.
@@ -43,7 +55,6 @@ const (
 	commitBytesMax         = 1 << 20     // of frames that are merged into one write, for each writer
 	hintSlots              = 64          // hints kept for readers by index
 	allocatorRetry         = time.Second // between attempts to make a spare while the disk is full
-	zeroChunkBytes         = 128 << 10   // one write of zeros into a spare: longer ones make commits wait behind them
 	readAheadMin           = 64 << 10    // first read of frames by index, bytes
 	readAheadMax           = 1 << 20     // its reads while it goes on in sequence
 	denseAheadMax          = 256 << 10   // one read of small sections, which stays in the CPU's cache
@@ -60,13 +71,10 @@ const (
 	imagesKept             = 1               // images kept mapped for the next spare
 	closeWait              = 5 * time.Second // Close waits that long for writes in flight
 	poolQueueLength        = inFlightMaxLimit
-	deadDivisor            = 4                      // a segment is rewritten when 1/n of it is dead
-	smallFilesMax          = 4                      // neighbouring small segments: so many become one
-	gainBytesMin           = 64 << 10               // that rewriting must free
-	pauseFactor            = 3                      // rewriting pauses for this multiple of the time it worked
-	pauseMax               = 100 * time.Millisecond // of one pause while segments are rewritten
-	sweepStepBytes         = 256 << 10              // that a sweep reads between two pauses
-	excerptBytes           = 1 << 20                // of frames, at which an excerpt ends
-	refillWaitAttempts     = 4                      // attempts for which a refill waits for frames as they were written
-	quarantineFreeSegments = 2                      // segments that must fit beside a copy in the quarantine
+	deadDivisor            = 4        // a segment is rewritten when 1/n of it is dead
+	smallFilesMax          = 4        // neighbouring small segments: so many become one
+	gainBytesMin           = 64 << 10 // that rewriting must free
+	excerptBytes           = 1 << 20  // of frames, at which an excerpt ends
+	refillWaitAttempts     = 4        // attempts for which a refill waits for frames as they were written
+	quarantineFreeSegments = 2        // segments that must fit beside a copy in the quarantine
 )

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 )
 
@@ -20,7 +21,8 @@ import (
 // atomic instead.
 type Log struct {
 	o             Options
-	fs            FS
+	fs            FS // Options.FS within the budget (background.go)
+	budget        *pacing.Budget
 	dir           string
 	id            format.LogID
 	lock          io.Closer
@@ -69,6 +71,7 @@ type Log struct {
 	files       segmentFiles
 	frames      frameReader
 	allocator   allocator
+	prefaulter  prefaulter
 	reserve     reserve
 	indexer     indexer
 	checkpoints checkpoints
@@ -231,9 +234,11 @@ func (l *Log) Close() error {
 	l.closeThread()
 	l.EndReclaim()
 	l.allocator.stopAndWait()
+	l.prefaulter.stopAndWait()
 	l.indexer.stopAndWait()
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
+	l.budget.Close()
 	var errs []error
 	idle := l.waitIdle()
 	if !idle {

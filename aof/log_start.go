@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // A lost oldest segment looks like one that was dropped. Usually the offsets that are missing give it away, but a
@@ -53,7 +54,7 @@ func (l *Log) prependEmptySegment(first uint64) error {
 	if err := l.removeSegments(nil); err != nil { // one of them may have the same name
 		return err
 	}
-	w := newRewriter(l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", first)})
+	w := newRewriter(l, slow.Rewrite, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", first)})
 	side, err := w.writeFiles(func() error {
 		w.out.Extent.Last = l.Begin() - 1
 		return nil

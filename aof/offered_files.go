@@ -9,6 +9,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/slow"
 )
 
@@ -57,12 +58,12 @@ func offeredSize(end int64, rewritten bool) int64 {
 type OfferedFile struct {
 	*io.SectionReader
 	file File // nil: it is missing
-	task slow.Running
+	job  *pacing.Job
 }
 
 // Close also takes the file out of the system's cache, where it would displace what readers need.
 func (f *OfferedFile) Close() error {
-	f.task.End()
+	f.job.End()
 	if f.file == nil {
 		return nil
 	}
@@ -93,8 +94,9 @@ func (l *Log) OpenFile(name, id string) (*OfferedFile, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotFound, name, err)
 	}
-	prefix := &segmentPrefix{s, s.Plain(file), header.Block(), end}
-	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file, l.o.Slow.Begin(slow.CatchUp)}, nil
+	job := l.budget.Begin(slow.CatchUp)
+	prefix := &segmentPrefix{s, s.Plain(job.Reading(file)), header.Block(), end}
+	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file, job}, nil
 }
 
 func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {
@@ -107,7 +109,8 @@ func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {
 		_ = f.Close() // it was only read
 		return nil, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
 	}
-	return &OfferedFile{io.NewSectionReader(f, 0, h.FileBytes()), f, c.l.o.Slow.Begin(slow.CatchUp)}, nil
+	job := c.l.budget.Begin(slow.CatchUp)
+	return &OfferedFile{io.NewSectionReader(job.Reading(f), 0, h.FileBytes()), f, job}, nil
 }
 
 // segmentPrefix reads as a segment with another header, the frames up to end, and zeros after them.

@@ -11,6 +11,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // A log that can be refilled (Options.Refillable) opens despite damage before its checkpoint, because nothing there is
@@ -215,7 +216,7 @@ func (r *recovery) splitAtCheckpoint() bool {
 		return false
 	}
 	path := format.SegmentPath(l.dir, after)
-	w := newRewriter(l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, path, after)})
+	w := newRewriter(l, slow.Rewrite, &segment{Segment: format.NewSegment(format.SegmentHeader{}, path, after)})
 	w.whole = true
 	side, err := w.writeFiles(func() error { return w.copyTail(r.files.Segments[i]) })
 	if err == nil {

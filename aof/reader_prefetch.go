@@ -76,7 +76,7 @@ func (p *sequentialScan) advance(sp span, pos int64, n int) (from, to int64) {
 
 // prefetch follows each section that a scan is served from a file. A short scan starts nothing.
 func (r *Reader) prefetch(sp span, pos int64, size int) {
-	fsys, ok := r.log.fs.(disk.Prefetcher)
+	fsys, ok := r.log.o.FS.(disk.Prefetcher)
 	r.scanned += size
 	if !ok || r.paced || r.scanned < scanBytesMin {
 		return

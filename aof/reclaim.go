@@ -76,7 +76,7 @@ func (c *candidate) unrewritable() bool {
 }
 
 // Reclaim frees the disk space of data that live reports as dead, and returns when there is nothing more to gain for
-// now. It is deliberately slow and mostly sleeps. Any goroutine may call it, one at a time. It returns an error if the
+// now. Beside commits it mostly rests. Any goroutine may call it, one at a time. It returns an error if the
 // log has failed or is closing. A damaged segment is left alone until nothing in it is live.
 //
 // Raising a floor or deleting a topic takes effect immediately for clients. The space is freed here, a segment at a
@@ -129,6 +129,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
 	l.summarize()
+	l.budget.AwaitFreed()
 	done.Freed = before - l.DiskBytes()
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
@@ -159,8 +160,11 @@ func (o *ReclaimOptions) oldestSpared(cs []candidate) uint64 {
 }
 
 // EndReclaim aborts a running Reclaim, even in the middle of a segment, and all later ones, because the log is about to
-// be closed. It does not wait.
-func (l *Log) EndReclaim() { l.reclaimer.stopping.Store(true) }
+// be closed. Other background work no longer rests. It does not wait.
+func (l *Log) EndReclaim() {
+	l.reclaimer.stopping.Store(true)
+	l.budget.Lift()
+}
 
 // stopErr is nil, or what ends a Reclaim.
 func (r *reclaimer) stopErr() error {
@@ -241,11 +245,14 @@ func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, erro
 	for n < len(cs) && cs[n].live == 0 && cs[n].s.Last < r.keepFrom {
 		n++
 	}
-	if n == 0 {
-		return cs, nil
-	}
 	done.Dropped += n
-	return cs[n:], r.l.DropBefore(cs[n-1].s.Last + 1)
+	for some := range slices.Chunk(cs[:n], dropsAtOnce) {
+		r.l.budget.AwaitFreed()
+		if err := r.l.DropBefore(some[len(some)-1].s.Last + 1); err != nil {
+			return nil, err
+		}
+	}
+	return cs[n:], nil
 }
 
 // rollEarly seals the active segment before it is full. The unused part stays zero until it is rewritten. It returns
@@ -268,37 +275,4 @@ func (l *Log) rollEarly() bool {
 	l.space.recount()
 	l.indexer.kick()
 	return true
-}
-
-// pacer makes background work sleep several times as long as it works, leaving the disk and cores to others. Rewriting
-// half of 1 GiB at 50 MiB a second raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left the median
-// unchanged; with equal work and sleep it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
-type pacer struct {
-	l           *Log
-	began       time.Time
-	lowPriority bool   // the work can wait, so it rests longer while there are commits
-	durable     uint64 // the log's index at the last pause
-}
-
-func newPacer(l *Log) pacer { return pacer{l: l, began: time.Now()} }
-
-// factor is how many times as long as the last piece of work the next rest is.
-func (p *pacer) factor() time.Duration {
-	before := p.durable
-	if p.durable = p.l.Durable(); p.lowPriority && p.durable != before && p.l.reclaimer.erasing.Load() == 0 {
-		return lowPriorityPauseFactor
-	}
-	return pauseFactor
-}
-
-// pause is called between two pieces of work. It returns an error if the log has stopped.
-func (p *pacer) pause() error {
-	if err := p.l.reclaimer.stopErr(); err != nil {
-		return err
-	}
-	if !p.l.o.manual && !p.l.Full() {
-		time.Sleep(min(p.factor()*time.Since(p.began), pauseMax))
-	}
-	p.began = time.Now()
-	return nil
 }

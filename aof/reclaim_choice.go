@@ -41,8 +41,20 @@ func (c *candidate) small(segmentBytes int64) bool { return c.s.Size <= segmentB
 // awaitsExpiry reports whether c should stay as it is, because much of what would be copied is about to expire. If so,
 // it takes the dead data of c from o.ExpiringBytes.
 func (r *reclaimer) awaitsExpiry(c *candidate, w *liveEstimate, o *ReclaimOptions) bool {
-	s, segmentBytes := c.s, r.l.o.SegmentBytes
-	if o.Floors == nil || c.live == 0 || (!c.wasteful(segmentBytes) && !c.small(segmentBytes)) {
+	segmentBytes := r.l.o.SegmentBytes
+	if c.live == 0 || (!c.wasteful(segmentBytes) && !c.small(segmentBytes)) {
+		return false
+	}
+	if !r.expiresSoon(c.s, w, c.live, o) || c.gain() > o.ExpiringBytes {
+		return false
+	}
+	o.ExpiringBytes -= max(0, c.gain())
+	return true
+}
+
+// expiresSoon reports whether a good part of a segment's live bytes is about to expire, by floors that still move.
+func (r *reclaimer) expiresSoon(s *segment, w *liveEstimate, live int64, o *ReclaimOptions) bool {
+	if o.Floors == nil {
 		return false
 	}
 	if bytes := int64(w.expiring * float64(s.End-BlockBytes) / float64(max(1, w.all))); bytes != s.expiry.bytes {
@@ -51,11 +63,7 @@ func (r *reclaimer) awaitsExpiry(c *candidate, w *liveEstimate, o *ReclaimOption
 	bornMs := cmp.Or(s.MinTime, s.MaxTime) // a cluster's first frames are Raft's own, which have no time
 	ageMs := min(r.l.LastTimeMs()-bornMs, uint64(expiryWaitDivisor*expiryWaitMax.Milliseconds()))
 	waitMax := max(time.Duration(ageMs)*time.Millisecond/expiryWaitDivisor, expiryWaitMin)
-	if s.expiry.bytes*expiringDivisor < c.live || o.Now.Sub(s.expiry.since) >= waitMax || c.gain() > o.ExpiringBytes {
-		return false
-	}
-	o.ExpiringBytes -= max(0, c.gain())
-	return true
+	return s.expiry.bytes*expiringDivisor >= live && o.Now.Sub(s.expiry.since) < waitMax
 }
 
 // expiringBytes estimates the part of a run that is taken by live messages just above a floor that has moved. It looks

@@ -26,7 +26,7 @@ func TestReclaimCopiesNothingThatIsAboutToExpire(t *testing.T) {
 	r.mixed(60, 2000)
 	r.cover()
 	r.log.SetTime(uint64(time.Hour.Milliseconds()))
-	dropped := 0
+	dropped, before := 0, r.fs.Traffic()
 	for floor := uint64(1); floor < 100; floor++ {
 		done := r.reclaimAt(time.Duration(floor)*10*time.Second, floors{one: floor + 10, two: floor}, math.MaxInt64)
 		dropped += done.Dropped
@@ -36,6 +36,9 @@ func TestReclaimCopiesNothingThatIsAboutToExpire(t *testing.T) {
 	}
 	if dropped < 10 {
 		t.Errorf("%d segments were dropped", dropped)
+	}
+	if read := r.fs.Traffic().Sub(before).ReadBytes; read > int64(dropped)*rigSegment/4 {
+		t.Errorf("%d bytes were read to drop %d segments", read, dropped)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // How many bytes of a segment are alive. A run that is all alive or all dead has a known size. Of any other, the number
@@ -123,6 +124,9 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 		return w, true, r.stopErr()
 	}
 	if s.sample.of != w.all {
+		if s.Size <= o.ExpiringBytes && r.expiresSoon(s, &w, w.liveBytes(s), o) {
+			return w, false, r.stopErr() // under retention, every segment would be read just before it is removed
+		}
 		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadDivisor {
 			if o.sampled >= o.SampleBytes {
 				w.share = 1
@@ -130,14 +134,16 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 			}
 			o.sampled += s.Size
 		}
-		file, err := r.l.files.open(s)
+		job := r.l.budget.Begin(slow.Rewrite)
+		defer job.End()
+		file, err := r.l.openFor(job, s)
 		if r.l.reportDamage(s, err) != nil {
 			return w, false, r.stopErr()
 		}
 		defer file.Close()
 		defer disk.DropCache(file)
-		pace := newPacer(r.l)
-		s.sample = takeSample(s, s.WalkPaced(file, pace.pause), s.Last, w.all, pace.pause)
+		pause := r.l.pauser(job)
+		s.sample = takeSample(s, s.WalkPaced(file, pause), s.Last, w.all, pause)
 	}
 	w.applySample(&s.sample, live)
 	return w, true, r.stopErr()

@@ -66,7 +66,7 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 	}
 	var side *format.Sidecar
 	err := l.WithReserve(func() (err error) {
-		r.rewriter = newRewriter(l, r.old)
+		r.rewriter = newRewriter(l, slow.CatchUp, r.old)
 		r.compressed = r.old.Cold()
 		if side, err = r.writeFiles(r.copyAll); err != nil {
 			r.discard(side)
@@ -149,13 +149,13 @@ func (r *refiller) quarantineOld() string {
 	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < needed {
 		return "no disk space"
 	}
-	in, err := l.files.open(s)
+	in, err := l.openFor(r.job, s)
 	if err != nil {
 		return "no file"
 	}
 	defer in.Close()
 	path := filepath.Join(l.dir, QuarantineDir, filepath.Base(s.Path())+"."+format.SeedID(s.Seed))
-	if err := copyReadable(l.fs, path, in); err != nil {
+	if err := copyReadable(r.job, path, in); err != nil {
 		_ = l.fs.Remove(path) // there may be none
 		return err.Error()
 	}

@@ -95,8 +95,8 @@ func (r *reserve) resize(size int64) error {
 		return err
 	}
 	end, err := growFile(f, had, size)
-	if t, ok := f.(interface{ Truncate(int64) error }); ok && err != nil {
-		_ = t.Truncate(max(had, end-zeroChunkBytes)) // the disk's last blocks are left for small files
+	if err != nil {
+		_ = disk.Truncate(f, max(had, end-zeroChunkBytes)) // the disk's last blocks are left for small files
 	}
 	return errors.Join(err, f.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"ayder/aof/internal/cold"
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 	"ayder/internal/uring"
@@ -37,7 +38,8 @@ type rewriter struct {
 	out    *segment             // the new one
 	index  *format.IndexBuilder // of out alone
 	file   File
-	pace   pacer
+	job    *pacing.Job
+	pause  func() error
 	blocks []byte // page-aligned; the end of the file that is not written yet
 	at     int64  // of blocks in the file
 	fill   int    // bytes in blocks
@@ -53,8 +55,9 @@ type rewriter struct {
 	installed bool     // the new file is the log's
 }
 
-func newRewriter(l *Log, in ...*segment) *rewriter {
-	return &rewriter{l: l, dir: l.dir, in: in, pace: newPacer(l)}
+func newRewriter(l *Log, task slow.Task, in ...*segment) *rewriter {
+	job := l.budget.Job(task)
+	return &rewriter{l: l, dir: l.dir, in: in, job: job, pause: l.pauser(job)}
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
@@ -74,7 +77,7 @@ func (r *reclaimer) tryRewrite(group []candidate, live Liveness, done *Reclaimed
 		return nil, nil
 	}
 	defer group[0].s.replacing.Store(false)
-	w, size := newRewriter(l), int64(BlockBytes)
+	w, size := newRewriter(l, slow.Rewrite), int64(BlockBytes)
 	for _, c := range group {
 		w.in, size = append(w.in, c.s), size+c.live
 	}
@@ -136,7 +139,7 @@ func (w *rewriter) writeFiles(fill func() error) (side *format.Sidecar, err erro
 
 func (w *rewriter) writeSidecar() (*format.Sidecar, error) {
 	side := format.EncodeSidecar(w.out.Segment)
-	if err := disk.WriteSynced(w.l.fs, w.sidePath(), side.Data); err != nil {
+	if err := disk.WriteSynced(w.job, w.sidePath(), side.Data); err != nil {
 		return side, err
 	}
 	mapped, err := format.ReadSidecar(w.l.fs, w.sidePath())
@@ -157,7 +160,7 @@ func (w *rewriter) writeSegment(fill func() error) (err error) {
 	}
 	defer disk.MustFree(w.blocks)
 	w.at, w.fill = BlockBytes, 0 // the header comes last, when it is known
-	if w.file, err = w.l.fs.Open(w.filePath(), CreateBlocks); err != nil {
+	if w.file, err = w.job.Open(w.filePath(), CreateBlocks); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.file.Close()) }()
@@ -182,7 +185,7 @@ func (w *rewriter) writeSegment(fill func() error) (err error) {
 }
 
 func (w *rewriter) writeCold(fill func() error) (err error) {
-	if w.cold, err = cold.NewWriter(w.l.fs, w.filePath(), w.out.Seed, w.pace.pause); err != nil {
+	if w.cold, err = cold.NewWriter(w.job, w.filePath(), w.out.Seed, w.pause); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.cold.Close()) }()
@@ -240,12 +243,12 @@ func (w *rewriter) copyLive(s *segment, live Liveness) error {
 	if len(w.alive) == 0 {
 		return nil // it need not even be readable
 	}
-	file, err := w.l.files.open(s)
+	file, err := w.l.openFor(w.job, s)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	err = s.ScanAll(s.WalkPaced(file, w.pace.pause), w.copyFrame)
+	err = s.ScanAll(s.WalkPaced(file, w.pause), w.copyFrame)
 	disk.DropCache(file)
 	return err
 }
@@ -255,7 +258,7 @@ func (w *rewriter) copyFrame(f *format.Frame) error {
 	w.read += int64(f.Size)
 	if w.read >= zeroChunkBytes {
 		w.read = 0
-		if err := w.pace.pause(); err != nil {
+		if err := w.pause(); err != nil {
 			return err
 		}
 	}
@@ -359,7 +362,7 @@ func (w *rewriter) flush() error {
 		return err
 	}
 	w.at, w.fill = w.at+n, 0
-	return w.pace.pause()
+	return w.pause()
 }
 
 // install puts the new file in the place of the old ones.

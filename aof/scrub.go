@@ -62,8 +62,7 @@ func (l *Log) Verify(first uint64) error {
 	if s.placeholder {
 		return fmt.Errorf("aof: %w", s.damage.Load())
 	}
-	defer l.o.Slow.Begin(slow.Scrub).End()
-	err := l.files.verify(s)
+	err := l.verify(s)
 	if err == nil {
 		return l.clearDamage(s) // a read error may pass
 	}
@@ -86,8 +85,10 @@ func (l *Log) sealedAt(first uint64) *segment {
 }
 
 // verify reads all that a start or a reader may need of a sealed segment's file.
-func (sf *segmentFiles) verify(s *segment) error {
-	f, err := sf.open(s)
+func (l *Log) verify(s *segment) error {
+	job := l.budget.Begin(slow.Scrub)
+	defer job.End()
+	f, err := l.openFor(job, s)
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,11 @@ func (sf *segmentFiles) verify(s *segment) error {
 	if _, err := f.ReadAt(make([]byte, 1), s.FileBytes()-1); errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
-	if err := s.ScanAll(s.Walk(f), format.CheckSections); err != nil {
+	walker := s.WalkPaced(f, func() error {
+		job.Pause(0)
+		return nil
+	})
+	if err := s.ScanAll(walker, format.CheckSections); err != nil {
 		return err
 	}
 	return s.VerifyStored(f, s.Path())

@@ -11,6 +11,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 )
 
 // segmentFiles opens, reads and removes the files of segments and their sidecars.
@@ -90,7 +91,7 @@ func (sf *segmentFiles) readInto(p []byte, s *segment, from int64) error {
 
 // readAt reads from memory where the segment is there, else from its file. The image's first block is not the
 // file's: it may never have been read or written.
-func (sf *segmentFiles) readAt(s *segment, p []byte, off int64) (int, error) {
+func (sf *segmentFiles) readAt(job *pacing.Job, s *segment, p []byte, off int64) (int, error) {
 	if off < BlockBytes {
 		return copy(p, s.Block()[off:]), nil
 	}
@@ -107,7 +108,7 @@ func (sf *segmentFiles) readAt(s *segment, p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.Close()
-	return disk.ReadTolerantly(sf.stripes.plain(s, f), p, off)
+	return disk.ReadTolerantly(sf.stripes.plain(s, job.Reading(f)), p, off)
 }
 
 // remove closes and removes a segment, its sidecar first.

@@ -40,6 +40,19 @@ func (s *space) capacity(active *segment, spares []*segment) (bytes int64) {
 	return bytes + last
 }
 
+// headroom is how many bytes can be appended before Admit refuses, if no spare is added.
+func (s *space) headroom() int64 {
+	l := s.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	largest := s.largestFrameBytes()
+	bytes := (s.frames.Load() - s.framesNeeded.Load()) * largest
+	if l.active != nil {
+		bytes += l.active.freeFrom(l.pos) % largest
+	}
+	return bytes
+}
+
 // wakeRefused tells the writers that Admit turned away to ask again.
 func (s *space) wakeRefused() {
 	l := s.l

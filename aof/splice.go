@@ -8,6 +8,8 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
+	"ayder/internal/slow"
 )
 
 // SpliceOptions describe another node's log, and how to get its files.
@@ -32,7 +34,8 @@ type SpliceOptions struct {
 // is verified, and given this log's id and a sidecar, so the next Open reads no more than any other. It holds committed
 // frames, so it counts as an own segment for a later call, even with the files of a third node.
 func (l *Log) Splice(o SpliceOptions) (names []string, err error) {
-	x := splicer{l: l, SpliceOptions: o}
+	x := splicer{l: l, SpliceOptions: o, job: l.budget.Begin(slow.CatchUp)}
+	defer x.job.End()
 	if err := x.run(); err != nil {
 		return nil, fmt.Errorf("aof: %w", err)
 	}
@@ -42,6 +45,7 @@ func (l *Log) Splice(o SpliceOptions) (names []string, err error) {
 type splicer struct {
 	SpliceOptions
 	l          *Log
+	job        *pacing.Job
 	firsts     []uint64 // of the other log's segments, and then Last + 1
 	checkpoint uint64
 	names      []string
@@ -68,7 +72,7 @@ func (x *splicer) run() error {
 			return err
 		}
 	}
-	return x.l.fs.SyncDir(x.Dir)
+	return x.job.SyncDir(x.Dir)
 }
 
 func (x *splicer) parse() error {
@@ -98,21 +102,21 @@ func (x *splicer) keepLocalSegments() error {
 	own := min(x.Committed, limit-1)
 	x.keepOwn(own)
 	kept := len(x.names)
-	fetched, err := format.ReadInventory(x.l.fs, x.Dir, func(error) error { return nil })
+	fetched, err := format.ReadInventory(x.job, x.Dir, func(error) error { return nil })
 	if err != nil {
 		return err
 	}
 	for _, s := range fetched.Segments {
-		h, _, err := format.SidecarOf(x.l.fs, x.Dir, s)
+		h, _, err := format.SidecarOf(x.job, x.Dir, s)
 		continues := s.First == x.next || (len(x.names) == 0 && s.First < x.next)
 		if err == nil && s.Log == x.l.id && continues && h.Last >= x.next && h.Last < limit {
 			x.add(s.First, h.Last)
 		}
 	}
-	all, err := x.l.fs.List(x.Dir)
+	all, err := x.job.List(x.Dir)
 	for _, name := range all {
 		if err == nil && Owns(name) && !slices.Contains(x.names[kept:], name) {
-			err = x.l.fs.Remove(filepath.Join(x.Dir, name))
+			err = x.job.Remove(filepath.Join(x.Dir, name))
 		}
 	}
 	if err == nil {
@@ -186,7 +190,7 @@ func (x *splicer) fetchAndAdopt(f FileInfo, adopt func(path string) error) error
 }
 
 func (x *splicer) adoptCheckpoint(path string) error {
-	c, err := format.VerifyCheckpoint(x.l.fs, path, x.checkpoint)
+	c, err := format.VerifyCheckpoint(x.job, path, x.checkpoint)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -195,7 +199,7 @@ func (x *splicer) adoptCheckpoint(path string) error {
 		return err
 	}
 	x.names = append(x.names, format.CheckpointPath("", x.checkpoint))
-	return x.l.fs.Rename(path, format.CheckpointPath(x.Dir, x.checkpoint))
+	return x.job.Rename(path, format.CheckpointPath(x.Dir, x.checkpoint))
 }
 
 func (x *splicer) adoptSegment(path string, first, last uint64) error {
@@ -238,13 +242,13 @@ func (x *splicer) adoptDamaged(path string, first, last uint64, damage error) er
 	}
 	x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", damage)
 	x.names = append(x.names, format.SegmentPath("", from))
-	return x.l.fs.Rename(path, format.SegmentPath(x.Dir, from))
+	return x.job.Rename(path, format.SegmentPath(x.Dir, from))
 }
 
 // moveStart makes the header of a damaged rewritten segment agree with its new name. Open would otherwise reject the
 // header, and with it the sound frames.
 func (x *splicer) moveStart(path string, first uint64) error {
-	in, err := x.l.fs.Open(path, ReadOnly)
+	in, err := x.job.Open(path, ReadOnly)
 	if err != nil {
 		return err
 	}
@@ -263,12 +267,12 @@ func (x *splicer) moveStart(path string, first uint64) error {
 func (x *splicer) finish(path string, last uint64) error {
 	to := format.SegmentPath(x.Dir, x.next)
 	x.add(x.next, last)
-	return x.l.fs.Rename(path, to)
+	return x.job.Rename(path, to)
 }
 
 // indexSegment verifies a fetched segment, makes one of this log from it that starts at x.next, and writes its sidecar.
 func (x *splicer) indexSegment(path string, first, last uint64) (made string, err error) {
-	in, err := x.l.fs.Open(path, ReadOnly)
+	in, err := x.job.Open(path, ReadOnly)
 	if err != nil {
 		return "", err
 	}
@@ -296,17 +300,17 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	if s = index.Segment; last < x.checkpoint && x.l.worthCompressing(s, x.l.o.ColdBefore()) {
 		// Files travel uncompressed, and this disk may hold them only as the sender's does.
 		path = format.SegmentPath(x.Dir, first) + disk.TmpSuffix
-		if s, err = s.Compress(x.l.fs, in, path, x.l.reclaimer.stopErr); err != nil {
+		if s, err = s.Compress(x.job, in, path, x.l.reclaimer.stopErr); err != nil {
 			return "", errors.Join(err, x.l.files.removeIfThere(path))
 		}
 	}
-	return path, disk.WriteSynced(x.l.fs, format.SidecarPath(x.Dir, first), format.EncodeSidecar(s).Data)
+	return path, disk.WriteSynced(x.job, format.SidecarPath(x.Dir, first), format.EncodeSidecar(s).Data)
 }
 
 // rewrite makes a segment of the indexes from x.next to last, and its sidecar. It is a rewritten one unless it reaches
 // the checkpoint.
 func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
-	w := newRewriter(x.l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
+	w := newRewriter(x.l, slow.CatchUp, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
 	w.dir, w.whole = x.Dir, last >= x.checkpoint
 	side, err := w.writeFiles(func() error {
 		w.out.Extent.Last = last
@@ -330,12 +334,12 @@ func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
 		return "", err
 	}
 	side.Close()
-	return w.filePath(), x.l.fs.Rename(w.sidePath(), format.SidecarPath(x.Dir, x.next))
+	return w.filePath(), x.job.Rename(w.sidePath(), format.SidecarPath(x.Dir, x.next))
 }
 
 // setHeader replaces the start of a file, and syncs all of it.
 func (x *splicer) setHeader(path string, header []byte) error {
-	f, err := x.l.fs.Open(path, Extend)
+	f, err := x.job.Open(path, Extend)
 	if err != nil {
 		return err
 	}

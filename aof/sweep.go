@@ -5,6 +5,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -20,8 +21,11 @@ type Cursor struct {
 // segment which they share comes from the disk once, and not once for each. Unless it is in a hurry, it pauses as
 // Reclaim does. EndReclaim ends it.
 func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
-	defer l.o.Slow.Begin(slow.Compaction).End()
-	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: newPacer(l)}
+	w := sweep{cursors: cursors, reader: &Reader{log: l, paced: !hurry}, job: l.budget.Begin(slow.Compaction)}
+	defer w.job.End()
+	if hurry {
+		w.job.Quota = pacing.AtOnce
+	}
 	defer w.reader.Close()
 	sealed, _ := l.reclaimer.sealedSegments(0, 0)
 	wanted := func(r format.Run) bool { return cursors[r.Stream].wants(r.First, r.Next) }
@@ -40,10 +44,9 @@ func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
 
 type sweep struct {
 	cursors map[record.Stream]*Cursor
-	hurry   bool
 	reader  *Reader
-	pace    pacer
-	read    int // bytes since the last pause
+	job     *pacing.Job
+	read    int // bytes that the reader has returned since the last pause
 }
 
 func (c *Cursor) wants(first, next uint64) bool {
@@ -75,13 +78,15 @@ func (w *sweep) segment(s *segment) {
 // walk visits the frames of a file, as far as they can be read.
 func (w *sweep) walk(s *segment) {
 	l := w.reader.log
-	file, err := l.files.open(s)
+	file, err := l.openFor(w.job, s)
 	if err != nil {
 		return
 	}
 	defer file.Close()
 	defer disk.DropCache(file)
-	walker := s.WalkPaced(file, func() error { return w.step(zeroChunkBytes) })
+	pause := l.pauser(w.job)
+	walker := s.WalkPaced(file, pause)
+	walker.OnRead = func(int) { _ = pause() } // the visit meets its error again
 	_, _ = s.Scan(walker, func(f *format.Frame) error {
 		l.stats.ColdBytes.Add(uint64(f.Size))
 		it := f.Iter()
@@ -95,7 +100,7 @@ func (w *sweep) walk(s *segment) {
 		if err := it.Err(); err != nil {
 			return err
 		}
-		return w.step(int(f.Size))
+		return l.reclaimer.stopErr()
 	})
 }
 
@@ -118,9 +123,9 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 // step counts bytes that were read, and pauses if they are enough. It returns an error if the log has stopped.
 func (w *sweep) step(bytes int) error {
 	w.read += bytes
-	if w.hurry || w.read < sweepStepBytes {
-		return w.reader.log.reclaimer.stopErr()
+	if w.read >= sweepStepBytes {
+		w.job.Pause(int64(w.read))
+		w.read = 0
 	}
-	w.read = 0
-	return w.pace.pause()
+	return w.reader.log.reclaimer.stopErr()
 }

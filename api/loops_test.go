@@ -203,7 +203,7 @@ func TestCheckpointOfAllLoops(t *testing.T) {
 			f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i), "v")
 		}
 		payload := make(chan []byte, 1)
-		f.broker.Checkpoint(func(p []byte) { payload <- p })
+		f.broker.Capture(func(all []*engine.Capture) { payload <- engine.EncodeCaptures(all) })
 		restored := engine.New(engine.Config{Shards: loops})
 		if err := restored.Restore(<-payload); err != nil {
 			t.Fatal(err)

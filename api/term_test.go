@@ -487,7 +487,7 @@ func TestCheckpointOfAFollower(t *testing.T) {
 	}
 	f.foreign(frames...)
 	payload := make(chan []byte, 1)
-	f.broker.Checkpoint(func(p []byte) { payload <- p })
+	f.broker.Capture(func(all []*engine.Capture) { payload <- engine.EncodeCaptures(all) })
 	restored := engine.New(engine.Config{Shards: 2})
 	if err := restored.Restore(<-payload); err != nil {
 		t.Fatal(err)

@@ -97,7 +97,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) (e
 
 // wanted reports whether a section has records that are alive.
 func (t *lossReport) wanted() func(*record.Section) bool {
-	live := engine.NewLiveRecords(t.state.Shard(0).LiveSnapshots())
+	live := engine.NewLiveRecords(t.state.Shard(0).LiveSnapshots(), nil)
 	return func(sec *record.Section) bool {
 		next := sec.Base + uint64(sec.Count)
 		if engine.IsInternal(sec.Stream) {

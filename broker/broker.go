@@ -213,9 +213,9 @@ func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 	}()
 }
 
-// Checkpoint encodes the state of every shard, including all that was durable before the call. Each loop captures its
+// Capture takes the state of every shard, including all that was durable before the call. Each loop captures its
 // part in short turns. It does not wait, and does not call done if the loops are stopping.
-func (b *Broker) Checkpoint(done func(payload []byte)) {
+func (b *Broker) Capture(done func([]*engine.Capture)) {
 	complete := make([]bool, len(b.owners))
 	begin := func(l *Loop) *engine.Capture {
 		l.batches.log.Deliver() // applies what is durable
@@ -230,11 +230,11 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 				return
 			}
 		}
-		done(engine.EncodeCaptures(all))
+		done(all)
 	})
 }
 
-// LiveSnapshots passes the snapshots of all shards to done, the same way as Checkpoint.
+// LiveSnapshots passes the snapshots of all shards to done, the same way as Capture.
 func (b *Broker) LiveSnapshots(done func([]engine.LiveSnapshot)) {
 	take := func(l *Loop) []engine.LiveSnapshot {
 		l.batches.log.Deliver() // applies what is durable

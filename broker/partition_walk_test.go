@@ -61,7 +61,7 @@ func TestCheckpointOfManyTurnsIsWhole(t *testing.T) {
 		f := newFixture(t, loops)
 		missing := f.spreadGroup()
 		payload := make(chan []byte)
-		f.Checkpoint(func(b []byte) { payload <- b })
+		f.Capture(func(all []*engine.Capture) { payload <- engine.EncodeCaptures(all) })
 		e := engine.New(engine.Config{})
 		testkit.Must(f.t, e.Restore(<-payload))
 		for _, p := range Partitions(e.Topics()...) {

@@ -31,7 +31,7 @@ func TestNothingWaitsForALoopWithoutAShard(t *testing.T) {
 	f.loops[2].net.Post(func() { <-stuck })
 
 	var done atomic.Int32
-	f.Checkpoint(func([]byte) { done.Add(1) })
+	f.Capture(func([]*engine.Capture) { done.Add(1) })
 	f.LiveSnapshots(func([]engine.LiveSnapshot) { done.Add(1) })
 	go func() {
 		f.unapplied = 2 * unappliedBytesMax

@@ -2967,8 +2967,8 @@ components:
         cause: {$ref: '#/components/schemas/SlowCause'}
         housekeeping:
           type: array
-          description: what the node was doing meanwhile
-          items: {type: string, enum: [new_segment, index, checkpoint, delete, rewrite, compaction, compression, scrub, backup, catch_up]}
+          description: What the node was doing meanwhile. `urgent` says that one of the others did not give way to commits.
+          items: {type: string, enum: [new_segment, index, checkpoint, delete, rewrite, compaction, compression, scrub, backup, catch_up, urgent]}
         stages:
           type: object
           description: The last three divide `commit_us` on a cluster's leader. They are absent if many more writes came before the response.

@@ -44,15 +44,19 @@ func (e *Engine) AppendState(dst []byte) []byte {
 // Topics are in id order, starting at 1; each part lists the topics that existed when it was captured. A topic is
 // deleted if any part says so, and its partition count is the highest in any part. Untouched partitions are omitted.
 // The log provides the enclosing file and its checksum.
-func EncodeCaptures(captures []*Capture) []byte {
+func EncodeCaptures(captures []*Capture) []byte { return AppendCaptures(nil, captures, nil) }
+
+// AppendCaptures is EncodeCaptures into a buffer that may be large enough already.
+func AppendCaptures(dst []byte, captures []*Capture, pause Pause) []byte {
 	captures = append(captures[CatalogueShard].formerParts(), captures...)
 	le := binary.LittleEndian
-	b := le.AppendUint32(nil, checkpointMagic)
+	b := le.AppendUint32(dst, checkpointMagic)
 	b = le.AppendUint32(b, checkpointVersion)
 	b = le.AppendUint32(b, uint32(len(captures)))
 	for _, c := range captures {
 		b = le.AppendUint64(b, 0)
 		start := len(b)
+		c.encoding.pause = pause
 		b = c.appendTo(b)
 		le.PutUint64(b[start-8:], uint64(len(b)-start))
 	}
@@ -70,7 +74,8 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	le.PutUint32(dst[at:], topics)
 	partitions := uint32(0)
 	for p := range c.eachPartition {
-		dst = p.appendTo(dst, c.timeMs, c.windowMs)
+		dst = p.appendTo(dst, c)
+		c.encoding.step()
 		partitions++
 	}
 	le.PutUint32(dst[at+4:], partitions)
@@ -123,9 +128,9 @@ func (c *Capture) appendTopics(dst []byte) (_ []byte, entries uint32) {
 	return dst, entries
 }
 
-func (c *captured) appendTo(dst []byte, timeMs, windowMs uint64) []byte {
+func (c *captured) appendTo(dst []byte, of *Capture) []byte {
 	le := binary.LittleEndian
-	keys := c.keys.Unexpired(timeMs, windowMs)
+	keys := c.keys.Unexpired(of.timeMs, of.windowMs)
 	dst = le.AppendUint32(dst, c.stream.Topic)
 	dst = le.AppendUint32(dst, c.stream.Partition)
 	dst = le.AppendUint64(dst, c.asOf)
@@ -134,7 +139,7 @@ func (c *captured) appendTo(dst []byte, timeMs, windowMs uint64) []byte {
 	dst = le.AppendUint64(dst, c.size)
 	dst = le.AppendUint32(dst, uint32(len(c.groups)))
 	dst = le.AppendUint32(dst, uint32(keys.Len()))
-	return appendKeys(c.appendGroups(dst), keys)
+	return appendKeys(c.appendGroups(dst), keys, &of.encoding)
 }
 
 func (c *captured) appendGroups(dst []byte) []byte {
@@ -153,8 +158,9 @@ func (c *captured) appendGroups(dst []byte) []byte {
 	return dst
 }
 
-func appendKeys(dst []byte, keys dedupe.Snapshot) []byte {
+func appendKeys(dst []byte, keys dedupe.Snapshot, work *longWork) []byte {
 	le := binary.LittleEndian
+	dst = slices.Grow(dst, keys.Len()*keyBytesMin)
 	offset, timeMs := uint64(0), uint64(0)
 	for k := range keys.All {
 		dst = le.AppendUint64(dst, k.Hash[0])
@@ -163,6 +169,7 @@ func appendKeys(dst []byte, keys dedupe.Snapshot) []byte {
 		dst = binary.AppendUvarint(dst, uint64(k.Count))
 		dst = binary.AppendUvarint(dst, k.TimeMs-timeMs)
 		offset, timeMs = k.First, k.TimeMs
+		work.step()
 	}
 	return dst
 }

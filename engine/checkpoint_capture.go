@@ -30,6 +30,7 @@ type Capture struct {
 	every      Policy
 	partitions [][]captured // a piece per Collect: growing a single slice would copy megabytes on the loop
 	extensions []encoder    // in the order of the table
+	encoding   longWork
 
 	next  record.Stream           // the first partition that Collect has not reached
 	early map[*Partition]captured // those that changed before it did

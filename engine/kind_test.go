@@ -254,7 +254,7 @@ func (c kindCase) testLiveness(t *testing.T) {
 	for _, s := range w.e.shards {
 		snapshots = append(snapshots, s.LiveSnapshots()...)
 	}
-	list, internal := NewLiveRecords(snapshots), false
+	list, internal := NewLiveRecords(snapshots, nil), false
 	var live []string
 	for sec := range w.sections {
 		first, kept := w.e.NeededFrom(sec.Stream)

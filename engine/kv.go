@@ -265,9 +265,10 @@ func (s *Shard) liveValues() (all []LiveSnapshot) {
 	return all
 }
 
-func (s *KVSnapshot) offsets() (all []uint64, expiring uint64) {
+func (s *KVSnapshot) offsets(work *longWork) (all []uint64, expiring uint64) {
 	all, expiring = make([]uint64, 0, s.keys), math.MaxUint64
 	s.Ascend(nil, func(_ []byte, e KVEntry) bool {
+		work.step()
 		all = append(all, e.Offset)
 		if e.Expiry != 0 {
 			expiring = min(expiring, e.Offset)

@@ -31,7 +31,7 @@ func captureKV(c *Capture) encoder {
 	if all == nil {
 		return nil
 	}
-	return func(dst []byte) []byte { return appendKV(dst, all) }
+	return func(dst []byte) []byte { return appendKV(dst, all, &c.encoding) }
 }
 
 func (k *kvBucket) capture() capturedKV {
@@ -50,7 +50,7 @@ func (k *kvBucket) capture() capturedKV {
 //	             dead: neither expiry_ms nor size
 //
 // rest and shared make the key with its namespace, as in the stream.
-func appendKV(dst []byte, all []capturedKV) []byte {
+func appendKV(dst []byte, all []capturedKV, work *longWork) []byte {
 	total := uint64(0)
 	for i := range all {
 		total += all[i].keys
@@ -58,12 +58,12 @@ func appendKV(dst []byte, all []capturedKV) []byte {
 	dst = slices.Grow(dst, int(total)*kvKeyTypical)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(all)))
 	for i := range all {
-		dst = all[i].appendTo(dst)
+		dst = all[i].appendTo(dst, work)
 	}
 	return dst
 }
 
-func (c *capturedKV) appendTo(dst []byte) []byte {
+func (c *capturedKV) appendTo(dst []byte, work *longWork) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, c.number)
 	dst = le.AppendUint64(dst, c.asOf)
@@ -87,6 +87,7 @@ func (c *capturedKV) appendTo(dst []byte) []byte {
 			dst = binary.AppendUvarint(dst, uint64(it.Size))
 		}
 		before = append(before[:0], key...)
+		work.step()
 		return true
 	})
 	return dst

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -37,7 +38,7 @@ type LiveSnapshot struct {
 	next   uint64
 	// offsets lists the records that are needed, in any order. expiring is the first of them that will expire by
 	// itself, or math.MaxUint64.
-	offsets func() (all []uint64, expiring uint64)
+	offsets func(*longWork) (all []uint64, expiring uint64)
 }
 
 // LiveSnapshots returns a snapshot for each of the shard's internal streams that has records. It takes microseconds.
@@ -65,11 +66,15 @@ type liveStream struct {
 }
 
 // NewLiveRecords builds the list from the snapshots of all shards. It takes a second for ten million keys.
-func NewLiveRecords(all []LiveSnapshot) *LiveRecords {
+func NewLiveRecords(all []LiveSnapshot, pause Pause) *LiveRecords {
 	a := &LiveRecords{streams: map[record.Stream]liveStream{}}
+	work := &longWork{pause: pause}
 	for _, s := range all {
-		offsets, expiring := s.offsets()
-		slices.Sort(offsets)
+		offsets, expiring := s.offsets(work)
+		slices.SortFunc(offsets, func(a, b uint64) int {
+			work.step()
+			return cmp.Compare(a, b)
+		})
 		a.streams[s.stream] = liveStream{s.next, offsets, expiring}
 	}
 	return a

@@ -37,7 +37,7 @@ func TestLiveRecords(t *testing.T) {
 		change()
 	}
 	w.commit()
-	a := NewLiveRecords(all)
+	a := NewLiveRecords(all, nil)
 	for range 500 {
 		first := rng.Uint64N(next + 10)
 		end := first + rng.Uint64N(next)

@@ -35,12 +35,13 @@ func (c *Capture) appendQueues(dst []byte) []byte {
 			for j := range l.jobs.all {
 				scratch = j.appendTo(scratch[:0], before)
 				size, before = size+len(scratch), j.offset
+				c.encoding.step()
 			}
 		}
 	}
 	dst = appendUvarints(slices.Grow(dst, size+size/32), uint64(len(all)))
 	for i := range all {
-		dst = all[i].appendTo(dst)
+		dst = all[i].appendTo(dst, &c.encoding)
 	}
 	return dst
 }
@@ -70,7 +71,7 @@ func appendPrefixed[T ~string | []byte](dst []byte, all ...T) []byte {
 	return dst
 }
 
-func (s *QueueState) appendTo(b []byte) []byte {
+func (s *QueueState) appendTo(b []byte, work *longWork) []byte {
 	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
 	t, at := s.Totals, s.move
 	b = appendUvarints(s.Settings.appendTo(b, s.flagged), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
@@ -85,6 +86,7 @@ func (s *QueueState) appendTo(b []byte) []byte {
 		before := uint64(0)
 		for j := range l.jobs.all {
 			b, before = j.appendTo(b, before), j.offset
+			work.step()
 		}
 	}
 	return b

@@ -515,9 +515,9 @@ func TestSnapshotOfAGroupCopiesNothingAndStays(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { snapshot = q.state.clone() }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
-	before := snapshot.appendTo(nil)
+	before := snapshot.appendTo(nil, new(longWork))
 	reject(queueNodeSize)
-	if !slices.Equal(snapshot.appendTo(nil), before) {
+	if !slices.Equal(snapshot.appendTo(nil, new(longWork)), before) {
 		t.Error("the snapshot has changed with the group")
 	}
 }

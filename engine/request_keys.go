@@ -145,7 +145,8 @@ func captureRequestKeys(c *Capture) encoder {
 		dst = appendUvarints(dst, asOf)
 		for i, all := range snapshots {
 			if keys := all.Unexpired(c.timeMs, c.windowMs); keys.Len() > 0 {
-				dst = appendKeys(appendUvarints(appendPrefixed(dst, prefixes[i]), uint64(keys.Len())), keys)
+				dst = appendUvarints(appendPrefixed(dst, prefixes[i]), uint64(keys.Len()))
+				dst = appendKeys(dst, keys, &c.encoding)
 			}
 		}
 		return dst

@@ -47,6 +47,7 @@ func captureStreams(c *Capture) encoder {
 			shared := btree.CommonPrefix(before, path)
 			dst = s.appendTo(appendPrefixed(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
 			before, contentType = append(before[:0], path...), s.contentType
+			c.encoding.step()
 			return true
 		})
 		return dst

@@ -137,10 +137,11 @@ func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own ui
 }
 
 // offsets is LiveSnapshot.offsets for the appends that can be read. LostAppend may be among them.
-func (t *streamTable) offsets() (all []uint64, expiring uint64) {
+func (t *streamTable) offsets(work *longWork) (all []uint64, expiring uint64) {
 	var pieces [][]uint64
 	expiring = math.MaxUint64
 	t.eachReadable(func(_ []byte, s *DurableStream, own uint64) bool {
+		work.step()
 		if own > 0 && s.ExpiryMs != 0 && !s.Deleted {
 			expiring = min(expiring, s.appends.at(0))
 		}

@@ -185,7 +185,7 @@ func TestStreamsAgainstAModel(t *testing.T) {
 			t.Fatalf("seed %d: %d streams, %d in flight; want %d", seed, st.table.count, len(st.pending), len(model))
 		}
 		shard, _ := w.streamShard()
-		alive, before := NewLiveRecords(shard.LiveSnapshots()), len(values)
+		alive, before := NewLiveRecords(shard.LiveSnapshots(), nil), len(values)
 		maps.DeleteFunc(values, func(at uint64, _ string) bool { return alive.Count(StreamLog, at, at+1) == 0 })
 		sameContents(t, contentsOf(w.e, values), model.contents())
 		if len(values) > before/2 {
@@ -223,7 +223,7 @@ func TestForkKeepsOnlyWhatItInherits(t *testing.T) {
 		_, err = st.Create(b, &spec, &StreamWrite{Path: []byte("fork")})
 		testkit.Must(t, errors.Join(err, st.Delete(b, write.Path, 0)))
 		w.commit()
-		alive := NewLiveRecords(shard.LiveSnapshots())
+		alive := NewLiveRecords(shard.LiveSnapshots(), nil)
 		if n := alive.Count(StreamLog, 0, st.next); n != inherited || alive.Count(StreamLog, 0, inherited) != n {
 			t.Errorf("%d appends are kept for a fork of %d", n, inherited)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/internal/slow"
 	"ayder/raftlog/internal/transport"
 )
 
@@ -144,7 +145,7 @@ func prepareFetch(fsys aof.FS, dir string, o *offer) error {
 // fetchWithRetries tries again after an error, as long as the sender leads. This node cannot vote meanwhile.
 func (in *incoming) fetchWithRetries(path string, from Peer, f aof.FileInfo) error {
 	for tries := 0; ; tries++ {
-		err := in.fetchFile(path, from, f)
+		err := in.fetchFile(in.o.Log.Background(slow.CatchUp), path, from, f)
 		if err == nil || tries == fetchTries || transport.Declined(err) { // the next offer names what there is
 			return err
 		}
@@ -180,8 +181,8 @@ func openPartial(fsys aof.FS, path string, size int64) (f aof.File, have int64, 
 
 // fetchFile continues a file where it broke off. Its size says how much has arrived, but only to this process: after a
 // power cut there may be holes in it, so FinishInstall removes it.
-func (in *incoming) fetchFile(path string, from Peer, f aof.FileInfo) error {
-	out, have, err := openPartial(in.o.FS, path, f.Size)
+func (in *incoming) fetchFile(fsys aof.FS, path string, from Peer, f aof.FileInfo) error {
+	out, have, err := openPartial(fsys, path, f.Size)
 	if err != nil {
 		return err
 	}

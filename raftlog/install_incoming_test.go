@@ -22,13 +22,13 @@ func TestAFetchTrustsOnlyWhatItKnows(t *testing.T) {
 	half := len(whole) / 2
 	for powerCut, resumes := range map[bool]int{false: half, true: 0} {
 		disk, end, began := aoftest.NewMemFS(1), half, -1
-		in := &incoming{o: &Options{FS: disk}}
+		in := new(incoming)
 		in.pull = func(_ context.Context, _ Peer, _ string, offset int64) (io.ReadCloser, int64, error) {
 			began = int(offset)
 			broken := iotest.ErrReader(errors.New("connection reset"))
 			return io.NopCloser(io.MultiReader(bytes.NewReader(whole[offset:end]), broken)), file.Size, nil
 		}
-		if in.fetchFile(path, Peer{}, file) == nil {
+		if in.fetchFile(disk, path, Peer{}, file) == nil {
 			t.Fatal("the first attempt succeeded")
 		}
 		if powerCut {
@@ -38,7 +38,7 @@ func TestAFetchTrustsOnlyWhatItKnows(t *testing.T) {
 			testkit.Must(t, err)
 		}
 		end = len(whole)
-		testkit.Must(t, in.fetchFile(path, Peer{}, file))
+		testkit.Must(t, in.fetchFile(disk, path, Peer{}, file))
 		if got, err := aof.ReadFile(disk, path); !bytes.Equal(got, whole) || began != resumes {
 			t.Errorf("resumed at %d, want %d; whole: %v, %v", began, resumes, bytes.Equal(got, whole), err)
 		}

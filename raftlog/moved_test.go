@@ -420,7 +420,7 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 		testkit.Must(t, err)
 		leader, _ := follower.node.Leader()
 		// The directory of an install will not do, since any entry that arrives clears it.
-		testkit.Must(t, follower.node.incoming.fetchFile("/data/fetched", leader, files[0]))
+		testkit.Must(t, follower.node.incoming.fetchFile(follower.node.o.FS, "/data/fetched", leader, files[0]))
 	})
 }
 

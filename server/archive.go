@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/backup"
@@ -59,7 +61,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 func (st *store) startArchiving(a *archive.Archive) {
 	c := &st.o.Config
 	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
-	st.archive = a.NewWriter(archived{st}, archive.Options{
+	st.archive = a.Through(st.backupFiles).NewWriter(archived{st}, archive.Options{
 		Every: c.Backup.Every, Keep: c.Backup.Keep, Origin: string(origin), Replica: st.cluster != nil,
 		Now: st.o.Clock.Now, Logger: st.o.Logger,
 	})
@@ -69,6 +71,20 @@ func (st *store) startArchiving(a *archive.Archive) {
 		st.archiveRound()
 		st.o.Clock.Every(st.lifetime, c.Backup.Every, func(time.Time) { st.archiveRound() })
 	})
+}
+
+// backupFiles is the file system for a backup in a directory. Only on the log's own disk does it share the log's
+// budget: another may be slow, or hang, without harm to commits.
+func (st *store) backupFiles(dir string) aof.FS {
+	if st.o.FS == aof.OS() && sameDevice(dir, st.o.Config.DataDir) {
+		return st.log.Background(slow.Backup)
+	}
+	return aof.OS()
+}
+
+func sameDevice(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
 // archiveRound counts as housekeeping throughout, because its writes may go to the log's own disk.
@@ -104,7 +120,8 @@ func (a archived) Committed() uint64 { return a.Synced() }
 func (a archived) Contents() (*aof.Contents, error) { return a.contents() }
 
 func (a archived) Sound(p *aof.Piece) bool {
-	return repair.VerifyCheckpoint(a.o.FS, filepath.Join(a.o.Config.DataDir, p.Name), p.Last) == nil
+	path := filepath.Join(a.o.Config.DataDir, p.Name)
+	return repair.VerifyCheckpoint(a.log.Background(slow.Backup), path, p.Last) == nil
 }
 
 func (a archived) Current() bool {

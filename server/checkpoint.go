@@ -13,22 +13,29 @@ import (
 // A checkpoint is made when a segment is full, on a clean stop, and when it lets the reclaimer free much space. A
 // failed checkpoint only slows the next start, so it is logged rather than returned.
 
-// captureTimeout bounds the wait for the loops' state.
-const captureTimeout = time.Minute
+const (
+	// captureTimeout bounds the wait for the loops' state.
+	captureTimeout = time.Minute
+	// keptBufferBytesMax is the largest buffer that is kept for the next checkpoint, on a large machine.
+	keptBufferBytesMax = 64 << 20
+)
 
 // checkpoints is what a store knows of them.
 type checkpoints struct {
-	// capture has every loop encode its part of the state. It is nil until there are loops and, in a cluster, the
+	// capture has every loop take its part of the state. It is nil until there are loops and, in a cluster, the
 	// node. The log's goroutine reads it.
-	capture atomic.Pointer[func(done func(payload []byte))]
+	capture atomic.Pointer[func(done func([]*engine.Capture))]
 
-	newest   atomic.Uint64 // its index
-	both     atomic.Uint64 // the index at which CheckpointBoth last succeeded
-	bytes    atomic.Int64  // of the last one that was encoded, whether or not it could be written
-	segments atomic.Uint64 // how many have been sealed since the start
-	writing  sync.Mutex
+	newest      atomic.Uint64 // its index
+	both        atomic.Uint64 // the index at which CheckpointBoth last succeeded
+	bytes       atomic.Int64  // of the last one that was encoded, whether or not it could be written
+	segments    atomic.Uint64 // how many have been sealed since the start
+	sealedBytes atomic.Int64  // of the segments that were filled since the last one
+	writing     sync.Mutex
 
-	sealedBytes int64 // of the segments that were filled since sealed last made one; only the log's goroutine uses it
+	// buffers holds the *[]byte of the last one until the collector takes it. Clearing a new one, page fault by page
+	// fault, takes longer than the encoding, and cannot rest.
+	buffers sync.Pool
 }
 
 // Checkpoints implements maintenance.Node.
@@ -39,18 +46,14 @@ func (st *store) Checkpoints() maintenance.Checkpoints {
 	}
 }
 
-// sealed is called by the log when a segment is full. It makes a checkpoint, unless that would be more than twice as
-// large as the data written since the last one. So a store of ten million keys, 200 MB, is not rewritten for every 64
-// MiB, and a start after a crash replays half as much as it loads, which takes about as long.
+// sealed is called by the log when a segment is full. It makes a checkpoint once the log has grown by several times
+// its size. So checkpoints are a bounded share of all that is written, and a start after a crash replays in proportion
+// to what it loads.
 func (st *store) sealed(last uint64) {
 	c := &st.checkpoints
 	c.segments.Add(1)
-	c.sealedBytes += st.o.Config.SegmentBytes
-	if 2*c.sealedBytes < c.bytes.Load() {
-		return
-	}
-	c.sealedBytes = 0
-	if c.capture.Load() == nil {
+	grown := c.sealedBytes.Add(st.o.Config.SegmentBytes)
+	if grown < maintenance.LogBytesPerCheckpointByte*c.bytes.Load() || c.capture.Load() == nil {
 		return
 	}
 	index := st.log.Durable() // read before the shards are asked: what they encode includes all of it
@@ -93,35 +96,43 @@ func (st *store) CheckpointBoth() bool {
 
 // RewriteCheckpoint implements maintenance.Node.
 func (st *store) RewriteCheckpoint(index uint64) {
-	taken := make(chan []byte, 1)
-	(*st.checkpoints.capture.Load())(func(payload []byte) { taken <- payload })
-	select {
-	case payload := <-taken:
+	st.captureState(func(payload []byte) {
 		if err := st.log.WriteCheckpoint(index, payload); err != nil {
 			st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
 		}
-	case <-st.lifetime.Done():
-	}
+	})
 }
 
-// captureState gives the loops' state to write, and waits for that.
+// captureState calls write with the loops' state, which it must not keep.
 func (st *store) captureState(write func(payload []byte)) {
 	capture := st.checkpoints.capture.Load()
 	if capture == nil {
 		return
 	}
 	defer st.slow.Begin(slow.Checkpoint).End()
-	written := make(chan struct{})
-	(*capture)(func(payload []byte) {
-		write(payload)
-		close(written)
-	})
+	taken := make(chan []*engine.Capture, 1)
+	(*capture)(func(all []*engine.Capture) { taken <- all })
 	select {
-	case <-written:
+	case all := <-taken:
+		payload := engine.AppendCaptures(st.checkpoints.buffer(), all, st.log.Pauser(slow.Checkpoint))
+		write(payload)
+		if cap(payload) <= st.o.Config.Budget().Share(keptBufferBytesMax) {
+			st.checkpoints.buffers.Put(&payload)
+		}
 	case <-st.lifetime.Done():
 	case <-time.After(captureTimeout):
 		st.o.Logger.Warn("checkpoint skipped: the loops did not respond")
 	}
+}
+
+// buffer returns one that will probably hold the next checkpoint. One that has to grow is copied in one go, and a
+// collection that begins meanwhile stops all loops for that long.
+func (c *checkpoints) buffer() []byte {
+	last := c.bytes.Load()
+	if b, ok := c.buffers.Get().(*[]byte); ok && int64(cap(*b)) >= last {
+		return (*b)[:0]
+	}
+	return make([]byte, 0, last+last/8)
 }
 
 // lastCheckpoint makes one after the loops have stopped. A cluster node has made its own before (Server.Stop).
@@ -130,11 +141,16 @@ func (st *store) lastCheckpoint() {
 	if st.log.Err() != nil || st.cluster != nil || !st.log.Delivered() {
 		return
 	}
+	st.writeNewer(st.log.Durable(), engine.EncodeCaptures(st.captureStopped()))
+}
+
+// captureStopped takes the state while no loop runs.
+func (st *store) captureStopped() []*engine.Capture {
 	captures := make([]*engine.Capture, st.engine.Config().Shards)
 	for i := range captures {
 		captures[i] = st.engine.Shard(i).Capture()
 	}
-	st.writeNewer(st.log.Durable(), engine.EncodeCaptures(captures))
+	return captures
 }
 
 // writeNewer writes a checkpoint unless there is one as new.
@@ -151,6 +167,7 @@ func (st *store) writeNewer(index uint64, payload []byte) {
 func (st *store) writeCheckpoint(index uint64, payload []byte) bool {
 	c := &st.checkpoints
 	c.bytes.Store(int64(len(payload)))
+	c.sealedBytes.Store(0)
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
 		st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
 		return false

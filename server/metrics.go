@@ -16,6 +16,10 @@ func (s *Server) observe(m *metrics.Sample) {
 	m.Log.ColdBytes, m.Log.ColdPlainBytes = log.Compressed()
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
+	m.Log.FreeingBytes = uint64(log.FreeingBytes())
+	for task, usage := range log.Housekeeping() {
+		m.Log.Housekeeping[task] = metrics.TaskBytes(usage)
+	}
 	s.store.maintenance.Observe(m)
 	m.Log.FreeBytes, m.Log.SizeBytes = s.o.FS.Space(dir)
 	if _, bytes, err := repair.QuarantineUsage(s.o.FS, dir); err == nil { // a partial sum would mislead

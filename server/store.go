@@ -255,7 +255,7 @@ func (st *store) erase() (plain.Erased, error) {
 
 // startBackground begins checkpoints and maintenance. They need the loops and, in a cluster, the Raft node.
 func (st *store) startBackground(b *broker.Broker) {
-	st.checkpoints.capture.Store(new(b.Checkpoint))
+	st.checkpoints.capture.Store(new(b.Capture))
 	if st.installed > 0 { // only this start knows that those frames are committed, and reclaiming needs two checkpoints
 		st.tasks.Go(func() { st.Checkpoint(st.installed) })
 	}

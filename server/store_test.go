@@ -45,9 +45,9 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	st := mustOpen(t, storeOptions(t))
 	defer st.close()
 	asked := 0
-	checkpointer := func(done func([]byte)) {
+	checkpointer := func(done func([]*engine.Capture)) {
 		asked++
-		done(nil)
+		done(st.captureStopped())
 	}
 	st.checkpoints.capture.Store(&checkpointer)
 	if !st.CheckpointBoth() || asked > 0 {
@@ -59,7 +59,7 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
 	st := mustOpen(t, storeOptions(t))
 	defer st.close()
-	st.checkpoints.capture.Store(new(func(done func([]byte)) { done(nil) }))
+	st.checkpoints.capture.Store(new(func(done func([]*engine.Capture)) { done(st.captureStopped()) }))
 	thread := st.log.NewThread(aof.ThreadOptions{})
 	defer thread.Close()
 	for range 5 {
@@ -90,12 +90,12 @@ func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
 		testkit.Must(t, thread.Append([]*record.Batch{b}))
 		testkit.Eventually(t, "it is durable", func() bool { return st.log.Durable() == want })
 	}
-	st.checkpoints.capture.Store(new(func(done func([]byte)) {
+	st.checkpoints.capture.Store(new(func(done func([]*engine.Capture)) {
 		if st.log.Durable() == 1 {
 			pad()
 			st.CheckpointBoth()
 		}
-		done(nil)
+		done(st.captureStopped())
 	}))
 	pad()
 	if !st.CheckpointBoth() || st.checkpoints.both.Load() != 2 {

@@ -46,6 +46,12 @@ func (c *content) write(p []byte, off int64) {
 	}
 }
 
+// truncate shortens content that is not written again.
+func (c *content) truncate(size int64) {
+	c.size = min(c.size, size)
+	clear(c.pages[(c.size+pageBytes-1)/pageBytes:])
+}
+
 // view returns up to n bytes at off, as far as they lie in the content and in one page. They must not be changed.
 func (c *content) view(off, n int64) []byte {
 	if off >= c.size {

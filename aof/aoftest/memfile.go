@@ -22,11 +22,13 @@ var ErrCrashed = errors.New("file of a life before the crash")
 // and mark sectors dirty; Sync copies those to the second. A durable write has a beginning and an end, so that several
 // can be in flight: only its end changes anything, and a crash before that keeps any of its sectors.
 type memFile struct {
-	m    *MemFS
-	n    *inode
-	path string
-	mode aof.Mode
-	life int
+	m      *MemFS
+	n      *inode
+	path   string
+	mode   aof.Mode
+	life   int
+	closed bool
+	cached int64 // bytes that it has written since they last left the cache
 }
 
 // lock takes the file system's lock, or refuses because the file is dead. The caller unlocks if the error is nil.
@@ -69,7 +71,24 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	f.n.buffer(p, off)
+	f.cached += int64(len(p))
+	if f.mode == aof.CreateBlocks {
+		f.leaveCache()
+	}
 	return len(p), nil
+}
+
+func (f *memFile) leaveCache() {
+	f.m.traffic.BackgroundBytes += f.cached
+	f.cached = 0
+}
+
+// WriteBack is sync_file_range(2), which makes nothing durable.
+func (f *memFile) WriteBack() error {
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	f.leaveCache()
+	return nil
 }
 
 // writable checks mode, alignment and space, and counts the write. Under the lock.
@@ -133,6 +152,7 @@ func (f *memFile) Sync() error {
 		f.n.dirty = nil // after a failure the kernel forgets, too
 		return &fs.PathError{Op: "sync", Path: f.path, Err: syscall.EIO}
 	}
+	f.leaveCache()
 	f.n.sync()
 	return nil
 }
@@ -145,7 +165,20 @@ func (f *memFile) Size() (int64, error) {
 	return f.n.data.size, nil
 }
 
-func (f *memFile) Close() error { return nil }
+func (f *memFile) Close() error {
+	if f.lock() != nil {
+		return nil
+	}
+	defer f.m.mu.Unlock()
+	if !f.closed {
+		f.m.opened[f.n]--
+	}
+	f.closed = true
+	if f.m.opened[f.n] == 0 {
+		delete(f.m.opened, f.n)
+	}
+	return nil
+}
 
 // Pending is a durable write in flight: begun, not finished. A crash keeps any of its sectors.
 type Pending struct {

@@ -1,6 +1,7 @@
 package aoftest
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -24,7 +25,9 @@ type MemFS struct {
 	durable map[string]*inode // as the disk has them
 	changes []nameChange      // between the two, in order
 	locks   map[string]bool
-	life    int // grows at every crash; files opened in an earlier life are dead
+	opened  map[*inode]int  // how many descriptors each file has
+	held    map[*inode]bool // see Hold
+	life    int             // grows at every crash; files opened in an earlier life are dead
 
 	capacity   int64 // bytes that all files together may have
 	failWrite  int   // fail the n-th durable write from now, 0: none
@@ -50,7 +53,7 @@ const unlimited = 1 << 50
 func NewMemFS(seed uint64) *MemFS {
 	return &MemFS{
 		rng: rand.New(rand.NewPCG(seed, 0x6d656d6673)), names: map[string]*inode{}, durable: map[string]*inode{},
-		locks: map[string]bool{}, capacity: unlimited,
+		locks: map[string]bool{}, opened: map[*inode]int{}, held: map[*inode]bool{}, capacity: unlimited,
 	}
 }
 
@@ -86,7 +89,21 @@ func (m *MemFS) used() (bytes int64) {
 	for _, n := range m.names {
 		bytes += n.data.size
 	}
+	for n := range m.held {
+		if !m.named(n) {
+			bytes += n.data.size
+		}
+	}
 	return bytes
+}
+
+func (m *MemFS) named(n *inode) bool {
+	for _, other := range m.names {
+		if other == n {
+			return true
+		}
+	}
+	return false
 }
 
 // FailWrite makes the n-th durable write from now fail with EIO, after some of its sectors were written.
@@ -130,13 +147,17 @@ type Traffic struct {
 	WrittenBytes  int64 // zeros too
 	DurableWrites int   // that completed well
 	Syncs         int   // of files and directories
+
+	// BackgroundBytes are what the disk has had to do besides durable writes: direct writes, what has left the
+	// system's cache, and what was freed.
+	BackgroundBytes int64
 }
 
 // Sub returns the traffic since an earlier count.
 func (t Traffic) Sub(earlier Traffic) Traffic {
 	return Traffic{
 		t.ReadBytes - earlier.ReadBytes, t.WrittenBytes - earlier.WrittenBytes,
-		t.DurableWrites - earlier.DurableWrites, t.Syncs - earlier.Syncs,
+		t.DurableWrites - earlier.DurableWrites, t.Syncs - earlier.Syncs, t.BackgroundBytes - earlier.BackgroundBytes,
 	}
 }
 
@@ -167,8 +188,7 @@ func (m *MemFS) Clone() *MemFS {
 func (m *MemFS) Crash() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.life++
-	m.locks = map[string]bool{}
+	m.endLife()
 	for _, c := range m.changes[:m.rng.IntN(len(m.changes)+1)] {
 		c.apply(m.durable)
 	}
@@ -189,8 +209,14 @@ func (m *MemFS) Crash() {
 func (m *MemFS) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.endLife()
+}
+
+func (m *MemFS) endLife() {
 	m.life++
-	m.locks = map[string]bool{}
+	clear(m.locks)
+	clear(m.opened)
+	clear(m.held)
 }
 
 // DropPending makes durable writes in flight never reach the disk.
@@ -233,6 +259,9 @@ func (m *MemFS) syncFails() bool {
 }
 
 func (m *MemFS) change(c nameChange) {
+	if gone := m.names[cmp.Or(c.to, c.from)]; gone != nil && gone != c.node && !m.held[gone] {
+		m.traffic.BackgroundBytes += gone.data.size
+	}
 	c.apply(m.names)
 	m.changes = append(m.changes, c)
 }

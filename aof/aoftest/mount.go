@@ -117,6 +117,7 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}
+	m.opened[n]++
 	return &memFile{m: m, n: n, path: path, mode: mode, life: m.life}, nil
 }
 
@@ -203,6 +204,9 @@ func (m *MemFS) List(dir string) ([]string, error) { return m.always().List(dir)
 func (m *MemFS) Open(path string, mode aof.Mode) (aof.File, error) {
 	return m.always().Open(path, mode)
 }
+
+// Hold opens a file that keeps its space until it is closed.
+func (m *MemFS) Hold(path string) (aof.Held, error) { return m.always().Hold(path) }
 
 // Rename implements aof.FS.
 func (m *MemFS) Rename(from, to string) error { return m.always().Rename(from, to) }

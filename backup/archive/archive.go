@@ -80,8 +80,13 @@ func Open(l objstore.Location, keyFile string) (*Archive, error) {
 	return &Archive{name: l.URL, store: store, key: key}, err
 }
 
-// On is the archive with another store, for tests.
+// On is the archive with another store.
 func (a *Archive) On(store objstore.Store) *Archive { return &Archive{a.name, store, a.key} }
+
+// Through is the archive with objstore.Through for its store.
+func (a *Archive) Through(files func(dir string) aof.FS) *Archive {
+	return a.On(objstore.Through(a.store, files))
+}
 
 // The coders' options are constant and valid.
 var (

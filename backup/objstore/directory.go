@@ -17,7 +17,19 @@ import (
 
 // directory is a Store of files. Like a bucket it is never created, so a disk that is not mounted does not pass for an
 // empty backup.
-type directory string
+type directory struct {
+	root  string
+	files func(root string) aof.FS // see Through
+}
+
+// Through returns a store that writes and removes its files on the file system that files returns for its directory,
+// which is asked anew for each object. A bucket is returned as it is.
+func Through(s Store, files func(dir string) aof.FS) Store {
+	if d, ok := s.(directory); ok {
+		return directory{d.root, files}
+	}
+	return s
+}
 
 // tmpSuffix marks an object that is being written. One that a crash has left is listed, so that its owner removes it.
 const tmpSuffix = ".tmp"
@@ -25,11 +37,11 @@ const tmpSuffix = ".tmp"
 // namesAtOnce bounds the memory of a listing: a month has a quarter of a million objects.
 const namesAtOnce = 1024
 
-func (d directory) path(name string) string { return filepath.Join(string(d), name) }
+func (d directory) path(name string) string { return filepath.Join(d.root, name) }
 
 // explainMissing explains why a file or folder does not exist. It returns otherwise if the directory itself is there.
 func (d directory) explainMissing(otherwise error) error {
-	if _, err := os.Stat(string(d)); err != nil {
+	if _, err := os.Stat(d.root); err != nil {
 		return fmt.Errorf("the directory must exist: %w", err)
 	}
 	return otherwise
@@ -40,12 +52,12 @@ func (d directory) Put(_ context.Context, name string, data []byte, once bool) e
 	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
 	err := os.Mkdir(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = aof.OS().SyncDir(string(d))
+		err = aof.OS().SyncDir(d.root)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return d.explainMissing(err)
 	}
-	files := aof.AtomicFS{FS: aof.OS()}
+	files := aof.AtomicFS{FS: d.files(d.root)}
 	if once {
 		return atomicfile.Write(noReplace{files}, path, tmp, data)
 	}
@@ -98,7 +110,7 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(st
 }
 
 func (d directory) Delete(_ context.Context, name string) error {
-	if err := os.Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+	if err := d.files(d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"ayder/aof"
 )
 
 // What a Store reports besides failures.
@@ -49,5 +51,5 @@ func Open(l Location) (Store, error) {
 	case strings.Contains(l.URL, "://"):
 		return nil, fmt.Errorf("%q is neither s3://BUCKET/PREFIX nor a directory", l.URL)
 	}
-	return directory(l.URL), nil
+	return directory{l.URL, func(string) aof.FS { return aof.OS() }}, nil
 }

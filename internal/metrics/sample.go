@@ -99,6 +99,7 @@ type Log struct {
 	DiskBytes     uint64 // size of all segments
 	FreeBytes     uint64 // what the file system has left for it
 	SizeBytes     uint64 // the file system's size; 0: not known
+	FreeingBytes  uint64 // of removed files, not given back yet
 	AsideBytes    uint64 // size of the files in quarantine
 	Damaged       int    // segments that are known to be damaged
 	Refilled      uint64 // damaged segments that were replaced
@@ -107,6 +108,14 @@ type Log struct {
 	Failed        bool   // a sync failed: the log has stopped for good
 
 	ColdBytes, ColdPlainBytes int64 // size of the compressed segments, and of their originals
+
+	Housekeeping [slow.TaskCount]TaskBytes
+}
+
+// TaskBytes is what one kind of housekeeping has read, written or freed.
+type TaskBytes struct {
+	Bytes  uint64
+	Urgent uint64 // those of them for which it did not give way to commits
 }
 
 // Cleaner is the work of compacting topics.

@@ -12,3 +12,11 @@ func collectSlow(s *Sample, out *series) {
 		out.add(prometheus.CounterValue, float64(count), slow.Cause(cause).String())
 	}
 }
+
+func collectHousekeeping(count func(TaskBytes) uint64) func(*Sample, *series) {
+	return func(s *Sample, out *series) {
+		for task := range slow.Urgent { // which is no work of its own
+			out.add(prometheus.CounterValue, float64(count(s.Log.Housekeeping[task])), task.String())
+		}
+	}
+}

@@ -17,19 +17,23 @@ const (
 	Scrub
 	Backup
 	CatchUp // sending files to a follower, or refilling a segment
+	Urgent  // stands beside a task that did not give way to commits, because it had to keep up
 
-	taskCount = int(CatchUp) + 1
+	TaskCount = int(Urgent) + 1
 )
 
-var taskNames = [taskCount]string{
+var taskNames = [TaskCount]string{
 	"new_segment", "index", "checkpoint", "delete", "rewrite", "compaction", "compression", "scrub", "backup",
-	"catch_up",
+	"catch_up", "urgent",
 }
+
+// String is the task's name in the API.
+func (t Task) String() string { return taskNames[t] }
 
 // housekeeping remembers when each task was at work.
 type housekeeping struct {
 	mu    sync.Mutex
-	tasks [taskCount]struct {
+	tasks [TaskCount]struct {
 		running int
 		since   int64
 		periods ring[span]

@@ -32,7 +32,7 @@ var arrows = map[string][]string{
 	// Decides when the log's sealed segments are rewritten, removed or verified.
 	"server/internal/maintenance": {
 		"server/internal/compact", "broker", "broker/problem", "engine", "aof", "raftlog", "internal/budget",
-		"internal/clock", "internal/metrics", "internal/record",
+		"internal/slow", "internal/clock", "internal/metrics", "internal/record",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
@@ -133,10 +133,11 @@ var arrows = map[string][]string{
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
+	"aof/internal/pacing": {"aof/internal/disk", "internal/slow"},
 	"aof/internal/disk":   {"internal/atomicfile", "internal/uring"},
 	// Raft around the same log.
 	"raftlog": {
-		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget",
+		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget", "internal/slow",
 	},
 	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn"},
 

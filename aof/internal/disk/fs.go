@@ -64,6 +64,55 @@ type File interface {
 	Close() error
 }
 
+// Wrapper is a File that stands for another. The functions of this package look through it.
+type Wrapper interface{ Unwrap() File }
+
+// as returns the optional interface of a file, or of the one that it wraps.
+func as[T any](f File) (T, bool) {
+	if w, ok := f.(Wrapper); ok {
+		f = w.Unwrap()
+	}
+	t, ok := f.(T)
+	return t, ok
+}
+
+// Holder is an FS that can keep a file's space while the file loses its name.
+type Holder interface {
+	// Hold opens a file that exists.
+	Hold(path string) (Held, error)
+}
+
+// Held is a file that is about to go. Close frees what is left of it, unless somebody else has it.
+type Held interface {
+	File
+	// Alone reports whether the file has no name, and no other descriptor or mapping in any process. After an error
+	// that cannot be told.
+	Alone() (bool, error)
+	truncater
+}
+
+type truncater interface{ Truncate(size int64) error }
+
+// Truncate shortens a file, where that is possible.
+func Truncate(f File, size int64) error {
+	if t, ok := as[truncater](f); ok {
+		return t.Truncate(size)
+	}
+	return nil
+}
+
+// backWriter is a File whose changes can be sent from the system's cache to the disk.
+type backWriter interface{ WriteBack() error }
+
+// WriteBack sends what was written to the disk and waits for that, so that Sync has little left to do. It makes nothing
+// durable. An error counts as one of Sync.
+func WriteBack(f File) error {
+	if w, ok := as[backWriter](f); ok {
+		return w.WriteBack()
+	}
+	return nil
+}
+
 // Mapper is a File that can be mapped into memory, read-only.
 type Mapper interface {
 	Map() ([]byte, error)
@@ -113,7 +162,7 @@ func OpenDurable(fsys FS, path string) (File, error) {
 
 // DropCache gives up what the system's cache holds of f, where that is possible.
 func DropCache(f File) {
-	if c, ok := f.(cacheDropper); ok {
+	if c, ok := as[cacheDropper](f); ok {
 		c.DropCache()
 	}
 }
@@ -124,7 +173,7 @@ type preallocator interface{ Reserve(off, size int64) error }
 
 // Preallocate takes the space for f, where that can be done ahead.
 func Preallocate(f File, off, size int64) error {
-	if r, ok := f.(preallocator); ok {
+	if r, ok := as[preallocator](f); ok {
 		return r.Reserve(off, size)
 	}
 	return nil
@@ -136,7 +185,7 @@ type holeFinder interface{ Unwritten(from int64) int64 }
 // Unwritten returns the first block from a position on that is merely allocated. It is only a hint, and 0 or the
 // file's size if there is none.
 func Unwritten(f File, from int64) int64 {
-	if h, ok := f.(holeFinder); ok {
+	if h, ok := as[holeFinder](f); ok {
 		return BlockUp(h.Unwritten(from))
 	}
 	return 0

@@ -98,7 +98,23 @@ func (osFS) Open(path string, mode Mode) (File, error) {
 	case WriteThrough:
 		return openBlocks(path, os.O_RDWR, true)
 	}
+	return openToRead(path)
+}
+
+// openToRead tries again if the file has lost its name in the middle of the call, because Held.Alone may have missed
+// this reader.
+func openToRead(path string) (File, error) {
+	f, err := openFile(path, os.O_RDONLY)
+	if err != nil || !f.(*osFile).nameless() {
+		return f, err
+	}
+	_ = f.Close() // it was not even read
 	return openFile(path, os.O_RDONLY)
+}
+
+func (f *osFile) nameless() bool {
+	var st unix.Stat_t
+	return unix.Fstat(int(f.Fd()), &st) == nil && st.Nlink == 0
 }
 
 // osFile is an *os.File with the extra operations that the log needs.

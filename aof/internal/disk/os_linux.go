@@ -66,6 +66,42 @@ func takesDirect(f *osFile, path string, flags int) (File, error) {
 // DropCache drops the file's clean pages from the page cache.
 func (f *osFile) DropCache() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
+// WriteBack implements backWriter. File systems that lack the call leave everything to Sync.
+func (f *osFile) WriteBack() error {
+	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+	if err == nil || errors.Is(err, errors.ErrUnsupported) || err == unix.EINVAL || err == unix.EPERM {
+		return nil
+	}
+	return &os.PathError{Op: "write back", Path: f.Name(), Err: err}
+}
+
+// Hold implements Holder. It does not follow a link, because the file at the other end stays.
+func (osFS) Hold(path string) (Held, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &osFile{File: f}, nil
+}
+
+var errLinked = errors.New("the file has another name")
+
+// Alone implements Held. The kernel grants a write lease only to a file's sole user, which also shows a copy that
+// another program is making.
+func (f *osFile) Alone() (bool, error) {
+	if !f.nameless() {
+		return false, errLinked
+	}
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+	if err == unix.EAGAIN {
+		return false, nil
+	}
+	if err == nil {
+		_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	}
+	return err == nil, err
+}
+
 // Prefetch implements Prefetcher, by a sequential read that copies nothing. Rejected: POSIX_FADV_WILLNEED, which fills
 // the cache in single pages, at several times the cost.
 func (osFS) Prefetch(path string, from, to int64) {
@@ -123,3 +159,9 @@ func allocate(f *os.File, off, size int64) error {
 
 // UseHugePages asks for them in memory that Anon gave. The kernel may have none.
 func UseHugePages(b []byte) { _ = unix.Madvise(b, unix.MADV_HUGEPAGE) }
+
+// Prefault gives memory its pages, and leaves what it holds as it is. Kernels before 5.14 cannot.
+func Prefault(b []byte) { _ = unix.Madvise(b, unix.MADV_POPULATE_WRITE) }
+
+// FreePages takes the pages from memory that Anon gave.
+func FreePages(b []byte) { _ = unix.Madvise(b, unix.MADV_DONTNEED) }

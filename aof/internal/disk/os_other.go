@@ -17,3 +17,9 @@ func openBlocks(path string, flags int, dsync bool) (File, error) {
 
 // UseHugePages does nothing outside Linux.
 func UseHugePages([]byte) {}
+
+// Prefault does nothing here.
+func Prefault([]byte) {}
+
+// FreePages leaves them to the unmapping.
+func FreePages([]byte) {}

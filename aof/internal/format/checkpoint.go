@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"ayder/aof/internal/disk"
 )
@@ -48,7 +49,10 @@ func EncodeCheckpointHeader(index, reach uint64, payload []byte, id LogID) []byt
 
 // HeaderOf encodes c as the header of payload.
 func (c CheckpointInfo) HeaderOf(payload []byte) []byte {
-	c.payloadBytes, c.payloadCRC = uint64(len(payload)), crc32.Checksum(payload, castagnoli)
+	c.payloadBytes, c.payloadCRC = uint64(len(payload)), 0
+	for part := range slices.Chunk(payload, ScanAheadBytes) { // a collection stops all loops until a call has returned
+		c.payloadCRC = crc32.Update(c.payloadCRC, castagnoli, part)
+	}
 	return c.Header()
 }
 

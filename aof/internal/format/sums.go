@@ -50,13 +50,13 @@ func (s *Segment) AddSums(f *record.Frame) {
 }
 
 // SumImage takes the sums of a sealed segment from its image, so that appending need not. It leaves none if the image
-// is not what was written.
-func (s *Segment) SumImage(mem []byte) {
+// is not what was written. pause is called between short stretches of the work, with their bytes.
+func (s *Segment) SumImage(mem []byte, pause func(bytes int64)) {
 	s.DropSums()
 	if len(s.Runs()) < 2 {
 		return
 	}
-	w := ImageWalker(mem, s.Seed)
+	w, pausedAt := ImageWalker(mem, s.Seed), int64(0)
 	for index := s.First; index <= s.Last; index++ {
 		f, ok, _ := w.Skip(index)
 		var bad error
@@ -70,6 +70,10 @@ func (s *Segment) SumImage(mem []byte) {
 			return
 		}
 		s.AddSums(&f.Frame)
+		if w.Pos-pausedAt >= ScanAheadBytes {
+			pause(w.Pos - pausedAt)
+			pausedAt = w.Pos
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Reclaiming disk space: the engine knows what is dead, and the log knows where it is. A goroutine runs a pass every
@@ -22,14 +23,18 @@ import (
 // cluster node frees nothing by a list until there is a later checkpoint, because a restarted follower briefly serves
 // the checkpoint's state, until it learns what is committed.
 //
-// A pass is deliberately slow (see aof.Reclaim), and later passes pick up what it left.
+// Beside producers a pass is slow (see aof.Reclaim). Later passes pick up what it left.
+
+// LogBytesPerCheckpointByte is how much the log must grow, or shrink, to pay for a checkpoint.
+const LogBytesPerCheckpointByte = 4
 
 const (
 	reclaimPollInterval   = time.Second
 	reclaimInterval       = 10 * time.Second // between passes while nothing new has died
 	checkpointIntervalMin = 20 * time.Second // between checkpoints that are made to free space
+	checkpointIntervalMax = time.Hour        // after which they need only free as much as they take
 	keyListInterval       = 30 * time.Second // between lists of the live keys
-	keyListPauseFactor    = 50               // Also pause this many times as long as the last list took.
+	keyListPauseFactor    = 10               // Also wait this many times as long as the last list took, with its rests.
 	snapshotTimeout       = time.Minute      // for the loops' snapshots
 	reclaimSampleBytes    = 256 << 20        // of segments that a pass reads to estimate their dead data
 	segmentsForFollowers  = 2                // the newest ones, which a cluster node leaves alone
@@ -134,7 +139,7 @@ func (r *reclaimer) normalPass() (finished bool, err error) {
 		done, err = r.pass(true)
 	}
 	heldBack := done.Waiting >= max(r.m.SegmentBytes/2, 2*r.m.Node.Checkpoints().Bytes)
-	if err == nil && heldBack && r.checkpoint() {
+	if err == nil && heldBack && r.checkpoint(done.Waiting) {
 		done, err = r.pass(false)
 	}
 	heldBack = heldBack && r.m.Node.Checkpoints().Both != r.m.Node.Applied()
@@ -185,7 +190,8 @@ func (r *reclaimer) listKeys() bool {
 		}
 		if end != r.keysEnd {
 			r.keys = nil // so that there are never two in memory
-			r.keys, r.keysEnd, r.keysIndex = engine.NewLiveRecords(all), end, r.m.Node.Applied()
+			r.keysEnd, r.keysIndex = end, r.m.Node.Applied()
+			r.keys = engine.NewLiveRecords(all, r.m.Log.Pauser(slow.Rewrite))
 		}
 		r.keysListedAt = r.now.Add(keyListPauseFactor * time.Since(began))
 		return true
@@ -243,9 +249,13 @@ func (r *reclaimer) liveness(first floorFunc) liveness {
 	return live
 }
 
-// checkpoint renews both if that is not too soon, and something was applied since the last time.
-func (r *reclaimer) checkpoint() bool {
-	if r.now.Sub(r.lastCheckpoint) < checkpointIntervalMin || r.m.Node.Synced() <= r.m.Node.Checkpoints().Both {
+// checkpoint renews both to free so many bytes, if that is not too soon and something was applied since the last time.
+func (r *reclaimer) checkpoint(frees int64) bool {
+	c, interval := r.m.Node.Checkpoints(), checkpointIntervalMin
+	if frees < LogBytesPerCheckpointByte*2*c.Bytes {
+		interval = checkpointIntervalMax
+	}
+	if r.now.Sub(r.lastCheckpoint) < interval || r.m.Node.Synced() <= c.Both {
 		return false
 	}
 	r.lastCheckpoint = r.now

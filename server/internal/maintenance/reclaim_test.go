@@ -12,7 +12,7 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	disk := aoftest.NewMemFS(1)
 	m, node := newMaintainer(t, disk, openLog(t, disk))
 	r := &reclaimer{m: m, now: time.Now()}
-	if r.checkpoint() || node.checkpoints > 0 {
+	if r.checkpoint(1) || node.checkpoints > 0 {
 		t.Errorf("asked %d times", node.checkpoints)
 	}
 }

@@ -10,8 +10,7 @@ import (
 )
 
 // Scrubbing reads the checkpoints and all sealed segments once a day, so that damage is found while there still is
-// another copy: on another node (raftlog/refill.go), or in a backup. The segments of a round are spread over its day,
-// and reading takes at most a tenth of the time.
+// another copy: on another node (raftlog/refill.go), or in a backup. The segments of a round are spread over its day.
 //
 // A start verifies a few segments at once, which is all of a small log. Its round begins at a random segment. So a
 // server that restarts often neither reads everything each time, nor always the same part, and nothing has to be
@@ -20,58 +19,46 @@ import (
 const (
 	scrubPollInterval = time.Second
 	scrubPeriod       = 24 * time.Hour
-	scrubPauseFactor  = 10        // A read and the pause after it last this many times as long as the read.
+	offerPauseFactor  = 10        // times as long as verifying a follower's files has taken, until it is done again
 	scrubStartBytes   = 256 << 20 // of segments that a start verifies without spreading them
 )
 
 // scrubber belongs to one goroutine. Its times are those of Clock.Every.
 type scrubber struct {
-	m           *Maintainer
-	began       time.Time // of the round; zero before the first
-	segments    []uint64  // of the round, by first index
-	done        int       // how many of them
-	dueAtOnce   int
-	behind      bool      // the last tick has left some that were due
-	pausedUntil time.Time // no read begins before
+	m         *Maintainer
+	began     time.Time // of the round; zero before the first
+	segments  []uint64  // of the round, by first index
+	done      int       // how many of them
+	dueAtOnce int
+	offerAt   time.Time // from when a follower's files may be verified again
 }
 
 // tick verifies what is due.
 func (s *scrubber) tick(now time.Time) {
 	if s.began.IsZero() {
-		s.pausedUntil = now.Add(-scrubPollInterval)
 		s.beginRound(now)
 		s.dueAtOnce = int(max(1, scrubStartBytes/s.m.SegmentBytes))
 	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubPeriod {
 		s.beginRound(now)
 	}
-	if s.pausedUntil.Before(now) && s.m.offerFailed.Swap(false) {
-		began := time.Now()
-		s.verifyCatchUpFiles()
-		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
-	}
+	s.verifyFailedOffer(now)
 	due := s.dueAtOnce + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubPeriod))
-	s.behind = true
-	for s.done < min(due, len(s.segments)) {
-		if !s.pausedUntil.Before(now) || s.m.lifetime.Err() != nil {
-			return
-		}
-		began := time.Now()
+	for s.done < min(due, len(s.segments)) && s.m.lifetime.Err() == nil {
 		s.verify(s.segments[s.done])
 		s.done++
-		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
-	}
-	s.behind = false
-	if s.pausedUntil.Before(now) {
-		s.pausedUntil = now // time in which nothing was due is not saved up
+		s.verifyFailedOffer(now)
 	}
 }
 
-func (s *scrubber) rest() time.Duration {
-	if s.behind {
-		return 0
+func (s *scrubber) verifyFailedOffer(now time.Time) {
+	if !now.Before(s.offerAt) && s.m.offerFailed.Swap(false) {
+		began := time.Now()
+		s.verifyCatchUpFiles()
+		s.offerAt = now.Add(offerPauseFactor * time.Since(began))
 	}
-	return scrubPeriod / time.Duration(len(s.segments)+1)
 }
+
+func (s *scrubber) rest() time.Duration { return scrubPeriod / time.Duration(len(s.segments)+1) }
 
 // verify reads a segment. The log itself reports and marks a damaged one.
 func (s *scrubber) verify(first uint64) (damaged bool) {

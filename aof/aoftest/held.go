@@ -1,0 +1,53 @@
+package aoftest
+
+import "ayder/aof"
+
+// heldFile implements aof.Held. Unlike other open files, it keeps its space after it has lost its name.
+type heldFile struct{ *memFile }
+
+func (o *mount) Hold(path string) (aof.Held, error) {
+	opened, err := o.Open(path, aof.ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	f := opened.(*memFile)
+	if err := f.lock(); err != nil {
+		return nil, err
+	}
+	defer f.m.mu.Unlock()
+	f.m.held[f.n] = true
+	return heldFile{f}, nil
+}
+
+func (f heldFile) Alone() (bool, error) {
+	if err := f.lock(); err != nil {
+		return false, err
+	}
+	defer f.m.mu.Unlock()
+	return f.m.opened[f.n] == 1 && !f.m.named(f.n), nil
+}
+
+// Truncate reaches the disk at once, which is the worst for a file whose name may yet come back.
+func (f heldFile) Truncate(size int64) error {
+	if err := f.lock(); err != nil {
+		return err
+	}
+	defer f.m.mu.Unlock()
+	f.m.traffic.BackgroundBytes += f.n.data.size - size
+	f.n.data.truncate(size)
+	f.n.disk.truncate(size)
+	f.n.dirty = nil
+	return nil
+}
+
+func (f heldFile) Close() error {
+	if f.lock() != nil {
+		return nil
+	}
+	if !f.m.named(f.n) {
+		f.m.traffic.BackgroundBytes += f.n.data.size
+	}
+	delete(f.m.held, f.n)
+	f.m.mu.Unlock()
+	return f.memFile.Close()
+}

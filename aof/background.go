@@ -1,0 +1,76 @@
+package aof
+
+import (
+	"ayder/aof/internal/pacing"
+	"ayder/internal/slow"
+)
+
+// All background use of the disk shares one budget (package pacing). Log.fs already paces whatever is created, written
+// or removed through it. Background work reads through a job of its own.
+
+func (l *Log) newBudget() *pacing.Budget {
+	return pacing.New(pacing.Options{
+		FS: l.o.FS, Slow: l.o.Slow, Writing: l.Writing, Pressed: l.pressed, ShortOfSpace: l.freesAtOnce,
+		Growth:    func() int64 { return int64(l.stats.AppendedBytes.Load() + l.stats.PaddingBytes.Load()) },
+		OnFailure: func(err error) { l.fail("free the space of a removed file", err) },
+	})
+}
+
+// pressed reports whether a task must not rest, because writers are refused, or soon would be, until it is done.
+func (l *Log) pressed(task slow.Task) bool {
+	switch task {
+	case slow.NewSegment, slow.Index: // the allocator waits for the indexer's lock
+		return !l.space.hasCapacity() || l.shortOfSpace()
+	case slow.Delete:
+		return l.reclaimer.erasing.Load() > 0 // which waits for all that was removed before
+	case slow.Checkpoint, slow.Rewrite, slow.Compaction, slow.Compression:
+		return l.shortOfSpace()
+	}
+	return false
+}
+
+// shortOfSpace reports whether the next few segments and checkpoints may not fit.
+func (l *Log) shortOfSpace() bool {
+	needed := shortSegments * l.o.SegmentBytes
+	if l.o.CheckpointBytes != nil {
+		needed += 2 * l.o.CheckpointBytes()
+	}
+	free, size := l.o.FS.Space(l.dir)
+	return (size > 0 && free < uint64(needed)) || l.Full()
+}
+
+func (l *Log) freesAtOnce() bool { return l.o.manual || l.shortOfSpace() }
+
+// Background returns the log's file system for the owner's own background work. All that is read, written or removed
+// through it stays within the log's budget. It belongs to one goroutine.
+func (l *Log) Background(task slow.Task) FS { return l.budget.Job(task) }
+
+// Pauser returns what the owner's background work calls between two short computations, with the bytes that it has
+// covered. It rests while there are commits. It belongs to one goroutine at a time.
+func (l *Log) Pauser(task slow.Task) func(bytes int64) { return l.budget.Job(task).Pause }
+
+// TaskUsage counts the bytes that one kind of background work has read, written or freed.
+type TaskUsage = pacing.Usage
+
+// Housekeeping returns the counts of each task.
+func (l *Log) Housekeeping() [slow.TaskCount]TaskUsage { return l.budget.Usage() }
+
+// FreeingBytes is the space of removed files that has not been given back yet.
+func (l *Log) FreeingBytes() int64 { return l.budget.Freeing() }
+
+// pauser returns what a job calls between two short computations. It returns an error if the log has stopped.
+func (l *Log) pauser(j *pacing.Job) func() error {
+	return func() error {
+		j.Pause(0)
+		return l.reclaimer.stopErr()
+	}
+}
+
+// openFor opens a segment's file, to be read in a job's pieces.
+func (l *Log) openFor(j *pacing.Job, s *segment) (File, error) {
+	f, err := l.files.open(s)
+	if err != nil {
+		return nil, err
+	}
+	return j.Reading(f), nil
+}

@@ -1,0 +1,58 @@
+package disk
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+// Cutting a file short would take data from whoever else has it, and end a process that has mapped it.
+func TestAHeldFileIsAloneOnlyWithoutOtherUsers(t *testing.T) {
+	for name, use := range map[string]func(path string) (end func() error){
+		"its name": func(path string) func() error {
+			testkit.Must(t, os.Link(path, path+".copy"))
+			return func() error { return os.Remove(path + ".copy") }
+		},
+		"a reader": func(path string) func() error {
+			f, err := os.Open(path)
+			testkit.Must(t, err)
+			return f.Close
+		},
+		"a mapping": func(path string) func() error {
+			f, err := OS().Open(path, ReadOnly)
+			testkit.Must(t, err)
+			defer f.Close()
+			mapped, err := f.(Mapper).Map()
+			testkit.Must(t, err)
+			return func() error { return f.(Mapper).Unmap(mapped) }
+		},
+	} {
+		path := filepath.Join(t.TempDir(), "f")
+		testkit.Must(t, os.WriteFile(path, []byte("data"), 0o600))
+		end := use(path)
+		held, err := OS().(Holder).Hold(path)
+		testkit.Must(t, err)
+		defer held.Close()
+		testkit.Must(t, os.Remove(path))
+		if alone, _ := held.Alone(); alone {
+			t.Errorf("it is alone in spite of %s", name)
+		}
+		testkit.Must(t, end())
+		if alone, err := held.Alone(); err != nil {
+			t.Log("this file system has no leases: ", err)
+		} else if !alone {
+			t.Errorf("it is not alone after the end of %s", name)
+		}
+	}
+}
+
+func TestALinkIsNotHeld(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f")
+	testkit.Must(t, os.WriteFile(path, []byte("data"), 0o600))
+	testkit.Must(t, os.Symlink(path, path+".link"))
+	if _, err := OS().(Holder).Hold(path + ".link"); err == nil {
+		t.Error("the file at its other end is held")
+	}
+}

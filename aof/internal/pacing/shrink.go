@@ -1,0 +1,212 @@
+package pacing
+
+import (
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/internal/slow"
+)
+
+// shrinker gives back the space of files that have lost their name. Freed at once, a segment becomes one discard, which
+// stops some disks for a tenth of a second.
+//
+// It holds a descriptor while the name goes, and then cuts the file shorter in steps. No name changes because of it,
+// so a crash leaves nothing to tidy up: the file system frees a file without a name. Its goroutine runs only while
+// there are files.
+//
+// Rejected: making the file the next spare. That would save its zeros, but leave deleted data in a segment that is in
+// use, and earlier releases take bytes after the last frame for damage.
+type shrinker struct {
+	budget *Budget
+	bytes  atomic.Int64  // of all files
+	kick   chan struct{} // ends a wait for readers
+
+	mu      sync.Mutex
+	changed sync.Cond
+	files   []*removed // the oldest first
+	running bool
+	closed  bool
+}
+
+// removed is a file without a name.
+type removed struct {
+	disk.Held
+	dir    string
+	size   int64     // the goroutine's own
+	until  time.Time // it waits for its readers no longer
+	shared bool      // it has had a reader at the last look; under mu
+}
+
+func (s *shrinker) init(b *Budget) {
+	s.budget, s.changed.L, s.kick = b, &s.mu, make(chan struct{}, 1)
+}
+
+// after runs unlink, which takes the name path away, and shrinks the file afterwards if that is possible and of use.
+func (s *shrinker) after(path string, unlink func() error) error {
+	f := s.hold(path)
+	err := unlink()
+	if f != nil && (err != nil || !s.add(f)) {
+		_ = f.Close() // it was not written
+	}
+	return err
+}
+
+func (s *shrinker) hold(path string) *removed {
+	o := &s.budget.o
+	holder, ok := o.FS.(disk.Holder)
+	if !ok || s.budget.lifted.Load() || o.ShortOfSpace() {
+		return nil
+	}
+	held, err := holder.Hold(path)
+	if err != nil {
+		return nil // there is no such file, or no descriptor to spare
+	}
+	size, err := held.Size()
+	if err != nil || size < shrinkBytesMin {
+		_ = held.Close() // it was not written
+		return nil
+	}
+	return &removed{Held: held, dir: filepath.Dir(path), size: size, until: time.Now().Add(readerWaitMax)}
+}
+
+func (s *shrinker) add(f *removed) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || len(s.files) == FilesMax {
+		return false
+	}
+	s.files = append(s.files, f)
+	s.bytes.Add(f.size)
+	s.wake()
+	if !s.running {
+		s.running = true
+		go s.run()
+	}
+	return true
+}
+
+func (s *shrinker) wake() {
+	select {
+	case s.kick <- struct{}{}:
+	default:
+	}
+}
+
+func (s *shrinker) run() {
+	for {
+		switch f, more := s.next(); {
+		case f != nil:
+			s.attend(f)
+		case more:
+			select {
+			case <-s.kick:
+			case <-time.After(readerPoll):
+			}
+			s.lookAgain()
+		default:
+			return
+		}
+	}
+}
+
+// next returns the oldest file that may have no reader. If there are no more files at all, the goroutine must end.
+func (s *shrinker) next() (f *removed, more bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.changed.Broadcast()
+	s.running = len(s.files) > 0
+	return s.firstDue(), s.running
+}
+
+// firstDue is next under mu.
+func (s *shrinker) firstDue() *removed {
+	for _, f := range s.files {
+		if !f.shared {
+			return f
+		}
+	}
+	return nil
+}
+
+func (s *shrinker) lookAgain() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.files {
+		f.shared = false
+	}
+}
+
+// attend shrinks a file and closes it, unless it is worth waiting for its readers.
+func (s *shrinker) attend(f *removed) {
+	alone, err := f.Alone()
+	if alone {
+		err = s.shrink(f)
+	}
+	if disk.Failed(err) {
+		s.budget.o.OnFailure(err)
+	}
+	waits := !alone && err == nil && s.gentle() && time.Now().Before(f.until)
+	if !waits {
+		_ = f.Close() // nothing in it matters
+		s.bytes.Add(-f.size)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f.shared = waits
+	if !waits {
+		s.files = slices.DeleteFunc(s.files, func(o *removed) bool { return o == f })
+	}
+}
+
+// gentle reports whether there is time to free space in steps.
+func (s *shrinker) gentle() bool { return !s.budget.lifted.Load() && !s.budget.o.ShortOfSpace() }
+
+func (s *shrinker) shrink(f *removed) error {
+	j := s.budget.Begin(slow.Delete)
+	defer j.End()
+	// After a power cut, the name must not come back for a file that has been cut short.
+	err := j.SyncDir(f.dir)
+	for err == nil && f.size > 0 && s.gentle() {
+		step := min(ShrinkFactor*s.budget.pieceBytes(), f.size)
+		err = j.Piece(step, func() error {
+			if err := f.Truncate(f.size - step); err != nil {
+				return err
+			}
+			return f.Sync() // a journal would gather the steps of some seconds, and discard them together
+		})
+		f.size -= step
+		s.bytes.Add(-step)
+	}
+	return err
+}
+
+func (s *shrinker) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	s.wake()
+	for s.running {
+		s.changed.Wait()
+	}
+}
+
+// Freeing is how many bytes of removed files have not been given back yet.
+func (b *Budget) Freeing() int64 { return b.shrinker.bytes.Load() }
+
+// AwaitFreed waits until the files that have been removed so far are gone, but for those that somebody still reads.
+func (b *Budget) AwaitFreed() {
+	s := &b.shrinker
+	s.lookAgain()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wake()
+	for _, f := range slices.Clone(s.files) {
+		for !f.shared && slices.Contains(s.files, f) {
+			s.changed.Wait()
+		}
+	}
+}

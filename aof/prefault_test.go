@@ -1,0 +1,26 @@
+package aof_test
+
+import (
+	"testing"
+
+	"ayder/aof"
+)
+
+func TestPagesAreReadyAheadOfTheWriters(t *testing.T) {
+	const segment, value, ahead = 4 << 20, 60 << 10, 1 << 20
+	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax, o.LowMemory = segment, 2*value, true })
+	wakes := 0
+	for range 2 * segment / value {
+		r.put(value)
+		if r.log.StepPrefaulter() {
+			wakes++
+		}
+		if end, ready := r.log.Prefaulted(); ready < min(end+ahead/2, segment) || ready > end+2*ahead {
+			t.Fatalf("the log ends at %d, and pages are ready up to %d", end, ready)
+		}
+		r.log.Step()
+	}
+	if wakes > 2*segment/(ahead/2) {
+		t.Errorf("it was woken %d times", wakes)
+	}
+}
