@@ -110,8 +110,7 @@ func (l *tlsListener) run(c net.Conn) error {
 	defer cancel()
 	s.turn = turn{of: l.srv.handshakes, ctx: ctx}
 	err := s.tls.HandshakeContext(ctx)
-	s.turn.give()
-	s.turn = turn{}
+	s.turn.end()
 	if err != nil {
 		l.reject(c.(*net.TCPConn), err)
 	}

@@ -80,7 +80,7 @@ func (s *session) Read(p []byte) (n int, err error) {
 
 func (s *session) Write(p []byte) (int, error) {
 	if s.pool == nil {
-		s.turn.give()
+		s.turn.end()
 		return s.Conn.Write(p)
 	}
 	s.out = append(s.pool.grow(s.out, len(p)), p...)

@@ -316,3 +316,20 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		t.Errorf("%d handshakes at once, want at most %d; %d were refused", got, turns, s.RefusedTLS())
 	}
 }
+
+// Behind the hellos of a burst that takes longer than HandshakeMs, no handshake at all would end in time.
+func TestAnsweredHandshakeDoesNotQueueAgain(t *testing.T) {
+	s, _ := startTLS(t, Options{Backend: "evio"}, &script{})
+	takeAllTurns := func(tls.ConnectionState) error {
+		for range cap(s.handshakes) {
+			s.handshakes <- struct{}{}
+		}
+		return nil
+	}
+	config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: takeAllTurns}
+	c, err := tls.Dial("tcp", s.TLSAddr().String(), config)
+	testkit.Must(t, err)
+	defer c.Close()
+	sendText(t, c, "secure\n")
+	wantText(t, c, "true\n")
+}

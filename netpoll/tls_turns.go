@@ -40,3 +40,10 @@ func (t *turn) give() {
 		t.taken = false
 	}
 }
+
+// end lets the handshake go on without turns, once its hello is answered. The rest is cheap. If it queued again behind
+// the hellos of a long burst, its time would run out, and so would that of all others.
+func (t *turn) end() {
+	t.give()
+	*t = turn{}
+}
