@@ -26,12 +26,12 @@ type checkpoints struct {
 	// node. The log's goroutine reads it.
 	capture atomic.Pointer[func(done func([]*engine.Capture))]
 
-	newest      atomic.Uint64 // its index
-	both        atomic.Uint64 // the index at which CheckpointBoth last succeeded
-	bytes       atomic.Int64  // of the last one that was encoded, whether or not it could be written
-	segments    atomic.Uint64 // how many have been sealed since the start
-	sealedBytes atomic.Int64  // of the segments that were filled since the last one
-	writing     sync.Mutex
+	newest     atomic.Uint64 // its index
+	both       atomic.Uint64 // the index at which CheckpointBoth last succeeded
+	bytes      atomic.Int64  // of the last one that was encoded, whether or not it could be written
+	segments   atomic.Uint64 // how many have been sealed since the start
+	grownBytes atomic.Int64  // of the log since the last one: what the start has replayed, and the segments filled
+	writing    sync.Mutex
 
 	// buffers holds the *[]byte of the last one until the collector takes it. Clearing a new one, page fault by page
 	// fault, takes longer than the encoding, and cannot rest.
@@ -52,7 +52,7 @@ func (st *store) Checkpoints() maintenance.Checkpoints {
 func (st *store) sealed(last uint64) {
 	c := &st.checkpoints
 	c.segments.Add(1)
-	grown := c.sealedBytes.Add(st.o.Config.SegmentBytes)
+	grown := c.grownBytes.Add(st.o.Config.SegmentBytes)
 	if grown < maintenance.LogBytesPerCheckpointByte*c.bytes.Load() || c.capture.Load() == nil {
 		return
 	}
@@ -167,7 +167,7 @@ func (st *store) writeNewer(index uint64, payload []byte) {
 func (st *store) writeCheckpoint(index uint64, payload []byte) bool {
 	c := &st.checkpoints
 	c.bytes.Store(int64(len(payload)))
-	c.sealedBytes.Store(0)
+	c.grownBytes.Store(0)
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
 		st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
 		return false

@@ -105,7 +105,10 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		st.cluster = &cluster{o: o, recovery: recovery}
 		replay, logOptions.Committed, logOptions.OnDamage = recovery.Frame, recovery.Committed, recovery.Damaged
 	}
-	st.log, err = aof.Open(logOptions, replay)
+	st.log, err = aof.Open(logOptions, func(f record.Frame) error {
+		st.checkpoints.grownBytes.Add(int64(f.Size))
+		return replay(f)
+	})
 	if err != nil {
 		return nil, err
 	}

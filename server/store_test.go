@@ -13,6 +13,7 @@ import (
 	"ayder/internal/slow"
 	"ayder/netpoll"
 	"ayder/server/config"
+	"ayder/server/internal/maintenance"
 	"ayder/test/testkit"
 )
 
@@ -52,6 +53,29 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	st.checkpoints.capture.Store(&checkpointer)
 	if !st.CheckpointBoth() || asked > 0 {
 		t.Errorf("asked %d times", asked)
+	}
+}
+
+// Otherwise a server that crashes now and then would never make one, and each start would replay more.
+func TestReplayedFramesCountTowardsACheckpoint(t *testing.T) {
+	o := storeOptions(t)
+	st := mustOpen(t, o)
+	thread := st.log.NewThread(aof.ThreadOptions{})
+	b := record.NewBatch()
+	st.engine.Shard(0).KV().AddNoop(b)
+	testkit.Must(t, thread.Append([]*record.Batch{b}))
+	testkit.Eventually(t, "it is durable", func() bool { return st.log.Durable() == 1 })
+	thread.Close()
+	st.end()
+	testkit.Must(t, st.log.Close()) // without the last checkpoint
+
+	st = mustOpen(t, o)
+	defer st.close()
+	st.checkpoints.capture.Store(new(func(done func([]*engine.Capture)) { done(st.captureStopped()) }))
+	st.checkpoints.bytes.Store(o.Config.SegmentBytes/maintenance.LogBytesPerCheckpointByte + 1)
+	st.sealed(1)
+	if st.checkpoints.newest.Load() != 1 {
+		t.Error("only the growth since the start has counted")
 	}
 }
 
