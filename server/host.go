@@ -196,7 +196,7 @@ func discard(v volume) health.Finding {
 		return good("The volume does not discard blocks as they are freed.")
 	}
 	return hurtsIf(true, good("The volume is mounted with discard."),
-		"Freeing the space of old segments then takes time from syncs. Mount it without, and run fstrim at a quiet time.")
+		"Freeing old segments then takes time from syncs. Mount it without, and run fstrim at a quiet time.")
 }
 
 func (h *host) quota() health.Finding {
