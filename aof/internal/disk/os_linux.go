@@ -84,13 +84,20 @@ func (osFS) Hold(path string) (Held, error) {
 	return &osFile{File: f}, nil
 }
 
-var errLinked = errors.New("the file has another name")
+var (
+	errLinked  = errors.New("the file has another name")
+	errOverlay = errors.New("a lease on an overlay shows no mappings, which are of the file below")
+)
 
 // Alone implements Held. The kernel grants a write lease only to a file's sole user, which also shows a copy that
 // another program is making.
 func (f *osFile) Alone() (bool, error) {
 	if !f.nameless() {
 		return false, errLinked
+	}
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &st) == nil && st.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		return false, errOverlay
 	}
 	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
 	if err == unix.EAGAIN {

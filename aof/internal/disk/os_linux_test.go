@@ -1,15 +1,42 @@
 package disk
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"ayder/test/testkit"
 )
 
 // Cutting a file short would take data from whoever else has it, and end a process that has mapped it.
 func TestAHeldFileIsAloneOnlyWithoutOtherUsers(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { testAlone(t, t.TempDir()) })
+	t.Run("overlay", func(t *testing.T) { testAlone(t, mountOverlay(t)) })
+}
+
+// mountOverlay returns a directory like a container's own. Only the calling goroutine sees it.
+func mountOverlay(t *testing.T) string {
+	runtime.LockOSThread() // for good, so that the thread and its namespace end with the test
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skip("no mount namespace: ", err)
+	}
+	dir, layers := t.TempDir(), fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", t.TempDir(), t.TempDir(), t.TempDir())
+	err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	if err == nil {
+		err = unix.Mount("overlay", dir, "overlay", 0, layers)
+	}
+	if err != nil {
+		t.Skip("no overlay: ", err)
+	}
+	t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
+func testAlone(t *testing.T, dir string) {
 	for name, use := range map[string]func(path string) (end func() error){
 		"its name": func(path string) func() error {
 			testkit.Must(t, os.Link(path, path+".copy"))
@@ -29,7 +56,7 @@ func TestAHeldFileIsAloneOnlyWithoutOtherUsers(t *testing.T) {
 			return func() error { return f.(Mapper).Unmap(mapped) }
 		},
 	} {
-		path := filepath.Join(t.TempDir(), "f")
+		path := filepath.Join(dir, "f")
 		testkit.Must(t, os.WriteFile(path, []byte("data"), 0o600))
 		end := use(path)
 		held, err := OS().(Holder).Hold(path)
@@ -41,7 +68,7 @@ func TestAHeldFileIsAloneOnlyWithoutOtherUsers(t *testing.T) {
 		}
 		testkit.Must(t, end())
 		if alone, err := held.Alone(); err != nil {
-			t.Log("this file system has no leases: ", err)
+			t.Log("this file system cannot tell: ", err)
 		} else if !alone {
 			t.Errorf("it is not alone after the end of %s", name)
 		}
