@@ -175,12 +175,14 @@ func (b *Budget) rest(j *Job, bytes int64, until time.Duration) (urgent bool) {
 	return false
 }
 
-// behind reports whether a job's quota covers so many bytes more than it has done.
+// behind reports whether a job's quota covers so many bytes more than it has done, or is as far ahead as it can be.
 func (b *Budget) behind(j *Job, bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return j.Quota == AtOnce || b.accountOf(j).owed >= max(bytes, 1)
+	return j.Quota == AtOnce || b.accountOf(j).owed >= min(max(bytes, 1), b.owedBytesMax())
 }
+
+func (b *Budget) owedBytesMax() int64 { return OwedPiecesMax * b.pieceBytes() }
 
 // count notes work that is done. Under mu.
 func (b *Budget) count(j *Job, bytes int64, urgent bool) {
@@ -195,7 +197,7 @@ func (b *Budget) count(j *Job, bytes int64, urgent bool) {
 // accountOf returns the account of a job's task, with what the log has grown by since the last call. Under mu.
 func (b *Budget) accountOf(j *Job) *account {
 	a, growth, now := &b.tasks[j.task], b.o.Growth(), b.now()
-	a.owed = min(a.owed+max(j.Quota, 0)*(growth-a.growth), OwedPiecesMax*b.pieceBytes())
+	a.owed = min(a.owed+max(j.Quota, 0)*(growth-a.growth), b.owedBytesMax())
 	if now-a.seenAt > owedFor || a.seenAt == 0 {
 		a.owed = 0
 	}

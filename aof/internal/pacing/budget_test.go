@@ -222,3 +222,19 @@ func TestPiecesAreAboutAsLargeAsCommits(t *testing.T) {
 		}
 	}
 }
+
+// One step may cover more than a task can ever owe, as with a large frame.
+func TestComputingInLargeStepsKeepsUp(t *testing.T) {
+	const step = 2 * pacing.OwedPiecesMax * piece
+	r := newRig(t)
+	r.bytesPerSecond = 100 << 20
+	r.startProducer()
+	j, before := r.Job(slow.Index), r.growth.Load()
+	for range 100 {
+		r.pass(5 * time.Millisecond)
+		j.Pause(step)
+	}
+	if grown := r.growth.Load() - before; grown > 100*step {
+		t.Errorf("%d bytes were covered while the log has grown by %d", 100*step, grown)
+	}
+}
