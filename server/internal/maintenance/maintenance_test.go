@@ -15,11 +15,12 @@ type idleNode struct {
 	Node
 	Broker
 	state              Checkpoints
+	synced             uint64
 	checkpoints, lists int
 }
 
 func (n *idleNode) Applied() uint64          { return 0 }
-func (n *idleNode) Synced() uint64           { return 0 }
+func (n *idleNode) Synced() uint64           { return n.synced }
 func (n *idleNode) Checkpoints() Checkpoints { return n.state }
 
 func (n *idleNode) CheckpointBoth() bool {

@@ -38,7 +38,7 @@ const (
 	snapshotTimeout       = time.Minute      // for the loops' snapshots
 	reclaimSampleBytes    = 256 << 20        // of segments that a pass reads to estimate their dead data
 	segmentsForFollowers  = 2                // the newest ones, which a cluster node leaves alone
-	heldSpaceDivisor      = 3                // free space ÷ this may be dead data that waits for followers or expiry
+	heldSpaceDivisor      = 3                // free space ÷ this may be dead data that is left for later
 )
 
 // reclaimer belongs to one goroutine. Its times are those of Clock.Every.
@@ -214,8 +214,7 @@ func (r *reclaimer) awaitsCheckpoint() bool {
 
 // pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
 func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
-	free, _ := r.m.FS.Space(r.m.Dir)
-	held := int64(min(free, math.MaxInt64) / heldSpaceDivisor)
+	held := r.heldBytesMax()
 	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
 	if !r.requested {
 		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSampleBytes
@@ -229,6 +228,12 @@ func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 		live.keys, live.lists = r.keys, r.lists
 	}
 	return r.m.Log.Reclaim(live, o)
+}
+
+// heldBytesMax is how much dead data the disk can afford to keep for a while.
+func (r *reclaimer) heldBytesMax() int64 {
+	free, _ := r.m.FS.Space(r.m.Dir)
+	return int64(min(free, math.MaxInt64) / heldSpaceDivisor)
 }
 
 // firstExpiring is a partition's floor, or what takes its place for keys and durable streams. It only decides what is
@@ -252,7 +257,7 @@ func (r *reclaimer) liveness(first floorFunc) liveness {
 // checkpoint renews both to free so many bytes, if that is not too soon and something was applied since the last time.
 func (r *reclaimer) checkpoint(frees int64) bool {
 	c, interval := r.m.Node.Checkpoints(), checkpointIntervalMin
-	if frees < LogBytesPerCheckpointByte*2*c.Bytes {
+	if frees < min(LogBytesPerCheckpointByte*2*c.Bytes, r.heldBytesMax()) {
 		interval = checkpointIntervalMax
 	}
 	if r.now.Sub(r.lastCheckpoint) < interval || r.m.Node.Synced() <= c.Both {

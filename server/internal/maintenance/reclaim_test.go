@@ -17,6 +17,22 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	}
 }
 
+// Checkpoints that free little for their size can wait, but not until the disk is full and writes are refused.
+func TestScarceSpaceIsWorthACheckpoint(t *testing.T) {
+	const stateBytes, frees = 1 << 20, 3 << 20
+	for free, want := range map[int64]bool{100 * frees: false, frees: true} {
+		disk := aoftest.NewMemFS(1)
+		m, node := newMaintainer(t, disk, openLog(t, disk))
+		disk.SetSpace(free)
+		node.synced, node.state.Bytes = 1, stateBytes
+		now := time.Now()
+		r := &reclaimer{m: m, now: now, lastCheckpoint: now.Add(-checkpointIntervalMin)}
+		if got := r.checkpoint(frees); got != want {
+			t.Errorf("with %d bytes free, checkpoints were made: %v", free, got)
+		}
+	}
+}
+
 // An idle node neither lists its keys nor looks at its segments, until something happens.
 func TestReclaimerGoesIdle(t *testing.T) {
 	disk := aoftest.NewMemFS(1)
