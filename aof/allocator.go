@@ -43,10 +43,16 @@ func (a *allocator) step() time.Duration {
 	a.useHugePages()
 	l.reserve.mu.Lock()
 	defer l.reserve.mu.Unlock()
+	freeing := l.budget.Freeing() > 0 // asked first, because a failed attempt removes a file too
 	err := l.reserve.fill()
 	for a.spareWanted() {
 		if err == nil {
 			err = a.addSpare()
+		}
+		if NoSpace(err) && freeing {
+			end := l.freeAtOnce()
+			end()
+			return time.Nanosecond
 		}
 		if err != nil {
 			return a.failed("prepare a segment", err)

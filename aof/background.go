@@ -23,7 +23,9 @@ func (l *Log) pressed(task slow.Task) bool {
 		return !l.space.hasCapacity() || l.shortOfSpace()
 	case slow.Delete:
 		return l.reclaimer.erasing.Load() > 0 // which waits for all that was removed before
-	case slow.Checkpoint, slow.Rewrite, slow.Compaction, slow.Compression:
+	case slow.Compression:
+		return l.reclaimer.erasing.Load() > 0 || l.shortOfSpace() // it holds the lock that erasing needs
+	case slow.Checkpoint, slow.Rewrite, slow.Compaction:
 		return l.shortOfSpace()
 	}
 	return false
@@ -36,7 +38,15 @@ func (l *Log) shortOfSpace() bool {
 		needed += 2 * l.o.CheckpointBytes()
 	}
 	free, size := l.o.FS.Space(l.dir)
-	return (size > 0 && free < uint64(needed)) || l.Full()
+	return (size > 0 && free < uint64(needed)) || l.Full() || l.space.lacking.Load() > 0
+}
+
+// freeAtOnce is for a write that has found no space. That can come without warning, because the file system does not
+// tell of a quota. It frees what has been removed, and space counts as short until end is called.
+func (l *Log) freeAtOnce() (end func()) {
+	l.space.lacking.Add(1)
+	l.budget.AwaitFreed()
+	return func() { l.space.lacking.Add(-1) }
 }
 
 func (l *Log) freesAtOnce() bool { return l.o.manual || l.shortOfSpace() }

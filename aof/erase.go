@@ -180,7 +180,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 	switch c := (candidate{s: s, live: w.keptBytes()}); {
 	case s.partlyIndexed || c.unrewritable():
 	case c.live == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
-		_, err = r.dropDead([]candidate{c}, done)
+		_, err = r.dropDead([]candidate{c}, func(candidate) bool { return false }, done)
 	default:
 		_, err = r.rewrite([]candidate{c}, e.Live, done)
 	}

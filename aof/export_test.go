@@ -138,3 +138,9 @@ func (l *Log) StepPrefaulter() (woken bool) {
 
 // Prefaulted returns the end of the active segment's frames, and of the pages that its image has been given.
 func (l *Log) Prefaulted() (end, ready int64) { return l.pos, l.active.img.Load().prefaulted }
+
+// FreeGently makes a manual log give space back as any other does.
+func (l *Log) FreeGently() { l.o.manual = false }
+
+// Erasing reports whether a call that erases has begun.
+func (l *Log) Erasing() bool { return l.reclaimer.erasing.Load() > 0 }

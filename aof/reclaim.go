@@ -116,7 +116,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		cs, done.Postponed = cs[:i], true
 	}
 	if err == nil {
-		cs, err = r.dropDead(cs, &done)
+		cs, err = r.dropDead(cs, needed, &done)
 	}
 	if err == nil && full {
 		cs, err = nil, r.rewriteUrgently(cs, live, &done)
@@ -239,18 +239,24 @@ func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, c
 	return segs, covered
 }
 
-// dropDead removes the oldest segments if nothing in them is alive.
-func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
+// dropDead removes the oldest segments if nothing in them is alive, and returns the candidates that are left. Their
+// space comes back slowly, so it asks again and again whether they have become needed.
+func (r *reclaimer) dropDead(cs []candidate, needed func(candidate) bool, done *Reclaimed) ([]candidate, error) {
 	n := 0
 	for n < len(cs) && cs[n].live == 0 && cs[n].s.Last < r.keepFrom {
 		n++
 	}
-	done.Dropped += n
 	for some := range slices.Chunk(cs[:n], dropsAtOnce) {
 		r.l.budget.AwaitFreed()
-		if err := r.l.DropBefore(some[len(some)-1].s.Last + 1); err != nil {
+		last := some[len(some)-1]
+		if needed(last) {
+			done.Postponed = true
+			return nil, nil
+		}
+		if err := r.l.DropBefore(last.s.Last + 1); err != nil {
 			return nil, err
 		}
+		done.Dropped += len(some)
 	}
 	return cs[n:], nil
 }

@@ -148,6 +148,8 @@ func (r *reserve) retryWithSpace(write, release func() error) error {
 	if !NoSpace(err) {
 		return err
 	}
+	end := r.l.freeAtOnce()
+	defer end()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.l.allocator.kick() // takes the space back

@@ -16,6 +16,8 @@ type space struct {
 	readyForWrites atomic.Bool   // frames has reached need at some time
 	shortage       atomic.Uint32 // a Shortage
 
+	lacking atomic.Int32 // calls of Log.freeAtOnce that have not been ended
+
 	// Under Log.mu.
 	claimed      int64  // bytes that open batches may still take
 	refused      uint64 // writers that wait for capacity, one bit each

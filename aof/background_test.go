@@ -1,0 +1,99 @@
+package aof_test
+
+import (
+	"math"
+	"sync"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/aof/aoftest"
+	"ayder/internal/record"
+	"ayder/internal/slow"
+	"ayder/test/testkit"
+)
+
+// roomyFS does not tell that its space is running out, as under a user's quota. Its held files go slowly.
+type roomyFS struct{ *aoftest.MemFS }
+
+type slowlyFreed struct{ aof.Held }
+
+func (roomyFS) Space(string) (free, size uint64) { return 1 << 40, 1 << 41 }
+
+func (r roomyFS) Hold(path string) (aof.Held, error) {
+	held, err := r.MemFS.Hold(path)
+	return slowlyFreed{held}, err
+}
+
+func (f slowlyFreed) Alone() (bool, error) {
+	time.Sleep(50 * time.Millisecond)
+	return f.Held.Alone()
+}
+
+// atItsQuota returns a log that has no byte to spare, and does not know yet.
+func atItsQuota(t *testing.T) *rig {
+	r := newRig(t, func(o *aof.Options) {
+		o.FS, o.SegmentBytes = roomyFS{o.FS.(*aoftest.MemFS)}, 256<<10
+		o.CheckpointBytes = func() int64 { return 100 }
+	})
+	r.fill(3, 8000)
+	r.log.Step()
+	r.fs.Put(rigDir+"/old", make([]byte, 1<<20))
+	r.log.FreeGently()
+	r.fs.SetSpace(0)
+	return r
+}
+
+func TestTheReserveIsFreedAtOnce(t *testing.T) {
+	r := atItsQuota(t)
+	r.mustCheckpoint(r.log.Durable(), "state")
+}
+
+func TestSpaceThatIsBeingFreedIsNoFullDisk(t *testing.T) {
+	r := atItsQuota(t)
+	mustEqual(t, r.log.Roll(), true)
+	testkit.Must(t, r.log.Background(slow.Delete).Remove(rigDir+"/old"))
+	r.log.Step()
+	mustEqual(t, r.log.Shortage(), aof.NoShortage)
+	r.log.Step()
+	mustEqual(t, r.log.SparesReady(), 1)
+}
+
+// Removing many segments takes long, and a follower may come back meanwhile.
+func TestRemovingStopsAtWhatHasBecomeNeeded(t *testing.T) {
+	r := newRig(t, small)
+	r.fill(24, 8000)
+	r.cover()
+	needed := func() uint64 {
+		if r.log.FirstIndex() == 1 {
+			return math.MaxUint64
+		}
+		return 1
+	}
+	o := aof.ReclaimOptions{Needed: needed, NeededBytes: math.MaxInt64}
+	done, err := r.log.Reclaim(floors{one: r.next[one]}.live(), o)
+	if err != nil || done.Dropped != 16 || !done.Postponed {
+		t.Errorf("%+v, %v", done, err)
+	}
+}
+
+func TestCompressionHurriesWhileAnErasureWaitsForIt(t *testing.T) {
+	r := newRig(t, small, (*aof.Options).Compressing)
+	r.fill(3, 3000)
+	r.cover()
+	r.add(0, one, 300) // a commit stays at the disk
+	r.fs.Pace(func(int) { time.Sleep(time.Millisecond) })
+	var eraser sync.WaitGroup
+	erase := sync.OnceFunc(func() {
+		eraser.Go(func() { _, _, _ = r.log.SealForErasure(aof.Erasure{}, 0) })
+		testkit.Eventually(t, "the erasure", r.log.Erasing)
+	})
+	_, err := r.log.Compress(func(s record.Stream, offsets aof.Range, timeMs uint64) uint64 {
+		erase()
+		return allLasting(s, offsets, timeMs)
+	})
+	eraser.Wait()
+	if u := r.log.Housekeeping()[slow.Compression]; err != nil || u.Urgent == 0 {
+		t.Errorf("%+v, %v", u, err)
+	}
+}
