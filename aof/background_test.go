@@ -97,3 +97,22 @@ func TestCompressionHurriesWhileAnErasureWaitsForIt(t *testing.T) {
 		t.Errorf("%+v, %v", u, err)
 	}
 }
+
+// A paced checkpoint may last for several segments, and each keeps its memory until it has a sidecar.
+func TestSegmentsAreIndexedDuringACheckpoint(t *testing.T) {
+	checkpoint := make(chan struct{})
+	l, err := aof.Open(aof.Options{
+		Dir: rigDir, FS: aoftest.NewMemFS(1), SegmentBytes: rigSegment, FrameBytesMax: rigFrame,
+		OnSealed: func(uint64) { <-checkpoint },
+	}, nil)
+	testkit.Must(t, err)
+	defer l.Close()
+	defer close(checkpoint)
+	thread := l.NewThread(aof.ThreadOptions{})
+	for offset := uint64(0); l.Segments() < 4; offset++ {
+		b := record.NewBatch()
+		b.AppendRecord(one, offset, &record.Record{Value: make([]byte, 7000)})
+		testkit.Must(t, thread.Append([]*record.Batch{b}))
+	}
+	testkit.Eventually(t, "three sidecars", func() bool { return len(l.Verifiable()) == 3 })
+}

@@ -116,7 +116,7 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 	l.reclaimer.erasing.Add(1)
 	defer l.reclaimer.erasing.Add(-1)
 	if err = l.allocator.nameSegments(); err == nil {
-		for l.indexer.indexNext() != nil { // the indexer may be busy with a checkpoint
+		for l.indexer.indexNext() != nil { // the indexer may not have come to it
 			l.allocator.kick()
 		}
 	}

@@ -39,14 +39,17 @@ func (l *Log) Held() (runs, sidecars int) {
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
 	l.allocator.step()
-	l.indexer.step()
+	l.StepIndexer()
 }
 
 // Zeroing reports whether zeros are being written ahead of the log's end.
 func (l *Log) Zeroing() bool { return l.queue.zeroing != nil }
 
 // StepIndexer runs a step of the indexer alone.
-func (l *Log) StepIndexer() { l.indexer.step() }
+func (l *Log) StepIndexer() {
+	l.indexer.step()
+	l.indexer.announce()
+}
 
 // Abandon gives memory back after a simulated crash: nothing that was in flight will ever complete.
 func (l *Log) Abandon() {

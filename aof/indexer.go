@@ -9,13 +9,15 @@ import (
 	"ayder/internal/slow"
 )
 
-// indexer finishes full segments. When a segment's last frame is durable, it writes the sidecar, closes the file and
-// calls OnSealed. It has its own goroutine because OnSealed may be slow, and spares must not wait for it.
+// indexer finishes full segments. When a segment's last frame is durable, it writes the sidecar and closes the file.
+// A second goroutine then calls OnSealed. That may last for several segments, which keep their images until they have
+// their sidecars.
 type indexer struct {
 	worker
-	l      *Log
-	sealed []*segment // full segments that have no sidecar yet, oldest first; under Log.mu
-	done   []uint64   // the last indexes of those that have one, for OnSealed; under Log.mu
+	announcer worker
+	l         *Log
+	sealed    []*segment // full segments that have no sidecar yet, oldest first; under Log.mu
+	done      []uint64   // the last indexes of those that have one, for OnSealed; under Log.mu
 }
 
 // add queues a segment that was just sealed. Under Log.mu.
@@ -38,22 +40,28 @@ func (x *indexer) forgetRemoved() {
 
 // step finishes every segment that is ready for it.
 func (x *indexer) step() time.Duration {
-	for {
-		x.finishNext()
-		x.l.mu.Lock()
-		done := x.done
-		x.done = nil
-		x.l.mu.Unlock()
-		if len(done) == 0 {
-			return 0
+	for x.finishNext() {
+		x.announcer.kick()
+	}
+	x.announcer.kick() // others finish segments too, and then kick the indexer
+	return 0
+}
+
+// announce calls OnSealed for the segments that have been finished.
+func (x *indexer) announce() time.Duration {
+	x.l.mu.Lock()
+	done := x.done
+	x.done = nil
+	x.l.mu.Unlock()
+	for _, last := range done {
+		if x.l.o.OnSealed != nil {
+			x.l.o.OnSealed(last)
 		}
-		for _, last := range done {
-			if x.l.o.OnSealed != nil {
-				x.l.o.OnSealed(last)
-			}
-		}
+	}
+	if len(done) > 0 {
 		x.l.summarize()
 	}
+	return 0
 }
 
 // finishNext does all but call OnSealed for the oldest full segment, and reports whether one was ready for it.

@@ -236,6 +236,7 @@ func (l *Log) Close() error {
 	l.allocator.stopAndWait()
 	l.prefaulter.stopAndWait()
 	l.indexer.stopAndWait()
+	l.indexer.announcer.stopAndWait()
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
 	l.budget.Close()

@@ -27,7 +27,7 @@ func (o *Options) imagesKept() int {
 func (o *Options) reusedImageBytes() int64 { return 2 * int64(o.imagesKept()) * o.SegmentBytes }
 
 // releaseImages is called in every step, and while a spare is being made. It frees the images of the segments that have
-// been filled meanwhile, because the indexer may be waiting for their names, or for OnSealed.
+// been filled meanwhile, because the indexer may be waiting for their names.
 func (a *allocator) releaseImages() {
 	l := a.l
 	if !l.o.LowMemory || a.stop == nil {

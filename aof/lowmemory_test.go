@@ -73,7 +73,7 @@ func TestLowMemoryFreesImagesDuringSlowCheckpoint(t *testing.T) {
 func TestLowMemoryFreesImageAfterQuickSpare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		checkpoint := make(chan struct{})
-		o := aof.Options{Dir: rigDir, FS: aoftest.NewMemFS(1), FrameBytesMax: rigFrame}
+		o := aof.Options{Dir: rigDir, FS: aoftest.NewMemFS(1), FrameBytesMax: rigFrame, Unpaced: true}
 		o.OnSealed = func(uint64) { <-checkpoint }
 		lowMemory(&o)
 		l, err := aof.Open(o, nil)

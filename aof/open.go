@@ -25,11 +25,14 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l := &Log{o: o, dir: o.Dir, lock: lock, index: newIndex(), writers: make([]*Writer, o.WritersMax)}
 	l.budget = l.newBudget()
 	l.fs = l.budget.FS()
+	if o.Unpaced {
+		l.budget.Lift()
+	}
 	l.files = segmentFiles{fs: l.fs, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
 	l.files.sidecarsMax = o.sidecarsMax
 	l.allocator = allocator{worker: newWorker(), l: l}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
-	l.indexer = indexer{worker: newWorker(), l: l}
+	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
 	l.space.l, l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l, l
 	r := &recovery{l: l, apply: apply}
@@ -44,6 +47,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		l.allocator.start(l.allocator.step)
 		l.prefaulter.start(l.prefaulter.step)
 		l.indexer.start(l.indexer.step)
+		l.indexer.announcer.start(l.indexer.announce)
 	}
 	return l, nil
 }

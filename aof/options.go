@@ -55,6 +55,9 @@ type Options struct {
 	Refillable bool
 	// LowMemory trades speed for memory (lowmemory.go). TailBytes then counts only segments that are in use.
 	LowMemory bool
+	// Unpaced has background work run at full speed. It is for tests in virtual time, which stands still while a
+	// goroutine waits for the lock of one that rests.
+	Unpaced bool
 
 	manual  bool          // start no background goroutines
 	newSeed func() uint64 // of segments

@@ -142,7 +142,7 @@ func (m *member) files(pattern string) (paths []string) {
 func (m *member) logOptions() aof.Options {
 	return aof.Options{
 		Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes << m.doubled, FrameBytesMax: testFrameBytes << m.doubled,
-		TailBytes: m.tail,
+		TailBytes: m.tail, Unpaced: true,
 	}
 }
 

@@ -267,7 +267,7 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	recovery := NewRecovery(index, func(f record.Frame) error { l.state.take(&f); return nil })
 	log, err := aof.Open(aof.Options{
 		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes,
-		FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes,
+		FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes, Unpaced: true,
 		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed,
 		ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged, Refillable: true,
 	}, recovery.Frame)

@@ -94,7 +94,7 @@ func (b *Budget) NoteCommit(took time.Duration, bytes int64) {
 	b.delayPercent.add(min(100*int64(took)/max(b.usualNs.Load(), 1)-100, delayPercentMax))
 }
 
-// Lift ends all resting, because the log is about to be closed.
+// Lift ends all resting for good, as when the log is about to be closed.
 func (b *Budget) Lift() { b.lifted.Store(true) }
 
 // Close frees at once what is left of removed files.

@@ -39,7 +39,7 @@ const (
 	averageOver = 8 // samples, about
 
 	// FilesMax is how many removed files may wait to be shrunk. Each takes a descriptor. Others are freed at once.
-	FilesMax       = 64
+	FilesMax       = 32
 	shrinkBytesMin = 64 << 10 // a smaller file is freed at once
 	readerPoll     = 100 * time.Millisecond
 	readerWaitMax  = time.Minute // after which a file is left to its reader, who frees it at once
