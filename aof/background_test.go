@@ -72,7 +72,7 @@ func TestRemovingStopsAtWhatHasBecomeNeeded(t *testing.T) {
 	}
 	o := aof.ReclaimOptions{Needed: needed, NeededBytes: math.MaxInt64}
 	done, err := r.log.Reclaim(floors{one: r.next[one]}.live(), o)
-	if err != nil || done.Dropped != 16 || !done.Postponed {
+	if err != nil || done.Dropped != aof.DropsAtOnce || !done.Postponed {
 		t.Errorf("%+v, %v", done, err)
 	}
 }

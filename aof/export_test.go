@@ -147,3 +147,6 @@ func (l *Log) FreeGently() { l.o.manual = false }
 
 // Erasing reports whether a call that erases has begun.
 func (l *Log) Erasing() bool { return l.reclaimer.erasing.Load() > 0 }
+
+// DropsAtOnce is how many segments are removed before Reclaim looks again.
+const DropsAtOnce = dropsAtOnce
