@@ -26,7 +26,17 @@ const (
 	stallsOfEach = 6
 )
 
-// mustNameStalls has some clients write while stall is repeated. Nine in ten slow requests must get the cause.
+// period is a time in Unix milliseconds.
+type period struct{ from, to int64 }
+
+// covers reports whether a period has most of an entry's time. The machine has stalls of its own between ours.
+func (p period) covers(e *slow.Entry) bool {
+	tookMs := e.TotalUs / 1000
+	return 2*(min(p.to, e.AtMs+tookMs)-max(p.from, e.AtMs)) > tookMs
+}
+
+// mustNameStalls has some clients write while stall is repeated. Nine in ten of the requests that it has made slow must
+// get the cause, and fewer of the others a wrong one than none.
 func mustNameStalls(t *testing.T, s *proc.Server, cause slow.Cause, stall func()) {
 	t.Helper()
 	testkit.Retry(t, func() error { // a busy machine adds stalls of its own
@@ -42,14 +52,13 @@ func mustNameStalls(t *testing.T, s *proc.Server, cause slow.Cause, stall func()
 				}
 			})
 		}
-		var from int64
-		for i := range stallsOfEach {
+		var planted []period
+		for range stallsOfEach {
 			before := answers.Load()
 			testkit.Eventually(t, "writes between the stalls", func() bool { return answers.Load() > before+20 })
-			if i == 0 {
-				from = time.Now().Add(-10 * time.Millisecond).UnixMilli()
-			}
+			from := time.Now().UnixMilli()
 			stall()
+			planted = append(planted, period{from, time.Now().UnixMilli()})
 		}
 		over.Store(true)
 		writers.Wait()
@@ -57,13 +66,14 @@ func mustNameStalls(t *testing.T, s *proc.Server, cause slow.Cause, stall func()
 		testkit.Must(t, s.Connect(t).Call("GET", "/admin/slow", nil, &report))
 		causes, all := map[string]uint64{}, uint64(0)
 		for _, e := range report.Slow {
-			if e.AtMs >= from {
+			if slices.ContainsFunc(planted, func(p period) bool { return p.covers(&e) }) {
 				causes[e.Cause] += e.Count
 				all += e.Count
 			}
 		}
 		t.Logf("%s: %v", cause, causes)
-		if right := causes[cause.String()]; right < stallsOfEach || 10*right < 9*all {
+		right, unknown := causes[cause.String()], causes[slow.Unknown.String()]
+		if wrong := all - right - unknown; right < stallsOfEach || 10*right < 9*all || wrong >= max(unknown, 1) {
 			return fmt.Errorf("want %s, got %v", cause, causes)
 		}
 		return nil
