@@ -68,8 +68,8 @@ func (p *Plain) Reopen(f disk.File) {
 // Size implements disk.File.
 func (p *Plain) Size() (int64, error) { return p.size, nil }
 
-// DropCache is for disk.DropCache.
-func (p *Plain) DropCache() { disk.DropCache(p.File) }
+// DropCache is for disk.DropCache. It drops all of the file, whose positions are not those of the segment.
+func (p *Plain) DropCache(int64) { disk.DropCache(p.File) }
 
 // ReadAt implements disk.File.
 func (p *Plain) ReadAt(b []byte, off int64) (int, error) {

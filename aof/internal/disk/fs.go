@@ -124,8 +124,8 @@ type Prefetcher interface {
 	Prefetch(path string, from, to int64)
 }
 
-// cacheDropper is a File whose pages in the system's cache can be given up.
-type cacheDropper interface{ DropCache() }
+// cacheDropper is a File whose pages in the system's cache can be given up, before a position or, with 0, all.
+type cacheDropper interface{ DropCache(before int64) }
 
 // writeAwaiter is an FS on which a killed process's writes may still be in flight. AwaitWrites waits for them.
 type writeAwaiter interface{ AwaitWrites(path string) error }
@@ -161,9 +161,12 @@ func OpenDurable(fsys FS, path string) (File, error) {
 }
 
 // DropCache gives up what the system's cache holds of f, where that is possible.
-func DropCache(f File) {
+func DropCache(f File) { DropCacheBefore(f, 0) }
+
+// DropCacheBefore is DropCache for the part before a position other than 0.
+func DropCacheBefore(f File, pos int64) {
 	if c, ok := as[cacheDropper](f); ok {
-		c.DropCache()
+		c.DropCache(pos)
 	}
 }
 

@@ -63,8 +63,10 @@ func takesDirect(f *osFile, path string, flags int) (File, error) {
 	return f, nil
 }
 
-// DropCache drops the file's clean pages from the page cache.
-func (f *osFile) DropCache() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
+// DropCache implements cacheDropper, for the pages that are clean.
+func (f *osFile) DropCache(before int64) {
+	_ = unix.Fadvise(int(f.Fd()), 0, before, unix.FADV_DONTNEED)
+}
 
 // WriteBack implements backWriter. File systems that lack the call leave everything to Sync.
 func (f *osFile) WriteBack() error {

@@ -238,3 +238,27 @@ func TestComputingInLargeStepsKeepsUp(t *testing.T) {
 		t.Errorf("%d bytes were covered while the log has grown by %d", 100*step, grown)
 	}
 }
+
+// cachedFile notes how far the system's cache has lost its pages.
+type cachedFile struct {
+	disk.File
+	droppedBefore int64
+}
+
+func (f *cachedFile) DropCache(before int64) { f.droppedBefore = before }
+
+func TestAScanLeavesLittleInTheCache(t *testing.T) {
+	const size = 64 * piece
+	r := newRig(t)
+	r.fs.Put("d/f", make([]byte, size))
+	opened, err := r.fs.Open("d/f", disk.ReadOnly)
+	testkit.Must(t, err)
+	f := &cachedFile{File: opened}
+	scanned, p := r.Job(slow.Scrub).Reading(f), make([]byte, piece)
+	for off := int64(0); off < size; off += piece {
+		_, err := scanned.ReadAt(p, off)
+		if cached := off + piece - f.droppedBefore; err != nil || cached < 0 || cached > 8*piece {
+			t.Fatalf("at %d, the cache has %d bytes: %v", off, cached, err)
+		}
+	}
+}

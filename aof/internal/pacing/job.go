@@ -114,13 +114,27 @@ type file struct {
 	job    *Job
 	cached bool  // its writes go to the system's cache
 	dirty  int64 // bytes that may be only there
+	passed int64 // bytes that were read or written since the cache last lost its pages
 }
 
 // Unwrap implements disk.Wrapper.
 func (f *file) Unwrap() disk.File { return f.File }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	return f.inParts(p, off, f.paced(f.File.ReadAt))
+	n, err := f.inParts(p, off, f.paced(f.File.ReadAt))
+	f.dropBehind(off, n)
+	return n, err
+}
+
+// dropBehind keeps the file from piling up in the system's cache, where it would displace what readers need. It would
+// also leave all at once. A virtual machine reports that much free memory to its host, which may stop the disk for
+// tens of milliseconds while it takes the pages back.
+func (f *file) dropBehind(off int64, n int) {
+	f.passed += int64(n)
+	if f.passed >= cachedBytesMax {
+		f.passed = 0
+		disk.DropCacheBefore(f.File, off+int64(n))
+	}
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
@@ -161,6 +175,9 @@ func (f *file) writeToCache(p []byte, off int64) (int, error) {
 	f.dirty += int64(n)
 	if err == nil && f.dirty >= f.job.budget.pieceBytes() {
 		err = f.flush(disk.WriteBack)
+	}
+	if task := f.job.task; task == slow.Checkpoint || task == slow.Backup { // other files are about to be read
+		f.dropBehind(off, n)
 	}
 	return n, err
 }

@@ -36,6 +36,8 @@ const (
 	OwedPiecesMax = 8
 	owedFor       = time.Second // after which a task that has done nothing is taken to have had nothing to do
 
+	cachedBytesMax = 1 << 20 // that a job leaves behind in the system's cache, for each file
+
 	averageOver = 8 // samples, about
 
 	// FilesMax is how many removed files may wait to be shrunk. Each takes a descriptor. Others are freed at once.
