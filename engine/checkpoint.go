@@ -12,6 +12,7 @@ const (
 	checkpointMagic   uint32 = 'A' | 'Y'<<8 | 'C'<<16 | 'P'<<24
 	checkpointVersion uint32 = 2
 	keyBytesMin              = 19 // a key as encoded, three varints of one byte
+	keyBytesUsual            = 21
 )
 
 // AppendState encodes the whole state, so that equal logs give equal bytes, with any number of shards
@@ -75,7 +76,7 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	partitions := uint32(0)
 	for p := range c.eachPartition {
 		dst = p.appendTo(dst, c)
-		c.encoding.step()
+		dst = c.encoding.appended(dst)
 		partitions++
 	}
 	le.PutUint32(dst[at+4:], partitions)
@@ -160,7 +161,7 @@ func (c *captured) appendGroups(dst []byte) []byte {
 
 func appendKeys(dst []byte, keys dedupe.Snapshot, work *longWork) []byte {
 	le := binary.LittleEndian
-	dst = slices.Grow(dst, keys.Len()*keyBytesMin)
+	dst = work.expect(dst, keys.Len()*keyBytesUsual)
 	offset, timeMs := uint64(0), uint64(0)
 	for k := range keys.All {
 		dst = le.AppendUint64(dst, k.Hash[0])
@@ -169,7 +170,7 @@ func appendKeys(dst []byte, keys dedupe.Snapshot, work *longWork) []byte {
 		dst = binary.AppendUvarint(dst, uint64(k.Count))
 		dst = binary.AppendUvarint(dst, k.TimeMs-timeMs)
 		offset, timeMs = k.First, k.TimeMs
-		work.step()
+		dst = work.appended(dst)
 	}
 	return dst
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"ayder/engine/internal/btree"
 	"ayder/internal/codec"
@@ -55,7 +54,7 @@ func appendKV(dst []byte, all []capturedKV, work *longWork) []byte {
 	for i := range all {
 		total += all[i].keys
 	}
-	dst = slices.Grow(dst, int(total)*kvKeyTypical)
+	dst = work.expect(dst, int(total)*kvKeyTypical)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst, work)
@@ -87,7 +86,7 @@ func (c *capturedKV) appendTo(dst []byte, work *longWork) []byte {
 			dst = binary.AppendUvarint(dst, uint64(it.Size))
 		}
 		before = append(before[:0], key...)
-		work.step()
+		dst = work.appended(dst)
 		return true
 	})
 	return dst

@@ -39,7 +39,7 @@ func (c *Capture) appendQueues(dst []byte) []byte {
 			}
 		}
 	}
-	dst = appendUvarints(slices.Grow(dst, size+size/32), uint64(len(all)))
+	dst = appendUvarints(c.encoding.expect(dst, size+size/32), uint64(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst, &c.encoding)
 	}
@@ -86,7 +86,7 @@ func (s *QueueState) appendTo(b []byte, work *longWork) []byte {
 		before := uint64(0)
 		for j := range l.jobs.all {
 			b, before = j.appendTo(b, before), j.offset
-			work.step()
+			b = work.appended(b)
 		}
 	}
 	return b

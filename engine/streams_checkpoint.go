@@ -39,7 +39,7 @@ func captureStreams(c *Capture) encoder {
 	return func(dst []byte) []byte {
 		const bytesTypical = 48
 		le := binary.LittleEndian
-		dst = slices.Grow(dst, table.count*bytesTypical)
+		dst = c.encoding.expect(dst, table.count*bytesTypical)
 		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, asOf), next), uint64(table.count))
 		var before []byte
 		var contentType unique.Handle[string]
@@ -47,7 +47,7 @@ func captureStreams(c *Capture) encoder {
 			shared := btree.CommonPrefix(before, path)
 			dst = s.appendTo(appendPrefixed(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
 			before, contentType = append(before[:0], path...), s.contentType
-			c.encoding.step()
+			dst = c.encoding.appended(dst)
 			return true
 		})
 		return dst

@@ -125,8 +125,7 @@ func (st *store) captureState(write func(payload []byte)) {
 	}
 }
 
-// buffer returns one that will probably hold the next checkpoint. One that has to grow is copied in one go, and a
-// collection that begins meanwhile stops all loops for that long.
+// buffer returns one that will probably hold the next checkpoint.
 func (c *checkpoints) buffer() []byte {
 	last := c.bytes.Load()
 	if b, ok := c.buffers.Get().(*[]byte); ok && int64(cap(*b)) >= last {
