@@ -31,13 +31,9 @@ func mustPost(t *testing.T, c *testkit.Client, target, body string) {
 }
 
 // housekeptBytes is what a task has read, written or freed.
-func housekeptBytes(t *testing.T, c *testkit.Client, task string) (bytes float64) {
+func housekeptBytes(t *testing.T, s *servertest.Server, task string) float64 {
 	t.Helper()
-	_, line, _ := strings.Cut(string(c.MustDo(t, "GET", "/metrics", "").Body),
-		fmt.Sprintf("\nayder_housekeeping_bytes_total{task=%q} ", task))
-	_, err := fmt.Sscan(line, &bytes)
-	testkit.Must(t, err)
-	return bytes
+	return cleanerMetric(t, s, `housekeeping_bytes_total\{task="`+task+`"\}`)
 }
 
 // The disk in memory takes no time, so only the budget keeps background work from doing a whole file at once.
@@ -48,8 +44,8 @@ func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 	const (
 		segment, message = 16 << 20, 16 << 10
 		piece            = 256 << 10 // that is freed; others are half as large
-		// Beside one piece a millisecond, each task may make up for what the log has just grown by.
-		atOnce = 3 << 20
+		// Beside one piece a millisecond, each of six tasks may make up for a megabyte that it has fallen behind.
+		atOnce = 6 << 20
 	)
 	s := servertest.Start(t, servertest.Options{Args: []string{"--segment-bytes=16MiB", "--compress-after=1s"}})
 	c := s.Connect(t)
@@ -77,7 +73,7 @@ func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 	for i := 0; len(undone) > 0 || i < 3*segment/message; i++ {
 		target := [...]string{"brief/produce", "kept/produce", "state/produce?key=k", "brief/produce"}[i%4]
 		testkit.Must(t, testkit.Succeeded(c.Post("/broker/topics/"+target, testkit.Counted(i, message))))
-		if i%100 == 0 && len(undone) > 0 && housekeptBytes(t, c, undone[0]) > 0 {
+		if i%100 == 0 && len(undone) > 0 && housekeptBytes(t, s, undone[0]) > 0 {
 			undone = undone[1:]
 		}
 		if i > 30*segment/message {
@@ -103,7 +99,7 @@ func TestAMonthAtFullSpeed(t *testing.T) {
 	c := s.Connect(t)
 	fillKeys(t, c, state)
 	mustPost(t, c, "/broker/topics", fmt.Sprintf(`{"name":"t","partitions":1,"max_bytes":%d}`, kept))
-	checkpointsBefore := housekeptBytes(t, c, "checkpoint")
+	checkpointsBefore := housekeptBytes(t, s, "checkpoint")
 
 	var calendar sync.WaitGroup
 	hours := make(chan struct{}, 1)
@@ -124,7 +120,7 @@ func TestAMonthAtFullSpeed(t *testing.T) {
 	close(hours)
 	calendar.Wait()
 
-	share := (housekeptBytes(t, c, "checkpoint") - checkpointsBefore) / float64(sent)
+	share := (housekeptBytes(t, s, "checkpoint") - checkpointsBefore) / float64(sent)
 	t.Logf("%d MiB were sent, at most %d were on the disk, checkpoints added %.2f", sent>>20, mostUsed>>20, share)
 	if mostUsed > kept+16*monthSegment || share > 0.75 {
 		t.Error("that is too much")

@@ -19,7 +19,7 @@ import (
 // there are files.
 //
 // Rejected: making the file the next spare. That would save its zeros, but leave deleted data in a segment that is in
-// use, and earlier releases take bytes after the last frame for damage.
+// use, where recovery expects zeros.
 type shrinker struct {
 	budget *Budget
 	bytes  atomic.Int64  // of all files
