@@ -13,7 +13,7 @@ import (
 // ThreadOptions configure a Thread. Any of the functions may be nil.
 type ThreadOptions struct {
 	// OnDurable is called between two writes, each time the durable prefix grows, by whichever goroutine made the write
-	// (the thread, or the caller of AppendInline). It must be short, and must not wait for anything that waits for the
+	// (the thread, or the caller of Write). It must be short, and must not wait for anything that waits for the
 	// thread (Close, Truncate).
 	OnDurable func(index uint64)
 	// OnFail is called once when the log has stopped, as the last action of the thread's goroutine, so it may call
@@ -32,7 +32,7 @@ type ThreadOptions struct {
 //
 // One write is in flight at a time; frames appended in the meantime form the next one (commit.go).
 //
-// A caller that would only wait can perform the write on its own goroutine if it can start immediately (AppendInline).
+// A caller that would only wait can perform the write on its own goroutine if it can start immediately (Place, Write).
 // That saves two wake-ups, a fifth of the total time on a quiet log.
 type Thread struct {
 	log  *Log
@@ -45,7 +45,7 @@ type Thread struct {
 	work     sync.Cond // the goroutine: a commit has begun, or it is the end
 	progress sync.Cond // everybody else: durable, capacity, idle or closed
 	current  commit    // is being written; seg nil: nothing is
-	inline   bool      // by the Append that began it
+	inline   bool      // by the caller of Write
 	closing  bool
 	closed   bool // the goroutine writes no more
 }
@@ -78,11 +78,24 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 // that and waits. The error wraps ErrClosed or ErrFailed; some of the batches may then have been appended.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
-// AppendInline is like Append, but a write that can start immediately is made on the caller's goroutine. The frames are
-// then durable on return, unless another write was in flight. It is for callers that nothing else is waiting on.
-func (t *Thread) AppendInline(bs []*record.Batch) error { return t.append(bs, true) }
+// Place is like Append, but leaves it to Write to begin the frames' write.
+func (t *Thread) Place(bs []*record.Batch) error { return t.append(bs, true) }
 
-func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
+// Write begins the write of what was placed, unless one is in flight, which it then follows. With wait, the caller's
+// goroutine makes that write. Any goroutine.
+func (t *Thread) Write(wait bool) {
+	l := t.log
+	l.mu.Lock()
+	wait = wait && !t.closing && l.failure.Load() == nil
+	began := t.begin(wait)
+	c := t.current
+	l.mu.Unlock()
+	if began && wait {
+		t.write(&c)
+	}
+}
+
+func (t *Thread) append(bs []*record.Batch, placeOnly bool) error {
 	for len(bs) > 0 {
 		n, err := t.place(bs)
 		if err != nil {
@@ -92,9 +105,7 @@ func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
 			t.log.copyFrame(b, &t.places[i])
 		}
 		bs = bs[n:]
-		if c, inline := t.publish(wantInline && len(bs) == 0); inline {
-			t.write(&c)
-		}
+		t.publish(!placeOnly || len(bs) > 0)
 	}
 	return nil
 }
@@ -169,9 +180,8 @@ func (t *Thread) AppendBlocked() bool {
 	return t.log.space.awaitedBytes > 0
 }
 
-// publish makes the copied frames visible, and starts their write if none is in flight: on the thread's goroutine or,
-// if wantInline is set, on the caller's, which is then given the commit.
-func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
+// publish makes the copied frames visible. With write, it starts their write if none is in flight.
+func (t *Thread) publish(write bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,9 +189,9 @@ func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
 		l.queue.at(p.commit).copying--
 	}
 	l.copied = l.last
-	wantInline = wantInline && l.failure.Load() == nil
-	inline = t.begin(wantInline) && wantInline
-	return t.current, inline
+	if write {
+		t.begin(false)
+	}
 }
 
 // begin starts the next commit, if one is ready and none is being written.
@@ -296,9 +306,15 @@ func (t *Thread) WaitDurable(index uint64) bool {
 		if !known || t.closed || l.failure.Load() != nil {
 			return false
 		}
-		t.progress.Wait()
+		t.awaitWrite()
 	}
 	return true
+}
+
+// awaitWrite waits for progress, under the lock. Frames that were only placed must not keep it waiting.
+func (t *Thread) awaitWrite() {
+	t.begin(false)
+	t.progress.Wait()
 }
 
 // Close writes everything that was appended and stops the goroutine. An Append that is waiting for capacity, and every
@@ -308,6 +324,7 @@ func (t *Thread) Close() {
 	l.mu.Lock()
 	first := !t.closing
 	t.closing = true
+	t.begin(false) // of what was only placed
 	t.wake()
 	l.mu.Unlock()
 	if l.o.manual && first {

@@ -299,7 +299,11 @@ func (r *replicaRun) give(bs []*record.Batch) error {
 	last := r.log.LastIndex()
 	give := r.thread.Append
 	if r.rng.IntN(4) == 0 {
-		give = r.thread.AppendInline
+		give = func(bs []*record.Batch) error {
+			err := r.thread.Place(bs)
+			r.thread.Write(true)
+			return err
+		}
 	}
 	if err := give(bs); err != nil {
 		return err

@@ -409,13 +409,14 @@ func TestThreadIsClosed(t *testing.T) {
 }
 
 // A lent goroutine writes what it appended, and what others asked for meanwhile is answered as always.
-func TestAppendInline(t *testing.T) {
+func TestWriteOnTheCallersGoroutine(t *testing.T) {
 	x := newThreaded(t, nil)
 	here := func(bs ...*record.Batch) {
 		t.Helper()
-		if err := x.thread.AppendInline(bs); err != nil {
+		if err := x.thread.Place(bs); err != nil {
 			t.Fatal(err)
 		}
+		x.thread.Write(true)
 	}
 	for range 20 {
 		here(x.batch(300), x.batch(300))
@@ -439,10 +440,31 @@ func TestAppendInline(t *testing.T) {
 		t.Fatal("found", x.log.LastIndex(), "of", last)
 	}
 	x.fs.FailWrite(1)
-	err := x.thread.AppendInline([]*record.Batch{x.batch(300)})
+	err := x.thread.Place([]*record.Batch{x.batch(300)})
+	x.thread.Write(true)
 	if err != nil || x.log.Err() == nil || x.thread.WaitDurable(last+1) {
 		t.Fatal("a failed write on a lent goroutine goes unnoticed", err)
 	}
 	x.thread.Close()
 	_ = x.log.Close()
+}
+
+// Frames that were placed wait for Write, but not if somebody else waits for them.
+func TestWhatIsOnlyPlacedKeepsNobodyWaiting(t *testing.T) {
+	x := newThreaded(t, nil)
+	for i, wait := range []func(last uint64){
+		func(last uint64) { x.thread.WaitDurable(last) },
+		func(last uint64) { _ = x.log.Truncate(last) },
+		func(uint64) { x.thread.Close() },
+	} {
+		if err := x.thread.Place([]*record.Batch{x.batch(300)}); err != nil {
+			t.Fatal(err)
+		}
+		last := x.log.LastIndex()
+		within(t, "the wait", func() { wait(last) })
+		if x.log.Durable() != last {
+			t.Errorf("case %d: %d is durable, of %d", i, x.log.Durable(), last)
+		}
+	}
+	x.close()
 }

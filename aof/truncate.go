@@ -86,7 +86,7 @@ func (l *Log) quiesce() error {
 		if l.thread == nil {
 			return fmt.Errorf("index %d is not durable", l.last)
 		}
-		l.thread.progress.Wait()
+		l.thread.awaitWrite()
 	}
 	return l.Err()
 }

@@ -362,7 +362,7 @@ func (l *Loop) apply(c *commit) {
 	if c.term == l.term.number {
 		l.applied(&f, l.shard.ApplyJoined(f, c.batch.Sections()))
 	} else {
-		l.applyForeign(f)
+		l.applyForeign(&f)
 	}
 	if c.pipelines {
 		postAll(l.broker.owners, func(l *Loop) { l.pipelines.reconcile() })
@@ -370,9 +370,9 @@ func (l *Loop) apply(c *commit) {
 }
 
 // applyForeign applies this shard's sections of a frame that another node made, or this one in a past term.
-func (l *Loop) applyForeign(f record.Frame) {
-	l.applied(&f, l.shard.ApplyCommitted(f))
-	l.broker.clock.followStamps(&f)
+func (l *Loop) applyForeign(f *record.Frame) {
+	l.applied(f, l.shard.ApplyCommitted(*f))
+	l.broker.clock.followStamps(f)
 }
 
 func (l *Loop) applied(f *record.Frame, err error) {

@@ -52,6 +52,7 @@ type Broker struct {
 	changing       atomic.Int32          // changes of the cluster under way
 	retentionRests atomic.Bool           // on some loop
 	inRounds       atomic.Bool           // requests wait for a round or are in one, so no loop may exit
+	readersUntil   atomic.Int64          // see ReadersWait; by netpoll.Now
 	unapplied      int                   // bytes that ApplyCommitted has posted since it waited for the loops
 }
 

@@ -1,9 +1,17 @@
 package broker
 
 import (
+	"sync"
+	"time"
+
 	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
 	"ayder/raftlog"
 )
+
+// readersRemembered is how long a follower goes on asking for each commit at once, after its last reader has gone.
+const readersRemembered = time.Minute
 
 // ApplyCommitted hands frames to the loops in log order. A frame of this node goes to the loops that proposed it, and
 // any other frame to each loop that owns one of its sections. The loops' queues preserve order, so anything posted
@@ -15,71 +23,106 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 	if !b.awaitStart() {
 		return
 	}
-	parts := make([][]raftlog.Committed, len(b.owners))
 	for i := range frames {
 		f := &frames[i]
-		b.route(parts, f)
+		b.route(f)
 		if f.Own == nil {
 			b.unapplied += len(f.Frame.Payload)
 		}
 		if len(b.owners) > 1 && engine.HasCatalogue(f.Frame) {
-			b.postParts(parts)
+			b.postDeliveries()
 			if !b.awaitLoops(b.owners[engine.CatalogueShard]) {
 				return
 			}
 		}
 	}
-	b.postParts(parts)
+	b.postDeliveries()
 	if b.unapplied > b.options.Memory.Share(unappliedBytesMax) {
 		b.unapplied = 0
 		b.awaitLoops(b.owners...)
 	}
 }
 
-// route adds f to the parts of the loops that it concerns.
-func (b *Broker) route(parts [][]raftlog.Committed, f *raftlog.Committed) {
-	for i, own := range f.Own {
-		n := own.Tag.(*commit).loop.index
-		parts[n] = append(parts[n], raftlog.Committed{Frame: f.Frame, Own: f.Own[i : i+1]})
+// A delivery brings a loop committed frames, in the order of the log.
+type delivery struct {
+	loop   *Loop
+	frames []deliveredFrame
+	run    func() // apply, bound once
+}
+
+type deliveredFrame struct {
+	record.Frame
+	own *record.Batch // the loop's batch in it; nil: another node made the frame
+}
+
+var spareDeliveries sync.Pool
+
+// route adds f to the deliveries of the loops that it concerns.
+func (b *Broker) route(f *raftlog.Committed) {
+	for _, own := range f.Own {
+		own.Tag.(*commit).loop.addToDelivery(deliveredFrame{f.Frame, own})
 	}
 	if f.Own != nil {
 		return
 	}
 	set := b.options.Engine.ShardsOf(f.Frame)
-	for n := range parts {
+	for n, l := range b.owners {
 		if set.Has(n) {
-			parts[n] = append(parts[n], *f)
+			l.addToDelivery(deliveredFrame{Frame: f.Frame})
 		}
 	}
 }
 
-// postParts gives every loop its part and empties them.
-func (b *Broker) postParts(parts [][]raftlog.Committed) {
-	for n, part := range parts {
-		if len(part) > 0 {
-			b.owners[n].posted.Store(part[len(part)-1].Frame.Index)
+func (l *Loop) addToDelivery(f deliveredFrame) {
+	if l.delivery == nil {
+		d, ok := spareDeliveries.Get().(*delivery)
+		if !ok {
+			d = new(delivery)
+			d.run = d.apply
+		}
+		d.loop, l.delivery = l, d
+	}
+	l.delivery.frames = append(l.delivery.frames, f)
+}
+
+// postDeliveries gives every loop what was routed to it.
+func (b *Broker) postDeliveries() {
+	for _, l := range b.owners {
+		if d := l.delivery; d != nil {
+			l.posted.Store(d.frames[len(d.frames)-1].Index)
 		}
 	}
-	for n, part := range parts {
-		if len(part) == 0 {
-			continue
+	for _, l := range b.owners {
+		if d := l.delivery; d != nil {
+			l.delivery = nil
+			l.net.Post(d.run)
 		}
-		l := b.owners[n]
-		l.net.Post(func() { l.applyCommitted(part) })
-		parts[n] = nil
 	}
 }
 
-// applyCommitted takes committed frames in the order of the log.
-func (l *Loop) applyCommitted(frames []raftlog.Committed) {
-	for i := range frames {
-		if own := frames[i].Own; own != nil {
-			own[0].Done(own[0], nil)
-			continue
+// apply runs on the loop.
+func (d *delivery) apply() {
+	for i := range d.frames {
+		if own := d.frames[i].own; own != nil {
+			own.Done(own, nil)
+		} else {
+			d.loop.applyForeign(&d.frames[i].Frame)
 		}
-		l.applyForeign(frames[i].Frame)
 	}
-	l.broker.progress.advance(nil)
+	d.loop.broker.progress.advance(nil)
+	clear(d.frames)
+	d.loop, d.frames = nil, d.frames[:0]
+	spareDeliveries.Put(d)
+}
+
+// ReadersWait reports whether anybody here waits for what is committed next, or has lately. Any goroutine may ask.
+func (b *Broker) ReadersWait() bool { return netpoll.Now() < b.readersUntil.Load() }
+
+// noteReader is called at least once a second while a reader waits. It seldom writes, because all loops call it.
+func (b *Broker) noteReader() {
+	if until := netpoll.Now() + int64(readersRemembered); until-b.readersUntil.Load() > int64(time.Second) {
+		b.readersUntil.Store(until)
+	}
 }
 
 // awaitStart waits until every loop has begun; false: they have stopped.
@@ -107,6 +150,9 @@ func (b *Broker) Applied() uint64 {
 // HasApplied reports whether all loops have applied the log up to index. If not, it is worth asking again when the
 // epoch ends. Any goroutine may ask once the loops run.
 func (b *Broker) HasApplied(index uint64) (bool, *Epoch) {
+	if index > 0 { // a client that reads its writes here will do so again
+		b.noteReader()
+	}
 	if b.hasApplied(index) {
 		return true, nil
 	}
@@ -114,7 +160,7 @@ func (b *Broker) HasApplied(index uint64) (bool, *Epoch) {
 	return b.hasApplied(index), epoch
 }
 
-// hasApplied relies on postParts, which notes every loop's share of the frames before any loop can apply one.
+// hasApplied relies on postDeliveries, which notes every loop's share of the frames before any loop can apply one.
 func (b *Broker) hasApplied(index uint64) bool {
 	if b.Applied() < index && b.Status().AppliedIndex < index { // Raft's own entries reach no loop
 		return false

@@ -68,6 +68,7 @@ func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 		f.unnotified++ // it may stand among those that are due
 	}
 	if n.watch.slot == 0 {
+		l.broker.noteReader()
 		l.SetTimer(&n.watch, l.net.Now()+int64(watchTopicsEvery), n.watchTopics)
 	}
 }
@@ -215,6 +216,7 @@ func (n *notifier) flushOutbox() {
 // watchTopics finds topics that were deleted or have grown: no frame tells this loop of that. It goes through the list
 // from its end, so it misses no feed when others are dropped between its turns.
 func (n *notifier) watchTopics(now int64) {
+	n.loop.broker.noteReader()
 	end := min(cmp.Or(n.unwatched, len(n.list)), len(n.list))
 	n.unwatched = max(end-watchedPerTurn, 0)
 	for _, f := range n.list[n.unwatched:end] {

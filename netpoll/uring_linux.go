@@ -41,6 +41,7 @@ type uringLoop struct {
 	acceptors []*acceptor // of loop 0 only
 
 	yieldedAt int64
+	lastTurn  int64 // from one wake-up to the next
 	backoff   pollBackoff
 
 	kindRecv, kindSend, kindClose, kindAccept uring.Kind
@@ -194,7 +195,7 @@ func (u *uringLoop) serve() error {
 		}
 		before := l.now
 		l.awake()
-		if l.now-before >= int64(yieldEvery) { // an idle loop has no need to
+		if u.lastTurn = l.now - before; u.lastTurn >= int64(yieldEvery) { // an idle loop has no need to
 			u.yieldedAt = l.now
 		}
 	}
@@ -207,9 +208,9 @@ const yieldEvery = 8 * time.Millisecond
 
 // yield passes through Go's scheduler now and then, once the kernel has the turn's work. A goroutine that never does
 // looks like one that has overrun its slice: the runtime's monitor then takes its processor during a wait, and after
-// that wakes every 20 µs.
+// that wakes every 20 µs. If the next turn comes as late as the last, it must not be too late.
 func (u *uringLoop) yield() {
-	if u.l.now-u.yieldedAt >= int64(yieldEvery) {
+	if u.lastTurn < int64(yieldEvery) && u.l.now+u.lastTurn-u.yieldedAt >= int64(yieldEvery) {
 		u.yieldedAt = u.l.now
 		_ = u.ring.Submit() // an error comes again with the wait
 		runtime.Gosched()

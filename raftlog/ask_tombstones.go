@@ -47,7 +47,7 @@ func (n *Node) withCleared(files bulkOpener) bulkOpener {
 		n.o.Cleared(offsets)
 		b, err = binary.Append(nil, binary.LittleEndian, offsets)
 		if n.running() {
-			b = append(b, idsOf(n.raft.GetConfiguration().Configuration().Servers)...)
+			b = append(b, idsOf(n.members.all())...)
 		}
 		return io.NopCloser(bytes.NewReader(b)), int64(len(b)), err
 	}
@@ -63,7 +63,7 @@ func idsOf(members []raft.Server) (ids []byte) {
 // ClearedElsewhere has every other member's Options.Cleared lower the offsets. It fails unless all answer, and know the
 // same members.
 func (n *Node) ClearedElsewhere(ctx context.Context, offsets []StreamOffset) error {
-	members := n.raft.GetConfiguration().Configuration().Servers
+	members := n.members.all()
 	for _, s := range members {
 		if string(s.ID) == n.o.NodeID {
 			continue

@@ -30,7 +30,7 @@ func (n *Node) withUnusedGroups(files bulkOpener) bulkOpener {
 
 // UnusedElsewhere cuts groups down to those that every other member lists as unused. It fails unless all answer.
 func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, error) {
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+	for _, s := range n.members.all() {
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}

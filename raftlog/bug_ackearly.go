@@ -13,7 +13,7 @@ import (
 // are in its log, before any other node has them.
 func init() {
 	defaultRewire = func(n *Node, w *wiring) {
-		e := &earlyAck{store: n.store, fsm: &fsm{n}}
+		e := &earlyAck{store: n.store, fsm: &fsm{node: n}}
 		w.logs, w.fsm = e, e
 	}
 }
@@ -30,7 +30,7 @@ func (e *earlyAck) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	for _, l := range logs {
-		if b := e.proposals.commit(l.Index); b != nil {
+		if b := e.proposals.commit(l.Index, nil); b != nil {
 			e.applied.Store(l.Index, l.Term)
 			e.node.o.Apply([]Committed{committed(l, b)})
 		}

@@ -23,16 +23,17 @@ func (l *leadership) coalesce(p *Proposer, b *record.Batch) uint64 {
 		l.proposeHeld()
 	}
 	if l.held == nil {
-		l.held = &proposal{id: l.node.proposals.number(), term: l.term.Load()}
+		l.held = l.node.proposals.open(l.term.Load())
 	}
 	x := l.held
-	x.owners, x.batches, x.bytes = append(x.owners, p), append(x.batches, b), x.bytes+b.Size()
+	x.join(p, b)
 	p.held.Store(true)
+	id := x.id // once raft has the proposal, it may be committed and used again
 	// A batch with Synced must not wait for the majority of an earlier entry.
 	if b.Synced != nil || x.bytes > most/2 || l.mayProposeHeld() {
 		l.proposeHeld()
 	}
-	return x.id
+	return id
 }
 
 // mayProposeHeld reports whether there is a slot in flight for the held proposal. The last slot is kept for one as
@@ -62,7 +63,7 @@ func (l *leadership) proposeHeld() {
 		p.held.Store(false)
 	}
 	l.node.proposals.add(x)
-	l.node.raft.ApplyLog(raft.Log{Extensions: binary.LittleEndian.AppendUint64(nil, x.id)}, 0)
+	l.node.raft.ApplyLog(raft.Log{Extensions: binary.LittleEndian.AppendUint64(x.tag[:0], x.id)}, 0)
 }
 
 // Held reports that the loop's last batch waits to share an entry. Another Append would end that wait.

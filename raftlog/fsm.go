@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,9 +15,16 @@ import (
 // fsm implements raft.BatchingFSM, and gate R3: an entry is delivered only when a majority of disks is known to hold it
 // (on a follower, its own disk), because raft counts the leader's copy before it is synced. Commands go to
 // Options.Apply and configurations to raft.state. No-ops and barriers do not come here.
-type fsm struct{ node *Node }
+type fsm struct {
+	node *Node
 
-// Committed is one committed frame on its way to the engine. Its memory stays valid.
+	// Memory for one call at a time.
+	results []any // all nil
+	frames  []Committed
+	own     []*record.Batch
+}
+
+// Committed is one committed frame on its way to the engine. Its payload stays valid.
 type Committed struct {
 	Frame record.Frame
 	// Own are the batches in it if this node proposed it, else nil. The receiver calls the Done of each on its loop.
@@ -25,16 +33,16 @@ type Committed struct {
 
 // ApplyBatch implements raft.BatchingFSM.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
-	results := make([]any, len(logs))
+	f.results = slices.Grow(f.results[:0], len(logs))[:len(logs)]
 	for rest := logs; len(rest) > 0; {
 		n := f.ready(rest)
 		if n == 0 {
-			return results // the node is stopping
+			return f.results // the node is stopping
 		}
 		f.deliver(rest[:n])
 		rest = rest[n:]
 	}
-	return results
+	return f.results
 }
 
 // ready waits until the first entry may be shown, and returns how many may.
@@ -51,11 +59,13 @@ func (f *fsm) ready(logs []*raft.Log) int {
 
 func (f *fsm) deliver(logs []*raft.Log) {
 	n := f.node
-	frames := make([]Committed, 0, len(logs))
+	frames, own := f.frames[:0], f.own[:0]
 	for _, l := range logs {
 		switch l.Type {
 		case raft.LogCommand:
-			frames = append(frames, committed(l, n.proposals.commit(l.Index)))
+			before := len(own)
+			own = n.proposals.commit(l.Index, own)
+			frames = append(frames, committed(l, own[before:]))
 		case raft.LogConfiguration:
 			if err := n.stable.saveConfiguration(l.Index, raft.DecodeConfiguration(l.Data)); err != nil {
 				n.fatal(err)
@@ -65,6 +75,9 @@ func (f *fsm) deliver(logs []*raft.Log) {
 	if len(frames) > 0 {
 		n.o.Apply(frames)
 	}
+	clear(frames)
+	clear(own)
+	f.frames, f.own = frames, own
 	last := logs[len(logs)-1].Index
 	n.applied.Store(last)
 	n.o.Recovery.known.Store(last)
@@ -72,7 +85,7 @@ func (f *fsm) deliver(logs []*raft.Log) {
 }
 
 func committed(l *raft.Log, own []*record.Batch) Committed {
-	if own != nil {
+	if len(own) > 0 {
 		return Committed{own[0].Frame(), own}
 	}
 	h, err := record.ReadHeader(l.Data)

@@ -361,7 +361,7 @@ func TestDamageBeforeTheFirstKnownCommit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onCluster(t, 3, func(t *testing.T, c *testCluster) {
 				m := c.members[i]
-				m.opts = func(o *Options) { o.rewire = func(n *Node, w *wiring) { w.fsm = deafFSM{&fsm{n}} } }
+				m.opts = func(o *Options) { o.rewire = func(n *Node, w *wiring) { w.fsm = deafFSM{&fsm{node: n}} } }
 				c.startAll()
 				testkit.Eventually(t, "the first entries", func() bool { return m.log.Durable() >= 3 })
 				// Without a later write, the damage would pass for a write that never completed.

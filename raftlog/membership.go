@@ -16,10 +16,27 @@ import (
 // membership reads raft's latest configuration, and changes it.
 type membership struct {
 	node              *Node
+	latest            *atomic.Value // holds raft's latest raft.Configuration; set before the node runs
+	lastVoters        atomic.Pointer[votersOf]
 	changeLock        chan struct{} // held while the members are changed
 	correcting        atomic.Bool   // a member's address is being changed
 	askedByShorterLog atomic.Bool   // a candidate with a shorter log has asked for this node's vote
 	preVoting         atomic.Bool   // finishRemoval is asking the voters
+}
+
+// votersOf is who votes among some members.
+type votersOf struct {
+	members []raft.Server
+	voters  []raft.ServerID
+}
+
+// all are the members by the latest configuration; none, while raft is being started. Nobody may change the result.
+func (m *membership) all() []raft.Server {
+	if !m.node.running() {
+		return nil
+	}
+	c, _ := m.latest.Load().(raft.Configuration)
+	return c.Servers
 }
 
 // has reports whether the latest configuration names a node.
@@ -32,20 +49,22 @@ func (m *membership) hasAt(id raft.ServerID, addr raft.ServerAddress) bool {
 }
 
 func (m *membership) any(is func(raft.Server) bool) bool {
-	return m.node.running() && slices.ContainsFunc(m.node.raft.GetConfiguration().Configuration().Servers, is)
+	return slices.ContainsFunc(m.all(), is)
 }
 
-// voters is who votes in the latest configuration; nobody, while raft is being started.
+// voters is who of them votes. Nobody may change the result.
 func (m *membership) voters() []raft.ServerID {
-	if !m.node.running() {
-		return nil
+	members := m.all()
+	if last := m.lastVoters.Load(); last != nil && slices.Equal(last.members, members) {
+		return last.voters
 	}
 	var ids []raft.ServerID
-	for _, s := range m.node.raft.GetConfiguration().Configuration().Servers {
+	for _, s := range members {
 		if s.Suffrage == raft.Voter {
 			ids = append(ids, s.ID)
 		}
 	}
+	m.lastVoters.Store(&votersOf{members, ids})
 	return ids
 }
 
@@ -84,7 +103,7 @@ func (m *membership) finishRemoval() {
 	n.tasks.Go(func() {
 		defer m.preVoting.Store(false)
 		index, term, err := n.store.lastEntry()
-		members := n.raft.GetConfiguration().Configuration().Servers
+		members := n.members.all()
 		if err == nil && n.transport.WouldElect(members, index, term) && m.mayFinishRemoval() {
 			n.o.Logger.Info("this node's removal may not be committed: starting an election", "node", n.o.NodeID)
 			n.transport.InjectTimeoutNow()
@@ -196,7 +215,7 @@ func (m *membership) correctAddress() {
 			targets[p.ID] = p.DialedAddr
 		}
 	}
-	for _, member := range n.raft.GetConfiguration().Configuration().Servers {
+	for _, member := range n.members.all() {
 		target := targets[member.ID]
 		if target == "" || target == string(member.Address) {
 			continue

@@ -247,6 +247,7 @@ func (n *Node) newRaft(c *raft.Config, w *wiring) (err error) {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.timeouts.attach(n.raft)
+	n.members.latest = liveMembers(n.raft)
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.observeLeader))
 	n.o.LeaderChanged() // raft runs already
 	return nil

@@ -48,8 +48,11 @@ type Options struct {
 	SerialSync                                bool          // sync on the leader before replication begins
 	EntriesInFlight                           int           // beyond which small batches share an entry; 0: one
 
-	// Apply receives committed frames in order, on one goroutine. It may block.
+	// Apply receives committed frames in order, on one goroutine. It may block, and may keep only the payloads.
 	Apply func([]Committed)
+	// ReadersWait reports whether anybody here waits for what is committed next. If not, a follower may learn of it a
+	// few milliseconds later, which costs less. Any goroutine calls it; it must not block. Nil: somebody always does.
+	ReadersWait func() bool
 	// Leading is called on one goroutine when leadership was won (everything committed before has been given to
 	// Apply) or lost. Writes are admitted after it has returned from won.
 	Leading func(won bool)

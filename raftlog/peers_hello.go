@@ -13,7 +13,7 @@ func (n *Node) exchangeHellos() {
 		return
 	}
 	for n.sleep(helloInterval) {
-		for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+		for _, s := range n.members.all() {
 			if _, heard := n.peers.minor(string(s.ID)); !heard && string(s.ID) != n.o.NodeID {
 				n.transport.ExchangeHellos(s)
 			}

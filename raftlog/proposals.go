@@ -24,7 +24,8 @@ type proposal struct {
 	bytes   int             // of all batches
 	state   proposalState
 	index   uint64
-	lost    error // found while storing
+	lost    error   // found while storing
+	tag     [8]byte // its id, as raft carries it to StoreLogs
 }
 
 // proposals are this node's proposals in flight, from a loop's Append until their outcome. The outcome is decided once,
@@ -35,6 +36,7 @@ type proposals struct {
 	next    uint64
 	byID    map[uint64]*proposal
 	byIndex map[uint64]*proposal
+	free    []*proposal // committed ones. Raft may still have the tag of one that was lost
 }
 
 func newProposals() *proposals {
@@ -47,6 +49,27 @@ func (p *proposals) number() uint64 {
 	defer p.mu.Unlock()
 	p.next++
 	return p.next
+}
+
+// open returns a numbered proposal without batches.
+func (p *proposals) open(term uint64) *proposal {
+	id := p.number()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.free) == 0 {
+		return &proposal{id: id, term: term}
+	}
+	x := p.free[len(p.free)-1]
+	p.free = p.free[:len(p.free)-1]
+	*x = proposal{id: id, term: term, owners: x.owners[:0], batches: x.batches[:0]}
+	return x
+}
+
+// join adds an owner's batch.
+func (x *proposal) join(owner *Proposer, b *record.Batch) {
+	x.owners = append(x.owners, owner)
+	x.batches = append(x.batches, b)
+	x.bytes += b.Size()
 }
 
 // add enters a proposal.
@@ -105,17 +128,20 @@ func (p *proposals) end(id uint64, frame []byte) {
 	}
 }
 
-// commit takes the proposal at index, nil if there is none of ours.
-func (p *proposals) commit(index uint64) []*record.Batch {
+// commit takes the proposal at index out, and appends its batches to own. It appends none if the entry is not ours.
+func (p *proposals) commit(index uint64, own []*record.Batch) []*record.Batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.byIndex[index]
 	if x == nil {
-		return nil
+		return own
 	}
 	delete(p.byIndex, index)
 	delete(p.byID, x.id)
-	return x.batches
+	own = append(own, x.batches...)
+	clear(x.batches)
+	p.free = append(p.free, x)
+	return own
 }
 
 // truncate gives up the proposals from index on: another leader's entries take their places.

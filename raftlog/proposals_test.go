@@ -34,11 +34,11 @@ func TestAnOutcomeIsDecidedOnce(t *testing.T) {
 	}
 	ps.end(idA, nil)
 	ps.end(idB, nil)
-	if ps.commit(10)[0] != a || ps.commit(10) != nil {
+	if ps.commit(10, nil)[0] != a || ps.commit(10, nil) != nil {
 		t.Fatal("committed once")
 	}
 	ps.loseAll(ErrLeadershipLost)
-	if ps.commit(11) != nil || len(p.losses) != 1 || p.losses[idB] == nil || *wakes != 1 || ps.count() != 0 {
+	if ps.commit(11, nil) != nil || len(p.losses) != 1 || p.losses[idB] == nil || *wakes != 1 || ps.count() != 0 {
 		t.Fatal("lost once", p.losses, *wakes)
 	}
 }

@@ -17,7 +17,8 @@ import (
 // and a committed one takes everything before it along.
 type Proposer struct {
 	node *Node
-	wake func() // any thread
+	wake func()                     // any thread
+	done func(*record.Batch, error) // committed, bound once
 
 	pending []*pendingBatch // of the loop: appended and not ended, oldest first
 	free    []*pendingBatch
@@ -45,6 +46,7 @@ type pendingBatch struct {
 // anybody who proposes.
 func (n *Node) NewProposer(wake func()) *Proposer {
 	p := &Proposer{node: n, wake: wake, losses: make(map[uint64]error), indexes: make(map[uint64]uint64)}
+	p.done = p.committed
 	n.proposers.add(p)
 	return p
 }
@@ -96,7 +98,7 @@ func (p *Proposer) enqueue(b *record.Batch) *pendingBatch {
 		f = &pendingBatch{}
 	}
 	*f = pendingBatch{batch: b, done: b.Done, synced: b.Synced != nil}
-	b.Done = p.committed
+	b.Done = p.done
 	p.pending = append(p.pending, f)
 	return f
 }

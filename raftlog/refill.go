@@ -93,7 +93,7 @@ func (r *refilling) refillAll(ctx context.Context) (err error) {
 func (r *refilling) sources(ctx context.Context) (all []aof.Source) {
 	n := r.node
 	_, leader := n.raft.LeaderWithID()
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+	for _, s := range n.members.all() {
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}

@@ -35,13 +35,13 @@ func (p *Proposer) CancelReserved(parts []*record.Batch) {
 }
 
 func (n *Node) proposalOf(parts []*record.Batch) *proposal {
-	x := &proposal{id: n.proposals.number(), term: n.leadership.term.Load(), batches: parts}
+	x := n.proposals.open(n.leadership.term.Load())
 	for _, b := range parts {
 		at := b.Reservation.(reservation)
 		at.proposer.mu.Lock()
 		at.pending.id = x.id
 		at.proposer.mu.Unlock()
-		x.owners, x.bytes = append(x.owners, at.proposer), x.bytes+b.Size()
+		x.join(at.proposer, b)
 	}
 	return x
 }

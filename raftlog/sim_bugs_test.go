@@ -13,7 +13,7 @@ func (u unsafeOptions) rewire(n *Node, w *wiring) {
 		w.transport.ParallelSync = false
 	}
 	if u.noR3 {
-		w.fsm = ungatedFSM{&fsm{n}}
+		w.fsm = ungatedFSM{&fsm{node: n}}
 	}
 	if u.noR4 {
 		w.logs = ungatedStore{n.store}

@@ -114,7 +114,7 @@ func (n *Node) addMembers(s *Status) {
 	for _, p := range n.transport.Peers() {
 		seen[string(p.ID)] = p
 	}
-	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
+	for _, m := range n.members.all() {
 		x := MemberStatus{Peer: n.peers.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
 		x.RaftAddr = string(m.Address)
 		if x.ID == n.o.NodeID {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -38,7 +37,6 @@ type store struct {
 	beyondRepair func() bool              // no copy was found of what is damaged
 
 	stopped bool            // a call has failed, perhaps halfway: raft does not know where the log ends
-	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
 	loaded  []*record.Batch // hold foreign and coalesced entries during a call
 }
@@ -105,13 +103,10 @@ func (s *store) place(ls []*raft.Log) error {
 	return nil
 }
 
-// append places the batches. A follower to whom little comes has nothing to do but to wait for its disk: it writes on
-// this goroutine, which spares two wake-ups. When much comes, entries gather after a write and share the next one.
+// append places the batches. A follower's write is left to the transport, which knows whether more is coming.
 func (s *store) append(first *raft.Log, bs []*record.Batch) error {
-	quiet := len(first.Extensions) == 0 && first.Type == raft.LogCommand && time.Since(s.last) > inlineWriteGap
-	defer func() { s.last = time.Now() }()
-	if quiet {
-		return s.thread.AppendInline(bs)
+	if len(first.Extensions) == 0 && first.Type == raft.LogCommand {
+		return s.thread.Place(bs)
 	}
 	return s.thread.Append(bs)
 }

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,16 +32,6 @@ type timeouts struct {
 
 // attach must be called before adapt.
 func (t *timeouts) attach(r *raft.Raft) { t.raft, t.config = r, liveConfig(r) }
-
-// liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it
-// cannot change when a leader steps down, which is the first timeout that a stall runs into.
-func liveConfig(r *raft.Raft) *atomic.Value {
-	field := reflect.ValueOf(r).Elem().FieldByName("conf")
-	if !field.IsValid() || field.Type() != reflect.TypeFor[atomic.Value]() {
-		panic("bug: this version of hashicorp/raft keeps its configuration elsewhere")
-	}
-	return (*atomic.Value)(field.Addr().UnsafePointer())
-}
 
 // noteStall notes that a timer was late. A very long stall was a pause of the machine, and says nothing of its load.
 func (t *timeouts) noteStall(late time.Duration) {

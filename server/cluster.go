@@ -57,7 +57,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", EntriesInFlight: c.CommitsInFlight,
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
-		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
+		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen, ReadersWait: b.ReadersWait,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
 		CheckpointAt: st.Checkpoint, Incomplete: st.incomplete,

@@ -16,9 +16,13 @@ import (
 // Garbage is bounded in bytes, not as a percentage of the live heap. A broker's heap is usually small, and at 400
 // percent the collector rarely runs. But ten million keys take half a gigabyte, almost free of pointers, and four times
 // that in garbage would be most of the process. So the percentage falls as the live heap grows.
+//
+// In a cluster, hashicorp/raft makes garbage for every entry, and a small heap would be collected every few seconds. So
+// there the percentage rises until a small heap has room, too.
 
 const (
 	heapSpareBytes = 256 << 20 // garbage at most
+	heapBaseBytes  = 4 << 20   // what Go applies the percentage to, if less is live
 	heapPercentMin = 25        // of the live heap, all the same
 
 	// The heap is full when so many sixteenths of its limit are live. The rest is for garbage and for checkpoints,
@@ -35,7 +39,8 @@ const (
 type heap struct {
 	limit   uint64      // bytes
 	spare   uint64      // bytes of garbage
-	percent int         // at most
+	room    uint64      // bytes of garbage at least
+	percent int         // at most, beyond that room
 	full    atomic.Bool // written by watch, read by the loops
 }
 
@@ -43,14 +48,15 @@ type heap struct {
 func (h *heap) start(c *config.Config, logger *slog.Logger) {
 	limit := cmp.Or(c.HeapBytes(), math.MaxInt64)
 	h.limit, h.spare, h.percent = uint64(limit), uint64(c.Budget().Share(heapSpareBytes)), c.GCPercent
+	h.room = uint64(c.HeapRoomBytes())
 	debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT hurries the collector, nothing else
-	debug.SetGCPercent(h.percent)
+	debug.SetGCPercent(h.percentFor(0))
 	go h.watch(logger)
 }
 
 func (h *heap) watch(logger *slog.Logger) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	inForce, rest := h.percent, time.Duration(0)
+	inForce, rest := h.percentFor(0), time.Duration(0)
 	for {
 		var due <-chan time.Time
 		if h.full.Load() {
@@ -90,7 +96,8 @@ func nextCollection() <-chan struct{} {
 // percentFor is the collector's percentage for a live heap of so many bytes.
 func (h *heap) percentFor(live uint64) int {
 	n := h.spare * 100 / max(live, 1)
-	return min(max(int(min(n, 1<<30)), heapPercentMin), h.percent)
+	percent := min(max(int(min(n, 1<<30)), heapPercentMin), h.percent)
+	return max(percent, int(h.room*100/max(live, heapBaseBytes)))
 }
 
 // fullAt reports whether a live heap of so many bytes is full.

@@ -15,6 +15,15 @@ func TestHeapPercent(t *testing.T) {
 	}
 }
 
+func TestASmallHeapGetsItsRoom(t *testing.T) {
+	h := &heap{spare: heapSpareBytes, room: 128 << 20, percent: 400}
+	for live, want := range map[uint64]int{0: 3200, 16 << 20: 800, 64 << 20: 400, 512 << 20: 50} {
+		if got := h.percentFor(live); got != want {
+			t.Errorf("%d bytes live: %d percent, want %d", live, got, want)
+		}
+	}
+}
+
 func TestHeapIsFullUntilItHasShrunk(t *testing.T) {
 	h := &heap{limit: 160}
 	for i, step := range []struct {

@@ -67,6 +67,14 @@ func adapt[T any](c *Config, flag string, setting *T, to T) {
 	}
 }
 
+// HeapRoomBytes is the garbage that may gather however little is live. Only a cluster's writes make any.
+func (c *Config) HeapRoomBytes() int {
+	if !c.HAEnabled || c.isSet("gc-percent") {
+		return 0
+	}
+	return c.Budget().Share(128 * mib)
+}
+
 // HeapBytes is what the budget leaves for the Go heap, or 0 if there is no budget. Outside the heap are the newest
 // segments, of which two overlap when one is full, and rocket topics. An eighth is for the program and the kernel.
 func (c *Config) HeapBytes() int64 {

@@ -143,6 +143,20 @@ func agree(rpc raft.RPC) {
 	}, nil)
 }
 
+// kept is what raft may keep of a request: of an AppendEntries only the bytes that it refers to.
+func kept(rpc raft.RPC) any {
+	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok {
+		return rpc.Command
+	}
+	own := *a
+	own.Entries = nil
+	for _, l := range a.Entries {
+		own.Entries = append(own.Entries, new(*l))
+	}
+	return &own
+}
+
 // entries are count entries from an index on.
 func entries(from uint64, count int) []*raft.Log {
 	var list []*raft.Log

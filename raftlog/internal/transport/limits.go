@@ -35,6 +35,8 @@ const (
 	overtakePause       = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
 	announceEvery       = time.Second                   // what a follower knows already is said again after
 	quietPause          = 2 * time.Millisecond          // between entries, after which a commit is announced at once
+	withholdMax         = 20 * time.Millisecond         // between answers that raft gets although it needs none
+	inlineWriteGap      = 100 * time.Microsecond        // between entries, above which their receiver writes them
 	retryPause          = 100 * time.Millisecond        // between attempts to send entries to a node that is away
 	shortCallTimeoutMax = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
 	acceptRetryMin      = 5 * time.Millisecond          // after a failed accept; doubled each time

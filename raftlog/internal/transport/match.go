@@ -23,9 +23,6 @@ import (
 //
 // Within a term Safe never decreases, even if a membership change lowers the median: the old and the new majority
 // overlap, so what was safe stays safe.
-//
-// Waiters block on a channel that is closed at the next progress, rather than on a sync.Cond, so that they can exit
-// when the node stops.
 type Matches struct {
 	self     raft.ServerID
 	voters   func() []raft.ServerID
@@ -33,6 +30,7 @@ type Matches struct {
 	lease    func(id raft.ServerID) time.Duration
 	progress func()
 	stop     <-chan struct{}
+	wake     chan struct{} // has a token after any progress
 
 	majority atomic.Uint64 // written under mu, so that it belongs to term
 	seen     atomic.Uint64 // = term
@@ -40,8 +38,7 @@ type Matches struct {
 	mu           sync.Mutex
 	term         uint64
 	peers        map[raft.ServerID]peerMatch
-	leaseRevoked bool          // no lease in this term any more
-	wake         chan struct{} // nil: nobody waits
+	leaseRevoked bool // no lease in this term any more
 }
 
 type peerMatch struct {
@@ -53,7 +50,7 @@ func newMatches(o *Options, stop <-chan struct{}) *Matches {
 	return &Matches{
 		self: raft.ServerID(o.Self().NodeID), voters: o.Voters,
 		local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, stop: stop,
-		peers: make(map[raft.ServerID]peerMatch),
+		peers: make(map[raft.ServerID]peerMatch), wake: make(chan struct{}, 1),
 	}
 }
 
@@ -121,7 +118,10 @@ func (m *Matches) recompute() {
 		}
 		m.mu.Unlock()
 	}
-	m.wakeAll()
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
 	if m.progress != nil {
 		m.progress()
 	}
@@ -132,15 +132,6 @@ func (m *Matches) hasAcks() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.peers) > 0
-}
-
-func (m *Matches) wakeAll() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.wake != nil {
-		close(m.wake)
-		m.wake = nil
-	}
 }
 
 // median is the highest index that a majority of the voters' disks hold. Under mu.
@@ -168,20 +159,12 @@ func (m *Matches) durableIndexOf(id raft.ServerID) uint64 {
 // Safe bounds what may be committed, applied and shown (gates R2 and R3). It never blocks.
 func (m *Matches) Safe() uint64 { return max(m.local(), m.majority.Load()) }
 
-// WaitSafe waits until index is at most Safe. It returns false if the transport is closed first.
+// WaitSafe waits until index is at most Safe. It returns false if the transport is closed first. It is for one
+// goroutine, the state machine's.
 func (m *Matches) WaitSafe(index uint64) bool {
 	for m.Safe() < index {
-		m.mu.Lock()
-		if m.wake == nil {
-			m.wake = make(chan struct{})
-		}
-		wake := m.wake
-		m.mu.Unlock()
-		if m.Safe() >= index {
-			return true
-		}
 		select {
-		case <-wake:
+		case <-m.wake:
 		case <-m.stop:
 			return false
 		}

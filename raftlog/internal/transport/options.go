@@ -26,6 +26,9 @@ type Options struct {
 	// WaitDurable waits until this node's disk holds index; false: it never will. It must end when the log is closed.
 	WaitDurable  func(index uint64) bool
 	ParallelSync bool // R2
+	// Write is called after each request with entries, and begins the write of those that raft has stored. With wait,
+	// it may make that write itself. May be nil.
+	Write func(wait bool)
 	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It
 	// is not called before a peer has answered this node's first AppendEntries, except by the methods of Matches.
 	Voters func() []raft.ServerID
@@ -67,6 +70,10 @@ type Options struct {
 	OnOffer    func(bytes, saved int64, index uint64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
+	// ReadersWait reports whether anybody on this node waits for commits. Must not block. Nil: always.
+	ReadersWait func() bool
+	// CommitDelay is how long the news of a commit may wait, if nobody on the follower does.
+	CommitDelay time.Duration
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
 	// offers a snapshot is always sent it.
 	Entry func(index uint64, l *raft.Log) error

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,46 +19,34 @@ import (
 // Here the receiver breaks the pipeline before it hands over an answer that will make raft's decoder leave. From then
 // on AppendEntries fails instead of waiting, and raft falls back to single calls. done has a place for everything under
 // way, so that the receiver hardly ever waits for the decoder; if it does, Close ends the wait.
-//
-// Raft announces the commit index every few milliseconds, changed or not, which was most of what the nodes of an idle
-// cluster did. What a follower knows already is not sent, and brings no answer; raft misses none, because it does not
-// count them, and heartbeats keep the contact. When a follower knows everything, raft's goroutine is held until there
-// is a new entry, so that its timer rests, too.
-//
-// That timer would keep a follower's readers waiting, unless the next entry brings the commit index first. So entries
-// that come after a pause are followed by an announcement as soon as they are committed. Among entries in quick
-// succession it would only be in the way, and waiting for it would hold back the commit of an earlier entry.
 type pipeline struct {
 	t      *Transport
 	id     raft.ServerID
 	c      *outbound
-	sent   chan *appendFuture
+	sent   chan appendCall
 	done   chan raft.AppendFuture
-	wake   chan struct{} // an entry was stored, or committed while awaitsCommit is set
 	broken chan struct{} // closed when there will be no more answers
 	closed chan struct{} // closed when nobody wants any
 	breaks sync.Once
 	closes sync.Once
 
-	awaitsCommit atomic.Bool
+	announcer announcer
 
-	// The sender's own.
-	announced   announcement
-	announcedAt time.Time
-	entriesAt   time.Time // when entries were last sent
+	// The receiver's own.
+	fields   codec.Reader
+	withheld appendCall   // the newest answer that raft has not been given; no request: there is none
+	given    []appendCall // a ring: those in done, the one that the decoder has, and the next
+	gives    int
+	givenAt  time.Time // when the request of the last one was sent
 }
 
-// announcement is what a request without entries says.
-type announcement struct{ term, previous, commit uint64 }
-
-// appendFuture implements raft.AppendFuture.
-type appendFuture struct {
-	p        *pipeline
+// appendCall is a request that was sent. Once it is answered, it implements raft.AppendFuture.
+type appendCall struct {
 	start    time.Time
-	request  *raft.AppendEntriesRequest
+	term     uint64
+	request  *raft.AppendEntriesRequest // nil for an announcement that raft has not asked for
 	response *raft.AppendEntriesResponse
-	err      error // valid when answered is closed
-	answered chan struct{}
+	err      error
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -75,10 +62,12 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		}
 	}
 	p := &pipeline{
-		t: t, id: id, c: c, sent: make(chan *appendFuture, t.o.InFlight-1),
-		done: make(chan raft.AppendFuture, t.o.InFlight),
-		wake: make(chan struct{}, 1), broken: make(chan struct{}), closed: make(chan struct{}),
+		t: t, id: id, c: c, sent: make(chan appendCall, t.o.InFlight-1),
+		done: make(chan raft.AppendFuture, t.o.InFlight), given: make([]appendCall, t.o.InFlight+2),
+		broken: make(chan struct{}), closed: make(chan struct{}),
 	}
+	p.announcer = announcer{p: p, wake: make(chan struct{}, 1), timer: time.NewTimer(announceEvery)}
+	p.announcer.timer.Stop()
 	if !t.registerPipeline(p) || !t.start(p.receive) {
 		_ = p.Close()
 		return nil, ErrStopped
@@ -121,7 +110,7 @@ func closeStalled(since map[*pipeline]int64) {
 }
 
 // AppendEntries sends a request. It waits while InFlight are under way; that is raft's back-pressure. It may shorten
-// args.Entries.
+// args.Entries. It returns no future: raft takes them from Consumer only.
 func (p *pipeline) AppendEntries(
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (raft.AppendFuture, error) {
@@ -131,106 +120,35 @@ func (p *pipeline) AppendEntries(
 	}
 	args.Entries = entries
 	p.t.match.observe(args.Term)
-	f := &appendFuture{p: p, start: time.Now(), request: args, response: resp, answered: make(chan struct{})}
 	select {
 	case <-p.broken:
 		return nil, raft.ErrPipelineShutdown
 	default:
 	}
-	commit := p.t.commitToSend(args)
-	says := announcement{args.Term, args.PrevLogEntry, commit}
-	if len(entries) == 0 && says == p.announced && f.start.Sub(p.announcedAt) < announceEvery {
-		p.sleep(commit)
-		return f, nil
+	call := appendCall{start: time.Now(), term: args.Term, request: args, response: resp}
+	if len(entries) == 0 {
+		return nil, p.announcer.announce(call, args)
 	}
-	p.announced, p.announcedAt = says, f.start
+	return nil, p.announcer.sendEntries(call)
+}
+
+// send sends args with that commit index, and leaves call to the receiver.
+func (p *pipeline) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
 	select {
-	case p.sent <- f:
+	case p.sent <- call:
 	case <-p.broken:
-		return nil, raft.ErrPipelineShutdown
+		return raft.ErrPipelineShutdown
 	}
 	p.c.out = encodeAppend(p.c.out, args, commit)
-	err = p.c.wire.sendInSteps(p.c.out, p.t.o.Timeout)
+	err := p.c.wire.sendInSteps(p.c.out, p.t.o.Timeout)
 	p.c.out = reusable(p.c.out)
 	if err != nil {
 		p.fail()
-		return nil, err
 	}
-	if len(entries) > 0 {
-		quiet := f.start.Sub(p.entriesAt) >= quietPause && commit == args.PrevLogEntry
-		p.entriesAt = f.start
-		if quiet {
-			p.announceCommit(args)
-		}
-	}
-	return f, nil
+	return err
 }
 
-// announceCommit waits until the entries of a request are committed, and tells the follower. It gives way to a new
-// entry. If it fails, raft learns of that by its next request.
-func (p *pipeline) announceCommit(sent *raft.AppendEntriesRequest) {
-	t, last := p.t, sent.Entries[len(sent.Entries)-1]
-	if last.Type != raft.LogCommand || t.o.Committed == nil { // NoteCommitted does not hear of raft's own entries
-		return
-	}
-	p.awaitsCommit.Store(true)
-	defer p.awaitsCommit.Store(false)
-	for t.o.Committed() < last.Index {
-		if last.Index != t.stored.Load() || !p.wait() {
-			return
-		}
-	}
-	// Once there is a later term, what is committed at that index may be another entry.
-	if t.match.Term() == sent.Term && last.Index == t.stored.Load() {
-		_, _ = p.AppendEntries(&raft.AppendEntriesRequest{
-			RPCHeader: sent.RPCHeader, Term: sent.Term,
-			PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: last.Index,
-		}, new(raft.AppendEntriesResponse))
-	}
-}
-
-// sleep waits for the next entry if the log ends at commit.
-func (p *pipeline) sleep(commit uint64) {
-	if commit != 0 && commit == p.t.stored.Load() {
-		p.wait()
-	}
-}
-
-// wait reports whether the sender was woken before the pipeline broke, and before an announcement was due anyway.
-func (p *pipeline) wait() bool {
-	select {
-	case <-p.wake:
-		return true
-	case <-p.broken:
-	case <-time.After(time.Until(p.announcedAt.Add(announceEvery))):
-	}
-	return false
-}
-
-// NoteStored notes that the log ends at last now. It must be called before raft hears of the entries.
-func (t *Transport) NoteStored(last uint64) {
-	t.stored.Store(last)
-	t.wakePipelines(true)
-}
-
-// NoteCommitted notes that Options.Committed has grown.
-func (t *Transport) NoteCommitted() { t.wakePipelines(false) }
-
-func (t *Transport) wakePipelines(all bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for p := range t.pipes {
-		if !all && !p.awaitsCommit.Load() {
-			continue
-		}
-		select {
-		case p.wake <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// Consumer implements raft.AppendPipeline.
+// Consumer implements raft.AppendPipeline. A future is valid until the next one is taken.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 
 // Close ends the pipeline and its connection. It may be called from any goroutine, also twice.
@@ -254,71 +172,115 @@ func (p *pipeline) fail() {
 // receive hands answers to raft's decoder until one that makes it leave.
 func (p *pipeline) receive() {
 	defer p.fail()
+	var unasked raft.AppendEntriesResponse
 	for {
-		var f *appendFuture
-		select {
-		case f = <-p.sent:
-		case <-p.broken:
-			return
-		case <-p.t.ctx.Done():
+		call, deadline, ok := p.oldestCall()
+		if !ok {
 			return
 		}
-		good := p.finish(f)
-		if !good {
+		if call.request == nil {
+			call.response = &unasked
+		}
+		if !p.finish(&call, deadline) {
 			p.fail() // before the decoder can leave
-		}
-		select {
-		case p.done <- f:
-		case <-p.closed:
-			return
-		case <-p.t.ctx.Done():
+			p.give(call)
 			return
 		}
-		if !good {
+		if !p.pass(call) {
 			return
 		}
 	}
 }
 
-// finish receives the answer to f; false: raft will not go on with this pipeline.
-func (p *pipeline) finish(f *appendFuture) bool {
-	k, body, err := p.c.wire.receiveAnswer(isLarge(f.request.Entries), time.Now().Add(p.t.o.Timeout), p.t.o.Timeout)
+// oldestCall returns the next call to be answered, and by when; false: the connection has ended. While there is none it
+// waits for the connection and not for the sender, who would have to wake it for each request.
+func (p *pipeline) oldestCall() (call appendCall, deadline time.Time, ok bool) {
+	deadline = time.Now().Add(p.t.o.Timeout)
+	if len(p.sent) > 0 {
+		return <-p.sent, deadline, true
+	}
+	for {
+		err := p.c.wire.await(deadline)
+		if len(p.sent) > 0 {
+			call = <-p.sent
+			if err == nil { // the process may have been paused since
+				return call, time.Now().Add(p.t.o.Timeout), true
+			}
+			return call, call.start.Add(p.t.o.Timeout), true
+		}
+		if !isTimeout(err) {
+			return call, deadline, false
+		}
+		deadline = time.Now().Add(p.t.o.Timeout)
+	}
+}
+
+// finish receives the answer to a call; false: raft will not go on with this pipeline.
+func (p *pipeline) finish(call *appendCall, deadline time.Time) bool {
+	entries := call.entries()
+	k, body, err := p.c.wire.receiveAnswer(isLarge(entries), deadline, p.t.o.Timeout)
 	if err == nil {
 		p.c.record.touch()
-		err = decodeAnswer(k, kindAppended, body, func(fs *codec.Reader) { decodeAppended(fs, f.response) })
+		err = decodeAnswerWith(&p.fields, k, kindAppended, body, func(f *codec.Reader) {
+			p.announcer.noReaders.Store(decodeAppended(f, call.response))
+		})
 	}
+	call.err = err
 	if err != nil {
-		f.response.Success = false // raft looks at nothing else
+		call.response.Success = false // raft looks at nothing else
 	}
-	f.err = err
-	close(f.answered)
-	if err != nil || !f.response.Success {
-		return false
-	}
-	p.t.acknowledged(p.id, f.request, f.response, f.start)
-	return true
+	p.t.acknowledged(p.id, call.term, entries, call.response, call.start)
+	return call.response.Success
 }
 
-// Error waits for the answer.
-func (f *appendFuture) Error() error {
-	select {
-	case <-f.answered:
-		return f.err
-	case <-f.p.broken:
+// pass gives raft's decoder an answer that agrees, unless that would wake it for nothing: for entries that are
+// committed already, the next answer will do as well. But if the pipeline breaks, raft goes on from the last answer
+// that it has, so it gets one now and then, and the last before a pause. false: nobody wants any more.
+func (p *pipeline) pass(call appendCall) bool {
+	entries := call.entries()
+	if len(entries) == 0 {
+		return p.give(p.withheld) && p.give(call)
 	}
-	select {
-	case <-f.answered:
-		return f.err
-	default:
-		return raft.ErrPipelineShutdown
+	if call.start.Sub(p.givenAt) < withholdMax && lastIndex(entries) <= p.t.committed() {
+		p.withheld = call
+		return true
 	}
+	return p.give(call)
 }
+
+// give hands an answer to raft's decoder, if raft has made its request.
+func (p *pipeline) give(call appendCall) bool {
+	if call.request == nil {
+		return true
+	}
+	future := &p.given[p.gives%len(p.given)]
+	*future = call
+	p.gives++
+	p.givenAt, p.withheld = call.start, appendCall{}
+	select {
+	case p.done <- future:
+		return true
+	case <-p.closed:
+	case <-p.t.ctx.Done():
+	}
+	return false
+}
+
+func (c *appendCall) entries() []*raft.Log {
+	if c.request == nil {
+		return nil
+	}
+	return c.request.Entries
+}
+
+// Error is why no answer came.
+func (c *appendCall) Error() error { return c.err }
 
 // Start is when the request was sent.
-func (f *appendFuture) Start() time.Time { return f.start }
+func (c *appendCall) Start() time.Time { return c.start }
 
 // Request implements raft.AppendFuture.
-func (f *appendFuture) Request() *raft.AppendEntriesRequest { return f.request }
+func (c *appendCall) Request() *raft.AppendEntriesRequest { return c.request }
 
-// Response is valid after Error returned nil.
-func (f *appendFuture) Response() *raft.AppendEntriesResponse { return f.response }
+// Response is valid if Error is nil.
+func (c *appendCall) Response() *raft.AppendEntriesResponse { return c.response }

@@ -2,8 +2,7 @@ package transport
 
 import (
 	"errors"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +27,25 @@ func (n *wireNode) numbered(index uint64) *raft.AppendEntriesRequest {
 	}
 }
 
+// send gives a pipeline a request that it must take.
+func (n *wireNode) send(p raft.AppendPipeline, r *raft.AppendEntriesRequest) {
+	n.t.Helper()
+	if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil {
+		n.t.Error(err)
+	}
+}
+
+// answer is the next one that a pipeline has for raft, once all goroutines rest; nil: it has none.
+func answer(p raft.AppendPipeline) raft.AppendFuture {
+	synctest.Wait()
+	select {
+	case f := <-p.Consumer():
+		return f
+	default:
+		return nil
+	}
+}
+
 // TestPipeline: answers come in order, one per request, and count.
 func TestPipeline(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
@@ -38,16 +56,13 @@ func TestPipeline(t *testing.T) {
 		start := time.Now()
 		sent := later(func() {
 			for i := uint64(1); i <= 100; i++ {
-				f, err := p.AppendEntries(a.numbered(i), new(raft.AppendEntriesResponse))
-				if err != nil || f.Request().Entries[0].Index != i || f.Start().After(time.Now()) {
-					t.Errorf("request %d: %v", i, err)
-				}
+				a.send(p, a.numbered(i))
 			}
 		})
 		for i := uint64(1); i <= 100; i++ {
 			f := <-p.Consumer()
 			if err := f.Error(); err != nil || !f.Response().Success || f.Response().LastLog != i ||
-				f.Request().Entries[0].Index != i {
+				f.Request().Entries[0].Index != i || f.Start().After(time.Now()) {
 				t.Fatalf("answer %d: %+v, %v", i, f.Response(), err)
 			}
 			if a.match.MatchIndex("b") < i {
@@ -82,8 +97,8 @@ func TestPipelineIsClamped(t *testing.T) {
 		p := a.pipe()
 		r := a.request(0)
 		r.LeaderCommitIndex = 9
-		f, err := p.AppendEntries(r, new(raft.AppendEntriesResponse))
-		if err != nil || f.Error() != nil || got != 7 || r.LeaderCommitIndex != 9 {
+		a.send(p, r)
+		if err := (<-p.Consumer()).Error(); err != nil || got != 7 || r.LeaderCommitIndex != 9 {
 			t.Errorf("commit index %d was sent, 7 is safe; %v", got, err)
 		}
 	})
@@ -118,24 +133,18 @@ func TestPipelineWaitsForTheDisk(t *testing.T) {
 			agree(rpc)
 		})
 		p := a.pipe()
-		var futures []raft.AppendFuture
 		for i := uint64(1); i <= 3; i++ {
-			f, err := p.AppendEntries(a.numbered(i), new(raft.AppendEntriesResponse))
-			if err != nil {
-				t.Fatal(err)
-			}
-			futures = append(futures, f)
+			a.send(p, a.numbered(i))
 		}
-		for i, f := range futures {
-			ended := later(func() { _ = f.Error() })
+		for i := uint64(1); i <= 3; i++ {
 			time.Sleep(10 * travel)
-			if ended() || requests != 3 {
-				t.Errorf("answer %d came early: %v; %d requests reached raft", i+1, ended(), requests)
+			if f := answer(p); f != nil || requests != 3 {
+				t.Errorf("answer %d came early: %v; %d requests reached raft", i, f, requests)
 			}
-			b.disk.holds(uint64(i + 1))
+			b.disk.holds(i)
 			time.Sleep(10 * travel)
-			if !ended() || f.Error() != nil || a.match.MatchIndex("b") != uint64(i+1) {
-				t.Errorf("answer %d: %v, match index %d", i+1, f.Error(), a.match.MatchIndex("b"))
+			if f := answer(p); f == nil || f.Error() != nil || a.match.MatchIndex("b") != i {
+				t.Errorf("answer %d: %v, match index %d", i, f, a.match.MatchIndex("b"))
 			}
 		}
 	})
@@ -160,7 +169,7 @@ func TestPipelineIsBounded(t *testing.T) {
 			}
 		})
 		time.Sleep(100 * travel)
-		if ended() || sent != inFlightDefault {
+		if ended() || sent < inFlightDefault-1 || sent > inFlightDefault { // the receiver may not have taken one yet
 			t.Errorf("%d requests were sent", sent)
 		}
 		b.disk.holds(1)
@@ -224,14 +233,11 @@ func TestDecoderThatLeaves(t *testing.T) {
 		b.disk.holds(1000)
 		b.raft(agree)
 		p := a.pipe()
-		var futures []raft.AppendFuture
 		sent := later(func() {
 			for i := uint64(1); ; i++ {
-				f, err := p.AppendEntries(a.numbered(i), new(raft.AppendEntriesResponse))
-				if err != nil {
+				if _, err := p.AppendEntries(a.numbered(i), new(raft.AppendEntriesResponse)); err != nil {
 					return
 				}
-				futures = append(futures, f)
 			}
 		})
 		time.Sleep(time.Minute)
@@ -241,9 +247,9 @@ func TestDecoderThatLeaves(t *testing.T) {
 		if err := p.Close(); err != nil || !sent() {
 			t.Errorf("the sender goes on after Close: %v", err)
 		}
-		for i, f := range futures {
-			if !later(func() { _ = f.Error() })() {
-				t.Errorf("request %d is never answered", i+1)
+		for i := uint64(1); i <= inFlightDefault; i++ { // none was overwritten while it waited
+			if f := answer(p); f.Response().LastLog != i {
+				t.Errorf("answer %d is that to %d", i, f.Response().LastLog)
 			}
 		}
 	})
@@ -262,22 +268,13 @@ func TestPipelineToTheDead(t *testing.T) {
 				a, b := nodes[0], nodes[1]
 				b.raft(agree)
 				p := a.pipe()
-				var futures []raft.AppendFuture
 				for i := uint64(1); i <= 3; i++ {
-					f, err := p.AppendEntries(a.numbered(i), new(raft.AppendEntriesResponse))
-					if err != nil {
-						t.Fatal(err)
-					}
-					futures = append(futures, f)
+					a.send(p, a.numbered(i))
 				}
 				time.Sleep(10 * travel)
 				start := time.Now()
 				die(a, b)
-				for i, f := range futures {
-					if err := f.Error(); err == nil || f.Response().Success {
-						t.Errorf("request %d: %+v, %v", i+1, f.Response(), err)
-					}
-				}
+				<-p.(*pipeline).broken
 				if took := time.Since(start); took > testTimeout {
 					t.Errorf("noticed after %v", took)
 				}
@@ -285,7 +282,8 @@ func TestPipelineToTheDead(t *testing.T) {
 					t.Error("a request after the end")
 				}
 				if name != "stopping" {
-					if f := <-p.Consumer(); f.Error() == nil || f != futures[0] {
+					f := <-p.Consumer()
+					if f.Error() == nil || f.Response().Success || f.Request().Entries[0].Index != 1 {
 						t.Error("the decoder does not learn of it")
 					}
 				}
@@ -314,16 +312,13 @@ func TestLateHeartbeatBreaksPipelines(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, err := p.AppendEntries(a.numbered(1), new(raft.AppendEntriesResponse))
-		if err != nil {
-			t.Fatal(err)
-		}
+		a.send(p, a.numbered(1))
 		start := time.Now()
 		b.host.Pause()
 		if _, err := a.appendTo("b", a.beats()); !isTimeout(err) || time.Since(start) != shortCallTimeoutMax {
 			t.Errorf("the heartbeat: %v after %v", err, time.Since(start))
 		}
-		if !later(func() { _ = f.Error() })() || f.Error() == nil {
+		if f := answer(p); f == nil || f.Error() == nil {
 			t.Error("the pipeline goes on")
 		}
 		if c := a.connections(); c.pipelines != 1 {
@@ -368,8 +363,8 @@ func TestPipelineTrims(t *testing.T) {
 		b.raft(agree)
 		p := a.pipe()
 		r := a.request(EntriesPerMessageMax + 10)
-		f, err := p.AppendEntries(r, new(raft.AppendEntriesResponse))
-		if err != nil || f.Error() != nil || len(r.Entries) != EntriesPerMessageMax ||
+		a.send(p, r)
+		if err := (<-p.Consumer()).Error(); err != nil || len(r.Entries) != EntriesPerMessageMax ||
 			a.match.MatchIndex("b") != 10+EntriesPerMessageMax {
 			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.MatchIndex("b"))
 		}
@@ -387,126 +382,57 @@ func TestPipelineTrims(t *testing.T) {
 	})
 }
 
-// TestWhatIsKnownIsNotSaidAgain: raft announces the same commit index many times a second, and an idle cluster should
-// do nothing.
-func TestWhatIsKnownIsNotSaidAgain(t *testing.T) {
+// A pipeline without requests notices that its connection has ended, and outlasts any timeout while it has not.
+func TestAPipelineWithoutRequests(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
-		var said atomic.Int32
-		b.raft(func(rpc raft.RPC) { said.Add(1); agree(rpc) })
-		p := a.pipe()
-		defer p.Close()
-		announce := func(commit uint64) {
-			t.Helper()
-			r := a.request(0)
-			r.LeaderCommitIndex = commit
-			if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		a.disk.holds(20)
-		for range 100 {
-			announce(8)
-		}
-		if said.Load() != 1 {
-			t.Errorf("%d times within half a second", said.Load())
-		}
-		announce(9)
-		if said.Load() != 2 {
-			t.Error("news was not told")
-		}
-		time.Sleep(announceEvery)
-		announce(9)
-		if said.Load() != 3 {
-			t.Error("it was not said again after a while")
-		}
-	})
-}
-
-// A sender with nothing to announce is held, and goes on the moment that there is an entry.
-func TestAnIdlePipelineSleeps(t *testing.T) {
-	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
-		a, b := nodes[0], nodes[1]
+		b.disk.holds(1)
 		b.raft(agree)
-		r := a.request(0)
-		r.LeaderCommitIndex = r.PrevLogEntry
-		a.disk.holds(r.PrevLogEntry)
-		a.NoteStored(r.PrevLogEntry)
 		p := a.pipe()
 		defer p.Close()
-		time.AfterFunc(announceEvery/2, func() { a.NoteStored(r.PrevLogEntry + 1) })
-		for i, want := range []time.Duration{0, announceEvery / 2, 0} {
-			began, own := time.Now(), *r // the pipeline keeps each request
-			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil ||
-				time.Since(began) != want {
-				t.Errorf("announcement %d was held for %v, want %v; %v", i, time.Since(began), want, err)
-			}
+		time.Sleep(3*testTimeout - travel) // the answer comes after the receiver's next deadline
+		a.send(p, a.numbered(1))
+		if f := <-p.Consumer(); f.Error() != nil {
+			t.Error(f.Error())
+		}
+		b.host.Kill()
+		time.Sleep(10 * travel)
+		if c := a.connections(); c.pipelines != 0 {
+			t.Errorf("%+v", c)
 		}
 	})
 }
 
-// A reader on a follower should not wait for raft's timer, and a busy cluster should not pay for that.
-func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
+// The slower follower's answers are of no use to raft, but it must go on from near the last if the pipeline breaks.
+func TestAnswersForCommittedEntriesSeldomWakeRaft(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		const count = 101
 		a, b := nodes[0], nodes[1]
-		var committed, told atomic.Uint64
-		a.restart(func(o *Options) { o.Committed = committed.Load })
-		a.disk.holds(20)
-		b.disk.holds(20)
-		b.raft(func(rpc raft.RPC) {
-			told.Store(max(told.Load(), rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex))
-			agree(rpc)
-		})
+		a.restart(func(o *Options) { o.Committed = func() uint64 { return count } })
+		b.disk.holds(count)
+		b.raft(agree)
 		p := a.pipe()
 		defer p.Close()
-		var sender sync.Mutex // raft has one goroutine for a pipeline
-		send := func(index uint64) (ended func() bool) {
-			a.NoteStored(index)
-			request := a.numbered(index)
-			request.LeaderCommitIndex = committed.Load()
-			ended = later(func() {
-				sender.Lock()
-				defer sender.Unlock()
-				_, _ = p.AppendEntries(request, new(raft.AppendEntriesResponse))
-			})
-			ended()
-			return ended
-		}
-		commit := func(index, want uint64, why string) {
-			t.Helper()
-			time.Sleep(2 * travel)
-			committed.Store(index)
-			a.NoteCommitted()
-			time.Sleep(quietPause + 2*travel)
-			for len(p.Consumer()) > 0 {
-				<-p.Consumer()
-			}
-			if told.Load() != want {
-				t.Errorf("%s: the follower knows of commit %d, want %d", why, told.Load(), want)
+		var given []uint64
+		send := func(r *raft.AppendEntriesRequest) {
+			a.send(p, r)
+			time.Sleep(3 * travel)
+			for f := answer(p); f != nil; f = answer(p) {
+				given = append(given, lastIndex(f.Request().Entries))
 			}
 		}
-		committed.Store(10)
-		send(11)
-		commit(10, 10, "not yet committed")
-		commit(11, 11, "after a pause")
-
-		first := send(12)
-		a.NoteStored(13)
-		if !first() || !send(13)() {
-			t.Error("the sender is held although entries follow each other")
+		for i := uint64(1); i <= count; i++ {
+			send(a.numbered(i))
+			if a.match.MatchIndex("b") != i {
+				t.Fatalf("match index %d after answer %d", a.match.MatchIndex("b"), i)
+			}
 		}
-		commit(13, 11, "in quick succession")
-
-		send(14)
-		time.Sleep(quietPause)
-		if !send(15)() {
-			t.Error("the sender is held, so raft's timer cannot tell of the commit of the entry before")
+		if want := int(count * 3 * travel / withholdMax); len(given) != want {
+			t.Errorf("raft was given %v, want %d answers", given, want)
 		}
-		commit(15, 13, "behind an entry that was not committed")
-
-		send(16)
-		a.match.observe(3)
-		commit(16, 15, "committed by another leader")
+		send(a.request(0))
+		if !slices.Contains(given, count) {
+			t.Errorf("raft was given %v: not the last before a pause", given)
+		}
 	})
 }

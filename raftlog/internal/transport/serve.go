@@ -23,7 +23,10 @@ import (
 //	read     receives requests and hands them to raft           ─┐ pending, in order, at most answersMax
 //	respond  waits for raft's answer, then for the disk, sends  ◄┘
 //
-// Gate R1 is in respond: an AppendEntries that raft accepted is acknowledged once its last entry is on disk. If that
+// If the peer sends little, waking respond and the log's thread would be much of the work. Then read makes the write
+// and sends the answer itself.
+//
+// Gate R1 is in answer: an AppendEntries that raft accepted is acknowledged once its last entry is on disk. If that
 // can never happen, the connection closes without a response, and the leader continues without this node.
 //
 // A malformed request closes its own connection only, since the bytes after it cannot be trusted. It is logged once.
@@ -43,16 +46,20 @@ type inbound struct {
 	heard        time.Duration         // when the last request came, since the peer table's epoch
 	deadline     *time.Timer           // of the request that waits for raft
 	response     chan raft.RPCResponse // of call
+	fields       codec.Reader
+	request      raft.AppendEntriesRequest // the last one; raft keeps only its entries' data
+	idleSince    time.Duration             // when it was dealt with, like heard
 
-	// respond's own
-	out     []byte
 	pending chan pending
+	owed    atomic.Int32 // answers that respond has been given and not sent
+	out     []byte       // respond's, and read's while none is owed
 }
 
 // pending is an answer to come.
 type pending struct {
-	kind     kind // of the answer
-	response chan raft.RPCResponse
+	kind     kind                  // of the answer
+	response chan raft.RPCResponse // nil: raft has answered
+	said     raft.RPCResponse
 	last     uint64 // index that must be on the disk before success is answered; 0: none
 	busy     bool   // may take longer than a call's deadline
 	name     string // kindPulled: what of, and from where
@@ -165,7 +172,8 @@ func (c *inbound) read() error {
 			return err
 		}
 		c.heard = c.record.touch()
-		if err := c.handle(k, new(codec.NewReader(body))); err != nil {
+		c.fields = codec.NewReader(body)
+		if err := c.handle(k, &c.fields); err != nil {
 			return err
 		}
 	}
@@ -200,9 +208,9 @@ func (c *inbound) handle(k kind, f *codec.Reader) error {
 	return fmt.Errorf("%w: kind %d is not a request", errMalformed, k)
 }
 
-// appendEntries hands the request to raft, and queues the answer.
+// appendEntries hands the request to raft, and sees to the answer.
 func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
-	a := new(raft.AppendEntriesRequest)
+	a := &c.request
 	decodeAppend(f, a)
 	if err := c.check(k, f, &a.RPCHeader); err != nil {
 		return err
@@ -215,26 +223,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
-		commit := readOptional(f)
-		c.t.observeCommit(commit)
-		if c.t.o.OnOffer != nil {
-			bytes, index, saved := readOptional(f), readOptional(f), readOptional(f)
-			c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
-		}
-		c.t.commitKnown.Store(true)
-		if c.t.o.OnLeaderHeartbeat != nil {
-			c.t.o.OnLeaderHeartbeat(&c.peer)
-		}
-	}
-	p := pending{kind: kindAppended, response: make(chan raft.RPCResponse, 1)}
-	if k == kindHeartbeat {
-		if err := c.heartbeat(a, p.response); err != nil {
-			return err
-		}
-		return c.enqueue(p)
-	}
-	if n := len(a.Entries); n > 0 {
-		p.last = a.Entries[n-1].Index
+		return c.takeHeartbeat(*a, f)
 	}
 	if c.t.o.HasEntry != nil && c.t.o.HasEntry(a.PrevLogEntry, a.PrevLogTerm) {
 		a.PrevLogEntry, a.PrevLogTerm = 0, 0 // the logs match there, so raft need not look
@@ -243,7 +232,47 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	if err != nil {
 		return err
 	}
-	p.response <- said
+	p := pending{kind: kindAppended, said: said, last: lastIndex(a.Entries)}
+	for _, l := range a.Entries { // they would keep a large message
+		*l = raft.Log{}
+	}
+	c.fields = codec.Reader{}
+	return c.acknowledge(p)
+}
+
+// acknowledge has the entries of a request written, and answers it.
+func (c *inbound) acknowledge(p pending) error {
+	defer func() { c.idleSince = c.t.peerTable.now() }()
+	alone := c.owed.Load() == 0
+	if p.last > 0 && c.t.o.Write != nil {
+		// When much comes, the next entries are received during a write, and share the one after it.
+		c.t.o.Write(alone && c.heard-c.idleSince > inlineWriteGap && c.wire.r.Buffered() == 0)
+	}
+	if !alone || p.last > c.t.o.LocalDurable() {
+		return c.enqueue(p)
+	}
+	if c.answer(p) != nil {
+		return net.ErrClosed // as when respond fails: the peer has done nothing wrong
+	}
+	return nil
+}
+
+// takeHeartbeat reads what follows a heartbeat, and hands that to raft, which may answer after the next request.
+func (c *inbound) takeHeartbeat(a raft.AppendEntriesRequest, rest *codec.Reader) error {
+	commit := readOptional(rest)
+	c.t.observeCommit(commit)
+	if c.t.o.OnOffer != nil {
+		bytes, index, saved := readOptional(rest), readOptional(rest), readOptional(rest)
+		c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
+	}
+	c.t.commitKnown.Store(true)
+	if c.t.o.OnLeaderHeartbeat != nil {
+		c.t.o.OnLeaderHeartbeat(&c.peer)
+	}
+	p := pending{kind: kindAppended, response: make(chan raft.RPCResponse, 1)}
+	if err := c.heartbeat(&a, p.response); err != nil {
+		return err
+	}
 	return c.enqueue(p)
 }
 
@@ -274,8 +303,7 @@ func (c *inbound) dispatch(k kind, f *codec.Reader, h *raft.RPCHeader, request a
 	p := pending{kind: k + kindAppended - kindAppend, response: make(chan raft.RPCResponse, 1)}
 	defer c.startDeadline().Stop()
 	if err := c.t.refuse(h, request); err != nil {
-		p.response <- raft.RPCResponse{Error: err}
-		return c.enqueue(p)
+		return c.enqueue(pending{kind: p.kind, said: raft.RPCResponse{Error: err}})
 	}
 	c.t.treatAsVoter(h, request)
 	if _, err := c.sendToRaft(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
@@ -320,6 +348,7 @@ func (t *Transport) mayElect(candidate string, lastIndex, lastTerm uint64) error
 }
 
 func (c *inbound) enqueue(p pending) error {
+	c.owed.Add(1)
 	select {
 	case c.pending <- p:
 		return nil
@@ -363,11 +392,8 @@ func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *bulkTransfe
 	if err := data.drain(); err != nil {
 		return err
 	}
-	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1)}
-	p.response <- raft.RPCResponse{
-		Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true},
-	}
-	return c.enqueue(p)
+	agreed := &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}
+	return c.enqueue(pending{kind: kindInstalled, said: raft.RPCResponse{Response: agreed}})
 }
 
 // pull queues a bulk pull: respond serves it, in its turn.
@@ -388,6 +414,7 @@ func (c *inbound) respond() {
 			if err := c.answer(p); err != nil {
 				return
 			}
+			c.owed.Add(-1)
 		case <-c.gone:
 			return
 		case <-c.t.ctx.Done():
@@ -414,6 +441,9 @@ func (c *inbound) answer(p pending) error {
 		}
 	}
 	c.out = encodeAnswer(c.out, p.kind, said)
+	if appended && c.t.o.ReadersWait != nil && !c.t.o.ReadersWait() {
+		markNoReaders(c.out)
+	}
 	if _, voted := said.Response.(*raft.RequestVoteResponse); voted {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.timeUntil(&c.t.leasePromises.own)))
 	}
@@ -428,6 +458,9 @@ func (c *inbound) answer(p pending) error {
 
 // await waits for raft's answer, and tells the peer from time to time that it is still to come, if that may take long.
 func (c *inbound) await(p pending) (raft.RPCResponse, error) {
+	if p.response == nil {
+		return p.said, nil
+	}
 	var tick <-chan time.Time
 	if p.busy {
 		ticker := time.NewTicker(c.t.o.Timeout / 4)

@@ -119,12 +119,42 @@ func TestRequestsOutliveTheirMessage(t *testing.T) {
 		var got []any
 		for range want {
 			rpc := <-b.Consumer()
-			got = append(got, rpc.Command)
+			got = append(got, kept(rpc))
 			rpc.Respond(nil, ErrStopped)
 			time.Sleep(10 * travel)
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+// Entries that come alone are written by their receiver. Those that follow each other closely must not keep it from the
+// next.
+func TestWhoWritesAFollowersEntries(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		var waits []bool
+		b.restart(func(o *Options) {
+			o.Write = func(wait bool) {
+				waits = append(waits, wait)
+				b.disk.holds(uint64(len(waits)))
+			}
+		})
+		b.raft(agree)
+		p := a.pipe()
+		defer p.Close()
+		for _, indexes := range [][]uint64{{1}, {2, 3}, {4}} {
+			time.Sleep(10 * travel)
+			for _, i := range indexes {
+				a.send(p, a.numbered(i))
+			}
+			for range indexes {
+				<-p.Consumer()
+			}
+		}
+		if len(waits) != 4 || !waits[0] || waits[2] || !waits[3] {
+			t.Errorf("written by the receiver: %v", waits)
 		}
 	})
 }
@@ -310,7 +340,8 @@ func TestPeerGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := a.pipe()
-		if f, err := p.AppendEntries(a.request(1), new(raft.AppendEntriesResponse)); err != nil || f.Error() != nil {
+		a.send(p, a.request(1))
+		if err := (<-p.Consumer()).Error(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := a.appendTo("b", a.beats()); err != nil {

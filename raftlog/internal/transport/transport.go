@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,9 @@ type Transport struct {
 	pullSlots        chan struct{}                  // one element per pull being served
 	ctx              context.Context                // ends with Close
 	cancel           context.CancelFunc
+
+	encoded atomic.Pointer[[]byte]             // the last result of EncodePeer
+	decoded atomic.Pointer[raft.ServerAddress] // and of DecodePeer
 
 	stored       atomic.Uint64 // the last index that this process has placed in the log
 	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
@@ -147,11 +152,26 @@ func (t *Transport) LocalAddr() raft.ServerAddress {
 	return raft.ServerAddress(t.o.Listener.Addr().String())
 }
 
-// EncodePeer implements raft.Transport.
-func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
+// EncodePeer implements raft.Transport. Raft asks for its own address twice in each message, and never changes the
+// result.
+func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
+	last := t.encoded.Load()
+	if last == nil || string(*last) != string(addr) {
+		last = new([]byte(addr))
+		t.encoded.Store(last)
+	}
+	return slices.Clip(*last)
+}
 
-// DecodePeer implements raft.Transport.
-func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+// DecodePeer implements raft.Transport. Raft asks for the leader's address in each message.
+func (t *Transport) DecodePeer(b []byte) raft.ServerAddress {
+	last := t.decoded.Load()
+	if last == nil || string(*last) != string(b) {
+		last = new(raft.ServerAddress(b))
+		t.decoded.Store(last)
+	}
+	return *last
+}
 
 // SetHeartbeatHandler implements raft.Transport. Before it is called, heartbeats go raft's usual way.
 func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeatHandler.Store(&f) }
@@ -233,7 +253,7 @@ func (t *Transport) appendEntries(
 		closeStalled(pipelines)
 	}
 	if err == nil {
-		t.acknowledged(id, args, resp, sent)
+		t.acknowledged(id, args.Term, args.Entries, resp, sent)
 	}
 	return err
 }
@@ -241,11 +261,7 @@ func (t *Transport) appendEntries(
 // commitToSend is gate R2. After what the request brings its receiver may hold other entries, which raft there would
 // apply.
 func (t *Transport) commitToSend(a *raft.AppendEntriesRequest) uint64 {
-	last := a.PrevLogEntry
-	if n := len(a.Entries); n > 0 {
-		last = a.Entries[n-1].Index
-	}
-	commit := min(a.LeaderCommitIndex, last)
+	commit := min(a.LeaderCommitIndex, cmp.Or(lastIndex(a.Entries), a.PrevLogEntry))
 	if !t.o.ParallelSync {
 		return commit
 	}
@@ -255,16 +271,11 @@ func (t *Transport) commitToSend(a *raft.AppendEntriesRequest) uint64 {
 // acknowledged notes what an answer says about its sender. A refusal says nothing: a follower that refused has not
 // promised to stay.
 func (t *Transport) acknowledged(
-	id raft.ServerID, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, sent time.Time,
+	id raft.ServerID, term uint64, entries []*raft.Log, r *raft.AppendEntriesResponse, sent time.Time,
 ) {
-	if !r.Success || r.Term != a.Term {
-		return
+	if r.Success && r.Term == term {
+		t.match.answered(id, term, sent, lastIndex(entries))
 	}
-	index := uint64(0)
-	if n := len(a.Entries); n > 0 {
-		index = a.Entries[n-1].Index
-	}
-	t.match.answered(id, a.Term, sent, index)
 }
 
 func (t *Transport) mayCampaign() error {

@@ -25,7 +25,7 @@ func TestCalls(t *testing.T) {
 		var seen any
 		var answer any
 		b.raft(func(rpc raft.RPC) {
-			seen = rpc.Command
+			seen = kept(rpc)
 			rpc.Respond(answer, nil)
 		})
 		header := a.header()

@@ -145,6 +145,15 @@ func (w *wire) buffer(k kind, n int) []byte {
 	return w.in[:n]
 }
 
+// await waits until a message begins to arrive, or until the deadline, which it leaves set.
+func (w *wire) await(deadline time.Time) error {
+	if err := w.conn.SetReadDeadline(deadline); err != nil {
+		return err
+	}
+	_, err := w.r.Peek(1)
+	return err
+}
+
 // receiveBy is receive with a deadline, which it removes.
 func (w *wire) receiveBy(deadline time.Time, limit int) (kind, []byte, error) {
 	if err := w.conn.SetReadDeadline(deadline); err != nil {
@@ -193,10 +202,7 @@ func (w *wire) receiveAnswer(large bool, deadline time.Time, timeout time.Durati
 	}
 	for before := w.deliveredBytes(); ; {
 		deadline = time.Now().Add(timeout)
-		if err := w.conn.SetReadDeadline(deadline); err != nil {
-			return 0, nil, err
-		}
-		_, err := w.r.Peek(wireHeadBytes)
+		err := w.await(deadline)
 		now := w.deliveredBytes()
 		if !isTimeout(err) || now <= before {
 			break

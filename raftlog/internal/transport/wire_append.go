@@ -3,6 +3,7 @@ package transport
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,8 +25,8 @@ import (
 // The fields of raft's messages that the header's address replaced (Leader, Candidate) are not sent: raft reads them
 // only if that address is empty. appended at is nanoseconds since 1970, 0 for none.
 //
-// A message with entries is decoded in place, with three allocations regardless of the number of entries: the request
-// and the two slices that raft needs. The entries' data aliases the message's buffer, which is not reused.
+// A message is decoded in place, into the request before it. The entries' data aliases the message's buffer, which is
+// not reused.
 
 // readOptional reads a number at the end of a message, 0 if the sender's version has none there.
 func readOptional(f *codec.Reader) uint64 {
@@ -64,6 +65,14 @@ func trimEntries(entries []*raft.Log) ([]*raft.Log, error) {
 		}
 	}
 	return entries, nil
+}
+
+// lastIndex is that of the last entry, 0 if there is none.
+func lastIndex(entries []*raft.Log) uint64 {
+	if len(entries) == 0 {
+		return 0
+	}
+	return entries[len(entries)-1].Index
 }
 
 // isLarge reports whether entries take more than one piece to send.
@@ -129,30 +138,31 @@ func decodeHeader(f *codec.Reader) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.Uint32()), ID: readText(f), Addr: readText(f)}
 }
 
-// decodeAppend's entries and header alias the body.
+// decodeAppend's entries and header alias the body. It overwrites the entries that a has, or once had.
 func decodeAppend(f *codec.Reader, a *raft.AppendEntriesRequest) {
 	a.Term = f.Uint64()
 	a.PrevLogEntry = f.Uint64()
 	a.PrevLogTerm = f.Uint64()
 	a.LeaderCommitIndex = f.Uint64()
 	a.RPCHeader = decodeHeader(f)
-	if count := f.Uint32(); count > 0 {
-		a.Entries = decodeEntries(f, count)
-	}
+	a.Entries = decodeEntries(f, a.Entries[:0])
 }
 
-func decodeEntries(f *codec.Reader, count uint32) []*raft.Log {
+func decodeEntries(f *codec.Reader, none []*raft.Log) []*raft.Log {
+	count := f.Uint32()
 	if count > EntriesPerMessageMax {
 		f.Fail()
-		return nil
+		return none
 	}
-	logs, entries := make([]raft.Log, count), make([]*raft.Log, count)
-	for i := range logs {
-		decodeEntry(f, &logs[i])
-		entries[i] = &logs[i]
+	entries := slices.Grow(none, int(count))[:count]
+	for i := range entries {
+		if entries[i] == nil {
+			entries[i] = new(raft.Log)
+		}
+		decodeEntry(f, entries[i])
 	}
 	if f.Failed() {
-		return nil
+		return none
 	}
 	return entries
 }
@@ -163,7 +173,7 @@ func decodeEntry(f *codec.Reader, l *raft.Log) {
 	l.AppendedAt = fromUnixNano(int64(f.Uint64()))
 	l.Type = raft.LogType(f.Uint8())
 	data, extensions := f.Uint32(), f.Uint32()
-	l.Data = f.Bytes(uint64(data))
+	l.Data, l.Extensions = f.Bytes(uint64(data)), nil
 	if extensions > 0 {
 		l.Extensions = f.Bytes(uint64(extensions))
 	}
@@ -173,6 +183,7 @@ func decodeEntry(f *codec.Reader, l *raft.Log) {
 const (
 	flagSuccess        = 1 << 0
 	flagNoRetryBackoff = 1 << 1
+	flagNoReaders      = 1 << 2 // nobody there waits for commits. Older versions never set it, and ignore it
 )
 
 func encodeAppended(b []byte, r *raft.AppendEntriesResponse) []byte {
@@ -189,11 +200,15 @@ func encodeAppended(b []byte, r *raft.AppendEntriesResponse) []byte {
 	return append(b, flags)
 }
 
-func decodeAppended(f *codec.Reader, r *raft.AppendEntriesResponse) {
+// markNoReaders sets that flag in the answer that b ends with.
+func markNoReaders(b []byte) { b[len(b)-1] |= flagNoReaders }
+
+func decodeAppended(f *codec.Reader, r *raft.AppendEntriesResponse) (noReaders bool) {
 	r.ProtocolVersion = raft.ProtocolVersion(f.Uint32())
 	r.Term = f.Uint64()
 	r.LastLog = f.Uint64()
 	flags := f.Uint8()
 	r.Success = flags&flagSuccess != 0
 	r.NoRetryBackoff = flags&flagNoRetryBackoff != 0
+	return flags&flagNoReaders != 0
 }

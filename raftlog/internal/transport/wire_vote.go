@@ -122,10 +122,15 @@ func (e remoteError) Error() string { return string(e) }
 // decodeAnswer takes an answer apart that should be of the kind want. decode is not called if the peer's raft failed
 // without saying more, nor if it may be nil.
 func decodeAnswer(k, want kind, body []byte, decode func(*codec.Reader)) error {
+	return decodeAnswerWith(new(codec.Reader), k, want, body, decode)
+}
+
+// decodeAnswerWith is decodeAnswer for a caller that keeps a reader.
+func decodeAnswerWith(f *codec.Reader, k, want kind, body []byte, decode func(*codec.Reader)) error {
 	if k != want {
 		return fmt.Errorf("%w: a response of kind %d instead of %d", errMalformed, k, want)
 	}
-	f := new(codec.NewReader(body))
+	*f = codec.NewReader(body)
 	failed := string(readText(f))
 	if decode != nil && (failed == "" || f.Len() > 0) {
 		decode(f)
