@@ -26,6 +26,8 @@ const (
 	textBytesMax        = 1 << 10                       // a node's id, an address, a name, an error
 	encodeBytesKept     = appendBytesMax + 1<<20        // an encode buffer that grew beyond it is not kept
 	receiveBufferBytes  = 64 << 10                      // read ahead of one connection
+	sharedBodyMax       = 1 << 10                       // of an AppendEntries that shares its memory with the next ones
+	sharedBodiesBytes   = 16 << 10                      // that memory
 	answersMax          = 128                           // requests of one connection that were taken and not answered
 	inboundMax          = 256                           // connections that others opened
 	idleProbeTimeout    = time.Millisecond              // for the end of an idle connection to be read

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -95,6 +96,7 @@ type wire struct {
 	conn    net.Conn
 	r       *bufio.Reader
 	in      []byte       // the body of the last message, unless it was a kindAppend
+	unused  []byte       // of the memory that the last small kindAppend lies in
 	written atomic.Int64 // bytes that the connection took
 	unacked func() int64 // of these, what the peer's machine has not confirmed
 }
@@ -136,13 +138,18 @@ func (w *wire) receive(limit int) (kind, []byte, error) {
 }
 
 func (w *wire) buffer(k kind, n int) []byte {
-	if k == kindAppend {
+	switch {
+	case k != kindAppend:
+		w.in = slices.Grow(w.in[:0], n)
+		return w.in[:n]
+	case n > sharedBodyMax:
 		return make([]byte, n)
+	case n > len(w.unused):
+		w.unused = make([]byte, sharedBodiesBytes)
 	}
-	if cap(w.in) < n {
-		w.in = make([]byte, n)
-	}
-	return w.in[:n]
+	body := w.unused[:n:n]
+	w.unused = w.unused[n:]
+	return body
 }
 
 // await waits until a message begins to arrive, or until the deadline, which it leaves set.
