@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+)
+
+var mallocsLine = regexp.MustCompile(`# Mallocs = (\d+)`)
+
+// mallocsDuring is how often each node allocates while f runs.
+func mallocsDuring(t *testing.T, nodes []*cluster.Node, f func()) []float64 {
+	counts := make([]float64, len(nodes))
+	add := func(sign float64) {
+		for i, n := range nodes {
+			r, err := testkit.Ask(n.Addr(), "GET", "/debug/pprof/heap?debug=1", nil)
+			testkit.Must(t, testkit.Succeeded(r, err))
+			count, err := strconv.ParseFloat(string(mallocsLine.FindSubmatch(r.Body)[1]), 64)
+			testkit.Must(t, err)
+			counts[i] += sign * count
+		}
+	}
+	add(-1)
+	f()
+	add(1)
+	return counts
+}
+
+// One allocation on the leader is ours, for the entry's bytes. The others are hashicorp/raft's. A pause after each
+// write has its commit announced in a message of its own. What heartbeats cost in the same time is taken off.
+func TestALoneWriteMakesLittleGarbage(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	c := cluster.Run(t, 3, proc.Options{
+		Args: []string{cluster.IgnorePriorities, "--slow-after=1m"}, Env: []string{"GODEBUG=memprofilerate=0"},
+	})
+	c.Produce("t", 0, []byte("x"))
+	for _, load := range []struct {
+		writes           int
+		pause            time.Duration
+		leader, follower float64
+	}{{500, 0, 55, 12}, {100, 12 * time.Millisecond, 60, 18}} {
+		testkit.Retry(t, func() (err error) {
+			leader := c.Leader()
+			nodes := []*cluster.Node{leader, c.Others(leader)[0]}
+			conn := leader.Process().Connect(t)
+			defer conn.Close()
+			var took time.Duration
+			busy := mallocsDuring(t, nodes, func() {
+				began := time.Now()
+				for range load.writes {
+					err = errors.Join(err,
+						testkit.Succeeded(conn.Do("POST", "/broker/topics/t/produce?partition=0", []byte("x"))))
+					time.Sleep(load.pause)
+				}
+				took = time.Since(began)
+			})
+			idle := mallocsDuring(t, nodes, func() { time.Sleep(took) })
+			for i, most := range []float64{load.leader, load.follower} {
+				each := (busy[i] - idle[i]) / float64(load.writes)
+				t.Logf("pauses of %v: %.1f allocations on %s", load.pause, each, nodes[i].ID)
+				if each > most {
+					err = errors.Join(err, fmt.Errorf("%.1f allocations for a write, want at most %v", each, most))
+				}
+			}
+			return err
+		})
+	}
+}
