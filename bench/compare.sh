@@ -6,6 +6,7 @@
 #   PARTS="tails tails3" bench/compare.sh OLD NEW     p99 and p99.9 at 5, 20 and 50 k/s, alone and beside queries
 #   PARTS="housekeeping housekeeping3" ROUNDS=2 DUR=5m bench/compare.sh OLD NEW    the tail of a server that lives
 #   PARTS=retention bench/compare.sh OLD NEW          the highest rate while segments are removed
+#   PARTS=costs3 ROUNDS=7 bench/compare.sh OLD NEW    CPU time, context switches and rates of three nodes ÷ the floor
 #   WRK= bench/compare.sh OLD NEW                     with ayder-bench as the client instead of wrk
 #
 # The variables of bench/run.sh apply. To compare settings, name a script that sets them and ends in `exec ayder "$@"`.
@@ -18,7 +19,7 @@ for build; do
 	COMPARE="$COMPARE $AYDER"
 done
 cd "$(dirname "$0")/.."
-export AYDER COMPARE PEERS= PARTS="${PARTS:-compare compare3}" OUT="${OUT:-bench/out/compare}"
+export AYDER COMPARE PEERS=floor PARTS="${PARTS:-compare compare3}" OUT="${OUT:-bench/out/compare}"
 export ROUNDS="${ROUNDS:-5}" DUR="${DUR:-2s}" PAUSE="${PAUSE:-0s}"
 rm -f "$OUT/report.md" "$OUT/run.json"
 status=0

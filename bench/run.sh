@@ -15,7 +15,7 @@
 #             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
 #             of these), and beside Kafka: batches
 #             other tools: scale neighbours queues push links backlog appends readers streams clients library atomic
-#             only if named: clients3 retention
+#             only if named: clients3 retention costs3
 #             the same, and with a DUR of some minutes: housekeeping housekeeping3
 #   EXTRAS    if set, adds evio, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)

@@ -72,6 +72,16 @@ func DiskBytes(pid int) (read, written int64) {
 	return parseField(text, "read_bytes:"), parseField(text, "write_bytes:")
 }
 
+// Switches adds up how often the living threads have left a core, of their own accord or not.
+func Switches(pid int) (sum int64) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	for _, file := range files {
+		text, _ := os.ReadFile(file) // the thread may have ended since
+		sum += parseField(text, "voluntary_ctxt_switches:") + parseField(text, "nonvoluntary_ctxt_switches:")
+	}
+	return sum
+}
+
 // parseKiB finds "NAME: n kB" and returns bytes, 0 if it is not there.
 func parseKiB(text []byte, name string) int64 { return parseField(text, name) << 10 }
 

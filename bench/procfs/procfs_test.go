@@ -54,6 +54,11 @@ func TestOfThisProcess(t *testing.T) {
 	if err != nil || rss <= 0 || peak < rss {
 		t.Errorf("memory %d, peak %d, %v", rss, peak, err)
 	}
+	before := Switches(os.Getpid())
+	time.Sleep(time.Millisecond)
+	if after := Switches(os.Getpid()); after <= before {
+		t.Errorf("%d context switches before a sleep, %d after it", before, after)
+	}
 }
 
 func TestOfNoProcess(t *testing.T) {

@@ -26,7 +26,7 @@ func Begin(pids ...int) (*Watch, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := result.Server{CPU: cpu}
+		s := result.Server{CPU: cpu, Switches: Switches(pid)}
 		s.ReadBytes, s.WrittenBytes = DiskBytes(pid)
 		w.servers = append(w.servers, s)
 	}
@@ -66,6 +66,7 @@ func server(pid int, before result.Server, requests int64) (*result.Server, erro
 	read, written := DiskBytes(pid)
 	return &result.Server{
 		PID: pid, CPU: used(before.CPU, now, requests), RSSBytes: rss, RSSPeak: peak,
+		Switches:  Switches(pid) - before.Switches,
 		ReadBytes: read - before.ReadBytes, WrittenBytes: written - before.WrittenBytes,
 	}, nil
 }

@@ -73,6 +73,7 @@ type Server struct {
 	CPU      CPU   `json:"cpu"`
 	RSSBytes int64 `json:"rss_bytes"` // resident at the end of the run
 	RSSPeak  int64 `json:"rss_peak_bytes"`
+	Switches int64 `json:"context_switches,omitempty"` // of its threads
 
 	// What it has moved to and from disks during the measured interval.
 	WrittenBytes int64 `json:"written_bytes,omitempty"`

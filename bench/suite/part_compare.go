@@ -47,6 +47,7 @@ func comparisons() []part {
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
 		{collector.part, "Tail latency while collecting garbage", collectorAbout, runCollector, collector.reportTails},
+		{costs.part, "What a write on three nodes costs", costsAbout, runCosts, reportCosts},
 	}, slices.Concat(limitParts(), housekeepingParts())...)
 }
 

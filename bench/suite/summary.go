@@ -24,6 +24,7 @@ type summary struct {
 	followerCPU  float64 // of a follower on average; 0: there is none
 	clientCPU    float64
 	rssMiB       float64
+	switches     float64 // of all nodes' threads, for a request
 }
 
 // totalCPU is that of all nodes together.
@@ -53,6 +54,7 @@ func (l *lab) find(partName, server, load string) summary {
 		s.serverCPU = middle(list, func(r *result.Result) float64 { return r.Server.CPU.PerMillionS })
 		s.written = middle(list, func(r *result.Result) float64 { return perByte(r.Server.WrittenBytes, r) })
 		s.read = middle(list, func(r *result.Result) float64 { return perByte(r.Server.ReadBytes, r) })
+		s.switches = middle(list, switchesPerRequest)
 		s.followerCPU = middle(list, followerCPU)
 		s.rssMiB = middle(list, func(r *result.Result) float64 { return float64(r.Server.RSSBytes) / (1 << 20) })
 	}
