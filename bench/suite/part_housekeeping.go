@@ -19,7 +19,8 @@ const housekeepingAbout = "Synced messages of 4 KiB by the clock, 1,000 a second
 	"under 10,000 keys. The server that only *appends* does nothing else. The *busy* one keeps 32 MiB of two of the " +
 	"partitions, compacts the second topic, compresses after 20 s, has a continuous backup on the same disk, " +
 	"remembers a million idempotency keys and gets a new one with each measured write, and is scraped every 15 s. " +
-	"Each turn is on fresh data. Ratios are to the last build when it only appends."
+	"Each turn is on fresh data. The last build's busy turn is three times as long as the others, which it is held " +
+	"against. Ratios are to the last build when it only appends."
 
 const (
 	housekeepingKeys    = 1_000_000
@@ -129,6 +130,10 @@ func (c comparison) produceSteadily(l *lab, server, load string, round int) erro
 	keyed := fmt.Sprint("-size 4096 -topic state -spread keys -keys 10000 -rate ", rate/4)
 	if load == busy {
 		measured += " -idempotent"
+	}
+	if load != busy || server != l.current()+c.suffix {
+		brief := fmt.Sprint(" -d ", l.duration/3)
+		measured, keyed = measured+brief, keyed+brief
 	}
 	if err := l.awaitIdleFiles(l.dirs[server]); err != nil {
 		return err
