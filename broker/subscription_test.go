@@ -52,3 +52,28 @@ func TestGrowthIsNoticedInStepsWhileFeedsAreDropped(t *testing.T) {
 		}
 	})
 }
+
+// A follower asks for each commit at once only for those who wait for it.
+func TestWhoCountsAsAWaitingReader(t *testing.T) {
+	f := newFixture(t, 1)
+	stream := f.create("t", 1).Partition(0).Stream()
+	f.on(Catalogue, func(l *Loop) {
+		b := l.broker
+		for _, c := range []struct {
+			what  string
+			do    func()
+			waits bool
+		}{
+			{"a read of what is there", func() { b.HasApplied(0) }, false},
+			{"a read of its own write", func() { b.HasApplied(1) }, true},
+			{"a subscription", func() { l.Subscribe(new(Subscription), stream, func() {}) }, true},
+			{"one that lasts", func() { l.notifier.watchTopics(l.net.Now()) }, true},
+		} {
+			b.readersUntil.Store(0)
+			c.do()
+			if b.ReadersWait() != c.waits {
+				t.Errorf("%s: readers wait: %v", c.what, !c.waits)
+			}
+		}
+	})
+}

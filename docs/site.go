@@ -85,6 +85,7 @@ func table() []section {
 			guide("files", "Importing files"),
 			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
+			guide("machines", "Choosing a machine"),
 			guide("latency", "Slow requests"),
 			guide("problems", "Finding what is wrong"),
 			guide("console", "Console"),

@@ -14,6 +14,7 @@ const (
 	MinorKafka               // producers' sequences, null values, and the Kafka address in the hello
 	MinorQueues              // queue groups and delayed messages
 	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts; erasing
+	MinorReaders             // that no reader waits, in answers to AppendEntries
 	minorEnd
 )
 

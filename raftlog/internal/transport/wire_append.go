@@ -183,7 +183,7 @@ func decodeEntry(f *codec.Reader, l *raft.Log) {
 const (
 	flagSuccess        = 1 << 0
 	flagNoRetryBackoff = 1 << 1
-	flagNoReaders      = 1 << 2 // nobody there waits for commits. Older versions never set it, and ignore it
+	flagNoReaders      = 1 << 2 // nobody there waits for commits. Versions before 1.9 neither set nor read it
 )
 
 func encodeAppended(b []byte, r *raft.AppendEntriesResponse) []byte {
