@@ -12,7 +12,7 @@ import (
 // A pipeline is a connection on which several AppendEntries are under way: raft's replication goroutine sends, a
 // goroutine of the pipeline receives the answers, in order, and gives them to raft's decoder.
 //
-//	AppendEntries ──► sent (InFlight-1 places) ──► receive ──► done (InFlight places) ──► raft's decoder
+//	AppendEntries ──► sent (InFlight places) ──► receive ──► done (InFlight places) ──► raft's decoder
 //
 // In hashicorp's own pipeline (raft issue 612) raft's decoder leaves after the first refusal, the receiving goroutine
 // blocks on done, which nobody reads any more, and the sender blocks on sent: the peer is never replicated to again.
@@ -23,6 +23,7 @@ type pipeline struct {
 	t      *Transport
 	id     raft.ServerID
 	c      *outbound
+	places chan struct{} // has a token for each call that is in sent or with the receiver
 	sent   chan appendCall
 	done   chan raft.AppendFuture
 	broken chan struct{} // closed when there will be no more answers
@@ -62,7 +63,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		}
 	}
 	p := &pipeline{
-		t: t, id: id, c: c, sent: make(chan appendCall, t.o.InFlight-1),
+		t: t, id: id, c: c, places: make(chan struct{}, t.o.InFlight), sent: make(chan appendCall, t.o.InFlight),
 		done: make(chan raft.AppendFuture, t.o.InFlight), given: make([]appendCall, t.o.InFlight+2),
 		broken: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -135,7 +136,8 @@ func (p *pipeline) AppendEntries(
 // send sends args with that commit index, and leaves call to the receiver.
 func (p *pipeline) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
 	select {
-	case p.sent <- call:
+	case p.places <- struct{}{}:
+		p.sent <- call
 	case <-p.broken:
 		return raft.ErrPipelineShutdown
 	}
@@ -189,6 +191,7 @@ func (p *pipeline) receive() {
 		if !p.pass(call) {
 			return
 		}
+		<-p.places
 	}
 }
 

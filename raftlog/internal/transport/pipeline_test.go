@@ -150,12 +150,14 @@ func TestPipelineWaitsForTheDisk(t *testing.T) {
 	})
 }
 
-// TestPipelineIsBounded: no more than InFlight are under way.
+// TestPipelineIsBounded: no more than InFlight are under way, and no fewer, also after a pause. A request that has to
+// wait for a place is late by a round trip.
 func TestPipelineIsBounded(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
 		b.raft(agree)
 		p := a.pipe()
+		synctest.Wait() // the receiver has found nothing to wait for
 		sent := 0
 		ended := later(func() {
 			for i := uint64(1); i <= 10; i++ {
@@ -169,7 +171,7 @@ func TestPipelineIsBounded(t *testing.T) {
 			}
 		})
 		time.Sleep(100 * travel)
-		if ended() || sent < inFlightDefault-1 || sent > inFlightDefault { // the receiver may not have taken one yet
+		if ended() || sent != inFlightDefault {
 			t.Errorf("%d requests were sent", sent)
 		}
 		b.disk.holds(1)
