@@ -33,8 +33,9 @@ func mallocsDuring(t *testing.T, nodes []*cluster.Node, f func()) []float64 {
 	return counts
 }
 
-// One allocation on the leader is ours, for the entry's bytes. The others are hashicorp/raft's. A pause after each
-// write has its commit announced in a message of its own. What heartbeats cost in the same time is taken off.
+// One allocation on the leader is ours, for the entry's bytes. The others are hashicorp/raft's. After a pause, a
+// commit is announced in a message of its own. A slow disk makes such pauses too, so the limits follow the share of
+// writes that had one. What heartbeats cost in the same time is taken off.
 func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -42,32 +43,38 @@ func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 		Args: []string{cluster.IgnorePriorities, "--slow-after=1m"}, Env: []string{"GODEBUG=memprofilerate=0"},
 	})
 	c.Produce("t", 0, []byte("x"))
+	const announcedAfter = 4 * time.Millisecond // a little less than the leader waits, as the client sees it
 	for _, load := range []struct {
-		writes           int
-		pause            time.Duration
-		leader, follower float64
-	}{{500, 0, 55, 12}, {100, 12 * time.Millisecond, 60, 18}} {
+		writes int
+		pause  time.Duration
+	}{{500, 0}, {100, 12 * time.Millisecond}} {
 		testkit.Retry(t, func() (err error) {
 			leader := c.Leader()
 			nodes := []*cluster.Node{leader, c.Others(leader)[0]}
 			conn := leader.Process().Connect(t)
 			defer conn.Close()
 			var took time.Duration
+			announced := 0
 			busy := mallocsDuring(t, nodes, func() {
 				began := time.Now()
 				for range load.writes {
+					sent := time.Now()
 					err = errors.Join(err,
 						testkit.Succeeded(conn.Do("POST", "/broker/topics/t/produce?partition=0", []byte("x"))))
 					time.Sleep(load.pause)
+					if time.Since(sent) >= announcedAfter {
+						announced++
+					}
 				}
 				took = time.Since(began)
 			})
 			idle := mallocsDuring(t, nodes, func() { time.Sleep(took) })
-			for i, most := range []float64{load.leader, load.follower} {
+			share := float64(announced) / float64(load.writes)
+			for i, most := range []float64{55 + 5*share, 12 + 6*share} {
 				each := (busy[i] - idle[i]) / float64(load.writes)
 				t.Logf("pauses of %v: %.1f allocations on %s", load.pause, each, nodes[i].ID)
 				if each > most {
-					err = errors.Join(err, fmt.Errorf("%.1f allocations for a write, want at most %v", each, most))
+					err = errors.Join(err, fmt.Errorf("%.1f allocations for a write, want at most %.1f", each, most))
 				}
 			}
 			return err
