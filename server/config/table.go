@@ -298,7 +298,8 @@ func cluster(c *Config) []setting {
 		},
 		{
 			"raft-commit-timeout-ms", "AYDER_RAFT_COMMIT_TIMEOUT_MS", formatDuration(d.CommitTimeout),
-			duration(&c.RaftCommitTimeout, millisecond, hour), "maximum delay before idle followers learn of a commit",
+			duration(&c.RaftCommitTimeout, millisecond, hour),
+			"idle followers learn of a commit within about three times this",
 		},
 		{
 			"raft-priority-hold-ms", "AYDER_RAFT_PRIORITY_HOLD_MS", formatDuration(d.PriorityHold),
