@@ -156,6 +156,7 @@ func (l *simLife) start() error {
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m), EntriesInFlight: 2,
 		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
+		ReadersWait:  func() bool { return (uint64(time.Now().Unix())+s.seed)%3 == 0 }, // readers come and go
 		CheckpointAt: l.checkpointSealed,
 		Restart:      l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
