@@ -27,7 +27,7 @@ type Options struct {
 	WaitDurable  func(index uint64) bool
 	ParallelSync bool // R2
 	// Write is called after each request with entries, and begins the write of those that raft has stored. With wait,
-	// it may make that write itself. May be nil.
+	// it may make that write itself, and blocks as long as the disk does. May be nil.
 	Write func(wait bool)
 	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It
 	// is not called before a peer has answered this node's first AppendEntries, except by the methods of Matches.

@@ -244,6 +244,9 @@ func (p *pipeline) pass(call appendCall) bool {
 	if len(entries) == 0 {
 		return p.give(p.withheld) && p.give(call)
 	}
+	for _, l := range entries { // raft needs only their indexes now, and the call is kept for a while
+		l.Data = nil
+	}
 	if call.start.Sub(p.givenAt) < withholdMax && lastIndex(entries) <= p.t.committed() {
 		p.withheld = call
 		return true

@@ -65,6 +65,9 @@ func TestPipeline(t *testing.T) {
 				f.Request().Entries[0].Index != i || f.Start().After(time.Now()) {
 				t.Fatalf("answer %d: %+v, %v", i, f.Response(), err)
 			}
+			if f.Request().Entries[0].Data != nil {
+				t.Errorf("answer %d keeps its entry's bytes in memory", i)
+			}
 			if a.match.MatchIndex("b") < i {
 				t.Errorf("match index %d after answer %d", a.match.MatchIndex("b"), i)
 			}

@@ -88,7 +88,7 @@ func (t *Transport) start(f func()) bool {
 }
 
 // Close ends every connection, call and goroutine, and waits for the goroutines. One that waits for the disk in
-// WaitDurable ends with that wait; if this takes long, Close returns an error and leaves it behind.
+// Write or WaitDurable ends with that wait; if this takes long, Close returns an error and leaves it behind.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	if t.closed {

@@ -374,7 +374,7 @@ func TestAllocations(t *testing.T) {
 			decodeAppend(new(codec.NewReader(body)), &a)
 		})
 	}
-	if one, many := decode(1), decode(EntriesPerMessageMax); one != many || many > 1 {
+	if one, many := decode(1), decode(EntriesPerMessageMax); one > 0 || many > 1 { // small messages share their memory
 		t.Errorf("%v allocations for an entry, %v for %d", one, many, EntriesPerMessageMax)
 	}
 	request := &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, EntriesPerMessageMax)}
