@@ -376,7 +376,7 @@ func operation(c *Config) []setting {
 		},
 		{
 			"gc-percent", "AYDER_GC_PERCENT", "400", number(&c.GCPercent, 10, 10_000),
-			"heap growth in percent that starts a garbage collection; if unset, a cluster lets a small heap grow more",
+			"heap growth in percent that starts a garbage collection; by default more in a cluster",
 		},
 		{
 			"memory-limit", "AYDER_MEMORY_LIMIT", "0", size(&c.MemoryLimit, 0, 1024*gib),

@@ -47,7 +47,7 @@ func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 	for _, load := range []struct {
 		writes int
 		pause  time.Duration
-	}{{500, 0}, {100, 12 * time.Millisecond}} {
+	}{{500, 0}, {200, 12 * time.Millisecond}} {
 		testkit.Retry(t, func() (err error) {
 			leader := c.Leader()
 			nodes := []*cluster.Node{leader, c.Others(leader)[0]}
