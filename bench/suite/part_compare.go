@@ -129,8 +129,17 @@ func (c comparison) runRates(l *lab) error {
 		for _, n := range produceConnections {
 			cells = append(cells, closedCell(server, l.compareClient(), n))
 		}
-		return l.measureWhenIdle(c.part, cells, round)
+		return c.measureAfterFirstWrite(l, cells, round)
 	})
+}
+
+// measureAfterFirstWrite is for cells of one fresh server. Its first write has the next segment prepared, which beside
+// a producer takes seconds, and would be most of a short measurement.
+func (c comparison) measureAfterFirstWrite(l *lab, cells []cell, round int) error {
+	if err := l.runUnmeasured(l.target(cells[0].server), "-c 1 -n 1"); err != nil {
+		return err
+	}
+	return l.measureWhenIdle(c.part, cells, round)
 }
 
 func (c comparison) reportRates(l *lab, b *strings.Builder) {

@@ -29,7 +29,7 @@ func runCosts(l *lab) error {
 				cells = append(cells, closedCell(server, l.compareClient(), n))
 			}
 			err = errors.Join(err, l.withFresh(server, func() error {
-				return l.measureWhenIdle(costs.part, cells, round)
+				return costs.measureAfterFirstWrite(l, cells, round)
 			}))
 		}
 		return err
