@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"ayder/backup/objstore"
 )
 
 // expire deletes what no restore to a time within Keep needs, and notices objects that somebody else has deleted.
@@ -46,7 +48,8 @@ func (w *Writer) deleteExpired(ctx context.Context) error {
 	}
 	kept, unseen := oldest.objects(), w.objects()
 	for _, folder := range []string{steps, blobs} {
-		err := w.a.store.List(ctx, folder, "", func(name string) error {
+		err := w.a.store.List(ctx, folder, "", func(e objstore.Entry) error {
+			name := e.Name
 			object := folder + "/" + name
 			delete(unseen, object)
 			if seq, ours := numberOf(name); ours && seq <= oldest.Seq && !kept[object] {

@@ -83,12 +83,12 @@ func (s *store) Get(_ context.Context, name string) (data []byte, err error) {
 	return data, err
 }
 
-func (s *store) List(_ context.Context, folder, after string, visit func(string) error) error {
+func (s *store) List(_ context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	var all []string
 	err := s.call("list", func() error { all = slices.Collect(maps.Keys(s.objects)); return nil })
 	for i := 0; i < len(all) && err == nil; i++ {
 		if name, ok := strings.CutPrefix(all[i], folder+"/"); ok && name > after {
-			err = visit(name)
+			err = visit(objstore.Entry{Name: name})
 		}
 	}
 	return err

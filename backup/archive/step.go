@@ -166,7 +166,8 @@ func (m marker) object() string {
 // listPoints lists the points, oldest first, and finds the newest step. The newest point may lack its marker, because
 // that is written second; the first step is always a point.
 func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64, err error) {
-	err = a.store.List(ctx, markers, "", func(name string) error {
+	err = a.store.List(ctx, markers, "", func(e objstore.Entry) error {
+		name := e.Name
 		var m marker
 		_, err := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s", &m.seq, &m.madeMs, &m.index, &m.log)
 		if err == nil && !strings.Contains(name, ".") {
@@ -178,7 +179,8 @@ func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64,
 		return nil, 0, err
 	}
 	slices.SortFunc(points, func(a, b marker) int { return cmp.Compare(a.seq, b.seq) })
-	err = a.store.List(ctx, steps, number(head), func(name string) error {
+	err = a.store.List(ctx, steps, number(head), func(e objstore.Entry) error {
+		name := e.Name
 		if seq, ok := numberOf(name); ok && len(name) == numberDigits {
 			head = max(head, seq)
 		}
@@ -201,7 +203,8 @@ func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s s
 // is a step, nothing shows that they were written with this key, so then each is read.
 func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
 	spare := map[string]uint64{}
-	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(name string) error {
+	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(e objstore.Entry) error {
+		name := e.Name
 		seq, ok := numberOf(name)
 		if ok && s.Seq == 0 {
 			_, err := a.get(ctx, blobs+"/"+name)

@@ -423,7 +423,7 @@ func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
 	return c.store.Get(ctx, name)
 }
 
-func (c countingStore) List(ctx context.Context, folder, after string, visit func(string) error) error {
+func (c countingStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	c.stats.Requests.Add(1)
 	return c.store.List(ctx, folder, after, visit)
 }

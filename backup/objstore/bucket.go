@@ -115,7 +115,7 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, err error) 
 	return data, b.explain(err)
 }
 
-func (b *bucket) List(ctx context.Context, folder, after string, visit func(string) error) error {
+func (b *bucket) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
 	o := minio.ListObjectsOptions{Prefix: b.key(folder) + "/", Recursive: true}
 	if after != "" {
 		o.StartAfter = o.Prefix + after
@@ -124,7 +124,7 @@ func (b *bucket) List(ctx context.Context, folder, after string, visit func(stri
 		if object.Err != nil {
 			return b.explain(object.Err)
 		}
-		if err := visit(strings.TrimPrefix(object.Key, o.Prefix)); err != nil {
+		if err := visit(Entry{Name: strings.TrimPrefix(object.Key, o.Prefix)}); err != nil {
 			return err
 		}
 	}

@@ -86,7 +86,7 @@ func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-func (d directory) List(ctx context.Context, folder, after string, visit func(string) error) error {
+func (d directory) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
 	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return d.explainMissing(nil)
@@ -98,7 +98,7 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(st
 		names, err := f.Readdirnames(namesAtOnce)
 		for i := 0; err == nil && i < len(names); i++ {
 			if names[i] > after {
-				err = visit(names[i])
+				err = visit(Entry{Name: names[i]})
 			}
 		}
 		if err = cmp.Or(err, ctx.Err()); err == io.EOF {

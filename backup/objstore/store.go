@@ -14,7 +14,17 @@ import (
 var (
 	ErrNotFound = errors.New("no such object")
 	ErrExists   = errors.New("the object exists already")
+	ErrArchived = errors.New("the object has been moved to a storage class that cannot be read")
+
+	// ErrUnavailable marks a failure that may pass by itself: no connection, no answer in time, or a request to wait.
+	ErrUnavailable = errors.New("the store is unavailable")
 )
+
+// Entry is an object in a listing.
+type Entry struct {
+	Name     string // without the folder
+	Archived bool   // Get would return ErrArchived
+}
 
 // Store holds objects with names like folder/name. Its methods block, may be called concurrently, and keep no slice. A
 // call that fails may still have had its effect.
@@ -23,9 +33,8 @@ type Store interface {
 	Put(ctx context.Context, name string, data []byte, once bool) error
 	// Get returns an object, or ErrNotFound.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List visits the names in a folder that sort after a name, which may be empty, in any order and without the
-	// folder.
-	List(ctx context.Context, folder, after string, visit func(name string) error) error
+	// List visits the objects in a folder that sort after a name, which may be empty, in any order.
+	List(ctx context.Context, folder, after string, visit func(Entry) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
 }

@@ -87,7 +87,10 @@ func keepsTheContract(t *testing.T, s Store) {
 	}
 	var names []string
 	for _, folder := range []string{"f", "none"} {
-		testkit.Must(t, s.List(ctx, folder, "1", func(name string) error { names = append(names, name); return nil }))
+		testkit.Must(t, s.List(ctx, folder, "1", func(e Entry) error {
+			names = append(names, e.Name)
+			return nil
+		}))
 	}
 	slices.Sort(names)
 	if !slices.Equal(names, []string{"2", "4"}) {

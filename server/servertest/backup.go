@@ -76,7 +76,7 @@ func (m *memStore) Get(_ context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-func (m *memStore) List(_ context.Context, folder, after string, visit func(string) error) error {
+func (m *memStore) List(_ context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	names, err := m.disk.List(path.Join(BackupDir, folder))
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (m *memStore) List(_ context.Context, folder, after string, visit func(stri
 		if name <= after {
 			continue
 		}
-		if err := visit(name); err != nil {
+		if err := visit(objstore.Entry{Name: name}); err != nil {
 			return err
 		}
 	}
