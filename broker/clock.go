@@ -28,6 +28,12 @@ type logClock struct {
 	saveNotes  func(*ClockNotes) error // may be nil
 	logger     *slog.Logger
 
+	alone bool // these two are set by start
+	began struct {
+		wallMs   uint64
+		steadyMs int64
+	}
+
 	ahead   atomic.Int64  // of the steady clock, in milliseconds. Only frames raise it, not a follower's wall clock
 	firstMs atomic.Uint64 // from which on this process has seen frames being written; 0: not yet
 	stamped atomic.Uint64 // the last time given to messages
@@ -42,6 +48,7 @@ type logClock struct {
 // the others may have gone on.
 func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 	wall, steady := c.read()
+	c.alone, c.began.wallMs, c.began.steadyMs = alone, wall, steady
 	c.saved = &notes
 	c.notes.Store(&notes)
 	c.ahead.Store(int64(lastMs) - steady)

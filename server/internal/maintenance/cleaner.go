@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,8 +32,8 @@ const (
 	cleanListBytes    = 32 << 20  // for the lists that are kept, and as much for a new one
 )
 
-// cleaner works in rounds, on a goroutine of its own or for Erase. Times in milliseconds are the wall's, and the others
-// those of Clock.Every.
+// cleaner works in rounds, on a goroutine of its own or for Erase. Times in milliseconds are stamps of clock.Ages, and
+// the others those of Clock.Every.
 type cleaner struct {
 	m *Maintainer
 
@@ -96,13 +97,12 @@ func newCleaner(m *Maintainer) *cleaner {
 	return c
 }
 
-func (c *cleaner) wallMs() uint64 { return uint64(max(c.m.Clock.Now().UnixMilli(), 0)) }
+func (c *cleaner) stampMs() uint64 { return c.m.broker.StampMs() }
 
-// since is how long ago a time was. If the clock has been set back to before it, it starts anew.
+// since is the age of a stamp. One that lies in the future starts anew.
 func (c *cleaner) since(ms *uint64) uint64 {
-	now := c.wallMs()
-	*ms = min(*ms, now)
-	return now - *ms
+	*ms = min(*ms, c.stampMs())
+	return c.m.broker.AgeMs(*ms)
 }
 
 func (c *cleaner) tick(now time.Time) {
@@ -179,7 +179,7 @@ func (c *cleaner) refreshPartitions() {
 			p := c.partitions[s]
 			if p == nil {
 				p = new(partitionState)
-				p.savedProgress = savedProgress{Stream: s, Tombstone: compact.None, ForcedMs: c.wallMs()}
+				p.savedProgress = savedProgress{Stream: s, Tombstone: compact.None, ForcedMs: c.stampMs()}
 				c.partitions[s] = p
 			}
 			if p.policy != t.Compaction() {
@@ -217,7 +217,7 @@ func (c *cleaner) plan(thorough bool) {
 			period = max(p.policy.TombstoneMs, 1)
 		}
 		// The periods are the same for all partitions, so that a segment is copied once for all of them.
-		overdue := period > 0 && mayForce && p.Forced < p.next && c.wallMs()/period != p.ForcedMs/period
+		overdue := period > 0 && mayForce && p.Forced < p.next && c.stampMs()/period != p.ForcedMs/period
 		ratio := p.policy.DirtyRatio
 		if thorough || c.now.Sub(p.written) >= quietAfter {
 			ratio /= quietRatioDivisor
@@ -251,7 +251,9 @@ func (c *cleaner) endOfCleanable(p *partitionState) (end uint64, err error) {
 	}
 	r := c.m.Log.NewReader()
 	defer r.Close()
-	youngMs := c.wallMs() - min(c.wallMs(), p.policy.MinLagMs)
+	youngMs := uint64(sort.Search(int(c.stampMs()), func(ms int) bool {
+		return c.m.broker.AgeMs(uint64(ms)) <= p.policy.MinLagMs
+	}))
 	_, err = r.ReadSince(p.Stream, 0, end, youngMs, func(sec record.Section) bool {
 		if sec.FrameMs >= youngMs {
 			end = min(end, sec.Base)
@@ -292,7 +294,7 @@ func (c *cleaner) cleanDue() (err error) {
 		if p.force && failure != nil {
 			p.notBefore = c.now.Add(cleanRetryDelay)
 		} else if p.force {
-			p.Forced, p.ForcedMs, p.blockedBytes = p.Scanned, c.wallMs(), 0
+			p.Forced, p.ForcedMs, p.blockedBytes = p.Scanned, c.stampMs(), 0
 		}
 	}
 	return cmp.Or(failure, err)
@@ -317,7 +319,7 @@ func (c *cleaner) scan(partitions []*partitionState) []scanResult {
 		ranges[i] = compact.Range{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
 		scans[i] = scanResult{
 			Result: compact.Result{Err: err}, Range: ranges[i],
-			missing: u.Next - u.Messages, atMs: c.wallMs(), refills: log.Stats().Refilled.Load(),
+			missing: u.Next - u.Messages, atMs: c.stampMs(), refills: log.Stats().Refilled.Load(),
 		}
 	}
 	results := c.read(ranges...)

@@ -68,6 +68,7 @@ type Cluster interface {
 
 // Broker is the part of broker.Broker that maintenance calls, from several goroutines at once. It needs the loops.
 type Broker interface {
+	clock.Ages
 	LiveSnapshots(done func([]engine.LiveSnapshot))
 	Retained() (broker.Retained, error)
 	Purge() (index uint64, err error)

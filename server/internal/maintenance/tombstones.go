@@ -159,7 +159,7 @@ func (c *cleaner) advanceCleared() {
 func (c *cleaner) recordCleared(offsets []raftlog.StreamOffset) {
 	for _, at := range offsets {
 		if p := c.partitions[at.Stream]; p != nil && at.Offset > p.Tombstone {
-			p.Cleared, p.ClearedMs = at.Offset, c.wallMs()
+			p.Cleared, p.ClearedMs = at.Offset, c.stampMs()
 		}
 	}
 }
