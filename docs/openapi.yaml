@@ -2482,9 +2482,9 @@ paths:
                         kind:
                           type: string
                           description: >-
-                            no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup, lagging,
-                            disk_low, memory_full, certificate, clock, runner, pipeline, mixed_versions or unchecked. Later
-                            versions may add some.
+                            no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
+                            backup_upkeep, lagging, disk_low, memory_full, certificate, clock, runner, pipeline, mixed_versions or
+                            unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, certificate or cluster'}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,12 +16,15 @@ import (
 	"ayder/aof/repair"
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
 )
 
-// restoreProgress is the time between two lines in the log during a restore.
-const restoreProgress = 5 * time.Second
+const (
+	restoreProgress = 5 * time.Second  // between two lines in the log during a restore
+	ownerCheckMax   = 10 * time.Second // for which a start waits to hear whether its only copy is still its own
+)
 
 // openArchive returns the place of the continuous backup, or nil, and restores from it if the settings ask for that.
 func openArchive(o *Options) (*archive.Archive, error) {
@@ -58,19 +62,44 @@ func openArchive(o *Options) (*archive.Archive, error) {
 }
 
 // startArchiving begins the continuous backup. An unreachable destination must not keep the server from starting.
-func (st *store) startArchiving(a *archive.Archive) {
+//
+// With --restore-if-empty the backup is the only copy that counts. If another server has taken it over, this one must
+// acknowledge nothing more. If that is known at once, it must not start, and close says why. Later, abort is called.
+func (st *store) startArchiving(a *archive.Archive, ages clock.Ages, abort func()) (mayStart bool) {
 	c := &st.o.Config
 	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
 	st.archive = a.Through(st.backupFiles).NewWriter(archived{st}, archive.Options{
-		Every: c.Backup.Every, Keep: c.Backup.Keep, Origin: string(origin), Replica: st.cluster != nil,
-		Now: st.o.Clock.Now, Logger: st.o.Logger,
+		Every: c.Backup.Every, Keep: c.Backup.Keep, Reread: c.Backup.Reread, Origin: string(origin),
+		Replica: st.cluster != nil, Now: st.o.Clock.Now, Ages: ages, Logger: st.o.Logger,
 	})
+	if c.Backup.RestoreIfEmpty {
+		ctx, cancel := context.WithTimeout(st.lifetime, ownerCheckMax)
+		defer cancel()
+		st.archive.CheckOwner(ctx)
+	}
+	if st.displaced() {
+		return false
+	}
+	abort = sync.OnceFunc(abort)
+	round := func(time.Time) {
+		if st.archiveRound(); st.displaced() {
+			abort()
+		}
+	}
 	st.tasks.Go(func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with its policy
 		background()
-		st.archiveRound()
-		st.o.Clock.Every(st.lifetime, c.Backup.Every, func(time.Time) { st.archiveRound() })
+		round(time.Time{})
+		st.o.Clock.Every(st.lifetime, c.Backup.Every, round)
 	})
+	return true
+}
+
+var errDisplaced = errors.New("restore-if-empty: no write of this server would be saved, so it takes none; " +
+	"start it with an empty data directory, or with an empty destination in --backup-to")
+
+func (st *store) displaced() bool {
+	return st.o.Config.Backup.RestoreIfEmpty && st.archive.Stats.Stopped()
 }
 
 // backupFiles is the file system for a backup in a directory. Only on the log's own disk does it share the log's
@@ -93,11 +122,24 @@ func (st *store) archiveRound() {
 	st.archive.Round(st.lifetime)
 }
 
-// flushArchive uploads the last writes at a clean stop.
-func (st *store) flushArchive() {
-	if st.archive != nil && st.stopping.Load() {
-		_ = within(st.o.Config.ShutdownTimeout, func(ctx context.Context) error { st.archive.Flush(ctx); return nil })
+// flushArchive uploads the last writes at a clean stop. What stays unsaved is an error only if the backup is the only
+// copy. Otherwise the next start uploads it.
+func (st *store) flushArchive() error {
+	if st.archive == nil || !(st.stopping.Load() || st.displaced()) {
+		return nil
 	}
+	c := &st.o.Config
+	err := within(c.ShutdownTimeout, func(ctx context.Context) error {
+		return st.archive.Flush(ctx, c.Backup.RestoreIfEmpty)
+	})
+	switch {
+	case st.displaced():
+		return errors.Join(err, errDisplaced)
+	case err != nil && !c.Backup.RestoreIfEmpty:
+		st.o.Logger.Error("cannot back up the last writes", "error", err)
+		return nil
+	}
+	return err
 }
 
 // archiveMetrics is nil without a continuous backup.
@@ -119,7 +161,12 @@ func (a archived) Committed() uint64 { return a.Synced() }
 
 func (a archived) Contents() (*aof.Contents, error) { return a.contents() }
 
+func (a archived) Damaged() []uint64 { return a.log.Damaged() }
+
 func (a archived) Sound(p *aof.Piece) bool {
+	if !p.IsCheckpoint() {
+		return a.log.Verify(p.First) == nil
+	}
 	path := filepath.Join(a.o.Config.DataDir, p.Name)
 	return repair.VerifyCheckpoint(a.log.Background(slow.Backup), path, p.Last) == nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/api/proxy"
+	"ayder/backup/archive"
 	"ayder/internal/health"
 )
 
@@ -48,6 +49,32 @@ func (s *Server) problems(l *health.List, details bool) {
 	if p, is := s.store.backupProblem(details); is {
 		l.Add(p)
 	}
+	s.store.backupWarnings(l, details)
+}
+
+var backupAdvice = [...]string{
+	archive.WarnHistory: "ayder check lists the times that can be restored; remove any lifecycle rule from the bucket",
+	archive.WarnAudit:   "let the server list, read and delete in its destination; it tries again by itself",
+	archive.WarnNoPoint: "repair the log; until then restores get slower, and what the log has deleted does not expire",
+}
+
+func (st *store) backupWarnings(l *health.List, details bool) {
+	for kind := 0; st.archive != nil && kind < len(backupAdvice); kind++ {
+		if reason := st.archive.Stats.Warnings[kind].Load(); reason != nil {
+			l.Add(health.Problem{
+				Kind: health.BackupUpkeep, Advice: backupAdvice[kind],
+				Reason: "the backup needs attention" + backupReason(*reason, details),
+			})
+		}
+	}
+}
+
+// backupReason is for operators alone, because it may name the destination.
+func backupReason(reason string, details bool) string {
+	if details {
+		return ": " + reason
+	}
+	return "; a token without a prefix sees why"
 }
 
 func (st *store) backupProblem(details bool) (p health.Problem, is bool) {
@@ -70,11 +97,7 @@ func (st *store) backupProblem(details bool) (p health.Problem, is bool) {
 	default:
 		return p, false
 	}
-	if details { // the error may name the destination
-		p.Reason += ": " + failure.Reason
-	} else {
-		p.Reason += "; a token without a prefix sees why"
-	}
+	p.Reason += backupReason(failure.Reason, details)
 	return p, true
 }
 

@@ -96,10 +96,10 @@ func Open(o Options) (*Server, error) {
 		s.secrets.nodes = cl.tls
 	}
 	s.secrets.warnOfExpiry()
-	s.store.startBackground(s.broker)
-	if place != nil {
-		s.store.startArchiving(place)
+	if place != nil && !s.store.startArchiving(place, s.broker, s.Abort) {
+		return nil, errors.Join(s.listener.Shutdown(context.Background()), s.store.close())
 	}
+	s.store.startBackground(s.broker)
 	return s, nil
 }
 
@@ -151,8 +151,8 @@ func (s *Server) Stop() {
 	}
 }
 
-// Abort is Stop without any courtesy, for a test that kills the node. It cuts all clients off and returns as soon as
-// none can be answered any more. Serve returns later, once the writes in flight have ended.
+// Abort is Stop without any courtesy, for a node that must acknowledge nothing more. It cuts all clients off and returns
+// as soon as none can be answered. Serve returns later, once the writes in flight have ended.
 func (s *Server) Abort() {
 	if !s.aborting.TryLock() {
 		return // the loops have ended, and Serve is closing the log

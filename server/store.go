@@ -271,7 +271,7 @@ func (st *store) close() error {
 	st.end()
 	st.maintenance.Stop()
 	st.tasks.Wait()
-	st.flushArchive()
+	unsaved := st.flushArchive()
 	st.maintenance.AwaitErase()
 	st.lastCheckpoint()
 	err := st.log.Close()
@@ -280,5 +280,5 @@ func (st *store) close() error {
 			go pool.Close() // it waits for its writes, which never end if the disk hangs
 		}
 	}
-	return err
+	return errors.Join(unsaved, err)
 }

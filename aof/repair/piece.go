@@ -102,6 +102,15 @@ func VerifyCheckpoint(fsys aof.FS, path string, index uint64) error {
 	return nil
 }
 
+// FramesOf is how many frames a piece must have, given its first bytes. sound is false if its header is damaged.
+func FramesOf(p *aof.Piece, b []byte) (frames uint64, sound bool) {
+	h, err := format.DecodeSegmentHeader(b[:min(len(b), aof.BlockBytes)])
+	if h.Rewritten() {
+		return h.Extent.Frames, err == nil
+	}
+	return p.Last + 1 - p.First, err == nil
+}
+
 // WholeFrames visits the good frames in b, which a copy of the segment with this id has at pos, and returns the number
 // of bytes up to the end of the last. pos is 0, or the end of a frame.
 func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n int) {

@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/crypto/chacha20poly1305"
@@ -37,12 +38,32 @@ const (
 	transfersMax   = 4         // requests at the same time
 	objectBytesMax = 1 << 30   // after decompression
 	keyBytesMin    = 32
+
+	roundsPerLook           = 10        // while there are new frames
+	idleLookInterval        = time.Hour // otherwise
+	auditRetriesPerInterval = 24        // after an audit has failed, and while uploads may be failing for lack of room
+	garbageMax              = 20_000    // names that an audit keeps in memory; it lists again for more
+	rereadsPerRound         = 16
+	remainsTried            = 8 // steps from the end of a broken archive, to find one that can be read
+	probeTriesMax           = 8
+	sameTimeMs              = 10_000 // by which the wall's time and the log's may differ and still count as one
+
+	flushPauseMin, flushPauseMax = 100 * time.Millisecond, time.Second
 )
 
 // ErrEmpty means that nothing was backed up there yet.
 var ErrEmpty = errors.New("holds no backup")
 
-var errDamaged = errors.New("the backup is damaged")
+var (
+	errDamaged = errors.New("the backup is damaged")
+	errKey     = fmt.Errorf("--backup-key-file holds the wrong key, or %w", errDamaged)
+)
+
+// unreadable tells bytes that are gone or wrong, in the store or in the log, from a request that has failed.
+func unreadable(err error) bool {
+	return errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) ||
+		errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived)
+}
 
 // An object begins with magic, the version, and whether it is encrypted.
 const (
@@ -124,6 +145,19 @@ func (a *Archive) get(ctx context.Context, name string) ([]byte, error) {
 	return b, nil
 }
 
+// verify reads an object of a known state again. sum is that of the object, or of the chunk in it. Whatever is wrong
+// with its header is damage, since it was written with this key.
+func (a *Archive) verify(ctx context.Context, name, sum string) error {
+	b, err := a.store.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	if b, err = a.unseal(name, b); err != nil || (sumOf(b) != sum && sumOf(afterFirstLine(b)) != sum) {
+		return fmt.Errorf("%w: %s has changed", errDamaged, name)
+	}
+	return nil
+}
+
 func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
 	if len(b) <= headerBytes || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: the object has no header", errDamaged)
@@ -143,7 +177,7 @@ func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
 			return nil, fmt.Errorf("%w: the object is too short", errDamaged)
 		}
 		if body, err = a.key.Open(nil, body[:n], body[n:], []byte(name)); err != nil {
-			return nil, fmt.Errorf("--backup-key-file holds the wrong key, or %w", errDamaged)
+			return nil, errKey
 		}
 	}
 	if plain, err = decoder().DecodeAll(body, nil); err != nil {

@@ -33,17 +33,20 @@ func TestRequestsFollowTheWrites(t *testing.T) {
 	r.write(100)
 	r.round()
 	clear(r.store.calls)
-	for range 50 {
-		r.pass(24 * time.Hour)
-		r.round()
+	began, before := r.server.Now(), r.w.Stats.Requests.Load()
+	for range 10 * 60 {
+		r.pass(keep / 8 / 60)
+		r.w.Round(t.Context())
 	}
-	if len(r.store.calls) > 0 || r.server.Now().UnixMilli()-r.w.Stats.FreshMs.Load() > time.Hour.Milliseconds() {
+	// Ten intervals, each with a look and an audit, and the two objects are read again once or twice.
+	if n := r.w.Stats.Requests.Load() - before; n > 10*7+4 || r.store.calls["put"] > 0 || r.w.Stats.Failing() ||
+		r.w.Stats.FreshMs.Load() < began.Add(keep).UnixMilli() {
 		t.Errorf("idle: %v, fresh at %d", r.store.calls, r.w.Stats.FreshMs.Load())
 	}
 	r.write(100)
 	r.round()
 	clear(r.store.calls)
-	before := r.w.Stats.Bytes.Load()
+	before = r.w.Stats.Bytes.Load()
 	for range 20 {
 		r.write(100)
 		r.round()
@@ -183,24 +186,6 @@ func TestAPointFromAWrongClockDoesNotEndExpiry(t *testing.T) {
 		t.Error("erased data is still there")
 	}
 	r.mustRestore(r.store, r.index())
-}
-
-func TestDeletedObjectsAreUploadedAgain(t *testing.T) {
-	t.Parallel()
-	for _, prefix := range []string{"blobs/", "steps/", ""} {
-		r := newRig(t)
-		r.write(100)
-		r.round()
-		maps.DeleteFunc(r.store.objects, func(name string, _ []byte) bool { return strings.HasPrefix(name, prefix) })
-		r.write(100)
-		r.pass(keep / 8)
-		r.round()
-		r.round()
-		r.mustRestore(r.store, r.index())
-		if !strings.Contains(r.said.String(), "lifecycle rule") {
-			t.Errorf("%q: %s", prefix, &r.said)
-		}
-	}
 }
 
 // clone is a second machine with a copy of the disk, and the same settings.

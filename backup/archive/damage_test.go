@@ -9,6 +9,7 @@ import (
 	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -138,4 +139,92 @@ func TestAFrameLargerThanAChunk(t *testing.T) {
 	if _, got, err := r.restore(r.store, backup.Target{}); err != nil || got.Messages != 2 {
 		t.Errorf("%+v, %v", got, err)
 	}
+}
+
+// The backup has the messages from before the rewrite, and the new file rots.
+func TestAPointDoesNotReplaceASoundCopy(t *testing.T) {
+	t.Parallel()
+	for _, needed := range []bool{false, true} {
+		r := newRig(t)
+		r.write(100)
+		r.c.MustProduce(t, "junk", 0, []byte("junk"))
+		r.round()
+		saved := r.index()
+		r.rot()
+		r.c.MustDo(t, "DELETE", "/broker/topics/junk", "")
+		if !needed { // otherwise the frame of the deletion is rewritten before its upload
+			r.round()
+		}
+		r.c.MustDo(t, "POST", "/admin/erase", "")
+		for range 2 {
+			r.pass(2 * keep)
+			r.w.Round(t.Context())
+			said := strings.Contains(r.said.String(), "keeps its sound copy")
+			if !said || r.w.Stats.Failing() != needed || r.warning(archive.WarnNoPoint) == needed {
+				t.Fatalf("needed %t:\n%s", needed, &r.said)
+			}
+			r.mustRestore(r.store, saved)
+		}
+		r.reading = nil
+		r.round()
+		if r.mustRestore(r.store, r.index()); r.warning(archive.WarnNoPoint) {
+			t.Error("the warning stays")
+		}
+	}
+}
+
+// Another node has the frames, so the backup waits for the refill.
+func TestAReplicaUploadsNoDamage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.replica = true
+	r.restart()
+	r.write(100)
+	r.round()
+	r.write(100)
+	r.rot()
+	r.refused("keeps its sound copy")
+	r.reading = nil
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
+
+// No checksum of a frame covers the header, nor a frame that has become zeros.
+func TestDamageBetweenFramesIsFound(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	size := func() int {
+		c, err := archivetest.Log{Client: r.c}.Contents()
+		testkit.Must(t, err)
+		return int(c.Pieces[0].Size)
+	}
+	r.write(256)
+	before := size()
+	r.write(256)
+	overhead := size() - before - 256
+	r.write(2*aof.BlockBytes - size() - overhead)
+	r.write(aof.BlockBytes - overhead) // the third block is one frame
+	if size() != 3*aof.BlockBytes {
+		t.Fatal("the frames end at ", size())
+	}
+	r.write(256)
+	for _, harmed := range []int{0, 2 * aof.BlockBytes} {
+		r.store = newStore(nil)
+		r.restart()
+		r.said.Reset()
+		r.zeroBlock = &harmed
+		r.failing("is damaged in the log")
+	}
+}
+
+func TestRotInWhatWasUploadedIsNoClone(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	r.rot()
+	r.restart()
+	r.write(100)
+	r.round()
+	r.mustRestore(r.store, r.index())
 }

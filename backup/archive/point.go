@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,6 @@ import (
 // pointDue bounds what a restore has to read. Only a point uploads a checkpoint and rewritten segments, so a segment
 // that is rewritten again and again is not uploaded every time.
 func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
-	if c.Incomplete && !w.Point.Incomplete && !w.o.Replica {
-		return false // the archive still has what the log has lost, and a repair needs it
-	}
 	size := int64(0)
 	for i := range c.Pieces {
 		size += c.Pieces[i].Size
@@ -22,22 +20,27 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 	if int64(w.Seq-w.since.seq) >= max(size/listedPerStep, stepsMin) || w.grown >= max(size/4, pointBytesMin) {
 		return true
 	}
-	if !review {
+	if !review && w.checkRestorable() == nil {
 		return false
 	}
-	// What has left the log can expire only after a point without it, and what was damaged may have been repaired.
+	// What the log has repaired is uploaded at once. What has left it can expire only after a point without it, and a
+	// file that could not be read may be readable now.
 	pieces := byKey(c)
-	return (w.Point.Incomplete && !c.Incomplete) ||
-		slices.ContainsFunc(w.Files, func(f file) bool { return f.Damaged || pieces[keyOf(&f.Piece)] == nil })
+	return (w.Point.Incomplete && !c.Incomplete) || slices.ContainsFunc(w.Files, func(f file) bool {
+		p := pieces[keyOf(&f.Piece)]
+		return (p == nil && (review || f.Damaged)) || (review && f.Damaged && !w.knownDamaged(p))
+	})
 }
 
 // makePoint lists the whole log, after uploading what the archive lacks of it. c has been through uploadNewFrames.
+//
+// A point brings no new damage into the archive, unless nothing restores without it either.
 func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
 	if err := w.writeMarker(ctx); err != nil { // or the point before would expire at once
 		return err
 	}
 	for try := 1; ; try++ {
-		err := w.tryPoint(ctx, c)
+		err := w.tryPoint(ctx, c, w.needsPoint && (w.Point == nil || w.checkRestorable() != nil))
 		if !errors.Is(err, aof.ErrNotFound) || try == pointTries {
 			return err
 		}
@@ -47,19 +50,22 @@ func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
 	}
 }
 
-func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
+func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool) (err error) {
+	if c.Incomplete && !withDamage && !w.Point.Incomplete {
+		return fmt.Errorf("the log lacks messages: %w", errLogDamaged)
+	}
 	began := w.extended
 	s := step{Index: c.Index, TimeMs: c.TimeMs}
 	s.Point = &point{Log: c.Log, WholeFrom: c.WholeFrom, Incomplete: c.Incomplete}
-	if s.Files, err = w.uploadFiles(ctx, c); err != nil {
+	if s.Files, err = w.uploadFiles(ctx, c, withDamage); err != nil {
 		return err
 	}
-	if w.Seq > 0 && w.Point.Log != c.Log {
+	if w.Point != nil && w.Point.Log != c.Log {
 		s.Point.Parent = w.Point.Log
-	} else if w.Seq > 0 {
+	} else if w.Point != nil {
 		s.Point.Parent = w.Point.Parent
 	}
-	if w.Seq > 0 && w.Point.Log == c.Log && w.Index > c.Index { // frames have passed meanwhile
+	if w.Point != nil && w.Point.Log == c.Log && w.Index > c.Index { // frames have passed meanwhile
 		s.Index, s.TimeMs = w.Index, w.TimeMs
 		for _, f := range w.Files {
 			if !f.IsCheckpoint() && f.Last > c.Index {
@@ -68,11 +74,14 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
 		}
 	}
 	for i := range s.Files {
-		if s.Files[i].Chunks, err = w.mergeInlineChunks(ctx, &s.Files[i]); err != nil {
+		if err := w.renewChunks(ctx, &s.Files[i]); err != nil {
 			return err
 		}
 	}
 	s.Point.MadeMs = w.o.Now().UnixMilli()
+	if stamp := w.o.Ages.StampMs(); max(int64(stamp)-s.Point.MadeMs, s.Point.MadeMs-int64(stamp)) > sameTimeMs {
+		s.Point.StampMs = stamp
+	}
 	if err = w.commit(ctx, s, nil); err == nil && began.Equal(w.extended) {
 		w.noteFresh(began)
 	}
@@ -81,37 +90,33 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
 
 // uploadFiles returns the files of one checkpoint and of the segments. It uploads the newest first, because the oldest
 // may leave the log meanwhile.
-func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents) (files []file, err error) {
-	have := make(map[string]file, len(w.Files))
+func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bool) (files []file, err error) {
+	held := make(map[string]file, len(w.Files))
 	for _, f := range w.Files {
-		if !f.Damaged { // or else it may have been repaired
-			have[keyOf(&f.Piece)] = f
+		held[keyOf(&f.Piece)] = f
+	}
+	for _, p := range c.Pieces { // before anything is read or sent in vain
+		if f, has := held[keyOf(&p)]; !withDamage && !f.Damaged && (!has || f.Size != p.Size) && w.knownDamaged(&p) {
+			return nil, logDamaged(&p)
 		}
 	}
-	first := slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })
-	if first < 0 {
-		return nil, fmt.Errorf("the log has no segment with index %d", c.Index)
-	}
-	pieces := slices.Clone(c.Pieces[first:])
-	for _, p := range slices.Backward(c.Pieces[:first]) {
-		if _, there := have[keyOf(&p)]; there || w.log.Sound(&p) {
-			pieces = append(pieces, p)
-			break
-		}
-	}
-	if first > 0 && !pieces[len(pieces)-1].IsCheckpoint() {
-		return nil, fmt.Errorf("%w: no checkpoint can be read", aof.ErrNotFound)
+	pieces, err := w.choosePieces(c, held)
+	if err != nil {
+		return nil, err
 	}
 	for _, p := range slices.Backward(pieces) {
-		f := have[keyOf(&p)]
-		if f.Size < p.Size {
-			f = w.nextPointFiles[keyOf(&p)]
+		f, has := held[keyOf(&p)]
+		wasDamaged := f.Damaged
+		if has = has && f.Size == p.Size && (!f.Damaged || w.knownDamaged(&p)); !has { // it may be readable now
+			f, has = w.nextPointFiles[keyOf(&p)]
 		}
-		if f.Size != p.Size {
-			if f, _, err = w.upload(ctx, &p, 0, p.Size, false); err != nil {
+		if !has || f.Size != p.Size {
+			if f, _, err = w.upload(ctx, w.newPieceReader(&p, 0, 0), false, withDamage || wasDamaged); err != nil {
 				return nil, err
 			}
-			w.nextPointFiles[keyOf(&p)] = f
+			if !f.Damaged {
+				w.nextPointFiles[keyOf(&p)] = f
+			}
 			if err := w.uploadIfDue(ctx); err != nil {
 				return nil, err
 			}
@@ -125,25 +130,66 @@ func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents) (files []file
 	return files, nil
 }
 
-// mergeInlineChunks replaces each run of inline chunks by blobs, or a quiet month would take a quarter of a million
-// requests to restore. A run stays as it is if the log no longer has it intact.
-func (w *Writer) mergeInlineChunks(ctx context.Context, f *file) (chunks []chunk, err error) {
-	for i, pos := 0, int64(0); i < len(f.Chunks); {
-		next, end := i+1, pos+f.Chunks[i].Size
-		for ; f.Chunks[i].Inline && next < len(f.Chunks) && f.Chunks[next].Inline; next++ {
-			end += f.Chunks[next].Size
-		}
-		run := f.Chunks[i:next]
-		if len(run) > 1 {
-			joined, _, err := w.upload(ctx, &f.Piece, pos, end, false)
-			if err != nil && !errors.Is(err, aof.ErrNotFound) && !errors.Is(err, aof.ErrDamaged) {
-				return nil, err
-			}
-			if err == nil && !joined.Damaged {
-				run = joined.Chunks
-			}
-		}
-		chunks, i, pos = append(chunks, run...), next, end
+// choosePieces returns the segments, and after them the newest sound checkpoint if there are any.
+func (w *Writer) choosePieces(c *aof.Contents, held map[string]file) ([]aof.Piece, error) {
+	first := slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })
+	if first < 0 {
+		return nil, fmt.Errorf("the log has no segment with index %d", c.Index)
 	}
-	return chunks, nil
+	pieces := slices.Clone(c.Pieces[first:])
+	for _, p := range slices.Backward(c.Pieces[:first]) {
+		if f, has := held[keyOf(&p)]; (has && !f.Damaged) || w.log.Sound(&p) {
+			return append(pieces, p), nil
+		}
+	}
+	if first > 0 {
+		return nil, fmt.Errorf("%w: no checkpoint can be read", aof.ErrNotFound)
+	}
+	return pieces, nil
+}
+
+// renewChunks uploads again the chunks of f that are lost. It also joins runs of inline chunks into blobs, or a quiet
+// month would take a quarter of a million requests to restore. A run stays as it is if the log no longer has it intact.
+func (w *Writer) renewChunks(ctx context.Context, f *file) (err error) {
+	t := w.newTransfer(ctx, &f.Piece)
+	var chunks []chunk
+	for rest, pos := f.Chunks, int64(0); len(rest) > 0 && err == nil; {
+		run, size := firstRun(rest)
+		lost := slices.ContainsFunc(run, func(c chunk) bool { return w.lost[c.object()] })
+		renewed := run
+		if lost || len(run) > 1 {
+			var b []byte
+			b, err = w.readLog(w.buffer, &f.Piece, pos, size)
+			intact := err == nil && matches(b, run)
+			if intact || (lost && err == nil) {
+				renewed = []chunk{t.add(b, run[len(run)-1].TimeMs, false)}
+				f.Damaged = f.Damaged || !intact
+			} else if !lost && (errors.Is(err, aof.ErrNotFound) || errors.Is(err, aof.ErrDamaged)) {
+				err = nil
+			}
+		}
+		chunks, rest, pos = append(chunks, renewed...), rest[len(run):], pos+size
+	}
+	f.Chunks = chunks
+	return cmp.Or(t.wait(), err)
+}
+
+// firstRun returns the first chunk or, if that is inline, as many inline ones as fit into a blob.
+func firstRun(chunks []chunk) (run []chunk, size int64) {
+	n := 1
+	size = chunks[0].Size
+	for ; chunks[0].Inline && n < len(chunks) && chunks[n].Inline && size+chunks[n].Size <= chunkBytes; n++ {
+		size += chunks[n].Size
+	}
+	return chunks[:n], size
+}
+
+func matches(b []byte, run []chunk) bool {
+	for _, c := range run {
+		if sumOf(b[:c.Size]) != c.Sum {
+			return false
+		}
+		b = b[c.Size:]
+	}
+	return true
 }

@@ -14,10 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
+	"ayder/internal/clock"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -32,12 +34,14 @@ type store struct {
 	objects       map[string][]byte
 	calls         map[string]int
 	unconditional bool
-	fault         func() (refused, lost bool) // called under the lock, like changed
+	archived      map[string]bool
+	refuse        func(name string, data []byte) error // a put; called under the lock
+	fault         func() (refused, lost bool)          // called under the lock, like changed
 	changed       func()
 }
 
 func newStore(objects map[string][]byte) *store {
-	s := &store{objects: map[string][]byte{}, calls: map[string]int{}}
+	s := &store{objects: map[string][]byte{}, calls: map[string]int{}, archived: map[string]bool{}}
 	maps.Copy(s.objects, objects)
 	return s
 }
@@ -65,6 +69,11 @@ func (s *store) call(kind string, do func() error) error {
 
 func (s *store) Put(_ context.Context, name string, data []byte, once bool) error {
 	return s.call("put", func() error {
+		if s.refuse != nil {
+			if err := s.refuse(name, data); err != nil {
+				return err
+			}
+		}
 		if s.objects[name] != nil && once && !s.unconditional {
 			return objstore.ErrExists
 		}
@@ -78,6 +87,9 @@ func (s *store) Get(_ context.Context, name string) (data []byte, err error) {
 		if data = slices.Clone(s.objects[name]); data == nil {
 			return objstore.ErrNotFound
 		}
+		if s.archived[name] {
+			return objstore.ErrArchived
+		}
 		return nil
 	})
 	return data, err
@@ -88,7 +100,7 @@ func (s *store) List(_ context.Context, folder, after string, visit func(objstor
 	err := s.call("list", func() error { all = slices.Collect(maps.Keys(s.objects)); return nil })
 	for i := 0; i < len(all) && err == nil; i++ {
 		if name, ok := strings.CutPrefix(all[i], folder+"/"); ok && name > after {
-			err = visit(objstore.Entry{Name: name})
+			err = visit(objstore.Entry{Name: name, Archived: s.archived[all[i]]})
 		}
 	}
 	return err
@@ -101,15 +113,17 @@ func (s *store) Delete(_ context.Context, name string) error {
 // rig is a server, and a writer whose rounds the test runs.
 type rig struct {
 	*testing.T
-	c       *testkit.Client
-	server  *servertest.Server
-	store   *store
-	keyFile string
-	origin  string
-	reading func(p []byte) error // sees what the writer has read of the log; may be nil
-	w       *archive.Writer
-	said    bytes.Buffer
-	written []message // to the topic t
+	c         *testkit.Client
+	server    *servertest.Server
+	store     *store
+	keyFile   string
+	origin    string
+	replica   bool
+	reading   func(p []byte) error // sees what the writer has read of the log; may be nil
+	zeroBlock *int                 // where the writer reads a block of zeros; may be nil
+	w         *archive.Writer
+	said      bytes.Buffer
+	written   []message // to the topic t
 }
 
 type message struct {
@@ -137,7 +151,8 @@ func (r *rig) archive(s *store) *archive.Archive {
 // restart replaces the writer, as the start of a server does.
 func (r *rig) restart() {
 	r.w = r.archive(r.store).NewWriter(watched{archivetest.Log{Client: r.c}, r}, archive.Options{
-		Every: 10 * time.Second, Keep: keep, Origin: r.origin, Now: r.server.Now,
+		Every: 10 * time.Second, Keep: keep, Reread: keep, Origin: r.origin,
+		Replica: r.replica, Now: r.server.Now, Ages: clock.Trusted(r.server.Now),
 		Logger: slog.New(slog.NewTextHandler(&r.said, nil)),
 	})
 }
@@ -149,6 +164,9 @@ type watched struct {
 
 func (l watched) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 	n, err := l.Log.ReadPiece(name, id, p, off)
+	if at := l.r.zeroBlock; at != nil {
+		clear(p[min(max(*at-int(off), 0), n):min(max(*at+aof.BlockBytes-int(off), 0), n)])
+	}
 	if err == nil && l.r.reading != nil {
 		err = l.r.reading(p[:n])
 	}

@@ -41,7 +41,8 @@ type step struct {
 	Index  uint64 `json:"index"`
 	TimeMs uint64 `json:"time_ms"` // of that frame
 	Point  *point `json:"point,omitempty"`
-	Files  []file `json:"files"` // all of a point; otherwise one segment, with only its new chunks
+	Claim  bool   `json:"claim,omitempty"` // a restored server has taken over, and its first point will follow
+	Files  []file `json:"files"`           // all of a point; otherwise one segment, with only its new chunks
 }
 
 // point is what a step adds that lists a whole log.
@@ -49,6 +50,7 @@ type point struct {
 	Log        string `json:"log"`
 	Parent     string `json:"parent,omitempty"` // the log that it was restored from
 	MadeMs     int64  `json:"made_ms"`
+	StampMs    uint64 `json:"stamp_ms,omitempty"` // the same moment by the log's time, if that differs
 	WholeFrom  uint64 `json:"whole_from"`
 	Incomplete bool   `json:"incomplete,omitempty"`
 }
@@ -82,7 +84,7 @@ func keyOf(p *aof.Piece) string { return p.Name + "@" + p.ID }
 func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
 	b, err := a.get(ctx, c.object())
 	if c.Inline {
-		_, b, _ = bytes.Cut(b, []byte("\n"))
+		b = afterFirstLine(b)
 	}
 	if errors.Is(err, objstore.ErrNotFound) || (err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum)) {
 		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object())
@@ -90,26 +92,37 @@ func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
 	return b, err
 }
 
+func firstLine(b []byte) []byte {
+	b, _, _ = bytes.Cut(b, []byte("\n"))
+	return b
+}
+
+func afterFirstLine(b []byte) []byte {
+	_, b, _ = bytes.Cut(b, []byte("\n"))
+	return b
+}
+
 // state is the log as the steps up to one have left it. The zero value is an empty archive.
 type state struct {
 	step
-	sum   string // of that step's object
-	since marker // the point that it builds on
-	grown int64  // bytes that were added since
+	sum   string    // of that step's object
+	since marker    // the point that it builds on
+	sums  []stepSum // of that point and the steps since
+	grown int64     // bytes that were added since
 }
 
 // apply takes the next step, or any point if s is empty. If it fails, s is unchanged.
 func (s *state) apply(seq uint64, object []byte) error {
 	var next step
-	head, _, _ := bytes.Cut(object, []byte("\n"))
-	if err := json.Unmarshal(head, &next); err != nil {
+	if err := json.Unmarshal(firstLine(object), &next); err != nil {
 		return fmt.Errorf("%w: %s: %w", errDamaged, stepName(seq), err)
 	}
 	switch {
 	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
 		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
-		s.since, s.grown = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log}, 0
+		s.since = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log, next.Point.StampMs}
+		s.grown, s.sums = 0, nil
 	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
 		return fmt.Errorf("%w: %s follows no point", errDamaged, stepName(seq))
 	default:
@@ -124,7 +137,27 @@ func (s *state) apply(seq uint64, object []byte) error {
 		next.Point, next.Files = s.Point, append(s.Files, f)
 	}
 	s.step, s.sum = next, sumOf(object)
+	s.sums = append(s.sums, stepSum{seq, s.sum})
 	return nil
+}
+
+type stepSum struct {
+	seq uint64
+	sum string
+}
+
+// objects names all that a restore of s reads, each with the sum of the object or of the chunk in it.
+func (s *state) objects() map[string]string {
+	sums := map[string]string{}
+	for _, f := range s.Files {
+		for _, c := range f.Chunks {
+			sums[c.object()] = c.Sum
+		}
+	}
+	for _, step := range s.sums {
+		sums[stepName(step.seq)] = step.sum
+	}
+	return sums
 }
 
 // last is the newest segment.
@@ -153,14 +186,19 @@ func never() bool { return false }
 
 // marker is what the name of a point's marker says.
 type marker struct {
-	seq    uint64
-	madeMs int64
-	index  uint64
-	log    string
+	seq     uint64
+	madeMs  int64
+	index   uint64
+	log     string
+	stampMs uint64 // see point
 }
 
 func (m marker) object() string {
-	return fmt.Sprintf("%s/%s-%d-%d-%s", markers, number(m.seq), m.madeMs, m.index, m.log)
+	name := fmt.Sprintf("%s/%s-%d-%d-%s", markers, number(m.seq), m.madeMs, m.index, m.log)
+	if m.stampMs != 0 {
+		name += fmt.Sprint("-", m.stampMs)
+	}
+	return name
 }
 
 // listPoints lists the points, oldest first, and finds the newest step. The newest point may lack its marker, because
@@ -169,8 +207,9 @@ func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64,
 	err = a.store.List(ctx, markers, "", func(e objstore.Entry) error {
 		name := e.Name
 		var m marker
-		_, err := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s", &m.seq, &m.madeMs, &m.index, &m.log)
-		if err == nil && !strings.Contains(name, ".") {
+		fields, _ := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s %d",
+			&m.seq, &m.madeMs, &m.index, &m.log, &m.stampMs)
+		if fields >= 4 && !strings.Contains(name, ".") {
 			points, head = append(points, m), max(head, m.seq)
 		}
 		return nil
@@ -186,7 +225,19 @@ func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64,
 		}
 		return nil
 	})
+	if err == nil && head == 0 {
+		err = a.confirmEmpty(ctx)
+	}
 	return points, head, err
+}
+
+// confirmEmpty asks for the first step, because a proxy or a lagging index can answer a listing with nothing.
+func (a *Archive) confirmEmpty(ctx context.Context) error {
+	_, err := a.store.Get(ctx, stepName(1))
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	return cmp.Or(err, fmt.Errorf("%w: it lists no objects, but returns one", objstore.ErrUnavailable))
 }
 
 // newest is the state after the last step.
@@ -206,7 +257,7 @@ func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]u
 	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(e objstore.Entry) error {
 		name := e.Name
 		seq, ok := numberOf(name)
-		if ok && s.Seq == 0 {
+		if ok = ok && !e.Archived; ok && s.Seq == 0 {
 			_, err := a.get(ctx, blobs+"/"+name)
 			ok = err == nil
 		}

@@ -1,95 +1,154 @@
 package archive
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"io"
-	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"ayder/aof"
-	"ayder/aof/repair"
-	"ayder/internal/record"
 )
 
-// readLog reads size bytes of a piece, into b if that is large enough.
-func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error) {
-	b = slices.Grow(b[:0], int(size))[:size]
-	for done := 0; done < len(b); {
-		n, err := w.log.ReadPiece(p.Name, p.ID, b[done:], pos+int64(done))
-		if err == nil && n == 0 {
-			err = io.ErrUnexpectedEOF
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", p.Name, err)
-		}
-		done += n
-	}
-	return b, nil
+// uploads is what a Writer has sent since the newest point.
+type uploads struct {
+	reusableBlobs  map[string]uint64 // their numbers, by their sums
+	nextPointFiles map[string]file   // by their keys
+	unused         map[chunk]string  // blobs that no step names yet, and the keys of their pieces
+	buffer         []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
 }
 
-// readChunk reads the chunk of f at pos, and verifies its frames. What is damaged is taken as it is: a restore can save
-// the frames around it.
-func (w *Writer) readChunk(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64, err error) {
-	for size := min(chunkBytes, end-pos); ; {
-		b, err = w.readLog(b, &f.Piece, pos, size)
-		if err != nil || f.IsCheckpoint() || f.Damaged || end <= aof.BlockBytes {
-			return b, 0, err
-		}
-		n := repair.WholeFrames(b, pos, f.ID, func(frame *record.Frame) { timeMs = frame.TimeMs })
-		if n > 0 {
-			return b[:n], timeMs, nil
-		}
-		size = repair.FirstFrameBytes(b, pos)
-		if f.Damaged = size <= int64(len(b)) || size > end-pos; f.Damaged {
-			w.o.Logger.Error("a damaged segment is backed up as it is; see ayder check", "file", f.Name, "byte", pos)
-			return b[:min(len(b), chunkBytes)], 0, nil
-		}
-	}
+func (u *uploads) forgetUploads() {
+	u.reusableBlobs, u.nextPointFiles, u.unused = map[string]uint64{}, map[string]file{}, map[chunk]string{}
 }
 
-// upload stores a range of a piece for the next step. With mayInline, its last chunk is returned instead, and is
-// valid until the next call.
-func (w *Writer) upload(
-	ctx context.Context, p *aof.Piece, pos, end int64, mayInline bool,
-) (f file, inline []byte, err error) {
-	f.Piece = *p
-	puts, putting := errgroup.WithContext(ctx)
-	puts.SetLimit(transfersMax)
-	b := w.buffer
-	defer func() {
-		if cap(b) <= 2*chunkBytes { // that of a huge frame is not kept
-			w.buffer = b
+// uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets
+// needsPoint.
+func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
+	w.extended = w.o.Now()
+	c, err := w.contents()
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i < len(c.Pieces) && !w.needsPoint; i++ {
+		p, from := &c.Pieces[i], int64(0)
+		if p.IsCheckpoint() || p.Last <= w.Index {
+			continue
 		}
-	}()
-	for pos < end && putting.Err() == nil {
-		c := chunk{Seq: w.Seq + 1}
-		if b, c.TimeMs, err = w.readChunk(b, &f, pos, end); err != nil {
+		if last := w.last(); keyOf(&last.Piece) == keyOf(p) && last.Size < p.Size {
+			from = last.Size
+		} else if w.needsPoint = p.Rewritten || p.First != w.Index+1; w.needsPoint {
 			break
 		}
-		c.Sum, c.Size = sumOf(b), int64(len(b))
-		pos += c.Size
-		if seq, there := w.reusableBlobs[c.Sum]; there {
-			c.Seq = seq
-		} else if c.Inline = mayInline && pos == end; c.Inline {
+		// A single node has no other copy of damaged frames, and a restore can save those around them.
+		f, inline, err := w.upload(ctx, w.newPieceReader(p, from, w.Index), p.Size-from <= inlineBytes, !w.o.Replica)
+		if w.needsPoint = errors.Is(err, aof.ErrNotFound); w.needsPoint {
+			break
+		}
+		if err == nil {
+			timeMs := w.TimeMs
+			for _, c := range f.Chunks {
+				timeMs = max(timeMs, c.TimeMs)
+			}
+			err = w.commit(ctx, step{Index: p.Last, TimeMs: timeMs, Files: []file{f}}, inline)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !w.needsPoint {
+		w.noteFresh(w.extended)
+	}
+	return c, nil
+}
+
+// uploadIfDue uploads new frames, so that a long job does not delay the backup.
+func (w *Writer) uploadIfDue(ctx context.Context) (err error) {
+	if !w.needsPoint && w.o.Now().Sub(w.extended) >= w.o.Every {
+		_, err = w.uploadNewFrames(ctx)
+	}
+	return err
+}
+
+// upload stores the rest of a piece for the next step. With mayInline, its last chunk is returned instead, and is valid
+// until the next read. Without withDamage, damage ends it with errLogDamaged.
+func (w *Writer) upload(
+	ctx context.Context, r *pieceReader, mayInline, withDamage bool,
+) (f file, inline []byte, err error) {
+	f.Piece = *r.p
+	t := w.newTransfer(ctx, r.p)
+	for err == nil && !r.done() && t.ctx.Err() == nil && (withDamage || !r.damaged) {
+		var b []byte
+		var timeMs uint64
+		if b, timeMs, err = r.next(nil); err != nil || (r.damaged && !withDamage) {
+			break
+		}
+		c := t.add(b, timeMs, mayInline && r.done())
+		if f.Chunks = append(f.Chunks, c); c.Inline {
 			inline = b
-		} else {
-			name := c.object()
-			object := w.a.seal(name, b)
-			puts.Go(func() error { return w.a.store.Put(putting, name, object, false) })
-		}
-		f.Chunks = append(f.Chunks, c)
-	}
-	if failed := puts.Wait(); failed != nil {
-		err = failed
-	} else if err == nil {
-		err = ctx.Err()
-	}
-	for _, c := range f.Chunks {
-		if err == nil && !c.Inline {
-			w.reusableBlobs[c.Sum] = c.Seq
 		}
 	}
-	return f, inline, err
+	if f.Damaged = r.damaged || errors.Is(err, aof.ErrDamaged); f.Damaged {
+		if !w.knownDamaged(r.p) {
+			w.log.Sound(r.p)
+		}
+		if !withDamage || err != nil {
+			err = logDamaged(r.p)
+		}
+	}
+	return f, inline, cmp.Or(t.wait(), err, ctx.Err())
+}
+
+func logDamaged(p *aof.Piece) error { return fmt.Errorf("%s is damaged: %w", p.Name, errLogDamaged) }
+
+// transfer puts the blobs of a piece, a few at the same time.
+type transfer struct {
+	w    *Writer
+	key  string
+	ctx  context.Context // ends when one has failed
+	puts *errgroup.Group
+
+	mu      sync.Mutex
+	arrived []chunk
+}
+
+func (w *Writer) newTransfer(ctx context.Context, p *aof.Piece) *transfer {
+	t := &transfer{w: w, key: keyOf(p)}
+	t.puts, t.ctx = errgroup.WithContext(ctx)
+	t.puts.SetLimit(transfersMax)
+	return t
+}
+
+// add makes a chunk of b. It begins to upload that, unless the store has it or it is to be inline.
+func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
+	w := t.w
+	c := chunk{Sum: sumOf(b), Size: int64(len(b)), TimeMs: timeMs}
+	if c.Seq = w.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost[c.object()] {
+		return c
+	}
+	if c.Seq, c.Inline = w.Seq+1, inline; inline {
+		return c
+	}
+	object := w.a.seal(c.object(), b)
+	t.puts.Go(func() error {
+		err := w.putSame(t.ctx, c.object(), object)
+		if err == nil {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.arrived = append(t.arrived, c)
+		}
+		return err
+	})
+	return c
+}
+
+// wait ends the transfer. What has arrived is not sent again, even if the rest has failed.
+func (t *transfer) wait() error {
+	err := t.puts.Wait()
+	for _, c := range t.arrived {
+		t.w.reusableBlobs[c.Sum], t.w.unused[c] = c.Seq, t.key
+	}
+	return err
 }

@@ -4,20 +4,26 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"ayder/aof"
+	"ayder/backup"
 	"ayder/backup/objstore"
+	"ayder/internal/clock"
 )
 
-// errForeign stops a Writer for good.
-var errForeign = errors.New("the backup destination holds a different log")
+var (
+	// errForeign stops a Writer for good.
+	errForeign = errors.New("the backup destination holds a different log")
+	// errChanged means that the store is not as the Writer has left it.
+	errChanged = errors.New("somebody else is changing the backup destination")
+	// errLogDamaged means that an upload was left out, because it would have made a sound backup unrestorable.
+	errLogDamaged = errors.New("the backup keeps its sound copy until the log is repaired; see ayder check")
+)
 
 // Log is the running log. Its methods may block.
 type Log interface {
@@ -26,8 +32,10 @@ type Log interface {
 	Contents() (*aof.Contents, error)
 	// ReadPiece is like that of aof.Log.
 	ReadPiece(name, id string, p []byte, off int64) (int, error)
-	// Sound verifies a checkpoint.
-	Sound(checkpoint *aof.Piece) bool
+	// Sound verifies a piece. The log then knows of a damaged segment, and repairs it if it can.
+	Sound(*aof.Piece) bool
+	// Damaged lists the first indexes of the segments that are known to be damaged.
+	Damaged() []uint64
 	// Current is false on a node that may be missing its cluster's newest writes.
 	Current() bool
 }
@@ -35,30 +43,16 @@ type Log interface {
 // Options of a Writer.
 type Options struct {
 	Every, Keep time.Duration
-	Origin      string // the text of the directory's backup.OriginName, if it has one
-	Replica     bool   // the log is a cluster node's, whose files may be replaced by the leader's
+	Reread      time.Duration // within which all that the newest state needs is read again; 0: never
+	Origin      string        // the text of the directory's backup.OriginName, if it has one
+	Replica     bool          // the log is a cluster node's, whose files may be replaced by the leader's
 	Now         func() time.Time
+	Ages        clock.Ages
 	Logger      *slog.Logger
 }
 
-// Stats is how a Writer is doing. Any goroutine may read it.
-type Stats struct {
-	FreshMs         atomic.Int64 // when the archive last had every write; at first, the start
-	Index           atomic.Uint64
-	Failure         atomic.Pointer[Failure] // why it is failing, or nil
-	Requests, Bytes atomic.Uint64           // a listing counts once; bytes that were uploaded
-}
-
-// Failing reports that the last round has failed.
-func (s *Stats) Failing() bool { return s.Failure.Load() != nil }
-
-// Failure is why a round has failed.
-type Failure struct {
-	Reason string
-	Final  bool // there will be no other round
-}
-
-// Writer keeps an archive up with a log. It belongs to one goroutine.
+// Writer keeps an archive up with a log, so that its newest state can be restored. Stats has a failure whenever the
+// Writer knows that it cannot. A Writer belongs to one goroutine.
 type Writer struct {
 	Stats Stats
 
@@ -67,300 +61,166 @@ type Writer struct {
 	o   Options
 	id  string
 
-	probed, loaded  bool
-	verified        bool   // the state has been compared with the log
-	writerAtStart   string // the writer of the newest step at the start
-	otherWriterSeen bool   // another writer has added steps since
-	stopped         bool
-	lastFailure     string // that was logged last
-
 	state
-	points         []marker
-	needsPoint     bool              // frames or objects are missing, so only a point can follow
-	reusableBlobs  map[string]uint64 // the numbers of the blobs since the point, by their sums
-	nextPointFiles map[string]file   // uploaded for the next point
-	buffer         []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
+	points     []marker
+	unanswered *stepObject     // the next step, if the store may or may not have it
+	needsPoint bool            // frames or objects are missing, so only a point can follow
+	lost       map[string]bool // objects that the state needs, and that cannot be read
 
-	wrote, extended, reviewed, expired time.Time
-	expiredAt                          uint64 // the newest step then
+	place
+	uploads
+	audits
+
+	lastFailure        string // that was logged last
+	extended, reviewed time.Time
 }
 
 // NewWriter begins nothing: the owner calls Round.
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
-	w := &Writer{log: log, o: o, id: rand.Text()}
-	w.a = &Archive{a.name, countingStore{a.store, &w.Stats}, a.key}
+	w := &Writer{log: log, o: o, id: rand.Text(), lost: map[string]bool{}}
+	w.a = a.On(countingStore{a.store, &w.Stats})
 	w.Stats.FreshMs.Store(o.Now().UnixMilli())
 	return w
 }
 
-// Round uploads what is new, and makes a point or expires old ones if that is due.
-func (w *Writer) Round(ctx context.Context) { w.run(ctx, true) }
-
-// Flush only uploads what is new.
-func (w *Writer) Flush(ctx context.Context) { w.run(ctx, false) }
-
-func (w *Writer) run(ctx context.Context, maintain bool) {
-	if w.stopped {
+// Round uploads what is new, and does the upkeep that is due.
+func (w *Writer) Round(ctx context.Context) {
+	if w.Stats.Stopped() {
 		return
 	}
-	err := w.round(ctx, maintain)
-	if errors.Is(err, objstore.ErrExists) { // perhaps by a request of ours whose response was lost
-		if err = w.catchUp(ctx); err == nil {
-			err = w.round(ctx, maintain)
+	err := w.keepUp(ctx, true)
+	// Expiry does not wait for an upload to succeed, which may need the room.
+	if w.verified && !errors.Is(err, errForeign) && ctx.Err() == nil {
+		if healing := w.maintain(ctx, err != nil); healing && err == nil {
+			err = w.keepUp(ctx, false)
 		}
 	}
-	if errors.Is(ctx.Err(), context.Canceled) {
-		return
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		w.report(cmp.Or(err, w.checkRestorable()))
 	}
-	text := ""
-	var failure *Failure
-	w.stopped = errors.Is(err, errForeign)
-	if err != nil {
-		text = err.Error()
-		failure = &Failure{Reason: text, Final: w.stopped}
-	}
-	w.Stats.Failure.Store(failure)
-	switch {
-	case w.stopped:
-		w.o.Logger.Error("the backup has stopped: restore from that destination, or give --backup-to an empty one",
-			"to", w.a.name, "error", err)
-	case text == w.lastFailure:
-	case err != nil:
-		w.o.Logger.Error("cannot back up; trying again", "to", w.a.name, "error", err)
-	default:
-		w.o.Logger.Info("the backup works again", "to", w.a.name)
-	}
-	w.lastFailure = text
 }
 
-func (w *Writer) round(ctx context.Context, maintain bool) error {
-	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.Index
-	// The number of the next step guards against another writer only until that one's steps expire.
-	if !w.loaded || (hasNewFrames && now.Sub(w.wrote) > w.o.Keep/2) {
-		if err := w.load(ctx); err != nil {
-			return err
+// CheckOwner finds out whether the archive is this log's, and uploads nothing. If it is not, the Writer has stopped.
+// Other failures are left to Round.
+func (w *Writer) CheckOwner(ctx context.Context) {
+	if err := w.load(ctx); err == nil {
+		if _, err = w.contents(); errors.Is(err, errForeign) {
+			w.report(err)
 		}
 	}
-	if !w.verified && w.log.Committed() < w.Index && !w.log.Current() {
-		return nil // a node that has just started has yet to learn what is committed
-	}
-	review := maintain && now.Sub(w.reviewed).Abs() >= w.maintenanceInterval()
-	if !hasNewFrames && w.verified && !w.needsPoint && !review {
-		w.noteFresh(now)
-	} else if c, err := w.uploadNewFrames(ctx); err != nil || c.Index == 0 {
-		return err
-	} else if w.needsPoint || (maintain && w.pointDue(c, review)) {
-		if err := w.makePoint(ctx, c); err != nil {
-			return err
-		}
-	}
-	if review {
-		w.reviewed = now
-	}
-	if err := cmp.Or(w.writeMarker(ctx), w.checkRestorable()); err != nil || !maintain {
-		return err // nothing expires, because older points may have what the newest lacks
-	}
-	return w.expire(ctx)
 }
 
-// checkRestorable returns the reason why the newest state cannot be restored, although it was uploaded. A cluster node
-// may only seem to lack messages, which entries that it had yet to apply at its start have deleted.
-func (w *Writer) checkRestorable() error {
-	if i := slices.IndexFunc(w.Files, func(f file) bool { return f.Damaged }); i >= 0 {
-		return fmt.Errorf("%s is damaged in the log, and so in the backup; see ayder check", w.Files[i].Name)
+// Flush uploads what is new, for a log that takes no more writes. It tries again until ctx ends: after any failure if
+// it insists, and otherwise while the store is unavailable. Its error says what is not saved.
+func (w *Writer) Flush(ctx context.Context, insist bool) error {
+	var failure error
+	if insist || !w.hasEverything() {
+		w.looked = time.Time{}
 	}
-	if w.Seq > 0 && w.Point.Incomplete && !w.o.Replica {
-		return errors.New("the log lacks messages, and so does the backup; see ayder check")
-	}
-	return nil
-}
-
-// maintenanceInterval is how often the writer checks what the log has deleted, and expires old points.
-func (w *Writer) maintenanceInterval() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
-
-func (w *Writer) noteFresh(at time.Time) {
-	w.Stats.Index.Store(w.Index)
-	if w.log.Current() {
-		w.Stats.FreshMs.Store(at.UnixMilli())
-	}
-}
-
-// load reads where the archive stands.
-func (w *Writer) load(ctx context.Context) error {
-	if err := w.probe(ctx); err != nil {
-		return err
-	}
-	points, head, err := w.a.listPoints(ctx)
-	if err != nil {
-		return err
-	}
-	if w.loaded && head == w.Seq {
-		w.wrote = w.o.Now()
-		return nil
-	}
-	s, err := w.a.newest(ctx, points, head)
-	if errors.Is(err, errDamaged) {
-		return fmt.Errorf("%w; if that cannot be fixed, give --backup-to an empty destination", err)
-	} else if err != nil {
-		return err
-	}
-	spare, err := w.a.findReusableBlobs(ctx, &s)
-	if err != nil {
-		return err
-	}
-	if !w.loaded {
-		w.writerAtStart = s.Writer
-		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
-	}
-	w.state, w.points, w.reusableBlobs, w.nextPointFiles, w.wrote = s, points, spare, map[string]file{}, w.o.Now()
-	w.loaded = true
-	w.markUnverified()
-	return nil
-}
-
-// markUnverified is called after steps were read from the store: they have yet to be compared with the log.
-func (w *Writer) markUnverified() {
-	w.otherWriterSeen, w.verified = w.otherWriterSeen || (w.Writer != w.id && w.Writer != w.writerAtStart), false
-}
-
-// probe tries every kind of request that a listing does not. If it is cut short, expiry removes its object.
-func (w *Writer) probe(ctx context.Context) error {
-	if w.probed {
-		return nil
-	}
-	name, store := blobs+"/"+number(0)+"-"+rand.Text(), w.a.store
-	if err := store.Put(ctx, name, []byte(w.id), false); err != nil {
-		return err
-	}
-	again := store.Put(ctx, name, []byte(w.id), true)
-	if again != nil && !errors.Is(again, objstore.ErrExists) {
-		return again
-	}
-	if b, err := store.Get(ctx, name); err != nil || string(b) != w.id {
-		return cmp.Or(err, errors.New("the store does not return what was written to it"))
-	}
-	if again == nil {
-		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same destination "+
-			"would overwrite this backup unnoticed", "to", w.a.name)
-	}
-	if err := store.Delete(ctx, name); err != nil {
-		w.o.Logger.Warn("cannot delete from the backup, so nothing will expire", "to", w.a.name, "error", err)
-	}
-	w.probed = true
-	return nil
-}
-
-// catchUp applies the steps that have appeared after the known ones.
-func (w *Writer) catchUp(ctx context.Context) error {
-	for {
-		b, err := w.a.get(ctx, stepName(w.Seq+1))
-		if errors.Is(err, objstore.ErrNotFound) {
+	for pause := flushPauseMin; !w.Stats.Stopped(); pause = min(2*pause, flushPauseMax) {
+		err := cmp.Or(w.keepUp(ctx, false), w.checkRestorable())
+		if w.hasEverything() {
 			return nil
 		}
-		if err == nil {
-			err = w.applyStep(b)
+		if failure == nil || ctx.Err() == nil { // the last try is only cut short
+			failure = err
 		}
-		if err != nil {
-			return err
+		if errors.Is(err, errForeign) {
+			w.report(err)
+		} else if (!insist && !errors.Is(err, objstore.ErrUnavailable)) || !sleep(ctx, pause) {
+			break
 		}
-		w.markUnverified()
+	}
+	if f := w.Stats.Failure.Load(); failure == nil && f != nil {
+		failure = errors.New(f.Reason)
+	}
+	return w.unsaved(cmp.Or(failure, errors.New("the node has not caught up with its cluster")))
+}
+
+func sleep(ctx context.Context, d time.Duration) (woke bool) {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
 	}
 }
 
-// applyStep applies the next step.
-func (w *Writer) applyStep(object []byte) error {
-	if err := w.apply(w.Seq+1, object); err != nil {
-		return err
-	}
-	w.wrote = w.o.Now()
-	if w.since.seq == w.Seq {
-		w.needsPoint, w.reusableBlobs, w.nextPointFiles = false, map[string]uint64{}, map[string]file{}
-	}
-	return nil
+func (w *Writer) hasEverything() bool {
+	end, own := w.log.Committed(), w.verified || (w.loaded && w.o.Replica) // a replica may be behind its backup
+	return end == 0 || (own && w.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
 }
 
-// commit writes the next step.
-func (w *Writer) commit(ctx context.Context, s step, inline []byte) error {
-	s.Seq, s.Prev, s.Writer = w.Seq+1, w.sum, w.id
-	head, err := json.Marshal(s)
-	if err != nil {
-		return err
+func (w *Writer) unsaved(cause error) error {
+	saved, end := w.Stats.Index.Load(), w.log.Committed()
+	switch {
+	case w.checkRestorable() != nil:
+		return fmt.Errorf("the newest state in %s cannot be restored: %w", w.a.name, cause)
+	case saved >= end:
+		return cause
+	case saved == 0:
+		return fmt.Errorf("%s may lack any of the writes up to index %d: %w", w.a.name, end, cause)
 	}
-	name, object := stepName(s.Seq), slices.Concat(head, []byte("\n"), inline)
-	if err := w.a.store.Put(ctx, name, w.a.seal(name, object), true); err != nil {
-		return err
-	}
-	return w.applyStep(object)
+	return fmt.Errorf("%s lacks the writes from index %d to %d, made after %s: %w",
+		w.a.name, saved+1, end, backup.ShowTime(w.savedMs), cause)
 }
 
-// writeMarker writes the newest point's marker, if it is missing.
-func (w *Writer) writeMarker(ctx context.Context) error {
-	if n := len(w.points); w.Seq == 0 || (n > 0 && w.points[n-1] == w.since) {
-		return nil
-	}
-	err := w.a.store.Put(ctx, w.since.object(), []byte("\n"), false)
-	if err == nil {
-		w.points = append(w.points, w.since)
+// keepUp brings the archive up to the log. It makes a point that is merely due only with upkeep.
+func (w *Writer) keepUp(ctx context.Context, upkeep bool) error {
+	err := w.tryToKeepUp(ctx, upkeep)
+	if errors.Is(err, errChanged) {
+		err = w.tryToKeepUp(ctx, upkeep)
 	}
 	return err
 }
 
-// checkDivergence makes sure that the archive holds a prefix of the log, or is where the log was restored from. A
-// cloned or rolled back disk has the same ids, so the bytes of the newest segment that both have are compared.
-func (w *Writer) checkDivergence(c *aof.Contents) error {
-	switch {
-	case w.Seq == 0 || (w.Point.Log != c.Log && w.sum == w.o.Origin):
-		return nil
-	case w.Point.Log != c.Log && w.o.Origin != "":
-		return fmt.Errorf("%w: log %s has written there, and this log was not restored from its newest state",
-			errForeign, w.Point.Log)
-	case w.Point.Log != c.Log:
-		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
-	case w.otherWriterSeen:
-		return fmt.Errorf("%w: a clone of this server writes there", errForeign)
-	case c.Index < w.Index && w.o.Replica:
-		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
-	case c.Index < w.Index:
-		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back", errForeign, w.Index)
+func (w *Writer) tryToKeepUp(ctx context.Context, upkeep bool) error {
+	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.Index
+	if err := w.knowPlace(ctx, hasNewFrames); err != nil {
+		return err
 	}
-	pieces := byKey(c)
-	for _, f := range slices.Backward(w.Files) {
-		p := pieces[keyOf(&f.Piece)]
-		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && (w.o.Replica || !hasDiverged(&f, c))) {
-			continue
-		}
-		last := f.Chunks[len(f.Chunks)-1]
-		if p != nil && p.Size >= f.Size {
-			b, err := w.readLog(nil, p, f.Size-last.Size, last.Size)
-			if err != nil || sumOf(b) == last.Sum {
-				return err
-			}
-		}
-		return fmt.Errorf("%w: its copy of %s differs, so this log is a clone, was rolled back, or is damaged",
-			errForeign, f.Name)
+	if !w.verified && w.log.Committed() < w.Index && !w.log.Current() {
+		return nil // a node that has just started has yet to learn what is committed
 	}
+	pointWaits := w.Stats.Warnings[WarnNoPoint].Load() != nil
+	review := upkeep && (pointWaits || now.Sub(w.reviewed).Abs() >= w.maintenanceInterval())
+	if !hasNewFrames && w.verified && !w.needsPoint && !review && w.checkRestorable() == nil {
+		w.noteFresh(now)
+	} else if err := w.extend(ctx, upkeep, review); err != nil {
+		return err
+	}
+	if review {
+		w.reviewed = now
+	}
+	return w.writeMarker(ctx)
+}
+
+// extend uploads the new frames, and a point if one is needed or due.
+func (w *Writer) extend(ctx context.Context, upkeep, review bool) error {
+	if !w.verified { // before the probe: a full store must still expire, and a foreign one get no write
+		if _, err := w.contents(); err != nil {
+			return err
+		}
+	}
+	if err := w.probe(ctx); err != nil {
+		return err
+	}
+	c, err := w.uploadNewFrames(ctx)
+	if err != nil || c.Index == 0 || !(upkeep || w.needsPoint) {
+		return err
+	}
+	if w.needsPoint || w.pointDue(c, review) {
+		err = w.makePoint(ctx, c)
+	}
+	if w.needsPoint || (err != nil && !errors.Is(err, errLogDamaged)) {
+		return err
+	}
+	w.warn(WarnNoPoint, wrap("it makes no new point", err))
 	return nil
 }
 
-// hasDiverged reports whether the log has appended frames of f to another file. Rewriting does not explain that.
-func hasDiverged(f *file, c *aof.Contents) bool {
-	return slices.ContainsFunc(c.Pieces, func(p aof.Piece) bool {
-		return !p.IsCheckpoint() && !p.Rewritten && !f.Rewritten && p.First <= f.Last && f.First <= p.Last
-	})
-}
-
-func byKey(c *aof.Contents) map[string]*aof.Piece {
-	pieces := make(map[string]*aof.Piece, len(c.Pieces))
-	for i := range c.Pieces {
-		pieces[keyOf(&c.Pieces[i])] = &c.Pieces[i]
-	}
-	return pieces
-}
-
-// uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets
-// needsPoint.
-func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
-	w.extended = w.o.Now()
+// contents lists the log. The first list after a load is compared with the archive.
+func (w *Writer) contents() (*aof.Contents, error) {
 	c, err := w.log.Contents()
 	if err == nil && !w.verified {
 		err = w.checkDivergence(c)
@@ -368,67 +228,38 @@ func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.verified = true
-	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Seq == 0 || w.Point.Log != c.Log))
-	for i := 0; i < len(c.Pieces) && !w.needsPoint; i++ {
-		p, from := &c.Pieces[i], int64(0)
-		if p.IsCheckpoint() || p.Last <= w.Index {
-			continue
-		}
-		if last := w.last(); keyOf(&last.Piece) == keyOf(p) {
-			from = last.Size
-		} else if w.needsPoint = p.Rewritten || p.First != w.Index+1; w.needsPoint {
-			break
-		}
-		f, inline, err := w.upload(ctx, p, from, p.Size, p.Size-from <= inlineBytes)
-		if w.needsPoint = errors.Is(err, aof.ErrNotFound); w.needsPoint {
-			break
-		}
-		if err == nil {
-			timeMs := max(w.TimeMs, f.Chunks[len(f.Chunks)-1].TimeMs)
-			err = w.commit(ctx, step{Index: p.Last, TimeMs: timeMs, Files: []file{f}}, inline)
-		}
-		if err != nil {
-			return nil, err
-		}
+	if !w.verified {
+		w.verified, w.knownWriter, w.otherWriterSeen = true, w.Writer, false
 	}
-	if !w.needsPoint {
-		w.noteFresh(w.extended)
-	}
+	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Point == nil || w.Point.Log != c.Log))
 	return c, nil
 }
 
-// uploadIfDue uploads new frames, so that a long job does not delay the backup.
-func (w *Writer) uploadIfDue(ctx context.Context) (err error) {
-	if !w.needsPoint && w.o.Now().Sub(w.extended) >= w.o.Every {
-		_, err = w.uploadNewFrames(ctx)
+// checkRestorable returns the reason why the newest state cannot be restored, or nil if none is known.
+func (w *Writer) checkRestorable() error {
+	damaged := slices.IndexFunc(w.Files, func(f file) bool { return f.Damaged })
+	switch {
+	case w.broken || len(w.lost) > 0:
+		return errors.New("objects of the backup are missing, archived or changed; uploading them again")
+	case damaged >= 0:
+		return damagedInBoth(w.Files[damaged].Name)
+	case w.Point != nil && w.Point.Incomplete:
+		return errors.New("the log lacks messages, and so does the backup; see ayder check")
 	}
-	return err
+	return nil
 }
 
-// countingStore is a store whose requests are counted.
-type countingStore struct {
-	store objstore.Store
-	stats *Stats
+func damagedInBoth(name string) error {
+	return fmt.Errorf("%s is damaged in the log, and so in the backup; see ayder check", name)
 }
 
-func (c countingStore) Put(ctx context.Context, name string, data []byte, once bool) error {
-	c.stats.Requests.Add(1)
-	c.stats.Bytes.Add(uint64(len(data)))
-	return c.store.Put(ctx, name, data, once)
-}
+// maintenanceInterval is how often the writer checks what the log has deleted, and audits the store.
+func (w *Writer) maintenanceInterval() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
 
-func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
-	c.stats.Requests.Add(1)
-	return c.store.Get(ctx, name)
-}
-
-func (c countingStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
-	c.stats.Requests.Add(1)
-	return c.store.List(ctx, folder, after, visit)
-}
-
-func (c countingStore) Delete(ctx context.Context, name string) error {
-	c.stats.Requests.Add(1)
-	return c.store.Delete(ctx, name)
+func (w *Writer) noteFresh(at time.Time) {
+	w.Stats.Index.Store(w.Index)
+	w.savedMs = w.TimeMs
+	if w.log.Current() && w.checkRestorable() == nil {
+		w.Stats.FreshMs.Store(at.UnixMilli())
+	}
 }

@@ -13,6 +13,7 @@ import (
 	continuous "ayder/backup/archive"
 	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
+	"ayder/internal/clock"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
 )
@@ -40,7 +41,7 @@ var (
 	backupDays  = []struct {
 		name            string
 		every, messages int // so many in every so many intervals
-	}{{"quiet", 6, 1}, {"busy", 1, 1000}}
+	}{{"idle", 8640, 1}, {"quiet", 6, 1}, {"busy", 1, 1000}}
 )
 
 // withS3 runs MinIO for as long as use takes. If it is not installed, nothing happens.
@@ -133,8 +134,9 @@ func simulateDay(l *lab, scratch, name string, every, messages int) error {
 	}
 	defer c.Close()
 	now, written := time.Now(), 0
+	wall := func() time.Time { return now }
 	w := place.NewWriter(archivetest.Log{Client: c}, continuous.Options{
-		Every: backupEvery, Keep: 720 * time.Hour, Now: func() time.Time { return now },
+		Every: backupEvery, Keep: 720 * time.Hour, Reread: 720 * time.Hour, Now: wall, Ages: clock.Trusted(wall),
 		Logger: slog.New(slog.NewTextHandler(l.log, nil)),
 	})
 	for i := range int(24*time.Hour/backupEvery) / max(l.shrink, 1) {

@@ -26,6 +26,7 @@ const (
 	NotReady      Kind = "not_ready"
 	Routes        Kind = "routes"
 	Backup        Kind = "backup"
+	BackupUpkeep  Kind = "backup_upkeep"
 	Lagging       Kind = "lagging"
 	DiskLow       Kind = "disk_low"
 	MemoryFull    Kind = "memory_full"
@@ -57,6 +58,7 @@ var Kinds = []KindInfo{
 	{NotReady, Critical, true},
 	{Routes, Critical, false},
 	{Backup, Critical, false},
+	{BackupUpkeep, Warning, false},
 	{Lagging, Warning, true},
 	{DiskLow, Warning, true},
 	{MemoryFull, Warning, false},

@@ -15,6 +15,7 @@ import (
 type Backup struct {
 	To             string // s3://BUCKET/PREFIX or a directory; empty: there is none
 	Every, Keep    time.Duration
+	Reread         time.Duration
 	RestoreIfEmpty bool
 
 	Endpoint, Region, KeyFile          string
@@ -35,6 +36,10 @@ func backup(b *Backup) []setting {
 		{
 			"backup-keep", "AYDER_BACKUP_KEEP_MS", "720h", duration(&b.Keep, second, 3650*24*hour),
 			"how far back a restore can go",
+		},
+		{
+			"backup-reread", "AYDER_BACKUP_REREAD_MS", "720h", duration(&b.Reread, 0, 3650*24*hour),
+			"time in which the backup is read again, to find objects that have changed; 0: never",
 		},
 		{
 			"restore-if-empty", "AYDER_RESTORE_IF_EMPTY", "false", boolean(&b.RestoreIfEmpty),

@@ -45,7 +45,7 @@ var arrows = map[string][]string{
 	// Copies, checks and restores the log's files.
 	"backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"backup/archive": {
-		"backup", "backup/objstore", "aof", "aof/repair", "internal/record", "internal/textfile",
+		"backup", "backup/objstore", "aof", "aof/repair", "internal/clock", "internal/record", "internal/textfile",
 	},
 	"backup/archive/archivetest": {"aof", "test/testkit"},
 	"backup/objstore":            {"aof", "internal/atomicfile"},

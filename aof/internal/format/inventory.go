@@ -178,7 +178,7 @@ func (v *Inventory) open(fsys disk.FS, path string) (*Segment, error) {
 	if n, err := f.ReadAt(b, 0); n < len(b) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	h, err := decodeSegmentHeader(b)
+	h, err := DecodeSegmentHeader(b)
 	switch {
 	case errors.Is(err, ErrVersion):
 		return nil, fmt.Errorf("%s: %w", path, err)

@@ -100,8 +100,8 @@ func (h *SegmentHeader) version() uint32 {
 	return formatVersion
 }
 
-// decodeSegmentHeader decodes a header block. The error wraps ErrVersion, or is one of what is wrong.
-func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
+// DecodeSegmentHeader decodes a header block. The error wraps ErrVersion, or is one of what is wrong.
+func DecodeSegmentHeader(b []byte) (SegmentHeader, error) {
 	var h SegmentHeader
 	le := binary.LittleEndian
 	if len(b) < disk.BlockBytes || !bytes.HasPrefix(b, []byte(segmentMagic)) {
@@ -218,7 +218,7 @@ func ReadSegmentHeader(f disk.File, path string) (h SegmentHeader, err error) {
 	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 		return h, fmt.Errorf("%s: %w", path, err)
 	}
-	if h, err = decodeSegmentHeader(b); err != nil {
+	if h, err = DecodeSegmentHeader(b); err != nil {
 		return h, fmt.Errorf("%w: %s: %w", disk.ErrDamaged, path, err)
 	}
 	return h, nil

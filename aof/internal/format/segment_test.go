@@ -27,17 +27,17 @@ func TestSegmentHeaderSurvivesItsBlock(t *testing.T) {
 		b[i] = 0xee
 	}
 	h.Put(b)
-	if got, err := decodeSegmentHeader(b); err != nil || got != h {
+	if got, err := DecodeSegmentHeader(b); err != nil || got != h {
 		t.Fatalf("%+v %v", got, err)
 	}
 	for i := range b {
 		b[i] ^= 1
-		if _, err := decodeSegmentHeader(b); err == nil {
+		if _, err := DecodeSegmentHeader(b); err == nil {
 			t.Fatalf("byte %d changed and nobody noticed", i)
 		}
 		b[i] ^= 1
 	}
-	if _, err := decodeSegmentHeader(b[:100]); err == nil {
+	if _, err := DecodeSegmentHeader(b[:100]); err == nil {
 		t.Error("half a header was taken")
 	}
 }

@@ -40,8 +40,11 @@ func (l Log) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 	return copy(p, r.Body), testkit.Succeeded(r, err)
 }
 
-// Sound trusts every checkpoint.
+// Sound trusts every piece.
 func (Log) Sound(*aof.Piece) bool { return true }
+
+// Damaged knows of none.
+func (Log) Damaged() []uint64 { return nil }
 
 // Current is true of a single node.
 func (Log) Current() bool { return true }

@@ -1,0 +1,233 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ayder/backup/objstore"
+)
+
+// audits is a Writer's upkeep of the store. An audit lists it, notices the objects that somebody has deleted or
+// archived, and only then deletes what no restore to a time within Keep needs.
+type audits struct {
+	audited     time.Time // when the last one began
+	auditFailed bool
+	rereading
+}
+
+// maintain does the audit and the reading that are due. It reports that it has found a loss, which a point must heal.
+// While uploads are failing, what can expire does so without delay.
+func (w *Writer) maintain(ctx context.Context, failing bool) (healing bool) {
+	if !w.loaded || w.broken || len(w.lost) > 0 || len(w.points) == 0 {
+		return false
+	}
+	interval := w.maintenanceInterval()
+	if w.auditFailed || (failing && (w.expirable() > 0 || len(w.unused) > 0)) {
+		interval /= auditRetriesPerInterval
+	}
+	if now := w.o.Now(); now.Sub(w.audited).Abs() >= interval {
+		w.audited = now
+		err := w.audit(ctx, failing)
+		w.auditFailed = err != nil
+		if outage := failing && errors.Is(err, objstore.ErrUnavailable); !outage && ctx.Err() == nil {
+			w.warn(WarnAudit, wrap("it cannot be checked, or nothing expires", err))
+		}
+		w.planRereading()
+	} else if !failing {
+		if err := w.reread(ctx); err != nil && ctx.Err() == nil {
+			w.auditFailed = true
+			w.warn(WarnAudit, wrap("it cannot be checked", err))
+		}
+	}
+	return !w.loaded || len(w.lost) > 0 || w.unanswered != nil || w.needsPoint
+}
+
+func wrap(what string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}
+
+func (w *Writer) audit(ctx context.Context, failing bool) error {
+	if err := w.look(ctx); err != nil || !w.loaded {
+		return err
+	}
+	points, head, err := w.a.listPoints(ctx)
+	if err != nil {
+		return err
+	}
+	if head != w.Seq && (w.unanswered == nil || head != w.Seq+1) {
+		w.loaded = false
+		return nil
+	}
+	w.points = points
+	if err := w.writeMarker(ctx); err != nil && !failing {
+		return err
+	}
+	if len(w.points) == 0 {
+		return nil
+	}
+	return errors.Join(w.expire(ctx, !failing), w.deleteUnused(ctx))
+}
+
+// expirable is how many points are followed by one that is older than Keep.
+func (w *Writer) expirable() (old int) {
+	if w.checkRestorable() != nil {
+		return 0 // older points may have what the newest state lacks
+	}
+	for i := 1; i < len(w.points); i++ {
+		if age, dated := w.ageOf(w.points[i]); age > w.o.Keep {
+			old = i
+		} else if dated { // one from a clock that was ahead must not hold up all later ones
+			break
+		}
+	}
+	return old
+}
+
+// ageOf goes by Options.Ages, but is no more than the wall clock allows: a restored server has no notes of the jumps
+// before. dated is false for a point that lies in the future.
+func (w *Writer) ageOf(m marker) (age time.Duration, dated bool) {
+	stamp := uint64(m.madeMs)
+	if m.stampMs != 0 {
+		stamp = m.stampMs
+	}
+	ms := w.o.Ages.AgeMs(stamp)
+	if byWall := w.o.Now().UnixMilli() - m.madeMs; byWall >= 0 {
+		ms = min(ms, uint64(byWall))
+	}
+	return time.Duration(min(ms, uint64(2*w.o.Keep.Milliseconds()))) * time.Millisecond, stamp <= w.o.Ages.StampMs()
+}
+
+// expire deletes the points that are expirable, and the garbage.
+//
+// A point takes its chunks from the state before it, or from blobs written since the point before. So an object is
+// garbage if its number is at most that of the oldest point that is kept, and that point does not name it.
+func (w *Writer) expire(ctx context.Context, uploading bool) error {
+	old := w.expirable()
+	var oldest state // if it is lost, only markers are deleted
+	err := w.a.applySteps(ctx, &oldest, w.points[old].seq, w.points[old].seq, never)
+	if err != nil && !unreadable(err) {
+		return err
+	}
+	for more := true; more; old = 0 {
+		garbage, err := w.survey(ctx, &oldest, uploading)
+		if err != nil || len(w.lost) > 0 {
+			return err
+		}
+		for range old {
+			if err := w.a.store.Delete(ctx, w.points[0].object()); err != nil {
+				return err
+			}
+			w.points = w.points[1:]
+		}
+		for _, object := range garbage {
+			if err := w.a.store.Delete(ctx, object); err != nil {
+				return err
+			}
+			if err := w.uploadIf(ctx, uploading); err != nil {
+				return err
+			}
+		}
+		more = len(garbage) == garbageMax
+	}
+	return nil
+}
+
+func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
+	if !uploading {
+		return nil
+	}
+	return w.uploadIfDue(ctx)
+}
+
+// survey lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and returns
+// some of the objects that are garbage if oldest is the first point to keep.
+func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
+	kept, unseen, head := oldest.objects(), w.objects(), w.Seq
+	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
+	for _, folder := range []string{steps, blobs} {
+		err := w.a.store.List(ctx, folder, "", func(e objstore.Entry) error {
+			object := folder + "/" + e.Name
+			seq, ours := numberOf(e.Name)
+			_, isKept := kept[object]
+			if !e.Archived {
+				delete(unseen, object)
+			}
+			switch {
+			case !ours || seq > head:
+			case !isKept && seq <= oldest.Seq:
+				if oldest.Seq > 0 && len(garbage) < garbageMax && (w.probeTries == 0 || object != w.probeName()) {
+					garbage = append(garbage, object)
+				}
+			case (isKept || object == stepName(seq)) && !e.Archived:
+				earlier--
+			case !isKept && folder == blobs && e.Archived:
+				earlier++
+			}
+			return w.uploadIf(ctx, uploading)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !w.broken {
+		w.warnOfHistory(earlier > 0 || oldest.Seq == 0)
+	}
+	w.noteLost(unseen)
+	return garbage, nil
+}
+
+func (w *Writer) warnOfHistory(harmed bool) {
+	if harmed = harmed || w.changedUpTo >= w.points[0].seq; !harmed {
+		w.warn(WarnHistory, nil)
+		return
+	}
+	w.warn(WarnHistory, errors.New("objects of its earlier states have been deleted, archived or changed"))
+}
+
+// noteLost has the next point replace objects that the newest state needs.
+func (w *Writer) noteLost(objects map[string]string) {
+	if len(objects) == 0 {
+		return
+	}
+	w.o.Logger.Error("objects of the backup have been deleted, archived or changed, perhaps by a lifecycle rule; "+
+		"uploading them again", "to", w.a.name, "objects", len(objects))
+	for object := range objects {
+		w.lost[object] = true
+	}
+	// If a step is among them, the next point cannot be reached from the one before.
+	w.broken = w.broken || slices.ContainsFunc(w.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] })
+	w.needsPoint = true
+	clear(w.nextPointFiles)
+	w.report(w.checkRestorable())
+}
+
+// deleteUnused deletes the blobs that were uploaded for pieces which left the log before their step was written. They
+// would otherwise keep a full store full.
+func (w *Writer) deleteUnused(ctx context.Context) error {
+	if len(w.unused) == 0 {
+		return nil
+	}
+	c, err := w.log.Contents()
+	if err != nil {
+		return err
+	}
+	pieces := byKey(c)
+	for blob, key := range w.unused {
+		if pieces[key] != nil {
+			continue
+		}
+		delete(w.reusableBlobs, blob.Sum)
+		delete(w.nextPointFiles, key)
+		if err := w.a.store.Delete(ctx, blob.object()); err != nil {
+			return err
+		}
+		delete(w.unused, blob)
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"ayder/backup/objstore"
+)
+
+// stepObject is a step as it is written.
+type stepObject struct {
+	name          string
+	plain, sealed []byte
+}
+
+// nextStep makes s the step that follows a state.
+func (a *Archive) nextStep(after *state, s step, inline []byte) *stepObject {
+	s.Seq, s.Prev = after.Seq+1, after.sum
+	head, _ := json.Marshal(s) // numbers and strings only
+	name, plain := stepName(s.Seq), slices.Concat(head, []byte("\n"), inline)
+	return &stepObject{name, plain, a.seal(name, plain)}
+}
+
+// putStep writes a step, or returns errChanged if another has its number. A request that has failed may have arrived,
+// or may still do so. So the caller repeats it with the same object, and with again, until it knows.
+func (a *Archive) putStep(ctx context.Context, s *stepObject, again bool) error {
+	if again { // some stores refuse any second write of a name
+		if err := a.findStep(ctx, s); !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+	}
+	err := a.store.Put(ctx, s.name, s.sealed, true)
+	if errors.Is(err, objstore.ErrExists) { // perhaps by a try whose response was lost
+		return a.findStep(ctx, s)
+	}
+	return err
+}
+
+func (a *Archive) findStep(ctx context.Context, s *stepObject) error {
+	found, err := a.store.Get(ctx, s.name)
+	if errors.Is(err, objstore.ErrArchived) || (err == nil && !bytes.Equal(found, s.sealed)) {
+		return errChanged
+	}
+	return err
+}
+
+// commit writes the next step.
+func (w *Writer) commit(ctx context.Context, s step, inline []byte) error {
+	s.Writer = w.id
+	w.unanswered = w.a.nextStep(&w.state, s, inline)
+	clear(w.unused)
+	if i := slices.IndexFunc(s.Files, func(f file) bool { return f.Damaged }); i >= 0 {
+		w.report(damagedInBoth(s.Files[i].Name)) // first, so that it is never healthy with this step
+	}
+	return w.settle(ctx, false)
+}
+
+// settle finds the outcome of the unanswered step.
+func (w *Writer) settle(ctx context.Context, again bool) error {
+	s := w.unanswered
+	err := w.a.putStep(ctx, s, again)
+	if errors.Is(err, errChanged) {
+		w.unanswered, w.loaded = nil, false
+	}
+	if err != nil {
+		return err
+	}
+	w.unanswered = nil
+	if err := w.apply(w.Seq+1, s.plain); err != nil {
+		return err
+	}
+	w.noteStep()
+	if w.since.seq == w.Seq {
+		w.needsPoint = false
+		clear(w.lost)
+		w.forgetUploads()
+	}
+	return nil
+}
+
+// writeMarker writes the newest point's marker, if it is missing. A point that follows lost steps is found only by it.
+func (w *Writer) writeMarker(ctx context.Context) error {
+	if n := len(w.points); w.since.seq > 0 && (n == 0 || w.points[n-1] != w.since) {
+		if err := w.putSame(ctx, w.since.object(), []byte("\n")); err != nil {
+			return err
+		}
+		w.points = append(w.points, w.since)
+	}
+	w.broken = w.broken && w.needsPoint
+	return nil
+}
+
+// putSame writes a blob or a marker, whose name decides its contents. A store that forbids overwriting refuses it if an
+// earlier try has arrived, which is as good.
+func (w *Writer) putSame(ctx context.Context, name string, object []byte) error {
+	err := w.a.store.Put(ctx, name, object, false)
+	if err == nil || errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
+		return err
+	}
+	if found, failed := w.a.store.Get(ctx, name); failed == nil && bytes.Equal(found, object) {
+		return nil
+	} else if _, failed := w.a.unseal(name, found); failed == nil { // with another nonce
+		return nil
+	}
+	return err
+}

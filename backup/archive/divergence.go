@@ -1,0 +1,142 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+
+	"ayder/aof"
+	"ayder/aof/repair"
+	"ayder/internal/record"
+)
+
+var errClone = fmt.Errorf("%w: a clone of this server writes there", errForeign)
+
+// checkDivergence makes sure that the archive holds a prefix of the log, or is where the log was restored from.
+func (w *Writer) checkDivergence(c *aof.Contents) error {
+	switch {
+	case w.Point == nil || (w.Point.Log != c.Log && w.sum == w.o.Origin):
+		return nil
+	case w.Point.Log != c.Log && w.o.Origin != "":
+		return fmt.Errorf("%w: log %s has written there, and this log was not restored from its newest state",
+			errForeign, w.Point.Log)
+	case w.Point.Log != c.Log:
+		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
+	case w.Claim:
+		return fmt.Errorf("%w: another server has restored it and taken over", errForeign)
+	case w.otherWriterSeen && w.first.seq > 0: // before its own first step, it may be the last of a killed server
+		return errClone
+	case c.Index < w.Index && w.o.Replica:
+		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
+	case c.Index < w.Index:
+		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back", errForeign, w.Index)
+	case w.Writer == w.id:
+		return nil
+	}
+	return w.compareFrames(c)
+}
+
+// compareFrames looks for a cloned or rolled back disk, which has the same ids. If its files differ from the archive's,
+// they may also have been damaged or repaired. Then the time of the archive's last frame decides.
+func (w *Writer) compareFrames(c *aof.Contents) error {
+	differing, rotten, err := w.findDiffering(c)
+	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen) {
+		return err
+	}
+	timeMs, err := w.timeOf(c, w.Index)
+	known := timeMs != 0 && w.TimeMs != 0
+	switch {
+	case err != nil:
+		return err
+	case known && timeMs != w.TimeMs:
+		return fmt.Errorf("%w: its index %d differs, so this log is a clone or was rolled back", errForeign, w.Index)
+	case !known && w.otherWriterSeen:
+		return errClone
+	case differing == nil || rotten:
+		return nil
+	case !known && !w.o.Replica:
+		return fmt.Errorf("%w: its copy of %s differs, so this log is a clone or was rolled back",
+			errForeign, differing.Name)
+	}
+	key := keyOf(&differing.Piece)
+	if byKey(c)[key] != nil { // earlier versions have kept the id of a file that they repaired
+		w.Files = slices.DeleteFunc(w.Files, func(f file) bool { return keyOf(&f.Piece) == key })
+		w.needsPoint = true
+	}
+	return nil
+}
+
+// findDiffering compares the end of the newest segment that both have, and returns the archive's file if they differ.
+// rotten says that the log's bytes there are damaged.
+func (w *Writer) findDiffering(c *aof.Contents) (_ *file, rotten bool, err error) {
+	pieces := byKey(c)
+	for _, f := range slices.Backward(w.Files) {
+		p := pieces[keyOf(&f.Piece)]
+		switch {
+		case f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && !hasDiverged(&f, c)):
+			continue
+		case p == nil:
+			return &f, false, nil
+		case p.Size < f.Size:
+			return &f, w.knownDamaged(p), nil
+		}
+		last := f.Chunks[len(f.Chunks)-1]
+		pos := f.Size - last.Size
+		b, err := w.readLog(nil, p, pos, last.Size)
+		if unreadable(err) {
+			return &f, true, nil
+		} else if err != nil || sumOf(b) == last.Sum {
+			return nil, false, err
+		}
+		sound := repair.WholeFrames(b, pos, p.ID, func(*record.Frame) {}) == len(b)
+		return &f, !sound && !w.framesFollow(p, pos), nil
+	}
+	return nil, false, nil
+}
+
+// framesFollow reports that a piece is sound from pos on. A clone's frames end elsewhere than the archive's.
+func (w *Writer) framesFollow(p *aof.Piece, pos int64) bool {
+	r := w.newPieceReader(p, pos, 0)
+	for !r.done() && !r.damaged {
+		if _, _, err := r.next(nil); err != nil {
+			return false
+		}
+	}
+	return !r.damaged
+}
+
+// hasDiverged reports whether the log has appended frames of f to another file. Rewriting does not explain that.
+func hasDiverged(f *file, c *aof.Contents) bool {
+	return slices.ContainsFunc(c.Pieces, func(p aof.Piece) bool {
+		return !p.IsCheckpoint() && !p.Rewritten && !f.Rewritten && p.First <= f.Last && f.First <= p.Last
+	})
+}
+
+// timeOf is the time of one of the log's frames, or 0 if the log no longer has it intact.
+func (w *Writer) timeOf(c *aof.Contents, index uint64) (timeMs uint64, err error) {
+	i := slices.IndexFunc(c.Pieces, func(p aof.Piece) bool {
+		return !p.IsCheckpoint() && p.First <= index && index <= p.Last
+	})
+	if i < 0 {
+		return 0, nil
+	}
+	r := w.newPieceReader(&c.Pieces[i], 0, 0)
+	for err == nil && timeMs == 0 && !r.done() && !r.damaged {
+		_, _, err = r.next(func(f *record.Frame) {
+			if f.Index == index {
+				timeMs = f.TimeMs
+			}
+		})
+	}
+	if unreadable(err) {
+		return timeMs, nil
+	}
+	return timeMs, err
+}
+
+func byKey(c *aof.Contents) map[string]*aof.Piece {
+	pieces := make(map[string]*aof.Piece, len(c.Pieces))
+	for i := range c.Pieces {
+		pieces[keyOf(&c.Pieces[i])] = &c.Pieces[i]
+	}
+	return pieces
+}

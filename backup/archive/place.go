@@ -1,0 +1,224 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ayder/backup/objstore"
+)
+
+// place is what a Writer knows of its store.
+//
+// A write tells nothing about the objects before it, so the Writer also looks: it reads the step that was the newest at
+// its last look. If that is gone or differs, the disk was changed, the bucket was emptied, or another server has
+// written there for long, and the Writer loads the archive again.
+type place struct {
+	loaded   bool // the state is that of the store
+	verified bool // the state has been compared with the log
+	broken   bool // steps are lost, so nothing restores until a point and its marker follow
+
+	knownWriter     string // of the newest step, at the start or when the state was last verified
+	otherWriterSeen bool   // another writer has added steps since
+
+	looked  time.Time
+	anchor  stepSum // for the next look
+	first   stepSum // that this Writer has written
+	savedMs uint64  // the time of the frame at Stats.Index
+
+	probed        bool
+	probeTries    int  // of the second write, that the store was unavailable for
+	unconditional bool // the store ignores conditional writes
+}
+
+// knowPlace makes sure that the next step can build on the state.
+func (w *Writer) knowPlace(ctx context.Context, hasNewFrames bool) error {
+	if w.unanswered != nil {
+		if err := w.settle(ctx, true); err != nil {
+			return err
+		}
+	}
+	interval := min(idleLookInterval, w.maintenanceInterval())
+	if hasNewFrames {
+		interval = min(interval, roundsPerLook*w.o.Every)
+	}
+	if w.loaded && w.o.Now().Sub(w.looked).Abs() >= interval {
+		if err := w.look(ctx); err != nil {
+			return err
+		}
+	}
+	if !w.loaded {
+		return w.load(ctx)
+	}
+	if w.probeTries > 0 {
+		w.probeConditions(ctx)
+	}
+	return nil
+}
+
+// look clears loaded if the store has changed.
+func (w *Writer) look(ctx context.Context) error {
+	wanted := []stepSum{w.anchor}
+	// Without conditional writes, the last request of a killed server may yet replace its successor's first step.
+	if w.unconditional && w.first.seq >= w.since.seq && w.first != w.anchor {
+		wanted = append(wanted, w.first)
+	}
+	for _, s := range wanted {
+		if s.seq == 0 {
+			continue
+		}
+		err := w.a.verify(ctx, stepName(s.seq), s.sum)
+		if unreadable(err) {
+			w.loaded, w.first = false, stepSum{}
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	w.looked = w.o.Now()
+	if !w.broken {
+		w.anchor = stepSum{w.Seq, w.sum}
+	}
+	return nil
+}
+
+// noteStep is called after this Writer has written a step.
+func (w *Writer) noteStep() {
+	w.anchor = cmp.Or(w.anchor, stepSum{w.Seq, w.sum})
+	w.first = cmp.Or(w.first, stepSum{w.Seq, w.sum})
+}
+
+// load reads where the archive stands.
+func (w *Writer) load(ctx context.Context) error {
+	w.verified = false
+	points, head, err := w.a.listPoints(ctx)
+	if err != nil {
+		return err
+	}
+	s, err := w.a.newest(ctx, points, head)
+	broken := unreadable(err)
+	if broken {
+		err = w.readRemains(ctx, &s, points, head, err)
+	}
+	if err != nil {
+		return err
+	}
+	reusable, err := w.a.findReusableBlobs(ctx, &s)
+	if err != nil {
+		return err
+	}
+	first := w.reusableBlobs == nil
+	if first {
+		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
+	}
+	if first || head < w.Seq {
+		w.knownWriter = s.Writer
+	}
+	w.otherWriterSeen = w.otherWriterSeen || !slices.Contains([]string{w.id, w.knownWriter, ""}, s.Writer)
+	if head < w.Seq { // numbers never go back, because a request of ours may still arrive
+		s.Seq, broken = w.Seq, true
+	}
+	w.state, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
+	w.forgetUploads()
+	w.reusableBlobs, w.anchor, w.looked, w.audited = reusable, stepSum{}, w.o.Now(), time.Time{}
+	if !broken {
+		w.anchor, w.loaded = stepSum{s.Seq, s.sum}, true
+		return nil
+	}
+	w.report(w.checkRestorable())
+	_, err = w.survey(ctx, &state{}, false) // the next point takes over only what is still there
+	w.loaded = err == nil
+	return err
+}
+
+// readRemains completes s, which has the steps before the first one that is lost, with what tells whose archive this
+// is. It returns the loss as an error if nothing does, because a new point would have the rest expire.
+func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, head uint64, loss error) error {
+	last, sum, err := w.a.lastReadable(ctx, s.Seq, head)
+	if err != nil {
+		return err
+	}
+	c, err := w.log.Contents()
+	if err != nil {
+		return err
+	}
+	knownKey := s.Seq > 0 || last != nil || w.Seq > 0 || !errors.Is(loss, errKey)
+	if s.Seq == 0 && len(points) > 0 {
+		s.since = points[len(points)-1]
+		s.Point, s.Index = &point{Log: s.since.log}, s.since.index
+	}
+	ours := last == nil && w.Seq >= head
+	if last != nil {
+		s.Writer, s.Index, s.TimeMs, s.Claim, s.sum = last.Writer, last.Index, last.TimeMs, last.Claim, sum
+		s.Point = cmp.Or(last.Point, s.Point)
+		pieces := byKey(c)
+		ours = last.Writer == w.id ||
+			slices.ContainsFunc(last.Files, func(f file) bool { return pieces[keyOf(&f.Piece)] != nil })
+	}
+	if ours && (s.Point == nil || s.Point.Log != c.Log) {
+		s.Point, s.Files = &point{Log: c.Log}, nil
+	}
+	if s.Point == nil || !knownKey {
+		return fmt.Errorf("%w; if that cannot be fixed, give --backup-to an empty destination", loss)
+	}
+	s.Seq = head
+	return nil
+}
+
+// lastReadable returns the newest of the last few steps after a number that can be read, or nil.
+func (a *Archive) lastReadable(ctx context.Context, after, head uint64) (_ *step, sum string, err error) {
+	for seq := head; seq > after && seq+remainsTried > head; seq-- {
+		b, err := a.get(ctx, stepName(seq))
+		if err != nil && !unreadable(err) {
+			return nil, "", err
+		}
+		var s step
+		if err == nil && json.Unmarshal(firstLine(b), &s) == nil {
+			return &s, sumOf(b), nil
+		}
+	}
+	return nil, "", nil
+}
+
+func (w *Writer) probeName() string { return blobs + "/" + number(0) + "-" + w.id }
+
+// probe tries the kinds of request that a load does not, so that even an idle server names a missing right. If it is
+// cut short, expiry removes its object.
+func (w *Writer) probe(ctx context.Context) error {
+	if w.probed {
+		return nil
+	}
+	if err := w.putSame(ctx, w.probeName(), []byte(w.id)); err != nil {
+		return err
+	}
+	if b, err := w.a.store.Get(ctx, w.probeName()); err != nil || string(b) != w.id {
+		return cmp.Or(err, errors.New("the store does not return what was written to it"))
+	}
+	w.probed = true
+	w.probeConditions(ctx)
+	return nil
+}
+
+// probeConditions writes the test object again. No backup depends on the answer. A store that allows one write of a
+// name in a second is asked again in the next rounds.
+func (w *Writer) probeConditions(ctx context.Context) {
+	err := w.a.store.Put(ctx, w.probeName(), []byte(w.id), true)
+	if errors.Is(err, objstore.ErrUnavailable) && w.probeTries < probeTriesMax {
+		w.probeTries++
+		return
+	}
+	w.probeTries, w.unconditional = 0, err == nil || errors.Is(err, objstore.ErrUnavailable)
+	if err == nil {
+		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same destination "+
+			"would overwrite this backup", "to", w.a.name)
+	} else if !errors.Is(err, objstore.ErrExists) {
+		w.o.Logger.Warn("cannot tell whether the store has conditional writes", "to", w.a.name, "error", err)
+	}
+	if err := w.a.store.Delete(ctx, w.probeName()); err != nil {
+		w.o.Logger.Warn("cannot delete from the backup, so nothing will expire", "to", w.a.name, "error", err)
+	}
+}

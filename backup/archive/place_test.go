@@ -1,0 +1,329 @@
+package archive_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/backup"
+	"ayder/backup/archive"
+	"ayder/backup/objstore"
+	"ayder/test/testkit"
+)
+
+// Somebody else changes the store, or it is slow, late, strict or full.
+
+func (s *store) each(prefix string, do func(name string)) {
+	for _, name := range slices.Sorted(maps.Keys(s.objects)) {
+		if strings.HasPrefix(name, prefix) {
+			do(name)
+		}
+	}
+}
+
+func (s *store) bytes() (n int) {
+	for _, object := range s.objects {
+		n += len(object)
+	}
+	return n
+}
+
+func (r *rig) warning(kind archive.Warning) bool { return r.w.Stats.Warnings[kind].Load() != nil }
+
+// An idle server heals every kind of harm, also if it was stopped meanwhile.
+func TestHarmToTheStoreIsHealed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for _, size := range []int{100, 200_000, 100, 100} {
+		r.write(size)
+		r.round()
+	}
+	sound := r.store.objects
+	for kind, harm := range map[string]func(string){
+		"deleted":  func(name string) { delete(r.store.objects, name) },
+		"archived": func(name string) { r.store.archived[name] = true },
+		"changed":  func(name string) { r.store.objects[name] = r.store.objects[name][:len(r.store.objects[name])-1] },
+	} {
+		for i, prefix := range []string{"", "steps/", "blobs/", "points/", "steps/00000000000000000003"} {
+			for _, stopped := range []bool{false, true} {
+				r.store = newStore(sound)
+				r.restart()
+				r.round()
+				if r.store.each(prefix, harm); stopped {
+					r.restart()
+				}
+				for range 2 * 8 * 2 {
+					r.pass(keep / 16)
+					r.w.Round(t.Context())
+				}
+				_, got, err := r.restore(r.store, backup.Target{})
+				if err != nil || got.Index != r.index() || r.w.Stats.Failing() {
+					t.Fatalf("%s %d, stopped %t: %+v, %v:\n%s", kind, i, stopped, got, err, &r.said)
+				}
+			}
+		}
+	}
+}
+
+func TestLostHistoryIsAWarningUntilItHasExpired(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	r.store.each("blobs/", func(name string) { r.store.archived[name] = true })
+	for hours := range 11 {
+		r.pass(keep / 8)
+		r.round()
+		if harmed := r.warning(archive.WarnHistory); hours < 8 && !harmed || hours == 10 && harmed {
+			t.Fatalf("after %d hours the warning is %t:\n%s", hours, harmed, &r.said)
+		}
+	}
+	if !strings.Contains(r.said.String(), "lifecycle rule") {
+		t.Error(&r.said)
+	}
+}
+
+// The disk is changed for an empty one, or for one with an older copy. Steps that follow nothing are written there.
+func TestAChangedDiskIsNoticedByAWrite(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	older := maps.Clone(r.store.objects)
+	for _, disk := range []map[string][]byte{{}, older} {
+		for _, restart := range []bool{false, true} {
+			r.write(100)
+			r.pass(100 * time.Second)
+			r.round()
+			r.store.objects = maps.Clone(disk)
+			r.write(100)
+			r.round()
+			if restart {
+				r.restart()
+			}
+			r.write(100)
+			r.pass(100 * time.Second)
+			r.round()
+			r.mustRestore(r.store, r.index())
+		}
+	}
+}
+
+// A new point would have the rest expire.
+func TestABrokenBackupOfAnotherLogIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 3 {
+		r.write(100)
+		r.round()
+	}
+	clone, other := r.clone(), newRig(t)
+	r.write(100)
+	r.round()
+	for range 5 {
+		clone.write(101)
+		other.write(100)
+	}
+	delete(r.store.objects, "steps/00000000000000000002")
+	other.store = r.store
+	other.restart()
+	other.refused("the backup has stopped")
+	clone.refused("the backup has stopped")
+	r.store.each("points/", func(name string) { delete(r.store.objects, name) })
+	delete(r.store.objects, "steps/00000000000000000001")
+	other.restart()
+	other.refused("give --backup-to an empty destination")
+}
+
+// A request fails, and arrives when later steps have been written. The store has no conditional writes.
+func TestALateStepHasTheSameBytes(t *testing.T) {
+	t.Parallel()
+	for _, killed := range []bool{false, true} {
+		r, late := newRig(t), map[string][]byte{}
+		r.store.unconditional = true
+		r.write(100)
+		r.round()
+		r.store.refuse = func(name string, data []byte) error {
+			if late[name] == nil {
+				late[name] = data
+			}
+			return errFault
+		}
+		r.write(100)
+		r.failing("a planted fault")
+		if r.store.refuse = nil; killed {
+			r.restart()
+		}
+		for range 3 {
+			r.write(100)
+			r.pass(100 * time.Second)
+			r.round()
+		}
+		if maps.Copy(r.store.objects, late); killed { // its successor cannot have the same bytes, but looks
+			r.write(100)
+			r.pass(100 * time.Second)
+			r.round()
+		}
+		r.mustRestore(r.store, r.index())
+	}
+}
+
+func TestTheLateFirstStepOfAKilledServerIsNoClone(t *testing.T) {
+	t.Parallel()
+	r, late := newRig(t), map[string][]byte{}
+	r.write(100)
+	r.round()
+	r.restart()
+	r.round()
+	r.store.refuse = func(name string, data []byte) error {
+		late[name] = data
+		return errFault
+	}
+	r.write(100)
+	r.failing("a planted fault")
+	r.store.refuse = nil
+	r.restart()
+	r.w.CheckOwner(t.Context())
+	maps.Copy(r.store.objects, late)
+	r.write(100)
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
+
+func TestStoresThatRefuseASecondWrite(t *testing.T) {
+	t.Parallel()
+	for _, refusal := range []error{errFault, objstore.ErrUnavailable} {
+		r := newRig(t)
+		r.store.refuse = func(name string, _ []byte) error {
+			if r.store.objects[name] != nil {
+				return refusal
+			}
+			return nil
+		}
+		for range 10 {
+			r.write(100)
+			r.round()
+		}
+		if refusal == errFault { // responses are lost, too
+			calls := 0
+			r.store.fault = func() (refused, lost bool) { calls++; return false, calls <= 4 }
+			r.write(200_000)
+			for range 4 {
+				r.w.Round(t.Context())
+			}
+			r.round()
+		}
+		r.store.each("blobs/00000000000000000000", func(name string) { t.Error("a test object is left: ", name) })
+		r.mustRestore(r.store, r.index())
+	}
+}
+
+func TestAFullStoreFreesItself(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	junk := func() {
+		noise := make([]byte, 200_000)
+		rand.Read(noise)
+		r.c.MustProduce(t, "junk", 0, noise)
+	}
+	for range 3 {
+		junk()
+		r.round()
+		r.erase("junk")
+		r.pass(keep / 8)
+		r.round()
+	}
+	room := r.store.bytes()
+	r.store.refuse = func(_ string, data []byte) error {
+		if r.store.bytes()+len(data) > room {
+			return errors.New("no space left")
+		}
+		return nil
+	}
+	junk()
+	r.failing("no space left")
+	r.restart() // not even its test object fits
+	r.failing("no space left")
+	r.pass(keep + time.Minute)
+	r.w.Round(t.Context())
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
+
+// The older points may be all that is left.
+func TestNothingExpiresWhileTheNewestStateLacksObjects(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.c.MustProduce(t, "junk", 0, []byte("junk"))
+	r.round()
+	older := maps.Clone(r.store.objects)
+	r.erase("junk")
+	r.pass(keep / 8)
+	r.round()
+	r.store.each("blobs/", func(name string) {
+		if older[name] == nil {
+			delete(r.store.objects, name)
+		}
+	})
+	r.store.refuse = func(string, []byte) error { return errFault }
+	r.pass(2 * keep)
+	r.refused("uploading them again")
+	r.refused("a planted fault")
+}
+
+// emptyListings is a store behind a proxy that answers listings by itself.
+type emptyListings struct{ *store }
+
+func (emptyListings) List(context.Context, string, string, func(objstore.Entry) error) error {
+	return nil
+}
+
+func TestEmptyNeedsProof(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	_, err := r.archive(r.store).On(emptyListings{r.store}).Source(ctx, backup.Target{})
+	if err == nil || errors.Is(err, archive.ErrEmpty) {
+		t.Error(err)
+	}
+}
+
+func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	for insist, refusal := range map[bool]error{false: objstore.ErrUnavailable, true: errFault} {
+		r.write(100)
+		left := 1
+		r.store.refuse = func(string, []byte) error {
+			if left--; left >= 0 {
+				return refusal
+			}
+			return nil
+		}
+		testkit.Must(t, r.w.Flush(t.Context(), insist))
+		r.mustRestore(r.store, r.index())
+	}
+	saved := r.index()
+	r.write(100)
+	r.write(100)
+	ctx, cancel := context.WithCancel(t.Context())
+	r.store.refuse = func(string, []byte) error {
+		cancel()
+		return errFault
+	}
+	mustSay(t, r.w.Flush(ctx, true), fmt.Sprintf("lacks the writes from index %d to %d", saved+1, r.index()))
+	mustSay(t, r.w.Flush(t.Context(), false), "a planted fault")
+}
