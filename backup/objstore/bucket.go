@@ -2,13 +2,13 @@ package objstore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"path"
@@ -16,148 +16,143 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-const (
-	tries          = 3 // of a request
-	requestTimeout = 5 * time.Minute
-	objectBytesMax = 1 << 30
-)
-
-// bucket is a Store on an S3 server.
+// bucket is a Store on an S3 server. It makes its four requests itself, and has the library only sign them: the
+// library's client changes the host, and takes a web page for an empty listing or a missing object.
 type bucket struct {
-	core                   *minio.Core
-	endpoint, name, prefix string
-	unconditional          atomic.Bool // the server has refused If-None-Match as not implemented
+	endpoint     endpoint
+	name, prefix string
+	base         url.URL
+	keys         keySource
+	client       http.Client
+
+	unconditional atomic.Bool // the server has refused If-None-Match as not implemented
+	answered      atomic.Bool // a request has succeeded, so the endpoint is right
 }
 
-// openBucket always names a region, or the library would ask for it.
-func openBucket(l Location) (*bucket, error) {
-	b := &bucket{endpoint: l.Endpoint}
-	if l.Endpoint == "" && l.Region != "" {
-		b.endpoint = "https://s3." + l.Region + ".amazonaws.com"
+func newTransport() *http.Transport {
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: stallMax / 2}).DialContext,
+		TLSHandshakeTimeout: stallMax / 2,
+		MaxIdleConnsPerHost: 16,
+		IdleConnTimeout:     time.Minute,
+		DisableCompression:  true,
 	}
+}
+
+func openBucket(l Location, transport http.RoundTripper) (_ *bucket, err error) {
+	b := &bucket{client: http.Client{
+		Transport:     transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}
 	b.name, b.prefix, _ = strings.Cut(strings.TrimPrefix(l.URL, "s3://"), "/")
 	b.prefix = strings.Trim(b.prefix, "/")
-	if err := s3utils.CheckValidBucketName(b.name); err != nil {
+	err = errors.Join(s3utils.CheckValidBucketName(b.name), s3utils.CheckValidObjectNamePrefix(b.prefix))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.URL, err)
 	}
-	u, err := url.Parse(b.endpoint)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "" ||
-		u.User != nil {
-		return nil, fmt.Errorf("%s needs --backup-endpoint as http[s]://HOST[:PORT], or for Amazon --backup-region",
-			l.URL)
-	}
-	keys, err := credentialsOf(l)
-	if err != nil {
+	if b.endpoint, err = endpointOf(l); err != nil {
 		return nil, err
 	}
-	b.core, err = minio.NewCore(u.Host, &minio.Options{
-		Creds: credentials.New(keys), Secure: u.Scheme == "https", MaxRetries: tries,
-		Region: cmp.Or(l.Region, s3utils.GetRegionFromURL(*u), "us-east-1"),
-	})
-	return b, err
-}
-
-// credentialsOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
-func credentialsOf(l Location) (credentials.Provider, error) {
-	switch {
-	case l.InstanceRole:
-		return &credentials.IAM{}, nil
-	case l.AccessKey == "" || l.SecretKey == "":
-		return nil, fmt.Errorf("%s needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or --backup-instance-role", l.URL)
+	if b.base, err = b.endpoint.bucketURL(b.name, l.VirtualHost); err != nil {
+		return nil, err
 	}
-	return &credentials.Static{Value: credentials.Value{
-		AccessKeyID: l.AccessKey, SecretAccessKey: l.SecretKey, SessionToken: l.SessionToken,
-		SignerType: credentials.SignatureV4,
-	}}, nil
+	b.keys, err = keySourceOf(l, b.endpoint, transport)
+	return b, err
 }
 
 func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
 
 // Put sends Content-MD5, the one checksum that every provider knows.
 func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	o, sum := minio.PutObjectOptions{DisableContentSha256: true}, md5.Sum(data)
+	sum := md5.Sum(data)
+	header := http.Header{
+		"Content-Md5":  {base64.StdEncoding.EncodeToString(sum[:])},
+		"Content-Type": {"application/octet-stream"},
+	}
 	if once = once && !b.unconditional.Load(); once {
-		o.SetMatchETagExcept("*")
+		header.Set("If-None-Match", "*")
 	}
-	_, err := b.core.PutObject(ctx, b.name, b.key(name), bytes.NewReader(data), int64(len(data)),
-		base64.StdEncoding.EncodeToString(sum[:]), "", o)
-	if once && minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented {
-		b.unconditional.Store(true)
-		return b.Put(ctx, name, data, false)
+	_, err := b.do(ctx, request{
+		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: (*answer).isReceipt,
+	})
+	switch status := refusalIn(err).status; {
+	case once && status == http.StatusPreconditionFailed:
+		return ErrExists
+	case once && status == http.StatusNotImplemented:
+		if err = b.Put(ctx, name, data, false); err == nil { // so it was the condition that the server refused
+			b.unconditional.Store(true)
+		}
 	}
-	return b.explain(err)
+	return err
 }
 
-func (b *bucket) Get(ctx context.Context, name string) (data []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	for range tries { // the library does not repeat a response that breaks off
-		var body io.ReadCloser
-		if body, _, _, err = b.core.GetObject(ctx, b.name, b.key(name), minio.GetObjectOptions{}); err != nil {
-			break
-		}
-		data, err = io.ReadAll(io.LimitReader(body, objectBytesMax))
-		body.Close()
-		if err == nil {
-			break
-		}
-	}
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := b.do(ctx, request{method: http.MethodGet, key: b.key(name), accepts: (*answer).isObject})
+	if refusalIn(err).Code == noSuchKey {
 		return nil, ErrNotFound
 	}
-	return data, b.explain(err)
-}
-
-func (b *bucket) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
-	o := minio.ListObjectsOptions{Prefix: b.key(folder) + "/", Recursive: true}
-	if after != "" {
-		o.StartAfter = o.Prefix + after
-	}
-	for object := range b.core.ListObjectsIter(ctx, b.name, o) {
-		if object.Err != nil {
-			return b.explain(object.Err)
-		}
-		if err := visit(Entry{Name: strings.TrimPrefix(object.Key, o.Prefix)}); err != nil {
-			return err
-		}
-	}
-	return ctx.Err() // a listing that is cancelled just ends
+	return data, err
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	err := b.core.RemoveObject(ctx, b.name, b.key(name), minio.RemoveObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey { // some providers say so
+	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: (*answer).isReceipt})
+	if refusalIn(err).Code == noSuchKey { // some providers say so
 		return nil
 	}
-	return b.explain(err)
+	return err
 }
 
-// explain names the setting that an error points to.
-func (b *bucket) explain(err error) error {
-	switch r := minio.ToErrorResponse(err); {
-	case err == nil:
-		return nil
-	case r.StatusCode == http.StatusPreconditionFailed:
-		return ErrExists
-	case r.Code == minio.NoSuchBucket:
-		return fmt.Errorf("%s has no bucket %s: create it, or check the endpoint", b.endpoint, b.name)
-	case r.Code == minio.AuthorizationHeaderMalformed || r.StatusCode == http.StatusMovedPermanently:
-		return fmt.Errorf("the endpoint or the region is not that of bucket %s: %w", b.name, err)
-	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
-		return fmt.Errorf("%s refuses the credentials for bucket %s: %w", b.endpoint, b.name, err)
-	case r.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("%s does not answer like an S3 server with bucket %s: check the endpoint", b.endpoint, b.name)
-	case errors.As(err, new(*url.Error)):
-		return fmt.Errorf("cannot reach the endpoint %s: %w", b.endpoint, errors.Unwrap(err))
+// page is a part of a listing.
+type page struct {
+	XMLName               xml.Name
+	IsTruncated           *bool
+	NextContinuationToken string
+	EncodingType          string
+	Contents              []struct{ Key, StorageClass string }
+}
+
+// decode tells whether an answer is a page. Some stores have a name of their own for its root.
+func (p *page) decode(a *answer) bool {
+	*p = page{}
+	return xml.NewDecoder(bytes.NewReader(a.body)).Decode(p) == nil &&
+		(p.XMLName.Local == "ListBucketResult" || p.IsTruncated != nil)
+}
+
+func (b *bucket) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
+	prefix := b.key(folder) + "/"
+	query := url.Values{"list-type": {"2"}, "encoding-type": {"url"}, "prefix": {prefix}}
+	if after != "" {
+		query.Set("start-after", prefix+after)
 	}
-	return fmt.Errorf("the endpoint %s: %.300s", b.endpoint, err.Error())
+	for {
+		var p page
+		if _, err := b.do(ctx, request{method: http.MethodGet, query: query, accepts: p.decode}); err != nil {
+			return err
+		}
+		for _, object := range p.Contents {
+			key := object.Key
+			if plain, err := url.QueryUnescape(key); err == nil && p.EncodingType == "url" {
+				key = plain
+			}
+			name, ok := strings.CutPrefix(key, prefix)
+			if !ok {
+				return fmt.Errorf("%s lists %.100q under %s: check the endpoint", b.endpoint, key, prefix)
+			} else if name <= after {
+				continue
+			}
+			if err := visit(Entry{Name: name, Archived: b.endpoint.archives(object.StorageClass)}); err != nil {
+				return err
+			}
+		}
+		if p.IsTruncated == nil || !*p.IsTruncated {
+			return nil
+		} else if p.NextContinuationToken == "" || p.NextContinuationToken == query.Get("continuation-token") {
+			return fmt.Errorf("%s ends a listing early, and does not say how to go on", b.endpoint)
+		}
+		query.Set("continuation-token", p.NextContinuationToken)
+	}
 }

@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -10,6 +11,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"syscall"
 
 	"ayder/aof"
 	"ayder/internal/atomicfile"
@@ -18,15 +21,16 @@ import (
 // directory is a Store of files. Like a bucket it is never created, so a disk that is not mounted does not pass for an
 // empty backup.
 type directory struct {
-	root  string
-	files func(root string) aof.FS // see Through
+	root    string
+	files   func(root string) aof.FS // see Through
+	workers workers
 }
 
 // Through returns a store that writes and removes its files on the file system that files returns for its directory,
 // which is asked anew for each object. A bucket is returned as it is.
 func Through(s Store, files func(dir string) aof.FS) Store {
 	if d, ok := s.(directory); ok {
-		return directory{d.root, files}
+		return directory{d.root, files, d.workers}
 	}
 	return s
 }
@@ -47,7 +51,36 @@ func (d directory) explainMissing(otherwise error) error {
 	return otherwise
 }
 
-func (d directory) Put(_ context.Context, name string, data []byte, once bool) error {
+// passingErrors are what a network mount reports while its server is away, and a machine that is short of something.
+// EIO is not among them, because it also stands for a bad block.
+var passingErrors = []syscall.Errno{
+	syscall.ETIMEDOUT, syscall.ESTALE, syscall.ENOTCONN, syscall.ECONNABORTED, syscall.ECONNREFUSED, syscall.ECONNRESET,
+	syscall.EHOSTDOWN, syscall.EHOSTUNREACH, syscall.ENETDOWN, syscall.ENETUNREACH, syscall.ENETRESET,
+	syscall.EAGAIN, syscall.EINTR, syscall.EBUSY, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
+}
+
+func markPassing(err error) error {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && slices.Contains(passingErrors, errno) {
+		return unavailable(err)
+	}
+	return err
+}
+
+// call runs work that sends so many bytes, and leaves it behind if it hangs.
+func (d directory) call(ctx context.Context, sends int, work func(*watchdog) ([]byte, error)) ([]byte, error) {
+	w := watch(ctx, sends)
+	defer w.stop()
+	data, err := await(d.workers, w, d.root, func() ([]byte, error) { return work(w) })
+	return data, markPassing(err)
+}
+
+func (d directory) Put(ctx context.Context, name string, data []byte, once bool) error {
+	data = bytes.Clone(data) // the write may outlast the call
+	_, err := d.call(ctx, len(data), func(w *watchdog) ([]byte, error) { return nil, d.put(w.ctx, name, data, once) })
+	return err
+}
+
+func (d directory) put(ctx context.Context, name string, data []byte, once bool) error {
 	path := d.path(name)
 	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
 	err := os.Mkdir(filepath.Dir(path), 0o755)
@@ -57,36 +90,78 @@ func (d directory) Put(_ context.Context, name string, data []byte, once bool) e
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return d.explainMissing(err)
 	}
-	files := aof.AtomicFS{FS: d.files(d.root)}
-	if once {
-		return atomicfile.Write(noReplace{files}, path, tmp, data)
-	}
-	return atomicfile.Write(files, path, tmp, data)
+	return atomicfile.Write(publisher{aof.AtomicFS{FS: d.files(d.root)}, ctx, once}, path, tmp, data)
 }
 
-// noReplace is a file system whose Rename returns ErrExists instead of replacing a file.
-type noReplace struct{ atomicfile.FS }
+// publisher is a file system whose Rename does nothing for a call that has been given up. With once, it returns
+// ErrExists instead of replacing a file.
+type publisher struct {
+	atomicfile.FS
+	call context.Context
+	once bool
+}
 
-func (n noReplace) Rename(from, to string) error {
+func (p publisher) Rename(from, to string) error {
+	if err := p.call.Err(); err != nil {
+		return err
+	} else if !p.once {
+		return p.FS.Rename(from, to)
+	}
 	if os.Link(from, to) == nil {
 		_ = os.Remove(from) // if it stays, it is like one that a crash has left
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {
-		return errors.Join(ErrExists, n.SyncDir(filepath.Dir(to))) // its writer may have died before the sync
+		return errors.Join(ErrExists, p.SyncDir(filepath.Dir(to))) // its writer may have died before the sync
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	return n.FS.Rename(from, to) // FAT and some network file systems have no links
+	return p.FS.Rename(from, to) // FAT and some network file systems have no links
 }
 
-func (d directory) Get(_ context.Context, name string) ([]byte, error) {
-	data, err := os.ReadFile(d.path(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = d.explainMissing(ErrNotFound)
-	}
-	return data, err
+func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
+	return d.call(ctx, 0, func(w *watchdog) ([]byte, error) {
+		f, err := os.Open(d.path(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, d.explainMissing(ErrNotFound)
+		} else if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		info, err := f.Stat()
+		if err != nil {
+			return nil, err
+		}
+		return readAll(w, f, info.Size())
+	})
 }
 
 func (d directory) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
+	w := watch(ctx, 0)
+	defer w.stop()
+	batches := make(chan []string)
+	done := d.workers.start(w, func() error { return d.readNames(w.ctx, folder, batches) })
+	for {
+		select {
+		case names := <-batches:
+			w.timer.Stop() // the visitor's time is not the file system's
+			for _, name := range names {
+				if name <= after {
+					continue
+				} else if err := visit(Entry{Name: name}); err != nil {
+					return err
+				}
+			}
+			w.progress()
+		case err := <-done:
+			return cmp.Or(w.ended(d.root), markPassing(err))
+		case <-w.ctx.Done():
+			return w.ended(d.root)
+		}
+	}
+}
+
+func (d directory) readNames(ctx context.Context, folder string, batches chan<- []string) error {
 	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return d.explainMissing(nil)
@@ -96,22 +171,25 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(En
 	defer f.Close()
 	for {
 		names, err := f.Readdirnames(namesAtOnce)
-		for i := 0; err == nil && i < len(names); i++ {
-			if names[i] > after {
-				err = visit(Entry{Name: names[i]})
-			}
-		}
-		if err = cmp.Or(err, ctx.Err()); err == io.EOF {
+		if err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err
 		}
+		select {
+		case batches <- names:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
-func (d directory) Delete(_ context.Context, name string) error {
-	if err := d.files(d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+func (d directory) Delete(ctx context.Context, name string) error {
+	_, err := d.call(ctx, 0, func(*watchdog) ([]byte, error) {
+		if err := d.files(d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		return nil, d.explainMissing(nil)
+	})
+	return err
 }

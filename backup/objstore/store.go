@@ -20,18 +20,22 @@ var (
 	ErrUnavailable = errors.New("the store is unavailable")
 )
 
+func unavailable(err error) error { return fmt.Errorf("%w: %w", ErrUnavailable, err) }
+
 // Entry is an object in a listing.
 type Entry struct {
 	Name     string // without the folder
-	Archived bool   // Get would return ErrArchived
+	Archived bool   // by its storage class, Get returns ErrArchived, unless somebody has thawed it for a while
 }
 
 // Store holds objects with names like folder/name. Its methods block, may be called concurrently, and keep no slice. A
-// call that fails may still have had its effect.
+// call returns when its context ends, with that error, or when it makes no progress, with ErrUnavailable. A call that
+// fails may still have had its effect, or have it later.
 type Store interface {
-	// Put stores an object, whole or not at all. With once, it returns ErrExists instead of replacing one.
+	// Put stores an object, whole or not at all. With once, it returns ErrExists instead of replacing one. That may
+	// be its own, if it has repeated a request whose answer was lost.
 	Put(ctx context.Context, name string, data []byte, once bool) error
-	// Get returns an object, or ErrNotFound.
+	// Get returns an object, ErrArchived, or ErrNotFound if the store itself says that there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List visits the objects in a folder that sort after a name, which may be empty, in any order.
 	List(ctx context.Context, folder, after string, visit func(Entry) error) error
@@ -43,10 +47,16 @@ type Store interface {
 type Location struct {
 	URL              string // s3://BUCKET[/PREFIX], or a directory
 	Endpoint, Region string // without an endpoint, Amazon's for the region
+	VirtualHost      bool   // the bucket's name goes into the host, also where that is not known to be needed
 
 	AccessKey, SecretKey, SessionToken string
 
+	CredentialsFile, Profile string // in place of those keys; the profile may be empty
+
 	InstanceRole bool // ask the platform's metadata service for credentials
+
+	// With InstanceRole, the token in this file is exchanged for credentials, by default at the store's own provider.
+	WebIdentityFile, STSEndpoint string
 }
 
 // IsBucket tells a bucket from a directory.
@@ -56,9 +66,9 @@ func IsBucket(url string) bool { return strings.HasPrefix(url, "s3://") }
 func Open(l Location) (Store, error) {
 	switch {
 	case IsBucket(l.URL):
-		return openBucket(l)
+		return openBucket(l, newTransport())
 	case strings.Contains(l.URL, "://"):
 		return nil, fmt.Errorf("%q is neither s3://BUCKET/PREFIX nor a directory", l.URL)
 	}
-	return directory{l.URL, func(string) aof.FS { return aof.OS() }}, nil
+	return directory{l.URL, func(string) aof.FS { return aof.OS() }, newWorkers()}, nil
 }

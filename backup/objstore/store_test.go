@@ -5,15 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/signer"
 
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
@@ -39,25 +37,31 @@ func mustSay(t *testing.T, err error, want string) {
 	}
 }
 
-func TestDirectory(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "backup")
-	s := mustOpen(t, Location{URL: dir})
-	mustSay(t, s.Put(t.Context(), "f/1", []byte("x"), false), "must exist")
-	mustSay(t, s.List(t.Context(), "f", "", nil), "must exist")
-	testkit.Must(t, os.Mkdir(dir, 0o755))
-	keepsTheContract(t, s)
-}
-
-func TestBucketOnMinIO(t *testing.T) {
+func TestBucketOnRealS3(t *testing.T) {
 	testkit.Slow(t)
-	l := at(proc.RunS3(t))
-	keepsTheContract(t, mustOpen(t, l))
-	wrongKey, wrongBucket := l, l
-	wrongKey.SecretKey, wrongBucket.URL = "wrong", "s3://missing"
-	for want, l := range map[string]Location{"refuses the credentials": wrongKey, "no bucket missing": wrongBucket} {
-		mustSay(t, mustOpen(t, l).Put(t.Context(), "f/1", []byte("x"), false), want)
-		mustSay(t, mustOpen(t, l).List(t.Context(), "f", "", nil), want)
-	}
+	proc.OnEachS3(t, func(t *testing.T, endpoint string) {
+		l := at(endpoint)
+		l.URL += "/größe +&=%41"
+		keepsTheContract(t, mustOpen(t, l))
+		wrongKey, wrongBucket := l, l
+		wrongKey.SecretKey, wrongBucket.URL = "wrong", "s3://missing"
+		for _, err := range everyCall(t.Context(), mustOpen(t, wrongKey)) {
+			mustSay(t, err, "refuses the credentials")
+		}
+		mustSay(t, mustOpen(t, wrongBucket).List(t.Context(), "f", "", nil), "no bucket missing")
+		_, err := mustOpen(t, wrongBucket).Get(t.Context(), "f/1")
+		mustSay(t, err, "no bucket missing")
+
+		// The same server, with pages of one object.
+		transport := newTransport()
+		b := onWire(t, l, func(r *http.Request) (*http.Response, error) {
+			r.URL.RawQuery += "&max-keys=1"
+			return transport.RoundTrip(signer.SignV4(*r, l.AccessKey, l.SecretKey, "", "us-east-1"))
+		})
+		if got, err := entriesOf(t.Context(), b); err != nil || fmt.Sprint(got) != "[{1 false} {2 false} {4 false}]" {
+			t.Error(got, err)
+		}
+	})
 }
 
 func keepsTheContract(t *testing.T, s Store) {
@@ -107,37 +111,30 @@ func TestAWrongEndpointIsNamed(t *testing.T) {
 	mustSay(t, mustOpen(t, at(web.URL)).Put(t.Context(), "f/1", []byte("x"), false), "cannot reach the endpoint")
 }
 
-// Such a store then looks like one that ignores the condition, which the caller finds out.
-func TestAStoreThatRefusesConditionsGetsNone(t *testing.T) {
-	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("If-None-Match") != "" {
-			w.WriteHeader(http.StatusNotImplemented)
-		}
-	}))
-	defer s3.Close()
-	testkit.Must(t, mustOpen(t, at(s3.URL)).Put(t.Context(), "f/1", []byte("x"), true))
-}
-
 // This test only looks at settings. It must never make a request, which would leave the machine.
 func TestSettings(t *testing.T) {
-	l := at("")
-	_, err := Open(l)
-	mustSay(t, err, "needs --backup-endpoint")
-	l.Region = "eu-west-1"
-	if got := mustOpen(t, l).(*bucket).endpoint; got != "https://s3.eu-west-1.amazonaws.com" {
-		t.Error(got)
+	with := func(change func(*Location)) Location {
+		l := at("http://127.0.0.1:1")
+		change(&l)
+		return l
 	}
-	for _, l.InstanceRole = range []bool{false, true} {
-		keys, err := credentialsOf(l)
-		if _, asks := keys.(*credentials.IAM); err != nil || asks != l.InstanceRole {
-			t.Errorf("instance role %t: %T, %v", l.InstanceRole, keys, err)
+	for _, asked := range []bool{false, true} {
+		keys := mustOpen(t, with(func(l *Location) { l.InstanceRole = asked })).(*bucket).keys
+		if _, asks := keys.(role); asks != asked {
+			t.Errorf("instance role %t: %T", asked, keys)
 		}
 	}
 	for want, l := range map[string]Location{
-		"needs AWS_ACCESS_KEY_ID": {URL: "s3://logs", Endpoint: "http://127.0.0.1:1"},
-		"as http[s]://HOST":       at("127.0.0.1:1"),
-		"neither s3://":           {URL: "gs://logs"},
-		"s3://: ":                 {URL: "s3://"},
+		"needs --backup-endpoint":  at(""),
+		"needs AWS_ACCESS_KEY_ID":  {URL: "s3://logs", Endpoint: "http://127.0.0.1:1"},
+		"as http[s]://HOST":        at("127.0.0.1:1"),
+		"[/PATH]":                  at("http://127.0.0.1:1/?a=b"),
+		"neither s3://":            {URL: "gs://logs"},
+		"s3://: ":                  {URL: "s3://"},
+		"not the name of a region": {URL: "s3://logs", Region: "EU (Ireland)"},
+		"with a host name":         with(func(l *Location) { l.VirtualHost = true }),
+		"goes with neither":        with(func(l *Location) { l.CredentialsFile = "keys" }),
+		"has a line break":         with(func(l *Location) { l.SessionToken = "a\nb" }),
 	} {
 		_, err := Open(l)
 		mustSay(t, err, want)

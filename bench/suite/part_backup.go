@@ -51,7 +51,7 @@ func withS3(l *lab, parent string, use func(scratch string) error) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	p, endpoint, err := proc.StartS3(dir)
+	p, endpoint, err := proc.MinIO.Start(dir)
 	if errors.Is(err, proc.ErrNoS3) {
 		fmt.Fprintln(l.log, err)
 		return nil

@@ -20,7 +20,9 @@ type Backup struct {
 
 	Endpoint, Region, KeyFile          string
 	AccessKey, SecretKey, SessionToken Secret
-	InstanceRole                       bool
+	CredentialsFile, Profile           string
+	InstanceRole, VirtualHost          bool
+	WebIdentityFile, STSEndpoint       string
 }
 
 func backup(b *Backup) []setting {
@@ -60,8 +62,16 @@ func backupAccess(b *Backup) []setting {
 			"region of the bucket; default AWS_REGION, the one in the endpoint, or us-east-1",
 		},
 		{
+			"backup-virtual-host", "AYDER_BACKUP_VIRTUAL_HOST", "false", boolean(&b.VirtualHost),
+			"ask BUCKET.HOST, not HOST/BUCKET; always so for Amazon, Google and Alibaba",
+		},
+		{
 			"backup-key-file", "AYDER_BACKUP_KEY_FILE", "", path(&b.KeyFile),
 			"file with 32 or more random characters, the key that encrypts the backup",
+		},
+		{
+			"backup-credentials-file", "AYDER_BACKUP_CREDENTIALS_FILE", "", path(&b.CredentialsFile),
+			"file with the bucket's keys, which may change; default AWS_SHARED_CREDENTIALS_FILE",
 		},
 		{
 			"backup-instance-role", "AYDER_BACKUP_INSTANCE_ROLE", "false", boolean(&b.InstanceRole),
@@ -79,6 +89,18 @@ func backupAccess(b *Backup) []setting {
 			"", "AYDER_BACKUP_SESSION_TOKEN", "", secret(&b.SessionToken),
 			"its session token, if it is temporary; default AWS_SESSION_TOKEN",
 		},
+		{
+			"backup-profile", "AYDER_BACKUP_PROFILE", "", text(&b.Profile),
+			"section of --backup-credentials-file; default AWS_PROFILE, or default",
+		},
+		{
+			"backup-web-identity-token-file", "AYDER_BACKUP_WEB_IDENTITY_TOKEN_FILE", "", path(&b.WebIdentityFile),
+			"token for --backup-instance-role, unless AWS_WEB_IDENTITY_TOKEN_FILE names one",
+		},
+		{
+			"backup-sts-endpoint", "AYDER_BACKUP_STS_ENDPOINT", "", text(&b.STSEndpoint),
+			"URL that takes that token; default AWS_ENDPOINT_URL_STS, or the bucket's provider",
+		},
 	}
 }
 
@@ -87,16 +109,28 @@ func (b *Backup) takeUsualVariables(env func(string) string) {
 	read := func(name string) string { return Clean(lookup(env, name)) }
 	b.Endpoint = cmp.Or(b.Endpoint, read("AWS_ENDPOINT_URL_S3"), read("AWS_ENDPOINT_URL"))
 	b.Region = cmp.Or(b.Region, read("AWS_REGION"), read("AWS_DEFAULT_REGION"))
-	if b.AccessKey == "" && b.SecretKey == "" {
+	b.Profile = cmp.Or(b.Profile, read("AWS_PROFILE"))
+	b.STSEndpoint = cmp.Or(b.STSEndpoint, read("AWS_ENDPOINT_URL_STS"))
+	b.WebIdentityFile = cmp.Or(read("AWS_WEB_IDENTITY_TOKEN_FILE"), b.WebIdentityFile) // the library prefers it, too
+	if !b.hasCredentials() {
 		b.AccessKey, b.SecretKey = Secret(read("AWS_ACCESS_KEY_ID")), Secret(read("AWS_SECRET_ACCESS_KEY"))
 		b.SessionToken = Secret(read("AWS_SESSION_TOKEN"))
 	}
+	if !b.hasCredentials() {
+		b.CredentialsFile = read("AWS_SHARED_CREDENTIALS_FILE")
+	}
+}
+
+func (b *Backup) hasCredentials() bool {
+	return b.AccessKey != "" || b.SecretKey != "" || b.CredentialsFile != "" || b.InstanceRole
 }
 
 // Location is how to reach the backup at url.
 func (b *Backup) Location(url string) objstore.Location {
 	return objstore.Location{
-		URL: url, Endpoint: b.Endpoint, Region: b.Region, InstanceRole: b.InstanceRole,
+		URL: url, Endpoint: b.Endpoint, Region: b.Region, VirtualHost: b.VirtualHost,
+		CredentialsFile: b.CredentialsFile, Profile: b.Profile,
+		InstanceRole: b.InstanceRole, WebIdentityFile: b.WebIdentityFile, STSEndpoint: b.STSEndpoint,
 		AccessKey: string(b.AccessKey), SecretKey: string(b.SecretKey), SessionToken: string(b.SessionToken),
 	}
 }

@@ -19,6 +19,15 @@ func TestBackupTakesTheUsualVariables(t *testing.T) {
 		{}: nil, // no endpoint, and no metadata service
 		{Endpoint: "http://usual", Region: "r", AccessKey: "k", SecretKey: "s", SessionToken: "t"}: usual,
 		{Endpoint: "http://own", Region: "r", AccessKey: "K", SecretKey: "S"}:                      own,
+
+		{CredentialsFile: "usual", Profile: "p"}: {"AWS_SHARED_CREDENTIALS_FILE=usual", "AWS_PROFILE=p"},
+		{AccessKey: "k"}:                         {"AWS_SHARED_CREDENTIALS_FILE=usual", "AWS_ACCESS_KEY_ID=k"},
+		{CredentialsFile: "own"}:                 {"AYDER_BACKUP_CREDENTIALS_FILE=own", "AWS_ACCESS_KEY_ID=k"},
+		{VirtualHost: true}:                      {"AYDER_BACKUP_VIRTUAL_HOST=true"},
+		{InstanceRole: true, WebIdentityFile: "w", STSEndpoint: "http://sts"}: {
+			"AYDER_BACKUP_INSTANCE_ROLE=true", "AWS_SHARED_CREDENTIALS_FILE=usual", "AWS_WEB_IDENTITY_TOKEN_FILE=w",
+			"AWS_ENDPOINT_URL_STS=http://sts",
+		},
 	} {
 		c, err := Parse(nil, environment(pairs...))
 		if got := c.Backup.Location(""); err != nil || got != want {

@@ -26,10 +26,14 @@ func awaitBackup(t *testing.T, s *proc.Server) {
 	testkit.Eventually(t, "the backup", func() bool { return gaugeOf(t, s.Addr, "ayder_backup_index") >= index })
 }
 
-func TestALostDiskComesBackFromMinIO(t *testing.T) {
+func TestALostDiskComesBackFromRealS3(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	env, place, key := proc.S3Env(proc.RunS3(t)), "s3://"+proc.S3Bucket+"/shop", filepath.Join(t.TempDir(), "key")
+	proc.OnEachS3(t, loseTheDisk)
+}
+
+func loseTheDisk(t *testing.T, endpoint string) {
+	env, place, key := proc.S3Env(endpoint), "s3://"+proc.S3Bucket+"/shop", filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, []byte(rand.Text()+rand.Text()), 0o600))
 	b := onServer(t, proc.Run(t, proc.Options{Env: env, Args: []string{
 		"--backup-to", place, "--backup-every", "100ms", "--backup-key-file", key, "--restore-if-empty",
@@ -129,11 +133,11 @@ func TestWhatIsReadableOfADamagedBucket(t *testing.T) {
 }
 
 // Bytes that do not compress take the most memory.
-func TestSmallMemoryBacksUpToMinIO(t *testing.T) {
+func TestSmallMemoryBacksUpToRealS3(t *testing.T) {
 	testkit.LongOnly(t)
 	key := filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, bytes.Repeat([]byte("k"), 32), 0o600))
-	s := proc.Run(t, inGroup(t, proc.Options{Env: proc.S3Env(proc.RunS3(t)), Args: []string{
+	s := proc.Run(t, inGroup(t, proc.Options{Env: proc.S3Env(proc.MinIO.Run(t)), Args: []string{
 		"--backup-to", "s3://" + proc.S3Bucket, "--backup-every", "1s", "--backup-key-file", key, "--restore-if-empty",
 	}}, 128*mib))
 	c, body, count := s.Connect(t), make([]byte, mib/2), 1000
