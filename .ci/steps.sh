@@ -16,7 +16,7 @@ check compat 70 "$product test/compat"
 check manual 100 "$product test/manual README.md docs deploy examples Dockerfile docker-compose.yml"
 check damage 60 'aof backup engine server tools/damagetest'
 check releases 100 "$product clients test"
-check minio 30 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go go.sum'
+check s3 50 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go test/testkit/proc/s3.go go.sum'
 check routed 150 'api broker'
 check console 70 'api/internal/console api/plain api/routes.go tools/web'
 check clients 70 'client clients examples test/clients tools/clients docs/guide/clients.md docs/guide/workers.md'
@@ -39,7 +39,7 @@ release fuzz 900
 # The slow tests of these packages, and those with these words in their names, belong to checks. The other steps leave
 # them out.
 readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
-readonly checked_tests='MinIO|OldRelease|LibrariesRunPrograms'
+readonly checked_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
 # client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
 # languages goes without: on any other, an installation that fails is a fault.
@@ -87,9 +87,10 @@ step_releases() {
 	tests_named 'OldRelease|LibrariesRunPrograms'
 }
 
-step_minio() {
-	need install_minio
-	tests_named MinIO
+step_s3() {
+	need conda_forge minio minio minio-server
+	need conda_forge seaweedfs weed seaweedfs
+	tests_named RealS3
 }
 
 step_routed() { AYDER_TEST_ROUTED=1 all_tests ./api; }

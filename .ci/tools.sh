@@ -51,10 +51,10 @@ whole_history() { git cat-file -e 2e756b0 || lacking "the old releases" "a clone
 
 install_streams() { tools/streams/install.sh || lacking "the Durable Streams test suite" "npm and pip"; }
 
-install_minio() {
-	[ -x bin/minio/bin/minio ] ||
-		micromamba create -q -y -p "$PWD/bin/minio" --override-channels -c conda-forge minio-server ||
-		lacking MinIO micromamba
+# conda_forge DIRECTORY PROGRAM PACKAGE installs a package below bin, unless its program is there.
+conda_forge() {
+	[ -x "bin/$1/bin/$2" ] || micromamba create -q -y -p "$PWD/bin/$1" --override-channels -c conda-forge "$3" ||
+		lacking "$3" micromamba
 }
 
 # namespaces checks that tests may make networks of their own.

@@ -48,7 +48,7 @@ var arrows = map[string][]string{
 		"backup", "backup/objstore", "aof", "aof/repair", "internal/clock", "internal/record", "internal/textfile",
 	},
 	"backup/archive/archivetest": {"aof", "test/testkit"},
-	"backup/objstore":            {"aof", "internal/atomicfile"},
+	"backup/objstore":            {"aof", "internal/atomicfile", "internal/textfile"},
 
 	// The HTTP face. It writes only through the broker.
 	"api": {
