@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
+	"ayder/aof"
 	"ayder/test/testkit"
 )
 
@@ -60,9 +60,8 @@ func retentionDiskFact(server, load string) string { return "retention disk " + 
 
 // freeBytes is what the file system of dir has left, or 0 if that cannot be told.
 func freeBytes(dir string) float64 {
-	var st syscall.Statfs_t
-	_ = syscall.Statfs(dir, &st)
-	return float64(st.Bavail) * float64(st.Bsize)
+	free, _ := aof.OS().Space(dir)
+	return float64(free)
 }
 
 func reportRetention(l *lab, b *strings.Builder) {

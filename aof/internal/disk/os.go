@@ -70,8 +70,12 @@ func (osFS) Space(dir string) (free, size uint64) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0
 	}
-	block := uint64(st.Bsize)
-	return uint64(st.Bavail) * block, uint64(st.Blocks) * block
+	return spaceOf(&st)
+}
+
+func spaceOf(st *unix.Statfs_t) (free, size uint64) {
+	unit := countUnit(st)
+	return uint64(st.Bavail) * unit, uint64(st.Blocks) * unit
 }
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
@@ -30,6 +31,10 @@ func openBlocks(path string, flags int, dsync bool) (File, error) {
 	}
 	return takesDirect(f.(*osFile), path, flags)
 }
+
+// countUnit is the size of the blocks that statfs counts. Bsize is only the best size of a transfer, which on virtiofs
+// is 256 times as much.
+func countUnit(st *unix.Statfs_t) uint64 { return uint64(cmp.Or(st.Frsize, st.Bsize)) }
 
 // noCOWFlag is FS_NOCOW_FL of linux/fs.h.
 const noCOWFlag = 0x00800000

@@ -83,3 +83,14 @@ func TestALinkIsNotHeld(t *testing.T) {
 		t.Error("the file at its other end is held")
 	}
 }
+
+func TestSpaceIsCountedInFragments(t *testing.T) {
+	for name, st := range map[string]unix.Statfs_t{
+		"virtiofs":         {Bsize: 1 << 20, Frsize: 4096, Blocks: 65536, Bavail: 32768},
+		"without the unit": {Bsize: 4096, Blocks: 65536, Bavail: 32768},
+	} {
+		if free, size := spaceOf(&st); free != 128<<20 || size != 256<<20 {
+			t.Errorf("%s: %d of %d bytes are free", name, free, size)
+		}
+	}
+}
