@@ -63,10 +63,13 @@ func (f zeroFilled) ReadAt(p []byte, off int64) (int, error) {
 
 // positionBefore is where a frame at or before index starts in a sealed segment.
 func (sf *segmentFiles) positionBefore(s *segment, index uint64) int64 {
-	if side, err := sf.sidecar(s); err == nil {
-		if m, err := side.MarkBefore(index); err == nil {
-			return m.Pos
-		}
+	var mark format.Mark
+	err := sf.withSidecar(s, func(side *format.Sidecar) (err error) {
+		mark, err = side.MarkBefore(index)
+		return err
+	})
+	if err == nil {
+		return mark.Pos
 	}
 	if m := s.excerptMark.Load(); m != nil && m.Index <= index {
 		return m.Pos

@@ -147,14 +147,21 @@ func (sf *segmentFiles) keepSidecar(s *segment, c *format.Sidecar) {
 	sf.sidecars = append(sf.sidecars, s)
 }
 
-// withSidecar calls use with the sidecar of a sealed segment, and again if that was closed meanwhile.
+// withSidecar calls use with the sidecar of a sealed segment, and again if that was closed meanwhile. One that has gone
+// bad while it was open is opened once more, which verifies it and rebuilds it if need be.
 func (sf *segmentFiles) withSidecar(s *segment, use func(*format.Sidecar) error) error {
-	for {
+	for reopened := false; ; {
 		c, err := sf.sidecar(s)
 		if err != nil {
 			return err
 		}
-		if err = use(c); !errors.Is(err, format.ErrGone) {
+		switch err = use(c); {
+		case errors.Is(err, format.ErrSidecar) && !reopened:
+			reopened = true
+			if s.side.CompareAndSwap(c, nil) {
+				c.Close()
+			}
+		case !errors.Is(err, format.ErrGone):
 			return err
 		}
 	}

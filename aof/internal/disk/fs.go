@@ -113,7 +113,7 @@ func WriteBack(f File) error {
 	return nil
 }
 
-// Mapper is a File that can be mapped into memory, read-only.
+// Mapper is a File that can be mapped into memory, read-only. Touch a mapping only in ReadMapped.
 type Mapper interface {
 	Map() ([]byte, error)
 	Unmap([]byte) error

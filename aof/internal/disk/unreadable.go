@@ -2,9 +2,12 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"runtime/debug"
 	"slices"
 	"syscall"
+	"unsafe"
 )
 
 // readError turns EIO into damage like any other, so that a node that can get its frames again replaces the file.
@@ -13,6 +16,27 @@ func readError(err error, file string, pos int64) error {
 		return &Damage{File: file, Pos: pos, Reason: "cannot be read: " + err.Error()}
 	}
 	return err
+}
+
+// ReadMapped calls read, which reads mapping on this goroutine. A page that the disk does not return raises SIGBUS,
+// which ends read with an error here, and anywhere else the process. That can happen at any access, because the system
+// evicts pages and reads them again.
+func ReadMapped(mapping []byte, read func()) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		cause := recover()
+		if cause == nil {
+			return
+		}
+		start := uintptr(unsafe.Pointer(unsafe.SliceData(mapping))) // It is only compared.
+		fault, ok := cause.(interface{ Addr() uintptr })
+		if !ok || fault.Addr()-start >= uintptr(BlockUp(int64(len(mapping)))) {
+			panic(cause)
+		}
+		err = fmt.Errorf("the block at byte %d cannot be read", BlockDown(int64(fault.Addr()-start)))
+	}()
+	read()
+	return nil
 }
 
 // TolerantFS is an FS that returns zeros for unreadable blocks. It records those blocks, because they may have held the

@@ -2,6 +2,7 @@ package format
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ type Sidecar struct {
 	unmap func([]byte) error // nil when data is ordinary memory
 
 	mu   sync.RWMutex // readers against close
-	Data []byte       // nil when closed
+	Data []byte       // nil when closed; once it is mapped, only read may touch it
 }
 
 func (c *Sidecar) Close() {
@@ -74,6 +75,20 @@ func (c *Sidecar) Close() {
 		_ = c.unmap(c.Data)
 	}
 	c.Data = nil
+}
+
+// read calls fn, which may read Data. The error is ErrGone if the sidecar is closed, and wraps ErrSidecar if the disk
+// does not return a block of it.
+func (c *Sidecar) read(fn func()) error {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.Data == nil {
+		return ErrGone
+	}
+	if err := disk.ReadMapped(c.Data, fn); err != nil {
+		return fmt.Errorf("%w: %w", ErrSidecar, err)
+	}
+	return nil
 }
 
 // EncodeSidecar writes the index of a sealed segment whose entries are on the heap. It sets where each run's entries
@@ -245,71 +260,61 @@ func (c *Sidecar) entry(i int) Entry {
 }
 
 // From copies the entries of r from the one that may hold offset on, as many as fit dst, and their sums to the same
-// places of sums. The error is ErrGone.
+// places of sums. The errors are those of read.
 func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry, error) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if c.Data == nil {
-		return nil, ErrGone
+	start, count := int(r.start), int(r.Count)
+	if uint64(r.start)+uint64(r.Count) > uint64(c.entries) { // Run may have met a block that has changed on the disk.
+		return nil, fmt.Errorf("%w: it lacks entries of %v", ErrSidecar, r.Stream)
 	}
 	dst = dst[:0]
-	start, count := int(r.start), int(r.Count)
-	i := sort.Search(count, func(i int) bool { return c.entry(start+i).Base > offset })
-	for i = max(i-1, 0); i < count && len(dst) < cap(dst); i++ {
-		sums[len(dst)] = c.sum(start + i)
-		dst = append(dst, c.entry(start+i))
-	}
-	return dst, nil
-}
-
-// NoneAhead reports that there are entries, and that they show no record to be newer than its frame. Nobody else may
-// have the sidecar yet.
-func (c *Sidecar) NoneAhead() bool {
-	for i := range int(c.entries) {
-		if c.entry(i).Ahead() {
-			return false
+	err := c.read(func() {
+		i := sort.Search(count, func(i int) bool { return c.entry(start+i).Base > offset })
+		for i = max(i-1, 0); i < count && len(dst) < cap(dst); i++ {
+			sums[len(dst)] = c.sum(start + i)
+			dst = append(dst, c.entry(start+i))
 		}
-	}
-	return c.entries > 0
+	})
+	return dst, err
 }
 
-// Runs decodes the stream table. The error is ErrGone.
-func (c *Sidecar) Runs() ([]Run, error) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if c.Data == nil {
-		return nil, ErrGone
-	}
-	_, runs, err := decodeHead(c.Data)
-	return runs, err
+// NoneAhead reports that there are entries, and that they show no record to be newer than its frame.
+func (c *Sidecar) NoneAhead() bool {
+	ahead := false
+	err := c.read(func() {
+		for i := 0; i < int(c.entries) && !ahead; i++ {
+			ahead = c.entry(i).Ahead()
+		}
+	})
+	return err == nil && c.entries > 0 && !ahead
 }
 
-// Run returns the run of s, or nil if there is none or the sidecar is closed.
-func (c *Sidecar) Run(s record.Stream) *Run {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if c.Data == nil {
-		return nil
-	}
-	row := func(i int) Run { return readStream(c.Data[sidecarHeaderBytes+i*streamBytes:]) }
-	if i, ok := sort.Find(int(c.streams), func(i int) int { return compareStreams(s, row(i).Stream) }); ok {
-		return new(row(i))
-	}
-	return nil
+// Runs decodes the stream table. The errors are those of read.
+func (c *Sidecar) Runs() (runs []Run, err error) {
+	unread := c.read(func() { _, runs, err = decodeHead(c.Data) })
+	return runs, cmp.Or(unread, err)
 }
 
-// MarkBefore returns the last mark at or before index. The error is ErrGone.
-func (c *Sidecar) MarkBefore(index uint64) (Mark, error) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if c.Data == nil {
-		return Mark{}, ErrGone
-	}
-	le := binary.LittleEndian
-	b := c.Data[c.headBytes():]
-	i := sort.Search(int(c.marks), func(i int) bool { return le.Uint64(b[i*markBytes:]) > index })
-	i = max(i-1, 0)
-	return Mark{le.Uint64(b[i*markBytes:]), int64(le.Uint64(b[i*markBytes+8:]))}, nil
+// Run returns the run of s, or nil if there is none or the sidecar cannot be read.
+func (c *Sidecar) Run(s record.Stream) (run *Run) {
+	_ = c.read(func() { // The caller then asks for the whole table.
+		row := func(i int) Run { return readStream(c.Data[sidecarHeaderBytes+i*streamBytes:]) }
+		if i, ok := sort.Find(int(c.streams), func(i int) int { return compareStreams(s, row(i).Stream) }); ok {
+			run = new(row(i))
+		}
+	})
+	return run
+}
+
+// MarkBefore returns the last mark at or before index. The errors are those of read.
+func (c *Sidecar) MarkBefore(index uint64) (m Mark, err error) {
+	err = c.read(func() {
+		le := binary.LittleEndian
+		b := c.Data[c.headBytes():]
+		i := sort.Search(int(c.marks), func(i int) bool { return le.Uint64(b[i*markBytes:]) > index })
+		i = max(i-1, 0)
+		m = Mark{le.Uint64(b[i*markBytes:]), int64(le.Uint64(b[i*markBytes+8:]))}
+	})
+	return m, err
 }
 
 // ReadSidecarHead reads and verifies the head of a sidecar file.
@@ -361,7 +366,10 @@ func ReadSidecar(fsys disk.FS, path string) (*Sidecar, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := decodeSidecar(b)
+	var c *Sidecar
+	if unread := disk.ReadMapped(b, func() { c, err = decodeSidecar(b) }); unread != nil {
+		err = fmt.Errorf("%w: %w", ErrSidecar, unread)
+	}
 	if err != nil {
 		return nil, errors.Join(err, m.Unmap(b))
 	}
