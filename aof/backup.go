@@ -29,7 +29,11 @@ type Contents struct {
 }
 
 // Piece is a checkpoint, or a segment up to the end of its last included frame. Those bytes never change, even in the
-// active segment.
+// active segment: whatever cuts, rewrites or replaces committed frames gives the file another ID.
+//
+// The log cannot keep that promise where it does not know what it has lost. Damage to the last frames before a crash
+// looks like a torn write, and a disk can be rolled back. A cluster node then gets the same frames again, but stores
+// them differently. So a copier that finds other bytes must compare the frames before it concludes anything.
 type Piece struct {
 	Name      string `json:"name"` // of the file in a log's directory
 	ID        string `json:"id"`   // what no other file of that name has

@@ -383,3 +383,22 @@ func TestOnDamage(t *testing.T) {
 		t.Error(err, noticed)
 	}
 }
+
+// A backup may hold all of the old file, and would take the new one for a log that was rolled back.
+func TestWhatQuarantineCutsHasAnotherID(t *testing.T) {
+	r := damageRig(t)
+	mustBe(t, r.log.WriteCheckpoint(12, []byte("state")), nil)
+	cut := func() aof.Piece {
+		c, err := r.log.Contents(nil)
+		mustBe(t, err, nil)
+		return c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return p.First == 11 })]
+	}
+	before := cut()
+	r.mustClose()
+	r.edit(r.segment(11), flip(inFrame(3)))
+	mustBe(t, repair.Quarantine(r.fs, rigDir, r.diagnosed(false)), nil)
+	r.mustOpen()
+	if after := cut(); after.Last != 13 || after.ID == before.ID {
+		t.Errorf("%+v has become %+v", before, after)
+	}
+}

@@ -287,7 +287,9 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	}
 	s := format.NewSegment(h, path, first)
 	s.Last = last
-	if first < x.next {
+	// A node that has had a beginning of this very file must not show a different one under the same id.
+	own, _ := x.l.pieceOf(first, format.SeedID(h.Seed))
+	if first < x.next || (own != nil && !h.Rewritten() && own.Size != h.Size) {
 		overlapping, walker := &segment{Segment: s}, s.Walk(in)
 		return x.rewrite(func(from, to uint64) (*Excerpt, error) {
 			return overlapping.excerpt(walker, walker.Pos, from, to)

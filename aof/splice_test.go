@@ -541,3 +541,27 @@ func TestACheckpointAheadOfTheFiles(t *testing.T) {
 	x.install(names)
 	mustEqual(t, x.follower.log.CheckpointAhead(), false)
 }
+
+// The header of an offered segment says where it ended at the time, so a later offer does not continue it.
+func TestASegmentThatIsFetchedAgainHasAnotherID(t *testing.T) {
+	x := &replicas{t: t, leader: newRig(t), follower: newRig(t)}
+	putMixed(x.leader, 2)
+	x.leader.cover()
+	var ids []string
+	for range 2 {
+		names, err := x.splice(x.leader.log.Durable())
+		testkit.Must(t, err)
+		x.moveIntoPlace(names)
+		x.follower.mustOpen()
+		mustEqual(t, x.follower.offsets(two), from(0, x.leader.next[two]))
+		c, err := x.follower.log.Contents(nil)
+		testkit.Must(t, err)
+		p := c.Pieces[len(c.Pieces)-1]
+		mustEqual(t, p.First, 1)
+		ids = append(ids, p.ID)
+		putMixed(x.leader, 8)
+	}
+	if ids[0] == ids[1] {
+		t.Error("both files have the id", ids[0])
+	}
+}

@@ -114,6 +114,19 @@ func firstIndexOf(fsys aof.FS, path string, size int64) (index uint64, err error
 	return i.First, err
 }
 
+// writeSegment makes a durable file of what body writes, and of h as body leaves it.
+func writeSegment(fsys aof.FS, path string, h *format.SegmentHeader, body func(*zeroFiller) error) error {
+	f, err := fsys.Open(path, aof.Create)
+	if err != nil {
+		return err
+	}
+	out := &zeroFiller{file: f, at: aof.BlockBytes}
+	if err = body(out); err == nil {
+		err = errors.Join(out.writeAt(h.Block(), 0), f.Sync())
+	}
+	return errors.Join(err, f.Close())
+}
+
 // zeroFiller writes a file from front to back, with zeros where nothing else is written.
 type zeroFiller struct {
 	file aof.File

@@ -5,7 +5,7 @@
 //     its peers.
 //   - A [Salvage] collects every frame that can be read, from the directory and from backups, and rebuilds the log from
 //     them.
-//   - A [Copier] restores a new log from the pieces of a backup.
+//   - A [Copier] restores a new log from the pieces of a backup. [FindFrame] and [Reseal] serve those who make one.
 //
 // Its tests are aof/repair_*_test.go: they damage logs that the test harness of aof writes.
 package repair

@@ -31,10 +31,75 @@ func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame
 	})
 }
 
+// Reseal copies the good frames of a segment's copy to the same places of a new file, which has another id. The error
+// wraps ErrDamaged if the header cannot be read.
+func Reseal(fsys aof.FS, from, to string) (id string, err error) {
+	c, err := openSource(fsys, from, 0, 0)
+	if err != nil || c == nil || c.noHeader {
+		return "", cmp.Or[error](err, &aof.Damage{File: from, Reason: "no segment header"})
+	}
+	h := c.SegmentHeader
+	h.Seed = format.RandomSeed()
+	return format.SeedID(h.Seed), writeSegment(fsys, to, &h, func(out *zeroFiller) error {
+		var failed error
+		err := SweepPiece(fsys, from, 0, func(f *record.Frame, pos, _ int64) {
+			if failed == nil {
+				failed = out.frame(*f, pos, h.Seed, nil)
+			}
+		})
+		return cmp.Or(err, failed, out.zeros(c.length))
+	})
+}
+
+// PieceReader fills b with the bytes of a piece from off on.
+type PieceReader func(p *aof.Piece, b []byte, off int64) error
+
+// FindFrame looks for the frame with an index in a log's pieces, and reads up to a segment for it. in is nil if the
+// frame is damaged, or has been reclaimed.
+func FindFrame(c *aof.Contents, index uint64, read PieceReader) (frame record.Frame, in *aof.Piece, err error) {
+	for i := range c.Pieces {
+		p := &c.Pieces[i]
+		if p.IsCheckpoint() || index < p.First || p.Last < index {
+			continue
+		}
+		for w := format.NewWalker(pieceFile{piece: p, read: read}, p.Size, seedOf(p.ID)); ; {
+			f, ok, err := w.Sweep()
+			if !ok || f.Index > index {
+				return frame, nil, err
+			}
+			if f.Index == index {
+				return f.Frame, p, nil
+			}
+		}
+	}
+	return frame, nil, nil
+}
+
+// pieceFile is a piece as a file that can only be read.
+type pieceFile struct {
+	aof.File
+	piece *aof.Piece
+	read  PieceReader
+}
+
+func (f pieceFile) ReadAt(b []byte, off int64) (int, error) {
+	if err := f.read(f.piece, b, off); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// seedOf is the seed of the segment with an id.
+func seedOf(id string) uint64 {
+	seed, _ := strconv.ParseUint(id, 16, 64) // no frame fits a wrong one
+	return seed
+}
+
 // PieceInfo describes the contents of a segment's copy.
 type PieceInfo struct {
 	Log, ID     string
 	Rewritten   bool
+	SizeMax     int64  // bytes: the header allows no frame after them
 	First, Last uint64 // indexes; Last 0: no frame
 	End         int64  // bytes: after the last good frame
 	Frames      uint64
@@ -58,7 +123,7 @@ func ScanPiece(
 	}
 	i = PieceInfo{
 		Log: fmt.Sprintf("%x", h.Log), ID: format.SeedID(h.Seed),
-		Rewritten: h.Rewritten(), First: h.Extent.First, End: aof.BlockBytes,
+		Rewritten: h.Rewritten(), SizeMax: h.Size, First: h.Extent.First, End: aof.BlockBytes,
 	}
 	size = min(size, h.Size)
 	w := format.NewWalker(f, size, h.Seed)
@@ -114,8 +179,7 @@ func FramesOf(p *aof.Piece, b []byte) (frames uint64, sound bool) {
 // WholeFrames visits the good frames in b, which a copy of the segment with this id has at pos, and returns the number
 // of bytes up to the end of the last. pos is 0, or the end of a frame.
 func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n int) {
-	seed, _ := strconv.ParseUint(id, 16, 64) // no frame fits a wrong one
-	w := format.ImageWalker(b, seed)
+	w := format.ImageWalker(b, seedOf(id))
 	w.Off, w.Size, w.Pos = pos, pos+int64(len(b)), max(pos, aof.BlockBytes)
 	for index := uint64(0); ; {
 		f, ok, _ := w.Next(index+1, math.MaxUint64)

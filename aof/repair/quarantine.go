@@ -1,10 +1,8 @@
 package repair
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -382,29 +380,30 @@ func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	return nil
 }
 
-// copyFront copies the frames of a segment before index end to a temporary file, which is a segment of its own.
+// copyFront copies the frames of a segment before index end to a temporary file, which is a segment of its own. It has
+// another id, because backups hold more under the old one.
 func copyFront(fsys aof.FS, s *format.Segment, end uint64) error {
 	in, err := (&disk.TolerantFS{FS: fsys}).Open(s.Path(), aof.ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	w := s.Walk(in)
-	for index := s.First; index < end; index++ {
-		if _, ok, err := w.Next(index, index); !ok {
-			return errors.Join(err, w.Reason)
+	h, w := s.SegmentHeader, s.Walk(in)
+	h.Seed = format.RandomSeed()
+	path := format.SegmentPath(filepath.Dir(s.Path()), s.First) + disk.TmpSuffix
+	return writeSegment(fsys, path, &h, func(out *zeroFiller) error {
+		for index := s.First; index < end; index++ {
+			f, ok, err := w.Next(index, index)
+			if !ok {
+				return errors.Join(err, w.Reason)
+			}
+			if err := out.frame(f.Frame, f.Pos, h.Seed, nil); err != nil {
+				return err
+			}
 		}
-	}
-	h := s.SegmentHeader
-	h.Size = max(disk.BlockUp(w.Pos), format.SegmentBytesMin)
-	out, err := fsys.Open(format.SegmentPath(filepath.Dir(s.Path()), s.First)+disk.TmpSuffix, aof.Create)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.MultiReader(bytes.NewReader(h.Block()),
-		io.NewSectionReader(w.File, aof.BlockBytes, w.Pos-aof.BlockBytes),
-		bytes.NewReader(make([]byte, h.Size-w.Pos))))
-	return errors.Join(err, out.Sync(), out.Close())
+		h.Size = max(disk.BlockUp(w.Pos), format.SegmentBytesMin)
+		return out.zeros(h.Size)
+	})
 }
 
 func moveToQuarantine(fsys aof.FS, dir string, files []string) error {

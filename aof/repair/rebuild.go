@@ -233,17 +233,10 @@ func (m *rebuilder) checkpoint(index, reach uint64, payload []byte) error {
 	return disk.WriteSynced(m.o.FS, m.journal.stage(format.CheckpointPath("", index)), header, payload)
 }
 
-// writeSegment makes a file of what body writes, and of h as body leaves it.
+// writeSegment stages a segment of the new log.
 func (m *rebuilder) writeSegment(first uint64, h *format.SegmentHeader, body func(*zeroFiller) error) error {
-	f, err := m.o.FS.Open(m.journal.stage(format.SegmentPath("", first)), aof.Create)
-	if err != nil {
-		return err
-	}
-	out := &zeroFiller{file: f, at: aof.BlockBytes}
-	if err = body(out); err == nil {
-		err = errors.Join(out.writeAt(m.header(*h), 0), f.Sync())
-	}
-	return errors.Join(err, f.Close())
+	h.Log = m.log
+	return writeSegment(m.o.FS, m.journal.stage(format.SegmentPath("", first)), h, body)
 }
 
 // writeInPlace writes the frames of p where they were, and zeros up to size.
