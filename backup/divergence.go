@@ -15,6 +15,12 @@ import (
 var errDiverged = fmt.Errorf(
 	"%w: it has the same id, but has since been rolled back: choose an empty directory", ErrForeign)
 
+// placedFrame is a frame of a copy.
+type placedFrame struct {
+	record.Header
+	extent
+}
+
 // A disk that was rolled back to a snapshot has the same log id, names and seeds as before, but different frames. Two
 // checks keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in
 // the same file is compared. Because that file may have been rewritten, every fetched frame must also be consistent
@@ -24,42 +30,91 @@ func (r *run) checkDivergence(c *aof.Contents) error {
 		if p.IsCheckpoint() || p.Rewritten {
 			continue
 		}
-		// The copy may go further than a piece that has lost its end, or whose end is not yet known to be committed.
-		whole := p.Last < c.Index && !c.Incomplete
-		var last extent
+		var last, shared placedFrame // of the copy, and of those indexes that the piece has too
 		path := r.pathOf(&p)
 		err := repair.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
-			if whole || f.Index <= p.Last {
-				last = extent{pos, end}
+			last = placedFrame{f.Header, extent{pos, end}}
+			if f.Index <= p.Last {
+				shared = last
 			}
 		})
-		switch {
-		case err != nil && !errors.Is(err, aof.ErrDamaged):
+		if err != nil && !errors.Is(err, aof.ErrDamaged) {
 			return err
-		case last.to > p.Size:
-			return errDiverged
-		case last.to > 0:
-			return r.compare(&p, path, last.from)
 		}
+		if last.to == 0 {
+			continue
+		}
+		if same, err := r.inSamePlace(&p, path, last); same || err != nil {
+			return err
+		}
+		switch moved, err := r.hasElsewhere(c, path, last); {
+		case err != nil:
+			return err
+		case moved:
+			return r.setAside(&p)
+		}
+		// The copy may go further than a piece that has lost its end, or whose end is not yet known to be committed.
+		if whole := p.Last < c.Index && !c.Incomplete; shared.to > p.Size || (whole && last.to > p.Size) {
+			return errDiverged
+		}
+		if shared.to == 0 {
+			continue
+		}
+		if same, err := r.inSamePlace(&p, path, shared); same || err != nil {
+			return err
+		}
+		return r.compareWhole(&p, path)
 	}
 	return nil
 }
 
-// compare compares the header of the frame at pos, which has its checksum and time.
-func (r *run) compare(p *aof.Piece, path string, pos int64) error {
+// bytesOf reads an extent of a copy.
+func bytesOf(path string, e extent) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer f.Close()
-	var ours, theirs [record.FrameHeaderBytes]byte
-	if _, err := f.ReadAt(ours[:], pos); err != nil {
-		return err
+	b := make([]byte, e.to-e.from)
+	_, err = f.ReadAt(b, e.from)
+	return b, err
+}
+
+// inSamePlace reports whether the piece has a frame where its copy has it. The header has its checksum and time.
+func (r *run) inSamePlace(p *aof.Piece, path string, f placedFrame) (bool, error) {
+	if f.Index > p.Last || f.to > p.Size {
+		return false, nil
 	}
-	if n, err := r.read(p, theirs[:], pos); err != nil || bytes.Equal(ours[:], theirs[:n]) {
-		return err
+	ours, err := bytesOf(path, extent{f.from, f.from + record.FrameHeaderBytes})
+	if err != nil {
+		return false, err
 	}
-	// It may only have rotted at the source. The whole piece tells.
+	theirs := make([]byte, len(ours))
+	err = r.readFull(p, theirs, f.from)
+	return bytes.Equal(ours, theirs), err
+}
+
+// hasElsewhere reports whether the log has a frame of a copy in any place. Histories that have diverged never share a
+// frame again, so the log then has all earlier ones too: it has lost them, and got them back from its cluster. The
+// error is errDiverged if the log has another frame instead.
+func (r *run) hasElsewhere(c *aof.Contents, path string, ours placedFrame) (bool, error) {
+	theirs, in, err := repair.FindFrame(c, ours.Index, r.readFull)
+	if in == nil {
+		return false, err
+	}
+	payload, err := bytesOf(path, extent{ours.from + record.FrameHeaderBytes, ours.from + int64(ours.Size)})
+	if err != nil {
+		return false, err
+	}
+	if theirs.Term != ours.Term || theirs.TimeMs != ours.TimeMs ||
+		(!in.Rewritten && !bytes.Equal(theirs.Payload, payload)) {
+		return false, errDiverged
+	}
+	return true, nil
+}
+
+// compareWhole is for a frame that may only have rotted at the source. The whole piece tells.
+func (r *run) compareWhole(p *aof.Piece, path string) error {
 	other := path + tmpSuffix
 	defer os.Remove(other)
 	if err := r.fetch(p, other, []extent{{0, p.Size}}); err != nil {
@@ -70,6 +125,43 @@ func (r *run) compare(p *aof.Piece, path string, pos int64) error {
 		return errDiverged
 	}
 	return err
+}
+
+// setAside frees the name of a piece whose copy it does not continue. Earlier points keep that copy under another id.
+// The old file goes last, so a run that is interrupted leaves a sound backup, and the next one comes here again.
+func (r *run) setAside(p *aof.Piece) error {
+	if pinned(r.dir) {
+		return errors.New("a file has to be renamed while the backup is being read: try again afterwards")
+	}
+	old := r.pathOf(p)
+	r.fetched = slices.DeleteFunc(r.fetched, func(f File) bool { return f.Name == p.Name && f.ID == p.ID })
+	if r.list.find(p) == nil {
+		return os.Remove(old)
+	}
+	made := old + tmpSuffix
+	defer os.Remove(made)
+	id, err := repair.Reseal(aof.OS(), old, made)
+	if err != nil {
+		return err
+	}
+	var renamed string
+	for f := r.list.find(p); f != nil; f = r.list.find(p) {
+		// A copy that has rotted keeps its old checksum, because a new one would hide that.
+		if sum, _ := hashFile(old, f.Size); sum == f.SHA256 {
+			if f.SHA256, err = hashFile(made, f.Size); err != nil {
+				return err
+			}
+		}
+		f.ID = id
+		renamed = f.path(r.dir)
+	}
+	if err := errors.Join(os.Rename(made, renamed), aof.OS().SyncDir(r.dir)); err != nil {
+		return err
+	}
+	if err := r.list.write(r.dir); err != nil {
+		return err
+	}
+	return os.Remove(old)
 }
 
 // consistentWith reports whether a frame can belong to the same history as the point, which may be nil. Time never

@@ -83,13 +83,26 @@ func (l *List) chain(p *Point, index uint64) (chain []*File) {
 		}
 	}
 	for len(chain) > 0 && chain[len(chain)-1].Last < index {
-		next := l.segmentAfter(chain[len(chain)-1].Last)
-		if next == nil {
+		last := chain[len(chain)-1]
+		if next := l.segmentAfter(last.Last); next != nil {
+			chain = append(chain, next)
+		} else if longer := l.longerThan(last); longer != nil {
+			chain[len(chain)-1] = longer
+		} else {
 			break
 		}
-		chain = append(chain, next)
 	}
 	return chain
+}
+
+// longerThan returns a segment that has taken the place of f in a repair, and has all of its frames and more.
+func (l *List) longerThan(f *File) *File {
+	for i := range l.Files {
+		if g := &l.Files[i]; g.Name == f.Name && !g.Rewritten && !g.Damaged && g.Last > f.Last {
+			return g
+		}
+	}
+	return nil
 }
 
 // segmentAfter returns a segment with the frames after index, whole.

@@ -136,8 +136,8 @@ func (r *run) checkSource(c *aof.Contents) error {
 		return fmt.Errorf("%w (%s, the server's is %s): choose an empty directory", ErrForeign, r.list.Log, c.Log)
 	}
 	if p := r.list.newest(); p != nil && c.Index < p.Index {
-		return fmt.Errorf("the log ends at index %d, but the backup already reaches %d: if the log was rolled back, "+
-			"choose an empty directory", c.Index, p.Index)
+		return fmt.Errorf("the log ends at index %d, but the backup already reaches %d: wait if the node is "+
+			"catching up; if the log was rolled back, choose an empty directory", c.Index, p.Index)
 	}
 	for i := range c.Pieces {
 		if err := checkPiece(&c.Pieces[i]); err != nil {
@@ -189,6 +189,15 @@ func (r *run) pathOf(p *aof.Piece) string {
 
 // copyPiece copies what is not there of one.
 func (r *run) copyPiece(c *aof.Contents, p *aof.Piece) error {
+	if !p.IsCheckpoint() {
+		// A node that has lost a header makes one up, and that of a file from the leader says where it ended then.
+		i, err := repair.ScanPiece(aof.OS(), r.pathOf(p), aof.BlockBytes, nil)
+		if err == nil && (i.Rewritten != p.Rewritten || i.SizeMax < p.Size) {
+			if err := r.setAside(p); err != nil {
+				return err
+			}
+		}
+	}
 	at := r.pathOf(p)
 	_, lacking, err := r.examine(p, at)
 	if err != nil {
@@ -311,6 +320,17 @@ func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
 	return n, err
 }
 
+func (r *run) readFull(p *aof.Piece, b []byte, off int64) error {
+	for done := 0; done < len(b); {
+		n, err := r.read(p, b[done:min(len(b), done+readBytes)], off+int64(done))
+		if err != nil {
+			return err
+		}
+		done += n
+	}
+	return nil
+}
+
 // assessLoss finds out what the copy of a damaged log lacks.
 func (r *run) assessLoss(c *aof.Contents) (err error) {
 	if o, ok := r.src.(*Offline); ok && !o.found.OK() { // it knows more: it has the sidecars and the log's end
@@ -353,7 +373,8 @@ func (r *run) finish(c *aof.Contents) error {
 		f := r.list.find(p)
 		came := r.findCopied(p)
 		switch {
-		case f == nil || f.To+1 < point.Seq: // a repair may bring back a file that the points between do not have
+		// A repair may bring back a file that the points between do not have.
+		case f == nil || f.To+1 < point.Seq || r.list.regrown(f, came):
 			entry := *came
 			entry.From, entry.To = point.Seq, point.Seq
 			r.list.Files = append(r.list.Files, entry)
@@ -375,6 +396,13 @@ func (r *run) finish(c *aof.Contents) error {
 	}
 	r.result.Point = point
 	return r.removeUnlisted()
+}
+
+// regrown reports that a segment has grown although the newest point has another after it, which a node has since lost.
+// That point needs the segment as it was.
+func (l *List) regrown(f, now *File) bool {
+	p := l.newest()
+	return now.Last > f.Last && f.Last < p.Index && !p.Incomplete
 }
 
 // finishUnchanged is finish for a run that has found nothing new.
