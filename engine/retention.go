@@ -254,18 +254,18 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 			return commands, true
 		}
 		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
-			holders := 0
+			var h heard
 			if t.spec.OnlyUnfinished {
-				holders = e.holds.refresh(fl.shard, t)
+				h = e.holds.refresh(fl.shard, t)
 			}
-			commands += fl.retainTopic(b, t, now, holders > 0)
-			looked += len(t.partitions) * (1 + holders)
+			commands += fl.retainTopic(b, t, now, h)
+			looked += len(t.partitions) * (1 + h.holders)
 		}
 	}
 	return commands, false
 }
 
-func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, dropFinished bool) (commands int) {
+func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h heard) (commands int) {
 	for i, p := range t.partitions {
 		if p.owner != fl.shard || (p.index == nil && p.rocket == nil) {
 			continue
@@ -276,10 +276,8 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, dropFinishe
 			continue
 		}
 		offset := uint64(0)
-		if dropFinished {
-			if offset = p.finished.Load(); p.index.leastBytesFrom(offset) <= policy.MaxBytes {
-				policy.MaxBytes = 0 // the bytes of finished jobs must not push out unfinished ones
-			}
+		if h.holders > 0 {
+			offset, policy.MaxBytes = p.finished.Load(), fl.sizeLimit(p, policy.MaxBytes, h, now)
 		}
 		offset = max(offset, p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written))
 		if offset <= p.Floor() || offset <= fl.pending[p].at.Offset {

@@ -13,12 +13,13 @@ type Mark struct{ Offset, Bytes uint64 }
 
 // Floors moves the floors of a shard's partitions, on request or as their policies require.
 type Floors struct {
-	written Written // nil: the frame's time
-	needs   Needs   // may be nil
-	leadMs  uint64  // of the log's time over the wall's
-	shard   *Shard
-	pending map[*Partition]pendingFloor
-	cursor  uint32 // id of the last topic that Retain looked at
+	written  Written // nil: the frame's time
+	needs    Needs   // may be nil
+	leadMs   uint64  // of the log's time over the wall's
+	shard    *Shard
+	pending  map[*Partition]pendingFloor
+	excesses map[*Partition]excess
+	cursor   uint32 // id of the last topic that Retain looked at
 }
 
 // Floors returns the floors of the shard's partitions.
@@ -114,6 +115,7 @@ func (fl *Floors) rollback() { clear(fl.pending) }
 
 func (fl *Floors) dropDeleted() {
 	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.DeletedAt() != 0 })
+	maps.DeleteFunc(fl.excesses, func(p *Partition, _ excess) bool { return p.DeletedAt() != 0 })
 }
 
 // prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.

@@ -50,17 +50,26 @@ type Needs func(e *Engine, t *Topic) [][]uint64
 // SetNeeds has retention ask n besides the holders. Only decisions depend on it, not what applying them does.
 func (fl *Floors) SetNeeds(n Needs) { fl.needs = n }
 
-// hold is what a holder has last said about a topic. That may be old, which only keeps more.
+// hold is what a holder has last said about a topic. That may be old, which keeps more of what is finished, but
+// makes it look unfinished: see sizeLimit.
 type hold struct {
 	shard   *Shard   // the holder's
 	works   bool     // it works through the whole topic; without such a holder nothing counts as finished
 	offsets []uint64 // by partition; it needs all of one that is missing
+	turn    uint64   // the refresh in which it said so
 }
 
 // holds carry those offsets from the loops of holders to the loops of partitions.
 type holds struct {
 	mu      sync.Mutex
 	byTopic map[uint32]map[holder]*hold
+	turns   uint64 // calls of refresh
+}
+
+// heard is what a refresh has learned about a topic.
+type heard struct {
+	holders      int    // 0 if none works through the topic
+	turn, oldest uint64 // this refresh, and that of the oldest hold
 }
 
 // add holds all of a topic for who, from each partition's firstHeld on.
@@ -85,11 +94,12 @@ func (hs *holds) remove(topic uint32, who holder) {
 // firstHeld is where a holder that was just added can begin. Another loop may have a floor in flight.
 func (p *Partition) firstHeld() uint64 { return max(p.Floor(), p.finished.Load()) }
 
-// refresh asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions. It
-// returns the number of holders, or 0 if none works through t.
-func (hs *holds) refresh(s *Shard, t *Topic) (holders int) {
+// refresh asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions.
+func (hs *holds) refresh(s *Shard, t *Topic) heard {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
+	hs.turns++
+	holders, oldest := 0, hs.turns
 	var all []*hold
 	for who, h := range hs.byTopic[t.id] {
 		h.offsets = append(h.offsets, make([]uint64, max(len(t.partitions)-len(h.offsets), 0))...)
@@ -97,7 +107,9 @@ func (hs *holds) refresh(s *Shard, t *Topic) (holders int) {
 			for i, p := range t.partitions {
 				h.offsets[i] = who.needs(p)
 			}
+			h.turn = hs.turns
 		}
+		oldest = min(oldest, h.turn)
 		all = append(all, h)
 		if h.works {
 			holders = len(hs.byTopic[t.id])
@@ -118,7 +130,40 @@ func (hs *holds) refresh(s *Shard, t *Topic) (holders int) {
 			p.finished.Store(max(lowest, s.floors.pending[p].at.Offset))
 		}
 	}
-	return holders
+	return heard{holders, hs.turns, oldest}
+}
+
+// excess is a moment at which a partition's unfinished messages seemed to exceed its size.
+type excess struct {
+	turn, timeMs uint64
+	total        uint64 // of its sparseIndex
+}
+
+// excessMsMax is how long an excess counts. An older one is from an earlier time as the leader, or with the setting.
+const excessMsMax = 60_000
+
+// sizeLimit returns the size to which p may be cut now, or 0 if it may not be. The bytes of finished messages must not
+// push out unfinished ones, and a holder on another loop may have finished much since it last spoke. So an excess is
+// first noted, and is judged when all holders have spoken again, without the bytes that have come since.
+func (fl *Floors) sizeLimit(p *Partition, maxBytes uint64, h heard, nowMs uint64) uint64 {
+	unfinished := p.index.leastBytesFrom(p.finished.Load())
+	if maxBytes == 0 || unfinished <= maxBytes {
+		delete(fl.excesses, p)
+		return 0
+	}
+	if h.oldest == h.turn {
+		return maxBytes
+	}
+	noted, ok := fl.excesses[p]
+	ok = ok && nowMs-noted.timeMs <= excessMsMax
+	if ok && h.oldest < noted.turn {
+		return 0
+	}
+	fl.excesses[p] = excess{h.turn, nowMs, p.index.total}
+	if limit := maxBytes + p.index.total - noted.total; ok && unfinished > limit {
+		return limit
+	}
+	return 0
 }
 
 func (t *Topic) withOnlyUnfinished(on bool) *Topic {

@@ -191,3 +191,47 @@ func TestFinishedJobsDoNotCountTowardsMaxBytes(t *testing.T) {
 	w.many(q.host, "", batch[:600]...)
 	w.floorsAre("they exceed it", "t", 1500)
 }
+
+// The partition's shard decides while it has not heard what the group's shard has finished.
+func TestFinishedJobsPushOutNoneOnAnotherShard(t *testing.T) {
+	for _, heardBefore := range []bool{false, true} {
+		w := newWorld(t, Config{Shards: 2})
+		p, batch := w.topic("t", 2).Partition(1), slices.Repeat([]string{"job"}, 500)
+		q := w.addQueue("t", "g")
+		add := func() uint64 {
+			w.many(p, "", batch...)
+			w.commit()
+			return p.Bytes()
+		}
+		decide := func() {
+			p.owner.Floors().Retain(w.open[p.Shard()], 10)
+			w.commit()
+		}
+		size := add()
+		add()
+		add()
+		w.retention(onlyUnfinished("t", true))
+		if heardBefore {
+			w.floorsAre("nothing is finished", "t", 0, 0)
+		}
+		for range 990 {
+			r, _ := w.take(q, "", 0)
+			w.applyVerdict(q, r, Verdict{})
+		}
+		w.retention(RetentionUpdate{SetMaxBytes: true, Policy: Policy{MaxBytes: size * 3 / 2}})
+		decide()
+		decide()
+		w.floorsAre("the waiting jobs fit", "t", 0, 990)
+
+		add()
+		for range 6 { // Writes that never pause do not put the limit off.
+			decide()
+			q.host.owner.Floors().Retain(w.open[q.host.Shard()], 10)
+			add()
+			decide()
+			if p.Bytes() < size || p.Bytes() > 3*size {
+				t.Fatalf("offsets %d to %d are kept", p.Floor(), p.Next())
+			}
+		}
+	}
+}

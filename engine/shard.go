@@ -40,7 +40,7 @@ func newShard(e *Engine, number int) *Shard {
 	s := &Shard{engine: e, number: number}
 	s.keys = idempotencyKeys{shard: s, pending: map[pendingKey]pendingProduce{}}
 	s.offsets = Offsets{shard: s, pending: map[*group]pendingCommit{}}
-	s.floors = Floors{shard: s, pending: map[*Partition]pendingFloor{}}
+	s.floors = Floors{shard: s, pending: map[*Partition]pendingFloor{}, excesses: map[*Partition]excess{}}
 	s.rockets = Rockets{shard: s, open: map[*Partition]struct{}{}}
 	s.queues = Queues{shard: s, hosts: map[*Partition]struct{}{}}
 	s.steps = Steps{shard: s, pipelines: map[uint32]*pipelineState{}}
