@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"ayder/backup/objstore"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
 )
@@ -44,9 +46,7 @@ func (s *Server) checkHost() []health.Finding {
 	var m metrics.Sample
 	s.broker.Observe(&m)
 	h := host{root: os.DirFS("/"), system: runtime.GOOS, replicas: s.store.cluster != nil, syncs: m.SyncTimes()}
-	if dir, err := filepath.Abs(s.o.Config.DataDir); err == nil {
-		h.dataDir, _ = filepath.EvalSymlinks(dir) // without it, the volume is unknown
-	}
+	h.dataDir = realPath(s.o.Config.DataDir)
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		h.filesMax = uint64(files.Cur)
@@ -145,21 +145,31 @@ type volume struct {
 
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// onVolume applies a check to the mount that holds the data directory. A later mount hides earlier ones at its point.
+// volumeOf finds the mount that holds dir, which is absolute and without links. A later mount hides earlier ones at its
+// point. The result is zero if there is none.
+func (h *host) volumeOf(dir string) (v volume) {
+	for line := range strings.Lines(h.read("proc/self/mountinfo")) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, system := strings.Fields(before), strings.Fields(after)
+		if len(mount) < 6 || len(system) < 2 || dir == "" {
+			continue
+		}
+		point := mountEscapes.Replace(mount[4])
+		if len(point) >= len(v.point) && strings.HasPrefix(dir+"/", strings.TrimSuffix(point, "/")+"/") {
+			v = volume{point, system[0], strings.Split(mount[5]+","+system[len(system)-1], ",")}
+		}
+	}
+	return v
+}
+
+func (v volume) inMemory() bool {
+	return slices.Contains([]string{"tmpfs", "ramfs", "devtmpfs", "rootfs"}, v.kind)
+}
+
+// onVolume applies a check to the mount that holds the data directory.
 func (h *host) onVolume(check func(volume) health.Finding) func() health.Finding {
 	return func() health.Finding {
-		var v volume
-		for line := range strings.Lines(h.read("proc/self/mountinfo")) {
-			before, after, _ := strings.Cut(line, " - ")
-			mount, system := strings.Fields(before), strings.Fields(after)
-			if len(mount) < 6 || len(system) < 2 || h.dataDir == "" {
-				continue
-			}
-			point := mountEscapes.Replace(mount[4])
-			if len(point) >= len(v.point) && strings.HasPrefix(h.dataDir+"/", strings.TrimSuffix(point, "/")+"/") {
-				v = volume{point, system[0], strings.Split(mount[5]+","+system[len(system)-1], ",")}
-			}
-		}
+		v := h.volumeOf(h.dataDir)
 		if v.point == "" {
 			return unknown("The volume of the data directory cannot be found.")
 		}
@@ -167,11 +177,36 @@ func (h *host) onVolume(check func(volume) health.Finding) func() health.Finding
 	}
 }
 
+// warnOfMemory says which of the server's directories a reboot would empty.
+func (s *Server) warnOfMemory() {
+	h, c := host{root: os.DirFS("/")}, &s.o.Config
+	h.warnOfMemory(s.o.Logger, c.DataDir, "--data-dir", "every write, also those that were answered as durable")
+	if to := c.Backup.To; to != "" && !objstore.IsBucket(to) {
+		go h.warnOfMemory(s.o.Logger, to, "--backup-to", "the backup") // One that hangs must not hold up the start.
+	}
+}
+
+func (h *host) warnOfMemory(logger *slog.Logger, dir, flag, loss string) {
+	if v := h.volumeOf(realPath(dir)); v.inMemory() {
+		logger.Warn(flag+" is in memory, so a reboot loses "+loss, "dir", dir, "file_system", v.kind)
+	}
+}
+
+// realPath is absolute and without links, or empty if dir cannot be found.
+func realPath(dir string) string {
+	dir, err := filepath.Abs(dir)
+	if err == nil {
+		dir, _ = filepath.EvalSymlinks(dir)
+	}
+	return dir
+}
+
 func fileSystem(v volume) health.Finding {
 	f := good("The data is on %s, mounted at %s.", v.kind, v.point)
-	switch kind, _, _ := strings.Cut(v.kind, "."); kind {
-	case "tmpfs", "ramfs", "devtmpfs", "rootfs":
+	if v.inMemory() {
 		return hurtsIf(true, f, "That is memory, so a reboot loses every write. Move --data-dir to a disk.")
+	}
+	switch kind, _, _ := strings.Cut(v.kind, "."); kind {
 	case "overlay", "aufs":
 		return hurtsIf(true, f, "That is usually a container's own layer, which is deleted with it. Mount a volume.")
 	case "nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "9p", "virtiofs", "vboxsf", "fuse", "fuseblk":

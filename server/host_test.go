@@ -1,7 +1,10 @@
 package server
 
 import (
+	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -79,6 +82,22 @@ func TestWhatCannotBeReadOfAHostIsUnknown(t *testing.T) {
 	for _, h := range []*host{mac, bare} {
 		if checks, _ := inState(h, health.Unknown); checks != want {
 			t.Errorf("%s: %q is unknown", h.system, checks)
+		}
+	}
+}
+
+func TestADirectoryInMemoryIsWarnedOf(t *testing.T) {
+	dir, link := realPath(t.TempDir()), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Fatal(err)
+	}
+	for kind, want := range map[string]bool{"tmpfs": true, "ramfs": true, "xfs": false} {
+		var said strings.Builder
+		mount := "40 32 0:2 / " + dir + " rw - " + kind + " x rw"
+		h := goodHost(map[string]string{"proc/self/mountinfo": rootMount + mount})
+		h.warnOfMemory(slog.New(slog.NewTextHandler(&said, nil)), link, "--data-dir", "all")
+		if strings.Contains(said.String(), "--data-dir is in memory") != want {
+			t.Errorf("%s: %q", kind, &said)
 		}
 	}
 }

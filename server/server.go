@@ -96,6 +96,7 @@ func Open(o Options) (*Server, error) {
 		s.secrets.nodes = cl.tls
 	}
 	s.secrets.warnOfExpiry()
+	s.warnOfMemory()
 	if place != nil && !s.store.startArchiving(place, s.broker, s.Abort) {
 		return nil, errors.Join(s.listener.Shutdown(context.Background()), s.store.close())
 	}
