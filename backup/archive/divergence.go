@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"ayder/aof"
-	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -58,7 +57,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 			errForeign, differing.Name)
 	}
 	key := keyOf(&differing.Piece)
-	if byKey(c)[key] != nil { // earlier versions have kept the id of a file that they repaired
+	if byKey(c)[key] != nil { // the node has fetched the same frames again, and placed them otherwise
 		w.Files = slices.DeleteFunc(w.Files, func(f file) bool { return keyOf(&f.Piece) == key })
 		w.needsPoint = true
 	}
@@ -66,7 +65,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 }
 
 // findDiffering compares the end of the newest segment that both have, and returns the archive's file if they differ.
-// rotten says that the log's bytes there are damaged.
+// rotten says that the log's file is damaged.
 func (w *Writer) findDiffering(c *aof.Contents) (_ *file, rotten bool, err error) {
 	pieces := byKey(c)
 	for _, f := range slices.Backward(w.Files) {
@@ -80,28 +79,28 @@ func (w *Writer) findDiffering(c *aof.Contents) (_ *file, rotten bool, err error
 			return &f, w.knownDamaged(p), nil
 		}
 		last := f.Chunks[len(f.Chunks)-1]
-		pos := f.Size - last.Size
-		b, err := w.readLog(nil, p, pos, last.Size)
+		b, err := w.readLog(nil, p, f.Size-last.Size, last.Size)
 		if unreadable(err) {
 			return &f, true, nil
 		} else if err != nil || sumOf(b) == last.Sum {
 			return nil, false, err
 		}
-		sound := repair.WholeFrames(b, pos, p.ID, func(*record.Frame) {}) == len(b)
-		return &f, !sound && !w.framesFollow(p, pos), nil
+		sound, err := w.scan(p, nil)
+		return &f, !sound, err
 	}
 	return nil, false, nil
 }
 
-// framesFollow reports that a piece is sound from pos on. A clone's frames end elsewhere than the archive's.
-func (w *Writer) framesFollow(p *aof.Piece, pos int64) bool {
-	r := w.newPieceReader(p, pos, 0)
-	for !r.done() && !r.damaged {
-		if _, _, err := r.next(nil); err != nil {
-			return false
-		}
+// scan visits the frames of a piece up to the first damage. visit may be nil.
+func (w *Writer) scan(p *aof.Piece, visit func(*record.Frame)) (sound bool, err error) {
+	r := w.newPieceReader(p, 0, 0)
+	for err == nil && !r.done() && !r.damaged {
+		_, _, err = r.next(visit)
 	}
-	return !r.damaged
+	if unreadable(err) {
+		return false, nil
+	}
+	return !r.damaged, err
 }
 
 // hasDiverged reports whether the log has appended frames of f to another file. Rewriting does not explain that.
@@ -119,17 +118,11 @@ func (w *Writer) timeOf(c *aof.Contents, index uint64) (timeMs uint64, err error
 	if i < 0 {
 		return 0, nil
 	}
-	r := w.newPieceReader(&c.Pieces[i], 0, 0)
-	for err == nil && timeMs == 0 && !r.done() && !r.damaged {
-		_, _, err = r.next(func(f *record.Frame) {
-			if f.Index == index {
-				timeMs = f.TimeMs
-			}
-		})
-	}
-	if unreadable(err) {
-		return timeMs, nil
-	}
+	_, err = w.scan(&c.Pieces[i], func(f *record.Frame) {
+		if f.Index == index {
+			timeMs = f.TimeMs
+		}
+	})
 	return timeMs, err
 }
 
