@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"ayder/internal/authority"
+	"ayder/internal/units"
 )
 
 // UsageError is a mistake in the command line.
@@ -50,7 +51,8 @@ func Command(f *flag.FlagSet) func(nodes []string, stdout io.Writer) error {
 	f.BoolVar(&o.keep, "keep", false, "keep certificates that are valid for another 30 days, and replace the others")
 	f.IntVar(&o.caDays, "ca-days", 3650, "validity of a new CA")
 	f.IntVar(&o.days, "days", 825, "validity of the nodes' certificates")
-	f.StringVar(&o.from, "from", "", "first day of validity, like 2006-01-02; default an hour ago")
+	f.StringVar(&o.from, "from", "",
+		"start of validity, in UTC unless it has a zone: "+units.TimeForms+"; default an hour ago")
 	return func(nodes []string, stdout io.Writer) error {
 		if err := o.parse(nodes); err != nil {
 			return UsageError{err}
@@ -59,11 +61,12 @@ func Command(f *flag.FlagSet) func(nodes []string, stdout io.Writer) error {
 	}
 }
 
-func (o *options) parse(nodes []string) (err error) {
+func (o *options) parse(nodes []string) error {
 	begin := time.Now().Add(-time.Hour)
 	if o.from != "" {
-		if begin, err = time.Parse(time.DateOnly, o.from); err != nil {
-			return fmt.Errorf("--from %s: want a date like 2006-01-02", o.from)
+		var ok bool
+		if begin, _, ok = units.ParseTime(o.from, time.Now().UTC()); !ok {
+			return fmt.Errorf("--from %s: want %s", o.from, units.TimeForms)
 		}
 	}
 	if o.dir == "" || len(nodes) == 0 || o.days < 1 || o.caDays < 1 {

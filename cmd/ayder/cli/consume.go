@@ -12,9 +12,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/units"
 )
 
 var consumeCommands = []command{
@@ -58,7 +59,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	group := f.String("group", "", "start at the committed offsets of the group with this `name`")
 	from := f.String("offset", "", "earliest, latest, an offset, "+
 		"or -N for the last N of each partition (default earliest, or the committed offsets with --group)")
-	since := f.String("since", "", "begin at "+timeForms)
+	since := f.String("since", "", "begin at "+units.TimeForms)
 	limit := f.Int64("limit", 0, "print at most this many messages")
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
 	commit := f.Bool("commit", false,
@@ -133,9 +134,9 @@ func (c *consumer) prepare(from, since string) error {
 	case from != "" && since != "":
 		return usagef("--offset and --since are mutually exclusive")
 	case since != "":
-		ms, ok := parseTime(since, time.Now())
+		ms, ok := c.s.parseTime(since)
 		if !ok {
-			return usagef("--since %q is not %s", since, timeForms)
+			return usagef("--since %q is not %s", since, units.TimeForms)
 		}
 		c.query.Set("from_ts_ms", strconv.FormatInt(ms, 10))
 	case from != "":

@@ -14,6 +14,7 @@ import (
 
 	"ayder/internal/health"
 	"ayder/internal/slow"
+	"ayder/internal/units"
 )
 
 // examination is what doctor has learnt of one node besides its problems. What it could not see is null.
@@ -36,7 +37,8 @@ type slowCause struct {
 
 func doctor(f *pflag.FlagSet) func(*session, []string) error {
 	timeout := f.Duration("timeout", health.NodeTimeout, "how long to wait for each node")
-	since := f.Duration("since", doctorSince, "how far back to look for slow requests")
+	since := f.Duration("since", doctorSince, "how far back to look for slow requests: "+units.TimeForms)
+	useUnits(f.Lookup("since"), parseSince)
 	return func(s *session, _ []string) error {
 		v, err := s.survey(*timeout)
 		if refusal(err).Status == http.StatusForbidden {

@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/units"
 )
 
 var groupCommands = []command{
@@ -57,9 +58,9 @@ func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 
 func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
-	to := f.String("to", "", "earliest, latest, an offset, "+timeForms+" (required)")
+	to := f.String("to", "", "earliest, latest, an offset, "+units.TimeForms+" (required)")
 	return func(s *session, args []string) error {
-		target, err := resetTarget(*to)
+		target, err := s.resetTarget(*to)
 		if err != nil {
 			return err
 		}
@@ -72,17 +73,17 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 }
 
 // resetTarget is the "to" field in the form that the server expects.
-func resetTarget(to string) (any, error) {
+func (s *session) resetTarget(to string) (any, error) {
 	if to == "earliest" || to == "latest" {
 		return to, nil
 	}
 	if offset, err := strconv.ParseUint(to, 10, 63); err == nil {
 		return map[string]any{"offset": offset}, nil
 	}
-	if ms, ok := parseTime(to, time.Now()); ok {
+	if ms, ok := s.parseTime(to); ok {
 		return map[string]any{"ts_ms": ms}, nil
 	}
-	return nil, usagef("--to %q is not earliest, latest, an offset, %s", to, timeForms)
+	return nil, usagef("--to %q is not earliest, latest, an offset, %s", to, units.TimeForms)
 }
 
 func groupDelete(*pflag.FlagSet) func(*session, []string) error {

@@ -116,23 +116,6 @@ func FuzzUTF16(f *testing.F) {
 	})
 }
 
-func TestTimesAsPeopleTypeThem(t *testing.T) {
-	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.FixedZone("", 3600))
-	for text, hoursAgo := range map[string]time.Duration{
-		"1h": 1, "7d": 168, "1d12h": 36, "0.5d": 12, "2w": 336, "2026-01-31": 12, "2026-01-31 09:00": 3,
-		"2026-01-31T09:00:00": 3, "2026-01-31T09:00:00.000Z": 2, "2026-01-31 09:00-01:00": 1,
-	} {
-		if ms, ok := parseTime(text, now); !ok || ms != now.Add(-hoursAgo*time.Hour).UnixMilli() {
-			t.Errorf("%s is %v ago (%t)", text, now.Sub(time.UnixMilli(ms)), ok)
-		}
-	}
-	for _, text := range []string{"", "0", "7", "-1h", "d", "01/02/2026", "2026-02-30", "99999999w"} {
-		if _, ok := parseTime(text, now); ok {
-			t.Errorf("%q is taken for a time", text)
-		}
-	}
-}
-
 func TestMistakesNameTheFlag(t *testing.T) {
 	for command, want := range map[string]string{
 		"topic create t --ttl 7":              `--ttl "7": want a duration like 500ms`,

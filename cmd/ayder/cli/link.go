@@ -5,10 +5,10 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/spf13/pflag"
 
+	"ayder/internal/units"
 	"ayder/link"
 )
 
@@ -80,10 +80,10 @@ func linkResume(f *pflag.FlagSet) func(*session, []string) error {
 			from["offset"] = end
 		} else if offset, err := strconv.ParseUint(*text, 10, 63); err == nil {
 			from["offset"] = offset
-		} else if ms, ok := parseTime(*text, time.Now()); ok {
+		} else if ms, ok := s.parseTime(*text); ok {
 			from["from_ts_ms"] = ms
 		} else if *text != "" {
-			return usagef("--from %q is not earliest, latest, an offset, %s", *text, timeForms)
+			return usagef("--from %q is not earliest, latest, an offset, %s", *text, units.TimeForms)
 		}
 		return s.post(linkPath(args[0])+"/resume", from)
 	}

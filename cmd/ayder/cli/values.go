@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strconv"
 	"time"
@@ -56,22 +57,23 @@ func parseAge(text string) (time.Duration, bool) {
 	return age, ok && (age == 0 || age >= time.Millisecond)
 }
 
-const timeForms = "an age like 1h or 7d, a date like 2026-01-31, or a time like 2026-01-31T12:00:00Z"
+// parseTime reads one of units.TimeForms as Unix milliseconds. The server's times are in UTC, so it says if it has
+// assumed another zone.
+func (s *session) parseTime(text string) (ms int64, ok bool) {
+	at, assumed, ok := units.ParseTime(text, time.Now())
+	if _, offset := at.Zone(); assumed && offset != 0 {
+		fmt.Fprintln(s.Err, "ayder:", units.AssumedZone(text, at))
+	}
+	return max(0, at.UnixMilli()), ok
+}
 
-// parseTime reads one of timeForms as Unix milliseconds. A time without a zone uses the zone of now.
-func parseTime(text string, now time.Time) (ms int64, ok bool) {
-	if age, ok := parseAge(text); ok && text != "0" { // 0 could be now, or 1970
-		return max(0, now.Add(-age).UnixMilli()), true
+// parseSince reads one of units.TimeForms as the time since then.
+func parseSince(text string) (time.Duration, bool) {
+	if age, ok := units.ParseDuration(text); ok {
+		return age, true
 	}
-	if n := len(time.DateOnly); len(text) > n && text[n] == ' ' {
-		text = text[:n] + "T" + text[n+1:]
-	}
-	for _, clock := range []string{"", "T15:04", "T15:04Z07:00", "T15:04:05", "T15:04:05Z07:00"} {
-		if at, err := time.ParseInLocation(time.DateOnly+clock, text, now.Location()); err == nil {
-			return max(0, at.UnixMilli()), true
-		}
-	}
-	return 0, false
+	at, _, ok := units.ParseTime(text, time.Now())
+	return time.Since(at), ok
 }
 
 // sizeValue is a flag like --max-bytes 1GB.
