@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -53,10 +54,11 @@ func (f *Findings) Print(w io.Writer) error {
 // A repair keeps every frame that is readable there or in a backup. If nothing is lost, the result is the same log.
 // Otherwise it stays damaged until the operator discards the rest with a cut, which gives the log a new id.
 type Repair struct {
-	From  string // a backup; empty: none
-	Cut   bool   // give up what cannot be read
-	Apply bool   // else only say what would happen
-	FS    aof.FS // nil: the operating system's
+	From    string  // a backup; empty: none
+	History History // of a continuous backup, instead of From
+	Cut     bool    // give up what cannot be read
+	Apply   bool    // else only say what would happen
+	FS      aof.FS  // nil: the operating system's
 }
 
 // repairRun is the state of one Repair.Run.
@@ -75,13 +77,14 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, restoreOwner(dir), lock.Close()) }()
+	fetched := filepath.Join(dir, fetchedDir) // also that of a repair that was interrupted
+	defer func() { err = errors.Join(err, os.RemoveAll(fetched), restoreOwner(dir), lock.Close()) }()
 	if r.From != "" {
 		defer pin(r.From)()
 	}
 	w := &repairRun{Repair: r, dir: dir, out: out}
 	if RestoreUnfinished(aof.OS(), dir) {
-		return false, w.printf("damage: a restore into %s was interrupted: empty it and restore again", dir)
+		return false, w.printf("damage: a restore into %s was interrupted: restore again", dir)
 	}
 	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {
 		return false, err
@@ -91,7 +94,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		case err != nil:
 			return false, err
 		case finished:
-			w.From, w.Apply = "", false // after a cut the backup is another log's
+			w.From, w.History, w.Apply = "", nil, false // after a cut the backup is another log's
 		}
 	}
 	if sound, err = w.run(); errors.Is(err, aof.ErrRepairing) {
@@ -110,7 +113,7 @@ func (w *repairRun) run() (sound bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if report.OK() && w.From == "" {
+	if report.OK() && w.From == "" && w.History == nil {
 		return true, report.Print(w.out)
 	}
 	s, t, err := w.salvage()
@@ -191,7 +194,12 @@ func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
 			return nil, nil, err
 		}
 	}
-	if s, t, err = salvage(o); err == nil && w.diverged && len(t.lost) == 0 {
+	if w.History != nil {
+		s, t, err = salvageFrom(context.Background(), w.History, "", o)
+	} else {
+		s, t, err = salvage(o)
+	}
+	if err == nil && w.diverged && len(t.lost) == 0 {
 		t.lost = append(t.lost,
 			fmt.Sprintf("any commands and changes of keys that the checkpoint at log index %d lacks", s.Checkpoint))
 	}

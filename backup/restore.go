@@ -3,10 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"ayder/aof"
@@ -16,15 +13,13 @@ import (
 	"ayder/raftlog"
 )
 
-// RestoreMarker is the name of the file that exists in a directory while a restore into it is in progress.
-const RestoreMarker = "RESTORING"
-
 // Target is the point to restore; the zero value means the newest.
 type Target struct {
 	Index *uint64
 	Time  *time.Time // the last frame that is not later
 
 	Compress bool // the segments before the checkpoint, as they are written
+	Salvage  bool // of a damaged continuous backup, restore what is readable instead of failing
 }
 
 func (t Target) newest() bool { return t.Index == nil && t.Time == nil }
@@ -43,6 +38,7 @@ type Restored struct {
 //
 // It verifies the files, writes the log, and replays it as the next start will. Until that has succeeded, a marker
 // keeps a server from starting there. From a damaged backup it restores what is readable and reports the rest.
+// A restore that was interrupted goes on where it was.
 //
 // The result is always a single node's log: terms are 1 and membership entries are erased. Segments and checkpoints
 // hold no identities or votes.
@@ -53,36 +49,17 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, restoreInto(dir, func() (err error) {
+	return r, restoreInto(dir, w, t.Compress, func(to *destination) (err error) {
 		if r.OK() {
-			stored := func(f *File, use func(path string) error) error { return use(f.path(from)) }
-			err = r.note(r.copy(w, dir, t.Compress, stored))
+			err = r.note(r.copy(w, to, func(f *File, use func(path string) error) error { return use(f.path(from)) }))
 		}
-		if err == nil && !r.OK() {
-			err = r.salvage(copies, w.index, dir)
+		if err != nil || r.OK() {
+			return err
 		}
-		return err
+		return r.salvage(dir, func() (*repair.Salvage, *lossReport, error) {
+			return salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Backup: copies, End: w.index})
+		})
 	})
-}
-
-// restoreInto has write fill an empty directory, which holds the marker until that has succeeded.
-func restoreInto(dir string, write func() error) error {
-	if err := mustBeEmpty(dir); err != nil {
-		return err
-	}
-	marker := filepath.Join(dir, RestoreMarker)
-	const text = "A log is being restored into this directory. If the restore was interrupted, " +
-		"empty it and start again.\n"
-	if err := aof.WriteSynced(aof.OS(), marker, []byte(text)); err != nil {
-		return err
-	}
-	if err := errors.Join(write(), aof.MarkForCompression(aof.OS(), dir), restoreOwner(dir)); err != nil {
-		return fmt.Errorf("restore into %s: %w", dir, err)
-	}
-	if err := os.Remove(marker); err != nil {
-		return err
-	}
-	return aof.OS().SyncDir(dir)
 }
 
 // plan chooses the files and verifies them. copies are all files, in case the chosen ones are not enough.
@@ -137,18 +114,15 @@ func Verify(dir string) (*Findings, error) {
 	return found, err
 }
 
-// salvage builds the log from what is readable. An index of 0 means as far as the files go.
-func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string) error {
-	names, err := aof.OS().List(dir)
-	for _, name := range names {
-		if aof.Owns(name) { // of a copy that has met damage
-			err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
-		}
-	}
-	if err != nil {
+// salvage builds the log from what find can read, in place of a copy that has met damage.
+func (r *Restored) salvage(dir string, find func() (*repair.Salvage, *lossReport, error)) error {
+	if err := removeIf(dir, isRestores); err != nil {
 		return err
 	}
-	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Backup: copies, End: index})
+	if err := aof.WriteAtomically(aof.OS(), filepath.Join(dir, RestoreMarker), []byte(markerText)); err != nil {
+		return err // without its lines, since the next restore must adopt none of these files
+	}
+	s, t, err := find()
 	if err != nil {
 		return err
 	}
@@ -157,12 +131,6 @@ func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string)
 	}
 	r.Lost = t.lost
 	return r.replay(dir, s.End)
-}
-
-// RestoreUnfinished reports whether a restore into dir did not finish.
-func RestoreUnfinished(fsys aof.FS, dir string) bool {
-	names, _ := fsys.List(dir) // whoever opens the log reports a directory that cannot be read
-	return slices.Contains(names, RestoreMarker)
 }
 
 // planTo finds what is to be restored.
@@ -197,24 +165,13 @@ func (w *plan) files() []*File {
 	return append([]*File{w.checkpoint}, w.segments...)
 }
 
-// mustBeEmpty creates dir if it is missing, and fails if it is not empty.
-func mustBeEmpty(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return os.MkdirAll(dir, 0o755)
-	}
-	for _, e := range entries {
-		if e.Name() != "lost+found" {
-			return fmt.Errorf("%s is not empty: it contains %s", dir, e.Name())
-		}
-	}
-	return err
-}
-
 // copy writes the log and opens it. with provides a file for as long as use runs.
-func (r *Restored) copy(w *plan, dir string, compress bool, with func(f *File, use func(string) error) error) error {
-	c := repair.NewCopier(aof.OS(), dir, asSingleNode)
+func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(string) error) error) error {
+	c, dir := to.copier, to.dir
 	for _, f := range w.segments {
+		if to.adopted[f] {
+			continue
+		}
 		last := min(f.Last, w.index)
 		err := with(f, func(path string) error {
 			got, err := c.Segment(path, f.Size, w.index)
@@ -226,7 +183,7 @@ func (r *Restored) copy(w *plan, dir string, compress bool, with func(f *File, u
 		if err != nil {
 			return err
 		}
-		if compress && w.checkpoint != nil && last < w.checkpoint.Last {
+		if to.cold(f) {
 			if err := c.Compress(f.First, last); err != nil {
 				return err
 			}

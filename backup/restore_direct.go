@@ -1,70 +1,70 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"syscall"
 
 	"ayder/aof"
+	"ayder/aof/repair"
+	"ayder/internal/record"
 )
 
 // OriginName is the file in which a restored directory notes the state of the continuous backup that it came from.
 const OriginName = "restored.from"
 
-// RestoreFrom is Restore straight from a source whose list does not change. It fetches one file at a time, so it needs
-// little more disk than the result, but it cannot make up for damage. t has no time. A restore into dir that was
-// interrupted is begun again.
+// RestoreFrom is Restore straight from a snapshot. It fetches one file at a time, so it needs little more disk than the
+// result. t has no time. Damage is an error, unless there is a history from which to save what is readable.
 func RestoreFrom(
-	ctx context.Context, src Source, dir string, t Target, origin string, progress func(done, total int64),
+	ctx context.Context, src Snapshot, h History, dir string, t Target, origin string, progress func(done, total int64),
 ) (*Restored, error) {
-	w, err := planOf(ctx, src, t)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
-	defer release()
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, fmt.Errorf("%s: another restore is running there", dir)
-	}
-	if err := clearUnfinished(dir); err != nil {
-		return nil, err
-	}
-	var done, total int64
-	for _, f := range w.files() {
-		total += f.Size
-	}
-	fetcher := &run{ctx: ctx, src: src}
-	fetcher.o.Progress = func(_ string, n int64) { done += n; progress(done, total) }
-	r := &Restored{}
-	return r, restoreInto(dir, func() error {
-		err := r.copy(w, dir, t.Compress, func(f *File, use func(path string) error) error {
-			defer os.Remove(f.path(dir))
-			if err := fetcher.fetch(&f.Piece, f.path(dir), []extent{{0, f.Size}}); err != nil {
-				return err
-			}
-			return use(f.path(dir))
-		})
-		if err != nil {
-			return err
-		}
-		return aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
-	})
-}
-
-// planOf treats a source as a backup of one point.
-func planOf(ctx context.Context, src Source, t Target) (*plan, error) {
 	c, err := src.Contents(ctx)
 	if err != nil {
 		return nil, err
 	}
+	w, err := planOf(c, t)
+	if err != nil {
+		return nil, err
+	}
+	d := &download{run: run{ctx: ctx, src: src, dir: dir}, progress: progress}
+	d.o.Progress = func(_ string, n int64) { d.advance(n) }
+	for _, f := range w.files() {
+		f.LastMs, _ = src.Version(&f.Piece)
+		d.total += f.Size
+	}
+	r := &Restored{}
+	return r, restoreInto(dir, w, t.Compress, func(to *destination) error {
+		for f := range to.adopted {
+			d.done += f.Size
+		}
+		d.advance(0)
+		err := r.copy(w, to, func(f *File, use func(path string) error) error {
+			if err := errors.Join(d.complete(f), ctx.Err()); err != nil {
+				return err
+			}
+			if f != w.checkpoint && f.Last < w.index { // the others would be fetched again after an interruption
+				defer os.Remove(f.path(dir))
+			}
+			return use(f.path(dir))
+		})
+		if err == nil {
+			return aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
+		}
+		if h == nil || r.note(err) != nil {
+			return err
+		}
+		// The result has no origin: it keeps the ids of intact files, so it must not continue the same backup.
+		return r.salvage(dir, func() (*repair.Salvage, *lossReport, error) {
+			return salvageFrom(ctx, h, c.Log, repair.SalvageOptions{FS: aof.OS(), Dir: dir, End: w.index})
+		})
+	})
+}
+
+// planOf treats contents as a backup of one point.
+func planOf(c *aof.Contents, t Target) (*plan, error) {
 	l := &List{Points: []Point{{Index: c.Index, WholeFrom: c.WholeFrom}}}
 	for _, p := range c.Pieces {
 		if err := checkPiece(&p); err != nil {
@@ -75,20 +75,62 @@ func planOf(ctx context.Context, src Source, t Target) (*plan, error) {
 	return l.planTo("", t)
 }
 
-// clearUnfinished removes what an interrupted restore has left, and its marker last.
-func clearUnfinished(dir string) error {
-	names, err := aof.OS().List(dir)
-	if err != nil || !slices.Contains(names, RestoreMarker) {
+// download fetches the files of a restore into its directory.
+type download struct {
+	run
+	done, total int64
+	progress    func(done, total int64)
+}
+
+func (d *download) advance(n int64) {
+	d.done += n
+	d.progress(d.done, d.total)
+}
+
+// complete fetches what an earlier restore has not left of a file.
+func (d *download) complete(f *File) error {
+	from, err := d.goodBytes(f)
+	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		piece, _, _ := strings.Cut(name, "@")
-		if aof.Owns(piece) || slices.Contains([]string{"LOCK", "log.reserve", aof.CompressMarker, OriginName}, name) {
-			err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+	d.advance(from)
+	return d.fetch(&f.Piece, f.path(d.dir), []extent{{from, f.Size}})
+}
+
+// goodBytes is how much of a file is there. Two histories with the same frame at an index agree on all before it, so
+// only the header of the last frame, which has its checksum, is compared with the source.
+func (d *download) goodBytes(f *File) (int64, error) {
+	path := f.path(d.dir)
+	if f.IsCheckpoint() {
+		if repair.VerifyCheckpoint(aof.OS(), path, f.Last) == nil && idOf(path) == f.ID {
+			return f.Size, nil
 		}
+		return 0, nil
 	}
-	if err = errors.Join(err, aof.OS().SyncDir(dir)); err != nil {
-		return err
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, nil // it has not been begun
 	}
-	return os.Remove(filepath.Join(dir, RestoreMarker))
+	var last int64
+	i, err := repair.ScanPiece(aof.OS(), path, min(info.Size(), f.Size), func(_ *record.Frame, pos int64) bool {
+		last = pos
+		return true
+	})
+	if err != nil || i.Frames == 0 {
+		return 0, nil // whatever is wrong with the file, it is written anew
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	var ours, theirs [record.FrameHeaderBytes]byte
+	if _, err := file.ReadAt(ours[:], last); err != nil {
+		return 0, fmt.Errorf("%s: %w", path, err)
+	}
+	n, err := d.read(&f.Piece, theirs[:], last)
+	if err != nil || !bytes.Equal(ours[:], theirs[:n]) {
+		return 0, err
+	}
+	return i.End, nil
 }

@@ -22,6 +22,8 @@ type Copier struct {
 	dir    string
 	id     format.LogID
 	change func(f *record.Frame)
+
+	adopted bool // id is that of an earlier copier
 }
 
 // NewCopier begins a log in dir, which has none. change, if not nil, may change the header and bytes of every frame but

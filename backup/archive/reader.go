@@ -8,8 +8,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"sort"
+	"strings"
+	"syscall"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -18,33 +19,47 @@ import (
 	"ayder/internal/record"
 )
 
-// IsArchive reports whether a command's argument names an archive rather than a directory of ayder backup.
+// IsArchive reports whether a command's argument names an archive rather than a directory of ayder backup or a log.
 func IsArchive(url string) bool {
-	_, err := os.Stat(filepath.Join(url, steps))
-	return objstore.IsBucket(url) || err == nil
+	has := func(folder string) bool {
+		info, err := os.Stat(filepath.Join(url, folder))
+		return err == nil && info.IsDir()
+	}
+	return strings.Contains(url, "://") || has(steps) || ((has(markers) || has(blobs)) && backup.HoldsNoLog(url))
 }
 
 // Restore creates a data directory. The new log may continue this archive, if nothing else does so first.
 func (a *Archive) Restore(
 	ctx context.Context, dir string, t backup.Target, progress func(done, total int64),
 ) (*backup.Restored, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends what reads ahead
 	src, err := a.Source(ctx, t)
 	if err != nil {
 		return nil, err
 	}
 	if t.Time != nil {
-		if t.Index, err = src.indexAt(ctx, uint64(max(t.Time.UnixMilli(), 0))); err != nil {
+		t.Index, err = src.indexAt(ctx, uint64(max(t.Time.UnixMilli(), 0)))
+		if errors.Is(err, errDamaged) && src.before.Seq > 0 && endsAt(&src.before, t) {
+			t.Index, t.Time = &src.before.Index, nil
+			return a.Restore(ctx, dir, t, progress)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", a.name, err)
 		}
 		t.Time = nil
 	}
 	head, err := a.get(ctx, stepName(src.head))
-	if err != nil && !errors.Is(err, errDamaged) {
+	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
-	r, err := backup.RestoreFrom(ctx, src, dir, t, sumOf(head), progress)
-	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) || (err != nil && src.Point.Incomplete) {
-		err = fmt.Errorf("%w; ayder backup --from fetches what is readable, which ayder restore then takes", err)
+	var h backup.History
+	if t.Salvage {
+		h = a.history(ctx, src.points, src.Seq)
+	}
+	r, err := backup.RestoreFrom(ctx, src, h, dir, t, sumOf(head), progress)
+	if !t.Salvage && (errors.Is(err, aof.ErrDamaged) || (err != nil && src.Point.Incomplete)) {
+		err = fmt.Errorf("%w; ayder restore saves what is readable", err)
 	}
 	return r, err
 }
@@ -67,7 +82,7 @@ func (a *Archive) Describe(ctx context.Context, w io.Writer) error {
 	return err
 }
 
-// Source is one state of an archive, as a backup.Source.
+// Source is one state of an archive, as a backup.Snapshot.
 type Source struct {
 	// Tolerant has damaged objects read as zeros, so that a copy keeps the rest.
 	Tolerant bool
@@ -76,8 +91,13 @@ type Source struct {
 	a      *Archive
 	points []marker
 	head   uint64
+	before step              // the state one step earlier
 	spans  map[string][]span // by file
 	chunks readAhead
+
+	chunkCount int
+	fileEnd    int  // the number of the chunk after the file that was read last
+	sparing    bool // it reads ahead only within a file
 }
 
 // span is where a chunk begins in its file, and its number among those of all files.
@@ -89,12 +109,21 @@ type span struct {
 
 // Source reads the steps that a target needs. ctx also governs later reads.
 func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) {
-	s := &Source{a: a, spans: map[string][]span{}}
+	s := &Source{a: a}
 	if err := s.load(ctx, t); errors.Is(err, errDamaged) && s.Seq > 0 {
 		return nil, fmt.Errorf("%s: %w; ayder restore --index %d restores what came before", a.name, err, s.Index)
+	} else if errors.Is(err, errDamaged) {
+		return nil, fmt.Errorf("%s: %w; ayder check lists the times that can be restored", a.name, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
+	s.open(ctx)
+	return s, nil
+}
+
+// open prepares the reading of the state's files.
+func (s *Source) open(ctx context.Context) {
+	s.spans = map[string][]span{}
 	var all []*chunk
 	for i := range s.Files {
 		f, pos := &s.Files[i], int64(0)
@@ -103,8 +132,32 @@ func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) 
 			all, pos = append(all, &f.Chunks[j]), pos+f.Chunks[j].Size
 		}
 	}
-	s.chunks = readAhead{count: len(all), get: func(i int) ([]byte, error) { return a.read(ctx, all[i]) }}
-	return s, nil
+	s.chunkCount = len(all)
+	s.chunks = readAhead{get: func(i int) ([]byte, error) { return s.a.read(ctx, all[i]) }}
+}
+
+// era is a point and the steps that follow it, up to the next marker. No era needs the steps of another: there may be
+// a gap between them.
+type era struct {
+	marker
+	last uint64 // the number of its last step
+}
+
+// erasOf lists the eras up to a step, oldest first. The first point may lack its marker.
+func erasOf(points []marker, head uint64) (eras []era) {
+	if len(points) == 0 {
+		return []era{{marker{seq: 1}, head}}
+	}
+	for i, m := range points {
+		if m.seq > head {
+			break
+		}
+		if i > 0 {
+			eras[i-1].last = m.seq - 1
+		}
+		eras = append(eras, era{m, head})
+	}
+	return eras
 }
 
 // load begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
@@ -113,30 +166,61 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	if s.points, s.head, err = s.a.listPoints(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
-	from, to := uint64(1), s.head
-	for i, m := range slices.Backward(s.points) {
-		from = m.seq
-		if i == 0 || ((t.Index == nil || m.index <= *t.Index) && (t.Time == nil || m.madeMs <= t.Time.UnixMilli())) {
-			break
+	eras := erasOf(s.points, s.head)
+	i := len(eras) - 1
+	for i > 0 && ((t.Index != nil && eras[i].index > *t.Index) ||
+		(t.Time != nil && eras[i].madeMs > t.Time.UnixMilli())) {
+		i--
+	}
+	late := func(s *state) bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
+	for ; ; i++ {
+		e, newest := eras[i], i == len(eras)-1
+		s.state, s.before = state{}, step{}
+		err = s.a.applySteps(ctx, &s.state, e.seq, e.last, func() bool {
+			if late(&s.state) || (t.Index != nil && s.Index >= *t.Index) {
+				return true
+			}
+			s.before = s.step
+			return false
+		})
+		switch {
+		case late(&s.state) && s.Seq > e.seq && s.Seq == s.since.seq: // the frames before this point have no steps
+			return errBetween(&s.before, &s.step)
+		case late(&s.state), err != nil && !errors.Is(err, errDamaged), newest && err == nil:
+			return err
+		case !newest && (t.Time == nil || eras[i+1].log != e.log):
+			return err
+		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index:
+			return nil
 		}
-		if t.Time == nil || m.log != s.points[i-1].log {
-			to = m.seq - 1
+		// The next point may have the target. After damage, so may one that has no marker yet.
+		var next state
+		seq := min(e.last+1, s.head)
+		failed := s.a.applySteps(ctx, &next, seq, seq, never)
+		switch {
+		case failed != nil && !errors.Is(failed, errDamaged):
+			return failed
+		case failed == nil && (s.Seq == 0 || !late(&next)) && newest:
+			s.state = next
+			return nil
+		case failed == nil && (s.Seq == 0 || !late(&next)):
+		case s.Seq > 0 && endsAt(&s.step, t):
+			return nil
+		default:
+			return cmp.Or(err, failed, errBetween(&s.step, &next.step))
 		}
 	}
-	var before step
-	late := func() bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
-	err = s.a.applySteps(ctx, &s.state, from, to, func() bool {
-		if late() || (t.Index != nil && s.Index >= *t.Index) {
-			return true
-		}
-		before = s.step
-		return false
-	})
-	if err == nil && late() && s.Seq > from && s.Seq == s.since.seq { // the frames before this point have no steps
-		err = fmt.Errorf("the states between %s and %s were not backed up; --index %d or --index %d restores either",
-			backup.ShowTime(before.TimeMs), backup.ShowTime(s.TimeMs), before.Index, s.Index)
-	}
-	return err
+}
+
+// endsAt reports whether the target is the very time of a step. Check lists that time as the last before a loss, so it
+// must restore, although what is lost may begin in the same millisecond.
+func endsAt(s *step, t backup.Target) bool {
+	return t.Time != nil && int64(s.TimeMs) == t.Time.UnixMilli()
+}
+
+func errBetween(before, after *step) error {
+	return fmt.Errorf("the states between %s and %s were not backed up; --index %d or --index %d restores either",
+		backup.ShowTime(before.TimeMs), backup.ShowTime(after.TimeMs), before.Index, after.Index)
 }
 
 // indexAt finds the last frame that is not later than ms.
@@ -176,21 +260,47 @@ func (s *Source) Contents(context.Context) (*aof.Contents, error) {
 	return c, nil
 }
 
+// Version implements backup.Snapshot.
+func (s *Source) Version(p *aof.Piece) (lastMs uint64, sum string) {
+	var objects []byte
+	for _, c := range s.spans[keyOf(p)] {
+		lastMs, objects = c.TimeMs, append(objects, c.object()...)
+	}
+	return lastMs, sumOf(objects)
+}
+
 // Read implements backup.Source.
 func (s *Source) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
 	spans := s.spans[keyOf(p)]
 	i := sort.Search(len(spans), func(i int) bool { return spans[i].pos+spans[i].Size > off })
 	if i == len(spans) {
-		return 0, fmt.Errorf("%w: %s ends before byte %d", errDamaged, keyOf(p), off)
+		return 0, damage{fmt.Errorf("%w: %s ends before byte %d", errDamaged, keyOf(p), off)}
+	}
+	// Only a reader that has gone from one file to the next is likely to want the one after, too.
+	if end := spans[len(spans)-1].number + 1; end != s.fileEnd {
+		s.chunks.count = end
+		if !s.sparing && s.fileEnd > 0 && spans[0].number == s.fileEnd {
+			s.chunks.count = s.chunkCount
+		}
+		s.fileEnd = end
 	}
 	data, err := s.chunks.at(spans[i].number)
-	if s.Tolerant && errors.Is(err, errDamaged) {
+	damaged := errors.Is(err, errDamaged) || errors.Is(err, syscall.EIO) // a directory may have bad blocks
+	if s.Tolerant && damaged {
 		b = b[:min(int64(len(b)), spans[i].pos+spans[i].Size-off)]
 		clear(b)
 		return len(b), nil
+	}
+	if damaged {
+		err = damage{err}
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", s.a.name, err)
 	}
 	return copy(b, data[off-spans[i].pos:]), nil
 }
+
+// damage is an error that package backup, too, takes for damage.
+type damage struct{ error }
+
+func (d damage) Unwrap() []error { return []error{d.error, aof.ErrDamaged} }

@@ -9,6 +9,8 @@ import (
 
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/cmd/ayder/cli"
+	"ayder/internal/units"
 	"ayder/server/config"
 )
 
@@ -18,19 +20,16 @@ func restoreTool() *dirTool {
 		"Restore a data directory from a backup or s3://BUCKET/PREFIX, up to its end, an index or a time; "+
 			"without DATA_DIR, list what can be restored")
 	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
-	at := t.flags.String("time", "", "restore up to this `time`, like 2026-01-02T15:04:05.678Z")
+	at := t.flags.String("time", "", "restore up to this `time`: "+units.TimeForms)
 	compress := t.flags.Bool("compress", false, "compress old segments as they are written, to need less disk")
 	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
-		var place *archive.Archive
-		if len(args) > 0 && archive.IsArchive(args[0]) {
-			b, err := access(os.Getenv)
-			if err == nil {
-				place, err = archive.Open(b.Location(args[0]), b.KeyFile)
-			}
-			if err != nil {
-				return 0, usageError{err}
-			}
+		if len(args) == 0 {
+			return 0, t.usage()
+		}
+		place, err := openArchive(args[0], access)
+		if err != nil {
+			return 0, err
 		}
 		switch listing := len(args) == 1 && !t.flags.Changed("index") && !t.flags.Changed("time") && !*compress; {
 		case listing && place != nil:
@@ -40,14 +39,17 @@ func restoreTool() *dirTool {
 		case len(args) != 2 || (t.flags.Changed("index") && t.flags.Changed("time")):
 			return 0, t.usage()
 		}
-		target := backup.Target{Compress: *compress}
+		target := backup.Target{Compress: *compress, Salvage: true}
 		if t.flags.Changed("index") {
 			target.Index = index
 		}
 		if t.flags.Changed("time") {
-			when, err := time.Parse(time.RFC3339Nano, *at)
-			if err != nil {
-				return 0, usageError{fmt.Errorf("--time %q is not a time like 2026-01-02T15:04:05Z", *at)}
+			when, assumed, ok := units.ParseTime(*at, time.Now())
+			if !ok {
+				return 0, usageError{fmt.Errorf("--time %q is not %s", *at, units.TimeForms)}
+			}
+			if assumed {
+				fmt.Fprintln(os.Stderr, "ayder:", units.AssumedZone(*at, when))
 			}
 			target.Time = &when
 		}
@@ -67,16 +69,40 @@ func restore(place *archive.Archive, from, dir string, target backup.Target) (*b
 	if place == nil {
 		return backup.Restore(from, dir, target)
 	}
-	shown := time.Now()
+	show := progress()
 	return place.Restore(context.Background(), dir, target, func(done, total int64) {
-		if time.Since(shown) >= progressEvery {
-			shown = time.Now()
-			fmt.Fprintf(os.Stderr, "fetched %d of %d MiB (%d%%)\n", done>>20, total>>20, 100*done/total)
-		}
+		show("fetched %d of %d MiB (%d%%)", done>>20, total>>20, 100*done/max(total, 1))
 	})
 }
 
+// openArchive opens the continuous backup that an argument names. It returns nil if that names something else.
+func openArchive(url string, access func(env func(string) string) (*config.Backup, error)) (*archive.Archive, error) {
+	if !archive.IsArchive(url) {
+		return nil, nil
+	}
+	b, err := access(os.Getenv)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	place, err := cli.OpenArchive(b, url, os.Stderr)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	return place, nil
+}
+
 const progressEvery = 2 * time.Second
+
+// progress returns a function that prints a line on standard error, unless the last one is recent.
+func progress() func(format string, args ...any) {
+	shown := time.Now()
+	return func(format string, args ...any) {
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(os.Stderr, format+"\n", args...)
+		}
+	}
+}
 
 // describeBackup prints the points of a backup, and what can be restored.
 func describeBackup(dir string) error {
@@ -97,9 +123,11 @@ func describeBackup(dir string) error {
 func repairTool() *dirTool {
 	t := newTool("repair", "DIR",
 		"Report damage in a stopped server's data and what a repair would lose; with --yes, repair it")
-	from := t.flags.String("from", "", "replace damaged frames with good ones from this `backup`")
+	from := t.flags.String("from", "",
+		"replace damaged frames with good ones from this `backup`: a directory or s3://BUCKET/PREFIX")
 	cut := t.flags.Bool("cut", false, "discard what cannot be read and keep the rest; the result has a new log id")
 	yes := t.flags.Bool("yes", false, "apply the repair; replaced files are moved to DIR/quarantine")
+	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("repair", args)
 		if err == nil {
@@ -108,7 +136,18 @@ func repairTool() *dirTool {
 		if err != nil {
 			return 0, err
 		}
-		sound, err := backup.Repair{From: *from, Cut: *cut, Apply: *yes}.Run(dir, os.Stdout)
+		r := backup.Repair{From: *from, Cut: *cut, Apply: *yes}
+		if *from != "" {
+			place, err := openArchive(*from, access)
+			if place != nil {
+				r.From = ""
+				r.History, err = place.History(context.Background())
+			}
+			if err != nil {
+				return 0, err
+			}
+		}
+		sound, err := r.Run(dir, os.Stdout)
 		if err == nil && !sound && !*yes && (*cut || *from != "") {
 			fmt.Println("nothing was changed: add --yes")
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/backup"
+	"ayder/backup/archive"
 	"ayder/cmd/ayder/certs"
 	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
+	"ayder/server/config"
 )
 
 // dirTool is a command that works on directories.
@@ -75,8 +78,18 @@ func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s 
 // checkTool verifies a data directory or a backup. Its findings go to standard output, and an error means that it could
 // not run the check. So a script can tell a damaged log, status 3, from a wrong path or a running server, status 1.
 func checkTool() *dirTool {
-	t := newTool("check", "DIR", "Verify every checksum of a stopped server's data, or of a backup")
+	t := newTool("check", "DIR",
+		"Verify every checksum of a stopped server's data, or of a backup, which may be s3://BUCKET/PREFIX")
+	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
+		if len(args) != 1 {
+			return 0, t.usage()
+		}
+		if place, err := openArchive(args[0], access); err != nil {
+			return 0, err
+		} else if place != nil {
+			return checkArchive(place)
+		}
 		dir, err := oneDir("check", args)
 		if err != nil {
 			return 0, err
@@ -87,12 +100,23 @@ func checkTool() *dirTool {
 	return t
 }
 
+func checkArchive(place *archive.Archive) (int, error) {
+	show := progress()
+	r, err := place.Check(context.Background(), func(point, points int, bytes int64) {
+		show("checking point %d of %d, newest first; fetched %d MiB", point, points, bytes>>20)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return statusOf(r.OK()), r.Print(os.Stdout)
+}
+
 func checkDir(dir string) (sound bool, err error) {
 	found, err := backup.Verify(dir)
 	switch {
 	case errors.Is(err, backup.ErrNoBackup):
 		if err := backup.MustHoldLog(dir); err != nil {
-			return false, err
+			return false, fmt.Errorf("%w, and it is no backup", err)
 		}
 		return backup.Repair{}.Run(dir, os.Stdout)
 	case err != nil:

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -53,7 +55,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 			if err != nil {
 				return usagef("%v", err)
 			}
-			if src, err = archived(s.ctx, b, *from); err != nil {
+			if src, err = s.archived(b, *from); err != nil {
 				return err
 			}
 		}
@@ -80,13 +82,24 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// archived is whatever can be read of a continuous backup.
-func archived(ctx context.Context, b *config.Backup, url string) (backup.Source, error) {
+// OpenArchive opens a continuous backup for a command, which waits for a store that is unavailable and says so.
+func OpenArchive(b *config.Backup, url string, stderr io.Writer) (*archive.Archive, error) {
 	place, err := archive.Open(b.Location(url), b.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	return place.Patient(func(err error, left time.Duration) {
+		fmt.Fprintf(stderr, "ayder: %v; trying again for up to %v\n", err, left)
+	}), nil
+}
+
+// archived is whatever can be read of a continuous backup.
+func (s *session) archived(b *config.Backup, url string) (backup.Source, error) {
+	place, err := OpenArchive(b, url, s.Err)
 	if err != nil {
 		return nil, usagef("%v", err)
 	}
-	src, err := place.Source(ctx, backup.Target{})
+	src, err := place.Source(s.ctx, backup.Target{})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,430 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"syscall"
+
+	"ayder/aof"
+	"ayder/aof/repair"
+	"ayder/backup"
+	"ayder/backup/objstore"
+	"ayder/internal/record"
+)
+
+const (
+	findingsMax    = 100      // objects that a report names
+	checkTries     = 3        // if the newest point expires during the check
+	stepsKeptBytes = 16 << 20 // of steps that were fetched for their chunks, until their turn comes
+)
+
+var errExpired = errors.New("points expire faster than they can be checked")
+
+// Report is what Check has found.
+type Report struct {
+	backup.Findings
+	Restorable []Period // oldest first
+	Notes      []string
+	Points     int
+	Objects    int
+	Bytes      int64 // as they are stored
+}
+
+// Period is a run of states of one log.
+type Period struct {
+	Log          string
+	FromMs, ToMs uint64
+	First, Last  uint64 // indexes
+}
+
+// Print writes the report, and "ok" if nothing is wrong.
+func (r *Report) Print(w io.Writer) error {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "points %d, objects %d, bytes %d\n", r.Points, r.Objects, r.Bytes)
+	for _, p := range r.Restorable {
+		fmt.Fprintf(&b, "restorable: %s to %s, indexes %d to %d\n",
+			backup.ShowTime(p.FromMs), backup.ShowTime(p.ToMs), p.First, p.Last)
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(&b, "note:", note)
+	}
+	_ = r.Findings.Print(&b) // a buffer does not fail
+	if r.OK() {
+		b.WriteString("ok\n")
+	}
+	_, err := b.WriteTo(w)
+	return err
+}
+
+// Check reads every object that a restore to any time needs, and replays the newest state. It uses no disk, and holds
+// the lists of two points and the log's state in memory. A server may add and expire objects meanwhile. An error means
+// that there is no verdict. progress is called after each object.
+func (a *Archive) Check(ctx context.Context, progress func(point, points int, bytes int64)) (*Report, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends what reads ahead
+	for try := 1; ; try++ {
+		c := &checker{a: a, ctx: ctx, progress: progress, named: map[string]bool{}, kept: map[uint64][]byte{}}
+		if err := c.run(); err == nil {
+			return c.result, nil
+		} else if err != errExpired || try == checkTries {
+			return nil, fmt.Errorf("%s: %w", a.name, err)
+		}
+	}
+}
+
+// checker goes from the newest era to the oldest. A point takes its chunks from the era before it, so the verdicts on
+// the chunks of one era are all that the next needs to fetch nothing twice.
+type checker struct {
+	Report
+	a        *Archive
+	ctx      context.Context
+	progress func(point, points int, bytes int64)
+
+	result   *Report
+	eras     int
+	verdicts map[chunk]error // of the era that is being checked; nil: the chunk is sound
+	later    map[chunk]error // of the one after it
+	named    map[string]bool // findings
+	unnamed  bool            // there are more than findingsMax
+
+	mu        sync.Mutex // guards what follows, and Objects and Bytes, against the goroutines that read ahead
+	opened    bool       // an object has been decoded, so the key and the version are right
+	kept      map[uint64][]byte
+	keptBytes int
+}
+
+// outcome is how far an era can be restored.
+type outcome struct {
+	era
+	first, good step    // the point, and the last state that restores; zero if there is none
+	faults      []error // why the states after good do not
+	broken      bool    // a step cannot be read, so the era's end is unknown
+	lost        []string
+}
+
+func (c *checker) run() error {
+	points, head, err := c.a.listPoints(c.ctx)
+	if err != nil || head == 0 {
+		return cmp.Or(err, ErrEmpty)
+	}
+	eras := erasOf(points, head)
+	c.eras = len(eras)
+	var all []*outcome // newest first
+	for _, e := range slices.Backward(eras) {
+		o := &outcome{era: e}
+		c.later, c.verdicts = c.verdicts, map[chunk]error{}
+		c.Points++
+		if err := c.checkEra(o, len(all) == 0); err != nil {
+			return err
+		}
+		if len(o.faults) > 0 && len(points) > 0 { // expiry deletes a marker before the objects
+			now, _, err := c.a.listPoints(c.ctx)
+			if err != nil {
+				return err
+			}
+			if expired := len(now) > 0 && now[0].seq > e.seq; expired && len(all) == 0 {
+				return errExpired
+			} else if expired {
+				c.Points--
+				break
+			}
+		}
+		all = append(all, o)
+		c.name(o, all)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if faults := all[0].faults; !c.opened && c.a.key != nil && errors.Is(faults[0], errDamaged) {
+		return faults[0] // the key is more likely wrong than every point damaged
+	}
+	slices.Reverse(all)
+	c.summarize(all)
+	c.result = new(c.Report) // a copy, because steps after a broken one may still be arriving
+	return nil
+}
+
+// fault is what is wrong with an object, as opposed to a failure to ask for it.
+type fault struct{ error }
+
+func (f fault) Unwrap() error { return f.error }
+
+func isFault(err error) bool { return errors.As(err, new(fault)) }
+
+// get is Archive.get with faults.
+func (c *checker) get(name string) ([]byte, error) {
+	stored, err := c.a.store.Get(c.ctx, name)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, fault{fmt.Errorf("%s is missing: %w", name, objstore.ErrNotFound)}
+	case errors.Is(err, objstore.ErrArchived) || errors.Is(err, syscall.EIO):
+		return nil, fault{fmt.Errorf("%s: %w", name, err)}
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	b, err := c.a.unseal(name, stored)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Objects++
+	c.Bytes += int64(len(stored))
+	if c.opened = c.opened || err == nil; err == nil {
+		return b, nil
+	}
+	if err = fmt.Errorf("%s: %w", name, err); c.opened || errors.Is(err, errDamaged) {
+		return nil, fault{err}
+	}
+	return nil, err
+}
+
+// getStep fetches a step. One that a later point needs for its chunk is kept for its own era.
+func (c *checker) getStep(seq uint64, keep bool) ([]byte, error) {
+	c.mu.Lock()
+	b, there := c.kept[seq]
+	if there && !keep {
+		c.keptBytes -= len(b)
+		delete(c.kept, seq)
+	}
+	c.mu.Unlock()
+	if there {
+		return b, nil
+	}
+	b, err := c.get(stepName(seq))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if keep && err == nil && c.keptBytes+len(b) <= stepsKeptBytes {
+		c.kept[seq] = b
+		c.keptBytes += len(b)
+	}
+	return b, err
+}
+
+// checkEra reads the steps of an era and the chunks that each adds. That is the order of the log, so the newest era is
+// replayed on the way.
+func (c *checker) checkEra(o *outcome, newest bool) error {
+	var s state
+	var r *replay
+	// The point comes alone: until it has been decoded, a wrong key cannot be told from damage.
+	objects := readAhead{count: 1, get: func(i int) ([]byte, error) { return c.getStep(o.seq+uint64(i), false) }}
+	for seq := o.seq; seq <= o.last; seq++ {
+		object, err := objects.at(int(seq - o.seq))
+		objects.count = int(o.last + 1 - o.seq)
+		if err == nil {
+			if err = s.apply(seq, object); err != nil {
+				err = fault{err}
+			}
+		}
+		if isFault(err) {
+			o.faults, o.broken = append(o.faults, err), true
+			return nil
+		} else if err != nil {
+			return err
+		}
+		head, inline, _ := bytes.Cut(object, []byte("\n"))
+		var added step
+		_ = json.Unmarshal(head, &added) // apply has decoded it
+		if added.Point != nil && newest {
+			r = &replay{}
+		}
+		if err := c.checkFiles(o, &added, inline, r); err != nil {
+			return err
+		}
+		reached := step{Seq: seq, Index: s.Index, TimeMs: s.TimeMs, Point: s.Point}
+		if seq == o.seq {
+			o.first = reached
+		}
+		if len(o.faults) == 0 {
+			o.good = reached
+		}
+	}
+	if r != nil && len(o.faults) == 0 {
+		contents, _ := (&Source{state: s}).Contents(c.ctx)
+		var err error
+		if o.lost, err = r.audit().Finish(contents); err != nil || len(o.lost) > 0 {
+			err = cmp.Or(err, errors.New("some messages are in no segment"))
+			o.good, o.faults = step{}, []error{fmt.Errorf("the newest state does not replay: %w", err)}
+		}
+	}
+	return nil
+}
+
+// checkFiles verifies the chunks that a step lists. r is nil unless they are replayed.
+func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) error {
+	type place struct {
+		*file
+		chunk
+		pos int64
+	}
+	var unknown []place
+	for i := range s.Files {
+		f := &s.Files[i]
+		pos := f.Size
+		for _, k := range f.Chunks {
+			pos -= k.Size
+		}
+		if f.Damaged {
+			o.faults = append(o.faults, fmt.Errorf("%s was damaged in the log when it was uploaded", keyOf(&f.Piece)))
+		}
+		for _, k := range f.Chunks {
+			if verdict, known := c.later[k]; !known {
+				unknown = append(unknown, place{f, k, pos})
+			} else if c.verdicts[k] = verdict; verdict != nil {
+				o.faults = append(o.faults, verdict)
+			}
+			pos += k.Size
+		}
+	}
+	chunks := readAhead{count: len(unknown), get: func(i int) ([]byte, error) {
+		switch k := unknown[i].chunk; {
+		case !k.Inline:
+			return c.get(k.object())
+		case k.Seq == s.Seq:
+			return inline, nil
+		default:
+			b, err := c.getStep(k.Seq, true)
+			_, b, _ = bytes.Cut(b, []byte("\n"))
+			return b, err
+		}
+	}}
+	for i, p := range unknown {
+		b, err := chunks.at(i)
+		if err != nil && !isFault(err) {
+			return err
+		}
+		if len(o.faults) > 0 {
+			r = nil // it would only find what is known
+		}
+		if err == nil {
+			err = verify(p.file, &p.chunk, p.pos, b, r)
+		}
+		if c.verdicts[p.chunk] = err; err != nil {
+			o.faults = append(o.faults, err)
+		}
+		c.mu.Lock()
+		done := c.Bytes
+		c.mu.Unlock()
+		c.progress(c.Points, c.eras, done)
+	}
+	return nil
+}
+
+// verify checks the bytes of a chunk, which its file has at pos.
+func verify(f *file, k *chunk, pos int64, b []byte, r *replay) (err error) {
+	switch {
+	case int64(len(b)) != k.Size || sumOf(b) != k.Sum:
+		return fmt.Errorf("%s has changed", k.object())
+	case f.Damaged:
+		return nil
+	case f.IsCheckpoint():
+		err = r.checkpoint(&f.Piece, b)
+	case pos == 0:
+		err = repair.VerifySegmentHeader(b, f.Name)
+	}
+	if err == nil && !f.IsCheckpoint() && f.Size > aof.BlockBytes {
+		if n := repair.WholeFrames(b, pos, f.ID, func(frame *record.Frame) { r.frame(&f.Piece, frame) }); n < len(b) {
+			err = fmt.Errorf("no frame at byte %d", pos+int64(n))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s, a part of %s: %w", k.object(), f.Name, err)
+	}
+	return nil
+}
+
+// replay feeds an audit with a state's chunks. A nil one ignores them.
+type replay struct {
+	begun   *backup.Audit
+	pending []byte // of the checkpoint
+}
+
+func (r *replay) checkpoint(p *aof.Piece, b []byte) error {
+	if r == nil {
+		return nil
+	}
+	if r.pending = append(slices.Grow(r.pending, int(p.Size)-len(r.pending)), b...); int64(len(r.pending)) < p.Size {
+		return nil
+	}
+	payload, err := repair.CheckpointPayload(r.pending, p.Last)
+	if r.pending = nil; err == nil {
+		r.begun = backup.NewAudit(p.Last, payload)
+	}
+	return err
+}
+
+func (r *replay) frame(p *aof.Piece, f *record.Frame) {
+	if r != nil {
+		r.audit().Frame(p, f)
+	}
+}
+
+func (r *replay) audit() *backup.Audit {
+	if r.begun == nil {
+		r.begun = backup.NewAudit(0, nil)
+	}
+	return r.begun
+}
+
+// name reports the faults of an era, each once. newer ends with that era.
+func (c *checker) name(o *outcome, newer []*outcome) {
+	// Steps may be gone before a point that has no later frame. That costs nothing.
+	if n := len(newer); n > 1 && o.broken && len(o.faults) == 1 && o.good.Seq > 0 &&
+		newer[n-2].log == o.log && newer[n-2].index <= o.good.Index {
+		o.faults = nil
+	}
+	for _, err := range o.faults {
+		switch text := err.Error(); {
+		case c.named[text]:
+		case len(c.named) < findingsMax:
+			c.named[text], c.Damage = true, append(c.Damage, text)
+		default:
+			c.unnamed = true
+		}
+	}
+	o.faults = slices.Clone(o.faults[:min(len(o.faults), 1)])
+}
+
+// summarize lists the times that the eras, oldest first, can and cannot restore.
+func (c *checker) summarize(all []*outcome) {
+	if c.unnamed {
+		c.Damage = append(c.Damage, "and more, which are not listed")
+	}
+	var since string // from when on no state restores
+	continues := false
+	for i, o := range all {
+		if o.good.Seq > 0 {
+			p := Period{o.good.Point.Log, o.first.TimeMs, o.good.TimeMs, o.first.Index, o.good.Index}
+			if i > 0 && all[i-1].log != o.log { // until this point was made, a time means the log before
+				p.FromMs = max(p.FromMs, uint64(o.madeMs))
+				p.ToMs = max(p.ToMs, p.FromMs)
+			}
+			if since != "" {
+				c.Lost = append(c.Lost, fmt.Sprintf("the states %s and before %s", since, backup.ShowTime(p.FromMs)))
+			}
+			if n := len(c.Restorable) - 1; continues && c.Restorable[n].Log == p.Log && c.Restorable[n].Last >= p.First {
+				c.Restorable[n].ToMs, c.Restorable[n].Last = p.ToMs, p.Last
+			} else {
+				c.Restorable = append(c.Restorable, p)
+			}
+			if since = ""; o.first.Point.Incomplete && i < len(all)-1 {
+				c.Notes = append(c.Notes, fmt.Sprintf("the log may have lacked messages at point %d, made %s",
+					o.seq, backup.ShowTime(uint64(o.madeMs))))
+			}
+		}
+		switch continues = len(o.faults) == 0; {
+		case continues || since != "":
+		case len(c.Restorable) > 0:
+			since = "after " + backup.ShowTime(c.Restorable[len(c.Restorable)-1].ToMs)
+		default:
+			since = "from the oldest point on"
+		}
+	}
+	if since != "" {
+		c.Lost = append(c.Lost, "the states "+since+", including the newest")
+	}
+	c.Lost = append(c.Lost, all[len(all)-1].lost...)
+}

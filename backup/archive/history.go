@@ -1,0 +1,60 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"ayder/backup"
+)
+
+// History is every state of the archive, for a repair. ctx also governs later reads.
+func (a *Archive) History(ctx context.Context) (backup.History, error) {
+	points, head, err := a.listPoints(ctx)
+	if err != nil || head == 0 {
+		return nil, fmt.Errorf("%s: %w", a.name, cmp.Or(err, ErrEmpty))
+	}
+	return a.history(ctx, points, head), nil
+}
+
+// history yields each era up to the step head as its steps have left it. Steps only add to a point's files, so that
+// state has all that the era has.
+func (a *Archive) history(ctx context.Context, points []marker, head uint64) backup.History {
+	eras := erasOf(points, head)
+	var newest *state // every search begins with it; older ones are not kept, since there may be thousands
+	return func(log string) iter.Seq2[backup.Snapshot, error] {
+		return func(yield func(backup.Snapshot, error) bool) {
+			var unusable error
+			found := false
+			for _, e := range slices.Backward(eras) {
+				if log != "" && e.log != "" && e.log != log {
+					continue
+				}
+				s := &Source{Tolerant: true, sparing: true, a: a}
+				if newest != nil && newest.Seq >= e.seq && newest.Seq <= e.last {
+					s.state = *newest
+				} else if err := a.applySteps(ctx, &s.state, e.seq, e.last, never); errors.Is(err, errDamaged) {
+					unusable = cmp.Or(unusable, err)
+				} else if err != nil {
+					yield(nil, fmt.Errorf("%s: %w", a.name, err))
+					return
+				}
+				if s.Seq == 0 || (log != "" && s.Point.Log != log) {
+					continue
+				}
+				log, found, newest = s.Point.Log, true, cmp.Or(newest, &s.state)
+				s.open(ctx)
+				if !yield(s, nil) {
+					return
+				}
+			}
+			if !found {
+				foreign := fmt.Errorf("%w: it has no point of log %s", backup.ErrForeign, log)
+				yield(nil, fmt.Errorf("%s: %w", a.name, cmp.Or(unusable, foreign)))
+			}
+		}
+	}
+}

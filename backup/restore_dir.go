@@ -1,0 +1,159 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"ayder/aof"
+	"ayder/aof/repair"
+	"ayder/raftlog"
+)
+
+// RestoreMarker is the name of the file that exists in a directory while a restore into it is in progress.
+const RestoreMarker = "RESTORING"
+
+const markerText = "A log is being restored into this directory. If the restore was interrupted, run it again.\n"
+
+// RestoreUnfinished reports whether a restore into dir did not finish.
+func RestoreUnfinished(fsys aof.FS, dir string) bool {
+	names, _ := fsys.List(dir) // whoever opens the log reports a directory that cannot be read
+	return slices.Contains(names, RestoreMarker)
+}
+
+// HoldsNoLog reports whether dir is one to restore into: it is missing, has only other files, or has a restore that did
+// not finish.
+func HoldsNoLog(dir string) bool { return MustHoldLog(dir) != nil || RestoreUnfinished(aof.OS(), dir) }
+
+// destination is a directory into which a restore is running.
+//
+// A restore begins only where no file has one of its names, so under the marker all such files are its own. The marker
+// has a line for each segment, which says what it is a copy of. The next restore keeps the segments that are whole and
+// have the same line in its own plan.
+type destination struct {
+	dir     string
+	copier  *repair.Copier
+	cold    func(*File) bool // the segment is to be compressed
+	adopted map[*File]bool   // segments that an earlier restore has copied
+}
+
+// restoreInto has write fill a directory that holds no log. The marker is there until that has succeeded.
+func restoreInto(dir string, w *plan, compress bool, write func(*destination) error) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
+	defer release()
+	if !RestoreUnfinished(aof.OS(), dir) {
+		if err := mustBeFree(dir); err != nil {
+			return err
+		}
+	}
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return fmt.Errorf("%s: another restore is running there", dir)
+	}
+	d := &destination{dir: dir, copier: repair.NewCopier(aof.OS(), dir, asSingleNode), adopted: map[*File]bool{}}
+	d.cold = func(f *File) bool { return compress && w.checkpoint != nil && f.Last < w.checkpoint.Last }
+	if err = d.begin(w); err == nil {
+		err = write(d)
+	}
+	if err == nil {
+		err = errors.Join(removeIf(dir, isFetched), aof.MarkForCompression(aof.OS(), dir))
+	}
+	if err := errors.Join(err, restoreOwner(dir)); err != nil {
+		return fmt.Errorf("restore into %s: %w", dir, err)
+	}
+	if err := os.Remove(filepath.Join(dir, RestoreMarker)); err != nil {
+		return err
+	}
+	return aof.OS().SyncDir(dir)
+}
+
+// mustBeFree refuses a directory with a log, a backup, or a node's part in a cluster.
+func mustBeFree(dir string) error {
+	names, err := aof.OS().List(dir)
+	if err != nil {
+		return err
+	}
+	member, err := raftlog.HasState(aof.OS(), dir)
+	switch {
+	case err != nil:
+		return err
+	case !HoldsNoLog(dir) || slices.ContainsFunc(names, repair.IsJournal):
+		return fmt.Errorf("%s is not empty: it holds a log", dir)
+	case slices.Contains(names, listName) || slices.ContainsFunc(names, isFetched):
+		return fmt.Errorf("%s is not empty: it holds a backup", dir)
+	case member:
+		return fmt.Errorf("%s is not empty: it belongs to a cluster node", dir)
+	}
+	return nil
+}
+
+// begin keeps what the plan can use of an earlier restore, removes the rest of it, and writes the marker.
+func (d *destination) begin(w *plan) error {
+	marker := filepath.Join(d.dir, RestoreMarker)
+	before, err := os.ReadFile(marker)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	planned, keep, text := map[string]bool{}, map[string]bool{}, []byte(markerText)
+	for line := range strings.Lines(string(before)) {
+		planned[line] = true
+	}
+	for _, f := range w.segments {
+		last := min(f.Last, w.index)
+		line := fmt.Sprintf("%s %d %d %d\n", fileNameOf(&f.Piece), f.Size, last, f.LastMs)
+		text = append(text, line...)
+		if planned[line] {
+			if keep[f.Name], err = d.adopt(f, last); err != nil {
+				return err
+			}
+		}
+	}
+	for _, f := range w.files() {
+		keep[fileNameOf(&f.Piece)] = !d.adopted[f] || f.Last >= w.index
+	}
+	if err := removeIf(d.dir, func(name string) bool { return isRestores(name) && !keep[name] }); err != nil {
+		return err
+	}
+	return aof.WriteAtomically(aof.OS(), marker, text)
+}
+
+func (d *destination) adopt(f *File, last uint64) (bool, error) {
+	whole, cold, err := d.copier.Adopt(f.First, last)
+	if err != nil || !whole || (cold && !d.cold(f)) {
+		return false, err
+	}
+	d.adopted[f] = true
+	if !cold && d.cold(f) {
+		err = d.copier.Compress(f.First, last)
+	}
+	return true, err
+}
+
+// isFetched reports whether a file is a piece as it came from a backup, or holds such pieces.
+func isFetched(name string) bool {
+	piece, _, cut := strings.Cut(name, "@")
+	return (cut && aof.Owns(piece)) || name == fetchedDir
+}
+
+// isRestores reports whether a restore makes files of this name, apart from the marker and the lock.
+func isRestores(name string) bool {
+	return aof.Owns(name) || isFetched(name) || repair.IsJournal(name) || name == "log.reserve" || name == OriginName
+}
+
+// removeIf durably removes the files in dir whose names match.
+func removeIf(dir string, match func(name string) bool) error {
+	names, err := aof.OS().List(dir)
+	for _, name := range names {
+		if match(name) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+	return errors.Join(err, aof.OS().SyncDir(dir))
+}
