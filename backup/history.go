@@ -57,6 +57,12 @@ func salvageFrom(
 		return nil, nil, err
 	}
 	s, t, err := salvage(g.o)
+	if err == nil && s.Diverged && len(t.lost) > 0 { // only the segments in between show where the histories part
+		g.wanted = []aof.Range{{First: front, Next: own.End + 1}}
+		if err = g.fetchAll(); err == nil {
+			s, t, err = salvage(g.o)
+		}
+	}
 	if err != nil || len(t.lost) == 0 || front <= 1 {
 		return s, t, err
 	}
@@ -112,7 +118,8 @@ func (g *gathering) fillHoles(own *repair.Salvage) (front uint64, err error) {
 			if err != nil {
 				return false, err
 			}
-			if more = !sound; sound {
+			more = !sound
+			if sound {
 				g.checkpoint = p.Last
 			}
 		}
@@ -130,7 +137,12 @@ func (g *gathering) fillHoles(own *repair.Salvage) (front uint64, err error) {
 	if i := own.NewestUpTo(last); i > 0 && (len(g.wanted) > 0 || len(g.o.Backup) > 0) {
 		g.wanted = append(g.wanted, aof.Range{First: i, Next: i + 1})
 	}
-	return front, g.walk(func(src Snapshot, c *aof.Contents) (more bool, err error) {
+	return front, g.fetchAll()
+}
+
+// fetchAll goes back until nothing is wanted any more.
+func (g *gathering) fetchAll() error {
+	return g.walk(func(src Snapshot, c *aof.Contents) (more bool, err error) {
 		g.wanted = without(g.wanted, c.Index+1, math.MaxUint64) // no older state has these
 		_, err = g.fetchWanted(src, c)
 		return len(g.wanted) > 0, err
@@ -152,7 +164,8 @@ func (g *gathering) fetchWanted(src Snapshot, c *aof.Contents) (allSound bool, e
 		if err != nil {
 			return false, err
 		}
-		if allSound = allSound && sound; sound && (!p.Rewritten || p.Last <= g.checkpoint) {
+		allSound = allSound && sound
+		if sound && (!p.Rewritten || p.Last <= g.checkpoint) {
 			g.wanted = without(g.wanted, p.First, p.Last+1)
 		}
 	}

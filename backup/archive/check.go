@@ -162,7 +162,7 @@ func (c *checker) get(name string) ([]byte, error) {
 	stored, err := c.a.store.Get(c.ctx, name)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-		return nil, fault{fmt.Errorf("%s is missing: %w", name, objstore.ErrNotFound)}
+		return nil, fault{fmt.Errorf("%s is missing", name)}
 	case errors.Is(err, objstore.ErrArchived) || errors.Is(err, syscall.EIO):
 		return nil, fault{fmt.Errorf("%s: %w", name, err)}
 	case err != nil:
@@ -173,7 +173,8 @@ func (c *checker) get(name string) ([]byte, error) {
 	defer c.mu.Unlock()
 	c.Objects++
 	c.Bytes += int64(len(stored))
-	if c.opened = c.opened || err == nil; err == nil {
+	if err == nil {
+		c.opened = true
 		return b, nil
 	}
 	if err = fmt.Errorf("%s: %w", name, err); c.opened || errors.Is(err, errDamaged) {
@@ -271,10 +272,11 @@ func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) erro
 			o.faults = append(o.faults, fmt.Errorf("%s was damaged in the log when it was uploaded", keyOf(&f.Piece)))
 		}
 		for _, k := range f.Chunks {
-			if verdict, known := c.later[k]; !known {
+			verdict, known := c.later[k]
+			if known {
+				c.note(o, k, verdict)
+			} else {
 				unknown = append(unknown, place{f, k, pos})
-			} else if c.verdicts[k] = verdict; verdict != nil {
-				o.faults = append(o.faults, verdict)
 			}
 			pos += k.Size
 		}
@@ -302,15 +304,20 @@ func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) erro
 		if err == nil {
 			err = verify(p.file, &p.chunk, p.pos, b, r)
 		}
-		if c.verdicts[p.chunk] = err; err != nil {
-			o.faults = append(o.faults, err)
-		}
+		c.note(o, p.chunk, err)
 		c.mu.Lock()
 		done := c.Bytes
 		c.mu.Unlock()
 		c.progress(c.Points, c.eras, done)
 	}
 	return nil
+}
+
+func (c *checker) note(o *outcome, k chunk, verdict error) {
+	c.verdicts[k] = verdict
+	if verdict != nil {
+		o.faults = append(o.faults, verdict)
+	}
 }
 
 // verify checks the bytes of a chunk, which its file has at pos.
@@ -346,11 +353,13 @@ func (r *replay) checkpoint(p *aof.Piece, b []byte) error {
 	if r == nil {
 		return nil
 	}
-	if r.pending = append(slices.Grow(r.pending, int(p.Size)-len(r.pending)), b...); int64(len(r.pending)) < p.Size {
+	r.pending = append(r.pending, b...)
+	if int64(len(r.pending)) < p.Size {
 		return nil
 	}
 	payload, err := repair.CheckpointPayload(r.pending, p.Last)
-	if r.pending = nil; err == nil {
+	r.pending = nil
+	if err == nil {
 		r.begun = backup.NewAudit(p.Last, payload)
 	}
 	return err
@@ -393,8 +402,7 @@ func (c *checker) summarize(all []*outcome) {
 	if c.unnamed {
 		c.Damage = append(c.Damage, "and more, which are not listed")
 	}
-	var since string // from when on no state restores
-	continues := false
+	losing := false // the era before has not reached its end
 	for i, o := range all {
 		if o.good.Seq > 0 {
 			p := Period{o.good.Point.Log, o.first.TimeMs, o.good.TimeMs, o.first.Index, o.good.Index}
@@ -402,29 +410,31 @@ func (c *checker) summarize(all []*outcome) {
 				p.FromMs = max(p.FromMs, uint64(o.madeMs))
 				p.ToMs = max(p.ToMs, p.FromMs)
 			}
-			if since != "" {
-				c.Lost = append(c.Lost, fmt.Sprintf("the states %s and before %s", since, backup.ShowTime(p.FromMs)))
+			if losing {
+				c.Lost = append(c.Lost, "the states "+c.sinceLastPeriod()+"before "+backup.ShowTime(p.FromMs))
 			}
-			if n := len(c.Restorable) - 1; continues && c.Restorable[n].Log == p.Log && c.Restorable[n].Last >= p.First {
+			if n := len(c.Restorable) - 1; n >= 0 && !losing && c.Restorable[n].Log == p.Log &&
+				c.Restorable[n].Last >= p.First {
 				c.Restorable[n].ToMs, c.Restorable[n].Last = p.ToMs, p.Last
 			} else {
 				c.Restorable = append(c.Restorable, p)
 			}
-			if since = ""; o.first.Point.Incomplete && i < len(all)-1 {
+			if o.first.Point.Incomplete && i < len(all)-1 {
 				c.Notes = append(c.Notes, fmt.Sprintf("the log may have lacked messages at point %d, made %s",
 					o.seq, backup.ShowTime(uint64(o.madeMs))))
 			}
 		}
-		switch continues = len(o.faults) == 0; {
-		case continues || since != "":
-		case len(c.Restorable) > 0:
-			since = "after " + backup.ShowTime(c.Restorable[len(c.Restorable)-1].ToMs)
-		default:
-			since = "from the oldest point on"
-		}
+		losing = len(o.faults) > 0
 	}
-	if since != "" {
-		c.Lost = append(c.Lost, "the states "+since+", including the newest")
+	if losing {
+		c.Lost = append(c.Lost, "the states "+c.sinceLastPeriod()+"up to and including the newest")
 	}
 	c.Lost = append(c.Lost, all[len(all)-1].lost...)
+}
+
+func (c *checker) sinceLastPeriod() string {
+	if len(c.Restorable) == 0 {
+		return ""
+	}
+	return "after " + backup.ShowTime(c.Restorable[len(c.Restorable)-1].ToMs) + ", "
 }

@@ -23,7 +23,8 @@ type outage struct {
 }
 
 func (o *outage) List(context.Context, string, string, func(objstore.Entry) error) error {
-	if o.asked++; time.Now().Before(o.until) {
+	o.asked++
+	if time.Now().Before(o.until) {
 		return o.err
 	}
 	return nil
@@ -52,7 +53,8 @@ func TestAReaderWaitsOnlyForWhatMayPass(t *testing.T) {
 				defer cancel()
 			}
 			var told []time.Duration
-			a := new(archive.Archive).On(s).Patient(func(error, time.Duration) { told = append(told, time.Since(began)) })
+			tell := func(error, time.Duration) { told = append(told, time.Since(began)) }
+			a := new(archive.Archive).On(s).Patient(tell)
 			if c.reached {
 				_ = a.Describe(ctx, new(strings.Builder))
 			}

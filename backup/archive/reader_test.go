@@ -16,6 +16,7 @@ import (
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/objstore"
+	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
@@ -84,7 +85,8 @@ func (r *rig) rewrite() {
 
 // withThreePoints is a backup whose points share some objects.
 func withThreePoints(t *testing.T) *rig {
-	r := newRig(t)
+	plain := servertest.Options{Args: []string{"--compress-after=off"}} // so that a message can be found in its file
+	r := rigOn(t, servertest.New(t, plain), newStore(nil))
 	for i := range 3 {
 		r.tick(100)
 		r.tick(140_000)
@@ -306,4 +308,20 @@ func TestARestoreResumesBesideOtherFiles(t *testing.T) {
 	}
 	_, err = a.Restore(t.Context(), dir, backup.Target{}, noProgress)
 	mustSay(t, err, "holds a log")
+}
+
+// A disk was rolled back, and has gone another way since. The backup may only fill in what came before.
+func TestARepairUsesOnlyTheCommonHistory(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := withThreePoints(t)
+	clone := r.clone()
+	r.tick(100)
+	clone.write(101)
+	dir := clone.dataDir()
+	segments, _ := filepath.Glob(filepath.Join(dir, "*.aof"))
+	testkit.Must(t, os.Remove(segments[1]))
+	if sound, text := r.repair(r.archive(r.store), dir); !sound || !strings.Contains(text, "rolled back") {
+		t.Error(text)
+	}
 }

@@ -15,7 +15,8 @@ func TestTimesAsPeopleTypeThem(t *testing.T) {
 		},
 	} {
 		for text, hoursAgo := range texts {
-			if at, assumed, ok := ParseTime(text, now); !ok || now.Sub(at) != hoursAgo*time.Hour || assumed != zoneless {
+			at, assumed, ok := ParseTime(text, now)
+			if !ok || now.Sub(at) != hoursAgo*time.Hour || assumed != zoneless {
 				t.Errorf("%s is %v ago (%t, %t)", text, now.Sub(at), assumed, ok)
 			}
 		}

@@ -128,7 +128,7 @@ func TestWrongUsage(t *testing.T) {
 		{"-dir " + dir, "want --dir DIR and nodes"},
 		{"node1", "want --dir DIR and nodes"},
 		{"-dir " + dir + " -days 0 node1", "want --dir DIR and nodes"},
-		{"-dir " + dir + " -from yesterday node1", "--from yesterday: want a date"},
+		{"-dir " + dir + " -from yesterday node1", "--from yesterday: want an age"},
 		{"-dir " + dir + " node1=", `node1=: node node1: host "" is neither`},
 		{"-dir " + dir + " node1 =127.0.0.1", `=127.0.0.1: node id ""`},
 		{"-dir " + dir + " node1=a Node1=b", "node Node1 is given twice"},
