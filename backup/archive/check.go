@@ -110,7 +110,7 @@ type outcome struct {
 }
 
 func (c *checker) run() error {
-	points, head, err := c.a.listPoints(c.ctx)
+	points, head, err := c.a.awaitPoints(c.ctx)
 	if err != nil || head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
@@ -125,7 +125,7 @@ func (c *checker) run() error {
 			return err
 		}
 		if len(o.faults) > 0 && len(points) > 0 { // expiry deletes a marker before the objects
-			now, _, err := c.a.listPoints(c.ctx)
+			now, _, err := c.a.awaitPoints(c.ctx)
 			if err != nil {
 				return err
 			}
@@ -141,7 +141,7 @@ func (c *checker) run() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if faults := all[0].faults; !c.opened && c.a.key != nil && errors.Is(faults[0], errDamaged) {
+	if faults := all[0].faults; !c.opened && errors.Is(faults[0], errKey) {
 		return faults[0] // the key is more likely wrong than every point damaged
 	}
 	slices.Reverse(all)
@@ -226,13 +226,12 @@ func (c *checker) checkEra(o *outcome, newest bool) error {
 		} else if err != nil {
 			return err
 		}
-		head, inline, _ := bytes.Cut(object, []byte("\n"))
 		var added step
-		_ = json.Unmarshal(head, &added) // apply has decoded it
+		_ = json.Unmarshal(firstLine(object), &added) // apply has decoded it
 		if added.Point != nil && newest {
 			r = &replay{}
 		}
-		if err := c.checkFiles(o, &added, inline, r); err != nil {
+		if err := c.checkFiles(o, &added, afterFirstLine(object), r); err != nil {
 			return err
 		}
 		reached := step{Seq: seq, Index: s.Index, TimeMs: s.TimeMs, Point: s.Point}
@@ -289,8 +288,7 @@ func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) erro
 			return inline, nil
 		default:
 			b, err := c.getStep(k.Seq, true)
-			_, b, _ = bytes.Cut(b, []byte("\n"))
-			return b, err
+			return afterFirstLine(b), err
 		}
 	}}
 	for i, p := range unknown {

@@ -13,7 +13,7 @@ import (
 
 // History is every state of the archive, for a repair. ctx also governs later reads.
 func (a *Archive) History(ctx context.Context) (backup.History, error) {
-	points, head, err := a.listPoints(ctx)
+	points, head, err := a.awaitPoints(ctx)
 	if err != nil || head == 0 {
 		return nil, fmt.Errorf("%s: %w", a.name, cmp.Or(err, ErrEmpty))
 	}

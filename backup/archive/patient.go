@@ -28,6 +28,20 @@ func (a *Archive) Patient(waiting func(err error, left time.Duration)) *Archive 
 	return a.On(&patientStore{Store: a.store, waiting: waiting})
 }
 
+// awaitPoints is listPoints, which a patient archive also repeats if the store's answers contradict each other.
+func (a *Archive) awaitPoints(ctx context.Context) (points []marker, head uint64, err error) {
+	p, patient := a.store.(*patientStore)
+	if !patient {
+		return a.listPoints(ctx)
+	}
+	err = p.repeat(ctx, func() (err error) {
+		points, head, err = a.On(p.Store).listPoints(ctx)
+		return err
+	})
+	return points, head, err
+}
+
+// patientStore repeats Get. A listing is repeated by awaitPoints, which can forget what a broken one has shown.
 type patientStore struct {
 	objstore.Store
 	waiting func(err error, left time.Duration)
@@ -42,22 +56,6 @@ func (p *patientStore) Get(ctx context.Context, name string) (data []byte, err e
 		return err
 	})
 	return data, err
-}
-
-// List visits nothing until a listing has come whole, or a repeated one would show objects twice.
-func (p *patientStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
-	var all []objstore.Entry
-	err := p.repeat(ctx, func() error {
-		all = all[:0]
-		return p.Store.List(ctx, folder, after, func(e objstore.Entry) error {
-			all = append(all, e)
-			return nil
-		})
-	})
-	for i := 0; err == nil && i < len(all); i++ {
-		err = visit(all[i])
-	}
-	return err
 }
 
 func (p *patientStore) repeat(ctx context.Context, request func() error) error {

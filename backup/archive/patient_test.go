@@ -30,6 +30,8 @@ func (o *outage) List(context.Context, string, string, func(objstore.Entry) erro
 	return nil
 }
 
+func (*outage) Get(context.Context, string) ([]byte, error) { return nil, objstore.ErrNotFound }
+
 func TestAReaderWaitsOnlyForWhatMayPass(t *testing.T) {
 	busy := fmt.Errorf("%w: slow down", objstore.ErrUnavailable)
 	refused := fmt.Errorf("%w: %w", objstore.ErrUnavailable, &net.OpError{Op: "dial", Err: errors.New("refused")})

@@ -163,7 +163,7 @@ func erasOf(points []marker, head uint64) (eras []era) {
 // load begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
 // the frames of a time may come with a later one of the same log.
 func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
-	if s.points, s.head, err = s.a.listPoints(ctx); err != nil || s.head == 0 {
+	if s.points, s.head, err = s.a.awaitPoints(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
 	eras := erasOf(s.points, s.head)

@@ -193,6 +193,19 @@ func (r *rig) readsWhole(a *archive.Archive) bool {
 	return true
 }
 
+func TestCheckTellsAWrongKeyFromDamage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.keyFile = r.fileWith(strings.Repeat("a", 32))
+	r.restart()
+	r.tick(100)
+	for want, file := range map[string]string{"is encrypted": "", "wrong key": r.fileWith(strings.Repeat("b", 32))} {
+		r.keyFile = file
+		_, err := r.archive(r.store).Check(t.Context(), nil)
+		mustSay(t, err, want)
+	}
+}
+
 // Every object is intact, but the point lacks the oldest segment.
 func TestCheckReplaysTheNewestState(t *testing.T) {
 	t.Parallel()
