@@ -119,7 +119,9 @@ func (f *follower) mustRestore(points int) {
 	for _, p := range l.Points {
 		var got Restored
 		stored := func(file *File, use func(string) error) error { return use(file.path(f.backup)) }
-		testkit.Must(f, got.copy(l.planFrom(&p, p.Index), f.TempDir(), false, stored))
+		w := l.planFrom(&p, p.Index)
+		write := func(to *destination) error { return got.copy(w, to, stored) }
+		testkit.Must(f, restoreInto(f.TempDir(), w, false, write))
 		if got.Messages != p.Index-1 {
 			f.Errorf("point %d, at index %d, has %d messages", p.Seq, p.Index, got.Messages)
 		}
