@@ -39,12 +39,15 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if o.BackupStore != nil {
 		a = a.On(o.BackupStore)
 	}
-	if !b.RestoreIfEmpty || (backup.MustHoldLog(dir) == nil && !backup.RestoreUnfinished(o.FS, dir)) {
+	if !b.RestoreIfEmpty || !backup.HoldsNoLog(dir) {
 		return a, nil
 	}
 	var shown time.Time
 	target := backup.Target{Compress: o.Config.CompressAfter != 0}
-	r, err := a.Restore(context.Background(), dir, target, func(done, total int64) {
+	patient := a.Patient(func(err error, left time.Duration) {
+		o.Logger.Warn("cannot read the backup; trying again", "from", b.To, "error", err, "for", left)
+	})
+	r, err := patient.Restore(context.Background(), dir, target, func(done, total int64) {
 		if time.Since(shown) >= restoreProgress {
 			shown = time.Now()
 			o.Logger.Info("restoring", "from", b.To, "bytes", done, "of", total)

@@ -152,7 +152,7 @@ func (st *store) maintenanceOptions() maintenance.Options {
 func prepareDir(o *Options) (installed uint64, err error) {
 	c := &o.Config
 	if backup.RestoreUnfinished(o.FS, c.DataDir) {
-		return 0, fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
+		return 0, fmt.Errorf("%s: a restore into it did not finish: restore again", c.DataDir)
 	}
 	if c.HA != nil {
 		if installed, err = raftlog.FinishInstall(o.FS, c.DataDir); installed > 0 {

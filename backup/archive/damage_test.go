@@ -66,7 +66,7 @@ func TestALostSegmentStaysInTheBackup(t *testing.T) {
 	r.restart()
 	r.failing("lacks messages")
 	_, _, err := r.restore(r.store, backup.Target{})
-	mustSay(t, err, "ayder backup --from")
+	mustSay(t, err, "ayder restore saves what is readable")
 }
 
 func TestADamagedCopyFailsUntilTheLogIsRepaired(t *testing.T) {

@@ -113,7 +113,7 @@ func TestAStopUploadsTheLastWrites(t *testing.T) {
 	mustExit(t, 0, "messages 1,", "restore", dest, t.TempDir())
 }
 
-// A damaged object stops a restore, and the way that its error names saves the rest.
+// A restore saves what is readable, and so does a copy.
 func TestWhatIsReadableOfADamagedBucket(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -127,7 +127,8 @@ func TestWhatIsReadableOfADamagedBucket(t *testing.T) {
 	testkit.Must(t, s.Kill())
 	blobs, _ := filepath.Glob(filepath.Join(dest, "blobs", "*"))
 	testkit.Must(t, os.Remove(blobs[len(blobs)-2]))
-	mustExit(t, 1, "ayder backup --from", "restore", dest, t.TempDir())
+	mustExit(t, 3, "is missing", "check", dest)
+	mustExit(t, 3, "lost: topic t partition 0 offsets 1 to 1", "restore", dest, t.TempDir())
 	mustExit(t, 3, "lost: topic t partition 0 offsets 1 to 1", "backup", fetched, "--from", dest)
 	mustExit(t, 3, "messages 2,", "restore", fetched, t.TempDir())
 }

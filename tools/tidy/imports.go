@@ -21,7 +21,7 @@ var arrows = map[string][]string{
 		"link",   // for the fields of a link
 	},
 	"cmd/ayder/cli/clitest": {"cmd/ayder/cli", "test/testkit"},
-	"cmd/ayder/certs":       {"internal/authority"},
+	"cmd/ayder/certs":       {"internal/authority", "internal/units"},
 
 	// Puts a node together.
 	"server": {
