@@ -20,6 +20,9 @@ type Target struct {
 
 	Compress bool // the segments before the checkpoint, as they are written
 	Salvage  bool // of a damaged continuous backup, restore what is readable instead of failing
+
+	// Finish, if not nil, is the last part of a whole restore from a snapshot. If it fails, the restore is unfinished.
+	Finish func() error
 }
 
 func (t Target) newest() bool { return t.Index == nil && t.Time == nil }

@@ -18,6 +18,9 @@ import (
 // RestoreMarker is the name of the file that exists in a directory while a restore into it is in progress.
 const RestoreMarker = "RESTORING"
 
+// cleanerFile is compaction's progress in the log that was there before. It would let this one's tombstones go early.
+const cleanerFile = "cleaner.json"
+
 const markerText = "A log is being restored into this directory. If the restore was interrupted, run it again.\n"
 
 // RestoreUnfinished reports whether a restore into dir did not finish.
@@ -118,7 +121,8 @@ func (d *destination) begin(w *plan) error {
 	for _, f := range w.files() {
 		keep[fileNameOf(&f.Piece)] = !d.adopted[f] || f.Last >= w.index
 	}
-	if err := removeIf(d.dir, func(name string) bool { return isRestores(name) && !keep[name] }); err != nil {
+	stale := func(name string) bool { return (isRestores(name) && !keep[name]) || name == cleanerFile }
+	if err := removeIf(d.dir, stale); err != nil {
 		return err
 	}
 	return aof.WriteAtomically(aof.OS(), marker, text)

@@ -51,7 +51,11 @@ func RestoreFrom(
 			return use(f.path(dir))
 		})
 		if err == nil {
-			return aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
+			err = aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
+			if err == nil && t.Finish != nil {
+				err = t.Finish()
+			}
+			return err
 		}
 		if h == nil || r.note(err) != nil {
 			return err

@@ -43,11 +43,11 @@ func openArchive(o *Options) (*archive.Archive, error) {
 		return a, nil
 	}
 	var shown time.Time
-	target := backup.Target{Compress: o.Config.CompressAfter != 0}
 	patient := a.Patient(func(err error, left time.Duration) {
 		o.Logger.Warn("cannot read the backup; trying again", "from", b.To, "error", err, "for", left)
 	})
-	r, err := patient.Restore(context.Background(), dir, target, func(done, total int64) {
+	compress := o.Config.CompressAfter != 0
+	r, err := patient.TakeOver(context.Background(), dir, compress, b.Every, o.Logger, func(done, total int64) {
 		if time.Since(shown) >= restoreProgress {
 			shown = time.Now()
 			o.Logger.Info("restoring", "from", b.To, "bytes", done, "of", total)
@@ -85,7 +85,8 @@ func (st *store) startArchiving(a *archive.Archive, ages clock.Ages, abort func(
 	}
 	abort = sync.OnceFunc(abort)
 	round := func(time.Time) {
-		if st.archiveRound(); st.displaced() {
+		st.archiveRound()
+		if st.displaced() {
 			abort()
 		}
 	}

@@ -152,8 +152,8 @@ func (s *Server) Stop() {
 	}
 }
 
-// Abort is Stop without any courtesy, for a node that must acknowledge nothing more. It cuts all clients off and returns
-// as soon as none can be answered. Serve returns later, once the writes in flight have ended.
+// Abort is Stop without any courtesy, for a node that must acknowledge nothing more. It cuts all clients off, and
+// returns as soon as none can be answered. Serve returns later, once the writes in flight have ended.
 func (s *Server) Abort() {
 	if !s.aborting.TryLock() {
 		return // the loops have ended, and Serve is closing the log

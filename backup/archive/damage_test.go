@@ -167,7 +167,8 @@ func TestAPointDoesNotReplaceASoundCopy(t *testing.T) {
 		}
 		r.reading = nil
 		r.round()
-		if r.mustRestore(r.store, r.index()); r.warning(archive.WarnNoPoint) {
+		r.mustRestore(r.store, r.index())
+		if r.warning(archive.WarnNoPoint) {
 			t.Error("the warning stays")
 		}
 	}

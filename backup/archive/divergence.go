@@ -12,8 +12,9 @@ var errClone = fmt.Errorf("%w: a clone of this server writes there", errForeign)
 
 // checkDivergence makes sure that the archive holds a prefix of the log, or is where the log was restored from.
 func (w *Writer) checkDivergence(c *aof.Contents) error {
+	restored := w.sum == w.o.Origin || (w.Claim && w.Prev == w.o.Origin)
 	switch {
-	case w.Point == nil || (w.Point.Log != c.Log && w.sum == w.o.Origin):
+	case w.Point == nil || (w.Point.Log != c.Log && w.o.Origin != "" && restored):
 		return nil
 	case w.Point.Log != c.Log && w.o.Origin != "":
 		return fmt.Errorf("%w: log %s has written there, and this log was not restored from its newest state",

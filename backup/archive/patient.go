@@ -28,14 +28,18 @@ func (a *Archive) Patient(waiting func(err error, left time.Duration)) *Archive 
 	return a.On(&patientStore{Store: a.store, waiting: waiting})
 }
 
+// patiently calls do, which a patient archive repeats as a whole.
+func (a *Archive) patiently(ctx context.Context, do func(*Archive) error) error {
+	if p, patient := a.store.(*patientStore); patient {
+		return p.repeat(ctx, func() error { return do(a.On(p.Store)) })
+	}
+	return do(a)
+}
+
 // awaitPoints is listPoints, which a patient archive also repeats if the store's answers contradict each other.
 func (a *Archive) awaitPoints(ctx context.Context) (points []marker, head uint64, err error) {
-	p, patient := a.store.(*patientStore)
-	if !patient {
-		return a.listPoints(ctx)
-	}
-	err = p.repeat(ctx, func() (err error) {
-		points, head, err = a.On(p.Store).listPoints(ctx)
+	err = a.patiently(ctx, func(a *Archive) (err error) {
+		points, head, err = a.listPoints(ctx)
 		return err
 	})
 	return points, head, err

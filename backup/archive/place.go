@@ -153,8 +153,9 @@ func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, hea
 	}
 	ours := last == nil && w.Seq >= head
 	if last != nil {
-		s.Writer, s.Index, s.TimeMs, s.Claim, s.sum = last.Writer, last.Index, last.TimeMs, last.Claim, sum
-		s.Point = cmp.Or(last.Point, s.Point)
+		point, files := cmp.Or(last.Point, s.Point), s.Files
+		s.step, s.sum = *last, sum
+		s.Point, s.Files = point, files
 		pieces := byKey(c)
 		ours = last.Writer == w.id ||
 			slices.ContainsFunc(last.Files, func(f file) bool { return pieces[keyOf(&f.Piece)] != nil })

@@ -55,7 +55,8 @@ func TestHarmToTheStoreIsHealed(t *testing.T) {
 				r.store = newStore(sound)
 				r.restart()
 				r.round()
-				if r.store.each(prefix, harm); stopped {
+				r.store.each(prefix, harm)
+				if stopped {
 					r.restart()
 				}
 				for range 2 * 8 * 2 {
@@ -80,7 +81,7 @@ func TestLostHistoryIsAWarningUntilItHasExpired(t *testing.T) {
 	for hours := range 11 {
 		r.pass(keep / 8)
 		r.round()
-		if harmed := r.warning(archive.WarnHistory); hours < 8 && !harmed || hours == 10 && harmed {
+		if harmed := r.warning(archive.WarnHistory); (hours < 8 && !harmed) || (hours == 10 && harmed) {
 			t.Fatalf("after %d hours the warning is %t:\n%s", hours, harmed, &r.said)
 		}
 	}
@@ -157,7 +158,8 @@ func TestALateStepHasTheSameBytes(t *testing.T) {
 		}
 		r.write(100)
 		r.failing("a planted fault")
-		if r.store.refuse = nil; killed {
+		r.store.refuse = nil
+		if killed {
 			r.restart()
 		}
 		for range 3 {
@@ -165,7 +167,8 @@ func TestALateStepHasTheSameBytes(t *testing.T) {
 			r.pass(100 * time.Second)
 			r.round()
 		}
-		if maps.Copy(r.store.objects, late); killed { // its successor cannot have the same bytes, but looks
+		maps.Copy(r.store.objects, late)
+		if killed { // its successor cannot have the same bytes, but looks
 			r.write(100)
 			r.pass(100 * time.Second)
 			r.round()
@@ -308,7 +311,8 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 		r.write(100)
 		left := 1
 		r.store.refuse = func(string, []byte) error {
-			if left--; left >= 0 {
+			left--
+			if left >= 0 {
 				return refusal
 			}
 			return nil

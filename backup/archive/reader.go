@@ -58,10 +58,18 @@ func (a *Archive) Restore(
 		h = a.history(ctx, src.points, src.Seq)
 	}
 	r, err := backup.RestoreFrom(ctx, src, h, dir, t, sumOf(head), progress)
-	if !t.Salvage && (errors.Is(err, aof.ErrDamaged) || (err != nil && src.Point.Incomplete)) {
-		err = fmt.Errorf("%w; ayder restore saves what is readable", err)
+	if !t.Salvage {
+		err = src.advise(err)
 	}
 	return r, err
+}
+
+// advise adds what to do if a restore has failed because of damage.
+func (s *Source) advise(err error) error {
+	if errors.Is(err, aof.ErrDamaged) || (err != nil && s.Point.Incomplete) {
+		return fmt.Errorf("%w; ayder restore saves what is readable", err)
+	}
+	return err
 }
 
 // Describe prints the histories, each with its points.

@@ -86,7 +86,8 @@ func (w *Writer) upload(
 			break
 		}
 		c := t.add(b, timeMs, mayInline && r.done())
-		if f.Chunks = append(f.Chunks, c); c.Inline {
+		f.Chunks = append(f.Chunks, c)
+		if c.Inline {
 			inline = b
 		}
 	}
@@ -128,7 +129,8 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 	if c.Seq = w.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost[c.object()] {
 		return c
 	}
-	if c.Seq, c.Inline = w.Seq+1, inline; inline {
+	c.Seq, c.Inline = w.Seq+1, inline
+	if inline {
 		return c
 	}
 	object := w.a.seal(c.object(), b)

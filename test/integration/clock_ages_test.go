@@ -15,14 +15,16 @@ import (
 func eachGlitch(t *testing.T, test func(t *testing.T, glitch func(*servertest.Server, *keyTable))) {
 	t.Parallel()
 	for name, how := range map[string]struct{ write, restart bool }{
-		"idle": {}, "writing": {write: true}, "idle from a start": {restart: true}, "writing from a start": {true, true},
+		"idle": {}, "writing": {write: true},
+		"idle from a start": {restart: true}, "writing from a start": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test(t, func(s *servertest.Server, k *keyTable) {
 				if how.restart {
 					testkit.Must(t, s.Stop())
 				}
-				if s.SetClock(s.Now().Add(oneDecade)); how.restart {
+				s.SetClock(s.Now().Add(oneDecade))
+				if how.restart {
 					s.Start()
 				}
 				if how.write {
@@ -80,10 +82,12 @@ func TestAClockThatIsAheadExpiresNoBackup(t *testing.T) {
 		before := points()
 		glitch(s, k)
 		makePoint()
-		if s.Pass(oneDay); before < 3 || points() <= before {
+		s.Pass(oneDay)
+		if before < 3 || points() <= before {
 			t.Fatalf("%d points before, and %d after", before, points())
 		}
-		if passDays(s.Pass); points() != 1 {
+		passDays(s.Pass)
+		if points() != 1 {
 			t.Errorf("%d points after a week", points())
 		}
 	})

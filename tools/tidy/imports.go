@@ -152,7 +152,7 @@ var arrows = map[string][]string{
 	"test/testkit/certstest": {"internal/authority", "test/testkit/..."},
 	"bench/...":              {"test/testkit/...", "bench/...", "internal/hgrm"},
 	"bench/suite": { // simulates days of a continuous backup
-		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore", "aof",
+		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore", "internal/clock", "aof",
 	},
 	"tools/...":  {"internal/codec", "internal/record", "internal/authority", "test/testkit/...", "tools/..."},
 	"tools/tidy": {},

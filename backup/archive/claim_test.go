@@ -1,0 +1,45 @@
+package archive_test
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"ayder/backup"
+	"ayder/test/testkit"
+)
+
+// The old server uploads once more while the new one restores, and is then restarted.
+func TestATakeOverHasTheLastUploadOfTheOldServer(t *testing.T) {
+	t.Parallel()
+	r, dir := newRig(t), t.TempDir()
+	r.write(100)
+	r.round()
+	stale := filepath.Join(dir, "cleaner.json")
+	testkit.Must(t, os.WriteFile(stale, []byte("[]"), 0o600))
+	var said strings.Builder
+	upload := sync.OnceFunc(func() {
+		r.write(100)
+		r.round()
+	})
+	got, err := r.archive(r.store).TakeOver(t.Context(), dir, false, 0, slog.New(slog.NewTextHandler(&said, nil)),
+		func(int64, int64) { upload() })
+	if err != nil || got.Index != r.index() || !strings.Contains(said.String(), "another server still backs up") {
+		t.Fatalf("%+v, %v: %s", got, err, &said)
+	}
+	if _, err := os.Stat(stale); err == nil {
+		t.Error("the progress of another log's compaction is kept")
+	}
+	saved := r.index()
+	r.write(100)
+	r.refused("has restored it and taken over")
+	r.said.Reset()
+	r.restart()
+	r.refused("has restored it and taken over")
+	if _, index := r.restored(r.store, backup.Target{}); index != saved {
+		t.Errorf("index %d, want %d", index, saved)
+	}
+}
