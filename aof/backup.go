@@ -25,7 +25,9 @@ type Contents struct {
 	WholeFrom uint64  `json:"whole_from"` // the first state of which nothing is missing that was alive
 	Pieces    []Piece `json:"pieces"`     // checkpoints, then segments, by index
 
-	Incomplete bool `json:"incomplete,omitempty"` // set by the owner: messages may be missing that are alive
+	// Incomplete says that the pieces are known not to make a whole state: a file is missing or could not be opened, or
+	// the files rely on frames that have yet to come from another node. Other damage shows only in a piece's checksums.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // Piece is a checkpoint, or a segment up to the end of its last included frame. Those bytes never change, even in the
@@ -51,8 +53,8 @@ func (p *Piece) IsCheckpoint() bool { return p.Reach != 0 }
 const contentsTries = 20
 
 // Contents lists a consistent set of pieces, up to what is both durable and committed. committed is nil for a single
-// node. It returns ErrBusy if the files keep changing. It reads headers, so call it from a goroutine that may wait for
-// the disk.
+// node, and otherwise not behind Options.Committed. It returns ErrBusy if the files keep changing. It reads headers, so
+// call it from a goroutine that may wait for the disk.
 func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 	if committed == nil {
 		committed = func() uint64 { return math.MaxUint64 }
@@ -74,7 +76,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		case err != nil:
 			return nil, err
 		}
-		for i := range checkpoints { // what is in them was applied before, and so is not after the list's index
+		for i := range checkpoints { // what is in them is not after ReliesOn, which a complete list reaches
 			checkpoints[i].Reach = min(checkpoints[i].Reach, c.Index)
 		}
 		c.Pieces = append(checkpoints, c.Pieces...)
@@ -89,12 +91,12 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c = &Contents{Log: fmt.Sprintf("%x", l.id), Index: min(committed(), l.durable.Load())}
-	c.WholeFrom = min(l.wholeFrom, c.Index)
+	c.WholeFrom, c.Incomplete = min(l.wholeFrom, c.Index), c.Index < l.ReliesOn()
 	for _, s := range l.segs {
 		if s.First > c.Index {
 			break
 		}
-		at = s
+		at, c.Incomplete = s, c.Incomplete || s.placeholder
 		c.Pieces = append(c.Pieces, Piece{
 			Name: filepath.Base(format.SegmentPath(l.dir, s.First)), ID: format.SeedID(s.Seed),
 			Size: s.End, First: s.First, Last: min(s.Last, c.Index), Rewritten: s.Rewritten(),

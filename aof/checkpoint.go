@@ -30,6 +30,9 @@ type checkpoints struct {
 // must be durable. It sets no size limit, since the payload is already in memory. It blocks, so never call it on a
 // loop.
 func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
+	if err := l.noteCommitted(); err != nil {
+		return fmt.Errorf("aof: checkpoint at index %d: %w", index, err)
+	}
 	if index > l.Durable() {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
 	}

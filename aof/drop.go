@@ -18,13 +18,19 @@ import (
 // and an open file survives being unlinked.
 func (l *Log) DropBefore(index uint64) error {
 	limit, err := l.checkpoints.covered(1)
+	if err == nil {
+		err = l.noteCommitted()
+	}
 	if err != nil {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	gone := l.segmentsBefore(min(index, limit))
-	if err = l.expandSharedSummaries(gone); err == nil {
+	if err = l.expandSharedSummaries(gone); err == nil && len(gone) > 0 {
+		err = l.markers.begin.raise(gone[len(gone)-1].Last + 1)
+	}
+	if err == nil {
 		l.unlinkOldest(gone)
 		err = l.removeSegments(gone)
 	}

@@ -208,7 +208,7 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 		return false, err
 	}
 	if s.partlyIndexed {
-		return true, nil
+		return s.lost == nil, nil // a lost front has no file
 	}
 	// A summary's gaps count as messages, or those of one member could hide the dead of another.
 	if y := s.summary.Load(); y != nil && e.Only != nil && !slices.ContainsFunc(y.Runs, func(r format.Run) bool {

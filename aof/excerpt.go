@@ -33,7 +33,7 @@ func (l *Log) Excerpt(from, to uint64) (*Excerpt, error) {
 	}
 	l.mu.Unlock()
 	switch {
-	case from == 0 || from > to, s == nil && l.logStartLost():
+	case from == 0 || from > to:
 		return nil, fmt.Errorf("%w: index %d", ErrNotFound, from)
 	case s == nil || end == BlockBytes: // nothing was alive
 		return &Excerpt{Last: to, Reduced: true}, nil

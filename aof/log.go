@@ -20,16 +20,18 @@ import (
 // One mutex guards placement, the commit queue and the spares. The fields that readers and Admit need on every call are
 // atomic instead.
 type Log struct {
-	o             Options
-	fs            FS // Options.FS within the budget (background.go)
-	budget        *pacing.Budget
-	dir           string
-	id            format.LogID
-	lock          io.Closer
-	stats         Stats
-	pool          imagePool
-	index         *index
-	partlyIndexed []*segment // the partly indexed placeholders, also those that have been replaced; constant after Open
+	o      Options
+	fs     FS // Options.FS within the budget (background.go)
+	budget *pacing.Budget
+	dir    string
+	id     format.LogID
+	lock   io.Closer
+	stats  Stats
+	pool   imagePool
+	index  *index
+
+	// partlyIndexed lists the partly indexed placeholders, and some that have been replaced. A list never changes.
+	partlyIndexed atomic.Pointer[[]*segment]
 
 	everDamaged atomic.Bool // spares a sound log the search for damaged segments
 
@@ -75,6 +77,7 @@ type Log struct {
 	reserve     reserve
 	indexer     indexer
 	checkpoints checkpoints
+	markers     markers
 	reclaimer   reclaimer
 }
 

@@ -25,16 +25,19 @@ type Options struct {
 
 	// Committed returns the highest index known to be committed by a majority. Every frame records it when it is placed
 	// (Header.Staged). It may be called from any goroutine and must not block. If it is nil, whatever is durable counts
-	// as committed.
+	// as committed. The owner's state must never be ahead of it.
 	Committed func() uint64
+	// KnownCommitted is the last index that the owner knows the files to rely on, by its checkpoint or by the node that
+	// has sent them. See Log.ReliesOn.
+	KnownCommitted uint64
 
 	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve.go). Any
 	// goroutine; must not block. Nil: no reserve is kept.
 	CheckpointBytes func() int64
 
 	// KeepFrom returns the index from which every index must stay in some segment, even if nothing there is alive
-	// (log_start.go). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
-	KeepFrom func() (index uint64, lost bool)
+	// (log_start.go). Any goroutine. May be nil.
+	KeepFrom func() uint64
 
 	// ColdBefore returns the time before which a segment must end to be compressed, by Compress or as it arrives in a
 	// Splice. Any goroutine; must not block. Nil: 0, so none is.

@@ -78,7 +78,7 @@ func (r *recovery) visitCovered(s *segment, next uint64) error {
 	}
 	if first := r.end.Expect; first < next {
 		missing := &Damage{File: format.SegmentPath(r.l.dir, first), Index: first, Reason: "the file is missing"}
-		h := r.unknownHeader(first, next-1, BlockBytes+record.FrameHeaderBytes)
+		h := r.l.unknownHeader(first, next-1, BlockBytes+record.FrameHeaderBytes)
 		r.addPartlyIndexed(h, first, next-1, cmp.Or(r.unreadable[first], missing))
 	}
 	return nil
@@ -132,7 +132,7 @@ func (r *recovery) placeholderFromSidecar(s *segment, next uint64) error {
 	if err != nil || side.First != first || side.Last >= next || side.Log != r.l.id {
 		return nil
 	}
-	h := r.unknownHeader(first, side.Last, side.End)
+	h := r.l.unknownHeader(first, side.Last, side.End)
 	h.Seed = side.Seed
 	if side.Cold {
 		h.Stored = format.StoredUnknown
@@ -142,8 +142,8 @@ func (r *recovery) placeholderFromSidecar(s *segment, next uint64) error {
 
 // unknownHeader makes up a header. It claims more frames than there can be, so that a copy of the segment is found to
 // be damaged, too.
-func (r *recovery) unknownHeader(first, last uint64, end int64) format.SegmentHeader {
-	h := format.SegmentHeader{Size: disk.BlockUp(end), Seed: r.l.o.newSeed(), Log: r.l.id}
+func (l *Log) unknownHeader(first, last uint64, end int64) format.SegmentHeader {
+	h := format.SegmentHeader{Size: disk.BlockUp(end), Seed: l.o.newSeed(), Log: l.id}
 	h.Extent = format.Extent{First: first, Last: last, End: end}
 	if end > BlockBytes {
 		h.Extent.Frames = math.MaxUint64
@@ -151,9 +151,14 @@ func (r *recovery) unknownHeader(first, last uint64, end int64) format.SegmentHe
 	return h
 }
 
-func (r *recovery) addPlaceholder(h format.SegmentHeader, first uint64, damage error) *segment {
-	s := &segment{Segment: format.NewSegment(h, format.SegmentPath(r.l.dir, first), first)}
+func (l *Log) newPlaceholder(h format.SegmentHeader, first uint64) *segment {
+	s := &segment{Segment: format.NewSegment(h, format.SegmentPath(l.dir, first), first)}
 	s.Named, s.indexed, s.placeholder = true, true, true
+	return s
+}
+
+func (r *recovery) addPlaceholder(h format.SegmentHeader, first uint64, damage error) *segment {
+	s := r.l.newPlaceholder(h, first)
 	r.chain = append(r.chain, s)
 	_ = r.l.reportDamage(s, damage)
 	return s
@@ -161,21 +166,51 @@ func (r *recovery) addPlaceholder(h format.SegmentHeader, first uint64, damage e
 
 func (r *recovery) addPartlyIndexed(h format.SegmentHeader, first, last uint64, damage error) *segment {
 	s := r.addPlaceholder(h, first, damage)
-	s.Last, s.End, s.partlyIndexed = last, cmp.Or(s.End, s.Size), true
-	r.l.partlyIndexed = append(r.l.partlyIndexed, s)
+	r.l.markPartlyIndexed(s, last)
 	r.end, r.open = format.ScanEnd{Pos: s.End, Expect: last + 1}, false
 	return s
+}
+
+// newAbsent returns a placeholder for indexes that no file has. lost is as in segment.
+func (l *Log) newAbsent(first, last uint64, lost map[record.Stream]Range) *segment {
+	s := l.newPlaceholder(l.unknownHeader(first, last, BlockBytes+record.FrameHeaderBytes), first)
+	s.lost = lost
+	l.markPartlyIndexed(s, last)
+	return s
+}
+
+// absent reports whether s stands for indexes of which nothing is known, so that they may have filled many segments.
+func (s *segment) absent() bool { return s.partlyIndexed && s.Extent.Frames == math.MaxUint64 }
+
+// markPartlyIndexed has one caller at a time: Open, then CheckFront, then Refill.
+func (l *Log) markPartlyIndexed(s *segment, last uint64) {
+	s.Last, s.End, s.partlyIndexed = last, cmp.Or(s.End, s.Size), true
+	all := slices.DeleteFunc(slices.Clone(l.partlyIndexedSegments()), func(s *segment) bool { return s.removed.Load() })
+	l.partlyIndexed.Store(new(append(all, s)))
+}
+
+func (l *Log) partlyIndexedSegments() []*segment {
+	if all := l.partlyIndexed.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// Incomplete reports whether a placeholder stands for a file that is missing or could not be read.
+func (l *Log) Incomplete() bool {
+	return l.everDamaged.Load() && len(l.firstIndexes(func(s *segment) bool { return s.placeholder })) > 0
 }
 
 // streamAt returns the stream in which to look for an offset, or nil if there is none. It fails if a partly indexed
 // placeholder may hold the offset, which a reader would otherwise take for a dead one and skip.
 func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
-	for _, s := range l.partlyIndexed {
-		if s.removed.Load() {
+	for _, s := range l.partlyIndexedSegments() {
+		damage := s.damage.Load()
+		if damage == nil || s.removed.Load() || (s.lost != nil && offset >= s.lost[id].Next) {
 			continue
 		}
 		if st := l.index.get(id); st == nil || st.mayBeIn(s, offset) {
-			return nil, s.damage.Load()
+			return nil, damage
 		}
 	}
 	return l.index.get(id), nil

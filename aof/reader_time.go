@@ -24,6 +24,7 @@ import (
 func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
+	offset = r.skipLostFront(s, offset, end, sinceMs)
 	for offset < end {
 		offset = r.log.skipOlder(s, offset, end, sinceMs)
 		st, sp, err := r.log.locate(s, offset, end, true)

@@ -63,6 +63,9 @@ func (r *recovery) run() error {
 	}
 	r.summarize()
 	r.removeUnusedSummaries()
+	if err := l.readMarkers(); err != nil {
+		return err
+	}
 	if err := r.resume(); err != nil { // 9
 		return err
 	}

@@ -27,7 +27,7 @@ type Source func(from, to uint64) (*Excerpt, error)
 //
 // If all frames are as they were written, the result is an ordinary segment, whose frames are still Raft's entries.
 // Otherwise it is a rewritten one, which needs a checkpoint after it. Either takes the old file's place as a rewrite
-// does (rewrite.go).
+// does (rewrite.go). Where many files are missing, it ends at the size of a segment, and a placeholder takes the rest.
 type refiller struct {
 	*rewriter
 	old     *segment
@@ -38,22 +38,28 @@ type refiller struct {
 // Refill replaces the segment that starts at index first, if it is still damaged. If the sources have reclaimed space
 // there, it calls checkpoint, which must make one of the present state. It blocks, and may be called from one goroutine
 // at a time.
-func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) error {
-	s := l.sealedAt(first)
-	if s == nil || s.damage.Load() == nil {
-		return nil
+func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) (err error) {
+	for s := l.sealedAt(first); s != nil && s.damage.Load() != nil; {
+		s, err = l.refill(s, others, checkpoint)
 	}
+	return err
+}
+
+// refill replaces s, and returns the placeholder for what it has left, if there is one.
+func (l *Log) refill(s *segment, others []Source, checkpoint func() error) (rest *segment, err error) {
 	if !s.replacing.CompareAndSwap(false, true) {
-		return fmt.Errorf("aof: refill %s: it is being rewritten", s.Path())
+		return nil, fmt.Errorf("aof: refill %s: it is being rewritten", s.Path())
 	}
 	defer s.replacing.Store(false)
 	defer l.o.Slow.Begin(slow.CatchUp).End()
 	r := &refiller{old: s, sources: append([]Source{l.Excerpt}, others...)}
-	err := r.run(l, checkpoint)
-	if err != nil && !errors.Is(err, format.ErrGone) {
-		return fmt.Errorf("aof: refill %s: %w", s.Path(), err)
+	switch err := r.run(l, checkpoint); {
+	case err != nil && !errors.Is(err, format.ErrGone):
+		return nil, fmt.Errorf("aof: refill %s: %w", s.Path(), err)
+	case err == nil && len(r.rest) > 0:
+		return r.rest[0], nil
 	}
-	return nil
+	return nil, nil
 }
 
 func (r *refiller) run(l *Log, checkpoint func() error) error {
@@ -84,9 +90,13 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 	var kept string
 	if err == nil {
 		kept = r.quarantineOld()
+		r.leaveRest()
 		err = r.install(side)
 	}
 	if !r.installed {
+		for _, s := range r.rest {
+			s.markRemoved()
+		}
 		r.discard(side)
 		return err
 	}
@@ -98,10 +108,23 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 	return err
 }
 
-// copyAll adds the frames of all the old segment's indexes.
+// leaveRest makes a placeholder for the indexes that the new file does not reach.
+func (r *refiller) leaveRest() {
+	if first := r.out.Last + 1; first <= r.old.Last {
+		s := r.l.newAbsent(first, r.old.Last, r.old.lost)
+		s.damage.Store(&Damage{File: s.Path(), Index: first, Reason: "the file is missing"})
+		r.rest = []*segment{s}
+	}
+}
+
+// copyAll adds the frames of the old segment's indexes.
 func (r *refiller) copyAll() error {
 	r.out.Extent.Last = r.old.Last
 	for next := r.old.First; next <= r.old.Last; {
+		if r.old.absent() && r.out.Extent.End >= r.l.o.SegmentBytes {
+			r.out.Extent.Last = next - 1
+			break
+		}
 		x, err := r.fetch(next)
 		if err != nil {
 			r.old.missingIndex = next

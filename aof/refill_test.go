@@ -215,10 +215,8 @@ func TestRefillFromAReplicaThatHasReclaimed(t *testing.T) {
 // Its empty excerpt would pass for compaction's work.
 func TestNoRefillFromAReplicaThatHasLostItsOldestFiles(t *testing.T) {
 	r, other := replica(t, rigSegment), replica(t, 48<<10)
-	other.reclaim(floors{one: 15, two: aof.AllDead}.live())
-	other.mustClose()
-	other.o.KeepFrom = func() (index uint64, lost bool) { return 1, true }
-	other.mustOpen()
+	other.loseFront(2)
+	other.checkFront(oldestOfOne)
 	r.edit(r.segment(11), flip(inFrame(2)))
 	r.verifyAll()
 	if err := r.refill(other); err == nil {

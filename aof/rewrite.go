@@ -50,9 +50,10 @@ type rewriter struct {
 	compressed bool         // the new file is to be cold
 	cold       *cold.Writer // then it takes the place of file and blocks
 
-	reading   *segment // of in
-	whole     bool     // the new file lacks nothing: a refill is then an ordinary segment (refill.go)
-	installed bool     // the new file is the log's
+	rest      []*segment // a placeholder for the last indexes of in, if a refill leaves those for later
+	reading   *segment   // of in
+	whole     bool       // the new file lacks nothing: a refill is then an ordinary segment (refill.go)
+	installed bool       // the new file is the log's
 }
 
 func newRewriter(l *Log, task slow.Task, in ...*segment) *rewriter {
@@ -368,6 +369,9 @@ func (w *rewriter) flush() error {
 // install puts the new file in the place of the old ones.
 func (w *rewriter) install(side *format.Sidecar) error {
 	l := w.l
+	if err := l.noteCommitted(); err != nil {
+		return err
+	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	if err := l.expandSharedSummaries(w.in); err != nil {
@@ -430,7 +434,7 @@ func (w *rewriter) replaceInList() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.segs, w.in[0])
-	l.segs = slices.Replace(slices.Clone(l.segs), i, i+len(w.in), w.out)
+	l.segs = slices.Concat(l.segs[:i], []*segment{w.out}, w.rest, l.segs[i+len(w.in):])
 	l.frames.forgetHints()
 	if !w.whole {
 		l.wholeFrom = l.durable.Load()

@@ -6,6 +6,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/record"
 )
 
 // segment is a segment file in use, or a spare.
@@ -43,6 +44,9 @@ type segment struct {
 	sample         sample                      // of its records; Reclaim's and RollIntoReserve's own
 	malformed      bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
 	expiry         expiry                      // under reclaimer.mu
+
+	// lost is nil unless this is the placeholder of a lost front, which held nothing alive but these offsets. Constant.
+	lost map[record.Stream]Range
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
 	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index

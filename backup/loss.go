@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"slices"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -37,11 +38,7 @@ func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
 
 // salvage finds what can be read and tallies it. The report's state is then that of the log without what is lost.
 func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
-	s, err := repair.NewSalvage(o)
-	if err != nil {
-		return nil, nil, err
-	}
-	t, err := newLossReport(s.Checkpoint, s.State)
+	s, t, err := beginSalvage(o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,6 +61,38 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 		err = s.DropFront(t.state.HolesFrom(), t.wanted())
 	}
 	return s, t, err
+}
+
+// beginSalvage finds the files and loads the checkpoint. A backup's list may understate how far that reaches. Then an
+// older one takes its place, or else the log counts as having reached that far, so that no index is used twice.
+func beginSalvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
+	s, err := repair.NewSalvage(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := newLossReport(s.Checkpoint, s.State)
+	if err != nil || t.state.Reach() <= s.End {
+		return s, t, err
+	}
+	others := slices.DeleteFunc(slices.Clone(o.Backup), func(f repair.BackupFile) bool {
+		return f.IsCheckpoint() && f.Last == s.Checkpoint
+	})
+	if o.End != 0 && len(others) < len(o.Backup) {
+		o.Backup = others
+		if older, t, err := beginSalvage(o); err != nil || len(older.Holes()) == 0 {
+			return older, t, err
+		}
+	}
+	s.End = t.state.Reach()
+	return s, t, nil
+}
+
+// aheadOfLog describes the frames that a state reflects beyond the last index of its log, or returns "".
+func aheadOfLog(e *engine.Engine, last uint64) string {
+	if reach := e.Reach(); reach > last {
+		return fmt.Sprintf("log indexes %d to %d, which its checkpoint reflects", last+1, reach)
+	}
+	return ""
 }
 
 // describeLoss describes what a backup's files lack of the log up to index.
@@ -91,7 +120,11 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) (e
 	for _, h := range holes {
 		d.Holes = append(d.Holes, engine.Hole(h))
 	}
+	ahead := aheadOfLog(t.state.Engine, end)
 	t.lost, err = t.state.Finish(d)
+	if ahead != "" {
+		t.lost = append(t.lost, ahead)
+	}
 	return err
 }
 
@@ -121,7 +154,7 @@ func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 }
 
 // Missing describes something that the state has but the open log lacks, judging by the ends of each stream, or returns
-// "". Opening cannot detect a lost oldest segment, because it looks like one that was dropped. No loop may be running.
+// "". It needs no marker of where the log begins, which a backup lacks. No loop may be running.
 func Missing(e *engine.Engine, l *aof.Log) string {
 	return e.Missing(func(s record.Stream) engine.Range {
 		held := engine.Range(l.OffsetRange(s))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,15 +71,20 @@ func (o *Offline) open() error {
 	if err != nil {
 		return err
 	}
-	apply := e.ApplyReplay
+	apply, known := e.ApplyReplay, raftlog.NewRecovery(index, e.ApplyReplay)
 	if member {
-		known := raftlog.NewRecovery(index, apply)
 		apply, o.committed = known.Frame, known.Applied
 	}
-	if o.log, err = aof.OpenOffline(aof.Options{Dir: o.dir, ReplayAfter: index}, apply); err == nil {
-		o.lock, o.state, o.missing = o.log, e, Missing(e, o.log)
+	o.log, err = aof.OpenOffline(aof.Options{Dir: o.dir, ReplayAfter: index, KnownCommitted: e.Reach()}, apply)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := known.CommittedUpTo(o.log.ReliesOn()); err != nil {
+		return errors.Join(err, o.log.Close())
+	}
+	o.lock, o.state = o.log, e
+	o.missing = cmp.Or(aheadOfLog(e, o.log.LastIndex()), Missing(e, o.log))
+	return nil
 }
 
 func (o *Offline) openDamaged(damage error) (err error) {
@@ -115,7 +121,7 @@ func (o *Offline) Contents(context.Context) (*aof.Contents, error) {
 	}
 	c, err := o.log.Contents(o.committed)
 	if err == nil {
-		c.Incomplete = o.missing != ""
+		c.Incomplete = c.Incomplete || o.missing != ""
 	}
 	return c, err
 }

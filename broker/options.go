@@ -27,9 +27,6 @@ type Options struct {
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop that owns a shard
 	NewReader func() Reader
-	// LostBelow has the partitions whose oldest file is lost. A message that is missing below that offset is damage,
-	// even in a compacted topic.
-	LostBelow map[record.Stream]uint64
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had space for writes since the start; nil: always
 	// Shortage says what may still be written while Admit returns aof.ErrNoSpace. It must not block. If it is nil,

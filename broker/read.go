@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"fmt"
-	"math"
 
 	"ayder/aof"
 	"ayder/broker/eval"
@@ -119,7 +118,7 @@ func Newest(r Reader, s record.Stream, from, end uint64) (offset, timeMs uint64,
 }
 
 func (b *Broker) newReader() Reader {
-	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock, b.options.LostBelow}
+	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock}
 }
 
 // topicReader is a Reader that finds the messages of rocket topics where they are.
@@ -127,7 +126,6 @@ type topicReader struct {
 	engine *engine.Engine
 	log    Reader
 	clock  *logClock
-	lost   map[record.Stream]uint64 // Options.LostBelow
 }
 
 // Read is Reader's.
@@ -148,9 +146,6 @@ func (r topicReader) ReadSince(
 	visit = spoilSections(visit)
 	p := r.rocket(s)
 	if p == nil {
-		if err := r.lostSince(s, offset, end, sinceMs); err != nil {
-			return offset, err
-		}
 		nowMs, leadMs := r.clock.nowAndLead()
 		return r.log.ReadSince(s, offset, end, sinceMs, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
@@ -164,28 +159,6 @@ func (r topicReader) ReadSince(
 		})
 	}
 	return offset, nil
-}
-
-// lostSince fails if a search by time would skip messages of a lost oldest file. It does not if the first message that
-// is left was stored before sinceMs, so that the newer ones can still be found.
-func (r topicReader) lostSince(s record.Stream, offset, end, sinceMs uint64) error {
-	below := r.lost[s]
-	if offset >= below {
-		return nil
-	}
-	floor, kept := r.engine.FloorOf(s)
-	if offset = r.engine.SkipGaps(s, max(offset, floor)); !kept || offset >= min(below, end) {
-		return nil
-	}
-	older := false
-	_, err := r.log.Read(s, below, math.MaxUint64, true, func(sec record.Section) bool {
-		older = sec.FrameMs < sinceMs
-		return false
-	})
-	if err != nil || older {
-		return err
-	}
-	return missingAt(offset)
 }
 
 // spoilSections invalidates each section after visit returns, as Reader's contract allows, even though most are in
@@ -238,7 +211,7 @@ func (r topicReader) readLog(
 func (r topicReader) readAcrossHoles(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {
-	if !r.engine.MayHaveHoles(s) || offset < r.lost[s] {
+	if !r.engine.MayHaveHoles(s) {
 		return r.log.Read(s, offset, end, block, visit)
 	}
 	at, more := offset, true // the closures move these to the heap, which other reads must not pay for

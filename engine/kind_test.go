@@ -7,6 +7,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"math"
 	"reflect"
 	"runtime"
@@ -272,6 +273,11 @@ func (c kindCase) testLiveness(t *testing.T) {
 	v := NewSalvager(w.e)
 	if missing := v.Missing(v.heldEnds); (missing != "") != (len(live) > 0) {
 		t.Errorf("without any records, a start misses %q", missing)
+	}
+	needed := w.e.NeededBefore(math.MaxUint64, func(record.Stream) uint64 { return math.MaxUint64 })
+	streams := slices.Collect(maps.Keys(needed))
+	if (len(streams) > 0) != (len(live) > 0) || slices.ContainsFunc(streams, IsInternal) != internal {
+		t.Errorf("of a lost front, the state needs %v", needed)
 	}
 	for p := range SealedPartitions(w.e.AllTopics()) {
 		v.held[p.stream] = heldRecords{ranges: []Range{{0, math.MaxUint64}}}

@@ -72,15 +72,15 @@ func (f *fsm) deliver(logs []*raft.Log) {
 			}
 		}
 	}
+	last := logs[len(logs)-1].Index
+	n.o.Recovery.known.Store(last) // first, because the log notes this index as the one that the state relies on
 	if len(frames) > 0 {
 		n.o.Apply(frames)
 	}
 	clear(frames)
 	clear(own)
 	f.frames, f.own = frames, own
-	last := logs[len(logs)-1].Index
 	n.applied.Store(last)
-	n.o.Recovery.known.Store(last)
 	n.transport.NoteCommitted()
 }
 

@@ -46,6 +46,8 @@ type offer struct {
 	// HolesFrom is 0 unless a topic is or was compacted. Then the files may lack tombstones, and a log that begins
 	// after this index counts as having lost a file.
 	HolesFrom uint64 `json:"holes_from,omitempty"`
+	// Damaged says that some of the files are known to be. An older version does not say.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // pullName is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
@@ -83,6 +85,7 @@ func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	body, err := json.Marshal(&offer{
 		Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers, HolesFrom: s.node.holesFrom(),
+		Damaged: s.node.o.Log.DamagedUpTo() > 0,
 	})
 	m.Size = int64(len(body))
 	return m, io.NopCloser(bytes.NewReader(body)), err
@@ -179,15 +182,15 @@ func (s *sink) Close() error {
 // fetched under another configuration: their old values would come back. Such a node is not in the offer's
 // configuration, or it is a learner there and has not applied that configuration.
 //
-// Nor does a node keep its own if it has lost the oldest, or may drop them because it has missed that compaction was
-// turned on. Among holes, the next start could not tell the one from the other.
+// Nor does a node keep its own if it may drop the oldest because it has missed that compaction was turned on. Among
+// holes, ayder check and older versions would take that for a loss. That is no reason to prefer damaged files, though.
 func (s *sink) fetch(leader Peer, o *offer) (*offer, error) {
 	in, kept := s.node.incoming, s.node.Applied()
 	stayed := slices.ContainsFunc(s.configuration.Servers, func(m raft.Server) bool {
 		return string(m.ID) == s.node.o.NodeID && (m.Suffrage == raft.Voter || s.configIndex <= kept)
 	})
 	front := cmp.Or(s.node.holesFrom(), kept+1) // from which on no own segment is dropped
-	if o.HolesFrom > 0 && (!stayed || front > o.HolesFrom) {
+	if o.HolesFrom > 0 && (!stayed || (front > o.HolesFrom && !o.Damaged)) {
 		kept = 0
 		if !stayed && in.configIndex != s.configIndex {
 			if err := in.cancel(); err != nil {

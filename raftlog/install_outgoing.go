@@ -32,10 +32,12 @@ type followerProgress struct {
 // heartbeatOffer tells followers with a full disk what discarding their log would get them (discard.go): the space that
 // an empty node needs for this node's files and one more segment, and the index up to which they reach. bytes is 0
 // while such a node would be sent entries instead, which take as much space as they did before, and while this
-// node may still need the follower's log to refill its own. saved is what compression takes off bytes here.
+// node may still need the follower's log to refill its own. That is for as long as it lacks a whole file, even if the
+// last refill has failed. saved is what compression takes off bytes here.
 func (n *Node) heartbeatOffer() (bytes, saved int64, index uint64) {
-	if n.o.Log.FirstIndex() > 1 && (n.o.Log.DamagedUpTo() == 0 || n.refilling.stuck.Load()) {
-		bytes, saved = n.o.Log.CopyBytes()
+	log := n.o.Log
+	if log.FirstIndex() > 1 && (log.DamagedUpTo() == 0 || (n.refilling.stuck.Load() && !log.Incomplete())) {
+		bytes, saved = log.CopyBytes()
 	}
 	return bytes, saved, n.Applied()
 }

@@ -37,8 +37,6 @@ type Options struct {
 	Recovery *Recovery
 	// Bootstrap makes this node found the cluster of Peers if it belongs to none yet.
 	Bootstrap bool
-	// Incomplete says that the log may lack live messages, so what it lacks must not be passed off as dead (refill.go).
-	Incomplete bool
 
 	Listener net.Listener
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)

@@ -13,7 +13,8 @@ import (
 
 // Recovery takes the frames from aof.Open and passes on those that are known to be committed. Each frame records the
 // commit index at the time it was written, so a log's last few frames are held back: they may be the tail of a deposed
-// leader's log and be truncated later. Raft delivers them again once they are committed.
+// leader's log and be truncated later. Raft delivers them again once they are committed. Those that the log's files
+// already rely on (aof.Log.ReliesOn) must be passed on with CommittedUpTo.
 //
 // Frames written by a single node record its durable prefix in the same field, so its directory is read the same way.
 type Recovery struct {

@@ -191,10 +191,7 @@ func (r *refilling) withExcerpts(files bulkOpener) bulkOpener {
 		}
 		asOf := uint64(0)
 		if x.Reduced {
-			asOf = n.knownCommitted()
-			if n.o.Incomplete {
-				return nil, 0, errors.New("this log has lost messages, possibly in the requested range")
-			}
+			asOf = max(n.knownCommitted(), n.o.Log.ReliesOn())
 		}
 		head := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, x.Last), asOf)
 		body := io.MultiReader(bytes.NewReader(head), bytes.NewReader(x.Frames))

@@ -188,7 +188,7 @@ func TestARefillWaitsUntilWhatIsMissingIsDead(t *testing.T) {
 	})
 }
 
-// A log that has lost its oldest files looks like one that has dropped them.
+// A log that has lost its oldest files must not answer like one that has dropped them.
 func TestAnIncompleteLogVouchesForNothingDead(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.withOldSegments(70)
@@ -196,7 +196,11 @@ func TestAnIncompleteLogVouchesForNothingDead(t *testing.T) {
 		for _, path := range other.files("0*")[:2] {
 			testkit.Must(t, other.fs.Remove(path))
 		}
-		other.opts = func(o *Options) { o.Incomplete = true }
+		other.opts = func(o *Options) {
+			testkit.Must(t, o.Log.CheckFront(func() map[record.Stream]aof.Range {
+				return map[record.Stream]aof.Range{{}: {Next: 1}}
+			}))
+		}
 		m.rot(0)
 		m.start(false)
 		other.start(false)
@@ -204,6 +208,9 @@ func TestAnIncompleteLogVouchesForNothingDead(t *testing.T) {
 		time.Sleep(time.Minute)
 		if m.scrub() {
 			t.Fatal("it has given up messages that are alive")
+		}
+		if bytes, _, _ := other.node.heartbeatOffer(); bytes > 0 {
+			t.Error("a follower with a full disk would discard its log for one that lacks a file")
 		}
 	})
 }

@@ -268,13 +268,13 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	log, err := aof.Open(aof.Options{
 		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes,
 		FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes, Unpaced: true,
-		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed,
+		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed, KnownCommitted: installed,
 		ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged, Refillable: true,
 	}, recovery.Frame)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(recovery.CommittedUpTo(installed), recovery.Check(log)); err != nil {
+	if err := errors.Join(recovery.CommittedUpTo(log.ReliesOn()), recovery.Check(log)); err != nil {
 		return nil, nil, errors.Join(err, log.Close())
 	}
 	for _, first := range log.Verifiable() { // as the program's scrubber does after a start

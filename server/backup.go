@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
+	"math"
+
 	"ayder/aof"
 	"ayder/backup"
-	"ayder/engine"
 	"ayder/internal/record"
 )
 
@@ -13,52 +15,39 @@ func (st *store) Contents() (any, error) { return st.contents() }
 func (st *store) contents() (*aof.Contents, error) {
 	c, err := st.log.Contents(st.committed())
 	if err == nil {
-		c.Incomplete = st.incomplete
+		c.Incomplete = c.Incomplete || st.incomplete
 	}
 	return c, err
 }
 
-// findLostFronts notes the partitions whose oldest messages were in a file that is lost. Compaction must not be taken
-// to explain that, even if it is turned on later.
-func (st *store) findLostFronts() {
-	st.lostBelow = map[record.Stream]uint64{}
-	begin := st.log.Begin()
-	for p := range engine.SealedPartitions(st.engine.AllTopics()) {
-		s := p.Stream()
-		if begin <= st.engine.TopicByID(s.Topic).Created() {
-			continue
-		}
-		held := st.log.OffsetRange(s)
-		if held.Next == 0 {
-			held.First = p.Next()
-		}
-		if st.engine.SkipGaps(s, p.Floor()) < held.First {
-			st.lostBelow[s] = held.First
-		}
+// checkMissing has the log look for a lost front. A cluster node refills that, so only a single node's operator has to
+// act. There the state is also compared with the rest of the log, which it cannot be ahead of.
+func (st *store) checkMissing() error {
+	if err := st.log.CheckFront(st.neededFromFront); err != nil || st.cluster != nil {
+		return err
 	}
-}
-
-// keepFrom is aof.Options.KeepFrom.
-func (st *store) keepFrom() (index uint64, lost bool) {
-	for s, below := range st.lostBelow {
-		floor, _ := st.engine.FloorOf(s)
-		lost = lost || (st.engine.MayHaveHoles(s) && floor < below)
-	}
-	return st.engine.HolesFrom(), lost
-}
-
-// noteMissing logs a message if the log that was just opened lacks its oldest messages.
-func (st *store) noteMissing() {
 	what := backup.Missing(st.engine, st.log)
-	if st.incomplete = what != ""; !st.incomplete {
-		return
+	st.incomplete = what != ""
+	if st.incomplete || st.log.Incomplete() {
+		st.o.Logger.Error("messages are missing from the log; stop the server and run ayder repair",
+			"first", cmp.Or(what, "the oldest segments"))
 	}
-	if st.cluster != nil {
-		st.o.Logger.Warn("messages are missing, unless entries yet to be applied delete them; see ayder check",
-			"first", what)
-		return
+	return nil
+}
+
+// neededFromFront is what the state needs from before the log's first segment.
+func (st *store) neededFromFront() map[record.Stream]aof.Range {
+	first := func(s record.Stream) uint64 {
+		if held, ok := st.log.Stream(s); ok {
+			return held.First
+		}
+		return math.MaxUint64
 	}
-	st.o.Logger.Error("messages are missing from the log; stop the server and run ayder repair", "first", what)
+	needed := make(map[record.Stream]aof.Range)
+	for s, r := range st.engine.NeededBefore(st.log.Begin(), first) {
+		needed[s] = aof.Range(r)
+	}
+	return needed
 }
 
 // ReadPiece implements plain.Backup.
@@ -72,8 +61,13 @@ func (st *store) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 
 // committed returns a function that gives the committed part of the durable log, or nil if all of it is committed.
 func (st *store) committed() func() uint64 {
-	if st.cluster == nil {
+	cl := st.cluster
+	if cl == nil {
 		return nil
 	}
-	return st.cluster.Applied
+	reached := uint64(0)
+	if relied := st.log.ReliesOn(); relied > cl.recovery.Committed() { // raft's own entries do not move that
+		reached = min(relied, cl.Status().AppliedIndex)
+	}
+	return func() uint64 { return max(reached, cl.recovery.Committed()) }
 }

@@ -60,7 +60,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen, ReadersWait: b.ReadersWait,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
-		CheckpointAt: st.Checkpoint, Incomplete: st.incomplete,
+		CheckpointAt:  st.Checkpoint,
 		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
 		OfferFailed:  st.maintenance.OfferFailed,
 		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,

@@ -35,15 +35,13 @@ type store struct {
 	checkpoints checkpoints
 	maintenance *maintenance.Maintainer
 	clockAlarm  clock.Alarm // of watchClock
-	incomplete  bool        // messages were missing at the start
+	incomplete  bool        // messages were missing at the start, and no placeholder stands for them
 	installed   uint64      // the index up to which this start has installed the leader's files, or 0
 
 	archive  *archive.Writer // nil without a continuous backup
 	stopping atomic.Bool     // the node ends by Stop, not by a fault
 
 	compressAfter time.Duration // 0: never; constant after the start
-
-	lostBelow map[record.Stream]uint64 // see broker.Options.LostBelow; never changes after the start
 
 	lifetime context.Context // ends when no loop will answer any more
 	end      context.CancelFunc
@@ -96,8 +94,8 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
 		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
-		LowMemory: c.Budget().Small(), KeepFrom: st.keepFrom, ColdBefore: st.coldBefore,
-		Slow: slowLog, OnCommit: st.wrote,
+		LowMemory: c.Budget().Small(), KeepFrom: st.engine.HolesFrom, ColdBefore: st.coldBefore,
+		Slow: slowLog, OnCommit: st.wrote, KnownCommitted: max(st.engine.Reach(), st.installed),
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -112,26 +110,34 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.HA != nil {
-		// Without an install's last entries, the state would still want messages that the leader has reclaimed.
-		recovery := st.cluster.recovery
-		if err := errors.Join(recovery.CommittedUpTo(st.installed), recovery.Check(st.log)); err != nil {
-			return nil, errors.Join(err, st.log.Close())
-		}
-	}
-	if err := st.chooseCompression(); err != nil {
+	if err := st.finishOpening(); err != nil {
 		return nil, errors.Join(err, st.log.Close())
-	}
-	st.findLostFronts()
-	if c.HA != nil && st.log.CheckpointAhead() {
-		st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
-	} else {
-		st.noteMissing()
 	}
 	st.maintenance = maintenance.New(st.lifetime, st.maintenanceOptions())
 	logger.Info("log opened",
 		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
+}
+
+// finishOpening brings the state as far as the log's files rely on, and then compares the two.
+func (st *store) finishOpening() error {
+	relied, last := st.log.ReliesOn(), st.log.LastIndex()
+	if cl := st.cluster; cl != nil {
+		if err := errors.Join(cl.recovery.CommittedUpTo(relied), cl.recovery.Check(st.log)); err != nil {
+			return err
+		}
+		if st.log.CheckpointAhead() {
+			st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
+		}
+	} else if relied > last { // new writes would take these indexes, and the next start would skip them
+		return &aof.Damage{
+			File: st.o.Config.DataDir, Index: last + 1, Lost: relied, Reason: "the checkpoint is ahead of the log",
+		}
+	}
+	if err := st.chooseCompression(); err != nil {
+		return err
+	}
+	return st.checkMissing()
 }
 
 func (st *store) maintenanceOptions() maintenance.Options {
@@ -259,7 +265,7 @@ func (st *store) erase() (plain.Erased, error) {
 // startBackground begins checkpoints and maintenance. They need the loops and, in a cluster, the Raft node.
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Capture))
-	if st.installed > 0 { // only this start knows that those frames are committed, and reclaiming needs two checkpoints
+	if st.installed > 0 { // reclaiming needs two checkpoints
 		st.tasks.Go(func() { st.Checkpoint(st.installed) })
 	}
 	st.maintenance.Start(b)

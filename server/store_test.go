@@ -184,3 +184,22 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 		t.Errorf("the log has %d batches, and the second one's topic is missing", st.log.LastIndex())
 	}
 }
+
+// The next write would take an index that the checkpoint has already, and the start after that would skip it.
+func TestNoStartWithACheckpointAheadOfTheLog(t *testing.T) {
+	o := storeOptions(t)
+	st := mustOpen(t, o)
+	thread, b := st.log.NewThread(aof.ThreadOptions{}), record.NewBatch()
+	st.engine.Shard(0).KV().AddNoop(b)
+	testkit.Must(t, thread.Append([]*record.Batch{b}))
+	thread.Close()
+	b = record.NewBatch()
+	_, err := st.engine.Shard(0).Catalogue().CreateTopic(b, engine.TopicSpec{Name: "later", Partitions: 1})
+	testkit.Must(t, err)
+	f, err := record.ReadFrame(b.Seal(record.Header{Index: 2, Term: 1}, 1), 1)
+	testkit.Must(t, errors.Join(err, st.engine.Shard(0).Apply(f)))
+	testkit.Must(t, st.close())
+	if _, err := openStore(o, st.slow); !errors.Is(err, aof.ErrDamaged) {
+		t.Errorf("the start: %v", err)
+	}
+}

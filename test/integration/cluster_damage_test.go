@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
@@ -136,7 +137,8 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 }
 
 // On a full disk, the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the
-// newer checkpoint is lost then, the log opens, but lacks the entry that Raft starts from.
+// newer checkpoint is lost then, and nothing else says that this entry is committed, the log opens, but lacks the entry
+// that Raft starts from.
 func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 	testkit.Bulky(t)
 	c := startWithSlabs(t, 1)
@@ -144,7 +146,7 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 	s := c.Machine(n)
 	testkit.Eventually(t, "a checkpoint at the end of a segment", func() bool { return len(filesLike(s, "*.ckp")) > 0 })
 	c.Stop(n)
-	for _, newer := range filesLike(s, "*.ckp")[1:] {
+	for _, newer := range slices.Concat(filesLike(s, "*.ckp")[1:], filesLike(s, "committed-*")) {
 		s.Disk().Delete(newer)
 	}
 	index, _, err := aof.LoadCheckpoint(s.Disk(), servertest.Dir, nil)
@@ -153,7 +155,8 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 		FS: s.Disk(), Dir: servertest.Dir, SegmentBytes: 4 << 20, FrameBytesMax: 1 << 20, ReplayAfter: index,
 	}, nil)
 	testkit.Must(t, err)
-	testkit.Must(t, errors.Join(log.Truncate(index+1), log.Close()))
+	empty := engine.EncodeCaptures([]*engine.Capture{engine.New(engine.Config{}).Shard(0).Capture()})
+	testkit.Must(t, errors.Join(log.Truncate(index+1), log.WriteCheckpoint(index, empty), log.Close()))
 	last := slices.Max(filesLike(s, "0*.aof"))
 	for _, path := range filesLike(s, "0*") {
 		if path < last {

@@ -25,6 +25,27 @@ const (
 // JournalName is the file that lists the steps of a repair. While it exists the log does not open.
 const JournalName = "REPAIRING"
 
+// The kinds of markers: empty files whose names say something about an index of one log.
+const (
+	BeginMarker     = "begin"
+	CommittedMarker = "committed"
+)
+
+// MarkerPath is the path of a log's marker at this index.
+func MarkerPath(dir, kind string, index uint64, log LogID) string {
+	return filepath.Join(dir, fmt.Sprintf("%s-%020d.%x", kind, index, log[:markerIDBytes]))
+}
+
+// markerIDBytes is how much of the log's id a marker's name has.
+const markerIDBytes = 8
+
+// ParseMarkerName returns the index in the name of a marker of this kind, of any log.
+func ParseMarkerName(name, kind string) (uint64, bool) {
+	name, log, _ := strings.Cut(name, ".")
+	index, ok := numberIn(name, kind+"-", "")
+	return index, ok && len(log) == 2*markerIDBytes
+}
+
 // SegmentPath is the path of the segment with this first index.
 func SegmentPath(dir string, first uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, SegmentSuffix))

@@ -42,6 +42,7 @@
 //	checkpoints.mu      while a checkpoint is written or verified, or asked what it covers
 //	reserve.mu          while a write that has found the disk full uses the reserved space
 //	Log.maintenance     while a new file is put in place, or a segment is removed or truncated
+//	marker.mu           while a marker is renamed; nothing is taken under it
 //	Log.lookupMu        against lookups by index, and a splice's choice of segments
 //	files.renameMu      against readers that open the file by its name
 //	Log.mu              for the list of segments

@@ -51,6 +51,7 @@ type reclaimer struct {
 	lastPass       time.Time // when the last pass ended
 	lastCheckpoint time.Time // when the last checkpoint was made for the sake of space
 	lastError      string    // that was logged
+	lastFrontError string
 
 	compressAt        time.Time // when to look for segments to compress
 	lastCompressError string
@@ -96,6 +97,7 @@ func (r *reclaimer) tick(now time.Time) {
 	if !r.requested {
 		defer r.compress()
 	}
+	defer r.dropLostFront()
 	if r.m.Log.Full() {
 		r.endPass(r.fullDiskPass())
 		return
@@ -113,6 +115,15 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	r.lastPass = now.Add(time.Since(began))
 	r.endPass(err)
+}
+
+// dropLostFront ends the report of lost oldest segments once their messages have been deleted or have expired.
+func (r *reclaimer) dropLostFront() {
+	if r.m.Log.Incomplete() {
+		live := r.liveness(r.m.Engine.FloorOf)
+		live.lists = nil // they know only the messages that are left
+		r.m.warnOnce(&r.lastFrontError, "cannot give up the missing segments", r.m.Log.DropLostFront(live))
+	}
 }
 
 func (r *reclaimer) rest() time.Duration {

@@ -1,0 +1,70 @@
+package integration
+
+import (
+	"testing"
+	"time"
+
+	"ayder/test/testkit"
+)
+
+// A node loses its oldest segment together with the sidecar, as when somebody makes room.
+
+// The node is also the leader from which another takes its files, while the only sound copy is away.
+func TestALostFrontIsRefilledAndNotCopied(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	c := startWithSlabs(t, 1)
+	lost, empty, sound := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.Stop(c.Nodes...)
+	loseFront(c.Machine(lost), string(c.slabs[0][:20]))
+	for _, path := range filesLike(c.Machine(empty), "checkpoint-*") { // so that it puts its whole log aside
+		c.Machine(empty).Disk().Delete(path)
+	}
+	loseFront(c.Machine(empty), string(c.slabs[0][:20]))
+	c.Begin(lost)
+	c.Begin(empty)
+	c.WaitLog(empty, "the leader's files are installed")
+	for _, n := range c.Others(sound) {
+		c.await(n, "/admin/backup", 200, `"incomplete":true`)
+		c.await(n, "/admin/problems", 200, "its log has damaged segments")
+	}
+	c.Start(sound)
+	for _, n := range c.Others(sound) {
+		c.awaitOffset("slabs", 0, n)
+		c.await(n, "/metrics", 200, "\nayder_log_damaged_segments 0\n")
+		if r, err := c.Ask(n, "GET", "/admin/backup", nil); err != nil || bodyHas(r, "incomplete") {
+			t.Errorf("%s: %s, %v", n.ID, &r, err)
+		}
+	}
+}
+
+func TestALostFrontIsAProblemUntilItsMessagesAreDeleted(t *testing.T) {
+	testkit.Bulky(t)
+	s := withOldSegments(t, 1)
+	testkit.Must(t, s.Stop())
+	loseFront(s, "")
+	s.Start()
+	client := s.Connect(t)
+	listed := func() bool { return bodyHas(client.MustDo(t, "GET", "/admin/problems", ""), "damaged segments") }
+	if !listed() {
+		t.Error("the loss is not listed")
+	}
+	client.MustDo(t, "POST", "/broker/delete-before", `{"topic":"slabs","partition":0,"before_offset":35}`)
+	testkit.Eventually(t, "the problem ends", func() bool {
+		s.Pass(time.Second)
+		return !listed()
+	})
+}
+
+// No frame says that the last one is committed, and here space has been reclaimed because of it.
+func TestANodeRemembersTheCommitThatItHasActedOn(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	c := startWithSlabs(t, 4)
+	n := c.Follower()
+	c.MustDo("POST", "/broker/delete-before", `{"topic":"slabs","partition":0,"before_offset":35}`)
+	c.WaitLog(n, "disk space reclaimed")
+	c.powerCut(c.Nodes...)
+	c.Begin(n)
+	c.await(n, "/broker/consume/slabs/g/0?offset=0", 410)
+}
