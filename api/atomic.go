@@ -14,6 +14,9 @@ import (
 // readAtomic sets x.atomic. If it returns reply.later, that happens off the loop and x is rerun.
 func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
 	last := l.server.options.CommitIsLast
+	if bool(last) && x.optsOut() { // as the libraries do, which cannot know the setting
+		last = false
+	}
 	switch {
 	case x.atomic != nil:
 	case len(x.body) > inlineLinesBytes:

@@ -104,6 +104,7 @@ var goodBodies = map[string]string{
 	"/broker/groups/{group}/reset":      `{"topic":"t","to":"earliest"}`,
 	"/broker/groups/{group}/join":       `{"member":"m","topics":["t"],"session_ms":300000}`,
 	"/broker/groups/{group}/heartbeat":  `{"member":"m"}`,
+	"/broker/groups/{group}/poll":       `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`,
 	"/broker/groups/{group}/leave":      `{"member":"m"}`,
 	"/broker/topics/{topic}/partitions": `{"partitions":2}`,
 	"/broker/topics/{topic}/compaction": `{"compact":false}`,

@@ -101,6 +101,11 @@ func TestCommitOfTheLastOffset(t *testing.T) {
 	// The client libraries commit like this, and cannot know the server's setting.
 	f.answersWith(`POST /broker/groups/g/commit {"offsets":[{"topic":"t","partition":0,"offset":1}]}`, 200, "")
 	f.answersWith(consume, 200, `"count":2,"next_offset":3,"committed_offset":0`)
+	const atomic = `POST /broker/atomic {"ops":[{"commit":{"topic":"t","group":"g","partition":0,"offset":2}}]}`
+	f.answersWith(atomic, 200, "", "Ayder-Compat", "off")
+	f.answersWith(consume, 200, `"count":1,"next_offset":3,"committed_offset":1`)
+	f.answersWith(atomic, 200, "")
+	f.answersWith(consume, 200, `"count":0,"next_offset":3,"committed_offset":2`)
 }
 
 func TestAnswersLikeC(t *testing.T) {

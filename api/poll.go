@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"ayder/api/page"
+	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -14,6 +15,9 @@ import (
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
+
+// pollBytesMax bounds the body that a poll keeps while it waits. It has room for the offsets of several large topics.
+const pollBytesMax = 512 << 10
 
 // memberPoll is the state that a member's poll keeps across reruns.
 type memberPoll struct {
@@ -23,6 +27,8 @@ type memberPoll struct {
 	patienceMs int64              // how long it may wait
 	group      *engine.Membership // that positions are of
 	positions  []position
+
+	from []broker.PartitionOffset // where the member continues, although it has not committed that
 }
 
 // position is one partition of a poll or a merge.
@@ -34,12 +40,13 @@ type position struct {
 	end       uint64 // what is visible ends here
 	assigned  uint64 // what is in flight ends here; other nodes may show it already
 	committed uint64
-	has       bool // the group has committed something
+	from      uint64 // a member has read up to here
+	has       bool   // the group has committed something
 	next      uint64
 }
 
 // poll is a heartbeat that also returns messages from the member's partitions. Uncommitted messages are delivered
-// again, because the server tracks only the committed position.
+// again, because the server tracks only the committed position, unless the body says how far the member has read.
 //
 // A member that knows its partitions and finds nothing may wait until messages arrive or the group changes. It waits
 // for at most a third of its session, because it sends no heartbeat in the meantime.
@@ -52,9 +59,12 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if x.poll == nil {
-		x.poll = (&memberPoll{known: a.generation})
+		x.poll = &memberPoll{known: a.generation}
 		if !a.has(pGeneration) {
 			x.poll.known = l.broker.Members().LastSentGeneration(&x.Request, a.group, a.member)
+		}
+		if r, err := l.readPollOffsets(x); r.later || err != nil {
+			return r, err
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
@@ -65,8 +75,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	generation := mine.Group.Generation()
-	if (x.poll.group == nil || x.poll.group.Generation() != generation) && l.locate(x, mine) {
-		return reply{later: true}, nil
+	if x.poll.group == nil || x.poll.group.Generation() != generation {
+		if r, err := l.locate(x, mine); r.later || err != nil {
+			return r, err
+		}
 	}
 	x.poll.patienceMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.patienceMs)
@@ -85,17 +97,51 @@ func poll(l *loop, x *exchange) (reply, error) {
 	return reply{later: true}, nil
 }
 
-// locate finds the member's partitions and the group's committed offsets in them. It returns true if x will be rerun
-// for that.
-func (l *loop) locate(x *exchange, mine broker.Assignment) (later bool) {
+// readPollOffsets sets x.poll.from. If it returns reply.later, that happens off the loop and x is rerun.
+func (l *loop) readPollOffsets(x *exchange) (reply, error) {
+	read := func(x *exchange) (err error) {
+		var body struct {
+			Offsets plain.Offsets `json:"offsets"`
+		}
+		if err = wire.DecodeJSON(x.body, &body); err == nil {
+			x.poll.from, err = body.Offsets.Check()
+		}
+		return err
+	}
+	switch {
+	case !x.route.is(safe): // a GET
+		return reply{}, nil
+	case len(x.body) > pollBytesMax:
+		return reply{}, problem.TooLarge.With("the body of a poll is limited to %d bytes", pollBytesMax)
+	case len(x.body) > inlineLinesBytes:
+		return l.prepare(x, func(k detachedRequest) error { return read(k.exchange) })
+	}
+	return reply{}, read(x)
+}
+
+// locate finds the member's partitions and the group's committed offsets in them. If it returns reply.later, x will be
+// rerun for that.
+func (l *loop) locate(x *exchange, mine broker.Assignment) (reply, error) {
+	from, member := map[record.Stream]uint64{}, []byte(mine.Member.ID)
+	for _, at := range x.poll.from {
+		// Like a commit, the offset may be of a partition that another member has had since, or of a deleted topic.
+		p, err := l.server.broker.Partition([]byte(at.Topic), at.Partition)
+		if err != nil || mine.Group.Fence(member, x.poll.known, p.Stream()) != nil {
+			return reply{}, problem.Fenced
+		}
+		if at.Offset > p.Next() {
+			return reply{}, problem.OffsetOutOfRange.WithOffsets(p.Floor(), p.Next())
+		}
+		from[p.Stream()] = at.Offset
+	}
 	var list []position
 	mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
 		if kept {
-			list = append(list, position{topic: topic, stream: s})
+			list = append(list, position{topic: topic, stream: s, from: from[s]})
 		}
 	})
 	x.poll.group, x.poll.positions = mine.Group, list
-	return l.askOwners(x, []byte(mine.Group.Name()), list)
+	return reply{later: l.askOwners(x, []byte(mine.Group.Name()), list)}, nil
 }
 
 // askOwners fills in what only a partition's own loop may read. It returns true if x will be rerun once the other loops
@@ -141,7 +187,7 @@ func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 		p := &mp.positions[i]
 		p.first, p.end = 0, 0
 		if at := e.Partition(p.stream); at != nil {
-			p.first, p.end = e.SkipGaps(p.stream, max(at.Floor(), p.committed)), at.Next()
+			p.first, p.end = e.SkipGaps(p.stream, max(at.Floor(), p.committed, p.from)), at.Next()
 		}
 		some = some || p.first < p.end
 	}

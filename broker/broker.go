@@ -5,6 +5,7 @@ import (
 	"context"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"ayder/broker/eval"
@@ -24,6 +25,7 @@ type Broker struct {
 	clock          logClock
 	env            eval.Env
 	groups         groupAges
+	starting       sync.Map // of the groups in StartGroup; each value is a channel that is closed afterwards
 	claims         claims
 	responseMemory *budget.Semaphore
 	buffers        *budget.Buffers

@@ -27,11 +27,7 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 	var body struct {
 		Member     *string `json:"member"`
 		Generation *uint64 `json:"generation"`
-		Offsets    []struct {
-			Topic     string  `json:"topic"`
-			Partition *uint32 `json:"partition"`
-			Offset    *uint64 `json:"offset"`
-		} `json:"offsets"`
+		Offsets    Offsets `json:"offsets"`
 	}
 	switch err := wire.DecodeJSON(r.Body, &body); {
 	case err != nil:
@@ -46,15 +42,33 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 		q.Member, q.Generation = *body.Member, *body.Generation
 	}
 	q.Group = r.Path["group"]
-	for i, o := range body.Offsets {
-		if o.Topic == "" || o.Partition == nil || o.Offset == nil || *o.Offset >= 1<<63 {
-			return q, problem.BadJSON.With("offsets[%d] needs a topic, a partition and an offset from 0 to 2^63-1", i)
-		}
+	if q.Offsets, err = body.Offsets.Check(); err != nil {
+		return q, err
+	}
+	for _, o := range q.Offsets {
 		if err := r.CheckTopic([]byte(o.Topic)); err != nil {
 			return q, err
 		}
-		to := broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset}
-		q.Offsets = append(q.Offsets, to)
 	}
 	return q, nil
+}
+
+// Offsets is the list in the body of a group's commit or poll. Each is the next offset to read.
+type Offsets []struct {
+	Topic     string  `json:"topic"`
+	Partition *uint32 `json:"partition"`
+	Offset    *uint64 `json:"offset"`
+}
+
+// Check returns the offsets, unless one is incomplete.
+func (list Offsets) Check() ([]broker.PartitionOffset, error) {
+	const incomplete = "offsets[%d] needs a topic, a partition and an offset from 0 to 2^63-1"
+	checked := make([]broker.PartitionOffset, len(list))
+	for i, o := range list {
+		if o.Topic == "" || o.Partition == nil || o.Offset == nil || *o.Offset >= 1<<63 {
+			return nil, problem.BadJSON.With(incomplete, i)
+		}
+		checked[i] = broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset}
+	}
+	return checked, nil
 }

@@ -1,9 +1,12 @@
 package plain
 
 import (
+	"encoding/json"
+	"math"
 	"slices"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
@@ -49,9 +52,10 @@ func (r *Request) sharesOf(each func(func(topic string, partition uint32, kept b
 }
 
 type joinRequest struct {
-	Member    *string  `json:"member"`
-	Topics    []string `json:"topics"`
-	SessionMs *uint64  `json:"session_ms"`
+	Member    *string         `json:"member"`
+	Topics    []string        `json:"topics"`
+	SessionMs *uint64         `json:"session_ms"`
+	Start     json.RawMessage `json:"start"`
 }
 
 // JoinGroup makes the caller a member. It is idempotent.
@@ -73,6 +77,9 @@ func JoinGroup(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := q.start(r, m.Topics); err != nil {
+		return nil, err
+	}
 	a, err := r.Join(r.Path["group"], m)
 	if err != nil {
 		return nil, err
@@ -81,6 +88,35 @@ func JoinGroup(r *Request) (any, error) {
 		Group: a.Group.Name(), Member: a.Member.Name(), SessionMs: a.Member.SessionMs, HeartbeatMs: a.HeartbeatMs(),
 		Generation: a.Group.Generation(), shares: r.sharesOf(a.Shares, new(groupSharesMax)),
 	}, nil
+}
+
+// start gives a new group its offsets. The beginning needs none.
+func (q *joinRequest) start(r *Request, topics []string) error {
+	if q.Start == nil {
+		return nil
+	}
+	to := broker.Reset{Group: r.Path["group"]}
+	var word string
+	var at struct {
+		TimeMs *uint64 `json:"ts_ms"`
+	}
+	isObject := json.Unmarshal(q.Start, &word) != nil && wire.DecodeJSON(q.Start, &at) == nil
+	switch {
+	case word == "earliest":
+		return nil
+	case word == "latest":
+		to.Offset = math.MaxUint64
+	case !isObject || at.TimeMs == nil || *at.TimeMs > math.MaxInt64:
+		return problem.BadJSON.With(`start must be "earliest", "latest" or {"ts_ms":t}`)
+	default:
+		to.TimeMs = at.TimeMs
+	}
+	for _, to.Topic = range topics {
+		if err := r.StartGroup(to); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // check parses a member from the request; its ID is empty if the server is to assign one.

@@ -105,11 +105,14 @@ func (c testCluster) waiters(leader *cluster.Node, nodes ...*cluster.Node) (all 
 			"POST /broker/queues/t/" + n.ID + "/take?wait_ms=30000",
 			"GET /broker/consume/t/g/0?wait_ms=30000&consistency=leader",
 			fmt.Sprintf("GET /broker/groups/%s/poll?member=m&generation=%d&wait_ms=30000", n.ID, joined.Generation),
+			fmt.Sprintf(`POST /broker/groups/%s/poll?member=m&generation=%d&wait_ms=30000 {"offsets":[]}`,
+				n.ID, joined.Generation),
 			"GET /v1/stream/s?offset=-1&live=long-poll",
 		} {
 			method, target, _ := strings.Cut(request, " ")
+			target, body, _ := strings.Cut(target, " ")
 			client := testkit.Connect(c.t, n.Addr())
-			testkit.Must(c.t, client.Send(client.AppendRequest(nil, method, target, nil)))
+			testkit.Must(c.t, client.Send(client.AppendRequest(nil, method, target, []byte(body))))
 			all = append(all, client)
 		}
 	}

@@ -106,6 +106,7 @@ var httpRights = []expectation{
 		`"session_ms":300000}`),
 	route("read", `POST /broker/groups/{group}/heartbeat {"member":"{member}","generation":{generation}}`),
 	route("read", `GET /broker/groups/{group}/poll?member={member}&generation={generation}`),
+	route("read", `POST /broker/groups/{group}/poll?member={member}&generation={generation} {"offsets":[]}`),
 	route("read", `POST /broker/groups/{group}/leave {"member":"{member}"}`),
 	route("read", `GET /broker/groups`, listing),
 	route("read", `GET /broker/groups?topic={topic}`, filtering),

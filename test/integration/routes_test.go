@@ -90,6 +90,7 @@ func TestRoutesFindEveryKindOfName(t *testing.T) {
 			`POST /broker/groups/any/join {"member":"m","topics":["shop.t"]}` + "\nAyder-Topic: shop.t",
 			`POST ` + group + `/join {"member":"m","topics":["shop.t"],"session_ms":300000}`,
 			`GET ` + group + `/poll?member=m`,
+			`POST ` + group + `/poll?member=m {"offsets":[]}`,
 			`POST ` + group + `/leave {"member":"m"}`,
 			`POST /broker/queues/shop.t/any/take`,
 			`PUT /kv/shop.n/k v`,

@@ -256,6 +256,11 @@ var singleCalls = []documentCall{
 		"",
 	},
 	{200, "GET", "/broker/groups/m/poll?member=one", "", ""},
+	{
+		200, "POST", "/broker/groups/m/poll?member=one&generation=1&limit=5&max_bytes=1000&encoding=b64&wait_ms=10",
+		`{"offsets":[]}`, "",
+	},
+	{200, "POST", "/broker/groups/late/join", `{"topics":["t"],"start":"latest"}`, ""},
 	{200, "POST", "/broker/topics/nulls/produce?null=1", "", ""},
 	{200, "POST", "/broker/groups/n/join", `{"member":"one","topics":["nulls"],"session_ms":300000}`, ""},
 	{200, "GET", "/broker/groups/n/poll?member=one", "", ""},
