@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // fill gives topic t a message with each time in each partition.
@@ -42,7 +44,9 @@ func TestOnlyANewGroupTakesItsStart(t *testing.T) {
 		f.create(2)
 		f.fill(2, 1000, 2000)
 		const all = "t/0@0 t/0@1 t/1@0 t/1@1"
-		f.join("early", "m", "t")
+		testkit.Eventually(t, "the new topic is shared out", func() bool {
+			return len(f.beat("early", "m", 0).Assigned) > 0
+		})
 		wantRead("early", `"latest"`, all) // it has a member, though no offsets
 		wantRead("first", `"earliest"`, all)
 		wantRead("timed", `{"ts_ms":1500}`, "t/0@1 t/1@1")

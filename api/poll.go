@@ -67,6 +67,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 			return r, err
 		}
 	}
+	from, err := l.checkPollOffsets(x) // first, so that a refusal is no heartbeat
+	if err != nil {
+		return reply{}, err
+	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
 	if err == nil && !x.poll.charged { // Its route is keepsAlive, but reading counts against the token's limits.
 		x.poll.charged, err = true, l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
@@ -75,10 +79,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	generation := mine.Group.Generation()
-	if x.poll.group == nil || x.poll.group.Generation() != generation {
-		if r, err := l.locate(x, mine); r.later || err != nil {
-			return r, err
-		}
+	if (x.poll.group == nil || x.poll.group.Generation() != generation) && l.locate(x, mine, from) {
+		return reply{later: true}, nil
 	}
 	x.poll.patienceMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.patienceMs)
@@ -119,21 +121,33 @@ func (l *loop) readPollOffsets(x *exchange) (reply, error) {
 	return reply{}, read(x)
 }
 
-// locate finds the member's partitions and the group's committed offsets in them. If it returns reply.later, x will be
-// rerun for that.
-func (l *loop) locate(x *exchange, mine broker.Assignment) (reply, error) {
+// checkPollOffsets returns x.poll.from by stream. Like those of a commit, the offsets may be of a partition that
+// another member has had since, or of a deleted topic.
+func (l *loop) checkPollOffsets(x *exchange) (map[record.Stream]uint64, error) {
+	if len(x.poll.from) == 0 {
+		return nil, nil
+	}
+	mine := l.broker.Members().Find(&x.Request, x.args.group, x.args.member)
+	if mine.Member == nil {
+		return nil, problem.UnknownMember
+	}
 	from, member := map[record.Stream]uint64{}, []byte(mine.Member.ID)
 	for _, at := range x.poll.from {
-		// Like a commit, the offset may be of a partition that another member has had since, or of a deleted topic.
 		p, err := l.server.broker.Partition([]byte(at.Topic), at.Partition)
 		if err != nil || mine.Group.Fence(member, x.poll.known, p.Stream()) != nil {
-			return reply{}, problem.Fenced
+			return nil, problem.Fenced
 		}
 		if at.Offset > p.Next() {
-			return reply{}, problem.OffsetOutOfRange.WithOffsets(p.Floor(), p.Next())
+			return nil, problem.OffsetOutOfRange.WithOffsets(p.Floor(), p.Next())
 		}
 		from[p.Stream()] = at.Offset
 	}
+	return from, nil
+}
+
+// locate finds the member's partitions and the group's committed offsets in them. It returns true if x will be rerun
+// for that.
+func (l *loop) locate(x *exchange, mine broker.Assignment, from map[record.Stream]uint64) (later bool) {
 	var list []position
 	mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
 		if kept {
@@ -141,7 +155,7 @@ func (l *loop) locate(x *exchange, mine broker.Assignment) (reply, error) {
 		}
 	})
 	x.poll.group, x.poll.positions = mine.Group, list
-	return reply{later: l.askOwners(x, []byte(mine.Group.Name()), list)}, nil
+	return l.askOwners(x, []byte(mine.Group.Name()), list)
 }
 
 // askOwners fills in what only a partition's own loop may read. It returns true if x will be rerun once the other loops

@@ -33,6 +33,22 @@ func TestStalledCallEndsWithItsClient(t *testing.T) {
 	}
 }
 
+func TestStartThatWaitsForAnotherLeavesItsTurn(t *testing.T) {
+	f := newFixture(t, 1)
+	b := f.loops[0].broker
+	b.starting.Store("g", make(chan struct{}))
+	lane, began := b.NewLane(), atomic.Int32{}
+	for range b.parallel + 1 {
+		c, cancel := f.loops[0].NewCall(Request{Access: Coordinated})
+		defer cancel()
+		go c.InTurn(lane, func() {
+			began.Add(1)
+			_ = c.StartGroup(Reset{Group: "g"})
+		})
+	}
+	testkit.Eventually(t, "every call to get a turn", func() bool { return int(began.Load()) > b.parallel })
+}
+
 func TestWalkEndsWithItsClient(t *testing.T) {
 	f := newFixture(t, 1)
 	c, cancel := f.loops[0].NewCall(Request{Access: Local})

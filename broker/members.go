@@ -186,6 +186,11 @@ func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
 
+// Find returns a member's assignment without renewing its session. It is known only on the Catalogue's loop.
+func (ms *Members) Find(r *Request, group, member []byte) Assignment {
+	return ms.find(r, string(group), string(member))
+}
+
 // LastSentGeneration is the generation in the last response to a member's join or poll, which a poll without a
 // generation acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
 func (ms *Members) LastSentGeneration(r *Request, group, member []byte) uint64 {

@@ -21,9 +21,13 @@ func (c *Call) StartGroup(to Reset) error {
 		if !busy {
 			break
 		}
-		select {
-		case <-other.(chan struct{}):
-		case <-c.Cancelled():
+		c.YieldTurn(func() { // the other call needs one to finish
+			select {
+			case <-other.(chan struct{}):
+			case <-c.Cancelled():
+			}
+		})
+		if c.ctx.Err() != nil {
 			return errCancelled
 		}
 	}
