@@ -45,7 +45,9 @@ func (c *Client) Atomic(ctx context.Context, ops []Op, options ...ProduceOption)
 	if len(ops) > 0 && c.routes.Load() != nil {
 		q.name = ops[0].name()
 	}
-	err = c.DoJSON(ctx, q, &o)
+	if err = c.DoJSON(ctx, q, &o); err == nil {
+		c.noteAcks(ops)
+	}
 	return o, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -38,6 +39,9 @@ type Options struct {
 	NoRedirects bool
 	// OnRetry is told why a request is about to be retried. It may be called concurrently.
 	OnRetry func(error)
+	// OnWarning is told what a consumer or worker goes on from, such as a refused commit or a job that will run again.
+	// The default logs it with package slog. It may be called concurrently.
+	OnWarning func(error)
 }
 
 // Client talks to a server, a cluster, or clusters that share routes. It is safe for concurrent use, and does nothing
@@ -53,6 +57,8 @@ type Client struct {
 	learning backgroundTask
 	closed   atomic.Bool // a hint: Close has come after the last call that asked for routes
 
+	jobs sync.Map // the *jobState of each running job, by its jobID
+
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]
 	checked atomic.Pointer[time.Time] // when preferLeader last ran
@@ -61,12 +67,16 @@ type Client struct {
 	rockets sync.Map                  // the names of topics that refuse idempotency keys
 }
 
-// New returns a client for servers, a comma-separated list of URLs or host:port pairs. It does not connect yet.
+// New returns a client for servers, a comma-separated list of URLs or host:port pairs. A URL may have a path,
+// below which a proxy serves the API. New does not connect yet.
 func New(servers string, o Options) (*Client, error) {
 	if strings.ContainsFunc(o.Token, unicode.IsControl) {
 		return nil, errors.New("the token contains a control character, such as a line break")
 	}
 	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
+	if o.OnWarning == nil {
+		o.OnWarning = func(err error) { slog.Warn("ayder: " + err.Error()) }
+	}
 	urls, err := ParseServers(servers)
 	if err != nil {
 		return nil, err
@@ -105,7 +115,8 @@ func ParseServers(list string) (urls []*url.URL, _ error) {
 		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, fmt.Errorf("%q is not a URL like http://host:port", s)
 		}
-		urls = append(urls, &url.URL{Scheme: u.Scheme, Host: u.Host})
+		path, raw := strings.TrimRight(u.Path, "/"), strings.TrimRight(u.RawPath, "/")
+		urls = append(urls, &url.URL{Scheme: u.Scheme, Host: u.Host, Path: path, RawPath: raw})
 	}
 	return urls, nil
 }
@@ -146,8 +157,11 @@ type Request struct {
 	ReadOnly bool
 	// Wait is how long the server may be silent on purpose, as in a long poll.
 	Wait time.Duration
+	// Budget, if set, is shared with the other requests of the same task.
+	Budget *Budget
 
-	name     string // a topic or namespace of the call, for choosing its cluster
+	name     string    // a topic or namespace of the call, for choosing its cluster
+	pageSize *pageSize // that is told how fast the response arrives
 	produces bool
 	begun    *directConn // on which produceQuickly has sent the first attempt
 }
@@ -192,20 +206,17 @@ func (c *Client) DoJSON(ctx context.Context, q Request, result any) error {
 	return nil
 }
 
-// CreateTopic creates a topic, unless it exists with the same settings.
-func (c *Client) CreateTopic(ctx context.Context, name string, partitions int) error {
-	return c.post(ctx, Request{Path: "/broker/topics", name: name}, object{"name": name, "partitions": partitions}, nil)
-}
-
 type object = map[string]any
 
 // post makes an idempotent call with a JSON body.
-func (c *Client) post(ctx context.Context, q Request, body object, result any) (err error) {
+func (c *Client) post(ctx context.Context, q Request, body, result any) (err error) {
 	q.Method, q.Idempotent = http.MethodPost, true
 	if q.Body, err = json.Marshal(body); err != nil {
 		return err
 	}
 	return c.DoJSON(ctx, q, result)
 }
+
+func (c *Client) warn(format string, args ...any) { c.options.OnWarning(fmt.Errorf(format, args...)) }
 
 func positiveOr[T int | time.Duration](v, fallback T) T { return cmp.Or(max(0, v), fallback) }

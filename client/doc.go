@@ -4,7 +4,8 @@
 // whatever is safe to retry.
 //
 //   - [Client.Produce] and [Client.ProduceBatch] store messages once and wait for them. A [Producer] batches a stream.
-//   - [Client.Consume] shares topics among the members of a group. [Client.Read] follows one partition.
+//   - [Client.Consume] and [Client.Batches] share topics among the members of a group. A [Consumer] can also commit by
+//     itself. [Client.Read] follows one partition.
 //   - [Client.Work] runs the jobs of a queue.
 //   - [Client.KV] has keys with compare-and-set and watches.
 //   - [Client.Do] and [Client.Stream] reach every other route.

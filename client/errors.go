@@ -31,6 +31,7 @@ const (
 	ErrUnknownKey   Code = "unknown_key"
 	ErrCASMismatch  Code = "cas_mismatch"
 	ErrStaleReceipt Code = "stale_receipt"
+	ErrFenced       Code = "fenced"
 )
 
 // Error returns the code.

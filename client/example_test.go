@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"os"
+	"time"
 
 	"ayder/client"
 )
@@ -24,6 +26,35 @@ func ExampleProducer() {
 	}
 	if err := p.Flush(ctx); err != nil {
 		log.Fatal(err)
+	}
+}
+
+// If the write fails, the next run gets the whole batch again.
+func ExampleClient_Batches() {
+	group := client.Group{Name: "archive", Topics: []string{"clicks"}}
+	for batch, err := range c.Batches(ctx, group, 500, time.Second) {
+		if err == nil {
+			err = json.NewEncoder(os.Stdout).Encode(batch)
+		}
+		if err != nil {
+			log.Print(err)
+			return
+		}
+	}
+}
+
+// Each run handles the next message, if there is one.
+func ExampleConsumer_Commit() {
+	consumer := c.NewConsumer(client.Group{Name: "one-by-one", Topics: []string{"orders"}, UntilEnd: true})
+	for r, err := range consumer.Records(ctx) {
+		if err == nil {
+			fmt.Println(r)
+			err = consumer.Commit(ctx)
+		}
+		if err != nil {
+			log.Print(err)
+		}
+		break
 	}
 }
 

@@ -4,164 +4,270 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 )
 
-// Group describes a member of a consumer group.
-type Group struct {
-	Name   string
-	Topics []string
-	// Member must be unique in the group. The default is random. With a fixed one, a program that restarts after a
-	// crash gets its partitions back at once.
-	Member string
-	// Session is how long a member that has died keeps its partitions. The default is 10 seconds.
-	Session time.Duration
-}
-
-// Consume joins a group and yields the messages of its share of the partitions, each at least once and in order.
-//
-// A message counts as handled when the loop asks for the next. Handled messages are committed after each page, and
-// when the loop ends. So if the body breaks, returns or panics, its message is delivered again; to stop after a
-// message, cancel ctx. The body may take any time, because the session is renewed in the background.
-// If the commit after the end of ctx fails, the loop gets that error.
-func (c *Client) Consume(ctx context.Context, g Group) iter.Seq2[Record, error] {
-	return iterate(ctx, func(yield func(Record) bool) error {
-		m := member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
-		m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
-		if len(g.Topics) > 0 {
-			m.header = http.Header{topicHeader: {url.PathEscape(g.Topics[0])}}
-		}
-		defer m.leave(ctx)
-		for !m.stopped {
-			err := m.join(ctx)
-			for err == nil && !m.stopped {
-				err = m.page(ctx, yield)
-			}
-			if !lostPartitions(err) {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
+// member is one loop of a [Consumer]. All but its heartbeats runs on the caller's goroutine.
 type member struct {
 	Group
-	client     *Client
-	path       string
-	header     http.Header // It keeps the group in its topics' cluster, whatever its name.
-	generation uint64      // Sending it releases the partitions that it has revoked.
-	stopped    bool        // by the caller's loop
+	client   *Client
+	path     string
+	header   http.Header // It keeps the group in its topics' cluster, whatever its name.
+	budget   Budget
+	pageSize *pageSize
+	pulse    pulse
+
+	joined     bool   // and has not left
+	generation uint64 // A poll with it hands over the partitions that it has revoked.
+	progress   map[topicPartition]*progress
+	lost       error // why it has to join again, if the caller's commit has shown that
+	forgotten  bool  // messages were yielded that the caller's next commit can no longer cover
+
+	batching
+	open     []Record    // the batch that is filling
+	inOpen   []*progress // of its partitions
+	openedAt time.Time
+	stopped  bool // by the caller's loop, or at the end
+
+	ends       map[topicPartition]uint64 // for UntilEnd
+	othersLeft bool                      // its own partitions were at their ends, but not all
+}
+
+// batching is how messages get to the caller.
+type batching struct {
+	size  int
+	wait  time.Duration
+	yield func([]Record) bool
+	whole bool // the caller gets the list, and each is committed by itself
 }
 
 type topicPartition struct {
-	topic     string
-	partition int
+	Topic     string
+	Partition int
+}
+
+// polled is the response to a poll.
+type polled struct {
+	Messages   []envelope
+	Partitions []struct {
+		topicPartition
+		Next      uint64 `json:"next_offset"`
+		Committed uint64 `json:"committed_offset"` // only a lower bound, because --commit-is last takes 1 off
+	}
+	Truncated  bool
+	Generation uint64
+	Revoked    []topicPartition
+}
+
+func newMember(c *Client, g Group) *member {
+	m := &member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
+	m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
+	m.pageSize, m.progress = newPageSize(m.Session), map[topicPartition]*progress{}
+	if len(g.Topics) > 0 {
+		m.header = http.Header{topicHeader: {url.PathEscape(g.Topics[0])}}
+	}
+	return m
+}
+
+// run is the whole membership, from the first join to the leave.
+func (m *member) run(ctx context.Context, b batching) (err error) {
+	m.batching = b
+	if err := m.join(ctx); err != nil {
+		return err
+	}
+	defer m.leave(ctx)
+	defer m.keepAlive(ctx)()
+	defer func() { err = m.finish(ctx, err) }() // also if the body panics
+	for err == nil && !m.stopped {
+		if err = m.page(ctx); lostPartitions(err) {
+			m.client.warn("group %s: joining again, and what was not committed will be repeated: %w", m.Name, err)
+			m.forget(slices.Collect(maps.Keys(m.progress)))
+			m.open, m.inOpen, m.lost = nil, nil, nil
+			err = m.join(ctx)
+		}
+	}
+	return err
 }
 
 // lostPartitions reports whether some have gone to another member, or with their topic.
 func lostPartitions(err error) bool {
-	return errors.Is(err, Code("fenced")) || errors.Is(err, Code("unknown_member")) ||
-		errors.Is(err, ErrUnknownTopic) || errors.Is(err, Code("unknown_partition"))
+	codes := []Code{ErrFenced, "unknown_member", "unknown_group", ErrUnknownTopic, "unknown_partition"}
+	return err != nil && slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
 }
 
-func (m *member) post(ctx context.Context, call string, body object, result any) error {
-	return m.client.post(ctx, Request{Path: m.path + call, Header: m.header}, body, result)
+func (m *member) request(call string) Request {
+	return Request{Path: m.path + call, Header: m.header, Budget: &m.budget}
 }
 
 func (m *member) join(ctx context.Context) error {
-	var joined struct{ Generation uint64 }
 	body := object{"member": m.Member, "topics": m.Topics, "session_ms": m.Session.Milliseconds()}
-	err := m.post(ctx, "/join", body, &joined)
-	m.generation = joined.Generation
-	return err
+	switch {
+	case m.joined: // A topic that has appeared since the first join has only new messages.
+	case m.Start.atEnd:
+		body["start"] = "latest"
+	case !m.Start.time.IsZero():
+		body["start"] = object{"ts_ms": max(0, m.Start.time.UnixMilli())}
+	}
+	var joined struct{ Generation uint64 }
+	sentAt := time.Now()
+	switch err := m.client.post(ctx, m.request("/join"), body, &joined); {
+	case errors.Is(err, Code("unknown_member")): // It was removed again before the server could answer.
+		return m.join(ctx)
+	case errors.Is(err, Code("unknown_field")):
+		return fmt.Errorf("the option Start needs a server of version 0.4.0 or newer: %w", err)
+	case err != nil:
+		return err
+	}
+	m.joined, m.generation = true, joined.Generation
+	m.pulse.confirm(sentAt)
+	return nil
 }
 
 // leave hands the partitions over at once. If it fails, the end of the session does the same.
 func (m *member) leave(ctx context.Context) {
-	if m.generation != 0 {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-		defer cancel()
-		_ = m.post(ctx, "/leave", object{"member": m.Member}, nil)
-	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	m.joined = false
+	_ = m.client.post(ctx, m.request("/leave"), object{"member": m.Member}, nil)
 }
 
-// page polls once, yields the messages and commits those that were handled.
-func (m *member) page(ctx context.Context, yield func(Record) bool) (err error) {
-	q := pollRequest(m.path + "/poll")
-	q.Header = m.header
-	q.Query.Set("member", m.Member)
-	q.Query.Set("generation", strconv.FormatUint(m.generation, 10))
-	var page struct {
-		Messages   []envelope
-		Generation uint64
-	}
-	if err := m.client.DoJSON(ctx, q, &page); err != nil {
+// page polls once, yields the batches that are due, and commits what was handled.
+func (m *member) page(ctx context.Context) error {
+	ends, err := m.findEnds(ctx)
+	if err != nil {
 		return err
 	}
-	m.generation = page.Generation
-	assigned, end := context.WithCancel(ctx)
-	defer end()
-	beating, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	go m.heartbeat(beating, page.Generation, end)
-
-	next := map[topicPartition]uint64{}
-	defer func() { err = m.commit(ctx, next) }()
-	for i := 0; i < len(page.Messages) && assigned.Err() == nil; i++ {
-		e := &page.Messages[i]
-		if m.stopped = !yield(e.record(e.Topic)); m.stopped {
-			break
-		}
-		next[topicPartition{e.Topic, e.Partition}] = e.Offset + 1
+	p, err := m.poll(ctx)
+	if err != nil || p == nil {
+		return err
 	}
-	return nil
-}
-
-// heartbeat keeps the session while a page is handled. It ends the page early if the group has changed, so that a new
-// member need not wait for all of it, or if the session may be about to end, so that no partition has two readers.
-func (m *member) heartbeat(ctx context.Context, generation uint64, endPage func()) {
-	for every := m.Session / renewals; sleep(ctx, every); {
-		var now struct{ Generation uint64 }
-		late := time.AfterFunc(every, endPage)
-		err := m.post(ctx, "/heartbeat", object{"member": m.Member, "generation": generation}, &now)
-		late.Stop()
-		if err != nil || now.Generation != generation {
-			endPage()
+	m.ends = ends                     // They are whole only if it was a member then, which the poll has shown.
+	if p.Generation != m.generation { // A partition may now be another of the same name.
+		m.generation = p.Generation
+		maps.DeleteFunc(m.progress, func(_ topicPartition, at *progress) bool { return at.read <= at.committed })
+	}
+	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
+		return m.handOver(ctx, p.Revoked)
+	}
+	taken := 0
+	for taken < len(p.Messages) && (taken == 0 || !m.pulse.heardAfter(m.generation)) {
+		m.take(&p.Messages[taken])
+		taken++
+		if len(m.open) == m.size {
+			if err := m.deliver(ctx); err != nil || m.stopped {
+				return err
+			}
 		}
 	}
+	atEnd := false
+	if taken == len(p.Messages) {
+		m.passGaps(p)
+		atEnd = m.UntilEnd && m.atOwnEnds(p)
+	}
+	if atEnd || time.Since(m.openedAt) >= m.wait {
+		if err := m.deliver(ctx); err != nil || m.stopped {
+			return err
+		}
+	}
+	if err := m.commitHandled(ctx); err != nil || !atEnd {
+		return err
+	}
+	return m.stopWithOthers(ctx, p)
 }
 
-func (m *member) commit(ctx context.Context, next map[topicPartition]uint64) error {
-	if len(next) == 0 {
+// poll reads on after all that the member has. An old server cannot do that, so then it yields the open batch instead,
+// and returns no page.
+func (m *member) poll(ctx context.Context) (*polled, error) {
+	q := pollRequest(m.path + "/poll")
+	q.Header, q.Budget = m.header, &m.budget
+	switch {
+	case m.othersLeft:
+		q.Wait = othersEvery
+	case m.UntilEnd:
+		q.Wait = 0
+	}
+	if len(m.open) > 0 {
+		q.Wait = min(q.Wait, max(0, m.wait-time.Since(m.openedAt)))
+	}
+	q.Query.Set("wait_ms", millis(q.Wait))
+	q.Query.Set("member", m.Member)
+	q.Query.Set("generation", strconv.FormatUint(m.generation, 10))
+	m.pageSize.limit(&q)
+	if ahead := m.uncommitted(func(at *progress) uint64 { return at.read }); len(ahead) > 0 {
+		q.Method, q.ReadOnly = http.MethodPost, true
+		q.Body, _ = json.Marshal(object{"offsets": ahead}) // These types cannot fail.
+	}
+	m.pulse.hear(0)
+	p := new(polled)
+	switch err := m.client.DoJSON(ctx, q, p); {
+	case !errors.Is(err, Code("method_not_allowed")):
+		return p, err
+	case len(m.open) == 0 || m.wait == 0:
+		return nil, fmt.Errorf("reading on without a commit needs a server of version 0.4.0 or newer: %w", err)
+	}
+	m.client.warn("group %s: batches do not wait to fill, because that needs a server of version 0.4.0", m.Name)
+	m.wait = 0
+	return nil, m.deliver(ctx)
+}
+
+// take adds a message to the open batch.
+func (m *member) take(e *envelope) {
+	if len(m.open) == 0 && m.wait > 0 {
+		m.openedAt = time.Now()
+	}
+	at := m.progressIn(topicPartition{e.Topic, e.Partition})
+	if at.read == at.yielded {
+		m.inOpen = append(m.inOpen, at)
+	}
+	at.read, m.open = e.Offset+1, append(m.open, e.record(e.Topic))
+}
+
+// deliver yields the open batch, if there is one.
+func (m *member) deliver(ctx context.Context) error {
+	batch, partitions := m.open, m.inOpen
+	if len(batch) == 0 {
 		return nil
 	}
-	ctx, cancel := outlast(ctx, cleanupTimeout)
-	defer cancel()
-	var offsets []object
-	for p, offset := range next {
-		offsets = append(offsets, object{"topic": p.topic, "partition": p.partition, "offset": offset})
+	if err := m.confirmSession(ctx); err != nil {
+		return err
 	}
-	body := object{"member": m.Member, "generation": m.generation, "offsets": offsets}
-	err := m.post(ctx, "/commit", body, nil)
-	if err != nil && ctx.Err() != nil { // This must not pass for the quiet end that the caller has asked for.
-		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
+	m.open, m.inOpen = batch[:0], partitions[:0]
+	if m.whole {
+		m.open = nil
 	}
-	return err
+	for _, at := range partitions {
+		at.yielded = at.read
+	}
+	if m.stopped = !m.yield(batch); m.stopped {
+		return nil
+	}
+	for _, at := range partitions {
+		at.handled = at.yielded
+	}
+	if m.lost != nil || !m.whole {
+		return m.lost
+	}
+	return m.commitHandled(ctx)
 }
 
-// outlast returns a context that ends d after ctx, or d from now if ctx has ended already.
-func outlast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(d, cancel) })
-	return later, func() {
-		stop()
-		cancel()
+// handOver finishes with the partitions that the next poll gives up.
+func (m *member) handOver(ctx context.Context, revoked []topicPartition) error {
+	if err := m.deliver(ctx); err != nil || m.stopped {
+		return err
 	}
+	if err := m.commitHandled(ctx); err != nil {
+		return err
+	}
+	if m.forget(revoked) {
+		m.client.warn("group %s: partitions go to another member, which will repeat what was not committed", m.Name)
+	}
+	return nil
 }

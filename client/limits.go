@@ -11,6 +11,7 @@ const (
 	pauseMin       = 50 * time.Millisecond
 	pauseMax       = 2 * time.Second
 	quickWait      = 10 * time.Millisecond // for which a produce may not notice the end of its context
+	warnEvery      = time.Minute           // at most, a task says that one of its requests is not getting through
 	keyLifetime    = 30 * time.Minute      // half of the server's default --idempotency-window
 
 	suspectAfter = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
@@ -33,7 +34,14 @@ const (
 	batchBytesDefault = 512 << 10
 	batchMessagesMax  = 100_000 // the server's limit for a batch that is routed by key
 	pageMessages      = 1000
-	pollWait          = 3 * time.Second // a failover can go unnoticed for this long
+	pageBytesFirst    = 32 << 10 // before the speed of the line is known
+	pageBytesMin      = 8 << 10
+	pageBytesMax      = 1 << 20
+	pageGrowth        = 4                      // from one page to the next, at most
+	pageShare         = 4                      // a page is to arrive within this fraction of a session or lease,
+	pageTimeMax       = time.Second            // and within this time
+	othersEvery       = 250 * time.Millisecond // a member that is at its end asks whether the others are
+	pollWait          = 3 * time.Second        // a failover can go unnoticed for this long
 	sessionDefault    = 10 * time.Second
 	leaseDefault      = 30 * time.Second
 	renewals          = 3                      // per session or lease

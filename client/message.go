@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -32,6 +33,21 @@ type Record struct {
 	Topic string
 	Position
 	Message
+}
+
+// String shows where a record is and what it holds, with its key and value as quoted text.
+func (r Record) String() string {
+	s := fmt.Sprintf("%s/%d@%d", r.Topic, r.Partition, r.Offset)
+	if r.Key != nil {
+		s += fmt.Sprintf(" key=%q", r.Key)
+	}
+	if len(r.Headers) > 0 {
+		s += " headers=" + strings.TrimPrefix(fmt.Sprintf("%q", r.Headers), "map")
+	}
+	if r.Null {
+		return s + " value=null"
+	}
+	return s + fmt.Sprintf(" value=%q", r.Value)
 }
 
 // appendLine appends m as an envelope. It avoids encoding/json, which would be most of a Producer's work.

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"sync"
@@ -32,6 +34,7 @@ type Producer struct {
 	turn    int           // the lane for messages without a key
 	changed chan struct{} // closed and replaced whenever a batch leaves or is stored
 	err     error
+	doubt   bool // a batch that was under way at the first failure is stored, or may be
 }
 
 // lane has at most one batch under way, and a key always takes the same lane. Two in a row would not keep their order:
@@ -74,18 +77,28 @@ func (p *Producer) Send(ctx context.Context, m Message) error {
 	return p.err
 }
 
-// Flush waits until all messages sent so far are durable.
+// Flush waits until all messages sent so far are durable. If it gives up while a batch is under way, the error matches
+// [ErrUncertain].
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, before := range slices.Clone(p.lanes) {
 		for p.lanes[i].stored < before.accepted && p.err == nil {
 			if err := p.wait(ctx); err != nil {
-				return err
+				return p.withDoubt(err)
 			}
 		}
 	}
-	return p.err
+	return p.withDoubt(p.err)
+}
+
+// withDoubt adds ErrUncertain to an error if a batch may be stored, although the error is not that batch's.
+func (p *Producer) withDoubt(err error) error {
+	doubt := p.doubt || slices.ContainsFunc(p.lanes, func(l lane) bool { return l.sending })
+	if err != nil && doubt && !errors.Is(err, ErrUncertain) {
+		return fmt.Errorf("%w; %w", err, ErrUncertain)
+	}
+	return err
 }
 
 // enqueue reports whether m fitted into a lane's batch.
@@ -130,6 +143,8 @@ func (p *Producer) drain(l *lane) {
 		p.mu.Lock()
 		if p.err == nil {
 			l.stored, p.err = l.stored+uint64(b.count), err
+		} else if err == nil || errors.Is(err, ErrUncertain) {
+			p.doubt = true
 		}
 	}
 	l.sending = false

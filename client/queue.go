@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"net/url"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,6 +37,9 @@ type Job struct {
 	JSON json.RawMessage `json:",omitempty"`
 }
 
+// String is that of the record, with the attempt.
+func (j Job) String() string { return fmt.Sprintf("%v attempt=%d", j.Record, j.Attempt) }
+
 // WorkOptions are for [Client.WorkWith]. Most programs need none.
 type WorkOptions struct {
 	// Idle ends the work once there has been no job for this long. The default is never.
@@ -51,12 +56,13 @@ type WorkOptions struct {
 	// OnError is told of each call that has failed for good: "take", for which job is nil, "extend", "ack", "nack",
 	// "reject" or "release". Such a failure then ends neither the work nor the job's context, but after "extend" the
 	// lease is no longer renewed. The next take follows at once, unless OnError waits or ends the work's context. It
-	// is called concurrently.
+	// is called concurrently. With it, [Options.OnWarning] hears nothing about single jobs.
 	OnError func(call string, job *Job, err error)
 }
 
 // Work calls run for each job, which may happen more than once. It renews the lease while a job runs. If run returns
-// nil the job is done; after an error the group's settings decide when it is tried again.
+// nil the job is done; after an error the group's settings decide when it is tried again. [Options.OnWarning] hears of
+// each job that fails or may run twice. All requests of the worker share one [Budget].
 //
 // A job's context ends with ctx, or with the cause [ErrStaleReceipt] if the job is cancelled or goes to another worker.
 // Once ctx has ended, a job that fails goes back without using an attempt, and Work returns nil after the last one.
@@ -71,7 +77,10 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 		o.DoJSON = c.DoJSON
 	}
 	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
-	w := &worker{Queue: q, WorkOptions: o, path: path, run: run, lastTake: make(chan struct{})}
+	w := &worker{
+		Queue: q, WorkOptions: o, client: c, path: path, run: run, pageSize: newPageSize(q.Lease),
+		lastTake: make(chan struct{}),
+	}
 	w.working, w.stop = context.WithCancelCause(ctx)
 	defer w.stop(nil)
 	if o.StopTimeout > 0 {
@@ -91,8 +100,11 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 type worker struct {
 	Queue
 	WorkOptions
-	path string
-	run  func(context.Context, Job) error
+	client   *Client
+	path     string
+	run      func(context.Context, Job) error
+	budget   Budget
+	pageSize *pageSize
 
 	working   context.Context
 	stop      context.CancelCauseFunc // ends working
@@ -141,8 +153,18 @@ func (w *worker) failed(call string, job *Job, err error) {
 		w.OnError(call, job, err)
 	case job == nil:
 		w.stop(fmt.Errorf("take jobs: %w", err))
-	case !errors.Is(err, ErrStaleReceipt):
+	case errors.Is(err, ErrStaleReceipt) || w.working.Err() != nil:
+		w.warn(job, call+" was not confirmed, so it may run again", err)
+	default:
 		w.stop(fmt.Errorf("report the outcome of a job: %w", err))
+	}
+}
+
+// warn leaves out the job's contents, which may not belong in a log.
+func (w *worker) warn(job *Job, what string, err error) {
+	if w.OnError == nil {
+		w.client.warn("job %s/%d@%d of group %s, attempt %d: %s: %w",
+			job.Topic, job.Partition, job.Offset, job.Group, job.Attempt, what, err)
 	}
 }
 
@@ -152,7 +174,8 @@ func (w *worker) take(limit int, wait time.Duration) ([]Job, error) {
 	ctx, cancel := outlast(w.working, takeGrace)
 	defer cancel()
 	q := pollRequest(w.path + "take")
-	q.Method, q.Idempotent, q.Wait = http.MethodPost, true, wait
+	q.Method, q.Idempotent, q.Wait, q.Budget = http.MethodPost, true, wait, &w.budget
+	w.pageSize.limit(&q)
 	q.Query.Set("wait_ms", millis(wait))
 	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))
 	q.Query.Set("lease_ms", millis(w.Lease))
@@ -187,19 +210,47 @@ func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
 	return Job{e.record(w.Topic), e.Attempt, w.Group, e.Receipt, text}
 }
 
+// jobID names a delivery, as the fields of [AckOp] do.
+type jobID struct{ Topic, Group, Receipt string }
+
+// jobState tells when a stale receipt is no news.
+type jobState struct {
+	ran   atomic.Bool // so its verdict may have ended the lease
+	acked atomic.Bool // in an atomic request
+}
+
+// noteAcks tells the running jobs that a successful atomic request has acknowledged.
+func (c *Client) noteAcks(ops []Op) {
+	for _, op := range ops {
+		var parsed struct{ Ack jobID }
+		if bytes.HasPrefix(op, []byte(`{"ack":`)) && json.Unmarshal(op, &parsed) == nil {
+			if state, ok := c.jobs.Load(parsed.Ack); ok {
+				state.(*jobState).acked.Store(true)
+			}
+		}
+	}
+}
+
 // handle runs a job and reports how it went.
 func (w *worker) handle(job *Job) {
 	running, lose := context.WithCancelCause(w.working)
 	defer lose(nil)
 	leased, done := context.WithCancel(context.WithoutCancel(w.working))
 	var renewing sync.WaitGroup
-	renewing.Go(func() { w.renew(leased, job, lose) })
+	state, id := new(jobState), jobID{job.Topic, job.Group, job.Receipt}
+	w.client.jobs.Store(id, state)
+	defer w.client.jobs.Delete(id)
+	renewing.Go(func() { w.renew(leased, job, state, lose) })
+	defer renewing.Wait()
+	defer done() // only after the verdict, which a rate limit can hold up for longer than the lease
 	err := w.working.Err()
 	if err == nil {
 		err = w.run(running, *job)
 	}
-	done()
-	renewing.Wait()
+	state.ran.Store(true)
+	if err == nil && state.acked.Load() {
+		return
+	}
 
 	ctx := w.reporting
 	if ctx == nil {
@@ -208,8 +259,11 @@ func (w *worker) handle(job *Job) {
 		defer cancel()
 	}
 	verdict, query := w.verdict(err)
-	if verdict == "release" {
+	switch verdict {
+	case "release":
 		<-w.lastTake
+	case "nack", "reject":
+		w.warn(job, verdict, err)
 	}
 	if err := w.send(ctx, verdict, job, query); err != nil {
 		w.failed(verdict, job, err)
@@ -232,10 +286,12 @@ func (w *worker) verdict(err error) (call string, query url.Values) {
 }
 
 // renew extends a lease until ctx ends. It outlasts an outage, because a late verdict may still count.
-func (w *worker) renew(ctx context.Context, job *Job, lose context.CancelCauseFunc) {
+func (w *worker) renew(ctx context.Context, job *Job, state *jobState, lose context.CancelCauseFunc) {
 	for sleep(ctx, w.Lease/renewals) {
 		switch err := w.send(ctx, "extend", job, url.Values{"lease_ms": {millis(w.Lease)}}); {
-		case err == nil || ctx.Err() != nil:
+		case state.acked.Load():
+			return
+		case err == nil || state.ran.Load():
 		case w.OnError != nil:
 			w.OnError("extend", job, err)
 			return
@@ -249,5 +305,6 @@ func (w *worker) renew(ctx context.Context, job *Job, lose context.CancelCauseFu
 // send makes a call about one job.
 func (w *worker) send(ctx context.Context, call string, job *Job, query url.Values) error {
 	query.Set("receipt", job.Receipt)
-	return w.DoJSON(ctx, Request{Method: http.MethodPost, Path: w.path + call, Query: query, Idempotent: true}, nil)
+	q := Request{Method: http.MethodPost, Path: w.path + call, Query: query, Idempotent: true, Budget: &w.budget}
+	return w.DoJSON(ctx, q, nil)
 }

@@ -16,6 +16,7 @@ import (
 func (c *Client) Read(ctx context.Context, topic string, from Position) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
 		q := pollRequest(fmt.Sprintf("/broker/consume/%s/ayder-client/%d", url.PathEscape(topic), from.Partition))
+		q.Budget = new(Budget)
 		q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
 		for next := from.Offset; ; {
 			q.Query.Set("offset", strconv.FormatUint(next, 10))

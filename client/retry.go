@@ -22,6 +22,7 @@ func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response
 		r.Client = s.client
 		err := r.attempt(ctx, s, read)
 		if err == nil {
+			q.Budget.renew()
 			if q.writes() {
 				r.preferLeader(s)
 			}
@@ -42,6 +43,7 @@ type retrier struct {
 	last        error
 	pause       time.Duration
 	failedAt    time.Time // RetryFor counts from here, so that one silent server does not use up the others' time
+	troubledAt  time.Time // the first failure, which may be a rate limit that does not count
 	uncertainAt time.Time // when a write first may have taken effect
 	timeouts    int
 	unreachable int
@@ -69,6 +71,9 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 	}
 	defer resp.Body.Close()
 	r.lag.Store(int64(max(0, time.Since(start)-q.Wait)))
+	if q.pageSize != nil {
+		return q.pageSize.measure(resp, read)
+	}
 	return read(resp)
 }
 
@@ -86,7 +91,12 @@ func (r *retrier) lastTimeout() time.Duration {
 	return min(r.options.RetryFor, time.Hour) + lastTimeout
 }
 
-func (r *retrier) timeLeft() time.Duration { return r.options.RetryFor - time.Since(r.failedAt) }
+func (r *retrier) timeLeft() time.Duration {
+	if r.failedAt.IsZero() {
+		return r.options.RetryFor
+	}
+	return r.options.RetryFor - min(time.Since(r.failedAt), r.request.Budget.sinceRenewal())
+}
 
 // backOff notes that an attempt at s has failed. If there is to be another, it waits for its time and returns true.
 func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
@@ -100,9 +110,18 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		return false
 	}
 	if r.last == nil {
-		r.failedAt = time.Now()
+		r.troubledAt = time.Now()
 	}
 	r.last = err
+	// A proxy's 429 has no code. Like the server's own, it shows that the task only has to slow down.
+	refusal, _ := errors.AsType[*Error](err)
+	limited := refusal != nil && refusal.Status == http.StatusTooManyRequests
+	slowed := limited && q.Budget != nil && r.options.RetryFor > 0
+	if slowed {
+		r.failedAt = time.Time{}
+	} else if r.failedAt.IsZero() {
+		r.failedAt = time.Now()
+	}
 	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
 		r.failOver(s)
 		if r.cluster != nil {
@@ -119,8 +138,11 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		return r.unreachable < len(r.servers)
 	}
 	wait := r.nextPause()
-	if r.timeLeft() <= wait {
+	if !slowed && r.timeLeft() <= wait {
 		return false
+	}
+	if time.Since(r.troubledAt)+wait > r.options.RetryFor && q.Budget.mayWarn() {
+		r.warn("still waiting for %s: %w", q.Path, err)
 	}
 	if r.options.OnRetry != nil {
 		r.options.OnRetry(err)

@@ -88,4 +88,10 @@ func TestClientIsNotMisledByCompat(t *testing.T) {
 			t.Errorf("%s: status %d: %s", command, code, out)
 		}
 	}
+	// Unlike a library, the user knows the server's convention.
+	u.pipe("a\nb\n", "produce two --partition 0")
+	u.pipe(`{"commit":{"topic":"two","group":"g","partition":0,"offset":0}}`, "atomic")
+	if out := u.pipe("", "consume two --group g"); out != "b\n" {
+		t.Errorf("after an atomic commit of the last offset: %q", out)
+	}
 }

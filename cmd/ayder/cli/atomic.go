@@ -32,6 +32,8 @@ func writeAtomic(f *pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		q := call{method: http.MethodPost, path: "/broker/atomic", repeat: true, body: body}
+		// The user's offsets follow --commit-is, as they do in 'group commit'.
+		q.header = map[string]string{"Ayder-Compat": "on"}
 		var named struct {
 			Key string `json:"idempotency_key"`
 		}

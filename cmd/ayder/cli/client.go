@@ -31,6 +31,8 @@ type call struct {
 	repeat bool          // a second time would change nothing
 	asks   bool          // a POST that changes nothing the first time either
 	wait   time.Duration // how long the server may be silent on purpose
+
+	base ayder.Request // that the library's worker has made; it has fields that only the library knows
 }
 
 func (q *call) writes() bool { return q.method != http.MethodGet && !q.asks }
@@ -54,6 +56,7 @@ type client struct {
 	cluster  string        // that every call is for; empty: the server decides
 	minBatch uint64        // that reads must see; 0: none
 	retry    time.Duration // how long to go on trying
+	budget   *ayder.Budget // if set, all calls share that time
 	failFast atomic.Bool
 
 	once sync.Once
@@ -64,11 +67,15 @@ type client struct {
 // newClient returns a client for comma-separated server URLs; caFile may be empty.
 func newClient(servers, token, caFile string, retry time.Duration, notice func(string, ...any)) (*client, error) {
 	var noticing sync.Mutex
-	c := &client{retry: retry, options: ayder.Options{Token: token, OnRetry: func(err error) {
-		noticing.Lock()
-		defer noticing.Unlock()
-		notice("trying again: %v", withHint(err))
-	}}}
+	tell := func(format string) func(error) {
+		return func(err error) {
+			noticing.Lock()
+			defer noticing.Unlock()
+			notice(format, withHint(err))
+		}
+	}
+	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: tell("%v")}
+	c := &client{retry: retry, options: options}
 	var err error
 	if c.servers, err = ayder.ParseServers(servers); err != nil {
 		return nil, usagef("--server %v", err)
@@ -141,10 +148,10 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 	for name, value := range q.header {
 		header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
-	return withHint(c.api.Stream(ctx, ayder.Request{
-		Method: q.method, Path: q.path, Query: q.query, Header: header, Body: q.body,
-		Idempotent: q.repeat, ReadOnly: q.asks, Wait: q.wait,
-	}, read))
+	r := q.base
+	r.Method, r.Path, r.Query, r.Header, r.Body = q.method, q.path, q.query, header, q.body
+	r.Idempotent, r.ReadOnly, r.Wait, r.Budget = q.repeat, q.asks, q.wait, c.budget
+	return withHint(c.api.Stream(ctx, r, read))
 }
 
 func withHint(err error) error {

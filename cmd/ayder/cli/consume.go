@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	ayder "ayder/client"
 	"ayder/internal/units"
 )
 
@@ -99,6 +100,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if *join {
 			return c.asMember()
 		}
+		s.client.budget = new(ayder.Budget) // or under a rate limit, the readers would starve one of them to its end
 		return c.all()
 	}
 }

@@ -70,6 +70,7 @@ func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 			return usagef("%v; for a line of shell, use -- sh -c '…'", err)
 		}
 		s.client.failFast.Store(false)
+		s.client.budget = new(ayder.Budget)
 		if !f.Changed("retry") {
 			s.client.retry = forEver
 		}
@@ -129,7 +130,8 @@ func (w *worker) request(ctx context.Context, q ayder.Request, answer any) error
 	if answer == nil {
 		answer = &struct{}{}
 	}
-	err := w.persist(ctx, call{method: q.Method, path: q.Path, query: q.Query, repeat: true, wait: q.Wait}, answer)
+	own := call{method: q.Method, path: q.Path, query: q.Query, repeat: true, wait: q.Wait, base: q}
+	err := w.persist(ctx, own, answer)
 	if strings.HasSuffix(q.Path, "/take") && refusal(err).Code == "unknown_topic" {
 		sleep(w.working, min(q.Wait, topicEvery))
 		return nil

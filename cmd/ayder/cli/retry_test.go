@@ -169,3 +169,16 @@ func TestConsumeGoesOnAfterAPageThatItsFilterLeftEmpty(t *testing.T) {
 		t.Errorf("exit status %d: %q", code, out)
 	}
 }
+
+func TestARateLimitOnlySlowsConsume(t *testing.T) {
+	var asked atomic.Int32
+	out, code := run(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Add(1) == 1 {
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+		fmt.Fprint(w, `{"messages":[{"value_b64":"YQ=="}]}`)
+	}), "consume", "t", "--partition", "0", "--limit", "1", "--retry", "1ms", "-q")
+	if code != 0 || out != "a\n" {
+		t.Errorf("exit status %d: %q", code, out)
+	}
+}

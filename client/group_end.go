@@ -1,0 +1,78 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+)
+
+// groupPartition is a row of a group's description. Unlike the committed offset, these mean the same on every server.
+type groupPartition struct {
+	topicPartition
+	Next uint64 `json:"next_offset"`
+	Lag  uint64
+}
+
+// describe returns the group's partitions in the member's topics.
+func (m *member) describe(ctx context.Context) ([]groupPartition, error) {
+	q := m.request("")
+	q.Query = url.Values{"whole_topics": {"1"}, "consistency": {"leader"}}
+	var group struct {
+		Partitions []groupPartition
+		Truncated  bool
+	}
+	if err := m.client.DoJSON(ctx, q, &group); err != nil {
+		return nil, err
+	}
+	if group.Truncated {
+		return nil, fmt.Errorf("group %s has too many partitions for UntilEnd", m.Name)
+	}
+	unread := func(p groupPartition) bool { return !slices.Contains(m.Topics, p.Topic) }
+	return slices.DeleteFunc(group.Partitions, unread), nil
+}
+
+// findEnds returns where the partitions end now, unless that is known already or not needed.
+func (m *member) findEnds(ctx context.Context) (map[topicPartition]uint64, error) {
+	if !m.UntilEnd || m.ends != nil {
+		return m.ends, nil
+	}
+	partitions, err := m.describe(ctx)
+	ends := map[topicPartition]uint64{}
+	for _, p := range partitions {
+		ends[p.topicPartition] = p.Next
+	}
+	return ends, err
+}
+
+// atOwnEnds reports whether a page reaches the end in each of the member's partitions.
+func (m *member) atOwnEnds(p *polled) bool {
+	for _, at := range p.Partitions {
+		if p.Truncated && at.Next < m.ends[at.topicPartition] {
+			return false
+		}
+	}
+	return true
+}
+
+// stopWithOthers ends the loop once the partitions that p does not cover are at their ends too. Their owner may have
+// died, and they would then come to this member. One that has yet to commit does not wait, or two might wait for ever.
+func (m *member) stopWithOthers(ctx context.Context, p *polled) error {
+	others := maps.Clone(m.ends)
+	for _, own := range p.Partitions {
+		delete(others, own.topicPartition)
+	}
+	m.othersLeft = false
+	if len(others) > 0 && len(m.uncommitted(func(at *progress) uint64 { return at.yielded })) == 0 {
+		partitions, err := m.describe(ctx)
+		if err != nil {
+			return err
+		}
+		m.othersLeft = slices.ContainsFunc(partitions, func(at groupPartition) bool {
+			return at.Lag > 0 && at.Next-at.Lag < others[at.topicPartition]
+		})
+	}
+	m.stopped = !m.othersLeft
+	return nil
+}

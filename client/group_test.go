@@ -1,0 +1,344 @@
+package client
+
+// Consumers and workers on slow lines, under rate limits and with old servers, in virtual time.
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// backlog is a server with one partition of messages of 1 KB, and a group of one member.
+type backlog struct {
+	count, bytesPerSecond int
+	first                 int  // the size of the first message, if it is larger
+	old                   bool // it is of version 0.3.0
+
+	mu        sync.Mutex
+	heardAt   time.Time
+	committed int
+	joins     int
+	slowest   time.Duration // of its pages
+}
+
+func (b *backlog) serve(r *http.Request) (*http.Response, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var body struct {
+		Offsets []struct{ Offset int }
+		Start   any
+	}
+	_ = json.NewDecoder(r.Body).Decode(&body)
+	call, from := path.Base(r.URL.Path), b.committed
+	if len(body.Offsets) > 0 {
+		from = body.Offsets[0].Offset
+	}
+	switch {
+	case b.old && body.Start != nil:
+		return respond(400, `{"error":"unknown_field"}`)
+	case b.old && call == "poll" && r.Method == http.MethodPost:
+		return respond(405, `{"error":"method_not_allowed"}`)
+	case call == "join":
+		b.joins++
+	case time.Since(b.heardAt) > sessionDefault:
+		return respond(409, `{"error":"unknown_member"}`)
+	case call == "commit":
+		b.committed = from
+	}
+	b.heardAt = time.Now()
+	if call != "poll" {
+		return respond(200, `{"generation":1}`)
+	}
+	limit, _ := strconv.Atoi(r.URL.Query().Get("max_bytes"))
+	var page strings.Builder
+	for offset := from; offset < b.count && page.Len() < cmp.Or(limit, 1<<20); offset++ {
+		size := 1000
+		if offset == 0 {
+			size = max(size, b.first)
+		}
+		fmt.Fprintf(&page, `,{"offset":%d,"value_b64":"%s"}`, offset, strings.Repeat("A", size))
+	}
+	took := time.Duration(page.Len()) * time.Second / time.Duration(cmp.Or(b.bytesPerSecond, 1<<40))
+	b.slowest = max(b.slowest, took)
+	if page.Len() == 0 {
+		took, _ = time.ParseDuration(r.URL.Query().Get("wait_ms") + "ms")
+	}
+	text := `{"generation":1,"messages":[` + strings.TrimPrefix(page.String(), ",") + `]}`
+	line := &trickle{strings.NewReader(text), took, len(text)}
+	return &http.Response{StatusCode: 200, Body: io.NopCloser(line)}, nil
+}
+
+// trickle spreads a text over some time.
+type trickle struct {
+	io.Reader
+	took  time.Duration
+	bytes int
+}
+
+func (t *trickle) Read(p []byte) (int, error) {
+	n, err := t.Reader.Read(p[:min(len(p), 4096)])
+	time.Sleep(t.took * time.Duration(n) / time.Duration(t.bytes))
+	return n, err
+}
+
+// warnings collects what OnWarning is told.
+type warnings struct {
+	mu   sync.Mutex
+	text string
+}
+
+func (w *warnings) options() Options {
+	return Options{OnWarning: func(err error) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.text += err.Error() + "\n"
+	}}
+}
+
+func (w *warnings) want(t *testing.T, parts ...string) {
+	t.Helper()
+	lines := slices.Collect(strings.Lines(w.text))
+	if !slices.EqualFunc(lines, parts, strings.Contains) {
+		t.Errorf("warnings %q, want %q", lines, parts)
+	}
+}
+
+func TestAConsumerAdvancesAtTheSpeedOfItsLine(t *testing.T) {
+	for name, b := range map[string]*backlog{
+		"a backlog":               {count: 1500, bytesPerSecond: 64_000},
+		"a message of a minute":   {count: 3, bytesPerSecond: 4000, first: 240_000},
+		"a line that is no limit": {count: 1500},
+	} {
+		var polls atomic.Int32
+		simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+			if path.Base(r.URL.Path) == "poll" {
+				polls.Add(1)
+			}
+			return b.serve(r)
+		}, func(t *testing.T, c *Client) {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			next := 0
+			for r, err := range c.Consume(ctx, Group{}) {
+				if err != nil || int(r.Offset) != next {
+					t.Fatalf("%s: offset %d, want %d: %v", name, r.Offset, next, err)
+				}
+				next++
+				if next == b.count {
+					cancel()
+				}
+			}
+			if b.committed != b.count || b.joins != 1 || (b.first == 0 && b.slowest > 2*pageTimeMax) {
+				t.Errorf("%s: %+v", name, b)
+			}
+			if b.bytesPerSecond == 0 && polls.Load() > 4 {
+				t.Errorf("%s: %d polls", name, polls.Load())
+			}
+		})
+	}
+}
+
+func TestABatchIsYieldedWhenItIsFullOrDue(t *testing.T) {
+	b := &backlog{count: 230}
+	simulate(t, "a", Options{}, b.serve, func(t *testing.T, c *Client) {
+		got, last := "", time.Now()
+		for batch, err := range c.Batches(t.Context(), Group{}, 100, 20*time.Second) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			got += fmt.Sprintf("%d+%d after %v, ", batch[0].Offset, len(batch), time.Since(last).Round(time.Second))
+			if len(batch) < 100 {
+				break
+			}
+			clear(batch) // It is the caller's.
+			time.Sleep(time.Minute)
+			last = time.Now()
+		}
+		if got != "0+100 after 0s, 100+100 after 0s, 200+30 after 20s, " || b.committed != 200 || b.joins != 1 {
+			t.Errorf("%s %+v", got, b)
+		}
+	})
+}
+
+func TestWhatAnOldServerLacksIsSaid(t *testing.T) {
+	var w warnings
+	b := &backlog{count: 100, old: true}
+	simulate(t, "a", w.options(), b.serve, func(t *testing.T, c *Client) {
+		for _, g := range []Group{{Start: AtEnd()}, {ManualCommit: true}} {
+			var last error
+			for _, last = range c.Consume(t.Context(), g) {
+			}
+			if !strings.Contains(fmt.Sprint(last), "version 0.4.0") {
+				t.Errorf("%+v: %v", g, last)
+			}
+		}
+		next := 0
+		for batch, err := range c.Batches(t.Context(), Group{}, 1000, time.Hour) {
+			if err != nil || int(batch[0].Offset) != next {
+				t.Fatal(batch, err)
+			}
+			next += len(batch)
+			if next == b.count {
+				break
+			}
+		}
+		w.want(t, "batches do not wait")
+	})
+}
+
+func TestARefusedCommitIsNeverSilent(t *testing.T) {
+	for messages, want := range map[string]string{`{}`: "joining again", `{},{"offset":1}`: "the last commit"} {
+		var w warnings
+		simulate(t, "a", w.options(), func(r *http.Request) (*http.Response, error) {
+			if path.Base(r.URL.Path) == "commit" {
+				return respond(409, `{"error":"fenced"}`)
+			}
+			return respond(200, `{"generation":1,"messages":[`+messages+`]}`)
+		}, func(t *testing.T, c *Client) {
+			n := 0
+			for _, err := range c.Consume(t.Context(), Group{}) {
+				n++
+				if err != nil || n == 2 {
+					break
+				}
+			}
+			w.want(t, want)
+		})
+	}
+}
+
+func TestAMemberThatIsCutOffYieldsNothingAfterItsSession(t *testing.T) {
+	var cut atomic.Bool
+	b := &backlog{count: 30}
+	simulate(t, "a", new(warnings).options(), func(r *http.Request) (*http.Response, error) {
+		if cut.Load() {
+			return nil, io.EOF
+		}
+		return b.serve(r)
+	}, func(t *testing.T, c *Client) {
+		var last error
+		for _, last = range c.Consume(t.Context(), Group{}) {
+			cut.Store(true)
+			if last == nil && time.Since(b.heardAt) > sessionDefault {
+				t.Fatal("its partition may have another reader")
+			}
+			time.Sleep(time.Second)
+		}
+		if !errors.Is(last, io.EOF) {
+			t.Error(last)
+		}
+	})
+}
+
+func TestARateLimitOnlySlowsAConsumer(t *testing.T) {
+	var w warnings
+	var limited atomic.Int32
+	b := &backlog{count: 2}
+	simulate(t, "a", w.options(), func(r *http.Request) (*http.Response, error) {
+		if path.Base(r.URL.Path) == "poll" && limited.Add(1) == 1 {
+			return respond(429, `{"error":"rate_limited"}`, "Retry-After", "3600")
+		}
+		return b.serve(r)
+	}, func(t *testing.T, c *Client) {
+		for _, err := range c.Consume(t.Context(), Group{}) {
+			if err != nil || b.joins != 1 {
+				t.Error(b.joins, err)
+			}
+			break
+		}
+		w.want(t, "rate_limited")
+	})
+}
+
+// The job's ack is held up for longer than both its lease and the time for retries.
+func TestAWorkerHasOneBudget(t *testing.T) {
+	for _, status := range []int{429, 503} {
+		var w warnings
+		var acks, extends atomic.Int32
+		simulate(t, "a", w.options(), oneJob(func(r *http.Request) (*http.Response, error) {
+			if path.Base(r.URL.Path) == "extend" {
+				extends.Add(1)
+			} else if acks.Add(1) <= 2 {
+				return respond(status, `{"error":"overloaded"}`, "Retry-After", "22")
+			}
+			return respond(200, "{}")
+		}), func(t *testing.T, c *Client) {
+			o := WorkOptions{Idle: time.Second}
+			err := c.WorkWith(t.Context(), Queue{Concurrency: 2}, o, func(context.Context, Job) error { return nil })
+			if err != nil || acks.Load() != 3 || extends.Load() != 4 {
+				t.Errorf("%d: %d acks, %d extends: %v", status, acks.Load(), extends.Load(), err)
+			}
+			w.want(t, "still waiting")
+		})
+	}
+}
+
+func TestAJobThatRunsAgainIsNeverSilent(t *testing.T) {
+	stale := func(r *http.Request) (*http.Response, error) {
+		if call := path.Base(r.URL.Path); call == "atomic" || call == "nack" {
+			return respond(200, "{}")
+		}
+		return respond(409, `{"error":"stale_receipt"}`)
+	}
+	for _, tt := range []struct {
+		run  func(*Client, Job) error
+		want []string
+	}{
+		{func(*Client, Job) error { return nil }, []string{"ack was not confirmed"}},
+		{func(*Client, Job) error { return errors.New("no luck") }, []string{"nack: no luck"}},
+		{func(c *Client, j Job) error {
+			_, err := c.Atomic(context.Background(), []Op{AckOp(j)})
+			time.Sleep(leaseDefault)
+			return err
+		}, nil},
+	} {
+		var w warnings
+		simulate(t, "a", w.options(), oneJob(stale), func(t *testing.T, c *Client) {
+			q, o := Queue{Topic: "t", Group: "g"}, WorkOptions{Idle: time.Second}
+			err := c.WorkWith(t.Context(), q, o, func(ctx context.Context, j Job) error {
+				return cmp.Or(tt.run(c, j), ctx.Err())
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			w.want(t, tt.want...)
+		})
+	}
+}
+
+func TestAFlushThatGivesUpIsUncertain(t *testing.T) {
+	slow := func(r *http.Request) (*http.Response, error) { return after(time.Second, r) }
+	simulate(t, "a", Options{}, slow, func(t *testing.T, c *Client) {
+		p := c.NewProducer(t.Context(), "t", ProducerOptions{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		err := cmp.Or(p.Send(ctx, Message{}), p.Flush(ctx))
+		if !errors.Is(err, ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+		if err := p.Flush(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRecordsAndJobsPrintAsText(t *testing.T) {
+	m := Message{Key: []byte("k"), Value: []byte("é\xff"), Headers: map[string]string{"h": "1"}}
+	r := Record{"t", Position{1, 7}, m}
+	got := fmt.Sprint(r, "; ", Job{Record: Record{Topic: "t", Message: Message{Null: true}}, Attempt: 2})
+	if want := `t/1@7 key="k" headers=["h":"1"] value="é\xff"; t/0@0 value=null attempt=2`; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
