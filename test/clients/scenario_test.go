@@ -27,6 +27,8 @@ import (
 //	join   start the member "second"
 //	pause  print "pause MS", the longest that producing a message has taken since the last time
 //	stop   stop producing, and print "stopped COUNT"
+//
+// The same programs have the parts that need no cluster: see [step].
 type scenario struct {
 	*testing.T
 	cluster  *cluster.Fixture
@@ -34,6 +36,11 @@ type scenario struct {
 }
 
 const scenarioKeys = 16
+
+// languages have the commands of their programs. Go's runs in the test's process.
+var languages = map[string][]string{
+	"go": nil, "python": {python, "scenario.py"}, "typescript": {"node", "scenario.mjs"},
+}
 
 func TestScenario(t *testing.T) {
 	begin(t)
@@ -83,9 +90,7 @@ func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *sc
 			trust = front.Client().Transport.(*http.Transport).TLSClientConfig
 		}
 	}
-	for name, argv := range map[string][]string{
-		"go": nil, "python": {python, "scenario.py"}, "typescript": {"node", "scenario.mjs"},
-	} {
+	for name, argv := range languages {
 		c.MustDo("POST", "/broker/topics", `{"name":"`+name+`"}`)
 		c.MustDo("PUT", "/broker/queues/"+name+"/workers", `{"backoff_ms":1,"max_attempts":0}`)
 		var p *program
