@@ -52,9 +52,6 @@ type position struct {
 // for at most a third of its session, because it sends no heartbeat in the meantime.
 func poll(l *loop, x *exchange) (reply, error) {
 	a := &x.args
-	if !a.has(pMember) {
-		return reply{}, wire.ErrBadParameter.With("member is required")
-	}
 	if err := l.broker.Route(&x.Request, broker.Catalogue); err != nil {
 		return reply{}, err
 	}
@@ -66,6 +63,9 @@ func poll(l *loop, x *exchange) (reply, error) {
 		if r, err := l.readPollOffsets(x); r.later || err != nil {
 			return r, err
 		}
+	}
+	if !a.has(pMember) {
+		return reply{}, wire.ErrBadParameter.With("member is required")
 	}
 	from, err := l.checkPollOffsets(x) // first, so that a refusal is no heartbeat
 	if err != nil {
