@@ -153,8 +153,10 @@ func (w *worker) failed(call string, job *Job, err error) {
 		w.OnError(call, job, err)
 	case job == nil:
 		w.stop(fmt.Errorf("take jobs: %w", err))
-	case errors.Is(err, ErrStaleReceipt) || w.working.Err() != nil:
+	case errors.Is(err, ErrStaleReceipt):
 		w.warn(job, call+" was not confirmed, so it may run again", err)
+	case w.working.Err() != nil:
+		w.warn(job, call+" was not confirmed before the worker stopped, so it may run again", err)
 	default:
 		w.stop(fmt.Errorf("report the outcome of a job: %w", err))
 	}
