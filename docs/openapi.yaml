@@ -1531,6 +1531,14 @@ paths:
                 member: {$ref: '#/components/schemas/Name', description: 'Default: a new id'}
                 topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: "they need not exist yet. A group's members can read 64 topics in total; beyond that, 409 `limit_reached`"}
                 session_ms: {type: integer, format: int64, minimum: 1000, maximum: 300000, default: 10000}
+                start:
+                  description: |
+                    Where the group begins in each topic in which it has neither an offset nor a member. The start is committed in all of
+                    that topic's partitions, so a partition or topic that appears later is read from its beginning. So are the partitions
+                    that a failing leader has not reached. Default: `earliest`
+                  oneOf:
+                    - {enum: [earliest, latest]}
+                    - {type: object, additionalProperties: false, required: [ts_ms], properties: {ts_ms: {type: integer, format: int64, minimum: 0, description: 'the first message whose time is at least that, or else the end'}}}
       responses:
         '200': {description: Joined, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1595,6 +1603,44 @@ paths:
         - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+      responses:
+        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: pollGroupFrom
+      summary: Read on from offsets that the member has not committed
+      description: |
+        Like the GET, but each named partition is read from that offset, unless the committed one is higher. Nothing is committed.
+        409 `fenced` if the member could not commit these offsets in `generation`, and 416 if one is beyond its partition's end.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/group'
+        - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
+        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+      requestBody:
+        required: true
+        description: at most 512 KiB
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                offsets:
+                  type: array
+                  items:
+                    type: object
+                    additionalProperties: false
+                    required: [topic, partition, offset]
+                    properties:
+                      topic: {$ref: '#/components/schemas/Name'}
+                      partition: {type: integer, format: int64, minimum: 0}
+                      offset: {type: integer, format: int64, minimum: 0, description: the next one to read}
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -3961,7 +4007,7 @@ components:
             topic: {$ref: '#/components/schemas/Name'}
             group: {$ref: '#/components/schemas/GroupName'}
             partition: {type: integer, format: int64, minimum: 0}
-            offset: {type: integer, format: int64, minimum: 0}
+            offset: {type: integer, format: int64, minimum: 0, description: 'the next one to read. With `AYDER_COMMIT_IS=last` the last one processed, unless the request has `Ayder-Compat: off`'}
             member: {$ref: '#/components/schemas/Name', description: must own the partition in `generation`}
             generation: {type: integer, format: int64, minimum: 0}
         ack:
