@@ -1,25 +1,29 @@
 """Client for Ayder, the durable event log. Client blocks, and AsyncClient is for asyncio."""
 
 from . import op
-from ._blocking import Client
-from ._client import AsyncClient
+from ._async import AsyncClient, AsyncConsumer
+from ._blocking import Client, Consumer
 from ._errors import AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError
-from ._values import Change, Entry, Job, Message, Outcome, Position, Record
+from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Topic
 
 __all__ = [
     "AsyncClient",
+    "AsyncConsumer",
     "AyderError",
     "CasMismatchError",
     "Change",
     "Client",
+    "Consumer",
     "Entry",
     "Job",
     "Message",
     "Outcome",
+    "Partition",
     "Position",
     "Record",
     "Reject",
     "ServerError",
+    "Topic",
     "UnavailableError",
     "UncertainError",
     "op",

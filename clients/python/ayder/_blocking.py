@@ -1,128 +1,109 @@
-"""The blocking client. It runs an AsyncClient on a thread, where heartbeats go on while the caller is busy."""
+"""The blocking client. A call runs on its caller's thread; only heartbeats, workers and probes have their own."""
 
-import asyncio
 import atexit
 import os
 import ssl
-import threading
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
-from concurrent.futures import CancelledError, ThreadPoolExecutor
-from contextlib import suppress
-from functools import wraps
-from inspect import iscoroutine, iscoroutinefunction
+from collections.abc import Callable, Coroutine, Generator, Sequence
+from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from weakref import WeakSet
 
-from ._client import AsyncClient
-from ._cluster import cancel
-from ._errors import AyderError
+from ._calls import Calls, named_like
+from ._group import Member
+from ._io import Threads, WrongHandlerError, run
+from ._streams import Stream
+from ._transport import Transport
 from ._values import Job
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-
-class ClosedError(AyderError):
-    """The client was closed before or during a call."""
+_transports = WeakSet[Transport]()
 
 
-class LoopThread:
-    def __init__(self, client: AsyncClient) -> None:
-        self.client = client
-        self._pid = os.getpid()
-        self._lock = threading.RLock()  # It keeps calls from starting behind the shutdown.
-        self._closed = False
-        self._calls: dict[object, asyncio.Task[object]] = {}
-        self._iterators: set[AsyncGenerator[object, None]] = set()
-        self._loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self._loop.run_forever, name="ayder", daemon=True)
-        self._thread.start()
-        atexit.register(self.close)
+@atexit.register
+def _end_loops() -> None:
+    """Consumers commit and workers finish their jobs. The clients stay open, for whatever else runs at the exit."""
+    for transport in list(_transports):
+        if transport.pid == os.getpid():
+            run(transport.end_loops())
 
-    def run(self, start: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Waits for a coroutine. If that is interrupted, as by Ctrl-C, it waits for the coroutine to clean up."""
-        if os.getpid() != self._pid:
-            raise AyderError("a client does not survive a fork: create one in each process")
-        with self._lock:
-            if self._closed:
-                raise ClosedError("the client is closed")
-            result = asyncio.run_coroutine_threadsafe(self._track(start), self._loop)
-        try:
-            return result.result()
-        except CancelledError:
-            raise ClosedError("the client was closed during the call, which may have taken effect") from None
-        finally:
-            if not result.done():
-                self._loop.call_soon_threadsafe(self._interrupt, start)
-                with suppress(CancelledError):
-                    result.exception()
 
-    def iterate(self, items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
-        self._iterators.add(items)
-        try:
-            with suppress(StopAsyncIteration, ClosedError):
-                while True:
-                    yield self.run(items.__anext__)
-        finally:
-            # The garbage collector may get here on the loop's thread, where asyncio closes what is dropped.
-            with suppress(ClosedError):
-                if threading.current_thread() is not self._thread:
-                    self.run(items.aclose)
-                self._iterators.discard(items)
+class BlockingCalls(Calls):
+    _io = Threads
+
+    def _new_transport(self) -> Transport:
+        _transports.add(transport := super()._new_transport())
+        return transport
+
+
+def _iterate(source: Member[T] | Stream[T]) -> Generator[T, None, None]:
+    try:
+        while (item := run(source.next())) is not None:
+            yield item
+    finally:
+        run(source.close())
+
+
+class Consumer(Generator[T, None, None]):
+    """The iterator of `consume` or `batches`. It leaves its group when it ends, is closed or is dropped."""
+
+    def __init__(self, member: Member[T]) -> None:
+        self._member, self._items = member, _iterate(member)
+
+    def commit(self) -> None:
+        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
+        run(self._member.commit())
 
     def close(self) -> None:
-        if os.getpid() != self._pid:
-            return
-        with self._lock:
-            first, self._closed = not self._closed, True
-        if first:
-            asyncio.run_coroutine_threadsafe(self._shut_down(), self._loop)
-        self._thread.join()
-        if first:
-            self._loop.close()
-            atexit.unregister(self.close)
+        """Commits what is handled, unless auto_commit is off, and leaves the group. It ends another thread's loop."""
+        run(self._member.close())
 
-    async def _track(self, start: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        self._calls[start] = task = asyncio.create_task(start())
-        try:
-            return await task
-        finally:
-            del self._calls[start]
+    def __enter__(self) -> Self:
+        return self
 
-    def _interrupt(self, start: object) -> None:
-        # The call's task may need one more turn of the loop to begin.
-        self._loop.call_soon(lambda: start in self._calls and self._calls[start].cancel())
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
-    async def _shut_down(self) -> None:
-        try:
-            await cancel(*self._calls.values())
-            await asyncio.gather(*(items.aclose() for items in self._iterators.copy()))
-            await self.client.aclose()
-        finally:
-            self._loop.call_soon(self._loop.stop)
+    def send(self, value: None) -> T:
+        return self._items.send(value)
+
+    def throw(self, *error: Any) -> T:
+        return self._items.throw(*error)
 
 
 def _blocking(
-    method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
+    method: Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["Client", P], T]:
-    @wraps(method)
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return self._thread.run(lambda: method(self._thread.client, *args, **kwargs))
+        return run(method(self._calls, *args, **kwargs))
 
-    return call
+    return named_like(method, call)
 
 
-def _iterating(
-    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
+def _consuming(method: Callable[Concatenate[Calls, P], Member[T]]) -> Callable[Concatenate["Client", P], Consumer[T]]:
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Consumer[T]:
+        return Consumer(method(self._calls, *args, **kwargs))
+
+    return named_like(method, call)
+
+
+def _streaming(
+    method: Callable[Concatenate[Calls, P], Stream[T]],
 ) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
-    @wraps(method)
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
-        return self._thread.iterate(method(self._thread.client, *args, **kwargs))
+        return _iterate(method(self._calls, *args, **kwargs))
 
-    return call
+    return named_like(method, call)
 
 
 class Client:
-    """AsyncClient for programs that block, with the same arguments and methods. Threads may share one."""
+    """A client of one server or cluster. Threads may share one, and it goes on working after a fork.
+
+    `servers` are the URLs of all nodes, in a list or separated by commas. An attempt fails after `timeout` of silence,
+    and a call is retried for `retry_for` after its first failure. A write that is interrupted may still take effect.
+    Without `learn_routes`, calls for other clusters keep going through `servers`. All times are in seconds.
+    """
 
     def __init__(
         self,
@@ -134,8 +115,8 @@ class Client:
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
     ) -> None:
-        self._thread = LoopThread(
-            AsyncClient(servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls, learn_routes=learn_routes)
+        self._calls = BlockingCalls(
+            servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls, learn_routes=learn_routes
         )
 
     def __enter__(self) -> Self:
@@ -145,19 +126,22 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Ends the iterators and workers of all threads. It waits for running jobs, so a handler must not call it."""
-        self._thread.close()
+        """Ends the calls, iterators and workers of all threads. It waits for running jobs."""
+        run(self._calls.aclose())
 
-    produce = _blocking(AsyncClient.produce)
-    produce_batch = _blocking(AsyncClient.produce_batch)
-    consume = _iterating(AsyncClient.consume)
-    follow = _iterating(AsyncClient.follow)
-    get = _blocking(AsyncClient.get)
-    put = _blocking(AsyncClient.put)
-    atomic = _blocking(AsyncClient.atomic)
-    delete = _blocking(AsyncClient.delete)
-    watch = _iterating(AsyncClient.watch)
-    request = _blocking(AsyncClient.request)
+    produce = _blocking(Calls.produce)
+    produce_batch = _blocking(Calls.produce_batch)
+    consume = _consuming(Calls._consume)
+    batches = _consuming(Calls._batches)
+    follow = _streaming(Calls._follow)
+    get = _blocking(Calls.get)
+    put = _blocking(Calls.put)
+    atomic = _blocking(Calls.atomic)
+    delete = _blocking(Calls.delete)
+    watch = _streaming(Calls._watch)
+    create_topic = _blocking(Calls.create_topic)
+    describe_topic = _blocking(Calls.describe_topic)
+    request = _blocking(Calls.request)
 
     def work(
         self, topic: str, group: str, handler: Callable[[Job], object], *, concurrency: int = 1, lease: float = 30
@@ -168,22 +152,5 @@ class Client:
         client fail, and a job that fails goes back without using an attempt.
         """
         if iscoroutinefunction(handler):
-            raise TypeError("an async handler needs AsyncClient")
-
-        def guarded(job: Job) -> None:
-            try:
-                if iscoroutine(unstarted := handler(job)):
-                    unstarted.close()
-                    raise TypeError("an async handler needs AsyncClient")
-            except (SystemExit, KeyboardInterrupt, StopIteration) as error:  # These would stop or hang the loop.
-                raise RuntimeError(f"the handler has raised {error!r}") from error
-
-        async def handle(job: Job) -> None:
-            running = asyncio.wrap_future(threads.submit(guarded, job))
-            with suppress(asyncio.CancelledError):  # A thread cannot be cancelled.
-                await asyncio.wait([running])
-            await running
-
-        client = self._thread.client
-        with ThreadPoolExecutor(concurrency, "ayder-job") as threads, suppress(ClosedError):
-            self._thread.run(lambda: client.work(topic, group, handle, concurrency=concurrency, lease=lease))
+            raise WrongHandlerError("an async handler needs AsyncClient")
+        run(self._calls.work(topic, group, handler, concurrency=concurrency, lease=lease))

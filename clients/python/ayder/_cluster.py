@@ -1,40 +1,41 @@
 """Which server to ask, and when to stop waiting for it."""
 
-import asyncio
-from collections.abc import Awaitable
+import math
+from collections.abc import Awaitable, Callable
+from functools import partial
 from time import monotonic
 from typing import TypeVar
 
-from ._errors import AyderError
-from ._http import Server
+from ._http import OVERDUE_SECONDS, Server
+from ._io import IO, Chore, Signal
 
-OVERDUE_SECONDS = 0.3  # A server whose response is this late is asked whether it is alive.
-PROBE_SECONDS = 1.0  # It has this long to say so.
+PROBE_SECONDS = 1.0  # A server has this long to say that it is alive.
+ASK_SECONDS_MAX = 2 * PROBE_SECONDS  # Nobody waits longer for probes, which a name's resolution can hold up.
 SEARCH_EVERY_SECONDS = 10.0  # A client in use looks for the leader this often, since a follower forwards unnoticed.
 
 T = TypeVar("T")
 
 
 class Cluster:
-    def __init__(self, servers: list[Server]) -> None:
-        self.servers = servers
-        self._current = servers[0]
-        self._trusted = False
-        self._closed = False
-        self._searched_at = 0.0
-        self._search: asyncio.Task[Server | None] | None = None
-        self._checks: dict[Server, asyncio.Task[None]] = {}
-        self._waits: dict[asyncio.Timeout, Server] = {}
+    """Threads share it without a lock: the worst that a race does is to send a call to a follower, or probe twice."""
 
-    async def choose(self) -> Server:
+    def __init__(self, io: IO, servers: list[Server]) -> None:
+        self.servers = servers
+        self._io = io
+        self._current = servers[0]
+        self._leader: Server | None = None  # The last search has found it.
+        self._trusted = False
+        self._searched_at = -math.inf
+        self._search = Chore(io)
+        self._checks = {server: Chore(io) for server in servers}
+
+    async def choose(self, stop: Signal) -> Server:
         """Returns the leader, or else the servers in turn."""
-        if self._closed:
-            raise AyderError("the client is closed")
         if len(self.servers) > 1:
             if not self._trusted:
-                await asyncio.wait([self._shared_search()])
+                await self._search_now(stop)
             elif monotonic() - self._searched_at > SEARCH_EVERY_SECONDS:
-                self._shared_search()
+                self._search.start(0, self._find_leader)
         return self._current
 
     def failed(self, server: Server) -> None:
@@ -42,63 +43,38 @@ class Cluster:
             self._current = self.servers[(self.servers.index(server) + 1) % len(self.servers)]
             self._trusted = False
 
-    async def wait(self, server: Server, step: Awaitable[T], expected: float, timeout: float) -> T:
-        """Awaits a step of a request, for at most `timeout` beyond the `expected` time.
+    def abandoned(self) -> None:
+        """Calls that are cancelled before they are overdue must leave a dead server too."""
+        self._searched_at = -math.inf
 
-        A slow server gets all that time. One that is silent and has been replaced does not.
-        """
-        loop = asyncio.get_running_loop()
-        timer: asyncio.TimerHandle
+    def overdue(self, server: Server) -> None:
+        """A slow server gets all the time of its calls. One that is silent and has been replaced does not."""
+        if len(self.servers) > 1:
+            self._checks[server].start(OVERDUE_SECONDS / 2, partial(self._check, server))
 
-        def overdue() -> None:
-            nonlocal timer
-            timer = loop.call_later(OVERDUE_SECONDS, overdue)
-            if len(self.servers) > 1 and (server not in self._checks or self._checks[server].done()):
-                self._checks[server] = loop.create_task(self._check(server))
-
-        timer = loop.call_later(expected + OVERDUE_SECONDS, overdue)
-        async with asyncio.timeout(expected + timeout) as limit:
-            self._waits[limit] = server
-            try:
-                return await step
-            except asyncio.CancelledError:  # Calls that end before they are overdue must leave a dead server too.
-                self._searched_at = -SEARCH_EVERY_SECONDS
-                raise
-            finally:
-                timer.cancel()
-                del self._waits[limit]
-
-    async def close(self) -> None:
-        self._closed = True
-        await cancel(*self._checks.values(), *([self._search] if self._search else []))
+    def close_idle(self) -> None:
         for server in self.servers:
-            server.disconnect()
+            server.close_idle()
 
     async def _check(self, server: Server) -> None:
-        if await _probe(server) is None and await asyncio.shield(self._shared_search()) not in (None, server):
-            server.disconnect()
-            for limit, awaited in self._waits.items():
-                if awaited is server and not limit.expired():
-                    limit.reschedule(0)
+        if await _probe(server) is None:
+            await self._search_now(self._io.closed)
+            if self._leader not in (None, server):
+                server.disconnect()
 
-    def _shared_search(self) -> asyncio.Task[Server | None]:
-        if self._search is None or self._search.done():
-            self._search = asyncio.create_task(self._find_leader())
-        return self._search
+    async def _search_now(self, stop: Signal) -> None:
+        self._search.start(0, self._find_leader)
+        await self._search.wait(stop, ASK_SECONDS_MAX)
 
-    async def _find_leader(self) -> Server | None:
-        probes = {server: asyncio.create_task(_probe(server)) for server in self.servers}
-        try:
-            for finished in asyncio.as_completed(probes.values()):
-                if await finished:
-                    self._current = next(s for s, probe in probes.items() if probe.done() and probe.result())
-                    return self._current
-            if probes[self._current].result() is None:  # Any node that answers holds requests during an election.
-                self._current = next((s for s, probe in probes.items() if probe.result() is not None), self._current)
-            return None
-        finally:
-            self._trusted, self._searched_at = True, monotonic()
-            await cancel(*probes.values())
+    async def _find_leader(self) -> None:
+        self._leader = None
+        leads = await ask_all(self._io, self.servers, _probe, enough=bool)
+        self._leader = next((server for server in leads if leads[server]), None)
+        if self._leader:
+            self._current = self._leader
+        elif leads.get(self._current) is None:  # Any node that answers holds requests during an election.
+            self._current = next((server for server in leads if leads[server] is not None), self._current)
+        self._trusted, self._searched_at = True, monotonic()
 
 
 async def _probe(server: Server) -> bool | None:
@@ -110,8 +86,19 @@ async def _probe(server: Server) -> bool | None:
     return status == 200
 
 
-async def cancel(*tasks: asyncio.Task[object]) -> None:
-    """Cancels tasks and waits for their end."""
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+async def ask_all(
+    io: IO, servers: list[Server], ask: Callable[[Server], Awaitable[T]], enough: Callable[[T], bool]
+) -> dict[Server, T]:
+    """Asks servers side by side, and returns the answers so far once one is enough or all have come."""
+
+    async def ask_one(server: Server) -> None:
+        answers[server] = await ask(server)
+        if enough(answers[server]) or len(answers) == len(servers):
+            done.set()
+
+    answers: dict[Server, T] = {}
+    done = Signal()
+    for server in servers:
+        Chore(io).start(0, partial(ask_one, server))
+    await io.wait(done, io.closed, seconds=ASK_SECONDS_MAX)
+    return answers.copy()

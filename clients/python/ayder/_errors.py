@@ -1,7 +1,12 @@
-"""What a call can raise."""
+"""What a call can raise, and what it logs."""
 
 import json
+import logging
+from contextvars import ContextVar
 from typing import Any
+
+_logger = logging.getLogger("ayder")
+_logging = ContextVar("ayder is logging", default=False)
 
 
 class AyderError(Exception):
@@ -33,6 +38,10 @@ class UncertainError(AyderError):
     """A write may or may not have taken effect. `__cause__` is the last failure."""
 
 
+class ClosedError(AyderError):
+    """The client or consumer was closed, and the call has written nothing."""
+
+
 class Reject(Exception):  # noqa: N818 - it is a verdict
     """Raised by a job's handler to make the job a dead letter at once."""
 
@@ -46,3 +55,13 @@ def refusal(status: int, body: bytes) -> ServerError:
     if not isinstance(details, dict):
         details = {"message": body[:200].decode(errors="replace")}
     return (CasMismatchError if details.get("error") == "cas_mismatch" else ServerError)(status, details)
+
+
+def log(level: int, message: str, *args: object, exc_info: bool = False) -> None:
+    """A log handler may use a client. What that would log is dropped, or one failure would never end."""
+    if not _logging.get():
+        before = _logging.set(True)
+        try:
+            _logger.log(level, message, *args, exc_info=exc_info, stacklevel=2)
+        finally:
+            _logging.reset(before)

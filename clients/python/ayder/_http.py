@@ -1,100 +1,317 @@
 """HTTP/1.1 connections to one server. Nothing here repeats a request, and every failure is an OSError."""
 
-import asyncio
+import os
+import re
+import socket
 import ssl
-from collections.abc import Mapping
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from time import monotonic
-from typing import Self
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
-import h11
+from ._io import IO, Signal, is_ready
 
+OVERDUE_SECONDS = 0.3  # A server whose response is this late is asked whether it is alive.
 IDLE_CONNECTIONS_MAX = 64
 IDLE_SECONDS_MAX = 60  # This is half of the server's default, so that no request meets its close.
-READ_BYTES = 256 << 10
+READ_BYTES = 64 << 10
+HEAD_BYTES_MAX = 64 << 10
+UNTIL_CLOSED = 1 << 62  # This is the length of a body that has none.
+
+TOKEN = r"[-!#$%&'*+.^_`|~0-9A-Za-z]+"
+REQUEST_LINE = re.compile(TOKEN + r" /[!-~]* HTTP/1\.1")
+HEADER_NAME, HEADER_VALUE = re.compile(TOKEN), re.compile(r"[\t -~]*")
+STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)\b")
+
+
+class Patience(NamedTuple):
+    """How long an exchange waits for its server."""
+
+    stop: Signal  # This ends it at once.
+    deadline: float  # It ends then at the latest.
+    timeout: float  # The server may be silent for this long, beyond what is expected.
+    expected: float = 0
+    overdue: Callable[[], None] = lambda: None  # This is called again and again while the server is late.
+
+
+class Tls:
+    """TLS between buffers, so that both clients can use it on a plain socket."""
+
+    def __init__(self, context: ssl.SSLContext, host: str) -> None:
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._session = context.wrap_bio(self.incoming, self.outgoing, server_hostname=host)
+
+    def shake_hands(self) -> bool:
+        """Returns False if it needs more input."""
+        try:
+            self._session.do_handshake()
+        except ssl.SSLWantReadError:
+            return False
+        return True
+
+    def encrypt(self, data: bytes) -> bytes:
+        self._session.write(data)
+        return self.outgoing.read()
+
+    def decrypt(self) -> bytes | None:
+        """Returns nothing at the end, and None if it needs more input."""
+        try:
+            return self._session.read(READ_BYTES)
+        except ssl.SSLWantReadError:
+            return None
+        except ssl.SSLZeroReturnError:
+            return b""
 
 
 class Connection:
-    def __init__(self, server: "Server", reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.server, self.reader, self.writer = server, reader, writer
-        self.state = h11.Connection(h11.CLIENT)
+    """It belongs to one exchange at a time. Others may only abort it."""
+
+    def __init__(self, io: IO, sock: socket.socket, patience: Patience) -> None:
+        self.patience = patience
         self.usable_until = 0.0
+        self.sent = False  # The whole request has left. A server acts on no less.
+        self.finished = False  # The whole response has been read.
+        self._io, self._socket, self._pid = io, sock, os.getpid()
+        self._tls: Tls | None = None
+        self._closing = threading.RLock()  # An abort must not hit the next file that gets this number.
+        self._aborted = False
+        self._unsent = memoryview(b"")
+        self._buffer = b""
+        self._left = 0  # This much of the body, or of its current chunk, is still to be read.
+        self._chunked = self._keep_alive = False
 
-    def __enter__(self) -> Self:
-        return self
+    def __del__(self) -> None:
+        self._socket.close()
 
-    def __exit__(self, *_: object) -> None:
-        self.server.take_back(self)
+    async def open(self, address: tuple[object, ...], tls: Tls | None) -> None:
+        self._socket.setblocking(False)
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(BlockingIOError, InterruptedError):
+            self._socket.connect(address)
+        await self._wait(writing=True)
+        if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+        while tls and not tls.shake_hands():
+            self._write(tls.outgoing.read())
+            if not (data := await self._receive_raw()):
+                raise ConnectionError("the connection was lost")
+            tls.incoming.write(data)
+        self._tls = tls
 
-    async def send(self, method: str, target: str, headers: Mapping[str, str], body: bytes) -> h11.Response:
-        """Returns the head of the response. A refusal is read even while the body is still going out."""
-        fields = [("Host", self.server.url.netloc), ("Content-Length", str(len(body))), *headers.items()]
-        try:
-            request = h11.Request(method=method, target=self.server.url.path + target, headers=fields)
-        except h11.LocalProtocolError:  # Its text may quote the token.
-            raise ValueError("the path, the token or a header has a character that HTTP forbids") from None
-        self.writer.write(b"".join(self.state.send(e) or b"" for e in (request, h11.Data(body), h11.EndOfMessage())))
-        while not isinstance(event := await self._next_event(), h11.Response):
-            pass
-        return event
+    def is_reusable(self) -> bool:
+        return self.finished and self._keep_alive and not self._unsent and not self._buffer
+
+    def is_usable(self) -> bool:
+        """An idle connection that has input was closed by its server."""
+        return monotonic() < self.usable_until and not self._aborted and not is_ready(self._socket, False, 0)
+
+    def abort(self) -> None:
+        """Wakes its user, and tells the server even if a forked process has a copy of the socket."""
+        self._aborted = True
+        if os.getpid() == self._pid:
+            with self._closing, suppress(OSError):
+                self._socket.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        self.abort()
+        with self._closing:
+            self._socket.close()
+
+    async def send(self, request: bytes) -> tuple[int, dict[str, str]]:
+        """Returns the response's status and headers. A refusal is read even while the body is still going out."""
+        self.finished, self.sent = False, False
+        if self._aborted:
+            raise ConnectionError("the connection was given up")
+        self._write(self._tls.encrypt(request) if self._tls else request)
+        while True:
+            first, *lines = (await self._read_until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+            if not (parts := STATUS_LINE.match(first)):
+                raise ConnectionError("the response is not HTTP")
+            if (status := int(parts[2])) >= 200:
+                break
+        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        self._keep_alive = parts[1] == "1" and "close" not in headers.get("connection", "").lower()
+        if status in (204, 304) or request.startswith(b"HEAD "):
+            self._chunked, self._left = False, 0
+        elif "transfer-encoding" in headers:
+            self._chunked, self._left = True, 0
+        else:
+            length = headers.get("content-length")
+            self._chunked, self._left = False, UNTIL_CLOSED if length is None else _length(length, 10)
+        return status, headers
 
     async def read(self) -> bytes:
         """Returns the next piece of the response's body, or nothing at its end."""
-        event = await self._next_event()
-        return bytes(event.data) if isinstance(event, h11.Data) else b""
+        if self._chunked and not self._left:
+            await self._begin_chunk()
+        if not self._left:
+            self.finished = True
+            return b""
+        data = self._buffer or await self._receive()
+        if not data and self._left < UNTIL_CLOSED // 2:
+            raise ConnectionError("the connection was lost")
+        piece, self._buffer = data[: self._left], data[self._left :]
+        self._left -= len(piece)
+        return piece
 
-    async def _next_event(self) -> object:
-        try:
-            while (event := self.state.next_event()) is h11.NEED_DATA:
-                self.state.receive_data(await self.reader.read(READ_BYTES))
-        except h11.RemoteProtocolError as error:
-            raise ConnectionError("the connection was lost" if self.reader.at_eof() else str(error)) from error
-        return event
+    async def read_all(self) -> bytes:
+        pieces = []
+        while piece := await self.read():
+            pieces.append(piece)
+        return b"".join(pieces)
+
+    async def _begin_chunk(self) -> None:
+        line = await self._read_until(b"\r\n") or await self._read_until(b"\r\n")  # A chunk ends with an empty one.
+        self._left = _length(line.partition(b";")[0].decode("latin-1"), 16)
+        if not self._left:
+            self._chunked = False
+            while await self._read_until(b"\r\n"):  # These are trailers.
+                pass
+
+    async def _read_until(self, end: bytes) -> bytes:
+        while end not in self._buffer:
+            if len(self._buffer) > HEAD_BYTES_MAX:
+                raise ConnectionError("the response is not HTTP")
+            if not (data := await self._receive()):
+                raise ConnectionError("the connection was lost")
+            self._buffer += data
+        text, _, self._buffer = self._buffer.partition(end)
+        return text
+
+    async def _receive(self) -> bytes:
+        if not self._tls:
+            return await self._receive_raw()
+        while (data := self._tls.decrypt()) is None:
+            if not (raw := await self._receive_raw()):
+                return b""
+            self._tls.incoming.write(raw)
+        return data
+
+    async def _receive_raw(self) -> bytes:
+        """Returns input, or nothing at its end. Meanwhile it sends what is left of the request."""
+        while True:
+            await self._wait(writing=bool(self._unsent))
+            try:
+                return self._socket.recv(READ_BYTES)
+            except BlockingIOError:
+                self._write(self._unsent)
+
+    def _write(self, data: bytes | memoryview) -> None:
+        self._unsent = memoryview(data)
+        if data:
+            with suppress(BlockingIOError, ConnectionError):  # Reading will find the failure, or a refusal before it.
+                self._unsent = self._unsent[self._socket.send(data) :]
+            self.sent = not self._unsent
+
+    async def _wait(self, writing: bool) -> None:
+        _, deadline, timeout, expected, overdue = self.patience
+        end, seconds = min(monotonic() + expected + timeout, deadline), expected + OVERDUE_SECONDS
+        while not self._aborted:
+            if (left := end - monotonic()) <= 0:
+                raise TimeoutError
+            if await self._io.ready(self._socket, writing, min(seconds, left)):
+                break
+            overdue()
+            seconds = OVERDUE_SECONDS
+        if self._aborted:
+            raise ConnectionError("the connection was given up")
 
 
 class Server:
-    def __init__(self, address: str, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, io: IO, address: str, tls: ssl.SSLContext | None) -> None:
         self.url = urlsplit((address if "://" in address else "http://" + address).rstrip("/"))
         if self.url.scheme not in ("http", "https") or not self.url.hostname or "@" in self.url.netloc:
             raise ValueError("a server must look like http://host:port or https://host:port")
+        self._io, self._host = io, self.url.hostname
         self._tls = (tls or ssl.create_default_context()) if self.url.scheme == "https" else None
         self._port = self.url.port or (443 if self._tls else 80)
         self._idle: list[Connection] = []
-        self._open: set[Connection] = set()
+        self._lent: set[Connection] = set()
 
-    async def connect(self) -> Connection:
-        """Lends a connection, for a `with` statement."""
-        while self._idle:
-            conn = self._idle.pop()
-            if monotonic() < conn.usable_until and not conn.reader.at_eof() and not conn.writer.is_closing():
-                return conn
-            self._drop(conn)
-        conn = Connection(self, *await asyncio.open_connection(self.url.hostname, self._port, ssl=self._tls))
-        self._open.add(conn)
-        return conn
+    def encode(self, method: str, target: str, headers: Mapping[str, str], body: bytes) -> bytes:
+        lines = [f"{method} {self.url.path}{target} HTTP/1.1"]
+        valid = target.startswith("/") and REQUEST_LINE.fullmatch(lines[0])
+        for name, value in headers.items():
+            valid = valid and HEADER_NAME.fullmatch(name) and HEADER_VALUE.fullmatch(value)
+            lines.append(f"{name}: {value}")
+        if not valid:
+            raise ValueError("the path does not begin with /, or it, the token or a header has a forbidden character")
+        lines.append(f"Host: {self.url.netloc}\r\nContent-Length: {len(body)}\r\n\r\n")
+        return "\r\n".join(lines).encode() + body
+
+    async def connect(self, patience: Patience) -> Connection:
+        """Lends a connection, which must be given to take_back."""
+        while conn := self._pop_idle():
+            if conn.is_usable():
+                return self._lend(conn, patience)
+            conn.close()
+        *others, last = await self._io.resolve(self._host, self._port, patience.timeout)
+        for family, *_, address in others:
+            try:
+                return await self._open(family, address, patience)
+            except ssl.SSLError:
+                raise  # The next address would hide what is wrong.
+            except OSError:
+                continue
+        return await self._open(last[0], last[-1], patience)
+
+    def take_back(self, conn: Connection) -> None:
+        conn.patience.stop.forget(conn.abort)
+        self._lent.discard(conn)
+        if conn.is_reusable() and len(self._idle) < IDLE_CONNECTIONS_MAX and not self._io.closed.is_set:
+            # Its patience refers to this server, and such a cycle would keep a dropped client's sockets open.
+            conn.patience, conn.usable_until = NO_PATIENCE, monotonic() + IDLE_SECONDS_MAX
+            self._idle.append(conn)
+        else:
+            conn.close()
 
     async def get(self, path: str, headers: Mapping[str, str], seconds: float) -> tuple[int, bytes]:
         """Returns the status and the body of a small response."""
-        async with asyncio.timeout(seconds):
-            with await self.connect() as conn:
-                head, body = await conn.send("GET", path, headers, b""), b""
-                while piece := await conn.read():
-                    body += piece
-        return head.status_code, body
-
-    def take_back(self, conn: Connection) -> None:
-        """Keeps a connection only if its response has been read whole."""
-        if conn.state.our_state is conn.state.their_state is h11.DONE and len(self._idle) < IDLE_CONNECTIONS_MAX:
-            conn.state.start_next_cycle()
-            conn.usable_until = monotonic() + IDLE_SECONDS_MAX
-            self._idle.append(conn)
-        else:
-            self._drop(conn)
+        conn = await self.connect(Patience(self._io.closed, monotonic() + seconds, seconds))
+        try:
+            status, _ = await conn.send(self.encode("GET", path, headers, b""))
+            return status, await conn.read_all()
+        finally:
+            self.take_back(conn)
 
     def disconnect(self) -> None:
-        for conn in list(self._open):
-            self._drop(conn)
+        for conn in self._lent.copy():
+            conn.abort()
+        self.close_idle()
 
-    def _drop(self, conn: Connection) -> None:
-        self._open.discard(conn)
-        conn.writer.transport.abort()
+    def close_idle(self) -> None:
+        while conn := self._pop_idle():
+            conn.close()
+
+    def _pop_idle(self) -> Connection | None:
+        try:
+            return self._idle.pop()
+        except IndexError:
+            return None
+
+    def _lend(self, conn: Connection, patience: Patience) -> Connection:
+        conn.patience = patience
+        self._lent.add(conn)
+        patience.stop.listen(conn.abort)
+        return conn
+
+    async def _open(self, family: int, address: tuple[object, ...], patience: Patience) -> Connection:
+        conn = self._lend(Connection(self._io, socket.socket(family), patience), patience)
+        try:
+            await conn.open(address, Tls(self._tls, self._host) if self._tls else None)
+        except BaseException:
+            self.take_back(conn)
+            raise
+        return conn
+
+
+NO_PATIENCE = Patience(Signal(), 0, 0)
+
+
+def _length(text: str, base: int) -> int:
+    with suppress(ValueError):
+        if 0 <= (length := int(text, base)) < UNTIL_CLOSED // 2:
+            return length
+    raise ConnectionError("the response is not HTTP")

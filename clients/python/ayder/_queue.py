@@ -1,110 +1,195 @@
 """A worker of a queue group."""
 
-import asyncio
-from collections.abc import Awaitable, Callable
+import logging
+from collections.abc import Callable
 from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial
+from time import monotonic
 from typing import Any
 
-from ._cluster import cancel
-from ._errors import AyderError, Reject, ServerError
-from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Call, Transport, log, path_of
+from ._errors import AyderError, ClosedError, Reject, ServerError, log
+from ._io import CancelledHandlerError, Chore, Signal, Task, WrongHandlerError
+from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
 from ._values import Job, record_fields, to_ms
 
 REASON_LENGTH_MAX = 256
 TAKE_GRACE_SECONDS = 0.25  # A worker that is stopping waits this long for jobs that are on their way.
 
+_worker: ContextVar["Worker | None"] = ContextVar("the worker whose handler this is", default=None)
 
-@dataclass
+
+@dataclass(eq=False)
+class Lease:
+    job: Job
+    renewal: Chore
+    until: float  # It may have run out after this.
+    over: Signal = field(default_factory=Signal)  # It is lost, or its handler has ended.
+
+
 class Worker:
-    transport: Transport
-    topic: str
-    group: str
-    handler: Callable[[Job], Awaitable[object]]
-    lease: float
-    stopping: bool = False
-    takes: set[asyncio.Task[Any]] = field(default_factory=set)
+    """Each slot takes and runs one job at a time. A supervisor renews their leases, and winds them down."""
+
+    def __init__(
+        self, transport: Transport, topic: str, group: str, handler: Callable[[Job], object], lease: float
+    ) -> None:
+        if not callable(handler):
+            raise TypeError(f"a handler must be a function, not {type(handler).__name__}")
+        if lease <= 0:
+            raise ValueError("lease must be above 0")
+        self._transport, self._io, self._budget = transport, transport.io, Budget()
+        self._topic, self._group, self._handler, self._lease = topic, group, handler, lease
+        self._path = path_of("broker", "queues", topic, group)
+        self._stopping = Signal()  # These three are set in this order.
+        self._takes_over = Signal()
+        self._verdicts_over = Signal()
+        self._takes: set[int] = set()  # These are the ids of the calls.
+        self._running: set[Lease] = set()
+        self._supervisor: Task | None = None
+        self._errors: list[Exception] = []
 
     async def run(self, concurrency: int) -> None:
         if concurrency < 1:
             raise ValueError("concurrency must be at least 1")
-        slots = [asyncio.create_task(self._take_jobs()) for _ in range(concurrency)]
+        self._transport.loops.add(self)
+        self._transport.closing.listen(self._stopping.set)
         try:
-            failed, _ = await asyncio.wait(slots, return_when=asyncio.FIRST_COMPLETED)
-            failed.pop().result()
+            self._supervisor = self._io.start(partial(self._supervise, concurrency))
+            await self._io.wait(self._stopping)
         finally:
-            self.stopping = True
-            await cancel(*slots)
+            try:
+                await self.close()
+            finally:  # After a second Ctrl-C, nothing waits for the jobs again.
+                self._transport.closing.forget(self._stopping.set)
+                self._transport.loops.discard(self)
+        if self._errors:
+            raise self._errors[0]
+
+    async def close(self) -> None:
+        """Waits for the running jobs, unless the caller is one of them."""
+        self._stopping.set()
+        if self._supervisor and self._supervisor.running and _worker.get() is not self:
+            await self._io.wait(self._supervisor.ended)
+
+    async def _supervise(self, concurrency: int) -> None:
+        slots: list[Task] = []
+        try:
+            while len(slots) < concurrency:
+                slots.append(self._io.start(self._take_jobs))
+            while not self._stopping.is_set:
+                await self._renew_and_wait(self._stopping)
+        except Exception as error:
+            self._errors.append(error)
+        finally:
+            self._stopping.set()
+            await self._wind_down(slots)
+
+    async def _wind_down(self, slots: list[Task]) -> None:
+        if self._takes:  # A job in a response that is lost would use up its lease and an attempt.
+            await self._io.wait(self._takes_over, seconds=TAKE_GRACE_SECONDS)
+        self._takes_over.set()
+        busy_at = monotonic()
+        for slot in slots:
+            while slot.running:
+                if self._running:
+                    busy_at = monotonic() + self._tick()
+                elif monotonic() - busy_at > CLEANUP_SECONDS:
+                    self._verdicts_over.set()
+                await self._renew_and_wait(slot.ended)
+
+    def _tick(self) -> float:
+        return min(self._lease / 10, 1)
+
+    async def _renew_and_wait(self, signal: Signal) -> None:
+        for lease in self._running.copy():
+            if not lease.over.is_set:
+                lease.renewal.start(self._lease / 3, partial(self._renew, lease))
+        await self._io.wait(signal, seconds=self._tick())
+
+    async def _renew(self, lease: Lease) -> None:
+        sent_at = monotonic()
+        with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
+            if await self._tell("extend", lease.over, receipt=lease.job.receipt, lease_ms=to_ms(self._lease)):
+                lease.until = sent_at + self._lease
+            elif not lease.over.is_set:
+                lease.over.set()
+                log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
 
     async def _take_jobs(self) -> None:
-        while not self.stopping:  # A handler may outlast the cancellation.
-            for fields in await self._take():
-                record = record_fields(self.topic, fields)
-                job = Job(attempt=fields["attempt"], group=self.group, receipt=fields["receipt"], **record)
-                await self._handle(job, job.receipt)
+        _worker.set(self)
+        try:
+            while not self._stopping.is_set:
+                for fields in await self._take():
+                    record = record_fields(self._topic, fields)
+                    job = Job(attempt=fields["attempt"], group=self._group, receipt=fields["receipt"], **record)
+                    await self._handle(Lease(job, Chore(self._io, monotonic()), monotonic() + self._lease))
+        except Exception as error:
+            if not (self._stopping.is_set and isinstance(error, AyderError)):
+                self._errors.append(error)
+        finally:
+            self._stopping.set()
 
     async def _take(self) -> Any:
-        """Does not hang up as soon as it is cancelled: a job in a lost response uses up its lease and an attempt."""
-        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self.lease)}
-        take = asyncio.create_task(self.transport.do(Call("POST", self._path("take"), query, wait=POLL_SECONDS)))
-        self.takes.add(take)
-        take.add_done_callback(self.takes.discard)
+        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self._lease)}
+        path, stop, budget = self._path + "/take", self._takes_over, self._budget
+        call = Call("POST", path, query, wait=POLL_SECONDS, stop=stop, budget=budget, fetches=True)
+        self._takes.add(id(call))
         try:
-            await asyncio.wait([take])
-        except asyncio.CancelledError:
-            self.stopping = True
-            await asyncio.wait_for(take, TAKE_GRACE_SECONDS)
-        return take.result()["messages"]
+            return (await self._transport.do(call))["messages"]
+        finally:
+            self._takes.discard(id(call))
+            if self._stopping.is_set and not self._takes:
+                self._takes_over.set()
 
-    async def _handle(self, job: Job, receipt: str) -> None:
-        renewal = asyncio.create_task(self._renew(receipt))
+    async def _handle(self, lease: Lease) -> None:
+        """Only what the handler has raised counts against the job."""
         verdict, reason = "release", ""
+        self._running.add(lease)
         try:
-            if not self.stopping:
-                await self.handler(job)
+            if not self._stopping.is_set:
+                await self._io.call(self._handler, lease.job, self._stopping)
                 verdict = "ack"
         except Reject as error:
             verdict, reason = "reject", str(error)
-        except (Exception, asyncio.CancelledError) as error:  # The handler may have awaited a cancelled task.
-            if self.stopping or (isinstance(error, asyncio.CancelledError) and _cancelling()):
-                raise
-            log.exception("job %s/%d/%d has failed in attempt %d", job.topic, job.partition, job.offset, job.attempt)
-            verdict, reason = "nack", repr(error)
+        except WrongHandlerError:
+            raise
+        except Exception as error:
+            if not (self._stopping.is_set or self._transport.closing.is_set):
+                verdict, reason = "nack", repr(error)
+                message = "job %s has failed in attempt %d"
+                log(logging.ERROR, message, _name(lease.job), lease.job.attempt, exc_info=True)
+            elif not isinstance(error, ClosedError | CancelledHandlerError):
+                log(logging.WARNING, "job %s has failed during a stop, and goes back: %r", _name(lease.job), error)
         finally:
-            renewal.cancel()
-            why = reason[:REASON_LENGTH_MAX].encode(errors="replace") or None
-            telling = asyncio.create_task(self._tell(verdict, receipt=receipt, reason=why))
-            try:
-                if not self.stopping:
-                    await asyncio.shield(telling)
-            finally:
-                await asyncio.wait([telling], timeout=CLEANUP_SECONDS)
-                await cancel(telling, renewal)
+            self._running.discard(lease)
+            lease.over.set()
+            await self._settle(lease, verdict, reason)
 
-    async def _renew(self, receipt: str) -> None:
-        while True:
-            await asyncio.sleep(self.lease / 3)
-            with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
-                if not await self._tell("extend", receipt=receipt, lease_ms=to_ms(self.lease)):
-                    log.warning("a running job of %s has lost its lease", self.topic)
-                    return
-
-    async def _tell(self, verb: str, **query: object) -> bool:
-        """Returns False for a stale receipt, which is also what a repeated verdict gets."""
-        if verb == "release" and self.takes:  # One of them could get the job again.
-            await asyncio.wait(self.takes)
+    async def _settle(self, lease: Lease, verdict: str, reason: str) -> None:
+        if verdict == "release":  # A take that is still waiting could get the job again.
+            self._stopping.set()
+            await self._io.wait(self._takes_over)
+        why = reason[:REASON_LENGTH_MAX].encode(errors="replace") or None
         try:
-            await self.transport.do(Call("POST", self._path(verb), query))
+            told = await self._tell(verdict, self._verdicts_over, receipt=lease.job.receipt, reason=why)
+        except AyderError as error:
+            log(logging.WARNING, "job %s may run again: its %s has failed: %s", _name(lease.job), verdict, error)
+            raise
+        # Within its lease, a job is gone only if it was cancelled, or finished by a repeat or an atomic write.
+        if not told and monotonic() > lease.until:
+            log(logging.WARNING, "job %s may run again: its lease ended before its %s", _name(lease.job), verdict)
+
+    async def _tell(self, verb: str, stop: Signal, **query: object) -> bool:
+        """Returns False for a stale receipt."""
+        try:
+            await self._transport.do(Call("POST", f"{self._path}/{verb}", query, stop=stop, budget=self._budget))
         except ServerError as error:
             if error.code != "stale_receipt":
                 raise
             return False
         return True
 
-    def _path(self, verb: str) -> str:
-        return path_of("broker", "queues", self.topic, self.group, verb)
 
-
-def _cancelling() -> bool:
-    task = asyncio.current_task()
-    return bool(task and task.cancelling())
+def _name(job: Job) -> str:
+    return f"{job.topic}/{job.partition}/{job.offset}"

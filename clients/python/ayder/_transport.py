@@ -1,24 +1,25 @@
-"""Requests and event streams that go on through failures."""
+"""Requests that go on through failures."""
 
-import asyncio
 import json
 import logging
+import math
+import os
 import random
 import ssl
-from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
 from time import monotonic, time
-from typing import Any, NamedTuple
-from urllib.parse import quote, urlencode
+from typing import Any, Protocol
+from urllib.parse import quote
 
-from ._errors import ServerError, UnavailableError, UncertainError, refusal
-from ._http import Server
+from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
+from ._http import Connection, Patience, Server
+from ._io import IO, Signal
 from ._routes import Destination, Routes
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
-HEARTBEAT_SECONDS = 15  # The server sends something this often on an idle stream.
 CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to tell the server.
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
@@ -33,160 +34,201 @@ WITHOUT_EFFECT = (
     "cluster_unreachable",
     "routes_differ",
 )
-# After offset_gone a stream reconnects, to learn the earliest cursor.
-STREAM_ENDINGS = {"unauthorized": 401, "forbidden": 403, "unknown_topic": 404, "storage_damaged": 500}
 
-log = logging.getLogger("ayder")
+
+class Budget:
+    """The time for retries that all calls of a consumer, worker or stream share. Any success renews it."""
+
+    def __init__(self) -> None:
+        self.failing_since: float | None = None
+        self.reserved_until = 0.0  # Until then, what a rate limit allows is for the calls that finish work.
 
 
 @dataclass
 class Call:
     method: str
     path: str
-    query: Mapping[str, object] = field(default_factory=dict)  # None is left out.
+    query: dict[str, Any] = field(default_factory=dict)  # None is left out.
     body: bytes = b""
     headers: Mapping[str, str] = field(default_factory=dict)
     wait: float = 0  # The server is expected to be silent for this long.
     idempotent: bool = True  # It may be sent again after an unknown outcome.
     write: bool = False  # The caller must hear of an unknown outcome.
     name: str = ""  # A topic or namespace in the body tells the cluster.
-
-
-class Event(NamedTuple):
-    name: Any
-    data: Any
-    cursor: str | None
+    stop: Signal | None = None  # This ends it, instead of the client's close.
+    deadline: float = math.inf
+    budget: Budget | None = None  # With one, a rate limit only slows the call.
+    fetches: bool = False  # It asks for more work.
+    received_bytes: int = 0  # These two tell afterwards how fast the response's body came.
+    received_seconds: float = 0
 
 
 def path_of(*segments: str | bytes) -> str:
-    if not all(segments):
-        raise ValueError("a name or key must not be empty")
-    return "".join("/" + quote(segment, safe="") for segment in segments)
+    for segment in segments:
+        if not isinstance(segment, str | bytes | bytearray):
+            raise TypeError(f"a name or key must be str or bytes, not {type(segment).__name__}")
+        if not segment:
+            raise ValueError("a name or key must not be empty")
+    return "/" + "/".join([quote(segment, safe="") for segment in segments])
+
+
+class Loop(Protocol):
+    """A running consumer or worker."""
+
+    async def close(self) -> None: ...
+
+
+class Transport:
+    def __init__(self, io: IO, routes: Routes, token: str, timeout: float, retry_for: float) -> None:
+        self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
+        self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
+        self.loops: set[Loop] = set()
+        self.pid = os.getpid()
+        # Under --compat=c some refusals would have the status 200.
+        self.headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
+
+    def check_process(self) -> None:
+        if self.pid != os.getpid():
+            raise AyderError("an iterator does not survive a fork: begin another in this process")
+
+    async def end_loops(self) -> None:
+        for loop in self.loops.copy():
+            await loop.close()
+
+    async def do(self, call: Call) -> Any:
+        """Returns the JSON of a successful response, or None if it is empty."""
+        attempts = Attempts(self, call)
+        while True:
+            try:
+                try:
+                    conn = await attempts.send()
+                    began, body = monotonic(), await conn.read_all()
+                finally:
+                    attempts.hang_up()
+            except (OSError, ServerError) as error:
+                await attempts.failed(error)
+            else:
+                attempts.progressed()
+                call.received_bytes, call.received_seconds = len(body), monotonic() - began
+                return _decode(body, call)
 
 
 class Attempts:
     """Decides where a call is sent, and whether and when it is tried again."""
 
-    def __init__(self, routes: Routes, call: Call, retry_for: float) -> None:
-        self.cluster = routes.given  # The current attempt goes there.
-        self.sent = False  # The current attempt may have reached the server.
-        self.retry_after = 0.0
-        self._routes, self._call, self._retry_for = routes, call, retry_for
+    def __init__(self, transport: Transport, call: Call) -> None:
+        self._transport, self._call = transport, call
+        self._stop, self._budget = call.stop or transport.closing, call.budget or Budget()
+        self._cluster = transport.routes.given  # These three are those of the current attempt.
+        self._server = self._cluster.servers[0]
+        self._conn: Connection | None = None
+        self._sent = False  # The current attempt may have reached the server.
+        self._retry_after = 0.0
+        self._pause = PAUSE_MIN_SECONDS
         self._uncertain = False
         self._certain_at = time()  # The wall clock also runs while this machine sleeps.
         self._failures: dict[Server, str] = {}
-        self.progressed()
+
+    async def send(self) -> Connection:
+        """Sends the call once, and returns the connection that has the body of a successful response.
+
+        Whatever happens, hang_up must follow.
+        """
+        transport, call = self._transport, self._call
+        while call.fetches and (left := self._budget.reserved_until - monotonic()) > 0 and not self._stop.is_set:
+            await transport.io.wait(self._stop, seconds=left)
+        if self._stop.is_set:
+            raise self._give_up(ClosedError("the client is closed"))
+        to = self._destination()
+        self._cluster = to.way() if to else transport.routes.given
+        self._server = server = await self._cluster.choose(self._stop)
+        request = server.encode(call.method, _target(call), {**transport.headers, **call.headers}, call.body)
+        overdue = partial(self._cluster.overdue, server)
+        self._conn = conn = await server.connect(Patience(self._stop, call.deadline, transport.timeout, 0, overdue))
+        timeout = transport.timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
+        conn.patience = Patience(self._stop, call.deadline, timeout, call.wait, overdue)
+        status, headers = await conn.send(request)
+        if "ayder-cluster" in headers:
+            transport.routes.learn_from(server, transport.headers)
+        if status < 300:
+            return conn
+        # The Retry-After of a 503 is about one node, and is longer than an election.
+        if status == 429 and (after := headers.get("retry-after", "")).isdecimal():
+            self._retry_after = int(after)
+        raise refusal(status, await conn.read_all())
+
+    def hang_up(self) -> None:
+        conn, self._conn = self._conn, None
+        if conn:
+            self._sent = conn.sent
+            if not conn.finished:
+                self._cluster.abandoned()
+            self._server.take_back(conn)
 
     def progressed(self) -> None:
-        self._deadline: float | None = None
-        self._pause = PAUSE_MIN_SECONDS
+        self._budget.failing_since, self._pause = None, PAUSE_MIN_SECONDS
 
-    async def choose(self) -> Server:
-        to = self._destination()
-        self.cluster = to.way() if to else self._routes.given
-        return await self.cluster.choose()
-
-    def _destination(self) -> Destination | None:
-        return self._routes.find(self._call.path, self._call.headers, self._call.name)
-
-    async def failed(self, server: Server, error: OSError | ServerError) -> None:
+    async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
-        self._failures[server] = f"{server.url.geturl()}: {str(error) or 'no response in time'}"
-        if isinstance(error, ServerError):
-            again = error.status in RETRIED
-            self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
-            self._uncertain |= bool(error.details.get("uncertain"))  # A batch can be refused halfway with any code.
-        else:
-            again = len(self.cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
-            self._uncertain |= self.sent
-        if again and not self.retry_after:
-            self.cluster.failed(server)
+        call, budget = self._call, self._budget
+        self._failures[self._server] = f"{self._server.url.geturl()}: {str(error) or 'no response in time'}"
+        again = self._judge(error)
+        if self._stop.is_set and not isinstance(error, ServerError):
+            raise self._give_up(ClosedError("the client is closed")) from error
+        if again and not self._retry_after:
+            self._cluster.failed(self._server)
             if to := self._destination():
-                await to.failed(self._routes)
-        self._deadline = self._deadline or monotonic() + self._retry_for
-        pause = self.retry_after + self._pause * random.uniform(0.5, 1)
-        if again and (self._call.idempotent or not self._uncertain) and monotonic() + pause < self._deadline:
-            log.info("trying again: %s", self._failures[server])
-            self.sent, self.retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
-            await asyncio.sleep(pause)
-            if not (self._uncertain and self._call.write):
+                await to.failed(self._transport.routes, self._stop)
+        now, pause = monotonic(), self._retry_after + self._pause * random.uniform(0.5, 1)
+        if call.budget and isinstance(error, ServerError) and error.status == 429:
+            budget.failing_since, deadline = None, call.deadline
+            if not call.fetches:
+                budget.reserved_until = max(budget.reserved_until, now + pause + PAUSE_MIN_SECONDS)
+        elif again:
+            budget.failing_since = since = budget.failing_since or now
+            deadline = min(since + self._transport.retry_for, call.deadline)
+        if again and (call.idempotent or not self._uncertain) and now + pause < deadline:
+            log(logging.INFO, "trying again: %s", self._failures[self._server])
+            self._sent, self._retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
+            await self._transport.io.wait(self._stop, seconds=pause)
+            if not (self._uncertain and call.write):
                 self._certain_at = time()
             if time() - self._certain_at < KEY_SECONDS:
                 return
-        failures = "; ".join(self._failures.values())
-        if self._uncertain and self._call.write:
-            raise UncertainError(f"the write may or may not have taken effect: {failures}") from error
-        if isinstance(error, ServerError) and not again:
+        if isinstance(error, ServerError) and not again and not (self._uncertain and call.write):
             raise error
-        raise UnavailableError(f"no server is available: {failures}") from error
+        raise self._give_up(UnavailableError(f"no server is available: {self._describe()}")) from error
+
+    def _judge(self, error: OSError | ServerError) -> bool:
+        """Notes whether the attempt may have taken effect, and tells whether another could succeed."""
+        if isinstance(error, ServerError):
+            self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
+            self._uncertain |= bool(error.details.get("uncertain"))  # A batch can be refused halfway with any code.
+            return error.status in RETRIED
+        self._uncertain |= self._sent
+        return len(self._cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
+
+    def _give_up(self, error: AyderError) -> AyderError:
+        """Whatever ends a call, a doubt about its write comes first."""
+        if not (self._uncertain and self._call.write):
+            return error
+        why = error if isinstance(error, ClosedError) else self._describe()
+        return UncertainError(f"the write may or may not have taken effect: {why}")
+
+    def _describe(self) -> str:
+        return "; ".join(self._failures.values())
+
+    def _destination(self) -> Destination | None:
+        return self._transport.routes.find(self._call.path, self._call.headers, self._call.name)
 
 
-class Transport:
-    def __init__(self, routes: Routes, token: str, timeout: float, retry_for: float) -> None:
-        self.routes = routes
-        # Under --compat=c some refusals would have the status 200.
-        self._headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._timeout, self._retry_for = timeout, retry_for
-
-    async def do(self, call: Call) -> Any:
-        """Returns the JSON of a successful response, or None if it is empty."""
-        attempts = Attempts(self.routes, call, self._retry_for)
-        while True:
-            server = await attempts.choose()
-            try:
-                body = b"".join([piece async for piece in self._attempt(server, call, attempts)])
-                return _decode(body, call)
-            except (OSError, ServerError) as error:
-                await attempts.failed(server, error)
-
-    async def events(self, path: str, query: Mapping[str, object], cursor: str | None) -> AsyncGenerator[Event, None]:
-        """Yields server-sent events without end, resuming after the last whole one."""
-        # A follower that is cut off would keep the stream open and empty.
-        call = Call("GET", path, {**query, "consistency": "leader"}, wait=HEARTBEAT_SECONDS)
-        attempts = Attempts(self.routes, call, self._retry_for)
-        first, resetting = cursor, False  # A reset that is interrupted has to start over.
-        while True:
-            server = await attempts.choose()
-            cursor = first if resetting else cursor
-            headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": cursor} if cursor else {})
-            try:
-                async with aclosing(_parse(self._attempt(server, replace(call, headers=headers), attempts))) as events:
-                    async for fields in events:
-                        data = json.loads(fields.get("data", "null"))
-                        if fields.get("event") == "error":
-                            raise ServerError(STREAM_ENDINGS.get(data["error"], 503), data)
-                        if "retry" not in fields:  # A node without a leader sends that much too.
-                            attempts.progressed()
-                        cursor = fields.get("id", cursor)
-                        if fields.get("event") in ("reset", "synced"):
-                            resetting = fields["event"] == "reset"
-                        if data is not None:
-                            yield Event(fields.get("event"), data, cursor)
-                raise ConnectionError("the stream has ended")
-            except (OSError, ServerError) as error:
-                await attempts.failed(server, error)
-
-    async def _attempt(self, server: Server, call: Call, attempts: Attempts) -> AsyncGenerator[bytes, None]:
-        """Sends a call once, and yields the body of a successful response."""
-        query = urlencode({name: value for name, value in call.query.items() if value is not None}, quote_via=quote)
-        target = f"{call.path}?{query}" if query else call.path
-        wait, timeout = attempts.cluster.wait, self._timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
-        with await wait(server, server.connect(), 0, self._timeout) as conn:
-            attempts.sent = True
-            sending = conn.send(call.method, target, {**self._headers, **call.headers}, call.body)
-            head, problem = await wait(server, sending, call.wait, timeout), b""
-            if b"ayder-cluster" in dict(head.headers):
-                self.routes.learn_from(server, self._headers)
-            while piece := await wait(server, conn.read(), call.wait, self._timeout):
-                if head.status_code < 300:
-                    yield piece
-                else:
-                    problem += piece
-        # The Retry-After of a 503 is about one node, and is longer than an election.
-        if head.status_code == 429 and (after := dict(head.headers).get(b"retry-after", b"")).isdigit():
-            attempts.retry_after = int(after)
-        if head.status_code >= 300:
-            raise refusal(head.status_code, problem)
+def _target(call: Call) -> str:
+    pairs = [
+        f"{name}={quote(value, safe='') if isinstance(value, str | bytes) else quote(str(value))}"
+        for name, value in call.query.items()
+        if value is not None
+    ]
+    return f"{call.path}?{'&'.join(pairs)}" if pairs else call.path
 
 
 def _decode(body: bytes, call: Call) -> Any:
@@ -196,14 +238,3 @@ def _decode(body: bytes, call: Call) -> Any:
         if call.write:
             raise UncertainError("the write may or may not have taken effect: the response is not JSON") from error
         raise
-
-
-async def _parse(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[dict[str, str], None]:
-    """Yields the fields of each event, as Ayder writes them: every field once, and no carriage returns."""
-    rest = b""
-    async with aclosing(pieces):
-        async for piece in pieces:
-            *events, rest = (rest + piece).split(b"\n\n")
-            for event in events:
-                lines = (line.partition(":") for line in event.decode().split("\n"))
-                yield {name: value.strip() for name, _, value in lines}

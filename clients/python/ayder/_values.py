@@ -3,8 +3,11 @@
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass
+from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass, field
 from typing import Any, Literal, NamedTuple
+
+SHOWN_LENGTH_MAX = 200
 
 
 @dataclass(frozen=True)
@@ -25,7 +28,7 @@ class Position(NamedTuple):
     offset: int
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True, repr=False)
 class Record:
     """A stored message. Of a repeated header it has the last value. Only `follow` sets `cursor`."""
 
@@ -43,14 +46,43 @@ class Record:
         """The value as UTF-8, and empty for a tombstone."""
         return (self.value or b"").decode()
 
+    @property
+    def key_text(self) -> str:
+        """The key as UTF-8, and empty without one."""
+        return (self.key or b"").decode()
 
-@dataclass(frozen=True, kw_only=True)
+    @property
+    def headers_text(self) -> dict[str, str]:
+        """The headers as UTF-8. Other bytes are replaced, so that one binary header hides no other."""
+        return {name: value.decode(errors="replace") for name, value in self.headers.items()}
+
+    def json(self) -> Any:
+        """The value as JSON, and None for a tombstone."""
+        return None if self.value is None else json.loads(self.value)
+
+    def to_dict(self) -> dict[str, Any]:
+        """The record for json.dumps, in the server's form: bytes that are not UTF-8 are in base64, as NAME_b64."""
+        headers = dict(_text_field(name, value) for name, value in self.headers.items())
+        place = {"topic": self.topic, "partition": self.partition, "offset": self.offset, "ts_ms": self.ts_ms}
+        return place | dict([_text_field("key", self.key), _text_field("value", self.value), ("headers", headers)])
+
+    def __repr__(self) -> str:
+        """It leaves out what is absent, and cuts a long value short."""
+        shown = {"key": self.key, "value": self.value, "headers": self.headers or None}
+        parts = [f"{name}={_brief(value)}" for name, value in shown.items() if value is not None or name == "value"]
+        return f"<{type(self).__name__} {self.topic}/{self.partition}/{self.offset} {' '.join(parts)}>"
+
+
+@dataclass(frozen=True, kw_only=True, repr=False)
 class Job(Record):
     """A message that a worker has leased. Attempts count from 1."""
 
     attempt: int
     group: str = ""
     receipt: str = ""
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]} attempt={self.attempt}>"
 
 
 class Outcome(NamedTuple):
@@ -67,6 +99,15 @@ class Entry(NamedTuple):
     value: bytes
     cas: int
 
+    @property
+    def text(self) -> str:
+        """The value as UTF-8."""
+        return self.value.decode()
+
+    def json(self) -> Any:
+        """The value as JSON."""
+        return json.loads(self.value)
+
 
 @dataclass(frozen=True)
 class Change:
@@ -77,30 +118,86 @@ class Change:
     value: bytes | None
     cas: int
 
+    @property
+    def text(self) -> str:
+        """The value as UTF-8, and empty without one."""
+        return (self.value or b"").decode()
 
-def to_bytes(data: bytes | str) -> bytes:
-    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    @property
+    def key_text(self) -> str:
+        """The key as UTF-8."""
+        return self.key.decode()
+
+    def json(self) -> Any:
+        """The value as JSON, and None without one."""
+        return None if self.value is None else json.loads(self.value)
+
+
+class Partition(NamedTuple):
+    """A partition's messages are those from `earliest_offset` up to, but without, `next_offset`."""
+
+    partition: int
+    earliest_offset: int
+    next_offset: int
+    messages: int
+    bytes: int
+
+
+@dataclass(frozen=True)
+class Topic:
+    """What `describe_topic` has found. A limit of 0 is none, and `details` is the whole response."""
+
+    name: str
+    partitions: list[Partition]
+    mode: Literal["sealed", "rocket"]
+    compact: bool
+    ttl: float
+    max_bytes: int
+    details: dict[str, Any] = field(repr=False)
+
+
+def to_bytes(data: bytes | str, what: str = "a value") -> bytes:
+    if isinstance(data, str):
+        return data.encode()
+    try:
+        return data if isinstance(data, bytes) else bytes(memoryview(data))
+    except TypeError:
+        hint = "json.dumps" if isinstance(data, dict | list | tuple) else "str"
+        raise TypeError(f"{what} must be bytes or str, not {type(data).__name__}: convert it with {hint}()") from None
 
 
 def to_ms(seconds: float | None) -> int | None:
     """Never rounds to 0, which can mean "forever"."""
-    return None if seconds is None else round(seconds * 1000) or int(seconds > 0)
+    try:
+        return None if seconds is None else round(seconds * 1000) or int(seconds > 0)
+    except TypeError:
+        raise TypeError(f"a time must be a number of seconds, not {type(seconds).__name__}") from None
 
 
-def to_base64(data: bytes | str) -> str:
-    return b64encode(to_bytes(data)).decode()
+def to_base64(data: bytes | str, what: str = "a value") -> str:
+    return b64encode(to_bytes(data, what)).decode()
 
 
-def envelope(message: Message) -> bytes:
-    return json.dumps(envelope_fields(message)).encode()
+def to_message(message: Message | bytes | str) -> Message:
+    return message if isinstance(message, Message) else Message(to_bytes(message, "a message that is no Message"))
+
+
+def envelope(message: Message) -> str:
+    if message.value is None or message.headers or message.delay:
+        return json.dumps(envelope_fields(message))
+    # This is the usual message, for which json.dumps would take most of a batch's time.
+    key = "" if message.key is None else f',"key_b64":"{to_base64(message.key, "a key")}"'
+    return f'{{"value_b64":"{to_base64(message.value)}"{key}}}'
 
 
 def envelope_fields(message: Message) -> dict[str, object]:
     line: dict[str, object] = {"null": True} if message.value is None else {"value_b64": to_base64(message.value)}
     if message.key is not None:
-        line["key_b64"] = to_base64(message.key)
-    if message.headers:
-        line["header_pairs"] = [(name, to_base64(value)) for name, value in message.headers.items()]
+        line["key_b64"] = to_base64(message.key, "a key")
+    if headers := message.headers:
+        if not hasattr(headers, "items") or not all(isinstance(name, str) for name in headers):
+            raise TypeError("headers must be a dict whose keys are str")
+        line["header_pairs"] = [(name, to_base64(value, f"the header {name}")) for name, value in headers.items()]
     if message.delay:
         line["delay_ms"] = to_ms(message.delay)
     return line
@@ -110,15 +207,40 @@ def bytes_field(fields: dict[str, Any], name: str) -> bytes | None:
     """Reads a field that comes as text, or in base64 if it is not UTF-8."""
     if (encoded := fields.get(name + "_b64")) is not None:
         return b64decode(encoded)
-    return None if fields.get(name) is None else to_bytes(fields[name])
+    text: str | None = fields.get(name)
+    return None if text is None else text.encode()
 
 
 def record_fields(topic: str, fields: dict[str, Any]) -> dict[str, Any]:
     """Makes the arguments of Record from its JSON."""
-    headers = {name: b64decode(value) for name, value in fields.get("header_pairs", ())} or {
+    return {
+        "topic": topic,
+        "partition": fields["partition"],
+        "offset": fields["offset"],
+        "ts_ms": fields["ts_ms"],
+        "key": bytes_field(fields, "key"),
+        "value": bytes_field(fields, "value"),
+        "headers": _headers(fields) if "headers" in fields or "header_pairs" in fields else {},
+    }
+
+
+def _headers(fields: dict[str, Any]) -> dict[str, bytes]:
+    return {name: b64decode(value) for name, value in fields.get("header_pairs", ())} or {
         name.removesuffix("_b64"): b64decode(value) if name.endswith("_b64") else value.encode()
         for name, value in fields.get("headers", {}).items()
     }
-    numbers = {name: fields[name] for name in ("partition", "offset", "ts_ms")}
-    key, value = bytes_field(fields, "key"), bytes_field(fields, "value")
-    return {"topic": topic, "key": key, "value": value, "headers": headers, **numbers}
+
+
+def _text_field(name: str, data: bytes | None) -> tuple[str, object]:
+    try:
+        return name, None if data is None else data.decode()
+    except UnicodeDecodeError:
+        return name + "_b64", to_base64(data or b"")
+
+
+def _brief(value: object) -> str:
+    if isinstance(value, bytes):
+        with suppress(UnicodeDecodeError):
+            value = value.decode()
+    text = repr(value)
+    return text if len(text) <= SHOWN_LENGTH_MAX else text[:SHOWN_LENGTH_MAX] + "..."

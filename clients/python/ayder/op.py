@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from ._values import Job, Message, Record, envelope_fields, to_base64, to_ms
+from ._values import Job, Message, Record, envelope_fields, to_base64, to_message, to_ms
 
 __all__ = ["Op", "ack", "check", "commit", "delete", "produce", "put"]
 
@@ -13,7 +13,7 @@ def produce(
     topic: str, message: Message | bytes | str, *, partition: int | None = None, expected_offset: int | None = None
 ) -> Op:
     """Stores a message."""
-    fields = envelope_fields(message if isinstance(message, Message) else Message(message))
+    fields = envelope_fields(to_message(message))
     return {"produce": {"topic": topic, "partition": partition, "expected_offset": expected_offset, **fields}}
 
 
@@ -46,4 +46,4 @@ def ack(job: Job) -> Op:
 
 
 def _key(namespace: str, key: bytes | str, cas: int | None) -> dict[str, Any]:
-    return {"namespace": namespace, "key_b64": to_base64(key), "cas": cas}
+    return {"namespace": namespace, "key_b64": to_base64(key, "a key"), "cas": cas}

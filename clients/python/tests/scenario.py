@@ -2,13 +2,16 @@
 
 import asyncio
 import math
+import os
 import sys
+import threading
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from time import monotonic
 
 import ayder
 
-servers, refusing, absent, topic = sys.argv[1:]
+topic = sys.argv[-1]
 group_name = f"of-{topic}"
 pauses: list[float] = []
 stopped = asyncio.Event()
@@ -35,7 +38,7 @@ async def run_job(job: ayder.Job) -> None:
     print("worked", job.text)
 
 
-async def main() -> None:
+async def main(servers: str, refusing: str, absent: str) -> None:
     for server in (refusing, absent):
         async with ayder.AsyncClient(server, retry_for=0.2) as client:
             try:
@@ -67,4 +70,65 @@ async def main() -> None:
             task.cancel()
 
 
-asyncio.run(main())
+def number(record: ayder.Record) -> str:
+    return record.text.partition(" ")[0]
+
+
+def sink(client: ayder.Client) -> None:
+    for failing in (1, None):
+        with suppress(ConnectionError):
+            for n, batch in enumerate(client.batches(topic, group_name, size=5, wait=60, until_end=True)):
+                print("failed" if n == failing else "stored", *map(number, batch))
+                if n == failing:
+                    raise ConnectionError("the database is down")
+
+
+def handle_all(client: ayder.Client, spin_seconds: float = 0) -> None:
+    for record in client.consume(topic, group_name, session=1, until_end=True):
+        end = monotonic() + spin_seconds
+        while monotonic() < end:
+            pass
+        print("handled", number(record))
+
+
+def limited(client: ayder.Client) -> None:
+    def close_when_input_ends() -> None:
+        sys.stdin.read()
+        client.close()
+
+    threading.Thread(target=close_when_input_ends, daemon=True).start()
+    client.work(topic, "workers", lambda job: sys.stdout.write(f"worked {number(job)}\n"), concurrency=16)
+
+
+def atomic(client: ayder.Client) -> None:
+    while True:
+        with client.consume(topic, group_name, until_end=True) as records:
+            if not (record := next(records, None)):
+                return
+            client.atomic([ayder.op.commit(group_name, record)])
+            print("booked", number(record))
+
+
+def latest(client: ayder.Client) -> None:
+    for record in client.consume(topic, group_name, start="latest", until_end=True):
+        print("handled", number(record))
+    client.produce_batch(topic, ["3", "4"])
+    with client.consume(topic, group_name, start="latest", auto_commit=False, member="named") as records:
+        print("handled", number(next(records)))
+        records.commit()
+    for record in client.consume(topic, group_name, until_end=True):
+        print("handled", number(record))
+
+
+def step(name: str, server: str) -> None:
+    with ayder.Client(server, token=os.environ["AYDER_TOKEN"], retry_for=0.5 if name == "limited" else 30) as client:
+        if name in ("compute", "slow"):
+            handle_all(client, spin_seconds=0.25 if name == "compute" else 0)
+        else:
+            {"sink": sink, "limited": limited, "atomic": atomic, "latest": latest}[name](client)
+
+
+if sys.argv[1] == "step":
+    step(*sys.argv[2:4])
+else:
+    asyncio.run(main(*sys.argv[1:4]))

@@ -1,7 +1,9 @@
 """Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault."""
 
 import asyncio
+import json
 import os
+import pickle
 import signal
 import ssl
 import time
@@ -9,6 +11,7 @@ import unittest
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
+from datetime import UTC, datetime
 from itertools import count, islice
 from typing import Any
 from unittest.mock import patch
@@ -107,7 +110,7 @@ class ClientTest(unittest.TestCase):
                 await asyncio.wait([call])
                 with patch("ayder._cluster._probe", return_value=None) as probe:
                     await client.get("hasty", "k")
-                probe.assert_called()
+                    await asyncio.to_thread(wait_until, lambda: probe.called)
 
         asyncio.run(give_up())
 
@@ -207,7 +210,9 @@ class ClientTest(unittest.TestCase):
             self.client.request("POST", "/broker/groups/busy/leave", {"member": member["member"]})
         before = self.requests("busy/heartbeat")
         wait_until(lambda: self.requests("busy/heartbeat") >= before + 2)
-        self.assertEqual(next(records).text, "a")
+        with self.assertLogs("ayder", "WARNING") as logs:
+            self.assertEqual(next(records).text, "a")
+        self.assertIn("busy/0 were not committed", logs.output[0])
 
     def test_heartbeats_go_on_during_a_commit(self) -> None:
         self.fill("held", "a")
@@ -226,11 +231,11 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(next(records).text, "b")
 
     def test_odd_failures_end_no_worker_and_finish_no_job(self) -> None:
-        def handler(job: ayder.Job) -> object:
+        def handler(job: ayder.Job) -> None:
             if job.attempt == 1:
                 raise CancelledError
             if job.attempt == 2:
-                return asyncio.sleep(0)
+                raise SystemExit
             raise ayder.Reject("half a character: \ud83d")
 
         self.fill("odd", "a")
@@ -280,10 +285,157 @@ class ClientTest(unittest.TestCase):
         self.fill("cancel", "a")
         self.assertEqual([asyncio.run(first_attempt()) for _ in range(2)], [1, 1])
 
+    def rest(self, topic: str) -> list[str]:
+        """Returns what the group of the topic's name has not committed."""
+        return [r.text for r in self.client.consume(topic, topic, until_end=True, auto_commit=False)]
+
+    def test_a_batch_spans_pages_and_comes_again_whole(self) -> None:
+        self.fill("spans", "a", "b")
+        with ThreadPoolExecutor() as threads, self.client.batches("spans", "spans", 3, 600) as batches:
+            first = threads.submit(next, batches)
+            wait_until(lambda: self.requests("spans/poll") > 1)
+            self.fill("spans", *"cdefg")
+            self.assertEqual([[r.text for r in b] for b in (first.result(), next(batches))], [[*"abc"], [*"def"]])
+        self.assertEqual(self.rest("spans"), [*"defg"])
+        self.assertEqual(len(next(self.client.batches("spans", "spans", 100, 0.05))), 4)
+
+    def test_an_open_batch_is_yielded_before_its_partitions_move(self) -> None:
+        self.client.create_topic("moving", partitions=2)
+        for partition in (0, 1):
+            self.client.produce("moving", "a", partition=partition)
+        with ThreadPoolExecutor() as threads, self.client.batches("moving", "moving", 9, 600) as batches:
+            first = threads.submit(next, batches)
+            wait_until(lambda: self.requests("moving/poll") > 1)
+            second = threads.submit(self.rest, "moving")
+            self.assertEqual(len(first.result()), 2)
+            threads.submit(next, batches, None)
+            self.assertEqual(second.result(), [])
+
+    def test_a_program_commits_by_itself(self) -> None:
+        self.fill("own", *map(str, range(250)))
+        with self.client.consume("own", "own", member="ann") as records:
+            next(records)
+            self.assertEqual(self.client.request("GET", "/broker/groups/own")["members"][0]["member"], "ann")
+            records.commit()
+        for _ in range(2):
+            self.assertEqual(self.rest("own"), [*map(str, range(1, 250))])
+        records = self.client.consume("own", "own", until_end=True, auto_commit=False)
+        self.assertEqual(len(list(records)), 249)
+        records.commit()
+        self.assertEqual(self.rest("own"), [])
+
+    def test_a_refused_commit_fails(self) -> None:
+        self.fill("ousted", "a")
+        with self.client.consume("ousted", "ousted", member="m", auto_commit=False) as records:
+            next(records)
+            self.client.request("POST", "/broker/groups/ousted/leave", {"member": "m"})
+            self.assertRaisesRegex(ayder.ServerError, "unknown_member", records.commit)
+            self.assertEqual(next(records).text, "a")
+            self.client.request("POST", "/broker/groups/ousted/leave", {"member": "m"})
+            with self.assertLogs("ayder", "WARNING"):
+                self.assertEqual(next(records).text, "a")
+            self.assertRaisesRegex(ayder.ServerError, "unknown_member", records.commit)
+            records.commit()
+
+    def test_a_new_group_starts_where_it_is_told(self) -> None:
+        for year in (2001, 2003):
+            ts_ms = int(datetime(year, 1, 1, tzinfo=UTC).timestamp()) * 1000
+            self.client.request("POST", f"/broker/topics/dated/produce?partition=0&ts_ms={ts_ms}", str(year))
+
+        def read(group: str, start: Any) -> list[str]:
+            return [r.text for r in self.client.consume("dated", group, start=start, until_end=True)]
+
+        self.assertEqual((read("since", datetime(2002, 1, 1)), read("now", "latest")), (["2003"], []))
+        self.fill("dated", "new")
+        self.assertEqual(read("now", "latest"), ["new"])
+        self.assertEqual(self.rest("nothing"), [])
+
+    def test_a_member_that_holds_up_its_loop_sends_heartbeats_between_records(self) -> None:
+        async def compute() -> None:
+            async with connect_async() as client, client.consume("greedy", "greedy", session=300) as records:
+                await anext(records)
+                with patch("ayder._group.monotonic", lambda: time.monotonic() + 150):
+                    self.assertEqual((await anext(records)).text, "b")
+
+        self.fill("greedy", "a", "b")
+        asyncio.run(compute())
+        self.assertEqual(self.requests("greedy/heartbeat"), 1)
+
+    def test_a_plain_handler_runs_once_under_asyncio(self) -> None:
+        async def work() -> None:
+            async with connect_async() as client:
+                worker = asyncio.create_task(client.work("plain", "g", lambda _: None))
+                await asyncio.to_thread(wait_until, lambda: self.requests("plain/g/") > self.requests("plain/g/take"))
+            await worker
+
+        self.fill("plain", "a")
+        asyncio.run(work())
+        self.assertEqual([self.requests(f"plain/g/{verdict}") for verdict in ("ack", "nack")], [1, 0])
+
+    def test_the_librarys_own_failure_costs_no_attempt(self) -> None:
+        self.fill("blameless", "a")
+        self.assertRaisesRegex(TypeError, "AsyncClient", self.client.work, "blameless", "g", lambda _: asyncio.sleep(0))
+        self.assertEqual([self.requests(f"blameless/g/{verdict}") for verdict in ("release", "nack")], [1, 0])
+
+    def test_closing_tells_that_a_write_may_be_stored(self) -> None:
+        async def close_meanwhile() -> None:
+            async with connect_async() as client:
+                call = asyncio.create_task(client.produce("silent-doubt", "x"))
+                await asyncio.to_thread(wait_until, lambda: self.requests("silent-doubt"))
+            await call
+
+        self.assertRaises(ayder.UncertainError, asyncio.run, close_meanwhile())
+        with ThreadPoolExecutor() as threads, connect() as client:
+            call = threads.submit(client.put, "silent-shut", "k", "v")
+            wait_until(lambda: self.requests("silent-shut"))
+        self.assertIsInstance(call.exception(), ayder.UncertainError)
+        self.assertRaisesRegex(ayder.AyderError, "^the client is closed", client.put, "n", "k", "v")
+
+    def test_an_async_client_goes_from_loop_to_loop(self) -> None:
+        client = connect_async(f"{os.environ['ABSENT']},{SERVER}")
+        self.assertEqual([asyncio.run(client.produce("loops", "x", partition=0)).offset for _ in range(3)], [0, 1, 2])
+        with patch("asyncio.SelectorEventLoop.add_reader", side_effect=NotImplementedError):  # as on Windows
+            self.assertEqual(asyncio.run(client.produce("loops", "x", partition=0)).offset, 3)
+        asyncio.run(client.aclose())
+
+    def test_topics(self) -> None:
+        for _ in range(2):
+            self.client.create_topic("made", partitions=2, ttl=3600, compact=True)
+        position = self.client.produce("made", "v", key="k")
+        topic = self.client.describe_topic("made")
+        self.assertEqual((topic.name, len(topic.partitions), topic.ttl, topic.compact), ("made", 2, 3600, True))
+        self.assertEqual(topic.partitions[position.partition].next_offset, 1)
+        self.assertRaisesRegex(ayder.ServerError, "409", self.client.create_topic, "made", partitions=3)
+        self.assertRaisesRegex(ayder.ServerError, "unknown_topic", self.client.describe_topic, "unmade")
+
+    def test_text_and_json(self) -> None:
+        message = ayder.Message('{"n": 1}', key="ä", headers={"h": b"\xff"})
+        self.client.produce_batch("texts", [message, "x" * 999], partition=0)
+        record, long = islice(self.client.follow("texts"), 2)
+        self.assertEqual((record.json(), record.key_text, record.headers_text), ({"n": 1}, "ä", {"h": "\ufffd"}))
+        self.assertEqual(repr(record), """<Record texts/0/0 key='ä' value='{"n": 1}' headers={'h': b'\\xff'}>""")
+        self.assertLess(len(repr(long)), 300)
+        self.assertEqual(pickle.loads(pickle.dumps(record)), record)
+        self.client.request("POST", "/broker/topics/copies/produce-ndjson?envelope=1", json.dumps(record.to_dict()))
+        copy = next(self.client.follow("copies"))
+        self.assertEqual((copy.key, copy.value, copy.headers), (record.key, record.value, record.headers))
+        self.client.put("texts", "k", "[1]")
+        entry = self.client.get("texts", "k")
+        self.assertEqual(entry and (entry.text, entry.json()), ("[1]", [1]))
+
     def test_mistakes_are_named(self) -> None:
         self.assertRaisesRegex(ValueError, "http://host:port", ayder.Client, "")
         self.assertRaisesRegex(ValueError, "empty", self.client.get, "keys", "")
-        self.assertRaises(TypeError, self.client.produce, "t", 7)
+        self.assertRaisesRegex(TypeError, "a value must be bytes or str, not int", self.client.produce, "t", 7)
+        self.assertRaisesRegex(TypeError, "not dict: convert it with json.dumps", self.client.put, "n", "k", {})
+        self.assertRaisesRegex(TypeError, "a key must", self.client.produce, "t", "v", key=7)
+        self.assertRaisesRegex(TypeError, "the header h must", self.client.produce, "t", "v", headers={"h": 7})
+        self.assertRaisesRegex(TypeError, "must be a list", self.client.produce_batch, "t", "abc")
+        self.assertRaisesRegex(TypeError, "name or key", self.client.get, "n", 7)
+        self.assertRaisesRegex(TypeError, "seconds", self.client.put, "n", "k", "v", ttl="1h")
+        self.assertRaisesRegex(ValueError, "latest", self.client.consume, "t", "g", start="end")
+        self.assertRaisesRegex(ValueError, "size", self.client.batches, "t", "g", 0)
+        self.assertRaisesRegex(ValueError, "forbidden", self.client.request, "GET", "/", headers={"A": "1\r\nB: 2"})
         self.assertRaisesRegex(ayder.ServerError, "400", self.client.work, "t", "no name", print)
         self.assertRaisesRegex(ayder.ServerError, "unknown_topic", next, self.client.follow("none"))
         with ayder.Client(SERVER) as client:

@@ -1,0 +1,84 @@
+"""The client for asyncio."""
+
+from collections.abc import AsyncGenerator, Callable
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from ._calls import Calls, named_like
+from ._group import Member
+from ._io import Asyncio
+from ._streams import Stream
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+async def _iterate(source: Member[T] | Stream[T]) -> AsyncGenerator[T, None]:
+    try:
+        while (item := await source.next()) is not None:
+            yield item
+    finally:
+        await source.close()
+
+
+class AsyncConsumer(AsyncGenerator[T, None]):
+    """The iterator of `consume` or `batches`. Use it in `async with`, so that it leaves its group at once."""
+
+    def __init__(self, member: Member[T]) -> None:
+        self._member, self._items = member, _iterate(member)
+
+    async def commit(self) -> None:
+        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
+        await self._member.commit()
+
+    async def aclose(self) -> None:
+        """Commits what is handled, unless auto_commit is off, and leaves the group. It ends another task's loop."""
+        await self._member.close()
+        if not getattr(self._items, "ag_running", False):
+            await self._items.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def asend(self, value: None) -> T:
+        return await self._items.asend(value)
+
+    async def athrow(self, *error: Any) -> T:
+        return await self._items.athrow(*error)
+
+
+def _consuming(
+    method: Callable[Concatenate[Calls, P], Member[T]],
+) -> Callable[Concatenate["AsyncClient", P], AsyncConsumer[T]]:
+    def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncConsumer[T]:
+        return AsyncConsumer(method(self, *args, **kwargs))
+
+    return named_like(method, call)
+
+
+def _streaming(
+    method: Callable[Concatenate[Calls, P], Stream[T]],
+) -> Callable[Concatenate["AsyncClient", P], AsyncGenerator[T, None]]:
+    def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+        return _iterate(method(self, *args, **kwargs))
+
+    return named_like(method, call)
+
+
+class AsyncClient(Calls):
+    """Client for asyncio, with the same arguments and methods. Any number of tasks and event loops may share one."""
+
+    _io = Asyncio
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    consume = _consuming(Calls._consume)
+    batches = _consuming(Calls._batches)
+    follow = _streaming(Calls._follow)
+    watch = _streaming(Calls._watch)

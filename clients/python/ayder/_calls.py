@@ -1,0 +1,318 @@
+"""The methods of both clients."""
+
+import json
+import os
+import ssl
+from base64 import b64decode
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import update_wrapper
+from operator import itemgetter
+from typing import Any, Literal, TypeVar
+
+from ._cluster import PROBE_SECONDS
+from ._errors import AyderError, ServerError
+from ._group import Member, Start, Subscription
+from ._http import Server
+from ._io import IO
+from ._queue import Worker
+from ._routes import Routes
+from ._streams import Event, Stream
+from ._transport import Call, Transport, path_of
+from ._values import (
+    Change,
+    Entry,
+    Job,
+    Message,
+    Outcome,
+    Partition,
+    Position,
+    Record,
+    Topic,
+    bytes_field,
+    envelope,
+    record_fields,
+    to_bytes,
+    to_message,
+    to_ms,
+)
+from .op import Op
+
+NO_EVENT = str(1 << 62)  # The leader answers an id that no change has with the current state.
+
+F = TypeVar("F", bound=Callable[..., object])
+
+
+def named_like(method: Callable[..., object], call: F) -> F:
+    """Gives a client's method the name and the help of the one that it calls here."""
+    update_wrapper(call, method)
+    call.__name__ = method.__name__.removeprefix("_")
+    return call
+
+
+class Calls:
+    """AsyncClient adds its iterators to these methods, and Client runs them to their end."""
+
+    _io: Callable[[], IO]
+
+    def __init__(
+        self,
+        servers: str | Sequence[str],
+        *,
+        token: str = "",
+        timeout: float = 10,
+        retry_for: float = 30,
+        tls: ssl.SSLContext | None = None,
+        learn_routes: bool = True,
+    ) -> None:
+        self._addresses = [a.strip() for a in (servers.split(",") if isinstance(servers, str) else servers)]
+        if not self._addresses:
+            raise ValueError("a client needs at least one server")
+        self._token, self._timeout, self._retry_for = token, timeout, retry_for
+        self._tls, self._learn_routes = tls, learn_routes
+        self._own_transport = self._new_transport()
+        self._rocket_topics: set[str] = set()
+
+    def _new_transport(self) -> Transport:
+        io = self._io()
+        routes = Routes(io, [Server(io, a, self._tls) for a in self._addresses], self._tls, self._learn_routes)
+        return Transport(io, routes, self._token, self._timeout, self._retry_for)
+
+    @property
+    def _transport(self) -> Transport:
+        """A forked process has none of its parent's threads, and must not use its connections."""
+        if self._own_transport.pid != os.getpid():
+            closed, self._own_transport = self._own_transport.closing.is_set, self._new_transport()
+            if closed:
+                self._own_transport.closing.set()
+        return self._own_transport
+
+    async def aclose(self) -> None:
+        """Ends the calls, iterators and workers of all tasks. Consumers commit and leave, and jobs go back."""
+        transport = self._transport
+        transport.closing.set()
+        try:
+            await transport.end_loops()
+            await transport.io.close(PROBE_SECONDS)
+        finally:
+            transport.io.closed.set()
+            transport.routes.close_idle()
+
+    async def produce(
+        self,
+        topic: str,
+        value: bytes | str | None,
+        *,
+        key: bytes | str | None = None,
+        headers: Mapping[str, bytes | str] | None = None,
+        delay: float | None = None,
+        partition: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> Position:
+        """Stores a message once, however often it has to be sent. The arguments are as in Message."""
+        message = Message(value, key=key, headers=headers, delay=delay)
+        return (await self.produce_batch(topic, [message], partition=partition, idempotency_key=idempotency_key))[0]
+
+    async def produce_batch(
+        self,
+        topic: str,
+        messages: Iterable[Message | bytes | str],
+        *,
+        partition: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> list[Position]:
+        """Stores messages with one request, each in its key's partition. They are stored all or none."""
+        if isinstance(messages, str | bytes | Mapping | Message):
+            raise TypeError(f"messages must be a list, not {type(messages).__name__}")
+        lines = [envelope(to_message(message)) for message in messages]
+        if not lines:
+            return []
+        query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
+        path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
+        call = Call("POST", path, query, "\n".join(lines).encode(), write=True)
+        stored = await self._append(topic, call, idempotency_key)
+        if stored.get("duplicate") and (count := stored["count"]) != len(lines):
+            raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(lines)}")
+        if "offsets" in stored:
+            return list(map(Position, stored["partitions"], stored["offsets"]))
+        return [Position(stored["partition"], stored["first_offset"] + i) for i in range(len(lines))]
+
+    async def _append(self, topic: str, call: Call, idempotency_key: str | None) -> Any:
+        """Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome."""
+        if idempotency_key or topic not in self._rocket_topics:
+            call.query["idempotency_key"] = idempotency_key or os.urandom(16).hex()
+            try:
+                return await self._transport.do(call)
+            except ServerError as error:
+                if idempotency_key or error.code != "needs_sealed":
+                    raise
+                self._rocket_topics.add(topic)
+                del call.query["idempotency_key"]
+        stored = await self._transport.do(replace(call, idempotent=False))
+        if stored["sealed"]:
+            self._rocket_topics.discard(topic)
+        return stored
+
+    def _consume(
+        self,
+        topics: str | Sequence[str],
+        group: str,
+        *,
+        session: float = 10,
+        member: str | None = None,
+        start: Start = "earliest",
+        until_end: bool = False,
+        auto_commit: bool = True,
+    ) -> Member[Record]:
+        """Joins a group, and yields the messages of this member's partitions at least once.
+
+        A message counts as handled when the next is asked for, and handled messages are committed. Without
+        `auto_commit`, only the iterator's commit() does that. Closing the iterator leaves the group.
+
+        `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
+        group has read what was there at its beginning. Only one process at a time may use a `member`'s name.
+        """
+        asked = Subscription(topics, group, session, member, start, until_end, auto_commit)
+        return Member(self._transport, asked, itemgetter(0))
+
+    def _batches(
+        self,
+        topics: str | Sequence[str],
+        group: str,
+        size: int = 100,
+        wait: float = 1.0,
+        *,
+        session: float = 10,
+        member: str | None = None,
+        start: Start = "earliest",
+        until_end: bool = False,
+        auto_commit: bool = True,
+    ) -> Member[list[Record]]:
+        """Is like consume, but yields lists that count as handled together. If the loop fails, a list comes again.
+
+        A list is never empty. It is yielded when it has `size` records, or `wait` after its first one came.
+        """
+        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, size, wait, page_size=None)
+        return Member(self._transport, asked, list)
+
+    def _follow(
+        self,
+        topic: str,
+        *,
+        start: Literal["earliest", "latest"] = "earliest",
+        cursor: str | None = None,
+        key: bytes | str | None = None,
+        key_prefix: bytes | str | None = None,
+        header: str | None = None,
+    ) -> Stream[Record]:
+        """Yields a whole topic from `start`, or after a message's `cursor`. The filter `header` is "name:value"."""
+
+        def to_record(event: Event) -> Record:
+            if event.name == "reset":
+                message = f"the position in {topic} is gone ({event.data['reason']})"
+                raise ServerError(410, {"error": "cursor_gone", "message": message, "earliest_cursor": event.cursor})
+            return Record(cursor=event.cursor, **record_fields(topic, event.data))
+
+        query = {"offset": start, "key": key, "key_prefix": key_prefix, "header": header}
+        return Stream(self._transport, path_of("broker", "consume", topic, "follow"), query, cursor, to_record)
+
+    async def work(
+        self,
+        topic: str,
+        group: str,
+        handler: Callable[[Job], object],
+        *,
+        concurrency: int = 1,
+        lease: float = 30,
+    ) -> None:
+        """Runs a queue group's jobs, renewing their leases. A job whose handler raises is retried.
+
+        A handler that is not async runs on the event loop, and must not block it.
+        Cancelling this cancels the handlers, and gives their jobs back without using an attempt.
+        """
+        await Worker(self._transport, topic, group, handler, lease).run(concurrency)
+
+    async def get(self, namespace: str, key: bytes | str) -> Entry | None:
+        """Reads a key, and sees every acknowledged write."""
+        try:
+            entry = await self._transport.do(Call("GET", path_of("kv", namespace, key), {"consistency": "leader"}))
+        except ServerError as error:
+            if error.code != "unknown_key":
+                raise
+            return None
+        return Entry(b64decode(entry["value"]), entry["cas"])
+
+    async def put(
+        self, namespace: str, key: bytes | str, value: bytes | str, *, cas: int | None = None, ttl: float | None = None
+    ) -> int:
+        """Sets a key and returns its new cas. With `cas`, the key must have that one, or for 0 must not exist.
+
+        A lost response raises UncertainError: a repeat could undo another's write, or mismatch with its own.
+        """
+        query = {"cas": cas, "ttl_ms": to_ms(ttl)}
+        call = Call("PUT", path_of("kv", namespace, key), query, to_bytes(value), idempotent=False, write=True)
+        return int((await self._transport.do(call))["cas"])
+
+    async def delete(self, namespace: str, key: bytes | str, *, cas: int | None = None) -> None:
+        """Deletes a key if it exists. `cas` is as in put."""
+        call = Call("DELETE", path_of("kv", namespace, key), {"cas": cas}, idempotent=False, write=True)
+        await self._transport.do(call)
+
+    async def atomic(self, ops: Sequence[Op], *, idempotency_key: str | None = None) -> Outcome:
+        """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details."""
+        query = {"idempotency_key": idempotency_key or os.urandom(16).hex()}
+        call = Call("POST", path_of("broker", "atomic"), query, json.dumps({"ops": list(ops)}).encode(), write=True)
+        for fields in ops[0].values() if ops else ():
+            call.name = str(fields.get("topic") or fields.get("namespace", ""))
+        done = await self._transport.do(call)
+        return Outcome(done["batch_id"], done["duplicate"], done.get("results", []))
+
+    def _watch(self, namespace: str, *, prefix: bytes | str | None = None) -> Stream[Change]:
+        """Yields the keys that exist, between a "reset" and a "synced", and then every change."""
+
+        def to_change(event: Event) -> Change:
+            value = b64decode(event.data["value"]) if event.name == "put" else None
+            return Change(event.name, bytes_field(event.data, "key") or b"", value, event.data.get("cas", 0))
+
+        return Stream(self._transport, path_of("kv", namespace), {"watch": 1, "prefix": prefix}, NO_EVENT, to_change)
+
+    async def create_topic(
+        self,
+        topic: str,
+        *,
+        partitions: int | None = None,
+        mode: Literal["sealed", "rocket"] | None = None,
+        compact: bool | None = None,
+        ttl: float | None = None,
+        max_bytes: int | None = None,
+        retain: Literal["all", "unfinished"] | None = None,
+    ) -> None:
+        """Creates a topic, unless it exists with these settings. For None, the server's default applies."""
+        limits = {"ttl_ms": to_ms(ttl), "max_bytes": max_bytes, "retain": retain}
+        settings = {"name": topic, "partitions": partitions, "mode": mode, "compact": compact, **limits}
+        body = json.dumps({name: value for name, value in settings.items() if value is not None}).encode()
+        await self._transport.do(Call("POST", "/broker/topics", body=body, write=True, name=topic))
+
+    async def describe_topic(self, topic: str) -> Topic:
+        """Returns a topic's settings and offsets. Without the topic, it raises ServerError with unknown_topic."""
+        found = await self._transport.do(Call("GET", path_of("broker", "topics", topic), {"consistency": "leader"}))
+        partitions = [Partition(*(p[name] for name in Partition._fields)) for p in found["partition_list"]]
+        compact, ttl = found.get("compact", False), found["ttl_ms"] / 1000
+        return Topic(topic, partitions, found["mode"], compact, ttl, found["max_bytes"], found)
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: object = b"",
+        *,
+        headers: Mapping[str, str] | None = None,
+        idempotent: bool = False,
+    ) -> Any:
+        """Makes any other call that returns JSON or nothing. A body that is not bytes or text is sent as JSON.
+
+        After an unknown outcome, only a GET or an `idempotent` call is sent again.
+        """
+        data, reads = to_bytes(body if isinstance(body, bytes | str) else json.dumps(body)), method in ("GET", "HEAD")
+        call = Call(method, path, {}, data, headers or {}, idempotent=idempotent or reads, write=not reads)
+        return await self._transport.do(call)

@@ -1,0 +1,290 @@
+"""The ways to wait, which are all that differs between the two clients.
+
+The rest of the package is written once, as coroutines that wait only through an IO. With Asyncio they run on the
+caller's event loop. With Threads every wait blocks, so a coroutine never suspends, and `run` takes it to its end like
+any function. That code has no asynchronous generators, because a thread's event loop would claim them.
+
+Names of the standard library are looked up when they are used, since gevent may replace them after this is imported.
+"""
+
+import asyncio
+import math
+import select
+import socket
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
+from inspect import isawaitable, iscoroutine
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+Work = Callable[[], Coroutine[Any, Any, object]]
+
+
+class Signal:
+    """Something that happens once. It takes no lock, so any thread, finalizer or signal handler may set it."""
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self._listeners: dict[Callable[[], object], None] = {}
+
+    def set(self) -> None:
+        self.is_set = True
+        for listener in self._listeners.copy():
+            listener()
+
+    def listen(self, listener: Callable[[], object]) -> None:
+        """The listener must not wait, and may be called more than once."""
+        self._listeners[listener] = None
+        if self.is_set:
+            listener()
+
+    def forget(self, listener: Callable[[], object]) -> None:
+        self._listeners.pop(listener, None)
+
+
+class Task:
+    """Work that runs beside its caller."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        self.ended = Signal()
+        self._loop = loop
+
+    @property
+    def running(self) -> bool:
+        return not self.ended.is_set and (self._loop is None or self._loop.is_running())
+
+
+class WrongHandlerError(TypeError):
+    """A client cannot run this kind of handler, which is no fault of a job."""
+
+
+class CancelledHandlerError(Exception):
+    """A handler was cancelled, or has awaited something that was."""
+
+
+class IO(ABC):
+    """One client's way to wait."""
+
+    def __init__(self) -> None:
+        self.closed = Signal()  # This ends the work in the background.
+        self._tasks: dict[Task, object] = {}  # An event loop does not keep its tasks alive.
+
+    async def close(self, seconds: float) -> None:
+        self.closed.set()
+        end = time.monotonic() + seconds
+        for task in self._tasks.copy():
+            if task.running:
+                await self.wait(task.ended, seconds=end - time.monotonic())
+
+    @abstractmethod
+    def start(self, work: Work) -> Task:
+        """Raises RuntimeError if there is no thread for it."""
+
+    @abstractmethod
+    async def wait(self, *signals: Signal, seconds: float = math.inf) -> bool:
+        """Waits for any of the signals, and tells whether one is set."""
+
+    @abstractmethod
+    async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
+        """Waits until a socket has input or has failed, or with `writing` has room. It returns False at the limit."""
+
+    @abstractmethod
+    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
+        """Returns what socket.getaddrinfo does."""
+
+    @abstractmethod
+    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+        """Runs a program's handler to its end. Whatever goes wrong in there is raised as an Exception."""
+
+
+class Threads(IO):
+    def start(self, work: Work) -> Task:
+        def main() -> None:
+            self._tasks[task] = None
+            try:
+                run(work())
+            finally:
+                del self._tasks[task]
+                task.ended.set()
+
+        task = Task()
+        threading.Thread(target=main, name="ayder", daemon=True).start()
+        return task
+
+    async def wait(self, *signals: Signal, seconds: float = math.inf) -> bool:
+        def wake() -> None:
+            with suppress(RuntimeError):  # Another signal has released it.
+                asleep.release()
+
+        asleep, end = threading.Lock(), time.monotonic() + seconds
+        asleep.acquire()
+        try:
+            for signal in signals:
+                signal.listen(wake)
+            # Ctrl-C does not interrupt a lock on every system, so it is looked for once a second.
+            while (left := end - time.monotonic()) > 0 and not asleep.acquire(timeout=min(left, 1)):
+                pass
+        finally:
+            for signal in signals:
+                signal.forget(wake)
+        return any(signal.is_set for signal in signals)
+
+    async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
+        return is_ready(sock, writing, seconds)
+
+    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+        try:
+            result = handler(argument)
+        except Exception:
+            raise
+        except BaseException as error:  # These include SystemExit and gevent's Timeout.
+            raise RuntimeError(f"the handler has raised {error!r}") from error
+        if iscoroutine(result):
+            result.close()
+            raise WrongHandlerError("an async handler needs AsyncClient")
+
+
+class Asyncio(IO):
+    """Nothing here outlives a wait, so a client can go from one event loop to the next."""
+
+    def start(self, work: Work) -> Task:
+        def end(_: object) -> None:
+            del self._tasks[task]
+            task.ended.set()
+
+        task = Task(asyncio.get_running_loop())
+        self._tasks[task] = running = asyncio.create_task(work())
+        running.add_done_callback(end)
+        return task
+
+    async def wait(self, *signals: Signal, seconds: float = math.inf) -> bool:
+        def wake() -> None:
+            _call_from_any_thread(loop, _settle, woken)
+
+        loop = asyncio.get_running_loop()
+        woken = loop.create_future()
+        try:
+            for signal in signals:
+                signal.listen(wake)
+            await _until(woken, seconds)
+        finally:
+            for signal in signals:
+                signal.forget(wake)
+        return any(signal.is_set for signal in signals)
+
+    async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
+        loop, fd = asyncio.get_running_loop(), sock.fileno()
+        woken = loop.create_future()
+        try:
+            loop.add_reader(fd, _settle, woken)
+        except NotImplementedError:
+            return await _ready_on_a_thread(sock, writing, seconds)
+        try:
+            if writing:
+                loop.add_writer(fd, _settle, woken)
+            # A loop that was held up may run the timer before it looks at the socket.
+            return await _until(woken, seconds) or is_ready(sock, writing, 0)
+        finally:
+            loop.remove_reader(fd)
+            if writing:
+                loop.remove_writer(fd)
+
+    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
+        with suppress(socket.gaierror):
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        async with asyncio.timeout(seconds):
+            return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+        async def handle() -> None:
+            if isawaitable(result := handler(argument)):
+                await result
+
+        def cancel() -> None:
+            interrupt.forget(cancel)  # The handler's cleanup is not cancelled again.
+            _call_from_any_thread(running.get_loop(), running.cancel)
+
+        running = asyncio.create_task(handle())
+        interrupt.listen(cancel)
+        try:
+            await running
+        except asyncio.CancelledError as error:
+            if (caller := asyncio.current_task()) and caller.cancelling():
+                raise
+            raise CancelledHandlerError from error
+        finally:
+            interrupt.forget(cancel)
+
+
+class Chore:
+    """Work in the background that many calls may ask for, and that they can do without."""
+
+    def __init__(self, io: IO, started_at: float = -math.inf) -> None:
+        self._io, self._started_at = io, started_at
+        self._task: Task | None = None
+
+    def start(self, every: float, work: Work) -> None:
+        if time.monotonic() - self._started_at >= every and not (self._task and self._task.running):
+            with suppress(RuntimeError):
+                self._task, self._started_at = self._io.start(work), time.monotonic()
+
+    async def wait(self, stop: Signal, seconds: float) -> None:
+        if self._task and self._task.running:
+            await self._io.wait(self._task.ended, stop, seconds=seconds)
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Returns the result of a coroutine that waits through Threads."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("the blocking client has awaited something of asyncio")
+
+
+def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
+    if not hasattr(select, "poll"):  # Elsewhere, select fails with more than 1,024 files.
+        return any(select.select([sock], [sock] if writing else [], [sock], seconds))
+    poll = select.poll()
+    poll.register(sock, select.POLLIN | select.POLLOUT if writing else select.POLLIN)
+    return bool(poll.poll(seconds * 1000))
+
+
+async def _ready_on_a_thread(sock: socket.socket, writing: bool, seconds: float) -> bool:
+    """The default loop of Windows watches no sockets, and its executor has too few threads for long polls."""
+
+    def watch() -> None:
+        with suppress(OSError, ValueError):  # The socket is closed if the call was cancelled.
+            is_ready(sock, writing, seconds)
+        _call_from_any_thread(woken.get_loop(), _settle, woken)
+
+    woken = asyncio.get_running_loop().create_future()
+    threading.Thread(target=watch, name="ayder", daemon=True).start()
+    await woken
+    return is_ready(sock, writing, 0)
+
+
+async def _until(woken: asyncio.Future[bool], seconds: float) -> bool:
+    timer = woken.get_loop().call_later(seconds, _settle, woken, False) if seconds < math.inf else None
+    try:
+        return await woken
+    finally:
+        if timer:
+            timer.cancel()
+
+
+def _settle(future: asyncio.Future[bool], result: bool = True) -> None:
+    if not future.done():
+        future.set_result(result)
+
+
+def _call_from_any_thread(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *args: object) -> None:
+    with suppress(RuntimeError):  # The loop is closed.
+        loop.call_soon_threadsafe(function, *args)

@@ -1,0 +1,123 @@
+"""Runs against scripted servers, for responses that a healthy Ayder does not give. frameworks_test.go starts it."""
+
+import json
+import socket
+import threading
+import unittest
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import takewhile
+from unittest.mock import patch
+
+import ayder
+
+Script = Callable[[str], bytes | None]  # It answers the head of a request. Then the connection is closed.
+JOINED = {"generation": 1, "heartbeat_ms": 60000}
+
+
+def response(status: int, body: object) -> bytes:
+    return b"HTTP/1.1 %d \r\nConnection: close\r\n\r\n%s" % (status, json.dumps(body).encode())
+
+
+def page(value: str) -> bytes:
+    place = {"topic": "t", "partition": 0}
+    messages = [{**place, "offset": 0, "ts_ms": 1, "value": value}]
+    ends = [{**place, "next_offset": 1}]
+    return response(200, {**JOINED, "messages": messages, "partitions": ends, "revoked": [], "truncated": False})
+
+
+class WireTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.heads: list[str] = []
+
+    def listen(self, script: Script, reads_body: bool = True) -> str:
+        def serve() -> None:
+            with suppress(OSError):
+                while True:
+                    with listener.accept()[0] as conn, conn.makefile("rb") as request:
+                        head = b"".join(takewhile(lambda line: line != b"\r\n", request)).decode()
+                        if reads_body:
+                            request.read(int(head.rpartition("Content-Length:")[2] or 0))
+                        self.heads.append(head)
+                        conn.sendall(script(head) or b"")
+
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        threading.Thread(target=serve, daemon=True).start()
+        return f"http://127.0.0.1:{listener.getsockname()[1]}"
+
+    def connect(self, script: Script, path: str = "", reads_body: bool = True) -> ayder.Client:
+        return self.enterContext(ayder.Client(self.listen(script, reads_body) + path, timeout=120, retry_for=0))
+
+    def test_every_way_to_end_a_body(self) -> None:
+        for raw in (
+            b"HTTP/1.0 200 OK\r\n\r\n[1, 2]",
+            b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length:6\r\n\r\n[1, 2]",
+            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\n[1\r\n4\r\n, 2]\r\n0\r\nA: b\r\n\r\n",
+        ):
+            for size in (1, 1000):
+                with patch("ayder._http.READ_BYTES", size):
+                    self.assertEqual(self.connect(lambda _: raw).request("GET", "/"), [1, 2])  # noqa: B023
+        client = self.connect(lambda _: b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n")
+        self.assertIsNone(client.request("HEAD", "/"))
+
+    def test_a_broken_response_leaves_a_write_uncertain(self) -> None:
+        for raw in (
+            b"",
+            b"SSH-2.0\r\n\r\n",
+            b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n1",
+            b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n1",
+            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n1\r\n",
+            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n",
+        ):
+            self.assertRaises(ayder.UncertainError, self.connect(lambda _: raw).request, "POST", "/")  # noqa: B023
+
+    def test_a_write_that_has_not_left_whole_is_not_uncertain(self) -> None:
+        huge = bytes(32 << 20)
+        self.assertRaises(ayder.UnavailableError, self.connect(lambda _: None, reads_body=False).put, "n", "k", huge)
+        client = self.connect(lambda _: b"HTTP/1.1 413 \r\nContent-Length: 0\r\n\r\n", reads_body=False)
+        self.assertRaisesRegex(ayder.ServerError, "413", client.put, "n", "k", huge)
+        with patch("socket.socket", side_effect=OSError(24, "Too many open files")):
+            self.assertRaisesRegex(ayder.UnavailableError, "open files", client.put, "n", "k", "v")
+
+    def test_the_path_of_a_url_is_kept(self) -> None:
+        self.connect(lambda _: response(200, {"cas": 1}), path="/ayder/").put("n", "k", "v")
+        self.assertRegex(self.heads[0], "^PUT /ayder/kv/n/k ")
+
+    def test_a_url_that_has_not_named_its_cluster_gets_no_call(self) -> None:
+        follower = self.listen(lambda head: response(503 if "/leader" in head else 200, {"cluster": "a"}))
+        stranger = self.listen(lambda head: None if "/routes" in head else response(200, {"cluster": "other"}))
+        routes = {
+            "routes": [{"prefix": "n", "cluster": "a"}],
+            "clusters": [{"name": "a", "urls": [stranger, follower]}],
+        }
+        client = self.connect(lambda _: response(200, routes).replace(b"\r\n", b"\r\nAyder-Cluster: a\r\n", 1))
+        while (answer := client.request("GET", "/kv/n/k")) == routes:
+            pass
+        self.assertEqual(answer, {"cluster": "a"})
+
+    def test_a_rate_limit_only_slows_a_worker(self) -> None:
+        job = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
+        limited = response(429, {"error": "rate_limited"})
+        answers = [limited, response(200, {"messages": [job]}), limited, response(200, {}), response(403, {})]
+        client = self.connect(lambda _: answers.pop(0))
+        self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
+        self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
+
+    def test_a_verdict_that_is_not_heard_is_logged(self) -> None:
+        job = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
+        client = self.connect(lambda head: response(200, {"messages": [job]}) if "/take" in head else None)
+        with self.assertLogs("ayder", "WARNING") as logs:
+            self.assertRaises(ayder.UnavailableError, client.work, "t", "g", lambda _: None)
+        self.assertIn("t/0/0 may run again", logs.output[0])
+
+    def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
+        def old(head: str) -> bytes:
+            if "/poll" in head:
+                return page("a") if head.startswith("GET") else response(405, {"error": "method_not_allowed"})
+            return response(200, JOINED)
+
+        client = self.connect(old)
+        self.assertEqual(len(next(client.batches("t", "g", 5, 600))), 1)
+        self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", auto_commit=False))
+        client = self.connect(lambda _: response(400, {"error": "unknown_field"}))
+        self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", start="latest"))
