@@ -51,6 +51,31 @@ func TestOrdersAreBookedOnce(t *testing.T) {
 	start(t, nil, python, "-c", show, db).await("('ann', 50) ('bob', 1000)", 1)
 }
 
+func TestSinkLosesNoRowWhenItsDatabaseFails(t *testing.T) {
+	begin(t)
+	s, env := serve(t)
+	c, db := s.Connect(t), filepath.Join(t.TempDir(), "events.db")
+	sql := func(statement string) *program {
+		const run = `import sqlite3, sys; print("rows", *sqlite3.connect(sys.argv[1]).execute(sys.argv[2]))`
+		p := start(t, nil, python, "-c", run, db, statement)
+		p.finish()
+		return p
+	}
+	const produce = "/broker/topics/events/produce-ndjson?partition=3"
+	c.MustDo(t, "POST", produce, "1\n2\n")
+	start(t, env, python, "sink.py", db, "--once").finish()
+	c.MustDo(t, "POST", produce, strings.Repeat("3\n", 1200))
+	sql("CREATE TRIGGER full BEFORE INSERT ON events WHEN new.position = 700 BEGIN SELECT RAISE(ABORT, 'full'); END")
+	failing := start(t, env, python, "sink.py", db)
+	testkit.Eventually(t, "the sink fails", func() bool { return failing.result.Load() != nil })
+	if !strings.Contains(failing.log.String(), "IntegrityError: full") {
+		t.Fatal("it has ended for another reason")
+	}
+	sql("DROP TRIGGER full")
+	start(t, env, python, "sink.py", db, "--once").finish()
+	sql("SELECT count(*), max(position) FROM events").await("rows (1202, 1201)", 1)
+}
+
 func TestBackgroundJobs(t *testing.T) {
 	begin(t)
 	s, env := serve(t)
