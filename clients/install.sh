@@ -1,5 +1,6 @@
 #!/bin/sh
 # Installs what builds and checks the clients, and keeps the wheels with which tests install the Python one offline.
+# That of release 0.3.0 needs h11.
 set -eu
 cd "$(dirname "$0")"
 npm ci --no-audit --no-fund --loglevel=error --prefix typescript
