@@ -38,3 +38,16 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<boolean> {
     });
   });
 }
+
+/** Makes a call that may go on for some time after a signal has been aborted. */
+export async function outlast<T>(stop: AbortSignal, ms: number, call: (limit: AbortSignal) => Promise<T>): Promise<T> {
+  const limit = new AbortController();
+  const late = () => limit.abort(new DOMException(`no answer within ${ms} ms of the stop`, "TimeoutError"));
+  const forget = onAbort(stop, () => void sleep(ms, limit.signal).then(late));
+  try {
+    return await call(limit.signal);
+  } finally {
+    forget();
+    limit.abort(null); // Making the default reason would take longer than the rest.
+  }
+}

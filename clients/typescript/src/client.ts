@@ -1,7 +1,8 @@
+import { type BatchOptions, type ConsumeOptions, type Consumer, consumer, inBatches, singly } from "./consumer.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
-import { Member } from "./group.js";
 import type { Op } from "./op.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
+import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
 import type { Abortable, Change, Data, Entry, Message, Outcome, Position, StoredRecord } from "./values.js";
 import * as wire from "./values.js";
@@ -13,11 +14,6 @@ export interface ProduceOptions extends Abortable {
   partition?: number;
   /** Names the event, such as "order-17-paid", so that the call itself can be repeated. The default is random. */
   idempotencyKey?: string;
-}
-
-export interface ConsumeOptions extends Abortable {
-  /** How long a member that has died keeps its partitions. The default is 10 seconds. */
-  sessionMs?: number;
 }
 
 export interface FollowOptions extends Abortable {
@@ -53,6 +49,12 @@ interface Stored {
   sealed: boolean;
 }
 
+/** A proxy's answer must not pass for the server's. */
+function toStored(stored: Stored): Stored {
+  if (!Number.isInteger(stored.partition) && !stored.partitions) throw new TypeError("it has no partition");
+  return stored;
+}
+
 /** A client of one server or cluster, for any number of concurrent calls. It needs no closing. */
 export class Client {
   readonly #transport: Transport;
@@ -60,6 +62,9 @@ export class Client {
 
   /** `servers` are the URLs of all nodes, in an array or separated by commas. */
   constructor(servers: string | readonly string[], options: ClientOptions = {}) {
+    if (typeof servers !== "string" && !Array.isArray(servers)) {
+      throw wire.wrongType("the servers", "a string or an array of URLs", servers);
+    }
     this.#transport = new Transport(typeof servers === "string" ? servers.split(",") : servers, options);
   }
 
@@ -69,12 +74,14 @@ export class Client {
     value: Data | null,
     options: Omit<Message, "value"> & ProduceOptions = {},
   ): Promise<Position> {
+    if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { key }", options);
     const stored = await this.#append(topic, wire.envelope({ ...options, value }), options);
-    return { partition: stored.partition, offset: BigInt(stored.first_offset) };
+    return wire.toPosition(stored.partition, stored.first_offset);
   }
 
   /** Stores messages with one request, each in its key's partition. They are stored all or none. */
   async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Position[]> {
+    if (!Array.isArray(messages)) throw wire.wrongType("the messages", "an array", messages);
     const lines = messages.map(wire.envelope);
     if (lines.length === 0) return [];
     const stored = await this.#append(topic, lines.join("\n"), options);
@@ -82,14 +89,17 @@ export class Client {
       const counts = `its count was ${stored.count}, not ${lines.length}`;
       throw new AyderError(`the idempotency key was used for another batch: ${counts}`);
     }
-    return lines.map((_, i) => ({
-      partition: stored.partitions?.[i] ?? stored.partition,
-      offset: BigInt(stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i)),
-    }));
+    return lines.map((_, i) =>
+      wire.toPosition(
+        stored.partitions?.[i] ?? stored.partition,
+        stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i),
+      ),
+    );
   }
 
   /** Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome. */
-  async #append(topic: string, body: string, { partition, idempotencyKey, signal }: ProduceOptions): Promise<Stored> {
+  async #append(topic: string, lines: string, { partition, idempotencyKey, signal }: ProduceOptions): Promise<Stored> {
+    const body = wire.toBytes(lines);
     const send = (key?: string) => {
       const query = {
         envelope: 1,
@@ -98,7 +108,7 @@ export class Client {
         idempotency_key: key,
       };
       const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
-      return this.#transport.do<Stored>({ method: "POST", path, body, write: true, once: !key, signal });
+      return this.#transport.do({ method: "POST", path, body, write: true, once: !key, signal }, toStored);
     };
     try {
       if (idempotencyKey || !this.#rocketTopics.has(topic)) return await send(idempotencyKey || wire.randomID());
@@ -113,10 +123,35 @@ export class Client {
 
   /**
    * Joins a group, and yields the messages of this member's partitions at least once. A message counts as handled when
-   * the next is asked for, so it comes again after a break or an exception. To stop after it, abort the signal.
+   * the next is asked for, so it comes again after a break or an exception. To stop after it, commit and then break.
    */
-  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): AsyncGenerator<StoredRecord, void> {
-    return new Member(this.#transport, [topics].flat(), group, options.sessionMs ?? 10_000).records(options.signal);
+  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): Consumer {
+    return consumer(this.#transport, topics, group, options, singly);
+  }
+
+  /** Is like `consume`, but yields arrays that are never empty, and that count as handled together. */
+  batches(topics: string | string[], group: string, options: BatchOptions = {}): Consumer<StoredRecord[]> {
+    return consumer(this.#transport, topics, group, options, inBatches(options));
+  }
+
+  /** Creates a topic, unless it exists with these settings. It needs the role admin. */
+  async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
+    if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { partitions }", options);
+    const body = wire.toBody(topicFields(name, options));
+    await this.#transport.do({
+      method: "POST",
+      path: "/broker/topics",
+      body,
+      name,
+      write: true,
+      signal: options.signal,
+    });
+  }
+
+  /** Returns a topic's settings and offsets, and sees every acknowledged write. It throws if there is no such topic. */
+  async describeTopic(name: string, { signal }: Abortable = {}): Promise<Topic> {
+    const path = pathOf(["broker", "topics", name], { consistency: "leader" });
+    return this.#transport.do({ method: "GET", path, signal }, toTopic);
   }
 
   /** Yields a whole topic without a group, each message once. */
@@ -159,7 +194,8 @@ export class Client {
    */
   async put(namespace: string, key: string, value: Data, { cas, ttlMs, signal }: PutOptions = {}): Promise<bigint> {
     const path = pathOf(["kv", namespace, key], { cas, ttl_ms: ttlMs && Math.ceil(ttlMs) });
-    return BigInt((await this.request<{ cas: wire.Int64 }>("POST", path, wire.toBytes(value), { signal })).cas);
+    const call = { method: "POST", path, body: wire.toBytes(value), write: true, once: true, signal };
+    return this.#transport.do(call, (entry: wire.WireEntry) => BigInt(entry.cas));
   }
 
   /** Deletes a key if it exists. */
@@ -169,12 +205,13 @@ export class Client {
 
   /** Performs the operations of `op` once, all or none. A refusal has the `index` of one in its details. */
   async atomic(ops: readonly Op[], options: Omit<ProduceOptions, "partition"> = {}): Promise<Outcome> {
+    if (!Array.isArray(ops)) throw wire.wrongType("the operations", "an array", ops);
     const path = pathOf(["broker", "atomic"], { idempotency_key: options.idempotencyKey || wire.randomID() });
     const body = wire.toBody({ ops });
     const { signal } = options;
-    const first = Object.values(ops[0] ?? {})[0];
+    const first = Object.values<Op[string]>(ops[0] ?? {})[0];
     const name = (first?.topic ?? first?.namespace)?.toString();
-    return wire.toOutcome(await this.#transport.do({ method: "POST", path, body, name, write: true, signal }));
+    return this.#transport.do({ method: "POST", path, body, name, write: true, signal }, wire.toOutcome);
   }
 
   /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */

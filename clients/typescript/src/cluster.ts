@@ -17,7 +17,7 @@ export class Server {
     if (!["http:", "https:"].includes(url.protocol) || url.username || url.password) {
       throw new TypeError("a server must look like http://host:port or https://host:port");
     }
-    this.url = url.origin + url.pathname.replace(/\/$/, "");
+    this.url = url.origin + url.pathname.replace(/\/+$/, "");
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Data, envelopeFields, type Job, type Message, type StoredRecord, toBase64 } from "./values.js";
+import { type Data, envelopeFields, type Job, type Message, type Position, toBase64 } from "./values.js";
 
 /** An operation of `atomic`. It is plain data, so an object with any of the server's fields works too. */
 export type Op = Record<string, Record<string, unknown>>;
@@ -32,7 +32,7 @@ export function check(namespace: string, key: string, cas: bigint): Op {
 }
 
 /** Moves a group's offset past a record. */
-export function commit(group: string, { topic, partition, offset }: StoredRecord): Op {
+export function commit(group: string, { topic, partition, offset }: Position & { topic: string }): Op {
   return { commit: { topic, group, partition, offset: offset + 1n } };
 }
 

@@ -1,7 +1,7 @@
-import { onAbort, sleep } from "./abort.js";
+import { onAbort, outlast, sleep } from "./abort.js";
 import { hasCode, Reject } from "./errors.js";
-import { cleanupMs, pathOf, pollMs, type Query, type Transport } from "./transport.js";
-import { type Abortable, type Job, toRecord, type WireRecord } from "./values.js";
+import { type Budget, cleanupMs, pathOf, pollMs, type Query, type Transport } from "./transport.js";
+import { type Abortable, type Job, toRecord, type WireRecord, wrongType } from "./values.js";
 
 const reasonLengthMax = 256;
 /** A worker that is stopping waits this long for jobs on their way, which would use up a lease and an attempt. */
@@ -23,14 +23,30 @@ interface Taken {
   messages: (WireRecord & { attempt: number; receipt: string })[];
 }
 
+/** A job that this worker has, as far as it knows. */
+interface Lease {
+  job: Job;
+  /** Its signal is the handler's. */
+  running: AbortController;
+  /** Before this, no other worker can have got the job. */
+  until: number;
+  /** The server has said that the job is no longer this worker's. */
+  ended?: boolean;
+}
+
+function nameOf(job: Job): string {
+  return `job ${job.topic}/${job.partition}/${job.offset}`;
+}
+
 function logFailure(error: unknown, job: Job): void {
-  console.error(`job ${job.topic}/${job.partition}/${job.offset} has failed in attempt ${job.attempt}:`, error);
+  console.error(`${nameOf(job)} has failed in attempt ${job.attempt}:`, error);
 }
 
 /** A worker of a queue group. */
 export class Worker {
   readonly #stop = new AbortController();
   readonly #takes = new Set<Promise<Taken>>();
+  readonly #budget: Budget = {};
   readonly #leaseMs: number;
 
   constructor(
@@ -45,6 +61,10 @@ export class Worker {
 
   async run(): Promise<void> {
     const { concurrency = 1, signal } = this.options;
+    // Every job would become a dead letter, or for a generator be done without having run.
+    if (typeof this.handler !== "function" || /Generator/.test(this.handler.constructor.name)) {
+      throw wrongType("the handler", "a plain or async function", this.handler);
+    }
     if (!(concurrency >= 1)) throw new RangeError("concurrency must be at least 1");
     const forget = onAbort(signal, () => this.#stop.abort(signal?.reason));
     const slot = () => this.#takeJobs().catch((error) => this.#stop.abort(error));
@@ -56,72 +76,80 @@ export class Worker {
   async #takeJobs(): Promise<void> {
     const query = { wait_ms: pollMs, lease_ms: this.#leaseMs };
     while (!this.#stop.signal.aborted) {
-      const take = this.#outlast(takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
+      const take = outlast(this.#stop.signal, takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
       this.#takes.add(take);
       for (const wire of (await take.finally(() => this.#takes.delete(take))).messages) {
         const { attempt, receipt } = wire;
-        await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt }), receipt);
+        await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt }));
       }
     }
   }
 
-  async #handle(job: Job, receipt: string): Promise<void> {
-    const running = new AbortController();
+  async #handle(job: Job): Promise<void> {
+    const { receipt } = job;
+    const lease: Lease = { job, running: new AbortController(), until: performance.now() + this.#leaseMs };
     const renewal = new AbortController();
+    void this.#renew(lease, receipt, renewal.signal); // It goes on while the verdict waits, as for a rate limit.
+    try {
+      const [verdict, reason] = await this.#judge(lease);
+      await this.#settle(lease, verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
+    } finally {
+      renewal.abort(null);
+    }
+  }
+
+  async #judge({ job, running }: Lease): Promise<[verdict: string, reason?: string]> {
     const forget = onAbort(this.#stop.signal, () => running.abort(this.#stop.signal.reason));
-    void this.#renew(receipt, running, renewal.signal);
-    let verdict = "ack";
-    let reason: string | undefined;
     try {
       running.signal.throwIfAborted();
       await this.handler(job, running.signal);
+      return ["ack"];
     } catch (error) {
-      if (error instanceof Reject) [verdict, reason] = ["reject", error.message];
-      else if (running.signal.aborted) verdict = "release";
-      else [verdict, reason] = ["nack", String(error)];
-      if (verdict === "nack") (this.options.onError ?? logFailure)(error, job);
+      if (error instanceof Reject) return ["reject", error.message];
+      if (running.signal.aborted) return ["release"];
+      (this.options.onError ?? logFailure)(error, job);
+      return ["nack", String(error)];
     } finally {
       forget();
-      renewal.abort();
     }
-    await this.#settle(verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
   }
 
-  async #renew(receipt: string, running: AbortController, signal: AbortSignal): Promise<void> {
+  async #renew(lease: Lease, receipt: string, signal: AbortSignal): Promise<void> {
     while (await sleep(this.#leaseMs / 3, signal)) {
+      const sentAt = performance.now();
       try {
         await this.#post("extend", { receipt, lease_ms: this.#leaseMs }, signal);
+        lease.until = sentAt + this.#leaseMs;
       } catch (error) {
         // After any other error a late renewal still counts, unless the job has been handed out again.
-        if (hasCode(error, "stale_receipt")) return running.abort(error);
+        if (hasCode(error, "stale_receipt")) return this.#end(lease, error);
       }
     }
   }
 
-  async #settle(verdict: string, query: Query): Promise<void> {
+  async #settle(lease: Lease, verdict: string, query: Query): Promise<void> {
     // A take that is still open could get the job again.
     if (verdict === "release" && this.#stop.signal.aborted) await Promise.allSettled(this.#takes);
     try {
-      await this.#outlast(cleanupMs, (limit) => this.#post(verdict, query, limit));
+      await outlast(this.#stop.signal, cleanupMs, (limit) => this.#post(verdict, query, limit));
     } catch (error) {
-      if (!hasCode(error, "stale_receipt")) throw error; // That is also what a repeated verdict gets.
+      if (hasCode(error, "stale_receipt")) return this.#end(lease, error);
+      this.transport.warn(`the ${verdict} of ${nameOf(lease.job)} was not confirmed, so it may run again`, error);
+      throw error;
     }
   }
 
-  /** Makes a call that may go on for some time after the worker has been stopped. */
-  async #outlast<T>(ms: number, call: (limit: AbortSignal) => Promise<T>): Promise<T> {
-    const limit = new AbortController();
-    const forget = onAbort(this.#stop.signal, () => void sleep(ms, limit.signal).then(() => limit.abort()));
-    try {
-      return await call(limit.signal);
-    } finally {
-      forget();
-      limit.abort();
+  /** A receipt is also stale once the job is finished: by an atomic write, or by a verdict whose response was lost. */
+  #end(lease: Lease, error: unknown): void {
+    if (!lease.ended && performance.now() > lease.until) {
+      this.transport.warn(`the lease of ${nameOf(lease.job)} has run out, so it may run twice`, error);
     }
+    lease.ended = true;
+    lease.running.abort(error);
   }
 
   #post<T>(verb: string, query: Query, signal: AbortSignal, waitMs = 0): Promise<T> {
     const path = pathOf(["broker", "queues", this.topic, this.group, verb], query);
-    return this.transport.do({ method: "POST", path, waitMs, signal });
+    return this.transport.do({ method: "POST", path, waitMs, signal, budget: this.#budget });
   }
 }

@@ -2,7 +2,7 @@ import { abortable, onAbort, sleep } from "./abort.js";
 import { Cluster, type Server } from "./cluster.js";
 import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
 import { Routes } from "./routes.js";
-import { type Abortable, parseJSON } from "./values.js";
+import { type Abortable, parseJSON, wrongType } from "./values.js";
 
 /** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
 export const pollMs = 5000;
@@ -18,8 +18,9 @@ const uploadBytesPerMsMin = 64;
 const retried = [307, 429, 502, 503, 504];
 const withoutEffect =
   /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls|cluster_unreachable|routes_differ)$/;
-/** Node's reasons why a request has not left. Browsers give none. */
-const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
+/** These are the codes and messages of Node's failures between a connection's start and its first request. */
+const handshakeFailure =
+  /CONNECT_TIMEOUT|CERT|UNABLE_TO_|_VERSION|HANDSHAKE_FAILURE|PACKET_LENGTH_TOO_LONG|before secure TLS|^bad port$/;
 /** After offset_gone a stream reconnects, to learn the earliest cursor. */
 const streamEndings: Record<string, number> = {
   unauthorized: 401,
@@ -32,14 +33,24 @@ export interface ClientOptions {
   token?: string;
   /** An attempt fails after this much silence. The default is 10 seconds. */
   timeoutMs?: number;
-  /** A call is retried for this long after its first failure. The default is 30 seconds. */
+  /**
+   * A call is retried for this long after its first failure. A consumer or worker goes on until none of its calls has
+   * succeeded for this long. The default is 30 seconds.
+   */
   retryForMs?: number;
   /** Is told why a call is about to be retried. */
   onRetry?: (error: unknown) => void;
+  /** Is told of work that will be repeated, and of calls that keep failing. The default is console.warn. */
+  onWarning?: (message: string, cause?: unknown) => void;
   /** If false, calls for other clusters keep going through the given servers. */
   learnRoutes?: boolean;
   /** Replaces the global one: for proxies, certificates or tracing. */
   fetch?: typeof fetch;
+}
+
+/** The time for retries, which all calls of a consumer or worker share. It runs only while nothing succeeds. */
+export interface Budget {
+  failingSince?: number;
 }
 
 export interface Call extends Abortable {
@@ -55,16 +66,41 @@ export interface Call extends Abortable {
   write?: boolean;
   /** A topic or namespace in the body tells the cluster. */
   name?: string;
+  budget?: Budget;
+  /** Is told how much of a successful response has come in what time, and whether that was all. */
+  onBody?: (bytes: number, ms: number, whole: boolean) => void;
 }
 
 export type Query = Record<string, string | number | bigint | undefined>;
 
 export function pathOf(segments: string[], query: Query = {}): string {
-  // fetch would resolve the dots, even escaped ones, and so reach another route.
-  if (segments.some((s) => /^\.{0,2}$/.test(s ?? ""))) throw new TypeError('a name or key must not be "", "." or ".."');
+  for (const s of segments) {
+    if (s === undefined || typeof s === "object" || typeof s === "function") throw wrongType("a name", "a string", s);
+    // fetch would resolve the dots, even escaped ones, and so reach another route.
+    if (/^\.{0,2}$/.test(s)) throw new TypeError('a name or key must not be "", "." or ".."');
+  }
   const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
   const search = new URLSearchParams(given).toString().replaceAll("+", "%20");
   return `/${segments.map(encodeURIComponent).join("/")}${search && `?${search}`}`;
+}
+
+interface Cause {
+  code?: string;
+  message?: string;
+  syscall?: string;
+  errors?: Cause[];
+}
+
+/** Tells by the cause of Node's error that a request has not left. Browsers give none. */
+function unsent({ code = "", message = "", syscall, errors }: Cause): boolean {
+  if (errors) return errors.every(unsent); // The name had several addresses.
+  if (syscall === "connect" || syscall === "getaddrinfo" || /ECONNREFUSED|ENOTFOUND|EAI_AGAIN/.test(code)) return true;
+  return handshakeFailure.test(code) || handshakeFailure.test(message);
+}
+
+function warn(options: ClientOptions, message: string, cause?: unknown): void {
+  if (options.onWarning) options.onWarning(message, cause);
+  else console.warn(`ayder: ${message}${cause ? `: ${cause}` : ""}`);
 }
 
 /** Decides where a call is sent, and whether and when it is tried again. */
@@ -76,7 +112,7 @@ class Attempts {
   #uncertain = false;
   /** The wall clock also runs while this machine sleeps. */
   #certainAt = Date.now();
-  #deadline?: number;
+  #failingSince?: number;
   #pauseMs = pauseMinMs;
 
   constructor(
@@ -93,7 +129,7 @@ class Attempts {
   }
 
   progressed(): void {
-    this.#deadline = undefined;
+    this.#failingSince = undefined;
     this.#pauseMs = pauseMinMs;
   }
 
@@ -101,23 +137,22 @@ class Attempts {
   async failed(server: Server, error: unknown): Promise<void> {
     if (this.call.signal?.aborted) this.cluster.abandoned();
     this.call.signal?.throwIfAborted();
-    const { message, cause } = error as { message: string; cause?: { code?: string; message?: string } };
+    const { message, cause } = error as { message: string; cause?: Cause };
     this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
     const again = !refused || retried.includes(error.status);
     this.#uncertain ||= refused
       ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
-      : !unsent.test(cause?.code ?? "");
+      : !unsent(cause ?? {});
     if (refused && error.details.uncertain) this.#uncertain = true; // A batch can be refused halfway with any code.
     if (again && !this.retryAfterMs) {
       this.cluster.failed(server);
       const to = this.routes.find(this.call);
       if (to) await abortable(to.failed(), this.call.signal).catch(() => {}); // The next attempt notices an abort.
     }
-    this.#deadline ??= performance.now() + (this.options.retryForMs ?? 30_000);
     const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
-    if (again && !(this.call.once && this.#uncertain) && performance.now() + pauseMs < this.#deadline) {
-      this.options.onRetry?.(error);
+    if (again && !(this.call.once && this.#uncertain) && this.#hasTime(pauseMs, error)) {
+      this.#announce(error);
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
       await sleep(pauseMs, this.call.signal);
@@ -129,6 +164,36 @@ class Attempts {
       throw new UncertainError(`the write may or may not have taken effect: ${failures}`, { cause: error });
     }
     throw again ? new UnavailableError(`no server is available: ${failures}`, { cause: error }) : error;
+  }
+
+  /** An onRetry that throws ends the call, but must not hide that a write is in doubt. */
+  #announce(error: unknown): void {
+    try {
+      this.options.onRetry?.(error);
+    } catch (cause) {
+      if (!(this.#uncertain && this.call.write)) throw cause;
+      throw new UncertainError("the write may or may not have taken effect: onRetry has ended it", { cause });
+    }
+  }
+
+  /** Counts a failure against the time for retries, and tells whether that allows for a pause and another attempt. */
+  #hasTime(pauseMs: number, error: unknown): boolean {
+    const { budget, method, path } = this.call;
+    const { retryForMs = 30_000 } = this.options;
+    const now = performance.now();
+    if (budget && error instanceof ServerError && error.status === 429) {
+      budget.failingSince = this.#failingSince = undefined; // The server is well.
+      return true;
+    }
+    this.#failingSince ??= now;
+    if (!budget) return now + pauseMs < this.#failingSince + retryForMs;
+    budget.failingSince ??= now;
+    if (now + pauseMs >= budget.failingSince + retryForMs) return false;
+    if (now > this.#failingSince + retryForMs) {
+      this.#failingSince = now;
+      warn(this.options, `${method} ${path.split("?")[0]} keeps failing, although other calls succeed`, error);
+    }
+    return true;
   }
 }
 
@@ -147,8 +212,12 @@ export class Transport {
     this.#routes = new Routes(given, this.#headers());
   }
 
-  /** Returns the JSON of a successful response, or null if it is empty. */
-  async do<T>(call: Call): Promise<T> {
+  warn(message: string, cause?: unknown): void {
+    warn(this.#options, message, cause);
+  }
+
+  /** Returns the JSON of a successful response, which is null if it is empty, or what `read` makes of it. */
+  async do<T, Wire = T>(call: Call, read = (wire: Wire) => wire as unknown as T): Promise<T> {
     const attempts = new Attempts(this.#routes, this.#options, call);
     const headers = this.#headers(call.headers);
     for (;;) {
@@ -160,11 +229,12 @@ export class Transport {
         await attempts.failed(server, error);
         continue;
       }
+      if (call.budget) call.budget.failingSince = undefined;
       try {
-        return parseJSON(body || "null");
+        return read(parseJSON(body || "null"));
       } catch (cause) {
         if (!call.write) throw cause;
-        throw new UncertainError("the write may or may not have taken effect: the response is not JSON", { cause });
+        throw new UncertainError("the write may or may not have taken effect: the response is not Ayder's", { cause });
       }
     }
   }
@@ -217,6 +287,9 @@ export class Transport {
     const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
     server.requests.add(request);
+    let headAt: number | undefined;
+    let bytes = 0;
+    let whole = false;
     try {
       const response = await wait(
         attempts.cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
@@ -229,15 +302,19 @@ export class Transport {
       if (!response.ok) throw refusal(response.status || 307, await wait(response.text()));
       const reader = response.body?.getReader();
       const decoder = new TextDecoder();
+      headAt = performance.now();
       while (reader) {
         const { done, value } = await wait(reader.read());
-        if (done) return;
+        if (done) break;
+        bytes += value.length;
         yield decoder.decode(value, { stream: true });
       }
+      whole = true;
     } finally {
       forget();
       server.requests.delete(request);
-      request.abort();
+      if (!whole) request.abort();
+      if (headAt !== undefined) attempts.call.onBody?.(bytes, performance.now() - headAt, whole);
     }
   }
 }

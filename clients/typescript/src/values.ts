@@ -22,16 +22,24 @@ export interface Position {
   offset: bigint;
 }
 
-/** A stored message. */
+/** A stored message. It can be printed, and given to JSON.stringify. */
 export interface StoredRecord extends Position {
   topic: string;
   tsMs: number;
   key: Uint8Array | null;
   value: Uint8Array | null;
-  /** The value as UTF-8, and empty for a tombstone. */
-  readonly text: string;
   /** Of a repeated header, the last value. */
   headers: Record<string, Uint8Array>;
+  /** The value as UTF-8, and empty for a tombstone. */
+  readonly text: string;
+  /** The key as UTF-8. */
+  readonly keyText: string | null;
+  /** The headers as UTF-8. */
+  readonly headersText: Record<string, string>;
+  /** Parses the value. A tombstone is null. */
+  json<T = unknown>(): T;
+  /** Bytes become text, or `{ base64 }` if they are not UTF-8. An offset beyond 2^53 becomes a string. */
+  toJSON(): Record<string, unknown>;
 }
 
 /** A message that a worker has leased. Attempts count from 1. */
@@ -59,6 +67,8 @@ export interface Entry {
   value: Uint8Array;
   readonly text: string;
   cas: bigint;
+  /** Parses the value. */
+  json<T = unknown>(): T;
 }
 
 /** An event of a watch. At "reset", forget all keys: a "put" for each one follows, and then "synced". */
@@ -92,6 +102,11 @@ export interface WireRecord extends WireKey {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
+/** JSON would spell these with six bytes, or could not make UTF-8 of them. */
+const unfitForJSON = /[\p{Cc}\p{Cs}]/u;
+/** Node has this, and makes base64 with it many times faster. */
+const { Buffer } = globalThis as { Buffer?: { from(bytes: Uint8Array): { toString(encoding: "base64"): string } } };
 
 /** JSON.parse, except that an integer which a number would round becomes a string. */
 export function parseJSON<T>(text: string): T {
@@ -118,14 +133,21 @@ export function toBody(data: unknown): string | Uint8Array<ArrayBuffer> | undefi
   return data === undefined ? undefined : stringifyJSON(data);
 }
 
-export function toBytes(data: string | ArrayBufferView): Uint8Array<ArrayBuffer> {
-  if (typeof data === "string") return encoder.encode(data);
-  if (!ArrayBuffer.isView(data)) throw new TypeError("a value, key or header must be a string or a Uint8Array");
-  return new Uint8Array(data.buffer, data.byteOffset, data.byteLength).slice();
+/** The error for an argument of the wrong type, which the compiler has not seen. */
+export function wrongType(what: string, wanted: string, given: unknown): TypeError {
+  const kind = given == null ? given : (Object(given).constructor?.name ?? "Object");
+  return new TypeError(`${what} must be ${wanted}, not ${kind}`);
 }
 
-export function toBase64(data: Data): string {
-  const bytes = toBytes(data);
+export function toBytes(data: string | ArrayBufferView, what = "a value"): Uint8Array<ArrayBuffer> {
+  if (typeof data === "string") return encoder.encode(data);
+  if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength).slice();
+  throw wrongType(what, "a string or a Uint8Array (JSON.stringify makes a string)", data);
+}
+
+export function toBase64(data: Data, what?: string): string {
+  const bytes = toBytes(data, what);
+  if (Buffer) return Buffer.from(bytes).toString("base64");
   const argumentsMax = 8192;
   let binary = "";
   for (let i = 0; i < bytes.length; i += argumentsMax) {
@@ -136,7 +158,9 @@ export function toBase64(data: Data): string {
 
 function fromBase64(text: string): Uint8Array {
   const binary = atob(text);
-  return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
+  const bytes = new Uint8Array(binary.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
+  return bytes;
 }
 
 /** Reads a field that comes as text, or in base64 if it is not UTF-8. */
@@ -146,56 +170,159 @@ function bytesField(text?: string | null, base64?: string): Uint8Array | null {
 }
 
 export function envelope(message: Message): string {
+  if (typeof message !== "object" || message === null || ArrayBuffer.isView(message)) {
+    throw wrongType("a message", "an object such as { value }", message);
+  }
   return JSON.stringify(envelopeFields(message));
 }
 
 export function envelopeFields({ value, key, headers, delayMs }: Message): Record<string, unknown> {
-  return {
-    ...(value === null ? { null: true } : { value_b64: toBase64(value) }),
-    key_b64: key == null ? undefined : toBase64(key),
-    header_pairs: headers && Object.entries(headers).map(([name, data]) => [name, toBase64(data)]),
-    delay_ms: delayMs ? Math.ceil(delayMs) : undefined,
-  };
+  const fields: Record<string, unknown> = {};
+  if (value === null) fields.null = true;
+  else if (fitsJSON(value)) fields.value = value;
+  else fields.value_b64 = toBase64(value);
+  if (fitsJSON(key)) fields.key = key;
+  else if (key != null) fields.key_b64 = toBase64(key, "a key");
+  if (headers) {
+    // A Map, and fetch's Headers, would seem to be empty.
+    if (Symbol.iterator in Object(headers)) throw wrongType("headers", "a plain object", headers);
+    fields.header_pairs = Object.entries(headers).map(([name, data]) => [name, toBase64(data, `the header ${name}`)]);
+  }
+  if (delayMs) fields.delay_ms = Math.ceil(delayMs);
+  return fields;
+}
+
+function fitsJSON(data: unknown): data is string {
+  return typeof data === "string" && !unfitForJSON.test(data);
+}
+
+/** Replaces what JSON.stringify refuses or garbles: a bigint, and bytes. */
+function plain(data: unknown): unknown {
+  if (typeof data === "bigint") return Number.isSafeInteger(Number(data)) ? Number(data) : String(data);
+  if (typeof data !== "object" || data === null) return data;
+  if (Array.isArray(data)) return data.map(plain);
+  if (!(data instanceof Uint8Array)) return mapValues(data as Record<string, unknown>, plain);
+  try {
+    return strictDecoder.decode(data);
+  } catch {
+    return { base64: toBase64(data) };
+  }
+}
+
+function mapValues<From, To>(object: Record<string, From>, change: (value: From) => To): Record<string, To> {
+  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, change(value)]));
+}
+
+function toJSON(this: object): unknown {
+  return plain(this);
+}
+
+/** Lets JSON.stringify take a result, which still equals a plain object with the same fields. */
+export function serialisable<T extends object>(result: T): T {
+  return Object.defineProperty(result, "toJSON", { value: toJSON });
+}
+
+export function toPosition(partition: number, offset: Int64 | bigint): Position {
+  return serialisable({ partition, offset: BigInt(offset) });
 }
 
 export function toOutcome(wire: WireOutcome): Outcome {
-  const results = (wire.results ?? []).map(({ offset, cas, ...rest }) => ({
-    ...rest,
-    ...(offset !== undefined && { offset: BigInt(offset) }),
-    ...(cas !== undefined && { cas: BigInt(cas) }),
-  }));
-  return { batchId: BigInt(wire.batch_id), duplicate: wire.duplicate, results };
+  const results = (wire.results ?? []).map(({ offset, cas, ...rest }) =>
+    serialisable({
+      ...rest,
+      ...(offset !== undefined && { offset: BigInt(offset) }),
+      ...(cas !== undefined && { cas: BigInt(cas) }),
+    }),
+  );
+  return serialisable({ batchId: BigInt(wire.batch_id), duplicate: wire.duplicate, results });
+}
+
+const lazyText = {
+  enumerable: true,
+  get(this: StoredRecord): string {
+    return decoder.decode(this.value ?? undefined);
+  },
+};
+
+class Received implements StoredRecord {
+  topic: string;
+  partition: number;
+  offset: bigint;
+  tsMs: number;
+  key: Uint8Array | null;
+  value: Uint8Array | null;
+  headers: Record<string, Uint8Array>;
+  /** It is the record's own field, so that a copy has it too. */
+  declare readonly text: string;
+
+  constructor(topic: string, wire: WireRecord) {
+    this.topic = topic;
+    this.partition = wire.partition;
+    this.offset = BigInt(wire.offset);
+    this.tsMs = Number(wire.ts_ms);
+    this.key = bytesField(wire.key, wire.key_b64);
+    this.value = bytesField(wire.value, wire.value_b64);
+    this.headers = wire.headers || wire.header_pairs ? toHeaders(wire) : {};
+    if (wire.value != null) this.text = wire.value;
+    else Object.defineProperty(this, "text", lazyText);
+  }
+
+  get keyText(): string | null {
+    return this.key && decoder.decode(this.key);
+  }
+
+  get headersText(): Record<string, string> {
+    return mapValues(this.headers, (data) => decoder.decode(data));
+  }
+
+  json<T>(): T {
+    try {
+      return JSON.parse(this.value === null ? "null" : this.text);
+    } catch (cause) {
+      const where = `${this.topic}/${this.partition}/${this.offset}`;
+      throw new SyntaxError(`the value of ${where} is not JSON: ${(cause as Error).message}`, { cause });
+    }
+  }
+
+  toJSON(): Record<string, unknown> {
+    const { text: _, ...fields } = this;
+    return mapValues(fields as Record<string, unknown>, plain);
+  }
+
+  toString(): string {
+    return JSON.stringify(this);
+  }
+
+  /** Node's console.log shows this. */
+  [Symbol.for("nodejs.util.inspect.custom")](): unknown {
+    return { ...this.toJSON(), offset: this.offset };
+  }
+}
+
+function toHeaders(wire: WireRecord): Record<string, Uint8Array> {
+  return Object.fromEntries(
+    wire.header_pairs?.map(([name, data]) => [name, fromBase64(data)]) ??
+      Object.entries(wire.headers ?? {}).map(([name, data]) =>
+        name.endsWith("_b64") ? [name.slice(0, -4), fromBase64(data)] : [name, toBytes(data)],
+      ),
+  );
 }
 
 export function toRecord(topic: string, wire: WireRecord): StoredRecord {
-  const headers =
-    wire.header_pairs?.map(([name, data]) => [name, fromBase64(data)]) ??
-    Object.entries(wire.headers ?? {}).map(([name, data]) =>
-      name.endsWith("_b64") ? [name.slice(0, -4), fromBase64(data)] : [name, toBytes(data)],
-    );
-  return {
-    topic,
-    partition: wire.partition,
-    offset: BigInt(wire.offset),
-    tsMs: Number(wire.ts_ms),
-    key: bytesField(wire.key, wire.key_b64),
-    value: bytesField(wire.value, wire.value_b64),
-    headers: Object.fromEntries(headers),
-    get text() {
-      return wire.value ?? decoder.decode(this.value ?? undefined);
-    },
-  };
+  return new Received(topic, wire);
 }
 
-export function toEntry(wire: WireEntry): Entry {
+/** `more` are the other fields of a change. */
+export function toEntry<T extends object>(wire: WireEntry, more?: T): T & Entry {
   const value = fromBase64(wire.value);
-  return { value, text: decoder.decode(value), cas: BigInt(wire.cas) };
+  const entry = serialisable({ ...more, value, text: decoder.decode(value), cas: BigInt(wire.cas) });
+  return Object.defineProperty(entry, "json", { value: () => JSON.parse(entry.text) }) as T & Entry;
 }
 
 export function toChange(kind: Change["kind"], wire: WireKey & WireEntry): Change {
   if (kind === "reset" || kind === "synced") return { kind };
   const key = wire.key ?? decoder.decode(fromBase64(wire.key_b64 ?? ""));
-  return kind === "put" ? { kind, key, ...toEntry(wire) } : { kind, key, cas: BigInt(wire.cas) };
+  return kind === "put" ? toEntry(wire, { kind, key }) : serialisable({ kind, key, cas: BigInt(wire.cas) });
 }
 
 /** crypto.randomUUID is missing on pages that are served without TLS. */

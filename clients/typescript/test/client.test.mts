@@ -1,9 +1,21 @@
 // Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CasMismatchError, Client, type Handler, type Message, op, Reject, UncertainError } from "ayder";
+import { inspect } from "node:util";
+import {
+  CasMismatchError,
+  Client,
+  type ClientOptions,
+  type Handler,
+  type Message,
+  op,
+  Reject,
+  type StoredRecord,
+  UnavailableError,
+  UncertainError,
+} from "ayder";
 
 const { AYDER_SERVER = "", ABSENT = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
@@ -29,6 +41,43 @@ async function take<T>(items: AsyncIterable<T>, count: number): Promise<T[]> {
 async function texts(records: AsyncIterable<{ text: string }>, count: number): Promise<string[]> {
   return (await take(records, count)).map((r) => r.text);
 }
+
+const textsOf = (batch: StoredRecord[]) => batch.map((r) => r.text).join("");
+/** No slow machine ends such a session. */
+const lasting = { sessionMs: 300_000 };
+const toEnd = { ...lasting, untilEnd: true };
+
+/** Returns what a new member of the topic's own group is given. */
+async function rest(topic: string): Promise<string> {
+  return (await texts(client.consume(topic, topic, toEnd), Infinity)).join("");
+}
+
+/** Makes a client that keeps its warnings, and whose requests `answer` may change or answer itself. */
+function watched(
+  answer: (url: URL, send: () => Promise<Response>, init?: RequestInit) => Promise<Response> = (_, send) => send(),
+  more: ClientOptions = {},
+) {
+  const warnings: string[] = [];
+  const own = new Client(AYDER_SERVER, {
+    ...options,
+    ...more,
+    onWarning: (message) => warnings.push(message),
+    fetch: (url, init) => answer(new URL(String(url)), () => fetch(url, init), init),
+  });
+  return { own, warnings };
+}
+
+/** Returns a function that lets time pass without a turn of the event loop, as computing does. */
+function clockOf(t: TestContext): (ms: number) => void {
+  const now = performance.now.bind(performance);
+  let aheadMs = 0;
+  t.mock.method(performance, "now", () => now() + aheadMs);
+  return (ms) => {
+    aheadMs += ms;
+  };
+}
+
+const refuse = async (status: number, error: string) => Response.json({ error }, { status });
 
 test("routes are fetched only if allowed", async () => {
   const confined = new Client(AYDER_SERVER, { ...options, learnRoutes: false });
@@ -226,6 +275,316 @@ test("heartbeats go on during a commit", async () => {
   assert.ok(await requests("held/heartbeat"));
 });
 
+test("a batch whose loop fails comes again whole", async () => {
+  await fill("sink", ..."abcde");
+  assert.deepEqual((await take(client.batches("sink", "sink", { size: 2, ...lasting }), 2)).map(textsOf), ["ab", "cd"]);
+  const again = await take(client.batches("sink", "sink", { size: 2, waitMs: Infinity, ...toEnd }), Infinity);
+  assert.deepEqual(again.map(textsOf), ["cd", "e"]);
+  assert.equal(await rest("sink"), "");
+});
+
+test("a batch spans pages without a commit, until it is full or due", async () => {
+  await fill("spans", "a");
+  const later = [..."bcd"];
+  const { own } = watched(async (url, send) => {
+    const response = await send();
+    if (url.pathname.endsWith("/poll") && later.length > 0) await fill("spans", ...later.splice(0, 1));
+    return response;
+  });
+  const batches = own.batches("spans", "spans", { size: 3, waitMs: 600_000, ...lasting });
+  assert.equal(textsOf((await batches.next()).value ?? []), "abc");
+  assert.equal(await requests("spans/commit"), 0);
+  await batches.return();
+  assert.deepEqual((await take(client.batches("spans", "spans", { waitMs: 20 }), 1)).map(textsOf), ["abcd"]);
+});
+
+test("a commit and a break stop after a message", async () => {
+  await fill("stops", ..."abc");
+  const consumer = client.consume("stops", "stops", lasting);
+  for await (const _ of consumer) {
+    await consumer.commit();
+    break;
+  }
+  assert.equal(await rest("stops"), "bc");
+});
+
+test("without automatic commits it reads on, and commits when told", async () => {
+  await fill("manual", "a");
+  const manual = { autoCommit: false, ...lasting };
+  const first = client.consume("manual", "manual", manual);
+  await first.next();
+  await fill("manual", "b");
+  assert.deepEqual(await texts(first, 1), ["b"]);
+  const second = client.consume("manual", "manual", { ...manual, untilEnd: true });
+  assert.deepEqual(await texts(second, Infinity), ["a", "b"]);
+  await second.commit();
+  assert.equal(await rest("manual"), "");
+});
+
+test("a refused commit is thrown or logged, and its messages come again", async () => {
+  for (const topic of ["thrown", "logged"]) {
+    await fill(topic, "a");
+    const { own, warnings } = watched();
+    const consumer = own.consume(topic, topic, { member: "ann", ...lasting });
+    await consumer.next();
+    await client.request("POST", `/broker/groups/${topic}/leave`, { member: "ann" });
+    if (topic === "thrown") await assert.rejects(consumer.commit(), { code: "unknown_member" });
+    assert.deepEqual(await texts(consumer, 1), ["a"]);
+    assert.match(warnings.join(), /\/0 from offset 0 will come again/);
+  }
+});
+
+test("partitions are handed over after the open batch, or with a warning", async () => {
+  for (const autoCommit of [true, false]) {
+    const topic = `shared-${autoCommit}`;
+    await client.createTopic(topic, { partitions: 2 });
+    for (const partition of [0, 1]) await client.produce(topic, "a", { partition });
+    let second: Promise<unknown> | undefined;
+    const terms = { member: "bob", topics: [topic], session_ms: 300_000 };
+    const { own, warnings } = watched(async (url, send, init) => {
+      if (url.pathname.endsWith("/poll") && init?.method === "POST") {
+        second ??= client.request("POST", `/broker/groups/${topic}/join`, terms);
+        await second;
+      }
+      return send();
+    });
+    const batches = own.batches(topic, topic, { size: 3, waitMs: Infinity, autoCommit, ...lasting });
+    assert.equal(textsOf((await batches.next()).value ?? []), "aa");
+    for (const partition of [0, 1])
+      await client.produceBatch(topic, [{ value: "b" }, { value: "b" }, { value: "b" }], { partition });
+    assert.equal(textsOf((await batches.next()).value ?? []), "bbb");
+    assert.equal(warnings.length, autoCommit ? 0 : 1);
+    if (!autoCommit) await assert.rejects(batches.commit(), { code: "fenced" });
+    await batches.commit();
+    await batches.return();
+    const { lag } = await client.request<{ lag: number }>("GET", `/broker/groups/${topic}`);
+    assert.equal(lag, autoCommit ? 3 : 4);
+  }
+});
+
+test("only a new group starts at the end or at a time", async () => {
+  const lines = [1000, 2000].map((ms) => JSON.stringify({ value: `${ms}`, ts_ms: ms })).join("\n");
+  await client.request("POST", "/broker/topics/starts/produce-ndjson?envelope=1&partition=0", lines);
+  const read = (group: string, start: "latest" | Date) =>
+    texts(client.consume("starts", group, { start, ...toEnd }), Infinity);
+  assert.deepEqual(await read("timed", new Date(1500)), ["2000"]);
+  assert.deepEqual(await read("new", "latest"), []);
+  await fill("starts", "a");
+  assert.deepEqual(await read("new", "latest"), ["a"]);
+});
+
+test("a run to the end waits for a dead member's partitions, and for no later message", async () => {
+  await fill("ending", "a");
+  await client.request("POST", "/broker/groups/ending/join", {
+    member: "dead",
+    topics: ["ending"],
+    session_ms: 300_000,
+  });
+  let polls = 0;
+  const { own } = watched(async (url, send) => {
+    if (!url.pathname.endsWith("/poll")) return send();
+    if (++polls === 2) await client.request("POST", "/broker/groups/ending/leave", { member: "dead" });
+    await fill("ending", "z");
+    return send();
+  });
+  assert.equal((await texts(own.consume("ending", "ending", toEnd), Infinity))[0], "a");
+  assert.equal(await rest("no-such-topic"), "");
+});
+
+test("closing ends a consumer that waits, and leaves", async () => {
+  const consumer = client.consume("quiet", "quiet", lasting);
+  const next = consumer.next();
+  await untilRequests("quiet/poll", 1);
+  await consumer[Symbol.asyncDispose]();
+  assert.ok((await next).done);
+  assert.equal(await requests("quiet/leave"), 1);
+});
+
+test("a consumer that computes commits and keeps its session between messages", async (t) => {
+  await fill("computes", ..."abcd");
+  const pass = clockOf(t);
+  let calls = "";
+  const { own } = watched((url, send) => {
+    calls += ` ${url.pathname.split("/")[4] ?? ""}`;
+    return send();
+  });
+  for await (const { text } of own.consume("computes", "computes", toEnd)) {
+    calls += ` ${text}`;
+    pass(0.4 * lasting.sessionMs);
+  }
+  assert.match(calls, /poll a commit heartbeat b commit heartbeat c commit heartbeat d commit leave$/);
+});
+
+test("heartbeats go on while a page is on its way", async () => {
+  await fill("creeps", "a");
+  const { own } = watched(async (url, send) => {
+    if (url.pathname.endsWith("/poll")) await untilRequests("creeps/heartbeat", 1);
+    return send();
+  });
+  assert.deepEqual(await texts(own.consume("creeps", "creeps", { sessionMs: 1000 }), 1), ["a"]);
+});
+
+test("pages fit the line, and none is dropped for its age", async (t) => {
+  await client.produceBatch("line", Array(300).fill({ value: "x".repeat(1000) }), { partition: 0 });
+  const pass = clockOf(t);
+  const bounds: number[] = [];
+  const { own } = watched(async (url, send) => {
+    if (!url.pathname.endsWith("/poll")) return send();
+    bounds.push(Number(url.searchParams.get("max_bytes")));
+    const page = await (await send()).text();
+    const pull = (stream: ReadableStreamDefaultController) => {
+      if (bounds.length === 1) pass(2 * lasting.sessionMs);
+      stream.enqueue(utf8(page));
+      stream.close();
+    };
+    return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }));
+  });
+  const records = await take(own.consume("line", "line", toEnd), Infinity);
+  assert.deepEqual([records.length, records.at(-1)?.offset, ...bounds.slice(0, 2)], [300, 299n, 32 << 10, 8 << 10]);
+});
+
+test("a rate limit uses no time for retries", async () => {
+  await fill("rationed", "a");
+  const counts = new Map<string, number>();
+  const { own } = watched(
+    ({ pathname }, send) => {
+      const count = counts.set(pathname, (counts.get(pathname) ?? 0) + 1).get(pathname);
+      return count === 1 && /poll|commit|take|ack/.test(pathname) ? refuse(429, "rate_limited") : send();
+    },
+    { retryForMs: 0 },
+  );
+  assert.deepEqual(await texts(own.consume("rationed", "g", toEnd), Infinity), ["a"]);
+  const stop = new AbortController();
+  await own.work("rationed", "g", () => stop.abort(), { signal: stop.signal });
+  assert.equal(counts.get("/broker/queues/rationed/g/ack"), 2);
+  await assert.rejects(own.produce("polled", "x"), UnavailableError); // A lone call has its own time.
+});
+
+test("a worker goes on while any of its calls succeeds", async (t) => {
+  const pass = clockOf(t);
+  let [extended, acks] = [() => {}, 0];
+  const { own, warnings } = watched(async ({ pathname }) => {
+    if (pathname.endsWith("/take") && acks === 0) return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+    if (pathname.endsWith("/extend")) {
+      setImmediate(extended);
+      return new Response();
+    }
+    const waits = pathname.endsWith("/ack");
+    pass(2 * options.retryForMs);
+    if (waits) await new Promise<void>((resolve) => (extended = resolve));
+    return waits && ++acks === 3 ? new Response() : refuse(503, "overloaded");
+  });
+  await assert.rejects(
+    own.work("t", "g", () => {}, { leaseMs: 30 }),
+    UnavailableError,
+  );
+  assert.equal(acks, 3);
+  assert.match(warnings.join(), /ack keeps failing/);
+});
+
+test("a job that may run twice is logged, and one that is finished already is not", async (t) => {
+  const pass = clockOf(t);
+  for (const [tookMs, status, logged] of [
+    [0, 409, /^$/],
+    [700_000, 409, /has run out/],
+    [0, 403, /not confirmed/],
+  ] as const) {
+    const { own, warnings } = watched(async ({ pathname }) =>
+      pathname.endsWith("/take")
+        ? Response.json({ messages: [{ offset: 0, receipt: "r" }] })
+        : refuse(status, status === 409 ? "stale_receipt" : "forbidden"),
+    );
+    const stop = new AbortController();
+    await own.work("t", "g", () => stop.abort(pass(tookMs)), { leaseMs: 600_000, signal: stop.signal });
+    assert.match(warnings.join(), logged);
+  }
+});
+
+test("an older server gives shorter batches, and is named where it will not do", async () => {
+  await fill("older", "a");
+  const { own } = watched(async (url, send, init) => {
+    if (url.pathname.endsWith("/poll") && init?.method === "POST") return refuse(405, "method_not_allowed");
+    return (await new Response(init?.body).text()).includes('"start"') ? refuse(400, "unknown_field") : send();
+  });
+  assert.deepEqual((await take(own.batches("older", "g", { waitMs: Infinity }), 1)).map(textsOf), ["a"]);
+  for (const newer of [{ autoCommit: false }, { start: "latest" } as const]) {
+    await assert.rejects(take(own.consume("older", "g", { ...newer, ...lasting }), 2), /0.4.0 or newer/);
+  }
+});
+
+test("a write is uncertain exactly when it may have left", async () => {
+  const failing = (cause: object, more?: ClientOptions) =>
+    watched(() => Promise.reject(new TypeError("fetch failed", { cause })), { retryForMs: 0, ...more }).own;
+  const [full, reset] = [
+    { code: "EMFILE", syscall: "connect" },
+    { code: "ECONNRESET", syscall: "read" },
+  ];
+  for (const cause of [full, { code: "ETIMEDOUT", errors: [full] }, { code: "ERR_SSL_WRONG_VERSION_NUMBER" }]) {
+    await assert.rejects(failing(cause).put("n", "k", "v"), UnavailableError);
+  }
+  await assert.rejects(failing(reset).put("n", "k", "v"), UncertainError);
+  const impatient = failing(reset, { retryForMs: Infinity, onRetry: () => assert.fail("given up") });
+  await assert.rejects(impatient.produce("t", "x"), UncertainError);
+  const { own: foreign } = watched(async () => Response.json({}));
+  for (const write of [() => foreign.produce("t", "x"), () => foreign.put("n", "k", "v"), () => foreign.atomic([])]) {
+    await assert.rejects(write, UncertainError);
+  }
+});
+
+test("a server's path is kept", async () => {
+  const paths: string[] = [];
+  const fetch = async (url: unknown) => Response.json(paths.push(new URL(String(url)).pathname));
+  await new Client([`${AYDER_SERVER}/ayder//`, `${AYDER_SERVER}/ayder`], { fetch }).delete("n", "k");
+  assert.deepEqual(new Set(paths), new Set(["/ayder/leader", "/ayder/kv/n/k"]));
+});
+
+test("results can be read as text, printed and serialised", async () => {
+  const position = await client.produce("shown", '{"n":1}', {
+    key: "änn",
+    headers: { a: "1", b: binary(256).slice(255) },
+    partition: 0,
+  });
+  assert.equal(JSON.stringify(position), '{"partition":0,"offset":0}');
+  await client.produceBatch("shown", [{ value: null }, { value: "half a character: \ud83d", key: "" }], {
+    partition: 0,
+  });
+  const [record, tombstone, text] = await take(client.consume("shown", "g"), 3);
+  assert.ok(record && tombstone && text);
+  assert.deepEqual([record.json(), record.keyText, record.headersText.a], [{ n: 1 }, "änn", "1"]);
+  assert.deepEqual([tombstone.json(), tombstone.keyText, { ...tombstone }.text], [null, null, ""]);
+  assert.equal(structuredClone(text).text, "half a character: \ufffd");
+  assert.throws(() => text.json(), /shown\/0\/2 is not JSON/);
+  const fields = { key: "änn", value: '{"n":1}', headers: { a: "1", b: { base64: "/w==" } } };
+  assert.deepEqual(JSON.parse(`${record}`), { topic: "shown", partition: 0, offset: 0, tsMs: record.tsMs, ...fields });
+  assert.match(inspect(record), /key: 'änn'/);
+  const outcome = await client.atomic([op.put("shown", "k", "[1]")]);
+  assert.match(JSON.stringify(outcome), /"results":\[{"cas":1}]/);
+  const entry = await client.get("shown", "k");
+  assert.deepEqual([entry?.json(), JSON.stringify(entry)], [[1], '{"value":"[1]","text":"[1]","cas":1}']);
+  assert.match(JSON.stringify(await client.get("huge", "k")), /"cas":"9007199254740993"/);
+});
+
+test("topics are created and described", async () => {
+  for (const _ of [1, 2]) await client.createTopic("made", { partitions: 2, ttlMs: 900_000, compact: true });
+  await assert.rejects(client.createTopic("made", { partitions: 3 }), { status: 409 });
+  await client.produce("made", "x", { key: "k", partition: 1 });
+  const { partitions, ...settings } = await client.describeTopic("made");
+  assert.deepEqual(settings, {
+    name: "made",
+    mode: "sealed",
+    ttlMs: 900_000,
+    maxBytes: 0,
+    retain: "all",
+    compact: true,
+  });
+  assert.deepEqual(
+    partitions.map((p) => p.nextOffset),
+    [0n, 1n],
+  );
+  assert.match(JSON.stringify(partitions), /"nextOffset":1/);
+  await assert.rejects(client.describeTopic("unmade"), { code: "unknown_topic" });
+});
+
 test("a member outlasts one of its topics", async () => {
   await fill("dropped", "a");
   const records = client.consume(["dropped", "kept"], "both");
@@ -276,6 +635,19 @@ test("mistakes are named", async () => {
   await assert.rejects(client.request("GET", "/health", {}), /a GET has no body/);
   await assert.rejects(client.get("keys", ".."), /must not be/);
   await assert.rejects(client.produce("t", {} as string), /string or a Uint8Array/);
+  const wrong = (value: unknown) => value as never;
+  assert.throws(() => new Client(wrong(undefined)), /the servers must be .* not undefined/);
+  assert.throws(() => client.batches("t", "g", wrong(100)), /options must be an object, not Number/);
+  assert.throws(() => client.batches("t", "g", { size: 0 }), /size must be/);
+  assert.throws(() => client.consume("t", "g", { start: wrong("end") }), /start must be/);
+  await assert.rejects(client.consume("t", wrong({})).next(), /a name must be a string, not Object/);
+  await assert.rejects(client.produce("t", "x", wrong("key")), /options must be an object/);
+  await assert.rejects(client.produce("t", "x", { key: wrong(7) }), /a key must be .* not Number/);
+  await assert.rejects(client.produce("t", "x", { headers: { n: wrong(7) } }), /the header n must be/);
+  await assert.rejects(client.produce("t", "x", { headers: wrong(new Map()) }), /plain object, not Map/);
+  await assert.rejects(client.produceBatch("t", [wrong("a")]), /a message must be an object/);
+  for (const handler of [{}, function* () {}])
+    await assert.rejects(client.work("t", "g", wrong(handler)), /handler must/);
   await assert.rejects(client.work("t", "no name", console.log), { status: 400 });
   await assert.rejects(client.follow("none").next(), { code: "unknown_topic" });
 });

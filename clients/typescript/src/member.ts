@@ -1,0 +1,147 @@
+import { AyderError, hasCode } from "./errors.js";
+import type { Messages, Offset, Place } from "./progress.js";
+import { type Budget, type Call, pathOf, pollMs, type Query, type Transport } from "./transport.js";
+import { type Int64, toBody } from "./values.js";
+
+/** A session has this many heartbeats. */
+const beatsPerSession = 3;
+const pageBytesFirst = 32 << 10;
+const pageBytesMin = 8 << 10;
+const pageBytesMax = 1 << 20;
+/** A page should arrive within this time, and a quarter of the session, because heartbeats share its line. */
+const pageMsMax = 1000;
+
+export interface Assignment {
+  generation: Int64;
+  revoked?: Place[];
+}
+
+export interface Page extends Assignment, Messages {
+  truncated: boolean;
+}
+
+/** What a member joins with. */
+export interface Terms {
+  member: string;
+  topics: string[];
+  session_ms: number;
+  start?: "latest" | { ts_ms: number };
+}
+
+/** Makes the calls of a group's member, and keeps its session from join to leave. */
+export class Member {
+  /** It is that of the last page, so sending it hands over what that page has revoked. Without one it has to join. */
+  generation?: Int64;
+  readonly #budget: Budget = {};
+  /** The server has had a request that was sent at this time. */
+  #heardAt = -Infinity;
+  #beating?: ReturnType<typeof setInterval>;
+  readonly #beats: AbortController[] = [];
+  #pageBytes = pageBytesFirst;
+
+  constructor(
+    readonly transport: Transport,
+    readonly group: string,
+    readonly terms: Terms,
+  ) {}
+
+  /** From 1 on, the partitions may be another member's. */
+  get sessionUsed(): number {
+    return (performance.now() - this.#heardAt) / this.terms.session_ms;
+  }
+
+  async join(signal: AbortSignal): Promise<void> {
+    try {
+      this.generation = (await this.#post("join", this.terms, { signal })).generation;
+    } catch (cause) {
+      if (!this.terms.start || !hasCode(cause, "unknown_field")) throw cause;
+      throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
+    }
+    this.terms.start = undefined; // A topic that has appeared since must be read from its beginning.
+    this.#beating ??= setInterval(() => this.#beat(), this.terms.session_ms / beatsPerSession);
+    Object(this.#beating).unref?.(); // A consumer that nobody reads must not keep Node from exiting.
+  }
+
+  /** A heartbeat does not wait for the one before, which may be on a dead connection. The reader hears of failures. */
+  #beat(): void {
+    const beat = new AbortController();
+    if (this.#beats.push(beat) > beatsPerSession) this.#beats.shift()?.abort();
+    this.heartbeat(beat.signal).catch(() => {});
+  }
+
+  /** It names no generation, so it hands over no partition whose message is still being handled. */
+  heartbeat(signal: AbortSignal): Promise<Assignment> {
+    return this.#post("heartbeat", {}, { signal });
+  }
+
+  /** Reads from the given offsets, and elsewhere from the committed ones. */
+  async poll(offsets: Offset[], limit: number, patienceMs: number, signal: AbortSignal): Promise<Page> {
+    const waitMs = Math.ceil(Math.max(0, Math.min(patienceMs, pollMs, this.terms.session_ms / beatsPerSession)));
+    const query = { member: this.terms.member, generation: this.generation, limit, wait_ms: waitMs };
+    const path = () => this.#path(["poll"], { ...query, max_bytes: this.#pageBytes });
+    const sentAt = performance.now();
+    const page = await this.transport.do<Page>({
+      ...this.#common,
+      ...(offsets.length > 0 ? { method: "POST", body: toBody({ offsets }) } : { method: "GET" }),
+      get path() {
+        return path(); // A retry may ask for less.
+      },
+      waitMs,
+      signal,
+      onBody: (bytes, ms, whole) => this.#fitPages(bytes, ms, whole),
+    });
+    this.#heardAt = Math.max(this.#heardAt, sentAt);
+    return page;
+  }
+
+  #fitPages(bytes: number, ms: number, whole: boolean): void {
+    if (whole && bytes < this.#pageBytes / 2) return; // A short page says little about the line.
+    const inTime = (bytes * Math.min(pageMsMax, this.terms.session_ms / 4)) / Math.max(ms, 1);
+    const wanted = whole ? Math.min(inTime, 4 * this.#pageBytes) : this.#pageBytes / 2;
+    this.#pageBytes = Math.floor(Math.max(pageBytesMin, Math.min(wanted, pageBytesMax)));
+  }
+
+  /** Once it has left, it commits as anybody may, which never moves an offset back. */
+  async commit(offsets: Offset[], call: Pick<Call, "signal" | "write">): Promise<void> {
+    const fence = this.generation === undefined ? { member: undefined } : { generation: BigInt(this.generation) };
+    await this.#post("commit", { ...fence, offsets }, call);
+  }
+
+  /** Returns the end of each partition of its topics, and how far the group has committed there. */
+  async standing(signal: AbortSignal): Promise<(Place & { end: bigint; committed: bigint })[]> {
+    const path = this.#path([], { whole_topics: 1, consistency: "leader" });
+    const call = { ...this.#common, method: "GET", path, signal };
+    const { partitions } = await this.transport.do<{ partitions: (Place & { next_offset: Int64; lag: Int64 })[] }>(
+      call,
+    );
+    return partitions
+      .filter((p) => this.terms.topics.includes(p.topic))
+      .map((p) => ({ ...p, end: BigInt(p.next_offset), committed: BigInt(p.next_offset) - BigInt(p.lag) }));
+  }
+
+  /** Hands the partitions over at once. If it fails, the end of the session does the same. */
+  async leave(signal: AbortSignal): Promise<void> {
+    this.generation = undefined;
+    clearInterval(this.#beating);
+    for (const beat of this.#beats) beat.abort();
+    await this.#post("leave", {}, { signal }).catch(() => {});
+  }
+
+  async #post(verb: string, fields: object, call: Pick<Call, "signal" | "write">): Promise<Assignment> {
+    const body = toBody({ member: this.terms.member, ...fields });
+    const sentAt = performance.now();
+    const path = this.#path([verb]);
+    const response = await this.transport.do<Assignment>({ ...this.#common, ...call, method: "POST", path, body });
+    this.#heardAt = Math.max(this.#heardAt, sentAt);
+    return response;
+  }
+
+  #path(verb: string[], query?: Query): string {
+    return pathOf(["broker", "groups", this.group, ...verb], query);
+  }
+
+  /** The group lives in its topics' cluster, whatever its name. */
+  get #common(): Pick<Call, "headers" | "budget"> {
+    return { headers: { "Ayder-Topic": encodeURIComponent(this.terms.topics[0] ?? "") }, budget: this.#budget };
+  }
+}
