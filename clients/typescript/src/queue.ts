@@ -89,7 +89,7 @@ export class Worker {
     const { receipt } = job;
     const lease: Lease = { job, running: new AbortController(), until: performance.now() + this.#leaseMs };
     const renewal = new AbortController();
-    void this.#renew(lease, receipt, renewal.signal); // It goes on while the verdict waits, as for a rate limit.
+    void this.#renew(lease, renewal.signal); // It goes on while the verdict waits, as for a rate limit.
     try {
       const [verdict, reason] = await this.#judge(lease);
       await this.#settle(lease, verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
@@ -114,15 +114,17 @@ export class Worker {
     }
   }
 
-  async #renew(lease: Lease, receipt: string, signal: AbortSignal): Promise<void> {
+  async #renew(lease: Lease, signal: AbortSignal): Promise<void> {
     while (await sleep(this.#leaseMs / 3, signal)) {
       const sentAt = performance.now();
       try {
-        await this.#post("extend", { receipt, lease_ms: this.#leaseMs }, signal);
+        await this.#post("extend", { receipt: lease.job.receipt, lease_ms: this.#leaseMs }, signal);
         lease.until = sentAt + this.#leaseMs;
       } catch (error) {
         // After any other error a late renewal still counts, unless the job has been handed out again.
-        if (hasCode(error, "stale_receipt")) return this.#end(lease, error);
+        if (!hasCode(error, "stale_receipt")) continue;
+        this.#end(lease, error);
+        return lease.running.abort(error);
       }
     }
   }
@@ -145,7 +147,6 @@ export class Worker {
       this.transport.warn(`the lease of ${nameOf(lease.job)} has run out, so it may run twice`, error);
     }
     lease.ended = true;
-    lease.running.abort(error);
   }
 
   #post<T>(verb: string, query: Query, signal: AbortSignal, waitMs = 0): Promise<T> {
