@@ -7,6 +7,7 @@
 #
 #   PARTS     "page": most rates that BENCHMARKS.md shows
 #             one node: produce import restart compaction history kafka iggy
+#             from Python and Node, beside the clients of NATS and Kafka: libraries
 #             one node and MinIO, from the PATH or where .ci/run installs it: backup restore
 #             three nodes: cluster fixed3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
@@ -98,6 +99,20 @@ get_libraries() {
 	cp bench/suite/lines.py bench/suite/lines.mjs "$BIN/libraries"
 }
 
+# The part libraries also has the Python library of 0.3.0, and the clients of NATS and Kafka.
+get_library_loads() {
+	get_libraries || return
+	to=$BIN/libraries
+	mkdir "$to/source"
+	git archive 6448af8 clients/python | tar -xC "$to/source" || return
+	bin/clients/bin/pip install -q --target "$to/0.3.0" "$to/source/clients/python" || return
+	bin/clients/bin/pip install -q --target "$to" -r bench/suite/libraries/requirements.txt || return
+	cp bench/suite/libraries/package.json "$BIN" || return
+	npm install --silent --no-audit --ignore-scripts --prefix "$BIN" || return # Node also looks in the directory above.
+	cp bench/suite/libraries/load.* "$to"
+	cp bench/suite/libraries/load.py "$to/0.3.0"
+}
+
 get_floor() {
 	cc -O2 -o "$BIN/floor" bench/floor/floor.c || return
 	FLOOR=$BIN/floor
@@ -107,7 +122,10 @@ get_floor() {
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/suite \
 	./bench/scale ./bench/queues ./bench/links ./bench/streams
 case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "* | *" atomic "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
-case " ${PARTS:-pauses} " in *" pauses "*) get_libraries || echo "the Python and TypeScript clients are left out" >&2 ;; esac
+case " ${PARTS:-libraries} " in
+*" libraries "*) get_library_loads ;;
+*" pauses "*) get_libraries ;;
+esac || echo "the Python and TypeScript clients are left out" >&2
 case " ${PARTS:-routes} " in *" routes "*) go build -C bench/slowdisk -buildvcs=false -o "$BIN/slowdisk" . ;; esac
 for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2

@@ -33,8 +33,8 @@ exec java -Xms1G -Xmx1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapO
 	-Dorg.slf4j.simpleLogger.defaultLogLevel=warn kafka.Kafka "$1"`
 
 // Kafka is count KRaft nodes, each both broker and controller, run from a directory of jars by the java in the PATH.
-// They sync only those topics that ask for it.
-func Kafka(jars, dir string, count int) ([]Spec, error) {
+// They sync only those topics that ask for it, unless further properties say otherwise.
+func Kafka(jars, dir string, count int, properties ...string) ([]Spec, error) {
 	nodes, err := place(dir, count)
 	if err != nil {
 		return nil, err
@@ -44,6 +44,7 @@ func Kafka(jars, dir string, count int) ([]Spec, error) {
 	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
 		file := filepath.Join(dir, n.ID+".properties")
 		text := fmt.Appendf(nil, kafkaProperties, id(n), n.Addr(), n.RaftAddr(), voters, filepath.Join(dir, n.ID))
+		text = append(text, strings.Join(properties, "\n")...)
 		return Spec{
 			Name: fmt.Sprintf("kafka-%d-%s", count, n.ID), Addr: n.Addr(), Ready: connects,
 			Argv: []string{"sh", "-c", kafkaScript, "kafka", file},

@@ -61,6 +61,8 @@ func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
 		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
 	case name == kafka && l.kafka != "": // a cluster of one
 		specs, err = peers.Kafka(l.kafka, dir, 1)
+	case name == kafkaSyncing && l.kafka != "":
+		specs, err = peers.Kafka(l.kafka, dir, 1, "log.flush.interval.messages=1", "offsets.topic.num.partitions=1")
 	case name == kafkaThree && l.kafka != "":
 		specs, err = peers.Kafka(l.kafka, dir, clusterNodes)
 	case isThree || name == natsR3:

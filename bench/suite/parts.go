@@ -30,6 +30,7 @@ func parts() []part {
 		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
+		{librariesPart, "Python and Node", librariesAbout, runLibraries, reportLibraries},
 		{"fixed3", "The highest rate with p99 under 10 ms", fixedAbout, runFixed, reportFixed},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
 		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
@@ -74,6 +75,7 @@ var alsoShown = []step{
 	{"restore", 1},
 	{historyPart, 5},
 	{"library", 5},
+	{librariesPart, 5},
 	{"links", 3},
 	{"routes", 5},
 }

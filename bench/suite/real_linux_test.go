@@ -66,6 +66,33 @@ func TestRealCluster(t *testing.T) {
 	}
 }
 
+// TestRealLibraries runs our own libraries from their sources. The peers and their clients are not installed for tests.
+func TestRealLibraries(t *testing.T) {
+	testkit.LongOnly(t)
+	clients, _ := filepath.Abs("../../clients")
+	if _, err := os.Stat(clients + "/typescript/dist"); err != nil {
+		t.Skipf("run clients/install.sh first: %v", err)
+	}
+	bin := t.TempDir()
+	testkit.Must(t, os.CopyFS(bin+"/libraries", os.DirFS("libraries")))
+	testkit.Must(t, os.Mkdir(bin+"/node_modules", 0o755))
+	testkit.Must(t, os.Symlink(clients+"/typescript", bin+"/node_modules/ayder"))
+	testkit.Must(t, os.CopyFS(bin+"/libraries/ayder", os.DirFS(clients+"/python/ayder")))
+	if text, err := exec.Command("go", "build", "-o", bin+"/", "../../cmd/ayder").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, text)
+	}
+	l := testLab(t, settings{ayder: bin + "/ayder", tools: bin, rounds: 1, duration: 50 * time.Millisecond})
+	p, _ := findPart(librariesPart)
+	testkit.Must(t, l.runPart(p))
+	for _, name := range []string{"Python, today", "Python, ayder", "Node, ayder"} {
+		for _, load := range []string{"produce", "consume"} {
+			if l.find(librariesPart, name, load).messagesPerS == 0 {
+				t.Errorf("not measured: %s, %s", name, load)
+			}
+		}
+	}
+}
+
 func TestRealRoutes(t *testing.T) {
 	testkit.LongOnly(t)
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
