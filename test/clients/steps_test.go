@@ -1,9 +1,14 @@
 package clients
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +25,7 @@ import (
 // value of each message begins with its number N. The group is of-TOPIC.
 type step struct {
 	name     string
+	program  string // if it is that of another step
 	messages int
 	padding  int
 	prints   string // if it is empty, the program must print every number, after any word
@@ -37,6 +43,8 @@ var steps = []step{
 	{name: "compute", messages: 8},
 	// The same without computing, over a slow line.
 	{name: "slow", messages: 150, padding: 1000},
+	// The same on a fast line, where it is removed from its group again and again, as after stalls.
+	{name: "removed", program: "slow", messages: 60, padding: 1000},
 	// A worker of the group "workers" has 16 slots, retries for half a second, and has a token with a rate limit. It
 	// stops when its input ends.
 	{name: "limited", messages: 40},
@@ -83,6 +91,8 @@ func (st step) run(t *testing.T, admin *client.Client, server, language string, 
 	switch st.name {
 	case "slow":
 		server = slowLine(t, server)
+	case "removed":
+		server = removing(t, admin, server, "/broker/groups/of-"+topic, st.messages)
 	case "limited":
 		token = limitedToken + "-" + language
 		create := client.Request{Method: "PUT", Path: "/broker/queues/" + topic + "/workers", Body: []byte("{}")}
@@ -90,9 +100,9 @@ func (st step) run(t *testing.T, admin *client.Client, server, language string, 
 	}
 	var p *program
 	if language == "go" {
-		p = startGoStep(t, st.name, server, topic, token)
+		p = startGoStep(t, cmp.Or(st.program, st.name), server, topic, token)
 	} else {
-		argv = slices.Concat(argv, []string{"step", st.name, "http://" + server, topic})
+		argv = slices.Concat(argv, []string{"step", cmp.Or(st.program, st.name), "http://" + server, topic})
 		p = start(t, []string{"AYDER_TOKEN=" + token}, argv...)
 	}
 	if st.name == "limited" {
@@ -124,6 +134,29 @@ func (st step) judge(t *testing.T, p *program) {
 	if len(lines) > st.messages && p.log.String() == "" {
 		t.Errorf("it has handled %d messages twice in silence", len(lines)-st.messages)
 	}
+}
+
+// removing returns an address that leads to server. It removes a group's members before the first request of each kind,
+// and before the first commit of the end.
+func removing(t *testing.T, admin *client.Client, server, group string, end int) string {
+	proxy := newFaultyProxy(server)
+	var kinds sync.Map
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		last := regexp.MustCompile(fmt.Sprintf(`"offset": ?%d\b`, end)).Match(body)
+		if _, before := kinds.LoadOrStore(fmt.Sprint(r.URL.Path, last), true); !before {
+			var now struct{ Members []struct{ Member string } }
+			_ = admin.DoJSON(t.Context(), client.Request{Path: group}, &now) // It may have none.
+			for _, m := range now.Members {
+				leave := fmt.Appendf(nil, `{"member":%q}`, m.Member)
+				_, _ = admin.Do(t.Context(), client.Request{Method: "POST", Path: group + "/leave", Body: leave})
+			}
+		}
+		proxy.ReverseProxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(front.Close)
+	return front.Listener.Addr().String()
 }
 
 // slowLine returns an address that leads to server. The responses on all its connections share lineSpeed.

@@ -19,7 +19,7 @@ from ._io import Signal, Task
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
 from ._values import Record, record_fields, to_ms
 
-PARTITIONS_LOST = ("fenced", "unknown_member", "unknown_topic", "unknown_partition")
+PARTITIONS_LOST = ("fenced", "unknown_member", "unknown_group", "unknown_topic", "unknown_partition")
 PAGE_MESSAGES, PAGE_MESSAGES_MAX = 100, 1000
 PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 1 << 20
 END_POLL_SECONDS = 0.2  # A member that waits for others to reach the end asks this often.

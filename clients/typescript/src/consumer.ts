@@ -13,7 +13,14 @@ const checksPerSession = 10;
 /** A consumer that is to end looks this often whether the other members are done. */
 const endCheckMs = 200;
 /** With these codes the server says that partitions have gone to another member, or with their topic. */
-const losses = ["fenced", "unknown_member", "unknown_topic", "unknown_partition", "offset_out_of_range"];
+const losses = [
+  "fenced",
+  "unknown_member",
+  "unknown_group",
+  "unknown_topic",
+  "unknown_partition",
+  "offset_out_of_range",
+];
 
 export interface ConsumeOptions extends Abortable {
   /** How long a member that has died keeps its partitions. The default is 10 seconds. */
@@ -104,6 +111,7 @@ class Reader<T> {
   #checkedAt = 0;
   /** With untilEnd, these are the ends of the partitions when it began. */
   #ends?: Map<string, bigint>;
+  /** The page reaches the end in each of its partitions. */
   #atEnd = false;
   /** commit() has thrown this, and the loop has yet to join again. */
   #refusal?: unknown;
@@ -176,7 +184,7 @@ class Reader<T> {
         if (this.#refusal) throw this.#refusal;
         if (this.#isDue()) {
           if (this.#mayYield() || (await this.#check())) return !this.stop.signal.aborted;
-        } else if (this.#atEnd) return false;
+        } else if (await this.#isAtEnd()) return false;
         else await this.#fetch();
       } catch (error) {
         if (!hasCode(error, ...losses)) throw error;
@@ -216,10 +224,18 @@ class Reader<T> {
     this.member.generation = page.generation;
     this.#begun = false;
     this.#checkedAt = performance.now();
-    const done = this.#reachesEnds(page);
+    this.#atEnd = this.#reachesEnds(page);
     // The next poll hands over what is revoked, and other members wait at their ends for this one's commit.
-    if (done || page.revoked?.length) this.#dueAt = 0;
-    this.#atEnd = done && (await this.#othersAreDone(page));
+    if (this.#atEnd || page.revoked?.length) this.#dueAt = 0;
+  }
+
+  /** It commits first: if that is refused, the group has not reached the end. */
+  async #isAtEnd(): Promise<boolean> {
+    if (!this.#atEnd || !this.#page) return false;
+    this.#noteHandled();
+    await this.#commitHandled(this.stop.signal);
+    // Members that commit only after their loops would wait for each other.
+    return this.#progress.uncommitted("yielded").length > 0 || this.#othersAreDone(this.#page);
   }
 
   async #poll(): Promise<Page | undefined> {
