@@ -21,6 +21,10 @@ const BackupDir = "backup-in-memory"
 // BackupDisk is a second disk in memory, which holds BackupDir. It stands for another site: no power cut affects it.
 func (s *Server) BackupDisk() *aoftest.MemFS { return s.backup.disk }
 
+// SetBackupStore puts a store of the test's own in the place of BackupDisk. Each start of a node calls open, also a
+// restart that the node has asked for, and so does Backup.
+func (s *Server) SetBackupStore(open func() objstore.Store) { s.ownStore.Store(&open) }
+
 // Backup opens the continuous backup that the machine's settings name. To serve what it holds, restore it to a real
 // directory and give that to LoadDir.
 func (s *Server) Backup() *archive.Archive {
@@ -40,6 +44,9 @@ func (s *Server) backupStore(b *config.Backup) (objstore.Store, error) {
 		return objstore.Open(b.Location(b.To))
 	case b.RestoreIfEmpty:
 		return nil, errors.New("restore-if-empty cannot write to a disk in memory")
+	}
+	if open := s.ownStore.Load(); open != nil {
+		return (*open)(), nil
 	}
 	return s.backup, nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
+	"ayder/backup/objstore"
 	"ayder/broker"
 	"ayder/internal/uring"
 	"ayder/server"
@@ -54,7 +55,8 @@ type Server struct {
 	random   *rand.Rand // seeds its disks
 	clock    *machineClock
 	backup   *memStore
-	net      *simnet.Network // nil unless it is part of a cluster
+	ownStore atomic.Pointer[func() objstore.Store] // see SetBackupStore
+	net      *simnet.Network                       // nil unless it is part of a cluster
 	health   *health
 	member   member // what health is told of the next node
 	raftAddr string
@@ -136,6 +138,7 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *heal
 		defer s.mu.Unlock()
 		s.node, s.disk = nil, aoftest.NewMemFS(0)
 		s.backup = &memStore{disk: s.disk}
+		s.ownStore.Store(nil)
 		s.log.Reset()
 	})
 	return s
