@@ -15,6 +15,7 @@ check modules 60 '*.go *go.mod *go.sum'
 check compat 70 "$product test/compat"
 check manual 100 "$product test/manual README.md docs deploy examples Dockerfile docker-compose.yml"
 check damage 60 'aof backup engine server tools/damagetest'
+check together 50 'aof backup broker engine raftlog server test/together'
 check releases 100 "$product clients test"
 check s3 50 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go test/testkit/proc/s3.go go.sum'
 check routed 150 'api broker'
@@ -38,7 +39,7 @@ release fuzz 900
 
 # The slow tests of these packages, and those with these words in their names, belong to checks. The other steps leave
 # them out.
-readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
+readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual|together)|tools/(damagetest|streams))$'
 readonly checked_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
 # client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
@@ -80,6 +81,8 @@ step_manual() {
 }
 
 step_damage() { all_tests ./tools/damagetest; }
+
+step_together() { all_tests ./test/together; }
 
 step_releases() {
 	client_tools || return
