@@ -41,8 +41,7 @@ func (a *Archive) Restore(
 	if t.Time != nil {
 		t.Index, err = src.indexAt(ctx, uint64(max(t.Time.UnixMilli(), 0)))
 		if errors.Is(err, errDamaged) && src.before.Seq > 0 && endsAt(&src.before, t) {
-			t.Index, t.Time = &src.before.Index, nil
-			return a.Restore(ctx, dir, t, progress)
+			t.Index, err = &src.before.Index, src.stepBack(ctx)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", a.name, err)
@@ -144,6 +143,15 @@ func (s *Source) open(ctx context.Context) {
 	s.chunks = readAhead{get: func(i int) ([]byte, error) { return s.a.read(ctx, all[i]) }}
 }
 
+// stepBack goes to the state one step earlier. It goes by the step's number, since another history may have its index.
+func (s *Source) stepBack(ctx context.Context) error {
+	from := s.since.seq
+	s.state = state{}
+	err := s.a.applySteps(ctx, &s.state, from, s.before.Seq, never)
+	s.open(ctx)
+	return err
+}
+
 // era is a point and the steps that follow it, up to the next marker. No era needs the steps of another: there may be
 // a gap between them.
 type era struct {
@@ -196,6 +204,8 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 			return errBetween(&s.before, &s.step)
 		case late(&s.state), err != nil && !errors.Is(err, errDamaged), newest && err == nil:
 			return err
+		case !newest && eras[i+1].log != e.log && s.Seq > 0 && endsAt(&s.step, t):
+			return nil
 		case !newest && (t.Time == nil || eras[i+1].log != e.log):
 			return err
 		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index:

@@ -1,0 +1,47 @@
+package archive_test
+
+import (
+	"testing"
+	"time"
+
+	"ayder/backup"
+	"ayder/backup/archive"
+)
+
+func at(ms uint64) backup.Target { return backup.Target{Time: new(time.UnixMilli(int64(ms)))} }
+
+// mustRestoreListed wants both ends of each period to restore whole, with the time and index that Check has listed.
+func (r *rig) mustRestoreListed(s *store) *archive.Report {
+	r.Helper()
+	report, text := r.check(r.archive(s))
+	for _, p := range report.Restorable {
+		for ms, index := range map[uint64]uint64{p.FromMs: p.First, p.ToMs: p.Last} {
+			if _, got, err := r.restore(s, at(ms)); err != nil || got.Index != index || got.TimeMs > ms {
+				r.Errorf("%s: %+v, %v\n%s", backup.ShowTime(ms), got, err, text)
+			}
+		}
+	}
+	return report
+}
+
+// The later history has the same indexes as the earlier one, which has lost its end.
+func TestTheTimesOfAnEarlierHistory(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tick(100)
+	first := r.index()
+	r.tick(100)
+	r.tick(140_000)
+	steps, blobs := r.store.namesIn("steps"), r.store.namesIn("blobs")
+	r.pass(time.Second)
+	next, _ := r.restored(r.store, backup.Target{Index: &first})
+	next.round()
+	next.tick(101)
+	for _, name := range []string{steps[len(steps)-1], blobs[len(blobs)-1]} {
+		s := newStore(r.store.objects)
+		delete(s.objects, name)
+		if report := r.mustRestoreListed(s); len(report.Restorable) != 2 {
+			t.Errorf("without %s: %+v", name, report)
+		}
+	}
+}
