@@ -208,10 +208,10 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 			return nil
 		case !newest && (t.Time == nil || eras[i+1].log != e.log):
 			return err
-		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index:
-			return nil
+		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index && (endsAt(&s.step, t) || e.madeMs == t.Time.UnixMilli()):
+			return nil // Check lists these times, whatever is wrong with the next era
 		}
-		// The next point may have the target. After damage, so may one that has no marker yet.
+		// The next point or its steps may have the target. After damage, so may a point that has no marker yet.
 		var next state
 		seq := min(e.last+1, s.head)
 		failed := s.a.applySteps(ctx, &next, seq, seq, never)

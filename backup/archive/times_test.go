@@ -1,6 +1,8 @@
 package archive_test
 
 import (
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,5 +45,35 @@ func TestTheTimesOfAnEarlierHistory(t *testing.T) {
 		if report := r.mustRestoreListed(s); len(report.Restorable) != 2 {
 			t.Errorf("without %s: %+v", name, report)
 		}
+	}
+}
+
+// A write arrives while a point is being uploaded, so its step follows a point that was made after it.
+func TestATimeDuringAPoint(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tick(100)
+	r.c.MustProduce(r, "junk", 0, []byte("junk"))
+	r.c.MustDo(r, "DELETE", "/broker/topics/junk", "")
+	r.round()
+	r.c.MustDo(r, "POST", "/admin/erase", "")
+	r.pass(keep / 8)
+	var when time.Time
+	write := sync.OnceFunc(func() {
+		r.write(100)
+		r.pass(time.Second)
+		when = r.server.Now()
+		r.pass(time.Second)
+	})
+	r.store.refuse = func(name string, _ []byte) error {
+		if strings.HasPrefix(name, "blobs/") {
+			write()
+		}
+		return nil
+	}
+	r.round()
+	r.round()
+	if _, got, err := r.restore(r.store, backup.Target{Time: &when}); err != nil || got.Index != r.index() {
+		t.Errorf("%+v, %v; want index %d", got, err, r.index())
 	}
 }
