@@ -77,3 +77,16 @@ func TestATimeDuringAPoint(t *testing.T) {
 		t.Errorf("%+v, %v; want index %d", got, err, r.index())
 	}
 }
+
+// The point that heals a loss has the same last frame as the state before it.
+func TestTheTimesAfterALossWasHealed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tick(100)
+	r.store.each("blobs/", func(name string) { delete(r.store.objects, name) })
+	r.pass(keep / 8)
+	r.round()
+	if report := r.mustRestoreListed(r.store); len(report.Restorable) != 1 {
+		t.Errorf("%+v", report)
+	}
+}
