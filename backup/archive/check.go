@@ -405,7 +405,7 @@ func (c *checker) summarize(all []*outcome) {
 		if o.good.Seq > 0 {
 			p := Period{o.good.Point.Log, o.first.TimeMs, o.good.TimeMs, o.first.Index, o.good.Index}
 			if losing || (i > 0 && all[i-1].log != o.log) { // until this point was made, a time may mean the era before
-				p.FromMs = max(p.FromMs, uint64(o.madeMs))
+				p.FromMs = max(p.FromMs, uint64(o.timeMs()))
 				p.ToMs = max(p.ToMs, p.FromMs)
 			}
 			if losing {

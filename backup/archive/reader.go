@@ -185,7 +185,7 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	eras := erasOf(s.points, s.head)
 	i := len(eras) - 1
 	for i > 0 && ((t.Index != nil && eras[i].index > *t.Index) ||
-		(t.Time != nil && eras[i].madeMs > t.Time.UnixMilli())) {
+		(t.Time != nil && eras[i].timeMs() > t.Time.UnixMilli())) {
 		i--
 	}
 	late := func(s *state) bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
@@ -208,7 +208,8 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 			return nil
 		case !newest && (t.Time == nil || eras[i+1].log != e.log):
 			return err
-		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index && (endsAt(&s.step, t) || e.madeMs == t.Time.UnixMilli()):
+		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index &&
+			(endsAt(&s.step, t) || e.timeMs() == t.Time.UnixMilli()):
 			return nil // Check lists these times, whatever is wrong with the next era
 		}
 		// The next point or its steps may have the target. After damage, so may a point that has no marker yet.

@@ -193,6 +193,9 @@ type marker struct {
 	stampMs uint64 // see point
 }
 
+// timeMs is when the point was made, for comparing with the times of frames. Those may be ahead of the wall.
+func (m marker) timeMs() int64 { return max(m.madeMs, int64(m.stampMs)) }
+
 func (m marker) object() string {
 	name := fmt.Sprintf("%s/%s-%d-%d-%s", markers, number(m.seq), m.madeMs, m.index, m.log)
 	if m.stampMs != 0 {

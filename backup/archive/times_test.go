@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -8,6 +9,8 @@ import (
 
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
+	"ayder/internal/clock"
 )
 
 func at(ms uint64) backup.Target { return backup.Target{Time: new(time.UnixMilli(int64(ms)))} }
@@ -87,6 +90,22 @@ func TestTheTimesAfterALossWasHealed(t *testing.T) {
 	r.pass(keep / 8)
 	r.round()
 	if report := r.mustRestoreListed(r.store); len(report.Restorable) != 1 {
+		t.Errorf("%+v", report)
+	}
+}
+
+// The wall clock has been ahead, and the log's time stays there.
+func TestATimeOfALogThatIsAheadOfTheWall(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.w = r.archive(r.store).NewWriter(archivetest.Log{Client: r.c}, archive.Options{
+		Every: 10 * time.Second, Keep: keep, Ages: clock.Trusted(r.server.Now), Logger: slog.New(slog.DiscardHandler),
+		Now: func() time.Time { return r.server.Now().Add(-24 * time.Hour) },
+	})
+	r.tick(100)
+	r.tick(100)
+	r.rewrite()
+	if report := r.mustRestoreListed(r.store); report.Points != 2 {
 		t.Errorf("%+v", report)
 	}
 }
