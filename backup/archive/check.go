@@ -25,7 +25,10 @@ const (
 	stepsKeptBytes = 16 << 20 // of steps that were fetched for their chunks, until their turn comes
 )
 
-var errExpired = errors.New("points expire faster than they can be checked")
+var (
+	errExpired  = errors.New("points expire faster than they can be checked")
+	errUnmarked = errors.New("the newest point has no marker") // the next try knows it
+)
 
 // Report is what Check has found.
 type Report struct {
@@ -69,13 +72,17 @@ func (r *Report) Print(w io.Writer) error {
 func (a *Archive) Check(ctx context.Context, progress func(point, points int, bytes int64)) (*Report, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends what reads ahead
+	var unmarked marker
 	for try := 1; ; try++ {
-		c := &checker{a: a, ctx: ctx, progress: progress, named: map[string]bool{}, kept: map[uint64][]byte{}}
+		c := &checker{
+			a: a, ctx: ctx, progress: progress, unmarked: unmarked, named: map[string]bool{}, kept: map[uint64][]byte{},
+		}
 		if err := c.run(); err == nil {
 			return c.result, nil
-		} else if err != errExpired || try == checkTries {
+		} else if err != errUnmarked && (err != errExpired || try >= checkTries) {
 			return nil, fmt.Errorf("%s: %w", a.name, err)
 		}
+		unmarked = c.unmarked
 	}
 }
 
@@ -86,6 +93,7 @@ type checker struct {
 	a        *Archive
 	ctx      context.Context
 	progress func(point, points int, bytes int64)
+	unmarked marker // the newest point, if it follows a loss and has no marker
 
 	result   *Report
 	eras     int
@@ -114,6 +122,9 @@ func (c *checker) run() error {
 	if err != nil || head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
+	if c.unmarked.seq > newestMarked(points) {
+		points = append(points, c.unmarked)
+	}
 	eras := erasOf(points, head)
 	c.eras = len(eras)
 	var all []*outcome // newest first
@@ -134,6 +145,13 @@ func (c *checker) run() error {
 			} else if expired {
 				c.Points--
 				break
+			}
+		}
+		if len(o.faults) > 0 && len(all) == 0 && c.unmarked.seq == 0 {
+			if c.unmarked, err = c.a.findUnmarked(c.ctx, points, head); err != nil {
+				return err
+			} else if c.unmarked.seq > 0 {
+				return errUnmarked
 			}
 		}
 		all = append(all, o)

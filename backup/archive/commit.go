@@ -81,7 +81,7 @@ func (w *Writer) settle(ctx context.Context, again bool) error {
 	return nil
 }
 
-// writeMarker writes the newest point's marker, if it is missing. A point that follows lost steps is found only by it.
+// writeMarker writes the newest point's marker, if it is missing.
 func (w *Writer) writeMarker(ctx context.Context) error {
 	if n := len(w.points); w.since.seq > 0 && (n == 0 || w.points[n-1] != w.since) {
 		if err := w.putSame(ctx, w.since.object(), []byte("\n")); err != nil {

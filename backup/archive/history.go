@@ -17,6 +17,11 @@ func (a *Archive) History(ctx context.Context) (backup.History, error) {
 	if err != nil || head == 0 {
 		return nil, fmt.Errorf("%s: %w", a.name, cmp.Or(err, ErrEmpty))
 	}
+	if m, err := a.findUnmarked(ctx, points, head); err != nil {
+		return nil, fmt.Errorf("%s: %w", a.name, err)
+	} else if m.seq > 0 {
+		points = append(points, m)
+	}
 	return a.history(ctx, points, head), nil
 }
 

@@ -176,12 +176,25 @@ func erasOf(points []marker, head uint64) (eras []era) {
 	return eras
 }
 
-// load begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
-// the frames of a time may come with a later one of the same log.
+// load lists the points, and reads the state of a target.
 func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	if s.points, s.head, err = s.a.awaitPoints(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
+	if err = s.seek(ctx, t); !unreadable(err) {
+		return err
+	}
+	m, failed := s.a.findUnmarked(ctx, s.points, s.head)
+	if m.seq == 0 {
+		return cmp.Or(failed, err)
+	}
+	s.points = append(s.points, m)
+	return s.seek(ctx, t)
+}
+
+// seek begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
+// the frames of a time may come with a later one of the same log.
+func (s *Source) seek(ctx context.Context, t backup.Target) (err error) {
 	eras := erasOf(s.points, s.head)
 	i := len(eras) - 1
 	for i > 0 && ((t.Index != nil && eras[i].index > *t.Index) ||
@@ -202,26 +215,21 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 		switch {
 		case late(&s.state) && s.Seq > e.seq && s.Seq == s.since.seq: // the frames before this point have no steps
 			return errBetween(&s.before, &s.step)
-		case late(&s.state), err != nil && !errors.Is(err, errDamaged), newest && err == nil:
+		case late(&s.state), err != nil && !errors.Is(err, errDamaged):
 			return err
-		case !newest && eras[i+1].log != e.log && s.Seq > 0 && endsAt(&s.step, t):
-			return nil
-		case !newest && (t.Time == nil || eras[i+1].log != e.log):
+		case newest || t.Time == nil || eras[i+1].log != e.log:
+			if s.Seq > 0 && endsAt(&s.step, t) {
+				return nil
+			}
 			return err
-		case !newest && s.Seq > 0 && eras[i+1].index <= s.Index &&
-			(endsAt(&s.step, t) || e.timeMs() == t.Time.UnixMilli()):
+		case s.Seq > 0 && eras[i+1].index <= s.Index && (endsAt(&s.step, t) || e.timeMs() == t.Time.UnixMilli()):
 			return nil // Check lists these times, whatever is wrong with the next era
 		}
-		// The next point or its steps may have the target. After damage, so may a point that has no marker yet.
-		var next state
-		seq := min(e.last+1, s.head)
-		failed := s.a.applySteps(ctx, &next, seq, seq, never)
+		var next state // that point or its steps may have the target
+		failed := s.a.applySteps(ctx, &next, e.last+1, e.last+1, never)
 		switch {
 		case failed != nil && !errors.Is(failed, errDamaged):
 			return failed
-		case failed == nil && (s.Seq == 0 || !late(&next)) && newest:
-			s.state = next
-			return nil
 		case failed == nil && (s.Seq == 0 || !late(&next)):
 		case s.Seq > 0 && endsAt(&s.step, t):
 			return nil

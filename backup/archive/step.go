@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"ayder/aof"
 	"ayder/backup/objstore"
@@ -121,7 +122,7 @@ func (s *state) apply(seq uint64, object []byte) error {
 	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
 		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
-		s.since = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log, next.Point.StampMs}
+		s.since = next.marker()
 		s.grown, s.sums = 0, nil
 	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
 		return fmt.Errorf("%w: %s follows no point", errDamaged, stepName(seq))
@@ -193,6 +194,10 @@ type marker struct {
 	stampMs uint64 // see point
 }
 
+func (s *step) marker() marker {
+	return marker{s.Seq, s.Point.MadeMs, s.Index, s.Point.Log, s.Point.StampMs}
+}
+
 // timeMs is when the point was made, for comparing with the times of frames. Those may be ahead of the wall.
 func (m marker) timeMs() int64 { return max(m.madeMs, int64(m.stampMs)) }
 
@@ -243,13 +248,48 @@ func (a *Archive) confirmEmpty(ctx context.Context) error {
 	return cmp.Or(err, fmt.Errorf("%w: it lists no objects, but returns one", objstore.ErrUnavailable))
 }
 
+// newestMarked is the number of the newest point that a listing finds.
+func newestMarked(points []marker) uint64 {
+	if len(points) == 0 {
+		return 1
+	}
+	return points[len(points)-1].seq
+}
+
+// findUnmarked looks for a point after the newest marker, from the head back to the first step that cannot be read. It
+// is for a reader that has met a loss, which a writer may have healed just before it died. seq is 0 if there is none.
+func (a *Archive) findUnmarked(ctx context.Context, points []marker, head uint64) (marker, error) {
+	objects := readAhead{get: func(i int) ([]byte, error) { return a.store.Get(ctx, stepName(head-uint64(i))) }}
+	objects.count = int(head - newestMarked(points))
+	for i := range objects.count {
+		b, err := objects.at(i)
+		if err == nil {
+			b, err = a.unseal(stepName(head-uint64(i)), b)
+		} else if !unreadable(err) && !errors.Is(err, syscall.EIO) {
+			return marker{}, err
+		}
+		var s step
+		if err != nil || json.Unmarshal(firstLine(b), &s) != nil || s.Seq != head-uint64(i) {
+			break
+		}
+		if s.Point != nil {
+			return s.marker(), nil
+		}
+	}
+	return marker{}, nil
+}
+
 // newest is the state after the last step.
 func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s state, err error) {
-	from := uint64(1)
-	if len(points) > 0 {
-		from = points[len(points)-1].seq
+	if err = a.applySteps(ctx, &s, newestMarked(points), head, never); !unreadable(err) {
+		return s, err
 	}
-	err = a.applySteps(ctx, &s, from, head, never)
+	m, failed := a.findUnmarked(ctx, points, head)
+	if m.seq == 0 {
+		return s, cmp.Or(failed, err)
+	}
+	s = state{}
+	err = a.applySteps(ctx, &s, m.seq, head, never)
 	return s, err
 }
 

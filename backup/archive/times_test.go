@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"ayder/backup/archive"
 	"ayder/backup/archive/archivetest"
 	"ayder/internal/clock"
+	"ayder/test/testkit"
 )
 
 func at(ms uint64) backup.Target { return backup.Target{Time: new(time.UnixMilli(int64(ms)))} }
@@ -107,5 +109,38 @@ func TestATimeOfALogThatIsAheadOfTheWall(t *testing.T) {
 	r.rewrite()
 	if report := r.mustRestoreListed(r.store); report.Points != 2 {
 		t.Errorf("%+v", report)
+	}
+}
+
+// The writer heals a loss with a point, and dies before it has written the marker.
+func TestAPointWithoutItsMarkerAfterALoss(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"", "steps/00000000000000000002", "blobs/"} {
+		r := newRig(t)
+		for range 3 {
+			r.tick(100)
+		}
+		r.store.each(lost, func(name string) { delete(r.store.objects, name) })
+		r.store.refuse = func(name string, _ []byte) error {
+			return map[bool]error{true: errFault}[strings.HasPrefix(name, "points/")]
+		}
+		r.pass(keep / 8)
+		r.w.Round(t.Context())
+		r.store.refuse = nil
+		a := r.archive(r.store)
+		mustBeRestorable := func() {
+			if report, text := r.check(a); len(report.Restorable) == 0 || strings.Contains(text, "the newest") {
+				t.Errorf("without %q:\n%s", lost, text)
+			}
+		}
+		mustBeRestorable()
+
+		// Its successor adds a claim, and dies too. The third one goes on with the backup.
+		_, err := a.TakeOver(t.Context(), t.TempDir(), false, 0, slog.New(slog.DiscardHandler), noProgress)
+		_, again := a.Source(t.Context(), backup.Target{})
+		testkit.Must(t, errors.Join(err, again))
+		mustBeRestorable()
+		next, _ := r.restored(r.store, backup.Target{})
+		next.tick(100)
 	}
 }
