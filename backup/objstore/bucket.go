@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/md5"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/xml"
 	"errors"
@@ -11,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -36,11 +39,26 @@ func newTransport() *http.Transport {
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: stallMax / 2}).DialContext,
+		TLSClientConfig:     &tls.Config{RootCAs: authorities()},
 		TLSHandshakeTimeout: stallMax / 2,
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
 	}
+}
+
+// authorities adds those in SSL_CERT_FILE to the system's, which Go does not do on macOS. nil means the system's.
+func authorities() *x509.CertPool {
+	text, err := os.ReadFile(os.Getenv("SSL_CERT_FILE"))
+	if err != nil {
+		return nil
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	pool.AppendCertsFromPEM(text)
+	return pool
 }
 
 func openBucket(l Location, transport http.RoundTripper) (_ *bucket, err error) {

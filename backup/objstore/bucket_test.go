@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -336,4 +340,18 @@ func TestRequestsGoWhereTheSettingsSay(t *testing.T) {
 			testkit.Must(t, b.Delete(t.Context(), "f/1+ "))
 		})
 	}
+}
+
+// Go reads the variable only once, and on macOS not at all.
+func TestTheAuthoritiesInSSLCertFileAreTrusted(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	_, _ = x509.SystemCertPool()
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	testkit.Must(t, os.WriteFile(file, text, 0o600))
+	t.Setenv("SSL_CERT_FILE", file)
+	s, err := Open(at(server.URL))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Put(t.Context(), "f/1", []byte("x"), false))
 }
