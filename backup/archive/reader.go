@@ -118,7 +118,11 @@ type span struct {
 func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) {
 	s := &Source{a: a}
 	if err := s.load(ctx, t); errors.Is(err, errDamaged) && s.Seq > 0 {
-		return nil, fmt.Errorf("%s: %w; ayder restore --index %d restores what came before", a.name, err, s.Index)
+		before := fmt.Sprint("--index ", s.Index)
+		if t.Time != nil { // a later history may have that index, too
+			before = "--time " + backup.ShowTime(s.TimeMs)
+		}
+		return nil, fmt.Errorf("%s: %w; ayder restore %s restores what came before", a.name, err, before)
 	} else if errors.Is(err, errDamaged) {
 		return nil, fmt.Errorf("%s: %w; ayder check lists the times that can be restored", a.name, err)
 	} else if err != nil {

@@ -51,6 +51,11 @@ func TestTheTimesOfAnEarlierHistory(t *testing.T) {
 			t.Errorf("without %s: %+v", name, report)
 		}
 	}
+	delete(r.store.objects, steps[len(steps)-1])
+	report, _ := r.check(r.archive(r.store))
+	last := report.Restorable[0].ToMs
+	_, _, err := r.restore(r.store, at(last+1))
+	mustSay(t, err, "--time "+backup.ShowTime(last)+" restores what came before")
 }
 
 // A write arrives while a point is being uploaded, so its step follows a point that was made after it.
