@@ -33,6 +33,7 @@ func (r *rig) mustRestoreListed(s *store) *archive.Report {
 
 // The later history has the same indexes as the earlier one, which has lost its end.
 func TestTheTimesOfAnEarlierHistory(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	r.tick(100)
@@ -119,6 +120,7 @@ func TestATimeOfALogThatIsAheadOfTheWall(t *testing.T) {
 
 // The writer heals a loss with a point, and dies before it has written the marker.
 func TestAPointWithoutItsMarkerAfterALoss(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for _, lost := range []string{"", "steps/00000000000000000002", "blobs/"} {
 		r := newRig(t)
