@@ -84,6 +84,16 @@ func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *s
 	return repair.Quarantine(fsys, dir, loss)
 }
 
+// OthersVote reports whether the node of a directory can get entries that it lacks from other nodes.
+func OthersVote(fsys aof.FS, dir, node string) (bool, error) {
+	st, _, err := openStable(fsys, dir, node)
+	if err != nil {
+		return false, err
+	}
+	s := st.get()
+	return s.othersVote(node), nil
+}
+
 // othersVote reports whether the newest configuration that the node knows to be committed names another voter. Others
 // may commit the first one before this node hears of it. Until then it is enough that it has joined a leader or, as the
 // founder, has met others and voted. But a log that it brought along may still be the only copy.

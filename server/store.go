@@ -121,23 +121,36 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 
 // finishOpening brings the state as far as the log's files rely on, and then compares the two.
 func (st *store) finishOpening() error {
-	relied, last := st.log.ReliesOn(), st.log.LastIndex()
+	if err := st.checkReach(); err != nil {
+		return err
+	}
 	if cl := st.cluster; cl != nil {
-		if err := errors.Join(cl.recovery.CommittedUpTo(relied), cl.recovery.Check(st.log)); err != nil {
+		if err := errors.Join(cl.recovery.CommittedUpTo(st.log.ReliesOn()), cl.recovery.Check(st.log)); err != nil {
 			return err
 		}
 		if st.log.CheckpointAhead() {
 			st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
-		}
-	} else if relied > last { // new writes would take these indexes, and the next start would skip them
-		return &aof.Damage{
-			File: st.o.Config.DataDir, Index: last + 1, Lost: relied, Reason: "the checkpoint is ahead of the log",
 		}
 	}
 	if err := st.chooseCompression(); err != nil {
 		return err
 	}
 	return st.checkMissing()
+}
+
+// checkReach refuses files that rely on frames after the log's end, unless other nodes have those. New writes would
+// take their indexes, and the next start would skip them.
+func (st *store) checkReach() error {
+	c, relied, last := &st.o.Config, st.log.ReliesOn(), st.log.LastIndex()
+	if relied <= last {
+		return nil
+	}
+	if c.HA != nil {
+		if others, err := raftlog.OthersVote(st.o.FS, c.DataDir, c.HA.NodeID); others || err != nil {
+			return err
+		}
+	}
+	return &aof.Damage{File: c.DataDir, Index: last + 1, Lost: relied, Reason: "the checkpoint is ahead of the log"}
 }
 
 func (st *store) maintenanceOptions() maintenance.Options {

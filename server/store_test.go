@@ -202,4 +202,8 @@ func TestNoStartWithACheckpointAheadOfTheLog(t *testing.T) {
 	if _, err := openStore(o, st.slow); !errors.Is(err, aof.ErrDamaged) {
 		t.Errorf("the start: %v", err)
 	}
+	o.Config.HA = &config.HA{NodeID: "founder"} // No other node has that frame either.
+	if _, err := openStore(o, st.slow); !errors.Is(err, aof.ErrDamaged) {
+		t.Errorf("the start of a cluster: %v", err)
+	}
 }
