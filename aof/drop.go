@@ -19,15 +19,24 @@ import (
 func (l *Log) DropBefore(index uint64) error {
 	limit, err := l.checkpoints.covered(1)
 	if err == nil {
-		err = l.noteCommitted()
+		err = l.drop(min(index, limit))
 	}
 	if err != nil {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
+	return nil
+}
+
+// drop is DropBefore without regard to the checkpoints.
+func (l *Log) drop(limit uint64) error {
+	if err := l.noteCommitted(); err != nil {
+		return err
+	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	gone := l.segmentsBefore(min(index, limit))
-	if err = l.expandSharedSummaries(gone); err == nil && len(gone) > 0 {
+	gone := l.segmentsBefore(limit)
+	err := l.expandSharedSummaries(gone)
+	if err == nil && len(gone) > 0 {
 		err = l.markers.begin.raise(gone[len(gone)-1].Last + 1)
 	}
 	if err == nil {
@@ -37,10 +46,7 @@ func (l *Log) DropBefore(index uint64) error {
 	if disk.Failed(err) {
 		l.fail("remove old segments", err)
 	}
-	if err != nil {
-		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
-	}
-	return nil
+	return err
 }
 
 // removeSegments durably removes the files of segments that have left the log. One that cannot be removed holds up all

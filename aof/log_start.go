@@ -77,11 +77,14 @@ func (l *Log) DropLostFront(live Liveness) error {
 	}
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
-	err := l.DropBefore(s.Last + 1)
-	if err == nil && s.removed.Load() {
+	// An older checkpoint in the lost part cannot be replayed from anyway, and a quiet log would never replace it.
+	if err := l.drop(min(s.Last+1, l.checkpoints.newest.Load())); err != nil {
+		return fmt.Errorf("aof: %w", err)
+	}
+	if s.removed.Load() {
 		l.o.Logger.Info("the missing segments are no longer needed", "dir", l.dir, "last", s.Last)
 	}
-	return err
+	return nil
 }
 
 // skipLostFront passes a lost front in a search by time if the first message that is left was stored before sinceMs,

@@ -113,6 +113,17 @@ func TestALostFrontIsDroppedOnceItIsDead(t *testing.T) {
 	mustEqual(t, len(r.log.Damaged()), 0)
 }
 
+// A quiet log makes no further checkpoint, and the older one has lost its frames anyway.
+func TestALostFrontDoesNotWaitForTheOlderCheckpoint(t *testing.T) {
+	r := replica(t, rigSegment)
+	r.fs.Delete(filepath.Join(rigDir, "checkpoint-00000000000000000041.ckp"))
+	testkit.Must(t, r.log.WriteCheckpoint(10, []byte("state")))
+	r.loseFront(2)
+	r.checkFront(oldestOfOne)
+	testkit.Must(t, r.log.DropLostFront(floors{one: 5}.live()))
+	r.mustBeIncomplete(false)
+}
+
 func TestAStartKnowsWhatTheFilesRelyOn(t *testing.T) {
 	for name, act := range map[string]func(*rig){
 		"checkpoint": func(r *rig) { testkit.Must(r.t, r.log.WriteCheckpoint(42, []byte("state"))) },
