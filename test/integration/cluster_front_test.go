@@ -56,6 +56,31 @@ func TestALostFrontIsAProblemUntilItsMessagesAreDeleted(t *testing.T) {
 	})
 }
 
+// A quiet cluster makes no checkpoint after its keys are deleted.
+func TestAFrontThatAllHaveLostEndsWithItsKeys(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	c := &slabCluster{testCluster: startThree(t, keepingTheLeader)}
+	c.MustDo("PUT", "/kv/app/key", "the only value")
+	c.add(slabsPerSegment + 5)
+	c.awaitOffset("slabs", len(c.slabs)-1, c.Nodes...)
+	c.Stop(c.Nodes...)
+	for _, n := range c.Nodes {
+		loseFront(c.Machine(n), "the only value")
+	}
+	c.Start(c.Nodes...)
+	n := c.Follower()
+	c.await(n, "/admin/problems", 200, "its log has damaged segments")
+	c.MustDo("POST", "/broker/delete-before", `{"topic":"slabs","partition":0,"before_offset":40}`)
+	c.MustDo("DELETE", "/kv/app/key", "")
+	testkit.Eventually(t, "the problem ends", func() bool {
+		c.Pass(time.Second)
+		r, err := c.Ask(n, "GET", "/admin/backup", nil)
+		return err == nil && r.Status == 200 && !bodyHas(r, "incomplete")
+	})
+}
+
 // No frame says that the last one is committed, and here space has been reclaimed because of it.
 func TestANodeRemembersTheCommitThatItHasActedOn(t *testing.T) {
 	testkit.Slow(t)

@@ -117,11 +117,11 @@ func (r *reclaimer) tick(now time.Time) {
 	r.endPass(err)
 }
 
-// dropLostFront ends the report of lost oldest segments once their messages have been deleted or have expired.
+// dropLostFront ends the report of lost oldest segments once their messages have been deleted or have expired. The
+// cleaner's lists know only the messages that are left. That of keys need not be usable, since no value is freed.
 func (r *reclaimer) dropLostFront() {
 	if r.m.Log.Incomplete() {
-		live := r.liveness(r.m.Engine.FloorOf)
-		live.lists = nil // they know only the messages that are left
+		live := liveness{Floors: floorsOf(r.m.Engine.FloorOf), keys: r.keys}
 		r.m.warnOnce(&r.lastFrontError, "cannot give up the missing segments", r.m.Log.DropLostFront(live))
 	}
 }
