@@ -181,3 +181,22 @@ func TestTheMarkersOfAnotherLogSayNothing(t *testing.T) {
 	mustEqual(t, r.log.Damaged(), []uint64{1})
 	mustEqual(t, r.log.ReliesOn(), 0)
 }
+
+// A spare keeps the log's id, although the log begins anew.
+func TestAnEmptiedLogForgetsItsMarkers(t *testing.T) {
+	r := replica(t, rigSegment)
+	r.o.Committed = func() uint64 { return 42 }
+	r.reopen()
+	testkit.Must(t, r.log.DropBefore(11))
+	r.mustClose()
+	for _, path := range r.fs.Paths() {
+		if slices.Contains([]string{".aof", ".idx", ".ckp"}, filepath.Ext(path)) {
+			r.fs.Delete(path)
+		}
+	}
+	log, err := aof.Open(aof.Options{FS: r.fs, Dir: rigDir, SegmentBytes: rigSegment}, nil)
+	testkit.Must(t, err)
+	defer log.Close()
+	mustEqual(t, log.ReliesOn(), 0)
+	mustEqual(t, len(r.markers("begin")), 0)
+}

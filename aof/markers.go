@@ -50,14 +50,15 @@ func (l *Log) readMarkers() error {
 	return err
 }
 
-// read finds the marker among a directory's names, and removes those of a log that was there before.
+// read finds the marker among a directory's names, and removes those of a log that was there before. A log without
+// segments may begin another history, even if a spare has kept its id.
 func (m *marker) read(names []string) error {
 	for _, name := range names {
 		index, ok := format.ParseMarkerName(name, m.kind)
 		path := filepath.Join(m.l.dir, name)
 		switch {
 		case !ok:
-		case path == m.path(index) && m.index == 0:
+		case path == m.path(index) && m.index == 0 && len(m.l.segs) > 0:
 			m.index = index
 		default:
 			if err := m.l.files.removeIfThere(path); err != nil {
