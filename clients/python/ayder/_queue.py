@@ -25,7 +25,8 @@ class Lease:
     job: Job
     renewal: Chore
     until: float  # It may have run out after this.
-    over: Signal = field(default_factory=Signal)  # It is lost, or its handler has ended.
+    over: Signal = field(default_factory=Signal)  # It is lost, or its verdict has been told.
+    handled: bool = False  # Only its verdict is left, which a rate limit can delay for longer than the lease.
 
 
 class Worker:
@@ -92,7 +93,7 @@ class Worker:
         busy_at = monotonic()
         for slot in slots:
             while slot.running:
-                if self._running:
+                if any(not lease.handled for lease in self._running.copy()):
                     busy_at = monotonic() + self._tick()
                 elif monotonic() - busy_at > CLEANUP_SECONDS:
                     self._verdicts_over.set()
@@ -112,7 +113,7 @@ class Worker:
         with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
             if await self._tell("extend", lease.over, receipt=lease.job.receipt, lease_ms=to_ms(self._lease)):
                 lease.until = sent_at + self._lease
-            elif not lease.over.is_set:
+            elif not lease.handled:
                 lease.over.set()
                 log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
 
@@ -162,9 +163,12 @@ class Worker:
             elif not isinstance(error, ClosedError | CancelledHandlerError):
                 log(logging.WARNING, "job %s has failed during a stop, and goes back: %r", _name(lease.job), error)
         finally:
-            self._running.discard(lease)
-            lease.over.set()
-            await self._settle(lease, verdict, reason)
+            lease.handled = True
+            try:
+                await self._settle(lease, verdict, reason)
+            finally:
+                self._running.discard(lease)
+                lease.over.set()
 
     async def _settle(self, lease: Lease, verdict: str, reason: str) -> None:
         if verdict == "release":  # A take that is still waiting could get the job again.

@@ -13,6 +13,7 @@ import ayder
 
 Script = Callable[[str], bytes | None]  # It answers the head of a request. Then the connection is closed.
 JOINED = {"generation": 1, "heartbeat_ms": 60000}
+JOB = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
 
 
 def response(status: int, body: object) -> bytes:
@@ -34,7 +35,7 @@ class WireTest(unittest.TestCase):
         def serve() -> None:
             with suppress(OSError):
                 while True:
-                    with listener.accept()[0] as conn, conn.makefile("rb") as request:
+                    with listener.accept()[0] as conn, suppress(ConnectionError), conn.makefile("rb") as request:
                         head = b"".join(takewhile(lambda line: line != b"\r\n", request)).decode()
                         if reads_body:
                             request.read(int(head.rpartition("Content-Length:")[2] or 0))
@@ -96,19 +97,27 @@ class WireTest(unittest.TestCase):
         self.assertEqual(answer, {"cluster": "a"})
 
     def test_a_rate_limit_only_slows_a_worker(self) -> None:
-        job = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
         limited = response(429, {"error": "rate_limited"})
-        answers = [limited, response(200, {"messages": [job]}), limited, response(200, {}), response(403, {})]
+        answers = [limited, response(200, {"messages": [JOB]}), limited, response(200, {}), response(403, {})]
         client = self.connect(lambda _: answers.pop(0))
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
         self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
 
     def test_a_verdict_that_is_not_heard_is_logged(self) -> None:
-        job = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
-        client = self.connect(lambda head: response(200, {"messages": [job]}) if "/take" in head else None)
+        client = self.connect(lambda head: response(200, {"messages": [JOB]}) if "/take" in head else None)
         with self.assertLogs("ayder", "WARNING") as logs:
             self.assertRaises(ayder.UnavailableError, client.work, "t", "g", lambda _: None)
         self.assertIn("t/0/0 may run again", logs.output[0])
+
+    def test_a_lease_is_renewed_until_its_verdict_is_heard(self) -> None:
+        def limited(head: str) -> bytes:
+            if "/take" in head:
+                return response(200, {"messages": [JOB]}) if len(self.heads) == 1 else response(403, {})
+            renewed = "/extend" in "".join(self.heads).partition("/ack")[2]
+            return response(200, {}) if renewed else response(429, {"error": "rate_limited"})
+
+        client = self.connect(limited)
+        self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None, lease=0.1)
 
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
