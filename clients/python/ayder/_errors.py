@@ -2,6 +2,7 @@
 
 import json
 import logging
+import traceback
 from contextvars import ContextVar
 from typing import Any
 
@@ -63,5 +64,7 @@ def log(level: int, message: str, *args: object, exc_info: bool = False) -> None
         before = _logging.set(True)
         try:
             _logger.log(level, message, *args, exc_info=exc_info, stacklevel=2)
+        except Exception:  # It would pass for the outcome of the call that logs, or end a worker.
+            traceback.print_exc()
         finally:
             _logging.reset(before)

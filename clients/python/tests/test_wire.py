@@ -1,11 +1,13 @@
 """Runs against scripted servers, for responses that a healthy Ayder does not give. frameworks_test.go starts it."""
 
+import io
 import json
+import logging
 import socket
 import threading
 import unittest
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import redirect_stderr, suppress
 from itertools import takewhile
 from unittest.mock import patch
 
@@ -118,6 +120,18 @@ class WireTest(unittest.TestCase):
 
         client = self.connect(limited)
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None, lease=0.1)
+
+    def test_a_log_handlers_failure_is_not_that_of_the_call(self) -> None:
+        class Ship(logging.Handler):
+            def emit(self, record: logging.LogRecord) -> None:
+                client.produce("log", record.getMessage())
+
+        answers = [None, response(403, {}), response(200, {"partition": 0, "first_offset": 7})]
+        client = self.enterContext(ayder.Client(self.listen(lambda _: answers.pop(0)), timeout=120, retry_for=120))
+        with self.assertLogs("ayder", "INFO"), redirect_stderr(io.StringIO()) as stderr:
+            logging.getLogger("ayder").addHandler(Ship())
+            self.assertEqual(client.produce("t", "x").offset, 7)
+        self.assertIn("403", stderr.getvalue())
 
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
