@@ -229,10 +229,15 @@ class Chore:
         self._io, self._started_at = io, started_at
         self._task: Task | None = None
 
-    def start(self, every: float, work: Work) -> None:
+    def start(self, every: float, work: Work) -> bool:
+        """Returns False if the work is due, but there is no thread for it."""
         if time.monotonic() - self._started_at >= every and not (self._task and self._task.running):
-            with suppress(RuntimeError):
-                self._task, self._started_at = self._io.start(work), time.monotonic()
+            self._started_at = time.monotonic()
+            try:
+                self._task = self._io.start(work)
+            except RuntimeError:
+                return False
+        return True
 
     async def wait(self, stop: Signal, seconds: float) -> None:
         if self._task and self._task.running:

@@ -1,6 +1,7 @@
 """A worker of a queue group."""
 
 import logging
+import math
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
@@ -104,14 +105,16 @@ class Worker:
 
     async def _renew_and_wait(self, signal: Signal) -> None:
         for lease in self._running.copy():
-            if not lease.over.is_set:
-                lease.renewal.start(self._lease / 3, partial(self._renew, lease))
+            if not (lease.over.is_set or lease.renewal.start(self._lease / 3, partial(self._renew, lease))):
+                # Python 3.12 starts no thread while it exits, which is when jobs are left to finish.
+                await self._renew(lease)
         await self._io.wait(signal, seconds=self._tick())
 
     async def _renew(self, lease: Lease) -> None:
         sent_at = monotonic()
+        deadline = sent_at + self._transport.timeout  # The supervisor may be waiting, and will start the next.
         with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
-            if await self._tell("extend", lease.over, receipt=lease.job.receipt, lease_ms=to_ms(self._lease)):
+            if await self._tell("extend", lease.over, deadline, receipt=lease.job.receipt, lease_ms=to_ms(self._lease)):
                 lease.until = sent_at + self._lease
             elif not lease.handled:
                 lease.over.set()
@@ -184,10 +187,11 @@ class Worker:
         if not told and monotonic() > lease.until:
             log(logging.WARNING, "job %s may run again: its lease ended before its %s", _name(lease.job), verdict)
 
-    async def _tell(self, verb: str, stop: Signal, **query: object) -> bool:
+    async def _tell(self, verb: str, stop: Signal, deadline: float = math.inf, **query: object) -> bool:
         """Returns False for a stale receipt."""
+        call = Call("POST", f"{self._path}/{verb}", query, stop=stop, deadline=deadline, budget=self._budget)
         try:
-            await self._transport.do(Call("POST", f"{self._path}/{verb}", query, stop=stop, budget=self._budget))
+            await self._transport.do(call)
         except ServerError as error:
             if error.code != "stale_receipt":
                 raise

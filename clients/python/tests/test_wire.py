@@ -133,6 +133,22 @@ class WireTest(unittest.TestCase):
             self.assertEqual(client.produce("t", "x").offset, 7)
         self.assertIn("403", stderr.getvalue())
 
+    def test_a_lease_is_renewed_when_no_thread_can_be_started(self) -> None:
+        def handler(_: ayder.Job) -> None:
+            with patch("threading.Thread.start", side_effect=RuntimeError):  # as at the exit of Python 3.12
+                for _beat in range(2):  # The first may have had its thread already.
+                    renewed.clear()
+                    renewed.wait()
+
+        def script(head: str) -> bytes:
+            if "/extend" in head:
+                renewed.set()
+            return response(403, {}) if "/ack" in head else response(200, {"messages": [JOB]})
+
+        renewed = threading.Event()
+        with self.assertLogs("ayder", "WARNING"):
+            self.assertRaisesRegex(ayder.ServerError, "403", self.connect(script).work, "t", "g", handler, lease=0.1)
+
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
             if "/poll" in head:
