@@ -18,7 +18,7 @@ from ._values import Job, record_fields, to_ms
 REASON_LENGTH_MAX = 256
 TAKE_GRACE_SECONDS = 0.25  # A worker that is stopping waits this long for jobs that are on their way.
 
-_worker: ContextVar["Worker | None"] = ContextVar("the worker whose handler this is", default=None)
+_handler_of: ContextVar[Transport | None] = ContextVar("the client whose job runs here", default=None)
 
 
 @dataclass(eq=False)
@@ -61,7 +61,7 @@ class Worker:
             await self._io.wait(self._stopping)
         finally:
             try:
-                await self.close()
+                await self._finish()
             finally:  # After a second Ctrl-C, nothing waits for the jobs again.
                 self._transport.closing.forget(self._stopping.set)
                 self._transport.loops.discard(self)
@@ -69,9 +69,14 @@ class Worker:
             raise self._errors[0]
 
     async def close(self) -> None:
-        """Waits for the running jobs, unless the caller is one of them."""
+        """Waits for the running jobs, unless the caller is a job of this client: two would wait for each other."""
         self._stopping.set()
-        if self._supervisor and self._supervisor.running and _worker.get() is not self:
+        if _handler_of.get() is not self._transport:
+            await self._finish()
+
+    async def _finish(self) -> None:
+        self._stopping.set()
+        if self._supervisor and self._supervisor.running:
             await self._io.wait(self._supervisor.ended)
 
     async def _supervise(self, concurrency: int) -> None:
@@ -121,7 +126,7 @@ class Worker:
                 log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
 
     async def _take_jobs(self) -> None:
-        _worker.set(self)
+        _handler_of.set(self._transport)
         try:
             while not self._stopping.is_set:
                 for fields in await self._take():

@@ -7,6 +7,7 @@ import socket
 import threading
 import unittest
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stderr, suppress
 from itertools import takewhile
 from unittest.mock import patch
@@ -148,6 +149,16 @@ class WireTest(unittest.TestCase):
         renewed = threading.Event()
         with self.assertLogs("ayder", "WARNING"):
             self.assertRaisesRegex(ayder.ServerError, "403", self.connect(script).work, "t", "g", handler, lease=0.1)
+
+    def test_the_handlers_of_two_workers_may_both_close_the_client(self) -> None:
+        def handler(_: ayder.Job) -> None:
+            both.wait()
+            client.close()
+
+        both, client = threading.Barrier(2), self.connect(lambda _: response(200, {"messages": [JOB]}))
+        with patch("ayder._calls.PROBE_SECONDS", 0), ThreadPoolExecutor() as threads:
+            list(threads.map(lambda topic: client.work(topic, "g", handler), "ab"))
+        self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
 
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
