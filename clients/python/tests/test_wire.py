@@ -160,6 +160,20 @@ class WireTest(unittest.TestCase):
             list(threads.map(lambda topic: client.work(topic, "g", handler), "ab"))
         self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
 
+    def test_heartbeats_outlast_a_page_that_is_not_json(self) -> None:
+        def script(head: str) -> bytes:
+            if "/heartbeat" in head and busy.is_set():
+                beats.release()
+                return b"HTTP/1.0 200 OK\r\n\r\n<h1>Back soon</h1>"
+            return page("a") if "/poll" in head else response(200, JOINED)
+
+        busy, beats = threading.Event(), threading.Semaphore(0)
+        with self.connect(script).consume("t", "g", session=0.2) as records:
+            next(records)
+            busy.set()
+            for _ in range(2):
+                beats.acquire()
+
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
             if "/poll" in head:
