@@ -265,6 +265,9 @@ class Calls:
         for fields in ops[0].values() if ops else ():
             call.name = str(fields.get("topic") or fields.get("namespace", ""))
         done = await self._transport.do(call)
+        for ack in filter(None, (op.get("ack") for op in ops)):
+            if tell := self._transport.on_ack.get((ack.get("topic", ""), ack.get("group", ""), ack.get("receipt", ""))):
+                tell()
         return Outcome(done["batch_id"], done["duplicate"], done.get("results", []))
 
     def _watch(self, namespace: str, *, prefix: bytes | str | None = None) -> Stream[Change]:

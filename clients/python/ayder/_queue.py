@@ -29,6 +29,11 @@ class Lease:
     over: Signal = field(default_factory=Signal)  # It is lost, or its verdict has been told.
     handled: bool = False  # Only its verdict is left, which a rate limit can delay for longer than the lease.
 
+    def acknowledged(self) -> None:
+        """An atomic write has finished the job, so a stale receipt is no loss."""
+        self.until = math.inf
+        self.over.set()
+
 
 class Worker:
     """Each slot takes and runs one job at a time. A supervisor renews their leases, and winds them down."""
@@ -120,8 +125,8 @@ class Worker:
         deadline = sent_at + self._transport.timeout  # The supervisor may be waiting, and will start the next.
         with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
             if await self._tell("extend", lease.over, deadline, receipt=lease.job.receipt, lease_ms=to_ms(self._lease)):
-                lease.until = sent_at + self._lease
-            elif not lease.handled:
+                lease.until = max(lease.until, sent_at + self._lease)
+            elif not (lease.handled or lease.over.is_set):
                 lease.over.set()
                 log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
 
@@ -155,6 +160,7 @@ class Worker:
         """Only what the handler has raised counts against the job."""
         verdict, reason = "release", ""
         self._running.add(lease)
+        self._transport.on_ack[self._topic, self._group, lease.job.receipt] = lease.acknowledged
         try:
             if not self._stopping.is_set:
                 await self._io.call(self._handler, lease.job, self._stopping)
@@ -172,6 +178,7 @@ class Worker:
                 log(logging.WARNING, "job %s has failed during a stop, and goes back: %r", _name(lease.job), error)
         finally:
             lease.handled = True
+            self._transport.on_ack.pop((self._topic, self._group, lease.job.receipt), None)
             try:
                 await self._settle(lease, verdict, reason)
             finally:

@@ -6,7 +6,7 @@ import math
 import os
 import random
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from time import monotonic, time
@@ -83,6 +83,8 @@ class Transport:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
         self.loops: set[Loop] = set()
+        # An atomic write tells this to a running job, which it names by topic, group and receipt.
+        self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
         self.pid = os.getpid()
         # Under --compat=c some refusals would have the status 200.
         self.headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})

@@ -5,6 +5,7 @@ import json
 import logging
 import socket
 import threading
+import time
 import unittest
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -173,6 +174,17 @@ class WireTest(unittest.TestCase):
             busy.set()
             for _ in range(2):
                 beats.acquire()
+
+    def test_a_job_that_has_acknowledged_itself_is_not_said_to_run_again(self) -> None:
+        def handler(job: ayder.Job) -> None:
+            client.atomic([ayder.op.ack(job)])
+            self.enterContext(patch("ayder._queue.monotonic", lambda: time.monotonic() + 900))
+
+        done, stale = {"batch_id": 1, "duplicate": False}, {"error": "stale_receipt"}
+        answers = [response(200, {"messages": [JOB]}), response(200, done), response(409, stale), response(403, {})]
+        client = self.connect(lambda _: answers.pop(0))
+        with self.assertNoLogs("ayder", "WARNING"):
+            self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", handler, lease=600)
 
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
