@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 
 	"ayder/backup/objstore"
@@ -74,8 +75,9 @@ func (w *Writer) settle(ctx context.Context, again bool) error {
 	}
 	w.noteStep()
 	if w.since.seq == w.Seq {
-		w.needsPoint = false
-		clear(w.lost)
+		needed := w.objects() // a loss may have been found while the point was unanswered
+		maps.DeleteFunc(w.lost, func(object string, _ bool) bool { return needed[object] == "" })
+		w.needsPoint = len(w.lost) > 0
 		w.forgetUploads()
 	}
 	return nil

@@ -331,3 +331,28 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 	mustSay(t, r.w.Flush(ctx, true), fmt.Sprintf("lacks the writes from index %d to %d", saved+1, r.index()))
 	mustSay(t, r.w.Flush(t.Context(), false), "a planted fault")
 }
+
+func TestALossIsNotForgottenWhileAPointIsUnanswered(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 5 {
+		r.write(900_000)
+	}
+	r.round()
+	first := newStore(r.store.objects)
+	r.c.MustProduce(t, "junk", 0, []byte("junk")) // in the next segment, as a reason for a point
+	r.round()
+	r.erase("junk")
+	r.store.refuse = func(name string, _ []byte) error {
+		if name[0] == 's' {
+			return errFault
+		}
+		return nil
+	}
+	first.each("blobs/", func(name string) { delete(r.store.objects, name) })
+	r.pass(keep / 8)
+	r.failing("uploading them again")
+	r.store.refuse = nil
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
