@@ -23,7 +23,7 @@ func (w *Writer) checkDivergence(c *aof.Contents) error {
 		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
 	case w.Claim:
 		return fmt.Errorf("%w: another server has restored it and taken over", errForeign)
-	case w.otherWriterSeen && w.first.seq > 0: // before its own first step, it may be the last of a killed server
+	case w.otherWriterSeen() && w.first.seq > 0: // before its own first step, it may be the last of a killed server
 		return errClone
 	case c.Index < w.Index && w.o.Replica:
 		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
@@ -35,11 +35,18 @@ func (w *Writer) checkDivergence(c *aof.Contents) error {
 	return w.compareFrames(c)
 }
 
+// otherWriterSeen reports that the newest step is neither this Writer's, nor can be from before its start. A disk that
+// returns, or the loss of the last steps, brings older ones to light.
+func (w *Writer) otherWriterSeen() bool {
+	return w.inherited != nil && w.Writer != w.id && w.Writer != "" &&
+		(w.Index > w.inherited.Index || w.TimeMs > w.inherited.TimeMs)
+}
+
 // compareFrames looks for a cloned or rolled back disk, which has the same ids. If its files differ from the archive's,
 // they may also have been damaged or repaired. Then the time of the archive's last frame decides.
 func (w *Writer) compareFrames(c *aof.Contents) error {
 	differing, rotten, err := w.findDiffering(c)
-	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen) {
+	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen()) {
 		return err
 	}
 	timeMs, err := w.timeOf(c, w.Index)
@@ -49,7 +56,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 		return err
 	case known && timeMs != w.TimeMs:
 		return fmt.Errorf("%w: its index %d differs, so this log is a clone or was rolled back", errForeign, w.Index)
-	case !known && w.otherWriterSeen:
+	case !known && w.otherWriterSeen():
 		return errClone
 	case differing == nil || rotten:
 		return nil

@@ -22,8 +22,7 @@ type place struct {
 	verified bool // the state has been compared with the log
 	broken   bool // steps are lost, so nothing restores until a point and its marker follow
 
-	knownWriter     string // of the newest step, at the start or when the state was last verified
-	otherWriterSeen bool   // another writer has added steps since
+	inherited *step // its Index and TimeMs are as far as earlier writers of this log can have come
 
 	looked  time.Time
 	anchor  stepSum // for the next look
@@ -111,14 +110,9 @@ func (w *Writer) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	first := w.reusableBlobs == nil
-	if first {
+	if w.reusableBlobs == nil {
 		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
 	}
-	if first || head < w.Seq {
-		w.knownWriter = s.Writer
-	}
-	w.otherWriterSeen = w.otherWriterSeen || !slices.Contains([]string{w.id, w.knownWriter, ""}, s.Writer)
 	if head < w.Seq { // numbers never go back, because a request of ours may still arrive
 		s.Seq, broken = w.Seq, true
 	}

@@ -356,3 +356,24 @@ func TestALossIsNotForgottenWhileAPointIsUnanswered(t *testing.T) {
 	r.round()
 	r.mustRestore(r.store, r.index())
 }
+
+// Two disks take turns, once while the server is stopped. So the one that returns has the higher numbers.
+func TestADiskThatReturnsIsNoClone(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	other := maps.Clone(r.store.objects)
+	r.restart()
+	for range 3 {
+		r.write(100)
+		r.round()
+	}
+	r.restart()
+	for range 2 {
+		r.store.objects, other = other, r.store.objects
+		r.write(100)
+		r.round()
+	}
+	r.mustRestore(r.store, r.index())
+}

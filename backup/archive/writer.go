@@ -228,9 +228,10 @@ func (w *Writer) contents() (*aof.Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !w.verified {
-		w.verified, w.knownWriter, w.otherWriterSeen = true, w.Writer, false
+	if w.inherited == nil || w.otherWriterSeen() {
+		w.inherited = &step{Index: max(c.Index, w.Index), TimeMs: max(c.TimeMs, w.TimeMs)}
 	}
+	w.verified = true
 	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Point == nil || w.Point.Log != c.Log))
 	return c, nil
 }
