@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup/objstore"
 )
 
@@ -145,6 +146,10 @@ func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, hea
 		s.since = points[len(points)-1]
 		s.Point, s.Index = &point{Log: s.since.log}, s.since.index
 	}
+	if s.Point != nil && !w.mayContinue(s.Point.Log, c) && (last == nil || last.Point == nil) {
+		s.Seq = head
+		return w.withdraw(ctx, head) // checkDivergence does the rest
+	}
 	ours := last == nil && w.Seq >= head
 	if last != nil {
 		point, files := cmp.Or(last.Point, s.Point), s.Files
@@ -161,6 +166,32 @@ func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, hea
 		return fmt.Errorf("%w; if that cannot be fixed, give --backup-to an empty destination", loss)
 	}
 	s.Seq = head
+	return nil
+}
+
+// mayContinue is false for a log that is neither this one nor can be the one that this was restored from.
+func (w *Writer) mayContinue(log string, c *aof.Contents) bool {
+	if w.Point == nil {
+		return log == c.Log || w.o.Origin != ""
+	}
+	return log == c.Log || log == w.Point.Log || log == w.Point.Parent
+}
+
+// withdraw deletes the steps that this Writer has put into another log's archive before it noticed, since they hide
+// that log's newest state.
+func (w *Writer) withdraw(ctx context.Context, head uint64) error {
+	for _, s := range w.sums {
+		if s.seq > head || s.seq < w.anchor.seq {
+			continue
+		}
+		err := w.a.verify(ctx, stepName(s.seq), s.sum)
+		if err == nil {
+			err = w.a.store.Delete(ctx, stepName(s.seq))
+		}
+		if err != nil && !unreadable(err) {
+			return err
+		}
+	}
 	return nil
 }
 

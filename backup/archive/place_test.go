@@ -377,3 +377,32 @@ func TestADiskThatReturnsIsNoClone(t *testing.T) {
 	}
 	r.mustRestore(r.store, r.index())
 }
+
+// The disk is changed for one with a shorter backup of another log, where the next number is free.
+func TestAStrayStepDoesNotWinAnotherLogsPlace(t *testing.T) {
+	t.Parallel()
+	for _, point := range []bool{false, true} {
+		r, other := newRig(t), newRig(t)
+		other.write(100)
+		other.round()
+		for range 3 {
+			r.write(100)
+			r.round()
+		}
+		r.store.objects = other.store.objects
+		r.write(100)
+		if point {
+			r.c.MustProduce(t, "junk", 0, []byte("junk"))
+			r.erase("junk")
+		}
+		for range 2 {
+			r.w.Round(t.Context())
+			r.pass(100 * time.Second)
+			r.write(100)
+		}
+		if !r.w.Stats.Stopped() {
+			t.Fatalf("point %t: it goes on:\n%s", point, &r.said)
+		}
+		other.mustRestore(other.store, other.index())
+	}
+}

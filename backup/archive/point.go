@@ -78,6 +78,9 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 			return err
 		}
 	}
+	if err := w.look(ctx); err != nil || !w.loaded { // in a changed place, a point would hide what is there
+		return cmp.Or(err, errChanged)
+	}
 	s.Point.MadeMs = w.o.Now().UnixMilli()
 	if stamp := w.o.Ages.StampMs(); max(int64(stamp)-s.Point.MadeMs, s.Point.MadeMs-int64(stamp)) > sameTimeMs {
 		s.Point.StampMs = stamp
