@@ -406,3 +406,23 @@ func TestAStrayStepDoesNotWinAnotherLogsPlace(t *testing.T) {
 		other.mustRestore(other.store, other.index())
 	}
 }
+
+func TestRereadingMayBeMoreFrequentThanAudits(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.reread = 5 * time.Minute
+	r.restart()
+	r.write(100)
+	idle := func() {
+		for range 2 * r.reread / (10 * time.Second) {
+			r.round()
+			r.pass(10 * time.Second)
+		}
+	}
+	idle()
+	r.store.each("blobs/", func(name string) { r.store.objects[name] = []byte("rot") })
+	idle()
+	if _, _, err := r.restore(r.store, backup.Target{}); err != nil || !r.warning(archive.WarnHistory) {
+		t.Error(err, &r.said)
+	}
+}

@@ -119,6 +119,7 @@ type rig struct {
 	keyFile   string
 	origin    string
 	replica   bool
+	reread    time.Duration
 	reading   func(p []byte) error // sees what the writer has read of the log; may be nil
 	zeroBlock *int                 // where the writer reads a block of zeros; may be nil
 	w         *archive.Writer
@@ -137,7 +138,7 @@ func newRig(t *testing.T) *rig {
 
 func rigOn(t *testing.T, s *servertest.Server, bucket *store) *rig {
 	s.Start()
-	r := &rig{T: t, c: s.Connect(t), server: s, store: bucket}
+	r := &rig{T: t, c: s.Connect(t), server: s, store: bucket, reread: keep}
 	r.restart()
 	return r
 }
@@ -151,7 +152,7 @@ func (r *rig) archive(s *store) *archive.Archive {
 // restart replaces the writer, as the start of a server does.
 func (r *rig) restart() {
 	r.w = r.archive(r.store).NewWriter(watched{archivetest.Log{Client: r.c}, r}, archive.Options{
-		Every: 10 * time.Second, Keep: keep, Reread: keep, Origin: r.origin,
+		Every: 10 * time.Second, Keep: keep, Reread: r.reread, Origin: r.origin,
 		Replica: r.replica, Now: r.server.Now, Ages: clock.Trusted(r.server.Now),
 		Logger: slog.New(slog.NewTextHandler(&r.said, nil)),
 	})
