@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"ayder/backup/objstore"
@@ -60,7 +63,7 @@ func (w *Writer) audit(ctx context.Context, failing bool) error {
 	if err != nil {
 		return err
 	}
-	if head != w.Seq && (w.unanswered == nil || head != w.Seq+1) {
+	if head > w.Seq && (w.unanswered == nil || head != w.Seq+1) { // the survey finds out why it is lower
 		w.loaded = false
 		return nil
 	}
@@ -175,11 +178,37 @@ func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (gar
 			return nil, err
 		}
 	}
+	late, err := w.findUnlisted(ctx, unseen)
+	if err != nil {
+		return nil, err
+	}
+	for _, object := range late {
+		delete(unseen, object)
+		seq, _ := numberOf(path.Base(object))
+		if _, isKept := kept[object]; isKept || (object == stepName(seq) && seq > oldest.Seq) {
+			earlier--
+		}
+	}
 	if !w.broken {
 		w.warnOfHistory(earlier > 0 || oldest.Seq == 0)
 	}
 	w.noteLost(unseen)
 	return garbage, nil
+}
+
+// findUnlisted reads objects that a listing lacks, because it may lag. It begins with the newest, and ends with the
+// first that is really lost.
+func (w *Writer) findUnlisted(ctx context.Context, sums map[string]string) (found []string, err error) {
+	newestFirst := func(a, b string) int { return strings.Compare(path.Base(b), path.Base(a)) }
+	for _, object := range slices.SortedFunc(maps.Keys(sums), newestFirst) {
+		if err := w.a.verify(ctx, object, sums[object]); unreadable(err) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		found = append(found, object)
+	}
+	return found, nil
 }
 
 func (w *Writer) warnOfHistory(harmed bool) {

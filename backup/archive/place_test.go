@@ -426,3 +426,24 @@ func TestRereadingMayBeMoreFrequentThanAudits(t *testing.T) {
 		t.Error(err, &r.said)
 	}
 }
+
+// An audit follows an upload at once, so it would always miss the newest objects.
+func TestAListingThatLagsIsNoLoss(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	r.store.refuse = func(name string, _ []byte) error {
+		r.store.unlisted[name] = true
+		return nil
+	}
+	for _, size := range []int{100, 200_000, 100} {
+		r.store.unlisted = map[string]bool{}
+		r.write(size)
+		r.pass(keep / 8)
+		r.round()
+	}
+	if strings.Contains(r.said.String(), "archived or changed") {
+		t.Error(&r.said)
+	}
+}

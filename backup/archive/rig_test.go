@@ -35,6 +35,7 @@ type store struct {
 	calls         map[string]int
 	unconditional bool
 	archived      map[string]bool
+	unlisted      map[string]bool
 	refuse        func(name string, data []byte) error // a put; called under the lock
 	fault         func() (refused, lost bool)          // called under the lock, like changed
 	changed       func()
@@ -99,7 +100,7 @@ func (s *store) List(_ context.Context, folder, after string, visit func(objstor
 	var all []string
 	err := s.call("list", func() error { all = slices.Collect(maps.Keys(s.objects)); return nil })
 	for i := 0; i < len(all) && err == nil; i++ {
-		if name, ok := strings.CutPrefix(all[i], folder+"/"); ok && name > after {
+		if name, ok := strings.CutPrefix(all[i], folder+"/"); ok && name > after && !s.unlisted[all[i]] {
 			err = visit(objstore.Entry{Name: name, Archived: s.archived[all[i]]})
 		}
 	}
