@@ -17,6 +17,7 @@ type server struct {
 	next       *server
 	alive      atomic.Bool // it has responded since it last failed
 	rechecking atomic.Bool
+	unproven   atomic.Bool // it is a learned address that has not answered as its cluster, so it gets no calls
 
 	probing  chan struct{} // a lock, held during a probe, so that the requests that wait for this server share it
 	probedAt time.Time
@@ -27,7 +28,11 @@ type server struct {
 // failOver switches to the server after s, unless another call already has.
 func (c *Client) failOver(s *server) {
 	s.alive.Store(false)
-	if c.current.CompareAndSwap(s, s.next) {
+	next := s.next
+	for next != s && next.unproven.Load() {
+		next = next.next
+	}
+	if c.current.CompareAndSwap(s, next) {
 		c.checked.Store(nil)
 	}
 }
@@ -108,7 +113,7 @@ func (c *Client) probe(s *server) (leader *server, silent bool) {
 			switch status, _ := c.status(ctx, asked, "/leader"); {
 			case asked == s:
 				own <- status
-			case status == http.StatusOK:
+			case status == http.StatusOK && !asked.unproven.Load():
 				others <- asked
 			default:
 				others <- nil

@@ -135,23 +135,32 @@ func (c *Client) newCluster(name string, listed []string, usable []*url.URL) *cl
 	for _, part := range []*Client{to.own, to.relayed} {
 		part.root, part.cluster, part.options.FailFast = c, to, false
 	}
+	for _, s := range to.own.servers {
+		s.unproven.Store(true)
+	}
 	to.checking.start(0, to.check) // The given servers may be gone by the time of its first call.
 	return to
 }
 
 // check finds out whether the cluster's URLs lead to it from here. Behind NAT they lead nowhere, or to another server.
-// Such a stranger would take calls if it leads, so every URL is heard before any is used.
+// Such a stranger would take calls if it leads, so a URL is used only after it has named the cluster.
 func (to *cluster) check() {
 	found, before := make(chan *server, len(to.own.servers)), to.reachable.Load()
 	var stranger atomic.Bool // set before its probe reports
 	for _, s := range to.own.servers {
 		go func() {
 			switch says, err := s.askRoutes(probeTimeout); {
-			case (err == nil && says.Cluster == to.name) || (before && errors.Is(err, Code("rate_limited"))):
+			case err == nil && says.Cluster == to.name:
+				s.unproven.Store(false)
+				found <- s
+				return
+			case before && errors.Is(err, Code("rate_limited")):
 				found <- s
 				return
 			case err == nil || errors.Is(err, ErrUnauthorized) || errors.Is(err, Code("not_found")):
 				stranger.Store(true)
+				s.unproven.Store(true)
+				to.own.failOver(s)
 			}
 			found <- nil
 		}()

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,6 +147,38 @@ func TestCloseWhileRoutesAreFetched(t *testing.T) {
 		time.Sleep(time.Second)
 		if s.count("/routes") > s.count("g0/broker/routes") {
 			t.Errorf("a closed client has connected to further servers:\n%s", s.log)
+		}
+	})
+}
+
+// Behind NAT, a listed URL may lead to another server, which leads its own cluster.
+func TestAURLThatHasMissedItsCheckGetsNoCalls(t *testing.T) {
+	s := &site{}
+	var down atomic.Bool
+	late := func(r *http.Request) (*http.Response, error) {
+		switch r.Host + r.URL.Path {
+		case "b2/broker/routes":
+			return after(2*probeTimeout, r)
+		case "b1/leader":
+			return respond(503, `{}`)
+		case "b1/kv/a.b/k":
+			if down.Swap(false) {
+				return respond(503, `{"error":"no_leader"}`)
+			}
+		}
+		return s.serve(r)
+	}
+	simulate(t, "g0", Options{}, late, func(t *testing.T, c *Client) {
+		s.mustReach(t, c, "g0", inA)
+		for i := range 3 {
+			time.Sleep(routesEvery)
+			down.Store(i == 2)
+			if _, err := c.Do(t.Context(), Request{Method: http.MethodPut, Path: "/kv/a.b/k"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if s.count("b1/kv") != 3 {
+			t.Errorf("not all writes have gone to b1:\n%s", s.log)
 		}
 	})
 }
