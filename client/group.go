@@ -167,15 +167,14 @@ func (m *member) page(ctx context.Context) error {
 			}
 		}
 	}
-	atEnd := false
-	if taken == len(p.Messages) {
-		m.passGaps(p)
-		atEnd = m.UntilEnd && m.atOwnEnds(p)
-	}
+	atEnd := taken == len(p.Messages) && m.UntilEnd && m.atOwnEnds(p)
 	if atEnd || time.Since(m.openedAt) >= m.wait {
 		if err := m.deliver(ctx); err != nil || m.stopped {
 			return err
 		}
+	}
+	if taken == len(p.Messages) {
+		m.passGaps(p)
 	}
 	if err := m.commitHandled(ctx); err != nil || !atEnd {
 		return err

@@ -72,7 +72,25 @@ func (m *member) stopWithOthers(ctx context.Context, p *polled) error {
 		m.othersLeft = slices.ContainsFunc(partitions, func(at groupPartition) bool {
 			return at.Lag > 0 && at.Next-at.Lag < others[at.topicPartition]
 		})
+		if m.othersLeft {
+			return m.commit(ctx, gapsLeft(p, partitions))
+		}
 	}
-	m.stopped = !m.othersLeft
+	m.stopped = true
 	return nil
+}
+
+// gapsLeft lists where p ends beyond the group's offsets. With all its messages committed, only deleted ones are there.
+// No manual commit covers those, and the other members would wait for them.
+func gapsLeft(p *polled, partitions []groupPartition) (list []partitionOffset) {
+	committed := map[topicPartition]uint64{}
+	for _, at := range partitions {
+		committed[at.topicPartition] = at.Next - at.Lag
+	}
+	for _, own := range p.Partitions {
+		if own.Next > committed[own.topicPartition] {
+			list = append(list, partitionOffset{own.Topic, own.Partition, own.Next})
+		}
+	}
+	return list
 }

@@ -342,3 +342,44 @@ func TestRecordsAndJobsPrintAsText(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+// The partition ends in deleted messages. So does that of another member, which waits for this one in the same way.
+func TestARunToTheEndCommitsPastDeletedMessages(t *testing.T) {
+	for _, manual := range []bool{false, true} {
+		var committed atomic.Uint64
+		simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+			var body struct{ Offsets []partitionOffset }
+			_ = json.NewDecoder(r.Body).Decode(&body)
+			const end = `"topic":"t","next_offset":3`
+			at := committed.Load()
+			switch path.Base(r.URL.Path) {
+			case "commit":
+				committed.Store(body.Offsets[0].Offset)
+			case "g":
+				if manual {
+					row := fmt.Sprintf(`%s,"lag":%d`, end, 3-at)
+					return respond(200, `{"partitions":[{`+row+`},{"partition":1,`+row+`}]}`)
+				}
+			case "poll":
+				if at == 0 {
+					return respond(200, `{"messages":[{"topic":"t"}],"partitions":[{`+end+`}]}`)
+				}
+				time.Sleep(othersEvery)
+				return respond(200, `{"partitions":[{`+end+`}]}`)
+			}
+			return respond(200, `{}`)
+		}, func(t *testing.T, c *Client) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			consumer := c.NewConsumer(Group{Name: "g", Topics: []string{"t"}, UntilEnd: true, ManualCommit: manual})
+			for _, err := range consumer.Batches(ctx, 10, time.Second) {
+				if err := cmp.Or(err, consumer.Commit(ctx)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if committed.Load() != 3 || ctx.Err() != nil {
+				t.Errorf("manual %v: it has committed %d: %v", manual, committed.Load(), ctx.Err())
+			}
+		})
+	}
+}
