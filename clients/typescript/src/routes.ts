@@ -30,7 +30,10 @@ class Chore {
 
 /** A cluster, with its own choice among the given servers, so that its failures move no other cluster's calls. */
 class Destination {
-  readonly #own: Cluster;
+  readonly #listed: string[];
+  /** These URLs have answered with the cluster's name. No other gets a call. */
+  readonly #proven = new Set<string>();
+  #own: Cluster;
   readonly #relayed: Cluster;
   readonly #checking = new Chore();
   #reachable = false;
@@ -41,6 +44,7 @@ class Destination {
     readonly urls: string[],
   ) {
     this.#own = new Cluster(urls, routes.given.send);
+    this.#listed = this.#own.urls;
     this.#relayed = new Cluster(routes.given.urls, routes.given.send);
     void this.#check(0); // The given servers may be gone by the time of its first call.
   }
@@ -63,14 +67,23 @@ class Destination {
   #check(restMs: number): Promise<void> {
     return this.#checking.start(restMs, async () => {
       let stranger = false;
-      const probes = this.#own.urls.map(async (url) => {
+      const probes = this.#listed.map(async (url) => {
         const { cluster, error } = await this.routes.ask(url, probeMs);
-        stranger ||= error ? /^(unauthorized|not_found)$/.test(error) : cluster !== this.name;
+        const foreign = error ? /^(unauthorized|not_found)$/.test(error) : cluster !== this.name;
+        stranger ||= foreign;
+        if (foreign || !error) this.#note(url, !foreign);
         return cluster === this.name || (this.#reachable && error === "rate_limited") || Promise.reject();
       });
       if (!this.#reachable) await Promise.allSettled(probes); // A stranger that leads would take the calls.
       this.#reachable = (await Promise.any(probes).catch(() => false)) && !stranger;
     });
+  }
+
+  #note(url: string, isOwn: boolean): void {
+    if (isOwn) this.#proven.add(url);
+    else this.#proven.delete(url);
+    const urls = this.#listed.filter((each) => this.#proven.has(each));
+    if (urls.length > 0 && urls.join() !== this.#own.urls.join()) this.#own = new Cluster(urls, this.routes.given.send);
   }
 }
 

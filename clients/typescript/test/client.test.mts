@@ -52,6 +52,11 @@ async function rest(topic: string): Promise<string> {
   return (await texts(client.consume(topic, topic, toEnd), Infinity)).join("");
 }
 
+/** Adds a member to the topic's own group. */
+function joinAs(member: string, topic: string): Promise<unknown> {
+  return client.request("POST", `/broker/groups/${topic}/join`, { member, topics: [topic], session_ms: 300_000 });
+}
+
 /** Makes a client that keeps its warnings, and whose requests `answer` may change or answer itself. */
 function watched(
   answer: (url: URL, send: () => Promise<Response>, init?: RequestInit) => Promise<Response> = (_, send) => send(),
@@ -85,6 +90,23 @@ test("routes are fetched only if allowed", async () => {
   assert.equal(await requests("/broker/routes"), 0);
   await client.put("forwarded", "d", "");
   await untilRequests("/broker/routes", 1);
+});
+
+test("a listed URL that has missed its check gets no calls", async () => {
+  const [own, stranger] = [`${AYDER_SERVER}/own`, `${AYDER_SERVER}/stranger`];
+  const routes = [{ prefix: "", cluster: "a" }];
+  let last = "";
+  const fetch = async (url: unknown) => {
+    if (url === `${stranger}/broker/routes`) throw new DOMException("late", "TimeoutError");
+    if (url === `${own}/leader`) return refuse(503, "no_leader");
+    if (`${url}`.includes("/kv/")) last = `${url}`;
+    const listing = { cluster: "a", routes, clusters: [{ name: "a", urls: [own, stranger] }] };
+    return Response.json(listing, { headers: { "Ayder-Cluster": "a" } });
+  };
+  const routed = new Client(AYDER_SERVER, { fetch });
+  do await sleep(1).then(() => routed.delete("n", "k"));
+  while (last === `${AYDER_SERVER}/kv/n/k`);
+  assert.equal(last, `${own}/kv/n/k`);
 });
 
 test("messages come back as they were", async () => {
@@ -340,10 +362,9 @@ test("partitions are handed over after the open batch, or with a warning", async
     await client.createTopic(topic, { partitions: 2 });
     for (const partition of [0, 1]) await client.produce(topic, "a", { partition });
     let second: Promise<unknown> | undefined;
-    const terms = { member: "bob", topics: [topic], session_ms: 300_000 };
     const { own, warnings } = watched(async (url, send, init) => {
       if (url.pathname.endsWith("/poll") && init?.method === "POST") {
-        second ??= client.request("POST", `/broker/groups/${topic}/join`, terms);
+        second ??= joinAs("bob", topic);
         await second;
       }
       return send();
@@ -375,11 +396,7 @@ test("only a new group starts at the end or at a time", async () => {
 
 test("a run to the end waits for a dead member's partitions, and for no later message", async () => {
   await fill("ending", "a");
-  await client.request("POST", "/broker/groups/ending/join", {
-    member: "dead",
-    topics: ["ending"],
-    session_ms: 300_000,
-  });
+  await joinAs("dead", "ending");
   let polls = 0;
   const { own } = watched(async (url, send) => {
     if (!url.pathname.endsWith("/poll")) return send();
