@@ -408,6 +408,22 @@ test("a run to the end waits for a dead member's partitions, and for no later me
   assert.equal(await rest("no-such-topic"), "");
 });
 
+test("members that commit after their loops do not wait for each other", async () => {
+  await client.createTopic("pair", { partitions: 2 });
+  for (const partition of [0, 1]) await client.produce("pair", `${partition}`, { partition });
+  await joinAs("ann", "pair");
+  await joinAs("bob", "pair");
+  const manual = { autoCommit: false, ...toEnd };
+  const pair = ["ann", "bob"].map((member) => client.consume("pair", "pair", { member, ...manual }));
+  const firsts = await Promise.all(pair.map((member) => member.next()));
+  assert.deepEqual(firsts.map(({ value }) => value?.text).sort(), ["0", "1"]);
+  assert.ok((await pair[0]?.next())?.done);
+  await pair[0]?.commit();
+  assert.ok((await pair[1]?.next())?.done);
+  await pair[1]?.commit();
+  assert.equal(await rest("pair"), "");
+});
+
 test("closing ends a consumer that waits, and leaves", async () => {
   const consumer = client.consume("quiet", "quiet", lasting);
   const next = consumer.next();
