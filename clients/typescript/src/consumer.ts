@@ -211,12 +211,13 @@ class Reader<T> {
   async #fetch(): Promise<void> {
     const { signal } = this.stop;
     if (this.member.generation === undefined) await this.member.join(signal);
-    if (this.options.untilEnd) this.#ends ??= await this.#findEnds();
+    const ends = this.options.untilEnd ? (this.#ends ?? (await this.#findEnds())) : undefined;
     this.#noteHandled(); // A page may have been nothing but gaps.
     await this.#commitHandled(signal);
     this.#lose(this.#progress.forget(this.#page?.revoked ?? []), "partitions go to another member");
     const page = await this.#poll();
     if (!page) return;
+    this.#ends = ends; // They are whole only if it was a member then, which the poll has shown.
     if (page.generation !== this.member.generation) this.#progress.prune();
     if (this.#progress.held === 0) this.#dueAt = performance.now() + this.shape.waitMs;
     this.#progress.add(page);
@@ -242,7 +243,7 @@ class Reader<T> {
     const { held } = this.#progress;
     const limit = Math.min(pageLimit, this.shape.ahead - held);
     let waitMs = held > 0 ? this.#dueAt - performance.now() : Infinity;
-    if (this.#ends) waitMs = Math.min(waitMs, this.#page ? endCheckMs : 0);
+    if (this.options.untilEnd) waitMs = Math.min(waitMs, this.#page ? endCheckMs : 0);
     try {
       return await this.member.poll(this.#progress.uncommitted("fetched"), limit, waitMs, this.stop.signal);
     } catch (cause) {

@@ -424,6 +424,21 @@ test("members that commit after their loops do not wait for each other", async (
   assert.equal(await rest("pair"), "");
 });
 
+test("a run to the end survives its removal", async () => {
+  await fill("removed", "a");
+  await fill("removed-too", "b", "c");
+  assert.equal(await rest("removed"), "a"); // So the group has a description even without members.
+  let descriptions = 0;
+  const { own } = watched(async (url, send) => {
+    if (url.searchParams.has("whole_topics") && ++descriptions === 1) {
+      await client.request("POST", "/broker/groups/removed/leave", { member: "ann" });
+    }
+    return send();
+  });
+  const batches = own.batches("removed-too", "removed", { size: 1, member: "ann", ...toEnd });
+  assert.deepEqual((await take(batches, Infinity)).map(textsOf), ["b", "c"]);
+});
+
 test("closing ends a consumer that waits, and leaves", async () => {
   const consumer = client.consume("quiet", "quiet", lasting);
   const next = consumer.next();
