@@ -20,6 +20,11 @@ export interface Page extends Assignment, Messages {
   truncated: boolean;
 }
 
+interface Description {
+  partitions: (Place & { next_offset: Int64; lag: Int64 })[];
+  truncated: boolean;
+}
+
 /** What a member joins with. */
 export interface Terms {
   member: string;
@@ -111,9 +116,8 @@ export class Member {
   async standing(signal: AbortSignal): Promise<(Place & { end: bigint; committed: bigint })[]> {
     const path = this.#path([], { whole_topics: 1, consistency: "leader" });
     const call = { ...this.#common, method: "GET", path, signal };
-    const { partitions } = await this.transport.do<{ partitions: (Place & { next_offset: Int64; lag: Int64 })[] }>(
-      call,
-    );
+    const { partitions, truncated } = await this.transport.do<Description>(call);
+    if (truncated) throw new AyderError(`the group ${this.group} has too many partitions for untilEnd`);
     return partitions
       .filter((p) => this.terms.topics.includes(p.topic))
       .map((p) => ({ ...p, end: BigInt(p.next_offset), committed: BigInt(p.next_offset) - BigInt(p.lag) }));

@@ -439,6 +439,13 @@ test("a run to the end survives its removal", async () => {
   assert.deepEqual((await take(batches, Infinity)).map(textsOf), ["b", "c"]);
 });
 
+test("a run to the end refuses a description that is cut short", async () => {
+  const { own } = watched(async (url, send) =>
+    url.searchParams.has("whole_topics") ? Response.json({ partitions: [], truncated: true }) : send(),
+  );
+  await assert.rejects(own.consume("vast", "vast", toEnd).next(), /too many partitions/);
+});
+
 test("closing ends a consumer that waits, and leaves", async () => {
   const consumer = client.consume("quiet", "quiet", lasting);
   const next = consumer.next();
