@@ -220,7 +220,7 @@ class Reader<T> {
     this.#ends = ends; // They are whole only if it was a member then, which the poll has shown.
     if (page.generation !== this.member.generation) this.#progress.prune();
     if (this.#progress.held === 0) this.#dueAt = performance.now() + this.shape.waitMs;
-    this.#progress.add(page);
+    this.#progress.add(page, this.options.autoCommit !== false);
     this.#page = page;
     this.member.generation = page.generation;
     this.#begun = false;
@@ -269,7 +269,14 @@ class Reader<T> {
     for (const own of partitions) ends.delete(nameOf(own));
     if (ends.size === 0) return true;
     const standing = await this.member.standing(this.stop.signal);
-    return standing.every((p) => p.committed === p.end || p.committed >= (ends.get(nameOf(p)) ?? 0n));
+    if (standing.every((p) => p.committed === p.end || p.committed >= (ends.get(nameOf(p)) ?? 0n))) return true;
+    // All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
+    const committed = new Map(standing.map((p) => [nameOf(p), p.committed]));
+    const gaps = partitions
+      .map(({ topic, partition, next_offset }) => ({ topic, partition, offset: BigInt(next_offset) }))
+      .filter((end) => end.offset > (committed.get(nameOf(end)) ?? 0n));
+    if (gaps.length > 0) await this.member.commit(gaps, { signal: this.stop.signal });
+    return false;
   }
 
   async #commitHandled(signal: AbortSignal): Promise<void> {

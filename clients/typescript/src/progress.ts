@@ -9,10 +9,10 @@ export interface Offset extends Place {
   offset: bigint;
 }
 
-/** What a poll has brought. Its committed_offset is left out, because a setting of the server changes its meaning. */
+/** What a poll has brought. Its committed_offset is only a lower bound, because --commit-is last takes 1 off. */
 export interface Messages {
   messages: (WireRecord & Place)[];
-  partitions: (Place & { next_offset: Int64 })[];
+  partitions: (Place & { next_offset: Int64; committed_offset: Int64 | null })[];
 }
 
 type Stage = "fetched" | "yielded" | "handled";
@@ -36,7 +36,8 @@ export class Progress {
     return this.#held.length;
   }
 
-  add(page: Messages): void {
+  /** With `allGaps`, it also passes the gaps of partitions from which it has had no message. */
+  add(page: Messages, allGaps: boolean): void {
     const added = page.messages.map((wire) => {
       const record = toRecord(wire.topic, wire);
       const marks = this.#marksOf(record);
@@ -46,7 +47,8 @@ export class Progress {
     this.#held = added.reverse().concat(this.#held);
     // A page can end beyond its last message, as in a compacted topic.
     for (const p of page.partitions) {
-      const marks = this.#marks.get(nameOf(p));
+      let marks = this.#marks.get(nameOf(p));
+      if (allGaps) marks ??= this.#marksOf({ ...p, offset: BigInt(p.committed_offset ?? 0) });
       if (marks && BigInt(p.next_offset) > marks.fetched) marks.fetched = BigInt(p.next_offset);
     }
     this.#passGaps();
@@ -61,7 +63,7 @@ export class Progress {
     }
   }
 
-  #marksOf({ topic, partition, offset }: StoredRecord): Marks {
+  #marksOf({ topic, partition, offset }: Offset): Marks {
     const name = nameOf({ topic, partition });
     let marks = this.#marks.get(name);
     if (!marks || offset < marks.committed) {

@@ -446,6 +446,22 @@ test("a run to the end refuses a description that is cut short", async () => {
   await assert.rejects(own.consume("vast", "vast", toEnd).next(), /too many partitions/);
 });
 
+test("deleted messages at the end of a partition are committed", async () => {
+  // With manual commits, partition 1 is that of another member, which waits for this one in the same way.
+  for (const autoCommit of [true, false]) {
+    let [committed, polls] = [1, 0];
+    const { own } = watched(async ({ pathname, searchParams }, _, init) => {
+      if (pathname.endsWith("/commit")) committed = JSON.parse(`${init?.body}`).offsets[0].offset;
+      if (pathname.endsWith("/poll") && ++polls > 2) return refuse(400, "waits_for_ever");
+      const row = { topic: "t", partition: 0, next_offset: 3, committed_offset: committed, lag: 3 - committed };
+      const others = searchParams.has("whole_topics") && !autoCommit ? [{ ...row, partition: 1 }] : [];
+      return Response.json({ generation: 1, messages: [], partitions: [row, ...others] });
+    });
+    assert.deepEqual(await take(own.consume("t", "g", { autoCommit, ...toEnd }), Infinity), []);
+    assert.equal(committed, 3);
+  }
+});
+
 test("closing ends a consumer that waits, and leaves", async () => {
   const consumer = client.consume("quiet", "quiet", lasting);
   const next = consumer.next();
