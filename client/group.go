@@ -28,8 +28,9 @@ type member struct {
 	joined     bool   // and has not left
 	generation uint64 // A poll with it hands over the partitions that it has revoked.
 	progress   map[topicPartition]*progress
-	lost       error // why it has to join again, if the caller's commit has shown that
-	forgotten  bool  // messages were yielded that the caller's next commit can no longer cover
+	anchored   []string // the topics in which the group is known to have an offset
+	lost       error    // why it has to join again, if the caller's commit has shown that
+	forgotten  bool     // messages were yielded that the caller's next commit can no longer cover
 
 	batching
 	open     []Record    // the batch that is filling
@@ -156,6 +157,9 @@ func (m *member) page(ctx context.Context) error {
 	}
 	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
 		return m.handOver(ctx, p.Revoked)
+	}
+	if err := m.anchor(ctx, p); err != nil {
+		return err
 	}
 	taken := 0
 	for taken < len(p.Messages) && (taken == 0 || !m.pulse.heardAfter(m.generation)) {

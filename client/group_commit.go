@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -61,6 +62,23 @@ func (m *member) passGaps(p *polled) {
 			at.read, at.yielded, at.handled = end.Next, end.Next, end.Next
 		}
 	}
+}
+
+// anchor commits the place of the first message of each topic. In one that has appeared since the join, the group has
+// no offset, so if the caller failed at that message, the Start of its next run would skip it.
+func (m *member) anchor(ctx context.Context, p *polled) error {
+	if m.Start == (Start{}) {
+		return nil
+	}
+	for i := range p.Messages {
+		if e := &p.Messages[i]; !slices.Contains(m.anchored, e.Topic) {
+			if err := m.commit(ctx, []partitionOffset{{e.Topic, e.Partition, e.Offset}}); err != nil {
+				return err
+			}
+			m.anchored = append(m.anchored, e.Topic)
+		}
+	}
+	return nil
 }
 
 // commitHandled is the automatic commit.

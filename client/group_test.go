@@ -343,6 +343,26 @@ func TestRecordsAndJobsPrintAsText(t *testing.T) {
 	}
 }
 
+// The topic was not there at the join, so the server has stored no start.
+func TestAGroupWithAStartHasAnOffsetBeforeItsFirstMessage(t *testing.T) {
+	var commits []partitionOffset
+	simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+		if path.Base(r.URL.Path) == "commit" {
+			var body struct{ Offsets []partitionOffset }
+			_ = json.NewDecoder(r.Body).Decode(&body)
+			commits = append(commits, body.Offsets...)
+		}
+		return respond(200, `{"messages":[{"topic":"t"},{"topic":"t","offset":1},{"topic":"u","offset":7}]}`)
+	}, func(t *testing.T, c *Client) {
+		for _, err := range c.Consume(t.Context(), Group{Topics: []string{"t", "u"}, Start: AtEnd()}) {
+			if want := []partitionOffset{{"t", 0, 0}, {"u", 0, 7}}; err != nil || !slices.Equal(commits, want) {
+				t.Errorf("commits %v, want %v: %v", commits, want, err)
+			}
+			break
+		}
+	})
+}
+
 // The partition ends in deleted messages. So does that of another member, which waits for this one in the same way.
 func TestARunToTheEndCommitsPastDeletedMessages(t *testing.T) {
 	for _, manual := range []bool{false, true} {

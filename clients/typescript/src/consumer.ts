@@ -117,12 +117,16 @@ class Reader<T> {
   #refusal?: unknown;
   /** The next commit() throws this, because some of what it stands for can no longer be committed. */
   #missed?: Error;
+  /** The group has a start, and may have no offset in these topics. */
+  readonly #unanchored: Set<string>;
 
   constructor(
     readonly member: Member,
     readonly options: ConsumeOptions,
     readonly shape: Shape<T>,
-  ) {}
+  ) {
+    this.#unanchored = new Set(member.terms.start ? member.terms.topics : []);
+  }
 
   async *items(): AsyncGenerator<T, void> {
     const { signal } = this.stop;
@@ -228,6 +232,19 @@ class Reader<T> {
     this.#atEnd = this.#reachesEnds(page);
     // The next poll hands over what is revoked, and other members wait at their ends for this one's commit.
     if (this.#atEnd || page.revoked?.length) this.#dueAt = 0;
+    await this.#anchor(page);
+  }
+
+  /**
+   * Commits the place of the first message of each topic. In one that has appeared since the join, the group has no
+   * offset, so if the caller failed at that message, the start of its next run would skip it.
+   */
+  async #anchor({ messages }: Page): Promise<void> {
+    for (const { topic, partition, offset } of messages) {
+      if (!this.#unanchored.has(topic)) continue;
+      await this.member.commit([{ topic, partition, offset: BigInt(offset) }], { signal: this.stop.signal });
+      this.#unanchored.delete(topic);
+    }
   }
 
   /** It commits first: if that is refused, the group has not reached the end. */

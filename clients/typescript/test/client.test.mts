@@ -394,6 +394,14 @@ test("only a new group starts at the end or at a time", async () => {
   assert.deepEqual(await read("new", "latest"), ["a"]);
 });
 
+test("a start does not skip the failed first message of a topic that has appeared later", async () => {
+  const first = take(client.consume("appears", "appears", { start: "latest", ...lasting }), 1);
+  await untilRequests("appears/poll", 1);
+  await fill("appears", "a");
+  await first;
+  assert.deepEqual(await texts(client.consume("appears", "appears", { start: "latest", ...toEnd }), Infinity), ["a"]);
+});
+
 test("a run to the end waits for a dead member's partitions, and for no later message", async () => {
   await fill("ending", "a");
   await joinAs("dead", "ending");
