@@ -67,6 +67,7 @@ class Member(Generic[T]):
         self._headers = {"Ayder-Topic": quote(self._topics[0])} if self._topics else {}
         self._id = asked.member or os.urandom(16).hex()  # An id of its own makes a join safe to repeat.
         self._start = _start_field(asked.start)
+        self._unanchored = set(self._topics if self._start else [])  # The group may have no offset in these topics.
 
         self._joined = False
         self._generation = self._newest_generation = 0  # It acts on the first, and has heard of the second.
@@ -176,7 +177,9 @@ class Member(Generic[T]):
         self._start, self._heard_at = {}, sent_at
         self._joined = True
         if self._asked.until_end and self._goal is None:
-            self._goal = {_place(p): p["next_offset"] for p in await self._describe() if p["lag"]}
+            partitions = await self._describe()
+            await self._heartbeat()  # They are whole only if it was a member then.
+            self._goal = {_place(p): p["next_offset"] for p in partitions if p["lag"]}
 
     async def _poll(self, reached: Offsets, lacking: int, due: float) -> bool:
         """Fetches a page that goes on behind all that is not committed. Returns False if the server cannot."""
@@ -205,8 +208,17 @@ class Member(Generic[T]):
         self._fit_pages(call.received_bytes, call.received_seconds)
         self._generation, self._heard_at = page["generation"], max(self._heard_at, sent_at)
         ends, revoked = {_place(p): p["next_offset"] for p in page["partitions"]}, list(map(_place, page["revoked"]))
+        self._page = Page(revoked=revoked)  # If the commit fails, the messages are fetched again.
+        await self._anchor(page["messages"])
         self._page = Page(deque(page["messages"]), ends, revoked, page["truncated"], polled=True)
         return True
+
+    async def _anchor(self, messages: list[Any]) -> None:
+        """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""
+        for fields in messages:
+            if fields["topic"] in self._unanchored:
+                await self._commit({_place(fields): fields["offset"]})
+                self._unanchored.remove(fields["topic"])
 
     def _fit_pages(self, size: int, seconds: float) -> None:
         """Heartbeats share the line with the pages, so one page may only take a part of the session."""
@@ -235,6 +247,8 @@ class Member(Generic[T]):
     async def _describe(self) -> list[Any]:
         query = {"whole_topics": 1, "consistency": "leader"}
         group = await self._transport.do(replace(self._call(""), method="GET", path=self._path, query=query, body=b""))
+        if group["truncated"]:
+            raise AyderError(f"the group {self._asked.group} has too many partitions for until_end")
         return [p for p in group["partitions"] if p["topic"] in self._topics]
 
     async def _keep_alive(self) -> None:

@@ -17,6 +17,7 @@ from typing import Any
 from unittest.mock import patch
 
 import ayder
+from ayder._group import Member
 
 SERVER = os.environ["AYDER_SERVER"]
 BINARY = bytes(range(256))
@@ -349,6 +350,30 @@ class ClientTest(unittest.TestCase):
         self.fill("dated", "new")
         self.assertEqual(read("now", "latest"), ["new"])
         self.assertEqual(self.rest("nothing"), [])
+
+    def test_a_start_does_not_skip_the_failed_first_message_of_a_later_topic(self) -> None:
+        with ThreadPoolExecutor() as threads, self.client.consume("appears", "appears", start="latest") as records:
+            first = threads.submit(next, records)
+            wait_until(lambda: self.requests("appears/poll"))
+            self.fill("appears", "a")
+            first.result()
+        again = self.client.consume("appears", "appears", start="latest", until_end=True)
+        self.assertEqual([r.text for r in again], ["a"])
+
+    def test_a_run_to_the_end_survives_its_removal(self) -> None:
+        self.fill("removed", "a")
+        self.fill("removed-too", "b")
+        list(self.client.consume("removed", "removed", until_end=True))  # So the group exists even without members.
+        describe, calls = Member._describe, count()
+
+        async def remove_first(member: Member[Any]) -> list[Any]:
+            if next(calls) == 0:
+                self.client.request("POST", "/broker/groups/removed/leave", {"member": "ann"})
+            return await describe(member)
+
+        with patch.object(Member, "_describe", remove_first):
+            records = self.client.consume("removed-too", "removed", member="ann", until_end=True)
+            self.assertEqual([r.text for r in records], ["b"])
 
     def test_a_member_that_holds_up_its_loop_sends_heartbeats_between_records(self) -> None:
         async def compute() -> None:
