@@ -242,7 +242,12 @@ class Member(Generic[T]):
         # Members that commit only after their loops would wait for each other.
         if not others or self._handled:
             return True
-        return all(p["next_offset"] - p["lag"] >= others.get(_place(p), 0) for p in await self._describe())
+        committed = {_place(p): p["next_offset"] - p["lag"] for p in await self._describe()}
+        if all(offset >= others.get(place, 0) for place, offset in committed.items()):
+            return True
+        # All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
+        await self._commit({place: end for place, end in self._page.ends.items() if end > committed.get(place, 0)})
+        return False
 
     async def _describe(self) -> list[Any]:
         query = {"whole_topics": 1, "consistency": "leader"}

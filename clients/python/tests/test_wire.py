@@ -100,6 +100,24 @@ class WireTest(unittest.TestCase):
             pass
         self.assertEqual(answer, {"cluster": "a"})
 
+    def test_a_run_to_the_end_commits_past_deleted_messages(self) -> None:
+        """Partition 1 is that of another member, which waits for this one in the same way."""
+
+        def answer(head: str) -> bytes:
+            if sum("/poll" in earlier for earlier in self.heads) > 3:
+                return response(400, {"error": "waits_for_ever"})
+            lag = 0 if any("/commit" in earlier for earlier in self.heads) else 2
+            own = {"topic": "t", "partition": 0, "next_offset": 3, "lag": lag}
+            partitions = [own, {**own, "partition": 1}] if "whole_topics" in head else [own]
+            rest = {"messages": [], "revoked": [], "truncated": False}
+            return response(200, {**JOINED, "partitions": partitions, **rest})
+
+        self.assertEqual(list(self.connect(answer).consume("t", "g", until_end=True, auto_commit=False)), [])
+
+    def test_a_run_to_the_end_refuses_a_description_that_is_cut_short(self) -> None:
+        client = self.connect(lambda _: response(200, {**JOINED, "partitions": [], "truncated": True}))
+        self.assertRaisesRegex(ayder.AyderError, "too many partitions", list, client.consume("t", "g", until_end=True))
+
     def test_a_rate_limit_only_slows_a_worker(self) -> None:
         limited = response(429, {"error": "rate_limited"})
         answers = [limited, response(200, {"messages": [JOB]}), limited, response(200, {}), response(403, {})]
