@@ -207,8 +207,8 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 	if err := r.stopErr(); err != nil {
 		return false, err
 	}
-	if s.partlyIndexed {
-		return s.lost == nil, nil // a lost front has no file
+	if s.partlyIndexed { // A lost front has no file, but a refill may bring what another node has yet to erase.
+		return s.lost == nil || (l.o.Refillable && e.Only == nil), nil
 	}
 	// A summary's gaps count as messages, or those of one member could hide the dead of another.
 	if y := s.summary.Load(); y != nil && e.Only != nil && !slices.ContainsFunc(y.Runs, func(r format.Run) bool {

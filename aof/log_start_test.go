@@ -124,6 +124,19 @@ func TestALostFrontDoesNotWaitForTheOlderCheckpoint(t *testing.T) {
 	r.mustBeIncomplete(false)
 }
 
+// A refill may bring what was deleted, from a node that has yet to erase it.
+func TestAnErasureNamesALostFront(t *testing.T) {
+	r := replica(t, rigSegment)
+	r.loseFront(2)
+	r.checkFront(oldestOfOne)
+	_, left, err := r.log.Erase(aof.Erasure{Live: floors{one: 2}.live()}, 10)
+	testkit.Must(t, err)
+	if len(left) != 1 || left[0].Name != segmentName(1) {
+		t.Fatalf("it has left %v", left)
+	}
+	mustBe(t, left[0].Err, aof.ErrDamaged)
+}
+
 func TestAStartKnowsWhatTheFilesRelyOn(t *testing.T) {
 	for name, act := range map[string]func(*rig){
 		"checkpoint": func(r *rig) { testkit.Must(r.t, r.log.WriteCheckpoint(42, []byte("state"))) },
