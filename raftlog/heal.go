@@ -94,6 +94,19 @@ func OthersVote(fsys aof.FS, dir, node string) (bool, error) {
 	return s.othersVote(node), nil
 }
 
+// RecordLoss sets the bound for a log that opens, but is known to have reached a later index. It precedes Start.
+func RecordLoss(fsys aof.FS, dir, node string, index uint64, logger *slog.Logger) error {
+	st, _, err := openStable(fsys, dir, node)
+	if err != nil {
+		return err
+	}
+	if bound := st.get().Lost; bound != nil && bound.Index >= index { // its term must not grow with every start
+		return nil
+	}
+	logger.Error("the end of the log is missing; the other nodes have a copy", "dir", dir, "had_index", index)
+	return st.change(func(s *state) { s.Lost = laterEnd(s.Lost, logEnd{index, s.Term}) })
+}
+
 // othersVote reports whether the newest configuration that the node knows to be committed names another voter. Others
 // may commit the first one before this node hears of it. Until then it is enough that it has joined a leader or, as the
 // founder, has met others and voted. But a log that it brought along may still be the only copy.

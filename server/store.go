@@ -146,7 +146,10 @@ func (st *store) checkReach() error {
 		return nil
 	}
 	if c.HA != nil {
-		if others, err := raftlog.OthersVote(st.o.FS, c.DataDir, c.HA.NodeID); others || err != nil {
+		switch others, err := raftlog.OthersVote(st.o.FS, c.DataDir, c.HA.NodeID); {
+		case others && relied > st.engine.Reach(): // no checkpoint explains it, so these frames were on this disk
+			return raftlog.RecordLoss(st.o.FS, c.DataDir, c.HA.NodeID, relied, st.o.Logger)
+		case others || err != nil:
 			return err
 		}
 	}

@@ -1,10 +1,15 @@
 package integration
 
 import (
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // A node loses its oldest segment together with the sidecar, as when somebody makes room.
@@ -92,4 +97,38 @@ func TestANodeRemembersTheCommitThatItHasActedOn(t *testing.T) {
 	c.powerCut(c.Nodes...)
 	c.Begin(n)
 	c.await(n, "/broker/consume/slabs/g/0?offset=0", 410)
+}
+
+// The newest segments leave no other trace. With the node that was away, this one could elect a leader that lacks them.
+func TestANodeWhoseMarkerIsPastItsLogKnowsOfTheLoss(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	c := startWithSlabs(t, 1)
+	n := c.Follower()
+	c.Stop(n)
+	disk := c.Machine(n).Disk()
+	before := disk.Clone()
+	c.Start(n)
+	c.add(1)
+	c.awaitOffset("slabs", len(c.slabs)-1, n)
+	c.Stop(c.Nodes...)
+	for _, pattern := range []string{"*.aof", "*.idx", "*.ckp", "spare-*"} {
+		for _, path := range filesLike(c.Machine(n), pattern) {
+			disk.Delete(path)
+		}
+	}
+	for _, path := range before.Paths() {
+		if data, _ := before.Get(path); aof.Owns(filepath.Base(path)) && !strings.Contains(path, "committed-") {
+			disk.Put(path, data)
+		}
+	}
+	c.Begin(n)
+	c.WaitLog(n, "the end of the log is missing")
+	c.await(n, "/metrics_ha", 200, "\nramforge_ha_lost_index ")
+	if r, _ := c.Ask(n, "GET", "/metrics_ha", nil); bodyHas(r, "\nramforge_ha_lost_index 0\n") {
+		t.Fatal("it votes as if it had lost nothing")
+	}
+	c.Start(slices.DeleteFunc(slices.Clone(c.Nodes), func(o *cluster.Node) bool { return o == n })...)
+	c.await(n, "/metrics_ha", 200, "\nramforge_ha_lost_index 0\n")
+	c.awaitOffset("slabs", len(c.slabs)-1, n)
 }
