@@ -148,7 +148,7 @@ func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, hea
 	}
 	if s.Point != nil && !w.mayContinue(s.Point.Log, c) && (last == nil || last.Point == nil) {
 		s.Seq = head
-		return w.withdraw(ctx, head) // checkDivergence does the rest
+		return w.withdraw(ctx, s.since.seq, head) // checkDivergence does the rest
 	}
 	ours := last == nil && w.Seq >= head
 	if last != nil {
@@ -178,10 +178,10 @@ func (w *Writer) mayContinue(log string, c *aof.Contents) bool {
 }
 
 // withdraw deletes the steps that this Writer has put into another log's archive before it noticed, since they hide
-// that log's newest state.
-func (w *Writer) withdraw(ctx context.Context, head uint64) error {
+// that log's newest state. Those before its newest point hide nothing, and may be what it was restored from.
+func (w *Writer) withdraw(ctx context.Context, point, head uint64) error {
 	for _, s := range w.sums {
-		if s.seq > head || s.seq < w.anchor.seq {
+		if s.seq > head || s.seq < max(w.anchor.seq, point) {
 			continue
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)

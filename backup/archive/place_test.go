@@ -447,3 +447,24 @@ func TestAListingThatLagsIsNoLoss(t *testing.T) {
 		t.Error(&r.said)
 	}
 }
+
+// The successor's backup has a loss just when the old server wakes up. The old steps are what still restores.
+func TestADisplacedWriterDeletesNoHistory(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 3 {
+		r.tick(100)
+	}
+	next, _ := r.restored(r.store, backup.Target{})
+	next.tick(100)
+	next.tick(100)
+	r.store.spoilNewestStep()
+	r.write(100)
+	r.refused("different log")
+}
+
+func (s *store) spoilNewestStep() {
+	var newest string
+	s.each("steps/", func(name string) { newest = name })
+	s.objects[newest] = []byte("rot")
+}
