@@ -117,6 +117,7 @@ func (w *Writer) load(ctx context.Context) error {
 	if head < w.Seq { // numbers never go back, because a request of ours may still arrive
 		s.Seq, broken = w.Seq, true
 	}
+	known := w.state
 	w.state, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
 	w.forgetUploads()
 	w.reusableBlobs, w.anchor, w.looked, w.audited = reusable, stepSum{}, w.o.Now(), time.Time{}
@@ -126,7 +127,9 @@ func (w *Writer) load(ctx context.Context) error {
 	}
 	w.report(w.checkRestorable())
 	_, err = w.survey(ctx, &state{}, false) // the next point takes over only what is still there
-	w.loaded = err == nil
+	if w.loaded = err == nil; !w.loaded {
+		w.state = known // or the next load would take these steps for this Writer's
+	}
 	return err
 }
 

@@ -468,3 +468,27 @@ func (s *store) spoilNewestStep() {
 	s.each("steps/", func(name string) { newest = name })
 	s.objects[newest] = []byte("rot")
 }
+
+// What a failed load has read must not count as the writer's own in the next.
+func TestAFailedLoadDoesNotWinAnotherLogsPlace(t *testing.T) {
+	t.Parallel()
+	r, other := newRig(t), newRig(t)
+	other.tick(100)
+	other.store.spoilNewestStep()
+	r.write(100)
+	r.write(100)
+	for failing := 1; failing <= 12; failing++ {
+		r.store = newStore(other.store.objects)
+		r.restart()
+		calls := 0
+		r.store.fault = func() (refused, lost bool) {
+			calls++
+			return calls == failing, false
+		}
+		r.w.Round(t.Context())
+		r.w.Round(t.Context())
+		if !r.w.Stats.Stopped() || r.store.calls["put"] > 0 {
+			t.Fatalf("it goes on after request %d has failed:\n%s", failing, &r.said)
+		}
+	}
+}
