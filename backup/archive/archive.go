@@ -56,6 +56,7 @@ var ErrEmpty = errors.New("holds no backup")
 
 var (
 	errDamaged = errors.New("the backup is damaged")
+	errHeader  = fmt.Errorf("%w: the object's header has changed", errDamaged)
 	errKey     = fmt.Errorf("--backup-key-file holds the wrong key, or %w", errDamaged)
 )
 
@@ -162,16 +163,24 @@ func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
 	if len(b) <= headerBytes || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: the object has no header", errDamaged)
 	}
-	encrypted, body := b[headerBytes-1] != 0, b[headerBytes:]
-	switch {
-	case b[len(magic)] != version:
+	if b[len(magic)] != version {
 		return nil, fmt.Errorf("%w: version %d of a continuous backup", aof.ErrVersion, b[len(magic)])
-	case encrypted && a.key == nil:
-		return nil, errors.New("the backup is encrypted: give its key with --backup-key-file")
-	case !encrypted && a.key != nil:
-		return nil, errors.New(
-			"the backup is not encrypted: leave out --backup-key-file, or choose an empty destination")
+	}
+	plain, err = a.decode(name, b[headerBytes:])
+	switch encrypted := b[headerBytes-1] != 0; {
+	case encrypted == (a.key != nil):
+		return plain, err
+	case err == nil:
+		return nil, errHeader
 	case encrypted:
+		return nil, errors.New("the backup is encrypted: give its key with --backup-key-file")
+	}
+	return nil, errors.New("the backup is not encrypted: leave out --backup-key-file, or choose an empty destination")
+}
+
+// decode decrypts and decompresses what follows the header.
+func (a *Archive) decode(name string, body []byte) (plain []byte, err error) {
+	if a.key != nil {
 		n := a.key.NonceSize()
 		if len(body) < n {
 			return nil, fmt.Errorf("%w: the object is too short", errDamaged)

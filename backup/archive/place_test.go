@@ -492,3 +492,39 @@ func TestAFailedLoadDoesNotWinAnotherLogsPlace(t *testing.T) {
 		}
 	}
 }
+
+// The bytes for the version and for encryption have no checksum.
+func TestRotInAHeaderIsDamage(t *testing.T) {
+	t.Parallel()
+	const versionAt, encryptedAt = 8, 9
+	for _, key := range []bool{false, true} {
+		r := newRig(t)
+		if key {
+			r.keyFile = r.fileWith(strings.Repeat("a", 32))
+			r.restart()
+		}
+		for range 3 {
+			r.tick(100)
+		}
+		sound := r.store.objects
+		for _, at := range []int{versionAt, encryptedAt} {
+			for _, prefix := range []string{"blobs/", "steps/00000000000000000002"} {
+				r.store = newStore(sound)
+				r.store.each(prefix, func(name string) {
+					r.store.objects[name] = slices.Clone(sound[name])
+					r.store.objects[name][at] ^= 1
+				})
+				_, _, err := r.restore(r.store, backup.Target{})
+				mustSay(t, err, "the backup is damaged")
+				if prefix != "blobs/" { // a load does not read those
+					r.restart()
+					r.round()
+				}
+			}
+		}
+		r.store = newStore(sound)
+		r.store.each("steps/00000000000000000003", func(name string) { r.store.objects[name][versionAt]++ })
+		r.restart()
+		r.refused("version 2") // a later release may have written the last steps
+	}
+}

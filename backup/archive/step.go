@@ -87,7 +87,8 @@ func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
 	if c.Inline {
 		b = afterFirstLine(b)
 	}
-	if errors.Is(err, objstore.ErrNotFound) || (err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum)) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, aof.ErrVersion) || // its step had this version
+		(err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum)) {
 		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object())
 	}
 	return b, err
@@ -172,6 +173,11 @@ func (a *Archive) applySteps(ctx context.Context, s *state, from, to uint64, eno
 		b, err := objects.at(i)
 		if errors.Is(err, objstore.ErrNotFound) {
 			err = fmt.Errorf("%w: %w", errDamaged, err)
+		}
+		if seq := from + uint64(i); errors.Is(err, aof.ErrVersion) { // no release continues a later one's steps
+			if _, failed := a.get(ctx, stepName(seq+1)); failed == nil {
+				err = fmt.Errorf("%s: %w", stepName(seq), errHeader)
+			}
 		}
 		if err == nil {
 			err = s.apply(from+uint64(i), b)
