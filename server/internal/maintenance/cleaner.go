@@ -99,9 +99,10 @@ func newCleaner(m *Maintainer) *cleaner {
 
 func (c *cleaner) stampMs() uint64 { return c.m.broker.StampMs() }
 
-// since is the age of a stamp. One that lies in the future starts anew.
+// since is the age of a stamp. One that lies in the future starts anew, but only if the wall agrees: until its first
+// frame, a cluster's node goes on from the time of its last one.
 func (c *cleaner) since(ms *uint64) uint64 {
-	*ms = min(*ms, c.stampMs())
+	*ms = min(*ms, max(c.stampMs(), uint64(max(c.m.Clock.Now().UnixMilli(), 0))))
 	return c.m.broker.AgeMs(*ms)
 }
 
