@@ -252,7 +252,9 @@ func (w *Writer) deleteUnused(ctx context.Context) error {
 			continue
 		}
 		delete(w.reusableBlobs, blob.Sum)
-		delete(w.nextPointFiles, key)
+		maps.DeleteFunc(w.nextPointFiles, func(_ string, f file) bool { // another piece may have the same bytes
+			return slices.ContainsFunc(f.Chunks, func(c chunk) bool { return c.Sum == blob.Sum })
+		})
 		if err := w.a.store.Delete(ctx, blob.object()); err != nil {
 			return err
 		}
