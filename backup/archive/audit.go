@@ -152,12 +152,14 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 // some of the objects that are garbage if oldest is the first point to keep.
 func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
 	kept, unseen, head := oldest.objects(), w.objects(), w.Seq
+	unlisted := maps.Clone(unseen)
 	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
 	for _, folder := range []string{steps, blobs} {
 		err := w.a.store.List(ctx, folder, "", func(e objstore.Entry) error {
 			object := folder + "/" + e.Name
 			seq, ours := numberOf(e.Name)
 			_, isKept := kept[object]
+			delete(unlisted, object)
 			if !e.Archived {
 				delete(unseen, object)
 			}
@@ -178,7 +180,7 @@ func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (gar
 			return nil, err
 		}
 	}
-	late, err := w.findUnlisted(ctx, unseen)
+	late, err := w.findUnlisted(ctx, unlisted)
 	if err != nil {
 		return nil, err
 	}

@@ -528,3 +528,18 @@ func TestRotInAHeaderIsDamage(t *testing.T) {
 		r.refused("version 2") // a later release may have written the last steps
 	}
 }
+
+// Somebody has thawed them for a restore, which lasts only for days.
+func TestThawedObjectsAreUploadedAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.reread = 0
+	r.restart()
+	r.tick(100)
+	r.store.each("blobs/", func(name string) { r.store.archived[name] = true })
+	r.store.thawed = true
+	r.pass(keep / 8)
+	r.round()
+	r.store.thawed = false
+	r.mustRestore(r.store, r.index())
+}

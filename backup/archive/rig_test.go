@@ -35,6 +35,7 @@ type store struct {
 	calls         map[string]int
 	unconditional bool
 	archived      map[string]bool
+	thawed        bool // archived objects can be read
 	unlisted      map[string]bool
 	refuse        func(name string, data []byte) error // a put; called under the lock
 	fault         func() (refused, lost bool)          // called under the lock, like changed
@@ -88,7 +89,7 @@ func (s *store) Get(_ context.Context, name string) (data []byte, err error) {
 		if data = slices.Clone(s.objects[name]); data == nil {
 			return objstore.ErrNotFound
 		}
-		if s.archived[name] {
+		if s.archived[name] && !s.thawed {
 			return objstore.ErrArchived
 		}
 		return nil
