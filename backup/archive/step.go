@@ -174,13 +174,14 @@ func (a *Archive) applySteps(ctx context.Context, s *state, from, to uint64, eno
 		if errors.Is(err, objstore.ErrNotFound) {
 			err = fmt.Errorf("%w: %w", errDamaged, err)
 		}
-		if seq := from + uint64(i); errors.Is(err, aof.ErrVersion) { // no release continues a later one's steps
+		seq := from + uint64(i)
+		if errors.Is(err, aof.ErrVersion) { // no release continues a later one's steps
 			if _, failed := a.get(ctx, stepName(seq+1)); failed == nil {
 				err = fmt.Errorf("%s: %w", stepName(seq), errHeader)
 			}
 		}
 		if err == nil {
-			err = s.apply(from+uint64(i), b)
+			err = s.apply(seq, b)
 		}
 		if err != nil {
 			return err
