@@ -543,3 +543,24 @@ func TestThawedObjectsAreUploadedAgain(t *testing.T) {
 	r.store.thawed = false
 	r.mustRestore(r.store, r.index())
 }
+
+// A file system with checksums answers a flipped bit with an I/O error.
+func TestABadBlockIsHealed(t *testing.T) {
+	t.Parallel()
+	for _, prefix := range []string{"blobs/", "steps/00000000000000000002"} {
+		r := newRig(t)
+		r.reread = time.Minute
+		for range 3 {
+			r.tick(100)
+		}
+		r.store.badBlocks = map[string]bool{}
+		r.store.each(prefix, func(name string) { r.store.badBlocks[name] = true })
+		r.restart()
+		for range 12 {
+			r.pass(time.Minute)
+			r.w.Round(t.Context())
+		}
+		r.round()
+		r.mustRestore(r.store, r.index())
+	}
+}

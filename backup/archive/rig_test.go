@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ type store struct {
 	archived      map[string]bool
 	thawed        bool // archived objects can be read
 	unlisted      map[string]bool
+	badBlocks     map[string]bool                      // objects that give an I/O error
 	refuse        func(name string, data []byte) error // a put; called under the lock
 	fault         func() (refused, lost bool)          // called under the lock, like changed
 	changed       func()
@@ -91,6 +93,9 @@ func (s *store) Get(_ context.Context, name string) (data []byte, err error) {
 		}
 		if s.archived[name] && !s.thawed {
 			return objstore.ErrArchived
+		}
+		if s.badBlocks[name] {
+			return syscall.EIO
 		}
 		return nil
 	})

@@ -78,7 +78,7 @@ type Writer struct {
 // NewWriter begins nothing: the owner calls Round.
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
 	w := &Writer{log: log, o: o, id: rand.Text(), lost: map[string]bool{}}
-	w.a = a.On(countingStore{a.store, &w.Stats})
+	w.a = a.On(badBlockStore{countingStore{a.store, &w.Stats}})
 	w.Stats.FreshMs.Store(o.Now().UnixMilli())
 	return w
 }
