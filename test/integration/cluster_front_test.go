@@ -118,7 +118,8 @@ func TestANodeWhoseMarkerIsPastItsLogKnowsOfTheLoss(t *testing.T) {
 		}
 	}
 	for _, path := range before.Paths() {
-		if data, _ := before.Get(path); aof.Owns(filepath.Base(path)) && !strings.Contains(path, "committed-") {
+		if aof.Owns(filepath.Base(path)) && !strings.Contains(path, "committed-") {
+			data, _ := before.Get(path)
 			disk.Put(path, data)
 		}
 	}
