@@ -46,7 +46,7 @@ func (c *Client) Atomic(ctx context.Context, ops []Op, options ...ProduceOption)
 		q.name = ops[0].name()
 	}
 	if err = c.DoJSON(ctx, q, &o); err == nil {
-		c.noteAcks(ops)
+		c.noteAcks(ops, o.Duplicate)
 	}
 	return o, err
 }

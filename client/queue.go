@@ -218,16 +218,22 @@ type jobID struct{ Topic, Group, Receipt string }
 // jobState tells when a stale receipt is no news.
 type jobState struct {
 	ran   atomic.Bool // so its verdict may have ended the lease
-	acked atomic.Bool // in an atomic request
+	acked atomic.Bool // in an atomic request, unless that was the duplicate of another job's
+	done  atomic.Bool // in one that was no duplicate
 }
 
+func (s *jobState) explains(err error) bool { return s.acked.Load() && errors.Is(err, ErrStaleReceipt) }
+
 // noteAcks tells the running jobs that a successful atomic request has acknowledged.
-func (c *Client) noteAcks(ops []Op) {
+func (c *Client) noteAcks(ops []Op, duplicate bool) {
 	for _, op := range ops {
 		var parsed struct{ Ack jobID }
 		if bytes.HasPrefix(op, []byte(`{"ack":`)) && json.Unmarshal(op, &parsed) == nil {
 			if state, ok := c.jobs.Load(parsed.Ack); ok {
 				state.(*jobState).acked.Store(true)
+				if !duplicate {
+					state.(*jobState).done.Store(true)
+				}
 			}
 		}
 	}
@@ -250,7 +256,7 @@ func (w *worker) handle(job *Job) {
 		err = w.run(running, *job)
 	}
 	state.ran.Store(true)
-	if err == nil && state.acked.Load() {
+	if err == nil && state.done.Load() {
 		return
 	}
 
@@ -267,7 +273,7 @@ func (w *worker) handle(job *Job) {
 	case "nack", "reject":
 		w.warn(job, verdict, err)
 	}
-	if err := w.send(ctx, verdict, job, query); err != nil {
+	if err := w.send(ctx, verdict, job, query); err != nil && !state.explains(err) {
 		w.failed(verdict, job, err)
 	}
 }
@@ -291,7 +297,7 @@ func (w *worker) verdict(err error) (call string, query url.Values) {
 func (w *worker) renew(ctx context.Context, job *Job, state *jobState, lose context.CancelCauseFunc) {
 	for sleep(ctx, w.Lease/renewals) {
 		switch err := w.send(ctx, "extend", job, url.Values{"lease_ms": {millis(w.Lease)}}); {
-		case state.acked.Load():
+		case state.done.Load() || state.explains(err):
 			return
 		case err == nil || state.ran.Load():
 		case w.OnError != nil:

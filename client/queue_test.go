@@ -71,6 +71,31 @@ func TestOnErrorTakesOverTheFailuresOfAWorker(t *testing.T) {
 	})
 }
 
+// The key may be known from another job, and then the request has acknowledged nothing.
+func TestADuplicateAtomicRequestLeavesTheJobToItsWorker(t *testing.T) {
+	for status, body := range map[int]string{200: "{}", 409: `{"error":"stale_receipt"}`} {
+		var acked atomic.Bool
+		answer := func(r *http.Request) (*http.Response, error) {
+			if path.Base(r.URL.Path) == "atomic" {
+				return respond(200, `{"duplicate":true}`)
+			}
+			acked.Store(path.Base(r.URL.Path) == "ack")
+			return respond(status, body)
+		}
+		simulate(t, "a", Options{}, oneJob(answer), func(t *testing.T, c *Client) {
+			o := WorkOptions{Idle: time.Second, OnError: func(call string, _ *Job, err error) { t.Error(call, err) }}
+			err := c.WorkWith(t.Context(), Queue{}, o, func(ctx context.Context, j Job) error {
+				_, err := c.Atomic(ctx, []Op{AckOp(j)}, IdempotencyKey("order-17"))
+				time.Sleep(leaseDefault / 2)
+				return err
+			})
+			if err != nil || !acked.Load() {
+				t.Errorf("with status %d, acked is %v: %v", status, acked.Load(), err)
+			}
+		})
+	}
+}
+
 func TestAStoppedWorkerReportsUntilItsStopTimeout(t *testing.T) {
 	down := func(*http.Request) (*http.Response, error) { return respond(503, `{"error":"no_leader"}`) }
 	simulate(t, "a", Options{RetryFor: time.Hour}, oneJob(down), func(t *testing.T, c *Client) {

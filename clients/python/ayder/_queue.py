@@ -30,9 +30,8 @@ class Lease:
     handled: bool = False  # Only its verdict is left, which a rate limit can delay for longer than the lease.
 
     def acknowledged(self) -> None:
-        """An atomic write has finished the job, so a stale receipt is no loss."""
+        """An atomic write has finished the job, so a stale receipt is no loss. As a duplicate it may not have."""
         self.until = math.inf
-        self.over.set()
 
 
 class Worker:
@@ -128,7 +127,8 @@ class Worker:
                 lease.until = max(lease.until, sent_at + self._lease)
             elif not (lease.handled or lease.over.is_set):
                 lease.over.set()
-                log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
+                if lease.until < math.inf:
+                    log(logging.WARNING, "job %s has lost its lease while it runs", _name(lease.job))
 
     async def _take_jobs(self) -> None:
         _handler_of.set(self._transport)

@@ -204,6 +204,23 @@ class WireTest(unittest.TestCase):
         with self.assertNoLogs("ayder", "WARNING"):
             self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", handler, lease=600)
 
+    def test_a_lease_is_renewed_after_an_atomic_write_that_was_a_duplicate(self) -> None:
+        def handler(job: ayder.Job) -> None:
+            client.atomic([ayder.op.ack(job)], idempotency_key="of another job")
+            renewals.extend(renewed.acquire(timeout=10) for _ in range(2))
+
+        def script(head: str) -> bytes:
+            if "/extend" in head:
+                renewed.release()
+            done = {"messages": [JOB], "batch_id": 1, "duplicate": True}
+            return response(403, {}) if "/ack" in head else response(200, done)
+
+        renewals: list[bool] = []
+        renewed, client = threading.Semaphore(0), self.connect(script)
+        with self.assertLogs("ayder", "WARNING"):
+            self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", handler, lease=0.1)
+        self.assertEqual(renewals, [True, True])
+
     def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
         def old(head: str) -> bytes:
             if "/poll" in head:
