@@ -150,6 +150,7 @@ class Reader<T> {
   }
 
   async commit(): Promise<void> {
+    if (this.#refusal) throw this.#refusal; // After the loop nothing would fence it, even in a topic made anew.
     const offsets = this.#progress.uncommitted("yielded");
     const missed = this.#missed;
     this.#missed = undefined;

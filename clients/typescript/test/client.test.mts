@@ -356,6 +356,18 @@ test("a refused commit is thrown or logged, and its messages come again", async 
   }
 });
 
+test("a refused commit is not repeated after the loop, where it would skip a new topic's messages", async () => {
+  await fill("replaced", "a");
+  const consumer = client.consume("replaced", "replaced", { autoCommit: false, ...lasting });
+  await consumer.next();
+  await client.request("DELETE", "/broker/topics/replaced");
+  await fill("replaced", "b");
+  await assert.rejects(consumer.commit(), { code: "fenced" });
+  await consumer.return();
+  await assert.rejects(consumer.commit(), { code: "fenced" });
+  assert.equal(await rest("replaced"), "b");
+});
+
 test("partitions are handed over after the open batch, or with a warning", async () => {
   for (const autoCommit of [true, false]) {
     const topic = `shared-${autoCommit}`;
