@@ -91,7 +91,7 @@ func (m *member) run(ctx context.Context, b batching) (err error) {
 		if err = m.page(ctx); lostPartitions(err) {
 			m.client.warn("group %s: joining again, and what was not committed will be repeated: %w", m.Name, err)
 			m.forget(slices.Collect(maps.Keys(m.progress)))
-			m.open, m.inOpen, m.lost = nil, nil, nil
+			m.open, m.inOpen, m.lost, m.anchored = nil, nil, nil, nil
 			err = m.join(ctx)
 		}
 	}
@@ -154,6 +154,10 @@ func (m *member) page(ctx context.Context) error {
 	if p.Generation != m.generation { // A partition may now be another of the same name.
 		m.generation = p.Generation
 		maps.DeleteFunc(m.progress, func(_ topicPartition, at *progress) bool { return at.read <= at.committed })
+		m.anchored = nil
+		for held := range m.progress { // An anchor there would commit what it holds.
+			m.anchored = append(m.anchored, held.Topic)
+		}
 	}
 	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
 		return m.handOver(ctx, p.Revoked)

@@ -363,6 +363,39 @@ func TestAGroupWithAStartHasAnOffsetBeforeItsFirstMessage(t *testing.T) {
 	})
 }
 
+// In a new generation a topic may be another of the same name, unless the member could read on in it.
+func TestAGroupWithAStartHasAnOffsetInATopicMadeAnew(t *testing.T) {
+	var commits []partitionOffset
+	pages := []string{
+		`{"generation":1,"messages":[{"topic":"t","offset":7}]}`,
+		`{"generation":2,"messages":[{"topic":"t","offset":8}]}`,
+		`{"generation":3,"messages":[{"topic":"t"}]}`,
+	}
+	simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+		switch path.Base(r.URL.Path) {
+		case "commit":
+			var body struct{ Offsets []partitionOffset }
+			_ = json.NewDecoder(r.Body).Decode(&body)
+			commits = append(commits, body.Offsets...)
+		case "poll":
+			page := pages[0]
+			pages = pages[1:]
+			return respond(200, page)
+		}
+		return respond(200, "{}")
+	}, func(t *testing.T, c *Client) {
+		consumer := c.NewConsumer(Group{Topics: []string{"t"}, Start: AtEnd(), ManualCommit: true})
+		for r, err := range consumer.Records(t.Context()) {
+			if err != nil || r.Offset == 0 || (r.Offset == 8 && consumer.Commit(t.Context()) != nil) {
+				break
+			}
+		}
+		if want := []partitionOffset{{"t", 0, 7}, {"t", 0, 9}, {"t", 0, 0}}; !slices.Equal(commits, want) {
+			t.Errorf("commits %v, want %v", commits, want)
+		}
+	})
+}
+
 // The partition ends in deleted messages. So does that of another member, which waits for this one in the same way.
 func TestARunToTheEndCommitsPastDeletedMessages(t *testing.T) {
 	for _, manual := range []bool{false, true} {

@@ -67,7 +67,7 @@ class Member(Generic[T]):
         self._headers = {"Ayder-Topic": quote(self._topics[0])} if self._topics else {}
         self._id = asked.member or os.urandom(16).hex()  # An id of its own makes a join safe to repeat.
         self._start = _start_field(asked.start)
-        self._unanchored = set(self._topics if self._start else [])  # The group may have no offset in these topics.
+        self._unanchored = set[str]()  # The group may have no offset in these topics.
 
         self._joined = False
         self._generation = self._newest_generation = 0  # It acts on the first, and has heard of the second.
@@ -166,6 +166,7 @@ class Member(Generic[T]):
             self._transport.loops.add(self)
             self._transport.closing.listen(self._stop.set)
         self._page, self._committed_ends = Page(), {}
+        self._doubt_anchors(self._handled)
         fields, sent_at = {"topics": self._topics, "session_ms": to_ms(self._asked.session), **self._start}, monotonic()
         try:
             joined = await self._transport.do(self._call("join", fields))
@@ -206,12 +207,19 @@ class Member(Generic[T]):
                 return False
             raise AyderError("reading on without a commit needs a server of version 0.4.0 or newer") from error
         self._fit_pages(call.received_bytes, call.received_seconds)
+        if page["generation"] != self._generation:
+            self._doubt_anchors(held)
         self._generation, self._heard_at = page["generation"], max(self._heard_at, sent_at)
         ends, revoked = {_place(p): p["next_offset"] for p in page["partitions"]}, list(map(_place, page["revoked"]))
         self._page = Page(revoked=revoked)  # If the commit fails, the messages are fetched again.
         await self._anchor(page["messages"])
         self._page = Page(deque(page["messages"]), ends, revoked, page["truncated"], polled=True)
         return True
+
+    def _doubt_anchors(self, held: Offsets) -> None:
+        """A topic may have been made anew, unless it has read on there. An anchor would then commit what it holds."""
+        if self._asked.start != "earliest":
+            self._unanchored |= set(self._topics) - {topic for topic, _ in held}
 
     async def _anchor(self, messages: list[Any]) -> None:
         """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""

@@ -360,6 +360,16 @@ class ClientTest(unittest.TestCase):
         again = self.client.consume("appears", "appears", start="latest", until_end=True)
         self.assertEqual([r.text for r in again], ["a"])
 
+    def test_a_start_does_not_skip_the_failed_first_message_of_a_topic_made_anew(self) -> None:
+        self.fill("anew", "a")
+        with self.client.consume("anew", "anew", start=datetime.fromtimestamp(86400), session=300) as records:
+            next(records)
+            records.commit()
+            self.client.request("DELETE", "/broker/topics/anew")
+            self.fill("anew", "b")
+            self.assertEqual(next(records).text, "b")
+        self.assertEqual([r.text for r in self.client.consume("anew", "anew", start="latest", until_end=True)], ["b"])
+
     def test_a_run_to_the_end_survives_its_removal(self) -> None:
         self.fill("removed", "a")
         self.fill("removed-too", "b")

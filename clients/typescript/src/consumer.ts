@@ -2,7 +2,7 @@
 import { onAbort, outlast } from "./abort.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import { Member, type Page, type Terms } from "./member.js";
-import { nameOf, Progress } from "./progress.js";
+import { nameOf, type Offset, Progress } from "./progress.js";
 import { cleanupMs, type Transport } from "./transport.js";
 import { type Abortable, randomID, type StoredRecord, wrongType } from "./values.js";
 
@@ -118,15 +118,13 @@ class Reader<T> {
   /** The next commit() throws this, because some of what it stands for can no longer be committed. */
   #missed?: Error;
   /** The group has a start, and may have no offset in these topics. */
-  readonly #unanchored: Set<string>;
+  readonly #unanchored = new Set<string>();
 
   constructor(
     readonly member: Member,
     readonly options: ConsumeOptions,
     readonly shape: Shape<T>,
-  ) {
-    this.#unanchored = new Set(member.terms.start ? member.terms.topics : []);
-  }
+  ) {}
 
   async *items(): AsyncGenerator<T, void> {
     const { signal } = this.stop;
@@ -215,15 +213,22 @@ class Reader<T> {
 
   async #fetch(): Promise<void> {
     const { signal } = this.stop;
-    if (this.member.generation === undefined) await this.member.join(signal);
+    if (this.member.generation === undefined) {
+      await this.member.join(signal);
+      this.#doubtAnchors();
+    }
     const ends = this.options.untilEnd ? (this.#ends ?? (await this.#findEnds())) : undefined;
     this.#noteHandled(); // A page may have been nothing but gaps.
     await this.#commitHandled(signal);
     this.#lose(this.#progress.forget(this.#page?.revoked ?? []), "partitions go to another member");
-    const page = await this.#poll();
+    const ahead = this.#progress.uncommitted("fetched");
+    const page = await this.#poll(ahead);
     if (!page) return;
     this.#ends = ends; // They are whole only if it was a member then, which the poll has shown.
-    if (page.generation !== this.member.generation) this.#progress.prune();
+    if (page.generation !== this.member.generation) {
+      this.#progress.prune();
+      this.#doubtAnchors(ahead);
+    }
     if (this.#progress.held === 0) this.#dueAt = performance.now() + this.shape.waitMs;
     this.#progress.add(page, this.options.autoCommit !== false);
     this.#page = page;
@@ -234,6 +239,14 @@ class Reader<T> {
     // The next poll hands over what is revoked, and other members wait at their ends for this one's commit.
     if (this.#atEnd || page.revoked?.length) this.#dueAt = 0;
     await this.#anchor(page);
+  }
+
+  /** A topic may have been made anew, unless it has read on there. An anchor would then commit what it holds. */
+  #doubtAnchors(ahead: Offset[] = []): void {
+    if (!toStart(this.options.start)) return;
+    for (const topic of this.member.terms.topics) {
+      if (!ahead.some((at) => at.topic === topic)) this.#unanchored.add(topic);
+    }
   }
 
   /**
@@ -257,13 +270,13 @@ class Reader<T> {
     return this.#progress.uncommitted("yielded").length > 0 || this.#othersAreDone(this.#page);
   }
 
-  async #poll(): Promise<Page | undefined> {
+  async #poll(ahead: Offset[]): Promise<Page | undefined> {
     const { held } = this.#progress;
     const limit = Math.min(pageLimit, this.shape.ahead - held);
     let waitMs = held > 0 ? this.#dueAt - performance.now() : Infinity;
     if (this.options.untilEnd) waitMs = Math.min(waitMs, this.#page ? endCheckMs : 0);
     try {
-      return await this.member.poll(this.#progress.uncommitted("fetched"), limit, waitMs, this.stop.signal);
+      return await this.member.poll(ahead, limit, waitMs, this.stop.signal);
     } catch (cause) {
       if (!hasCode(cause, "method_not_allowed")) throw cause;
       // The server can only read from the committed offsets, so a batch ends with its page.

@@ -414,6 +414,17 @@ test("a start does not skip the failed first message of a topic that has appeare
   assert.deepEqual(await texts(client.consume("appears", "appears", { start: "latest", ...toEnd }), Infinity), ["a"]);
 });
 
+test("a start does not skip the failed first message of a topic that was made anew", async () => {
+  await fill("anew", "a");
+  const consumer = client.consume("anew", "anew", { start: new Date(0), ...lasting });
+  await consumer.next();
+  await consumer.commit();
+  await client.request("DELETE", "/broker/topics/anew");
+  await fill("anew", "b");
+  assert.deepEqual(await texts(consumer, 1), ["b"]);
+  assert.deepEqual(await texts(client.consume("anew", "anew", { start: "latest", ...toEnd }), Infinity), ["b"]);
+});
+
 test("a run to the end waits for a dead member's partitions, and for no later message", async () => {
   await fill("ending", "a");
   await joinAs("dead", "ending");
