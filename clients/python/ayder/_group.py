@@ -273,7 +273,7 @@ class Member(Generic[T]):
                     # Its failures do not use the budget, since the caller may be busy until the outage is over.
                     beat = await self._heartbeat(stop=self._left, deadline=monotonic() + session / 2, budget=None)
                     pause, self._budget.failing_since = min(beat, session / 4), None
-            except (AyderError, ValueError):  # A proxy's page is not JSON.
+            except (AyderError, ValueError, TypeError, KeyError):  # A proxy's page may be anything, or empty.
                 self._heard_at = -math.inf  # So the caller finds out what is wrong, before it gets another message.
 
     async def _heartbeat(self, **how: Any) -> float:

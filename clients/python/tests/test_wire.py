@@ -10,7 +10,7 @@ import unittest
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stderr, suppress
-from itertools import takewhile
+from itertools import cycle, takewhile
 from unittest.mock import patch
 
 import ayder
@@ -183,15 +183,16 @@ class WireTest(unittest.TestCase):
         def script(head: str) -> bytes:
             if "/heartbeat" in head and busy.is_set():
                 beats.release()
-                return b"HTTP/1.0 200 OK\r\n\r\n<h1>Back soon</h1>"
+                return b"HTTP/1.0 200 OK\r\n\r\n" + next(bodies)
             return page("a") if "/poll" in head else response(200, JOINED)
 
+        bodies = cycle([b"<h1>Back soon</h1>", b"", b"{}"])
         busy, beats = threading.Event(), threading.Semaphore(0)
         with self.connect(script).consume("t", "g", session=0.2) as records:
             next(records)
             busy.set()
-            for _ in range(2):
-                beats.acquire()
+            for _ in range(4):
+                self.assertTrue(beats.acquire(timeout=30))
 
     def test_a_job_that_has_acknowledged_itself_is_not_said_to_run_again(self) -> None:
         def handler(job: ayder.Job) -> None:
