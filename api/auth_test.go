@@ -77,7 +77,8 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		if strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") ||
 			(r.method == httpparse.POST && !nameless) {
 			status, code, name := 403, "forbidden", `"t"`
-			if strings.HasSuffix(r.path, "/heartbeat") { // another's member does not exist for the token
+			// Another's member does not exist for the token.
+			if strings.HasSuffix(r.path, "/heartbeat") || strings.HasSuffix(r.path, "/poll") {
 				status, code, name = 409, "unknown_member", ""
 			}
 			f.refused(method, path, body, "Authorization", "Bearer q").want(t, what, status, code, name)

@@ -28,7 +28,6 @@ type longPoll struct {
 	loop          *loop
 	conn          *conn
 	head          []byte
-	body          []byte // of a member's poll, which may have to be passed on to the next leader
 	waited        waited
 	poll          *memberPoll // of a member of a group, which waits for several partitions
 	timer         broker.Timer
@@ -106,7 +105,7 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
 	}
 	if x.poll != nil && x.route.is(safe) {
-		lp.body = bytes.Clone(x.body)
+		x.poll.body = bytes.Clone(x.body)
 	}
 	lp.meta.queued = slow.ForTurn
 	lp.waited.at, lp.waited.unconfirmed = at, x.Access == broker.LeaderOnly && !x.Confirmed
@@ -216,11 +215,11 @@ func (lp *longPoll) wake(finished bool) {
 	if !lp.end() {
 		return
 	}
-	x := detachedRequest{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, body: lp.body, owned: true}}
+	x := detachedRequest{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
 	x.Confirmed, x.waited = !lp.waited.unconfirmed, lp.waited
 	x.waited.finished = finished
 	if lp.poll != nil {
-		x.poll = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true}
+		x.poll, x.body = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true}, lp.poll.body
 	}
 	if x.queued != slow.ForMemory { // which it has not asked for
 		x.leaveOutWait(now())

@@ -29,6 +29,7 @@ type memberPoll struct {
 	positions  []position
 
 	from []broker.PartitionOffset // where the member continues, although it has not committed that
+	body []byte                   // of a poll that waits, and may have to be passed on to the next leader
 }
 
 // position is one partition of a poll or a merge.

@@ -53,7 +53,7 @@ func dataRoutes() []route {
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, keepsAlive),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive),
-		hot("POST /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive, safe),
+		hot("POST /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive, safe, namesInBody),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
 		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReadParams),
 		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
