@@ -38,6 +38,7 @@ func (r *rig) warning(kind archive.Warning) bool { return r.w.Stats.Warnings[kin
 
 // An idle server heals every kind of harm, also if it was stopped meanwhile.
 func TestHarmToTheStoreIsHealed(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	for _, size := range []int{100, 200_000, 100, 100} {

@@ -180,6 +180,9 @@ func reportBackup(l *lab, b *strings.Builder) {
 	}
 	table(b, []string{"load", "rate", "with the backup", "p99 ms", "with it", "CPU µs a message", "with it"}, rows)
 	for _, day := range backupDays {
+		if len(l.facts["backup requests, "+day.name]) == 0 {
+			continue
+		}
 		days = append(days, []string{
 			day.name, number(l.median("backup MiB written, " + day.name)),
 			whole(l.median("backup requests, " + day.name)), number(l.median("backup MiB sent, " + day.name)),
