@@ -145,13 +145,13 @@ func TestCheck(t *testing.T) {
 	}
 
 	blob := r.store.namesIn("blobs")[0]
-	a, s, o := r.observe()
+	a, s, _ := r.observe()
 	s.objects[blob] = s.objects[blob][:20]
 	if _, text := r.check(a); !strings.Contains(text, "damage: "+blob) {
 		t.Error(text)
 	}
 	for _, refusal := range []error{objstore.ErrArchived, errFault} {
-		a, _, o = r.observe()
+		a, _, o := r.observe()
 		o.refuse = func(name string) error { return map[string]error{blob: refusal}[name] }
 		report, err := a.Check(t.Context(), func(int, int, int64) {})
 		if archived := refusal == objstore.ErrArchived; archived != (err == nil) || (archived && report.OK()) {

@@ -38,9 +38,7 @@ func TestARollingUpdateLosesNoWriteOfTheNewServer(t *testing.T) {
 	old.Connect(t).MustProduce(t, "t", 0, []byte("too late"))
 	mustEndWith(t, old, 1, "lacks the writes from index 3 to 3")
 
-	again, err := proc.Launch(proc.Options{Dir: old.Dir, Args: onlyCopy(dest, "100ms").Args})
-	testkit.Must(t, err)
-	t.Cleanup(func() { _ = again.Kill() })
+	again := proc.Begin(t, proc.Options{Dir: old.Dir, Args: old.Args})
 	mustEndWith(t, again, 1, "no write of this server would be saved")
 
 	testkit.Must(t, next.Stop())
