@@ -51,7 +51,7 @@ func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 	c := s.Connect(t)
 	fillKeys(t, c, 4<<20)
 	mustPost(t, c, "/broker/topics", `{"name":"brief","partitions":1,"max_bytes":1000000}`)
-	mustPost(t, c, "/broker/topics", `{"name":"state","partitions":1,"compact":true}`)
+	mustPost(t, c, "/broker/topics", `{"name":"state","partitions":1}`)
 
 	var mu sync.Mutex
 	var commitAt time.Time
@@ -73,6 +73,9 @@ func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 	for i := 0; len(undone) > 0 || i < 3*segment/message; i++ {
 		target := [...]string{"brief/produce", "kept/produce", "state/produce?key=k", "brief/produce"}[i%4]
 		testkit.Must(t, testkit.Succeeded(c.Post("/broker/topics/"+target, testkit.Counted(i, message))))
+		if i == 2*segment/message { // only now, because a scan after the first waits for checkpoints
+			mustPost(t, c, "/broker/topics/state/compaction", `{"compact":true}`)
+		}
 		if i%100 == 0 && len(undone) > 0 && housekeptBytes(t, s, undone[0]) > 0 {
 			undone = undone[1:]
 		}
