@@ -114,8 +114,9 @@ func (m *model) highestFloor(policy policy, p *partition) (floor int) {
 		}
 		return floor
 	case bySize:
+		// Retention cuts at marks, so a message that fits may go with a few before it.
 		size := 0
-		for floor = len(p.messages); floor > 0 && size < bulkBytes/4; floor-- { // retention cuts at marks
+		for floor = len(p.messages); floor > 0 && size+p.messages[floor-1].size <= bulkBytes/2; floor-- {
 			size += p.messages[floor-1].size
 		}
 		return floor
