@@ -10,6 +10,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // mappingFS maps real copies of its files. Emptying a copy makes its mapping raise SIGBUS, as a bad block does.
@@ -60,6 +61,7 @@ func (m *mappingFS) fail() {
 }
 
 func mappingRig(t *testing.T) (*rig, *mappingFS) {
+	proc.NotEmulated(t, "its SIGBUS has no address")
 	m := &mappingFS{t: t}
 	r := newRig(t, func(o *aof.Options) { m.FS, o.FS, o.TailBytes = o.FS, m, 1 })
 	r.fill(4, 5000)
