@@ -32,7 +32,7 @@ func (a *Archive) TakeOver(
 		t := backup.Target{Compress: compress, Finish: func() error {
 			err := a.claim(ctx, &src.state)
 			if err != nil && !errors.Is(err, errChanged) { // a full store has to be served, so that it expires
-				logger.Warn("cannot take the backup over; no other server may be writing there", "error", err)
+				logger.Warn("cannot take the backup over; make sure that no other server writes there", "error", err)
 				return nil
 			}
 			return err

@@ -80,9 +80,7 @@ func (p *patientStore) repeat(ctx context.Context, request func() error) error {
 		if max(now-last, last-now) >= waitsEvery.Milliseconds() && p.reportedMs.CompareAndSwap(last, now) {
 			p.waiting(err, left.Round(time.Second))
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-ctx.Done():
+		if !sleep(ctx, pause/2+rand.N(pause/2)) {
 			return ctx.Err()
 		}
 	}
