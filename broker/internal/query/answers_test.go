@@ -26,6 +26,10 @@ var answers = []struct{ name, request, messages, want string }{ // lists are sep
 		zoned + `;{"t":"x"}`, `"rows":[{"t":"2023-12-31T23:00:00-07:00"},{"t":"x"}]`,
 	},
 	{
+		"dates in other forms", `"filter":[{"field":"t","op":"lt","value":"2026-03-10"}]`,
+		`{"t":"15/03/2026"};{"t":"never"};{"t":"2026-03-15"}`, `"unusable":{"t":1}`,
+	},
+	{
 		"first and last time", `"aggregate":{"measures":[{"op":"min","field":"t"},{"op":"max","field":"t"}]}`, zoned,
 		`"rows":[],;"min_t":"2024-01-01T01:30:00+02:00","max_t":"2023-12-31T23:00:00-07:00"`,
 	},

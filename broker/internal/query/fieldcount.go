@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ type fieldCount struct {
 	summed, ranked bool // by sum or avg; by min or max
 	operands       mix  // that the filter compares it with
 	bounds         mix  // those of them that it must be above or below
+	timed          bool // an operand is a time in quotes
 	seen           mix
 	present        int
 	unusable       int
@@ -73,6 +75,7 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 		}
 		field := counts.at(c.place)
 		for _, w := range append([]constant{c.value}, c.items...) {
+			field.timed = field.timed || (w.isTime && w.value.kind == String && c.op != opContains)
 			if c.isTime && w.isTime { // a time may be written either way
 				continue
 			}
@@ -94,7 +97,7 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 		}
 		c.present++
 		c.seen.add(v)
-		if c.miscompares(v) || v.variant == notATime || (matched && c.mismeasures(v)) {
+		if c.miscompares(v) || c.mistimed(v) || v.variant == notATime || (matched && c.mismeasures(v)) {
 			c.unusable++
 		}
 	}
@@ -105,6 +108,12 @@ func (c *fieldCount) miscompares(v *Value) bool {
 	var one mix
 	one.add(v)
 	return one.clashes(c.operands) > 0 || (one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text)))
+}
+
+// mistimed reports whether v is compared with a time, but as text, like 15/03/2026. Text without a digit is more likely
+// a marker than a date.
+func (c *fieldCount) mistimed(v *Value) bool {
+	return c.timed && v.kind == String && !mayBeTime(v.text) && bytes.ContainsAny(v.text, "0123456789")
 }
 
 // mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
