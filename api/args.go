@@ -37,6 +37,7 @@ type args struct {
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool
 	format                       fileformat.Format
+	dates                        fileformat.DateOrder
 	durable, null                bool
 	move                         *broker.Move // it owns its bytes
 

@@ -274,6 +274,7 @@ var badValues = map[string][]string{
 	"dedupe":       {"", "2", "no"},
 	"format":       {"", "CSV", "raw"},
 	"text_columns": {""},
+	"dates":        {"", "DMY", "iso"},
 	"route":        {"", "1"},
 	"null":         {"", "2", "yes"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
@@ -327,6 +328,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
+				"dates":   "dmy",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
 			}[name]
 			if good == "" {

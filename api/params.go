@@ -38,6 +38,7 @@ const (
 	pRoute
 	pFormat
 	pTextColumns
+	pDates
 	pWriter
 	pName
 	pFrom
@@ -127,6 +128,7 @@ var paramTable = [paramCount]struct {
 		"text_columns",
 		asText(1, anyLength, func(a *args, v []byte) { a.textColumns = v }).wanting("a list of column names, or *"),
 	},
+	pDates:  {"dates", as(fileformat.DateOrders, (*args).putDates)},
 	pWriter: {"writer", asName(func(a *args, v []byte) { a.ownMove().Writer = string(v) })},
 	pName:   {"name", asName(func(a *args, v []byte) { a.ownMove().Writer = string(v) })},
 	pFrom:   {"from", asPosition(0, func(a *args, v []byte) { a.ownMove().From = string(v) })},

@@ -217,6 +217,11 @@ func (a *args) putFormat(v []byte) (ok bool) {
 	return ok
 }
 
+func (a *args) putDates(v []byte) (ok bool) {
+	a.dates, ok = fileformat.ParseDateOrder(string(v))
+	return ok
+}
+
 // putDelay takes a negative delay for none: a program that subtracts the present from a due time may be late.
 func (a *args) putDelay(v []byte) (ok bool) {
 	if len(v) > 0 && v[0] == '-' {

@@ -9,7 +9,7 @@ import (
 // convert reads a body that is not NDJSON, and reruns x. Even a small one is read off the loop, because it can make
 // megabytes of messages. The body stays as it is, since x may yet be forwarded to a new leader.
 func (l *loop) convert(x *exchange) (reply, error) {
-	o := fileformat.Options{Format: x.args.format, TextColumns: string(x.args.textColumns)}
+	o := fileformat.Options{Format: x.args.format, TextColumns: string(x.args.textColumns), Dates: x.args.dates}
 	envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax)
 	if err := o.Check(envelope); err != nil {
 		return reply{}, wire.ErrBadParameter.With("%v", err)
@@ -22,4 +22,6 @@ func (l *loop) convert(x *exchange) (reply, error) {
 }
 
 // converts reports whether the parameters of a produce ask for more than NDJSON.
-func (a *args) converts() bool { return a.format != fileformat.NDJSON || a.has(pTextColumns) }
+func (a *args) converts() bool {
+	return a.format != fileformat.NDJSON || a.has(pTextColumns) || a.has(pDates)
+}

@@ -22,6 +22,7 @@ func TestBodiesInOtherFormats(t *testing.T) {
 		{"format=csv&text_columns=zip", "zstd", inZstd("zip;n\r\n123;1,5\r\n"), `[{{"zip":"123","n":1.5}}]`, ""},
 		{"format=csv", "", "\xff\xfen\x00\n\x001\x00", `[{{"n":1}}]`, ""},
 		{"format=csv", "", "n\n1\nn/a\n", `[{{"n":1}} {{"n":"n/a"}}]`, `"n/a" in line 3`},
+		{"format=csv&dates=mdy", "", "d\n4/3/26\n", `[{{"d":"2026-04-03"}}]`, ""},
 		{"format=lines", "", "a,b\n1,2\n", "[{a,b} {1,2}]", "format=csv"},
 		{"format=ndjson", "", "[1,2]\n", "[{[1,2]}]", "format=json"},
 		{"format=ndjson", "zstd", inZstd("[1]\n") + inZstd("[2]\n"), "[{[1]} {[2]}]", ""},
@@ -59,6 +60,7 @@ func TestABadBodyOfAnyFormatStoresNothing(t *testing.T) {
 		{"", "zstd", inZstd(strings.Repeat("1\n", 1<<20)), 413, "body_too_large", "decompresses"},
 		{"format=xml", "", "1", 400, "bad_parameter", "lines or csv"},
 		{"format=csv&envelope=1", "", "1", 400, "bad_parameter", "envelopes are JSON"},
+		{"dates=dmy", "", "1", 400, "bad_parameter", "needs format=csv"},
 		{"text_columns=a", "", "1", 400, "bad_parameter", "needs format=csv"},
 		{"format=csv&text_columns=b", "", "a\n1", 400, "bad_ndjson", "no column for text_columns=b"},
 	} {

@@ -100,6 +100,10 @@ paths:
           in: query
           description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all. In others, numbers, true and false are stored as such, and an empty cell is null'
           schema: {type: string}
+        - name: dates
+          in: query
+          description: 'with `format=csv`: rewrites dates such as `15/03/2026`, `15.03.26 14:30` or `Mar 15, 2026 2:30 PM` in ISO 8601, outside `text_columns`. The value says whether the day or the month comes first where the form leaves that open. Years of two digits are 1969 to 2068. A date that does not exist in that order is refused'
+          schema: {enum: [dmy, mdy]}
         - name: route
           in: query
           description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. All are stored or none; with `timeout_ms`, `concern=async` or a rocket topic, only those of one partition. After a 5xx, send the same batch with the same `idempotency_key`. Not with `partition` or `expected_offset`'

@@ -3,7 +3,6 @@ package fileformat
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,14 +10,12 @@ import (
 )
 
 // column turns cells into members of JSON objects. A cell's value never depends on other rows, so a table may be sent
-// in any pieces. What the column remembers is only for its one warning.
+// in any pieces.
 type column struct {
 	name   string
 	member []byte // "name":
 	isText bool   // by the user's choice
-
-	hasNumber, warned bool
-	firstText         string // with its line
+	doubts
 }
 
 const headerAdvice = "the first row must name the columns, so remove any title above it"
@@ -41,7 +38,9 @@ func (s *scanner) readHeader() error {
 		}
 		index[name] = i
 		member := append(jsonscan.AppendString(nil, cell), ':')
-		t.columns = append(t.columns, column{name: name, member: member, isText: s.TextColumns == "*"})
+		c := column{name: name, member: member, isText: s.TextColumns == "*"}
+		c.namedDate = dateColumn.MatchString(name)
+		t.columns = append(t.columns, c)
 	}
 	for name := range strings.FieldsFuncSeq(s.TextColumns, func(r rune) bool { return r == ',' }) {
 		if i, ok := index[strings.TrimSpace(name)]; ok {
@@ -54,16 +53,19 @@ func (s *scanner) readHeader() error {
 }
 
 // object renders the last row.
-func (s *scanner) object() ([]byte, error) {
+func (s *scanner) object() (b []byte, err error) {
 	t := &s.table
 	if len(t.cells) < len(t.columns) {
 		return nil, fmt.Errorf("has only %d of the %d columns that line %d names, with %q between them",
 			len(t.cells), len(t.columns), t.header, t.separator)
 	}
-	b := append(s.out[:0], '{')
+	b = append(s.out[:0], '{')
 	for i, cell := range t.cells {
 		if i < len(t.columns) && t.columns[i].name != "" {
-			b = append(s.appendCell(append(b, t.columns[i].member...), &t.columns[i], cell), ',')
+			if b, err = s.appendCell(append(b, t.columns[i].member...), &t.columns[i], cell); err != nil {
+				return nil, err
+			}
+			b = append(b, ',')
 		} else if len(cell) > 0 {
 			return nil, fmt.Errorf("has %.40q in column %d, which has no name in line %d; %s, and quote cells with %q",
 				cell, i+1, t.header, headerAdvice, t.separator)
@@ -73,59 +75,47 @@ func (s *scanner) object() ([]byte, error) {
 	return b, nil
 }
 
-// formattedNumber is one as a spreadsheet shows it: with a currency, a percent sign or a comma.
-var formattedNumber = regexp.MustCompile(`^-?(\p{Sc}\pZ?-?\d[\d.,]*|\d[\d.,]*\pZ?[%\p{Sc}]|\d[\d.]*,[\d.,]*\d)$`)
-
-func (s *scanner) appendCell(b []byte, c *column, cell []byte) []byte {
+func (s *scanner) appendCell(b []byte, c *column, cell []byte) ([]byte, error) {
 	switch {
 	case c.isText:
-		return jsonscan.AppendString(b, cell)
+		return jsonscan.AppendString(b, cell), nil
 	case len(cell) == 0:
-		return append(b, "null"...)
+		return append(b, "null"...), nil
 	}
 	switch string(cell) {
 	case "true", "True", "TRUE":
-		return append(b, "true"...)
+		return append(b, "true"...), nil
 	case "false", "False", "FALSE":
-		return append(b, "false"...)
+		return append(b, "false"...), nil
 	}
-	from, decimalComma := len(b), s.table.separator == ';' // which is why spreadsheets use semicolons
+	from := len(b)
 	b = append(b, cell...)
-	if decimalComma {
-		if i := bytes.IndexByte(cell, ','); i >= 0 {
-			b[from+i] = '.'
-		}
+	if i := bytes.IndexByte(cell, ','); i >= 0 && s.table.hasDecimalCommas() {
+		b[from+i] = '.'
 	}
 	if !s.isNumber(b[from:]) {
-		b = jsonscan.AppendString(b[:from], cell)
-		if c.firstText == "" {
-			c.firstText = fmt.Sprintf("%.40q in line %d", cell, s.line)
-			c.hasNumber = c.hasNumber || formattedNumber.Match(cell)
-		}
-	} else {
-		c.hasNumber = true
-		if decimalComma && !c.warned && mayBeThousands(b[from:]) {
-			s.warnOf(c, fmt.Sprintf("%s in line %d, which is read as a fraction and not as thousands", cell, s.line))
-		}
+		return s.appendText(b[:from], c, cell)
 	}
-	if c.hasNumber && c.firstText != "" && !c.warned {
-		s.warnOf(c, "numbers, but "+c.firstText+" is stored as text")
-	}
-	return b
+	s.examineNumber(c, cell, b[from:])
+	return b, nil
 }
 
-func (s *scanner) warnOf(c *column, what string) {
-	c.warned = true
-	s.warn(fmt.Sprintf("column %.40q has %s; correct the input, or keep the whole column as text with %.80s",
-		c.name, what, s.setting("text_columns", c.name)))
+func (s *scanner) appendText(b []byte, c *column, cell []byte) ([]byte, error) {
+	if s.Dates != 0 {
+		date, err := s.Dates.convert(cell)
+		if err != nil {
+			return nil, fmt.Errorf("has %w; if column %.40q holds no dates, keep it as text with %.80s",
+				err, c.name, s.setting("text_columns", c.name))
+		}
+		if date != nil {
+			cell = date
+		}
+	}
+	s.examineText(c, cell)
+	return jsonscan.AppendString(b, cell), nil
 }
 
 // isNumber goes by JSON's rules, so the digits are stored as they are, and 007 or +49301234 is text.
 func (s *scanner) isNumber(cell []byte) bool {
 	return len(cell) > 0 && (cell[0] == '-' || ('0' <= cell[0] && cell[0] <= '9')) && s.json.Skip(cell, 0) == len(cell)
-}
-
-func mayBeThousands(number []byte) bool {
-	whole, fraction, _ := bytes.Cut(bytes.TrimPrefix(number, []byte("-")), []byte("."))
-	return len(fraction) == 3 && len(whole) <= 3 && whole[0] != '0'
 }

@@ -24,6 +24,9 @@ type table struct {
 	doubted   bool     // there was a warning about a row
 }
 
+// hasDecimalCommas goes by the separator, because those commas are why spreadsheets use semicolons.
+func (t *table) hasDecimalCommas() bool { return t.separator == ';' }
+
 var errOpenQuote = errors.New("has a quote that is not closed")
 
 func (s *scanner) splitRow(data []byte, atEOF bool) (n int, message []byte, err error) {

@@ -42,11 +42,12 @@ func Parse(name string) (Format, bool) {
 // Options say how to read an input.
 type Options struct {
 	Format      Format
-	TextColumns string // of CSV: the columns whose cells are always strings, between commas, or * for all
-	BytesMax    int    // of one line, row or value
-	Growing     bool   // a last message that more bytes could change is ErrUnfinished
-	Keyed       bool   // lines have a key in front, so they may look like a table
-	Flags       bool   // advice names flags instead of query parameters
+	TextColumns string    // of CSV: the columns whose cells are always strings, between commas, or * for all
+	Dates       DateOrder // of CSV: dates are rewritten as queries read them
+	BytesMax    int       // of one line, row or value
+	Growing     bool      // a last message that more bytes could change is ErrUnfinished
+	Keyed       bool      // lines have a key in front, so they may look like a table
+	Flags       bool      // advice names flags instead of query parameters
 }
 
 // Check refuses settings that contradict each other. envelope says that the messages are to be read as envelopes.
@@ -56,6 +57,8 @@ func (o *Options) Check(envelope bool) error {
 		return fmt.Errorf("envelopes are JSON, so they cannot have %s", o.setting("format", names[o.Format]))
 	case o.TextColumns != "" && o.Format != CSV:
 		return fmt.Errorf("%s needs %s", o.setting("text_columns", o.TextColumns), o.setting("format", "csv"))
+	case o.Dates != 0 && o.Format != CSV:
+		return fmt.Errorf("%s needs %s", o.setting("dates", dateOrders[o.Dates]), o.setting("format", "csv"))
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
 		{NDJSON, "[1,2]\n", "--format json"},
 		{JSON, "[1,2]\n[3,4]\n", "--format ndjson"},
 		{CSV, "zip\n01234\n12345\n02345\n", `"01234" in line 2 is stored as text`},
-		{CSV, "a;b\n1.234;x\n2.345;y\n", "1.234 in line 2, which is read as a fraction"},
+		{CSV, "a;b\n1.234;x\n2.345;y\n", `"1.234" in line 2, which is read as a fraction`},
 		{CSV, "a\tb\n1,5\tx\n", `"1,5" in line 2 is stored as text`},
 		{CSV, "a\n$1\n$2\n", `"$1" in line 2`},
 		{CSV, "a,b\nx,1\nTotal,1\n", "line 3 looks like a row of totals"},
@@ -193,4 +193,75 @@ func FuzzCellsFromEncodingCSV(f *testing.F) {
 			t.Errorf("%q is read as %s: %v", cell, got, err)
 		}
 	})
+}
+
+func warningsOfColumn(t *testing.T, name, cells string) string {
+	t.Helper()
+	input := "a\t" + name + "\nx\t" + strings.ReplaceAll(cells, "|", "\nx\t")
+	_, warnings, err := scan(strings.NewReader(input), Options{Format: CSV})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return warnings
+}
+
+func TestCodesDatesAndFormattedNumbersGetOneWarning(t *testing.T) {
+	for warning, columns := range map[string][]string{
+		"with an exponent":   {`"47E0210"|"2E3"`, "2E3", "1|1234e56", "1e007", "1.5e+999"},
+		"has rounded":        {"4.00638E+12"},
+		"whose last zero":    {"1.9|1.10", "1.20|1.2"},
+		"is stored as text":  {".5|.7", "+1.5", "+5", "n/a|$12", "1 234.5", "1'234", "(12.50)", "−5", "12.50-"},
+		"not read as a time": {"15/03/2026|4/3/26", "n/a|15.03.26", "2026/03/15", "15-Mar-26", "2026-03-15 2:30 PM"},
+	} {
+		for _, cells := range columns {
+			got := warningsOfColumn(t, "b", cells)
+			if !strings.Contains(got, warning) || strings.Count(got, "\n") != 1 {
+				t.Errorf("%s: %q, want one with %q", cells, got, warning)
+			}
+		}
+	}
+	for _, name := range []string{"date", "Order Date", "dueDate"} {
+		if got := warningsOfColumn(t, name, "46096|20260315"); !strings.Contains(got, "not as a date") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestOrdinaryColumnsGetNoWarning(t *testing.T) {
+	for _, cells := range []string{
+		"1e6|1.0E10|1e+06|2.5E-7", "1.10|1.90|12.00|3", "1.0|1.25|1.5|2.00", "007|010", "+49301234", "1.2.10|10.0.0.1",
+		"2026-03-15|2026-03-15 14:30|2026-03-15T14:30:00Z", "12-34-56", "May|March 5", "46096",
+	} {
+		if got := warningsOfColumn(t, "updates", cells); got != "" {
+			t.Errorf("%s: %s", cells, got)
+		}
+	}
+}
+
+func TestDatesAreRewrittenInTheGivenOrder(t *testing.T) {
+	for _, c := range []struct{ cell, dayFirst, monthFirst string }{
+		{"04/03/2026", "2026-03-04", "2026-04-03"},
+		{"4-3-99 9:05", "1999-03-04T09:05", "1999-04-03T09:05"},
+		{"15.03.26 14:30:01.5", "2026-03-15T14:30:01.5", ""},
+		{"3/15/2026 12:05 AM", "", "2026-03-15T00:05"},
+		{"2026/4/3", "2026-04-03", "2026-04-03"},
+		{"2026-04-03 2:30\u202fpm", "2026-04-03T14:30", "2026-04-03T14:30"},
+		{"3-APR-26", "2026-04-03", "2026-04-03"},
+		{"September 3, 2026", "2026-09-03", "2026-09-03"},
+		{"2026-04-03 14:30", "2026-04-03 14:30", "2026-04-03 14:30"},
+		{"1.2.10", "1.2.10", "1.2.10"},
+		{"30/02/2026", "", ""},
+		{"1/1/2026 13:00 PM", "", ""},
+	} {
+		for order, want := range map[DateOrder]string{DayFirst: c.dayFirst, MonthFirst: c.monthFirst} {
+			input := strings.NewReader("d;kept\n" + c.cell + ";" + c.cell)
+			got, warnings, err := scan(input, Options{Format: CSV, Dates: order, TextColumns: "kept"})
+			if want == "" && (err == nil || !strings.Contains(err.Error(), "is no date in the order")) {
+				t.Errorf("%s is read as %s in the order %s: %v", c.cell, got, dateOrders[order], err)
+			}
+			if want != "" && (got != `{"d":"`+want+`","kept":"`+c.cell+`"}` || warnings != "") {
+				t.Errorf("%s is read as %s in the order %s: %s%v", c.cell, got, dateOrders[order], warnings, err)
+			}
+		}
+	}
 }

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/cmd/ayder/cli"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -85,6 +87,35 @@ func TestClientSplitsKeys(t *testing.T) {
 	out, code := clitest.Run(t, u.addr, "no separator\n", "produce", "keyed", "--key-separator", ":")
 	if code != 1 || !strings.Contains(out, "line 1") {
 		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestClientTakesKeysFromAColumn(t *testing.T) {
+	u := newTypist(t)
+	u.pipe("", "topic create stock --partitions 1")
+	const rows = "item;since\ntea;4.3.2026\n12;15.3.2026\n"
+	for range 2 {
+		u.pipe(rows, "produce stock --format csv --dates dmy --key-field item --resume first")
+	}
+	got := u.pipe("", "consume stock --format json")
+	for want := range strings.FieldsSeq(`tea {"item":"tea","since":"2026-03-04"} 12 {"item":12,"since":"2026-03-15"}`) {
+		if strings.Count(got, `_b64":"`+base64.StdEncoding.EncodeToString([]byte(want))+`"`) != 1 {
+			t.Errorf("want %s once in %s", want, got)
+		}
+	}
+	out, code := clitest.Run(t, u.addr, "{}\n", "produce", "stock", "--json", "--key-field", "item")
+	if code != 1 || !strings.Contains(out, `line 1 has no field or column "item"`) {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestAQuietImportStillWarns(t *testing.T) {
+	var out strings.Builder
+	args := []string{"produce", "stock", "--format", "csv", "-q", "--server", newTypist(t).addr}
+	code := cli.Run(t.Context(), args, func(string) string { return "" },
+		cli.Streams{In: strings.NewReader("code\n47E0210\n"), Out: &out, Err: &out})
+	if code != 0 || !strings.HasPrefix(out.String(), `warning: standard input: column "code"`) {
+		t.Errorf("exit status %d: %s", code, &out)
 	}
 }
 

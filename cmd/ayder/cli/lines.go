@@ -25,8 +25,9 @@ type lineSource struct {
 	queuedBytes atomic.Int64  // in lines
 	drained     chan struct{} // signals that those have fallen
 
-	options fileformat.Options
-	warn    func(string)
+	options  fileformat.Options
+	warn     func(string)
+	keyField string // if set, messages are handed out in envelopes
 }
 
 func newLineSource(options fileformat.Options, warn func(string)) *lineSource {
@@ -49,7 +50,7 @@ func (s *lineSource) readOne(name string, r io.Reader) error {
 		name, options.Growing = name+" ("+compression+")", false
 	}
 	if err == nil {
-		err = fileformat.Scan(r, options, func(w string) { s.warn("warning: " + name + ": " + w) }, s.put)
+		err = fileformat.Scan(r, options, func(w string) { s.warn(name + ": " + w) }, s.put)
 	}
 	switch {
 	case err == nil:
@@ -63,7 +64,12 @@ func (s *lineSource) readOne(name string, r io.Reader) error {
 }
 
 // put waits until the queue can take a line.
-func (s *lineSource) put(_ int, line []byte) error {
+func (s *lineSource) put(number int, line []byte) (err error) {
+	if s.keyField != "" && len(bytes.TrimSpace(line)) > 0 {
+		if line, err = envelopeWithKey(line, s.keyField); err != nil {
+			return fmt.Errorf("line %d %w", number, err)
+		}
+	}
 	for s.queuedBytes.Load() > batchesAhead*batchBytes {
 		select {
 		case <-s.drained:

@@ -56,6 +56,7 @@ type producer struct {
 	input     fileformat.Options
 	resume    bool // prefix is the name of a writer
 	separator string
+	keyField  string
 	batch     int
 	prefix    string
 	full      bool        // batches wait until they are full
@@ -78,6 +79,8 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	null := f.Bool("null", false, "read no input, and append a tombstone, which deletes --key from a compacted topic")
 	f.String("format", "", fileformat.Names+" (default: lines of any bytes)")
 	f.StringVar(&p.input.TextColumns, "text-columns", "", "CSV columns that hold no numbers, like zip,phone; * is all")
+	f.String("dates", "", fileformat.DateOrders+": rewrite a CSV file's dates, such as 15/03/2026, for queries")
+	f.StringVar(&p.keyField, "key-field", "", "the CSV column or JSON member that is each message's key")
 	f.Bool("json", false, "every line must be JSON; the same as --format ndjson")
 	f.BoolVar(&p.envelope, "envelope", false,
 		"every line is a JSON message with key, headers and time, as printed by consume -o json and kcat -J")
@@ -104,8 +107,8 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if err := p.chooseFormat(f); err != nil {
 			return err
 		}
-		if *whole && (p.envelope || p.input.Format == fileformat.Lines || f.Changed("format")) {
-			return usagef("--whole cannot be combined with --envelope, --text or --format")
+		if *whole && (p.envelope || p.keyField != "" || p.input.Format == fileformat.Lines || f.Changed("format")) {
+			return usagef("--whole cannot be combined with --envelope, --key-field, --text or --format")
 		}
 		if p.resume = f.Changed("resume"); p.resume {
 			if *resume == "" || *whole || *null || p.prefix != "" {
@@ -151,6 +154,9 @@ func (p *producer) chooseFormat(f *pflag.FlagSet) error {
 		format = fileformat.Raw
 	}
 	p.input.Format, p.input.BytesMax, p.input.Flags = format, lineBytesMax, true
+	if p.input.Dates, named = fileformat.ParseDateOrder(value("dates")); !named && f.Changed("dates") {
+		return usagef("--dates %q is not %s", value("dates"), fileformat.DateOrders)
+	}
 	p.json = format != fileformat.Lines && format != fileformat.Raw
 	if err := p.input.Check(p.envelope); err != nil {
 		return usagef("%v", err)
@@ -185,6 +191,12 @@ func (p *producer) prepare(headers []string) error {
 	p.separator, p.input.Keyed = unescape(p.separator), p.separator != ""
 	if len(p.separator) > 0 && (p.json || p.query.Has("key")) {
 		return usagef("--key-separator cannot be combined with --json, --envelope or --key, or with JSON or CSV")
+	}
+	if p.keyField != "" {
+		if !p.json || p.envelope || p.query.Has("key") {
+			return usagef("--key-field needs --format csv, json or ndjson, and excludes --key and --envelope")
+		}
+		p.envelope = true
 	}
 	if p.full = p.prefix != ""; !p.full {
 		random := make([]byte, 12)
@@ -241,8 +253,9 @@ func (p *producer) whole(files []string) error {
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
-	source := newLineSource(p.input, p.progress.notice)
+	source := newLineSource(p.input, p.progress.warn)
 	defer source.stop()
+	source.keyField = p.keyField
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
 	if p.resume {
 		return p.resumed(source)
@@ -402,7 +415,7 @@ func (p *producer) readAppended(body []byte) (stored produced, err error) {
 		err = p.s.printJSON(body)
 	}
 	if p.envelope && stored.Warning != "" { // other warnings are about the format, which one batch does not show
-		p.warned.Do(func() { p.progress.notice("warning: " + stored.Warning) })
+		p.warned.Do(func() { p.progress.warn(stored.Warning) })
 	}
 	stored.Count = max(stored.Count, 1) // the response to a single message has none
 	return stored, err

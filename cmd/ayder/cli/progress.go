@@ -70,11 +70,20 @@ func (p *progress) Write(input []byte) (int, error) {
 
 // notice prints a line in place of the progress; any goroutine may call it.
 func (p *progress) notice(text string) {
+	if !p.s.quiet {
+		p.say(text)
+	}
+}
+
+// warn tells of input that may have been misread, which a quiet run must not hide either.
+func (p *progress) warn(text string) { p.say("warning: " + text) }
+
+func (p *progress) say(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.ended {
 		p.erase()
-		p.s.notice("%s", text)
+		fmt.Fprintln(p.s.Err, text)
 	}
 }
 
