@@ -27,6 +27,7 @@ func (s *secrets) loadOutgoing() (err error) {
 	if s.remotes, err = remote.Open(s.c.RemotesFile); err != nil {
 		return err
 	}
+	s.warnOfRemotes()
 	if err := s.loadRoutes(); err != nil {
 		return err
 	}
@@ -39,4 +40,18 @@ func (s *secrets) loadOutgoing() (err error) {
 		Clock: s.clock,
 	})
 	return err
+}
+
+func (s *secrets) reloadRemotes() error {
+	err := s.remotes.Reload()
+	if err == nil {
+		s.warnOfRemotes()
+	}
+	return err
+}
+
+func (s *secrets) warnOfRemotes() {
+	for _, warning := range s.remotes.Warnings() {
+		s.logger.Warn(warning)
+	}
 }

@@ -2,14 +2,9 @@ package remote
 
 import (
 	"cmp"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"iter"
-	"net"
-	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,9 +18,10 @@ import (
 //
 // Any goroutine may use it.
 type File struct {
-	path    string
-	remotes atomic.Pointer[map[string]*Remote] // replaced as a whole by Reload
-	paths   atomic.Pointer[[]string]           // likewise
+	path     string
+	remotes  atomic.Pointer[map[string]*Remote] // replaced as a whole by Reload
+	paths    atomic.Pointer[[]string]           // likewise
+	warnings atomic.Pointer[[]string]           // likewise
 }
 
 // Open reads the file. With an empty path there are no remotes.
@@ -52,6 +48,9 @@ func (f *File) Find(name string) (*Remote, error) {
 // Paths lists the files that the last Reload has read, or has tried to.
 func (f *File) Paths() []string { return *cmp.Or(f.paths.Load(), new([]string)) }
 
+// Warnings lists what is probably a mistake in the version that is in use.
+func (f *File) Warnings() []string { return *cmp.Or(f.warnings.Load(), new([]string)) }
+
 // Reload reads the file again, and those that it names. After an error nothing has changed.
 func (f *File) Reload() error {
 	paths := []string{f.path}
@@ -61,20 +60,23 @@ func (f *File) Reload() error {
 		return fmt.Errorf("remotes-file: %w", err)
 	}
 	remotes := map[string]*Remote{}
-	for line, words := range Lines(text) {
-		for _, option := range words[min(2, len(words)):] {
-			_, path, _ := strings.Cut(option, "=")
-			paths = append(paths, path)
-		}
-		r, err := parseLine(words)
-		if err == nil && remotes[r.Name] != nil {
-			err = fmt.Errorf("remote %q is listed twice", r.Name)
+	var warnings []string
+	for number, words := range Lines(text) {
+		l, place := new(line), fmt.Sprintf("remotes-file: %s, line %d", f.path, number)
+		err := l.parse(words)
+		paths = append(paths, l.paths...)
+		if err == nil && remotes[l.Name] != nil {
+			err = fmt.Errorf("remote %q is listed twice", l.Name)
 		}
 		if err != nil {
-			return fmt.Errorf("remotes-file: %s, line %d: %w", f.path, line, err)
+			return fmt.Errorf("%s: %w", place, err)
 		}
-		remotes[r.Name] = r
+		for _, warning := range l.warnings {
+			warnings = append(warnings, place+": "+warning)
+		}
+		remotes[l.Name] = &l.Remote
 	}
+	f.warnings.Store(&warnings)
 	for _, old := range *f.remotes.Swap(&remotes) {
 		old.Transport.CloseIdleConnections()
 	}
@@ -103,58 +105,4 @@ func Lines(text string) iter.Seq2[int, []string] {
 			}
 		}
 	}
-}
-
-var (
-	validName  = regexp.MustCompile(`^[\w.-]+$`)
-	validToken = regexp.MustCompile(`^[!-~]+$`)
-)
-
-// parseLine quotes no URL or option in its errors, because a secret may have been put there.
-func parseLine(words []string) (_ *Remote, err error) {
-	if len(words) < 2 || !validName.MatchString(words[0]) {
-		return nil, errors.New("want a name of A-Z a-z 0-9 . _ - and then a URL")
-	}
-	r := &Remote{Name: words[0]}
-	for text := range strings.SplitSeq(words[1], ",") {
-		u, err := url.Parse(text)
-		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || !hasAddress(u) || u.User != nil ||
-			strings.ContainsAny(text, "?#") {
-			return nil, errors.New("want URLs like https://host:port/path/ without a user or a query, joined by commas")
-		}
-		r.URLs = append(r.URLs, u)
-	}
-	var roots *x509.CertPool
-	for _, option := range words[2:] {
-		switch name, path, _ := strings.Cut(option, "="); name {
-		case "token-file":
-			r.Token, err = readToken(path)
-		case "ca":
-			roots, err = readRoots(path)
-		default:
-			err = errors.New("only token-file=PATH and ca=PATH may follow the URLs")
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	r.Transport = newTransport(net.Dialer{}, roots)
-	return r, nil
-}
-
-func readToken(path string) (string, error) {
-	token, err := ReadText(path)
-	if token = strings.TrimSpace(token); err == nil && !validToken.MatchString(token) {
-		err = fmt.Errorf("%s must hold one token and nothing else", path)
-	}
-	return token, err
-}
-
-func readRoots(path string) (*x509.CertPool, error) {
-	roots := x509.NewCertPool()
-	pem, err := ReadText(path)
-	if err == nil && !roots.AppendCertsFromPEM([]byte(pem)) {
-		err = fmt.Errorf("%s holds no certificate in PEM", path)
-	}
-	return roots, err
 }

@@ -3,7 +3,6 @@ package remote
 import (
 	"errors"
 	"net"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -50,14 +49,14 @@ func isISATAP(a netip.Addr) bool {
 }
 
 // Public returns a transport for URLs from ParsePublic. It checks the address of every connection just before it is
-// made, because a name can resolve differently each time.
-func Public() *http.Transport {
+// made, because a name can resolve differently each time. That rules out a proxy, which would resolve names itself.
+func Public() *Transport {
 	return newTransport(net.Dialer{Control: func(_, address string, _ syscall.RawConn) error {
 		if to, err := netip.ParseAddrPort(address); err != nil || !isPublic(to.Addr()) {
 			return ErrNotPublic
 		}
 		return nil
-	}}, nil)
+	}}, nil, nil)
 }
 
 // ParsePublic reads a URL that a user has chosen. It resolves no name.

@@ -1,63 +1,45 @@
 // Package remote decides where the server may connect: to the remotes that its operator has listed in a file, and
-// with Public to the internet. Its transports follow no redirects and use no proxy. Callers bound the time of a
-// request, and the size of what they read.
+// with Public to the internet. Its transports follow no redirects, and use no proxy but the one that a remote names.
+// Callers bound the time of a request, and the size of what they read.
 package remote
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"net"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 	"unicode"
-)
-
-const (
-	// ConnsMax is how many connections one host may have. Further requests wait.
-	ConnsMax = 2048
-
-	// IdleConnsMax is how many connections to one remote stay open between requests.
-	IdleConnsMax = 256
-
-	idleTimeout    = 90 * time.Second // so that an idle link needs no handshake for its check
-	connectTimeout = 10 * time.Second // for TCP, and again for TLS; in net/http both can outlast their request
-	headBytesMax   = 32 << 10         // of a response
 )
 
 // Remote is one line of the file. Any goroutine may use it.
 type Remote struct {
 	Name      string
 	URLs      []*url.URL // that serve the same thing
-	Token     string     // for the Authorization header; may be empty
-	Transport *http.Transport
+	Transport *Transport // adds no credentials but the proxy's
 
-	current atomic.Uint32 // index of the URL in use
+	credentials http.Header
+	proxy       *url.URL      // nil: none
+	current     atomic.Uint32 // index of the URL in use
 }
 
-func newTransport(dialer net.Dialer, roots *x509.CertPool) *http.Transport {
-	dialer.Timeout = connectTimeout
-	return &http.Transport{
-		DialContext: dialer.DialContext, TLSHandshakeTimeout: connectTimeout,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
-		MaxIdleConns:    IdleConnsMax, MaxIdleConnsPerHost: IdleConnsMax, IdleConnTimeout: idleTimeout,
-		MaxConnsPerHost: ConnsMax, MaxResponseHeaderBytes: headBytesMax, DisableCompression: true,
-	}
-}
+// HasProxy reports whether the remote is reached through a proxy.
+func (r *Remote) HasProxy() bool { return r.proxy != nil }
 
-// RoundTrip sends a request whose URL is from ParsePath to the remote, with the remote's token unless it has its own.
-// If there is no response, later requests go to the remote's next URL.
+// RoundTrip sends a request whose URL is from ParsePath to the remote. The remote's credentials replace headers of the
+// same names, except for an Authorization. If there is no response, later requests go to the remote's next URL.
 func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
 	n, out := r.current.Load(), *request
 	out.URL = joinURL(r.URLs[n], request.URL)
-	if r.Token != "" && out.Header.Get("Authorization") == "" {
-		out.Header = out.Header.Clone()
-		out.Header.Set("Authorization", "Bearer "+r.Token)
+	if len(r.credentials) > 0 {
+		out.Header = maps.Clone(request.Header)
+		maps.Copy(out.Header, r.credentials)
+		if own := request.Header.Get("Authorization"); own != "" {
+			out.Header.Set("Authorization", own)
+		}
 	}
 	response, err := r.Transport.RoundTrip(&out)
 	if err != nil {

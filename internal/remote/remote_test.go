@@ -100,6 +100,7 @@ func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 	path := write(t, "\uFEFF# remotes\rold http://127.0.0.1/ # a comment\r\n")
 	f, err := Open(path)
 	testkit.Must(t, err)
+	login := write(t, "u:hidden")
 	for _, c := range [][2]string{
 		{"b", "then a URL"},
 		{"b/c http://h", "a name"},
@@ -112,6 +113,17 @@ func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 		{"b http://h ca=" + path + ".none", "no such file"},
 		{"b http://h ca=" + path, "no certificate"},
 		{"b http://h token-file=" + write(t, "two hidden"), "one token"},
+		{"b http://h token-file=hidden", "no such file"},
+		{"b http://h basic-file=" + write(t, "hidden"), "user:password"},
+		{"b http://h basic-file=" + write(t, "u:hidden\nv:hidden"), "one line"},
+		{"b http://h basic-file=" + login + " token-file=" + login, "same header"},
+		{"b http://h header-file=" + login, "name and a path"},
+		{"b http://h header-file=Content-Length:" + login, "sets that header"},
+		{"b http://h header-file=X-Key:" + write(t, "x-key: hidden"), "without its name"},
+		{"b http://h proxy=p:3128", "like http://proxy"},
+		{"b http://h proxy=http://p:80/proxy.pac", "like http://proxy"},
+		{"b http://h proxy=http://u:hidden@p:3128", "proxy-basic-file"},
+		{"b http://h proxy-basic-file=" + login, "needs proxy"},
 	} {
 		testkit.Must(t, os.WriteFile(path, []byte("a http://h\n"+c[0]), 0o600))
 		got := fmt.Sprint(f.Reload())
@@ -123,10 +135,38 @@ func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 	}
 }
 
+func TestLikelyMistakesGetAWarning(t *testing.T) {
+	token := " token-file=" + write(t, "\uFEFFhidden== \r\n")
+	for _, c := range [][2]string{
+		{"https://h/v1/$batch;a=b/ü,https://i" + token, ""},
+		{"http://10.0.0.1" + token, ""},
+		{"http://11.0.0.1" + token, "unencrypted"},
+		{"https://h" + token + token, "twice"},
+		{"https://h token-file=" + write(t, `"hidden"`), "quotes"},
+		{"https://h token-file=" + write(t, "API_TOKEN=hidden"), "NAME="},
+		{"https://h token-file=" + write(t, "u:hidden"), "basic-file"},
+		{"https://h header-file=K:" + write(t, "<hidden>"), "brackets"},
+		{"https://h basic-file=" + write(t, "u:'hidden'"), "quotes"},
+		{"https://h basic-file=" + write(t, "u: hidden"), "space"},
+		{"https://h/;https://i/", "only commas"},
+		{"https://h/${hidden}", "placeholder"},
+		{"https://h/a\u200b", "invisible"},
+		{"https://h,http://i", "only some"},
+		{"http://h:443", "443"},
+	} {
+		f, err := Open(write(t, "a "+c[0]))
+		testkit.Must(t, err)
+		got := strings.Join(f.Warnings(), "\n")
+		if (got == "") != (c[1] == "") || !strings.Contains(got, c[1]) || strings.Contains(got, "hidden") {
+			t.Errorf("%q: %s", c, got)
+		}
+	}
+}
+
 func TestRequestsThatHangLeaveConnectionsForOthers(t *testing.T) {
 	const requests = 3 * IdleConnsMax
 	var dials atomic.Int32
-	transport := newTransport(net.Dialer{}, nil)
+	transport := newTransport(net.Dialer{}, nil, nil)
 	transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		dials.Add(1)
 		<-t.Context().Done()
