@@ -66,7 +66,7 @@ func (s *secrets) list() (all []*secret) {
 		func() error { return s.https.reload(s.clock.Now()) })
 	add(c.HA != nil && c.HA.TLS != nil, "certificates between nodes", files(c.HATLSCA, c.HATLSCert, c.HATLSKey),
 		func() error { return s.nodes.Reload() })
-	add(c.RemotesFile != "", "remotes", s.remotes.Paths, s.remotes.Reload)
+	add(c.RemotesFile != "", "remotes", s.remotes.Paths, s.reloadRemotes)
 	add(c.RoutesFile != "", "routes", func() []string { return append([]string{c.RoutesFile}, s.remotes.Paths()...) },
 		s.router.Reload)
 	add(c.SigningKeyFile != "", "signing key", files(c.SigningKeyFile), s.push.Reload)

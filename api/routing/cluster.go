@@ -58,6 +58,9 @@ func (r *Router) cluster(name string, connsMax int) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if line.HasProxy() {
+		return nil, fmt.Errorf("remote %q is a cluster, and requests are not forwarded through a proxy", name)
+	}
 	c := &Cluster{Name: name, counts: new(counts), options: o, remote: line, connsMax: connsMax}
 	c.answers = budget.NewSemaphore(2 * o.AnswerBytes) // a token gets half of what is free
 	for _, u := range line.URLs {
