@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
+	"ayder/raftlog"
 )
 
 // Worker lets a runner work for a queue group. Its methods block, and belong to the runner's goroutine unless they say
@@ -36,6 +37,15 @@ type Job struct {
 	Memory *budget.Claim // for the worker to release
 }
 
+// OwnHeaders yields the headers of a job's message, without those that it has gained as a dead letter.
+func (d *Delivery) OwnHeaders(yield func(name, value []byte) bool) {
+	for name, value := range headersOf(d.Message) {
+		if !bytes.HasPrefix(name, []byte(deadPrefix)) && !yield(name, value) {
+			return
+		}
+	}
+}
+
 // JobVerdict is a verdict about one delivery.
 type JobVerdict struct {
 	Receipt engine.Receipt
@@ -53,6 +63,9 @@ func (c *Call) FindQueue(topic, group string) (id uint64, s engine.QueueSettings
 	})
 	return id, s, err
 }
+
+// RequirePush fails unless every member that may come to lead knows raftlog.FeaturePush.
+func (c *Call) RequirePush() error { return c.broker.options.require(raftlog.FeaturePush) }
 
 // NewWorker begins to work for the queue group with that id. Close must follow.
 func (r *Runner) NewWorker(topic, group string, id uint64) (*Worker, error) {

@@ -44,6 +44,9 @@ type RunnerStatus struct {
 	LastSuccessMs uint64      `json:"last_success_ms,omitempty"`
 	Successes     uint64      `json:"successes"`
 	Failures      uint64      `json:"failures"`
+
+	// Halted says that it is paused although its owner has not asked for that, which makes it a problem.
+	Halted bool `json:"-"`
 }
 
 // Runner is one version of a definition at work. Its Call belongs to the RunFunc's goroutine, and its own methods are
@@ -72,11 +75,22 @@ func (r *Runner) newLastingCall() *Call {
 func (r *Runner) Report(state RunnerState, reason string) {
 	r.mu.Lock()
 	was := r.status.State
-	r.status.State, r.status.Reason = state, reason
+	r.status.State, r.status.Reason, r.status.Halted = state, reason, false
 	r.mu.Unlock()
 	d := r.Definition
 	if state == RunnerFailing && was != state {
 		r.broker.options.Logger.Warn("a runner is failing", "kind", d.Kind, "name", d.Name, "reason", reason)
+	}
+}
+
+// ReportHalt says that the runner is paused, and that its owner may not know.
+func (r *Runner) ReportHalt(reason string) {
+	r.mu.Lock()
+	was := r.status.Halted
+	r.status.State, r.status.Reason, r.status.Halted = RunnerPaused, reason, true
+	r.mu.Unlock()
+	if d := r.Definition; !was {
+		r.broker.options.Logger.Warn("a runner has halted", "kind", d.Kind, "name", d.Name, "reason", reason)
 	}
 }
 

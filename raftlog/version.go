@@ -36,6 +36,9 @@ const (
 	FeatureIgnoreCase Feature = transport.MinorRecovery
 	FeatureUnfinished Feature = transport.MinorRecovery
 	FeatureCompaction Feature = transport.MinorRecovery
+
+	// FeaturePush is a push endpoint's origin and pass_headers. An older leader would ignore them.
+	FeaturePush Feature = transport.MinorReaders
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

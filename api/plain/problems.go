@@ -212,6 +212,12 @@ func (r *Request) addRunners(l *health.List) {
 				Reason: fmt.Sprintf("the %s %s is failing: %s", d.Kind, d.Name, is.Reason),
 				Advice: "remove the cause, or pause or delete the " + d.Kind + "; ayder runner list shows all runners",
 			})
+		} else if is.Halted {
+			l.Add(health.Problem{
+				Kind: health.Runner, Subject: d.Kind + " " + d.Name,
+				Reason: fmt.Sprintf("the %s %s has halted: %s", d.Kind, d.Name, is.Reason),
+				Advice: "remove the cause and resume it with --paused=false, or pause or delete the " + d.Kind,
+			})
 		}
 	}
 }
