@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"mime"
-	"strings"
 
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -28,6 +26,7 @@ type Settings struct {
 	Path        string  `json:"path,omitempty"`
 	URL         string  `json:"url,omitempty"`
 	ContentType string  `json:"content_type,omitempty"` // empty: it depends on the value
+	PassHeaders bool    `json:"pass_headers,omitempty"` // see ownName
 	Concurrency int     `json:"concurrency"`
 	TimeoutMs   int     `json:"timeout_ms"`
 	Rate        float64 `json:"rate"` // requests a second; 0: no limit
@@ -35,7 +34,6 @@ type Settings struct {
 }
 
 func (e *Settings) check() error {
-	media, _, err := mime.ParseMediaType(cmp.Or(e.ContentType, jsonType))
 	switch {
 	case (e.Remote == "") == (e.URL == ""):
 		return errors.New("give either remote or url")
@@ -43,7 +41,7 @@ func (e *Settings) check() error {
 		return errors.New("path goes with remote, not with url")
 	case max(len(e.Path), len(e.URL), len(e.ContentType)) > textBytesMax:
 		return fmt.Errorf("path, url and content_type may each have %d bytes", textBytesMax)
-	case err != nil || !strings.Contains(media, "/") || strings.ContainsFunc(e.ContentType, isControl):
+	case !isMediaType(cmp.Or(e.ContentType, jsonType)):
 		return errors.New("content_type must be a media type, such as application/json")
 	case e.Concurrency < 1 || e.Concurrency > concurrencyMax:
 		return fmt.Errorf("concurrency must be from 1 to %d", concurrencyMax)
@@ -59,7 +57,14 @@ func (e *Settings) check() error {
 type endpoint struct {
 	Settings
 	signing
-	Queue uint64 `json:"queue"` // the group's id: a later group of the same name does not inherit the endpoint
+	naming
+	Queue uint64 `json:"queue"`          // the group's id: a later group of the same name does not inherit the endpoint
+	Gone  bool   `json:"gone,omitempty"` // the group was paused for a 410, and has not been resumed
+}
+
+func (e *endpoint) definition(topic string) (*engine.Definition, error) {
+	body, err := json.Marshal(e)
+	return &engine.Definition{Topic: topic, Paused: e.Paused, Body: body}, err
 }
 
 // endpointOf returns nil unless d is the endpoint of the group with that id.
@@ -82,7 +87,7 @@ type Change struct {
 // apply returns what a change makes of e, which may be nil, or why that could not work on this node.
 func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, error) {
 	e = cmp.Or(e, &endpoint{Settings: Settings{Concurrency: 8, TimeoutMs: 15_000}})
-	paused := e.Settings
+	paused, passed := e.Settings, e.PassHeaders
 	paused.Paused = true
 	change.Edit(&e.Settings)
 	if err := c.CheckName("remote", []byte(e.Remote)); err != nil && e.Remote != "" {
@@ -90,6 +95,9 @@ func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, 
 	}
 	if exists := e.Salts != nil; exists && e.Settings == paused && !change.Rotate {
 		return e, nil // one that cannot work can still be paused, which ends its alert
+	}
+	if err := c.RequirePush(); err != nil && e.PassHeaders && !passed {
+		return nil, err
 	}
 	if k := s.key.Load(); k != nil && (change.Rotate || e.Salts == nil) {
 		e.rotate(*k, s.options.Clock.Now())
@@ -111,15 +119,23 @@ func (s *Service) Set(c *broker.Call, topic, group string, change Change) (creat
 	if err != nil {
 		return false, err
 	}
-	_, _, err = c.Define(Kind, topic+"/"+group, func(old *engine.Definition) (*engine.Definition, error) {
+	name, origin := topic+"/"+group, ""
+	if endpointOf(c.Engine.Definitions().Find(Kind, name), id) == nil && c.RequirePush() == nil {
+		if origin, err = c.Site(); err != nil {
+			return false, err
+		}
+	}
+	_, _, err = c.Define(Kind, name, func(old *engine.Definition) (*engine.Definition, error) {
 		was := endpointOf(old, id)
 		e, err := s.apply(c, was, change)
 		if err != nil {
 			return nil, err
 		}
 		e.Queue, created = id, was == nil
-		body, err := json.Marshal(e)
-		return &engine.Definition{Topic: topic, Paused: e.Paused, Body: body}, err
+		if created {
+			e.Origin = origin
+		}
+		return e.definition(topic)
 	})
 	if err == nil && change.Resume && settings.Paused {
 		_, _, err = c.ConfigureQueue(topic, group, false, func(q *engine.QueueSettings) { q.Paused = false })

@@ -1,44 +1,62 @@
 package push
 
 import (
-	"slices"
 	"time"
 
 	"ayder/engine"
 )
 
 const (
-	breakerJobs   = 5 // different jobs that must fail in a row to open the breaker; one bad job must not
+	breakerJobs   = 5    // different jobs that must fail in a row to open the breaker; one bad job must not
+	searchJobs    = 5000 // different jobs that may fail in a row before the search for a good one slows down
 	probePauseMin = time.Second
 	probePauseMax = time.Minute
+	spareDelayMax = 5 * time.Minute       // so that searchJobs which wait make fewer than 20 requests a second
+	failingAfter  = 10 * time.Second      // of nothing but failures, even if requests are still open
+	retryShare    = 32                    // new jobs that may go first for each retry that fails
 	burst         = 50 * time.Millisecond // of the rate may be sent at once, because each take costs a commit
 )
 
-// gate decides how many jobs an endpoint may take, by its concurrency, its rate, Retry-After and the breaker. Its times
-// are those of a steady clock.
+// gate decides how many jobs an endpoint may take, by its concurrency, its rate, Retry-After and the breaker, and what
+// a failure costs its job. Its times are those of a steady clock.
 //
-// While the breaker is open, single jobs probe the receiver. The others stay in the log and keep their attempts.
+// A run of bad jobs looks just like a broken receiver, and only a job that succeeds tells them apart. So an open
+// breaker does two separate things. It spares the attempts of the jobs that fail, in case the receiver is at fault. And
+// it slows down to single probes, but only once there is a sign that no job would succeed.
 type gate struct {
 	concurrency int
+	timeout     time.Duration
 	interval    time.Duration // between requests; 0: no limit
 
-	active    int           // requests
-	probing   bool          // one of them is a probe
-	nextAt    time.Duration // when the rate allows the next request
-	heldUntil time.Duration // by Retry-After
+	active      int           // requests
+	probing     bool          // one of them is a probe
+	nextAt      time.Duration // when the rate allows the next request
+	heldUntil   time.Duration // by Retry-After
+	newFirst    int           // jobs that may yet go before the retries
+	succeeded   bool          // some request has
+	succeededAt time.Duration
 	streak
 }
 
 // streak is what has happened since the last success.
 type streak struct {
+	began    time.Duration
 	failures int
-	reason   string            // of the last one
-	jobs     []engine.QueueRef // the first different ones that failed
-	probes   int
+	last     outcome
+	silent   bool                         // a request has timed out, and none has succeeded while it was open
+	jobs     map[engine.QueueRef]struct{} // the first searchJobs different ones that failed
+	probes   int                          // that have found the receiver unreachable or overloaded
 	probeAt  time.Duration
+	charges  int // failures that have used an attempt without any evidence against their job
+	chargeAt time.Duration
 }
 
-func (g *gate) breakerOpen() bool { return len(g.jobs) == breakerJobs }
+func (g *gate) breakerOpen() bool { return len(g.jobs) >= breakerJobs }
+
+// single reports whether jobs go one at a time, as probes. The others stay in the log.
+func (g *gate) single() bool {
+	return g.breakerOpen() && (g.last.blameless || g.last.hung || len(g.jobs) == searchJobs)
+}
 
 // admit returns how many jobs may be taken. If none, ask again at the time returned, or when a request has ended.
 func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
@@ -47,9 +65,9 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 	}
 	jobs = g.concurrency - g.active
 	switch {
-	case g.breakerOpen() && g.probing:
+	case g.single() && g.probing:
 		jobs = 0
-	case g.breakerOpen(): // a request from before the outage may hang for minutes, so a probe does not wait for it
+	case g.single(): // a request from before the outage may hang for minutes, so a probe does not wait for it
 		jobs = min(jobs, 1)
 	}
 	if g.interval > 0 {
@@ -58,40 +76,97 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 	return jobs, 0
 }
 
-// prefersNew is true for every other probe. Retries usually go first, and a pile of jobs that always fail would keep
-// the breaker open although the receiver works.
-func (g *gate) prefersNew() bool { return g.breakerOpen() && g.probes%2 == 0 }
+// prefersNew reports whether new jobs go before retries, which usually go first. A pile of jobs that always fail must
+// neither slow the others down, nor keep the breaker open although the receiver works.
+func (g *gate) prefersNew() bool {
+	if g.breakerOpen() && g.last.blameless {
+		return g.probes%2 == 0
+	}
+	return g.newFirst > 0
+}
 
 func (g *gate) begin(jobs int, probe bool, now time.Duration) {
 	g.active += jobs
 	g.probing = g.probing || (probe && jobs > 0)
+	g.newFirst = max(g.newFirst-jobs, 0)
 	g.nextAt = max(g.nextAt, now-burst) + time.Duration(jobs)*g.interval
 }
 
 // end notes the outcome of a request, and returns the verdict about its job.
-func (g *gate) end(job engine.QueueRef, o outcome, probe bool, now time.Duration) engine.Verdict {
+func (g *gate) end(job engine.Receipt, o outcome, probe bool, now time.Duration) engine.Verdict {
 	g.probing = g.probing && !probe
 	g.active--
 	switch o.kind {
 	case delivered:
-		g.streak = streak{}
+		g.streak, g.succeeded, g.succeededAt = streak{}, true, now
 		return engine.Verdict{Kind: engine.Ack}
-	case gone, abandoned:
-		return engine.Verdict{Kind: engine.Release}
+	case gone, abandoned: // while the receiver may be at work, a repeat could let the key's next job overtake it
+		return release(o.busyFor)
 	}
-	g.failures, g.reason, g.heldUntil = g.failures+1, o.reason, max(g.heldUntil, now+o.retryAfter)
 	wasOpen := g.breakerOpen()
-	if !wasOpen && !slices.Contains(g.jobs, job) {
-		g.jobs = append(g.jobs, job)
-	}
-	if probe {
-		g.probes++
-	}
-	if g.breakerOpen() {
-		g.probeAt = now + min(probePauseMin<<min(g.probes, 16), probePauseMax)
-	}
-	if wasOpen && o.kind == unavailable {
-		return engine.Verdict{Kind: engine.Release}
+	firstInStreak := g.note(job, o, probe, now)
+	switch {
+	case !wasOpen:
+	case o.blameless:
+		return release(0)
+	case firstInStreak && job.Delivery > 1 && g.succeeded: // it fails again, though another job has succeeded meanwhile
+	case o.kind == failed && now >= g.chargeAt: // bad jobs must come to an end even if no good one follows
+		g.charges++
+		g.chargeAt = max(g.chargeAt, now-spareDelayMax) + probePause(g.charges)
+	default:
+		return release(min(max(now-g.began, probePauseMin), spareDelayMax))
 	}
 	return engine.Verdict{Kind: engine.Nack, Reason: o.reason}
+}
+
+// note adds a failure to the streak, and reports whether that is known to be the job's first in it.
+func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration) (first bool) {
+	if g.failures == 0 {
+		g.began, g.jobs = now, map[engine.QueueRef]struct{}{}
+	}
+	if !g.breakerOpen() || o.kind != failed {
+		g.chargeAt = max(g.chargeAt, now+probePauseMin)
+	}
+	g.failures++
+	g.last, g.heldUntil = o, max(g.heldUntil, now+o.retryAfter)
+	g.silent = g.silent || (o.hung && (!g.succeeded || now-g.succeededAt >= g.timeout))
+	if _, known := g.jobs[job.QueueRef]; !known && len(g.jobs) < searchJobs {
+		g.jobs[job.QueueRef], first = struct{}{}, true
+	}
+	if job.Delivery > 1 && !o.blameless {
+		g.newFirst = min(g.newFirst+retryShare, retryShare*g.concurrency)
+	}
+	switch {
+	case !g.single():
+	case o.blameless:
+		if probe {
+			g.probes++
+		}
+		g.probeAt = now + probePause(g.probes)
+	default:
+		g.probeAt = max(g.probeAt, now+probePauseMin)
+	}
+	return first
+}
+
+func probePause(n int) time.Duration { return min(probePauseMin<<min(n, 16), probePauseMax) }
+
+// release gives a job back without using an attempt.
+func release(delay time.Duration) engine.Verdict {
+	return engine.Verdict{Kind: engine.Release, Ms: uint64((delay + time.Millisecond - 1).Milliseconds()), HasMs: true}
+}
+
+// status does not call an endpoint failing while open requests may soon prove otherwise, or its state would flap.
+func (g *gate) status(now time.Duration, wasFailing bool) (failing bool, reason string) {
+	reason = g.last.reason
+	switch {
+	case g.heldUntil > now:
+		return true, "the receiver has asked for a pause with Retry-After"
+	case g.single():
+		reason += "; one job at a time is tried until one succeeds"
+	case g.breakerOpen():
+		reason += "; no job succeeds, so most failures use no attempt until one does"
+	}
+	settled := g.active == 0 || wasFailing || now-g.began >= failingAfter
+	return g.silent || (g.failures >= breakerJobs && settled), reason
 }

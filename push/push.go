@@ -2,7 +2,7 @@
 // Webhooks specifies. Leases, backoff, order and dead letters are the group's own.
 //
 // An endpoint is a definition in the broker (endpoint.go). The leader runs a sender for it (sender.go), whose gate
-// decides how many jobs may be on their way (gate.go).
+// decides how many jobs may be on their way (gate.go). A job becomes a request in headers.go and request.go.
 package push
 
 import (
@@ -43,7 +43,7 @@ type Options struct {
 // Service is what the endpoints of a node share. Any goroutine may use it.
 type Service struct {
 	options  Options
-	public   *http.Transport
+	public   *remote.Transport
 	memory   *budget.Semaphore
 	key      atomic.Pointer[key] // replaced by Reload; nil without a file
 	senders  sync.Map            // the set of running *sender

@@ -1,84 +1,117 @@
 package push
 
 import (
+	"cmp"
+	"context"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/test/testkit"
 )
-
-func TestRateHoldsAndIsReached(t *testing.T) {
-	for _, rate := range []int{1, 7, 1000, 20_000} {
-		g, sent := gate{concurrency: 256, interval: time.Second / time.Duration(rate)}, 0
-		for now := time.Hour; now < time.Hour+10*time.Second; {
-			jobs, until := g.admit(now)
-			g.begin(jobs, false, now)
-			g.active, sent, now = 0, sent+jobs, max(until, now+5*time.Millisecond)
-		}
-		if sent < 10*rate || sent > 10*rate+rate/20+1 {
-			t.Errorf("%d requests in ten seconds at the rate %d", sent, rate)
-		}
-	}
-}
-
-func TestBreakerOpensForDifferentJobsOnly(t *testing.T) {
-	g, now := gate{concurrency: 8}, time.Hour
-	try := func(job int, kind outcomeKind) engine.VerdictKind {
-		g.begin(1, g.breakerOpen(), now)
-		return g.end(engine.QueueRef{Offset: uint64(job)}, outcome{kind: kind}, g.breakerOpen(), now).Kind
-	}
-	for i := range 100 {
-		if try(i%(breakerJobs-1), unavailable) != engine.Nack || g.breakerOpen() {
-			t.Fatalf("%+v", g)
-		}
-	}
-	try(breakerJobs, failed)
-	var pauses []int
-	for range 8 {
-		_, until := g.admit(now)
-		pauses, now = append(pauses, int((until-now)/time.Second)), until
-		if jobs, _ := g.admit(now); jobs != 1 || try(0, unavailable) != engine.Release {
-			t.Fatalf("a probe of %d jobs: %+v", jobs, g)
-		}
-	}
-	if !slices.Equal(pauses, []int{1, 2, 4, 8, 16, 32, 60, 60}) || try(0, failed) != engine.Nack {
-		t.Error(pauses)
-	}
-	try(0, delivered)
-	if jobs, _ := g.admit(now); jobs != 8 {
-		t.Errorf("%d jobs after a success", jobs)
-	}
-}
-
-func TestAnOldRequestThatHangsDoesNotHoldBackProbes(t *testing.T) {
-	g, now := gate{concurrency: 8}, time.Hour
-	g.begin(breakerJobs+1, false, now)
-	for job := range uint64(breakerJobs) {
-		g.end(engine.QueueRef{Offset: job}, outcome{kind: unavailable}, false, now)
-	}
-	for _, want := range []int{1, 0} {
-		if jobs, _ := g.admit(now + probePauseMin); jobs != want {
-			t.Fatalf("%d jobs, want %d: %+v", jobs, want, g)
-		}
-		g.begin(want, true, now)
-	}
-}
 
 func TestATimeoutWhileConnectingIsNoFaultOfTheJob(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer silent.Close()
 	to := target{new(http.Transport), &url.URL{Scheme: "https", Host: silent.Addr().String()}}
-	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable {
+	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable || !o.blameless {
 		t.Errorf("%+v", o)
+	}
+}
+
+func TestAnAbandonedRequestHoldsItsJobUntilTheTimeout(t *testing.T) {
+	ctx, abandon := context.WithCancel(t.Context())
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		abandon()
+		<-r.Context().Done()
+	}))
+	defer receiver.Close()
+	to := target{new(http.Transport), &url.URL{Scheme: "http", Host: receiver.Listener.Addr().String()}}
+	for _, least := range []time.Duration{50 * time.Minute, 0} { // the second request is never sent
+		v := new(gate).end(engine.Receipt{}, to.post(ctx, http.Header{}, nil, time.Hour), false, 0)
+		delay := time.Duration(v.Ms) * time.Millisecond
+		if v.Kind != engine.Release || delay < least || delay > 2*least {
+			t.Errorf("%+v, want %v or more", v, least)
+		}
+	}
+}
+
+func headers(pairs ...string) (list []byte) {
+	for i := 0; i < len(pairs); i += 2 {
+		list = record.AppendHeader(list, []byte(pairs[i]), []byte(pairs[i+1]))
+	}
+	return list
+}
+
+func TestAnIDNamesOneMessage(t *testing.T) {
+	id := func(n naming, offset uint64, m record.Record) string {
+		return n.messageID("t/g", &broker.Delivery{Offset: offset, Message: &m})
+	}
+	here, seen := naming{Origin: "here"}, map[string]bool{}
+	for i, m := range []record.Record{
+		{},
+		{Null: true},
+		{HasKey: true},
+		{TimeMs: 1},
+		{Value: []byte("a")},
+		{Value: []byte("b")},
+		{HasKey: true, Key: []byte("a")},
+		{HasKey: true, Value: []byte("a")},
+		{Headers: headers("a", "b")},
+		{Headers: headers("ab", "")},
+	} {
+		for _, one := range []string{id(here, 0, m), id(here, 1, m), id(naming{Origin: "there"}, 0, m)} {
+			if seen[one] {
+				t.Errorf("message %d has the id of another", i)
+			}
+			seen[one] = true
+		}
+	}
+	if id(here, 0, record.Record{Headers: headers("ayder-dead-id", "1")}) != id(here, 0, record.Record{}) {
+		t.Error("a redrive changes the id")
+	}
+	upgraded, m := naming{Origin: "here", OriginFrom: []uint64{5}}, record.Record{Value: []byte("a")}
+	if id(upgraded, 4, m) != id(naming{}, 4, m) || id(upgraded, 5, m) != id(here, 5, m) {
+		t.Error("an upgrade must change the ids of later messages only")
+	}
+}
+
+func TestOnlyHarmlessHeadersPassAsThemselves(t *testing.T) {
+	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+	for _, c := range [][4]string{
+		{"Content-Type", "text/csv; charset=utf-8", "Content-Type"},
+		{"content-type", "csv", "X-Ayder-H-Content-Type"},
+		{"content-type", "text/csv\r\nHost: a", ""},
+		{"traceparent", trace, "Traceparent"},
+		{"traceparent", "none", "X-Ayder-H-Traceparent"},
+		{"tracestate", "a=b", "Tracestate"},
+		{"ce_subject", "5% \"ü\"\n", "Ce-Subject", "5%25%20%22%C3%BC%22%0A"},
+		{"ce_datacontenttype", "a/b", "X-Ayder-H-Ce_datacontenttype"},
+		{"Authorization", "Bearer a", "X-Ayder-H-Authorization"},
+		{"Content-Length", "0", "X-Ayder-H-Content-Length"},
+		{"Content-Encoding", "gzip", "X-Ayder-H-Content-Encoding"},
+		{"webhook-id", "a", "X-Ayder-H-Webhook-Id"},
+	} {
+		m := &record.Record{Headers: headers(c[0], c[1])}
+		h := messageHeader(m, true)
+		if len(h) != min(len(c[2]), 1) || (len(h) > 0 && h.Get(c[2]) != cmp.Or(c[3], c[1])) {
+			t.Errorf("%q: %q", c, h)
+		}
+		for name := range messageHeader(m, false) {
+			if !strings.HasPrefix(name, "X-Ayder-H-") {
+				t.Errorf("%s is passed without being asked for", name)
+			}
+		}
 	}
 }
 

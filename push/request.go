@@ -4,27 +4,21 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
 
-	"ayder/broker"
-	"ayder/internal/record"
 	"ayder/internal/remote"
 )
 
 const (
-	jsonType      = "application/json"
-	fieldBytesMax = 4096 // of a key or a header that is passed on; receivers refuse much longer ones
 	retryAfterMax = time.Hour
 
 	// A response's body is read only so that its connection can be used again.
@@ -37,53 +31,20 @@ type outcome struct {
 	kind       outcomeKind
 	reason     string // has no text of the receiver's, and no address
 	retryAfter time.Duration
+	blameless  bool          // no job can have caused it: nothing was sent, or the receiver has asked for a rest
+	hung       bool          // the receiver has got the request, and has not responded in time
+	busyFor    time.Duration // for which the receiver may still work on an abandoned request
 }
 
 type outcomeKind int
 
 const (
 	delivered   outcomeKind = iota
-	failed                  // perhaps because of the job
-	unavailable             // the receiver takes no job at all
+	failed                  // the receiver has refused the job, or has hung
+	unavailable             // the receiver has not been reached, is overloaded, or has crashed
 	gone                    // the receiver wants no more
 	abandoned               // by this node
 )
-
-// header describes and signs a job.
-func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
-	m, contentType := d.Message, s.ContentType
-	if contentType == "" {
-		contentType = "application/octet-stream"
-		if json.Valid(m.Value) {
-			contentType = jsonType
-		}
-	}
-	id, now := messageID(s.runner.Definition.Name, d), strconv.FormatInt(s.options.Clock.Now().Unix(), 10)
-	h := http.Header{
-		"Content-Type": {contentType}, "User-Agent": {"Ayder"},
-		"webhook-id": {id}, "webhook-timestamp": {now}, "webhook-signature": {signature(secrets, id, now, m.Value)},
-		"Ayder-Topic":     {s.runner.Definition.Topic},
-		"Ayder-Partition": {strconv.FormatUint(uint64(d.Partition), 10)},
-		"Ayder-Offset":    {strconv.FormatUint(d.Offset, 10)},
-		"Ayder-Attempt":   {strconv.FormatUint(uint64(d.Attempt), 10)},
-	}
-	if key := url.PathEscape(string(m.Key)); m.HasKey && len(key) <= fieldBytesMax {
-		h.Set("Ayder-Key", key)
-	}
-	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
-		valid := !bytes.ContainsFunc(name, endsToken) && !bytes.ContainsFunc(value, isControl)
-		if valid && len(name)+len(value) <= fieldBytesMax {
-			h.Add("X-Ayder-H-"+string(name), string(value))
-		}
-	}
-	return h
-}
-
-func isControl(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }
-
-func endsToken(r rune) bool {
-	return r <= ' ' || r > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r)
-}
 
 // post makes one request. The status alone decides its outcome.
 func (t target) post(ctx context.Context, h http.Header, body []byte, timeout time.Duration) outcome {
@@ -91,17 +52,21 @@ func (t target) post(ctx context.Context, h http.Header, body []byte, timeout ti
 	defer cancel()
 	var connected atomic.Bool // net/http may call a hook from any goroutine
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	deadline, _ := ctx.Deadline()
 	ctx = httptrace.WithClientTrace(ctx, trace)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "", bytes.NewReader(body)) // constants cannot fail
 	request.URL, request.Header = t.url, h
 	response, err := t.transport.RoundTrip(request)
 	switch {
+	case err != nil && ctx.Err() == context.Canceled && connected.Load():
+		return outcome{kind: abandoned, busyFor: max(time.Until(deadline), 0)}
 	case err != nil && ctx.Err() == context.Canceled:
 		return outcome{kind: abandoned}
 	case err != nil && ctx.Err() != nil && connected.Load():
-		return outcome{kind: failed, reason: "no response within timeout_ms"}
+		return outcome{kind: failed, reason: "no response within timeout_ms", hung: true}
 	case err != nil:
-		return outcome{kind: unavailable, reason: explain(err)}
+		unsent := !connected.Load() || errors.As(err, new(remote.ProxyError))
+		return outcome{kind: unavailable, reason: explain(err), blameless: unsent}
 	}
 	defer response.Body.Close()
 	// After 101 the body is the connection itself, which no context ends.
@@ -129,7 +94,7 @@ func outcomeOf(status int, retryAfter string, now time.Time) outcome {
 		if date, err := http.ParseTime(retryAfter); err == nil {
 			wait = max(date.Sub(now), 0)
 		}
-		o.kind, o.retryAfter = unavailable, min(wait, retryAfterMax)
+		o.kind, o.blameless, o.retryAfter = unavailable, true, min(wait, retryAfterMax)
 	}
 	return o
 }
@@ -138,7 +103,13 @@ func outcomeOf(status int, retryAfter string, now time.Time) outcome {
 func explain(err error) string {
 	var errno syscall.Errno
 	var network net.Error
+	var refusal remote.ProxyError
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "proxyconnect" {
+		return "the proxy cannot be reached: " + explain(op.Err)
+	}
 	switch {
+	case errors.As(err, &refusal):
+		return refusal.Error()
 	case errors.Is(err, remote.ErrNotPublic):
 		return remote.ErrNotPublic.Error()
 	case errors.As(err, new(*net.DNSError)):

@@ -11,6 +11,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/internal/budget"
 )
 
@@ -18,6 +19,8 @@ const (
 	leaseMargin = 5 * time.Second // by which a lease outlasts the timeout: half for the take, half for the verdict
 	stopGrace   = 5 * time.Second // for the requests that are open when a sender is told to stop
 	takeBytes   = 1 << 20
+
+	nameRetry = time.Minute // after which a sender tries again to give its endpoint an origin
 
 	groupPaused = "the queue group is paused"
 )
@@ -35,7 +38,7 @@ type sender struct {
 
 	spare        atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
 	awaitsMemory atomic.Bool                  // cleared by whoever frees some
-	pauseReason  string                       // why this sender has paused the group
+	nameAt       time.Duration                // when adoptOrigin may be tried
 
 	mu        sync.Mutex
 	gate      gate
@@ -64,7 +67,7 @@ func (s *sender) run() (err error) {
 	defer s.worker.Close()
 	s.senders.Store(s, nil)
 	defer s.senders.Delete(s)
-	s.gate.concurrency = s.Concurrency
+	s.gate.concurrency, s.gate.timeout = s.Concurrency, s.timeout()
 	if s.Rate > 0 {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
@@ -97,39 +100,53 @@ func (s *sender) timeout() time.Duration { return time.Duration(s.TimeoutMs) * t
 // step sends the jobs that may be sent now, or else waits for a change.
 func (s *sender) step(ctx context.Context) error {
 	s.mu.Lock()
-	g, mustPause, err := s.gate, s.mustPause, s.err
+	now := s.now()
+	limit, until := s.gate.admit(now)
+	probe, newFirst := s.gate.single(), s.gate.prefersNew()
+	mustPause, err := s.mustPause, s.err
 	s.mustPause = false
 	s.mu.Unlock()
 	to, unreachable := s.target(&s.Settings)
 	secrets, unsigned := s.secrets(&s.signing)
-	limit, until := g.admit(s.now())
 	awaitsMemory := s.awaitsMemory.Load()
 	switch {
 	case err != nil:
 		return err
 	case s.worker.Gone():
 		return problem.UnknownQueue
+	case s.Origin == "" && now >= s.nameAt:
+		s.nameAt = now + nameRetry
+		s.adoptOrigin()
+		return nil
 	case s.runner.Definition.Paused:
+	case s.worker.Paused() && s.Gone:
+		s.runner.ReportHalt(groupPaused + ", because the receiver answered 410 Gone")
 	case s.worker.Paused():
-		s.runner.Report(broker.RunnerPaused, groupPaused+s.pauseReason)
+		s.runner.Report(broker.RunnerPaused, groupPaused)
 	case mustPause:
-		s.pauseReason = ", because the receiver answered 410 Gone"
-		return s.worker.Pause()
+		if err := s.worker.Pause(); err != nil {
+			return err
+		}
+		s.noteGone(true)
+		return nil
+	case s.Gone:
+		s.noteGone(false)
+		return nil
 	case unreachable != nil:
 		s.runner.Report(broker.RunnerFailing, unreachable.Error())
 	case unsigned != nil:
 		s.runner.Report(broker.RunnerFailing, unsigned.Error())
 	case limit == 0 || awaitsMemory:
-		s.report(&g)
+		s.report()
 	default:
-		jobs, err := s.take(limit, &g)
+		jobs, err := s.take(limit, probe, newFirst)
 		if err != nil {
 			return err
 		}
 		for i := range jobs {
-			s.requests.Go(func() { s.send(ctx, to, &jobs[i], secrets, g.breakerOpen()) })
+			s.requests.Go(func() { s.send(ctx, to, &jobs[i], secrets, probe) })
 		}
-		s.report(&g)
+		s.report()
 		if len(jobs) > 0 {
 			return nil
 		}
@@ -142,34 +159,66 @@ func (s *sender) step(ctx context.Context) error {
 	return nil
 }
 
-// report calls an endpoint failing only once no open request can prove otherwise, so that its state does not flap.
-func (s *sender) report(g *gate) {
-	state, reason := broker.RunnerRunning, g.reason
-	held := g.heldUntil > s.now()
-	s.pauseReason = ""
-	switch {
-	case held:
-		reason = "the receiver has asked for a pause with Retry-After"
-	case g.breakerOpen():
-		reason += "; one job at a time is tried until one succeeds"
-	case s.awaitsMemory.Load():
-		reason = "it waits, because the node's memory for open requests is used up"
-	}
-	if held || (g.failures >= breakerJobs && (g.active == 0 || s.runner.Status().State == broker.RunnerFailing)) {
-		state = broker.RunnerFailing
-	}
-	s.runner.Report(state, reason)
+// redefine replaces the sender's own definition, unless somebody else has done so. Either way the sender then ends.
+func (s *sender) redefine(e *endpoint) error {
+	d := s.runner.Definition
+	_, _, err := s.runner.Define(Kind, d.Name, func(old *engine.Definition) (*engine.Definition, error) {
+		if old != d {
+			return old, nil
+		}
+		return e.definition(d.Topic)
+	})
+	return err
 }
 
-func (s *sender) take(limit int, g *gate) ([]broker.Job, error) {
+// noteGone logs why the group is paused, for the next leader. Failing that, only this one knows.
+func (s *sender) noteGone(gone bool) {
+	s.Gone = gone
+	_ = s.redefine(&s.endpoint)
+}
+
+// adoptOrigin upgrades the ids of an endpoint that has no origin, from the present end of its topic on. Until that
+// succeeds the old ids go on working.
+func (s *sender) adoptOrigin() {
+	t := s.runner.Engine.Topic([]byte(s.runner.Definition.Topic))
+	if t == nil || s.runner.RequirePush() != nil {
+		return
+	}
+	origin, err := s.runner.Site()
+	if err != nil {
+		return
+	}
+	e := s.endpoint
+	e.Origin = origin
+	for i := range t.Partitions() {
+		e.OriginFrom = append(e.OriginFrom, t.Partition(i).Next())
+	}
+	_ = s.redefine(&e)
+}
+
+func (s *sender) report() {
+	s.mu.Lock()
+	failing, reason := s.gate.status(s.now(), s.runner.Status().State == broker.RunnerFailing)
+	s.mu.Unlock()
+	switch {
+	case failing:
+		s.runner.Report(broker.RunnerFailing, reason)
+	case s.awaitsMemory.Load():
+		s.runner.Report(broker.RunnerRunning, "it waits, because the node's memory for open requests is used up")
+	default:
+		s.runner.Report(broker.RunnerRunning, reason)
+	}
+}
+
+func (s *sender) take(limit int, probe, newFirst bool) ([]broker.Job, error) {
 	began := s.now()
 	jobs, err := s.worker.Take(broker.Take{
 		Limit: limit, Bytes: takeBytes, LeaseMs: uint64((s.timeout() + leaseMargin).Milliseconds()),
-		NewFirst: g.prefersNew(), Fits: s.reserve,
+		NewFirst: newFirst, Fits: s.reserve,
 	}, s.takeClaim)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gate.begin(len(jobs), g.breakerOpen(), began)
+	s.gate.begin(len(jobs), probe, began)
 	return jobs, err
 }
 
@@ -204,7 +253,7 @@ func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets [
 	job.Memory.Release()
 	s.mu.Lock()
 	wasOpen := s.gate.breakerOpen()
-	verdict := s.gate.end(job.Receipt.QueueRef, o, probe, s.now())
+	verdict := s.gate.end(job.Receipt, o, probe, s.now())
 	if s.gate.breakerOpen() && !wasOpen {
 		s.counters.Trips.Add(1)
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"ayder/broker"
 	"ayder/internal/remote"
 )
 
@@ -97,11 +96,4 @@ func signature(secrets []key, id, timestamp string, body []byte) string {
 		b = base64.StdEncoding.AppendEncode(append(b, " v1,"...), secret.mac(id+"."+timestamp+".", body))
 	}
 	return string(b[1:])
-}
-
-// messageID is the same in every attempt, and after a redrive. The time tells messages apart whose offsets are used
-// again after a restore.
-func messageID(endpoint string, d *broker.Delivery) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s/%d/%d/%d", endpoint, d.Partition, d.Offset, d.Message.TimeMs))
-	return "msg_" + hex.EncodeToString(sum[:16])
 }

@@ -10,6 +10,7 @@ type pushRequest struct {
 	Path        *string  `json:"path"`
 	URL         *string  `json:"url"`
 	ContentType *string  `json:"content_type"`
+	PassHeaders *bool    `json:"pass_headers"`
 	Concurrency *int     `json:"concurrency"`
 	TimeoutMs   *int     `json:"timeout_ms"`
 	Rate        *float64 `json:"rate"`
@@ -25,6 +26,7 @@ func (q *pushRequest) edit(s *push.Settings) {
 	setIfGiven(&s.Path, q.Path)
 	setIfGiven(&s.URL, q.URL)
 	setIfGiven(&s.ContentType, q.ContentType)
+	setIfGiven(&s.PassHeaders, q.PassHeaders)
 	setIfGiven(&s.Concurrency, q.Concurrency)
 	setIfGiven(&s.TimeoutMs, q.TimeoutMs)
 	setIfGiven(&s.Rate, q.Rate)

@@ -146,45 +146,32 @@ func (r *pushRig) probe() {
 	})
 }
 
-// The group has the five attempts of one that a worker has created.
+// The group has the five attempts of one that a worker has created. Package push simulates whole days of more kinds.
 func TestPushKeepsTheBacklogThroughADayOfOutage(t *testing.T) {
 	testkit.Slow(t)
-	jobs, minutes := testkit.BriefOrLong(1000, 100_000), testkit.BriefOrLong(60, 24*60)
-	for _, outage := range []string{"no response", "500"} {
+	jobs, minutes := testkit.BriefOrLong(5500, 100_000), testkit.BriefOrLong(30, 24*60)
+	for outage, searched := range map[int]int{http.StatusServiceUnavailable: 0, http.StatusNotFound: 5000} {
 		var up atomic.Bool
-		var ids sync.Map
-		var tried atomic.Int32
-		r := startPush(t, func(w http.ResponseWriter, p pushed) {
-			if up.Load() {
-				return
+		r := startPush(t, func(w http.ResponseWriter, _ pushed) {
+			if !up.Load() {
+				w.WriteHeader(outage)
 			}
-			if _, again := ids.LoadOrStore(p.Header.Get("webhook-id"), nil); !again {
-				tried.Add(1)
-			}
-			if outage != "500" {
-				panic(http.ErrAbortHandler)
-			}
-			w.WriteHeader(http.StatusInternalServerError)
 		})
 		r.produce(jobs, "1")
 		r.do("PUT", pushGroup, "")
-		r.do("PUT", pushEndpoint, `{"remote":"r","timeout_ms":900000}`)
+		r.do("PUT", pushEndpoint, `{"remote":"r","timeout_ms":900000,"concurrency":64}`)
 		r.await(pushEndpoint, `"state":"failing"`, "one job at a time")
 		for range minutes {
 			r.probe()
 		}
 		got := r.do("GET", pushGroup, "").Totals
-		t.Logf("%s for %d minutes: %d of %d jobs tried in %d requests, %d dead",
-			outage, minutes, tried.Load(), jobs, got.Delivered, got.Dead)
-		if got.Delivered > minutes+30 || got.Dead > int(tried.Load())/2 || (outage != "500" && got.Dead > 0) {
-			t.Errorf("%s: %+v", outage, got)
+		t.Logf("%d for %d minutes: %d requests, %d dead", outage, minutes, got.Delivered, got.Dead)
+		if got.Delivered > searched*11/10+2*minutes+200 || got.Dead > 0 {
+			t.Errorf("%d: %+v", outage, got)
 		}
 		up.Store(true)
-		r.Pass(5 * time.Minute)
-		testkit.Eventually(t, "the backlog is delivered", func() bool {
-			got = r.do("GET", pushGroup, "").Totals
-			return got.Acked+got.Dead == jobs
-		})
+		r.Pass(6 * time.Minute)
+		r.await(pushGroup, fmt.Sprint(`"acked":`, jobs))
 	}
 }
 
@@ -195,14 +182,31 @@ func TestPushIsNotStoppedByJobsThatAlwaysFail(t *testing.T) {
 			w.WriteHeader(http.StatusBadRequest)
 		}
 	})
-	r.produce(8, "false")
+	r.produce(100, "false")
 	r.do("PUT", pushGroup, `{"max_attempts":0,"backoff_ms":1,"backoff_max_ms":1}`)
 	r.do("PUT", pushEndpoint, `{"remote":"r","timeout_ms":900000}`)
-	r.await(pushEndpoint, `"state":"failing"`, "one job at a time")
+	r.await(pushEndpoint, `"state":"failing"`, "no job succeeds")
 	r.produce(1, "true")
-	r.probe()
-	r.probe()
-	if got := r.do("GET", pushGroup, ""); got.Totals.Acked != 1 {
-		t.Errorf("%+v", got)
+	r.await(pushGroup, `"acked":1`)
+}
+
+func TestPushKeepsAKeysOrderOverAChange(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := startPush(t, func(_ http.ResponseWriter, p pushed) {
+		if p.URL.Path == "/hooks/slow" {
+			<-p.Context().Done()
+		}
+	})
+	r.do("PUT", pushGroup, `{"ordered":true}`)
+	r.do("PUT", pushEndpoint, `{"remote":"r","path":"slow","timeout_ms":900000}`)
+	r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", strings.Repeat(`{"key":"a","value":1}`+"\n", 2))
+	r.next()
+	r.do("PUT", pushEndpoint, `{"path":"quick"}`)
+	r.await(pushGroup, `"in_flight":0,"delayed":1`)
+	if len(r.got) > 0 {
+		t.Fatal("a request has overlapped with the first")
 	}
+	r.Pass(15 * time.Minute)
+	r.await(pushGroup, `"acked":2`)
 }

@@ -39,6 +39,19 @@ func TestPushGoesOnFromABackup(t *testing.T) {
 	}
 }
 
+func TestPushGivesTheSameMessageOfTwoServersTwoIDs(t *testing.T) {
+	t.Parallel()
+	id := func() string {
+		r := startPush(t, nil)
+		r.do("PUT", pushEndpoint, `{"remote":"r"}`)
+		r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", `{"value":1,"ts_ms":1}`)
+		return r.next().Header.Get("webhook-id")
+	}
+	if first := id(); first == id() {
+		t.Error(first)
+	}
+}
+
 func TestPushDefinedThroughAFollowerOutlivesACutOffLeader(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

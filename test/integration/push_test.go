@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"ayder/cmd/ayder/cli/clitest"
@@ -161,6 +162,51 @@ func TestPushSendsTheMessageAndSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
+func TestPushSendsACloudEventAsOne(t *testing.T) {
+	t.Parallel()
+	r := startPush(t, nil)
+	r.do("PUT", pushEndpoint, `{"remote":"r","content_type":"text/plain","pass_headers":true}`)
+	r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", `{"value":"a,b","headers":{"content-type":"text/csv",`+
+		`"ce_specversion":"1.0","ce_id":"7","ce_source":"/shop","ce_type":"paid"}}`)
+	p := r.next()
+	p.Body = io.NopCloser(bytes.NewReader(p.body))
+	e, err := cehttp.NewEventFromHTTPRequest(p.Request)
+	if err != nil || e.Validate() != nil || e.ID() != "7" || e.DataContentType() != "text/csv" {
+		t.Error(e, err)
+	}
+}
+
+func TestPushThatHangsOrIsGoneIsAProblem(t *testing.T) {
+	t.Parallel()
+	r := startPush(t, func(w http.ResponseWriter, p pushed) {
+		if p.URL.Path == "/hooks/hang" {
+			<-p.Context().Done()
+		}
+		w.WriteHeader(http.StatusGone)
+	})
+	r.produce(1, "1")
+	r.do("PUT", pushGroup+"2", `{"backoff_ms":3600000,"backoff_max_ms":3600000}`)
+	r.do("PUT", pushGroup+"2/push", `{"remote":"r","path":"hang","timeout_ms":200}`)
+	r.do("PUT", pushEndpoint, `{"remote":"r"}`)
+	r.await("/admin/problems", "jobs/g has halted")
+	testkit.Eventually(t, "the hang is listed", func() bool {
+		got, _ := r.c.Get("/admin/problems")
+		if f := r.do("GET", pushGroup+"2/push", ""); f.Failures > 0 && !strings.Contains(f.Reason, "timeout_ms") {
+			r.Pass(time.Hour) // the machine was too slow to connect
+		}
+		return bytes.Contains(got.Body, []byte("jobs/g2 is failing"))
+	})
+
+	testkit.Must(t, r.Stop())
+	r.Start()
+	r.c = r.Connect(t)
+	r.await("/admin/problems", "jobs/g has halted", "410 Gone")
+	r.do("PUT", pushEndpoint, `{"paused":true}`)
+	if got, _ := r.c.Get("/admin/problems"); bytes.Contains(got.Body, []byte("halted")) {
+		t.Errorf("after its owner has paused it: %s", &got)
+	}
+}
+
 // No case has a job, so nothing is dialled even if a definition is accepted.
 func TestPushRefusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
@@ -229,6 +275,7 @@ func TestPushWaitsWhenTold(t *testing.T) {
 	r.do("PUT", pushEndpoint, `{"paused":false}`)
 	r.await(pushEndpoint, "410 Gone", `"state":"paused"`)
 	rests(1)
+	r.await("/admin/problems", "the push jobs/g has halted")
 	if got := r.do("PUT", pushEndpoint, `{"paused":false}`); got.State == "paused" {
 		t.Error(got)
 	}
@@ -272,9 +319,11 @@ func TestPushFollowsItsFilesAndRotatesSecrets(t *testing.T) {
 	r.rewrite("remotes", "")
 	r.await(pushEndpoint, `"state":"failing"`, "--remotes-file")
 	r.rewrite("remotes", "r "+r.receiver.URL+"/moved")
+	r.rewrite("remotes", "other http://127.0.0.1:443\nr "+r.receiver.URL+"/moved")
 	r.rewrite("remotes", "broken")
 	r.rewrite("key", "short")
-	if p := send(); p.RequestURI != "/moved" || !strings.Contains(r.Log(), "line 1") {
+	if p := send(); p.RequestURI != "/moved" || !strings.Contains(r.Log(), "line 1: want") ||
+		!strings.Contains(r.Log(), "port 443") {
 		t.Error(p.RequestURI)
 	}
 
@@ -331,13 +380,17 @@ func TestPushThatHangsLeavesRoomForOthers(t *testing.T) {
 func TestPushCommands(t *testing.T) {
 	t.Parallel()
 	r := startPush(t, nil)
+	r.do("PUT", "/broker/schedules/yearly", `{"cron":"0 0 1 1 *","topic":"jobs","value":"1"}`)
 	for _, c := range [][2]string{
 		{"set jobs g --remote r --request-timeout 2s --rate 0.5 --paused", `2000,"rate":0.5,"paused":true`},
 		{"set jobs g --public-url " + r.receiver.URL, "--push-public"},
+		{"set jobs g --pass-headers", `"pass_headers":true`},
+		{"list -o table", "jobs/g"},
 		{"describe jobs g -o table", "whsec_"},
 		{"delete jobs g", `{"ok":true}`},
 	} {
-		if out, _ := clitest.Run(t, r.Addr, "", strings.Fields("push "+c[0])...); !strings.Contains(out, c[1]) {
+		out, _ := clitest.Run(t, r.Addr, "", strings.Fields("push "+c[0])...)
+		if !strings.Contains(out, c[1]) || strings.Contains(out, "yearly") {
 			t.Errorf("%s: %s", c[0], out)
 		}
 	}

@@ -24,6 +24,7 @@ func (d *documentTest) push() {
 	})
 	for _, call := range []documentCall{
 		{200, "PUT", endpoint, `{"concurrency":1,"timeout_ms":1000,"rotate_secret":true,"paused":true}`, ""},
+		{200, "PUT", endpoint, `{"pass_headers":true}`, ""},
 		{200, "PUT", endpoint, `{"url":"https://receiver.invalid"}`, ""}, // paused and without jobs: never resolved
 		{200, "GET", endpoint, "", ""},
 		{200, "DELETE", endpoint, "", ""},

@@ -1,0 +1,138 @@
+package push
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"mime"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"ayder/broker"
+	"ayder/internal/record"
+)
+
+const (
+	jsonType      = "application/json"
+	fieldBytesMax = 4096 // of a key or a header that is passed on; receivers refuse much longer ones
+)
+
+// naming is what a definition adds to the ids of its messages.
+type naming struct {
+	// Origin is the site id, which tells servers apart. It is empty until every node of a cluster knows it.
+	Origin string `json:"origin,omitempty"`
+
+	// OriginFrom has the ends of the partitions when an older endpoint got its origin. The messages before them keep
+	// the ids of version 0.3.0, under which the receiver may have seen them.
+	OriginFrom []uint64 `json:"origin_from,omitempty"`
+}
+
+// messageID is the same in every attempt, and after a redrive. It covers the content, because a restored server uses
+// offsets again, and the time is whatever the producer says.
+func (n *naming) messageID(endpoint string, d *broker.Delivery) string {
+	h, m := sha256.New(), d.Message
+	fmt.Fprintf(h, "%s/%d/%d/%d", endpoint, d.Partition, d.Offset, m.TimeMs)
+	if older := int(d.Partition) < len(n.OriginFrom) && d.Offset < n.OriginFrom[d.Partition]; n.Origin != "" && !older {
+		fmt.Fprintf(h, "/%s/%t/%t/%d/%d/", n.Origin, m.HasKey, m.Null, len(m.Key), len(m.Value))
+		h.Write(m.Key)
+		h.Write(m.Value)
+		for name, value := range d.OwnHeaders {
+			fmt.Fprintf(h, "%d/%d/%s%s", len(name), len(value), name, value)
+		}
+	}
+	return "msg_" + hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// header describes and signs a job.
+func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
+	m, h := d.Message, messageHeader(d.Message, s.PassHeaders)
+	if h.Get("Content-Type") == "" {
+		contentType := s.ContentType
+		if contentType == "" && json.Valid(m.Value) {
+			contentType = jsonType
+		}
+		h.Set("Content-Type", cmp.Or(contentType, "application/octet-stream"))
+	}
+	id, now := s.messageID(s.runner.Definition.Name, d), strconv.FormatInt(s.options.Clock.Now().Unix(), 10)
+	h["User-Agent"] = []string{"Ayder"}
+	h["webhook-id"] = []string{id}
+	h["webhook-timestamp"] = []string{now}
+	h["webhook-signature"] = []string{signature(secrets, id, now, m.Value)}
+	h["Ayder-Topic"] = []string{s.runner.Definition.Topic}
+	h["Ayder-Partition"] = []string{strconv.FormatUint(uint64(d.Partition), 10)}
+	h["Ayder-Offset"] = []string{strconv.FormatUint(d.Offset, 10)}
+	h["Ayder-Attempt"] = []string{strconv.FormatUint(uint64(d.Attempt), 10)}
+	if key := url.PathEscape(string(m.Key)); m.HasKey && len(key) <= fieldBytesMax {
+		h.Set("Ayder-Key", key)
+	}
+	return h
+}
+
+// messageHeader has all that a producer can put into a request's head: names behind a prefix, and with pass those of
+// ownName. Neither can be credentials, or frame the request.
+func messageHeader(m *record.Record, pass bool) http.Header {
+	h := make(http.Header, 12)
+	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
+		if len(name)+len(value) > fieldBytesMax || bytes.ContainsFunc(name, endsToken) {
+			continue
+		}
+		if pass {
+			if own, text := ownName(string(name), string(value)); own != "" && h.Values(own) == nil {
+				h.Set(own, text)
+				continue
+			}
+		}
+		if !bytes.ContainsFunc(value, isControl) {
+			h.Add("X-Ayder-H-"+string(name), string(value))
+		}
+	}
+	return h
+}
+
+var (
+	eventAttribute = regexp.MustCompile(`^ce_[a-z0-9]+$`)
+	traceParent    = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-[!-~]*)?$`)
+)
+
+// ownName returns a message's header as HTTP has it, or no name if it must stay behind the prefix. A CloudEvent is
+// stored as Kafka's binding says, and is sent in the binary mode of HTTP's.
+func ownName(name, value string) (own, text string) {
+	switch name = strings.ToLower(name); {
+	case eventAttribute.MatchString(name) && name != "ce_datacontenttype":
+		return "ce-" + name[len("ce_"):], escapeAttribute(value)
+	case name == "content-type" && isMediaType(value),
+		name == "traceparent" && traceParent.MatchString(value),
+		name == "tracestate" && !strings.ContainsFunc(value, isControl):
+		return name, value
+	}
+	return "", ""
+}
+
+func escapeAttribute(value string) string {
+	var b []byte
+	for _, c := range []byte(value) {
+		if c <= ' ' || c > '~' || c == '"' || c == '%' {
+			b = fmt.Appendf(b, "%%%02X", c)
+		} else {
+			b = append(b, c)
+		}
+	}
+	return string(b)
+}
+
+func isMediaType(text string) bool {
+	media, _, err := mime.ParseMediaType(text)
+	return err == nil && strings.Contains(media, "/") && !strings.ContainsFunc(text, isControl)
+}
+
+func isControl(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }
+
+func endsToken(r rune) bool {
+	return r <= ' ' || r > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r)
+}
