@@ -16,6 +16,7 @@ import (
 type listing struct {
 	view
 	key   string // the members that make an item's position, separated by spaces; empty: the list has no pages
+	kind  string // if not empty, only the items of this kind are shown
 	whole bool   // a single cluster sends it in one response
 	table bool   // scripts get the table too, so new columns go last
 }
@@ -77,6 +78,7 @@ func (l listing) allPages(s *session, query url.Values) ([]byte, []missedCluster
 		if after == "" && cell(page["truncated"]) == "true" && len(items) > 0 {
 			after = l.position(items[len(items)-1])
 		}
+		items = slices.DeleteFunc(items, l.ofOtherKind)
 		all, more = append(all, items...), after != ""
 		query.Set("after", after)
 	}
@@ -90,6 +92,11 @@ func (l listing) allPages(s *session, query url.Values) ([]byte, []missedCluster
 		body = fmt.Appendf(body, `,"unreachable":%s`, text)
 	}
 	return append(body, '}'), missed, err
+}
+
+func (l listing) ofOtherKind(item json.RawMessage) bool {
+	var members object
+	return l.kind != "" && decode(item, &members) == nil && cell(members["kind"]) != l.kind
 }
 
 func (l listing) position(item json.RawMessage) string {
