@@ -28,10 +28,16 @@ type receiver struct {
 	*httptest.Server
 	left    atomic.Int64
 	arrived chan time.Time // when left has reached 0
+
+	refuses atomic.Pointer[refusals] // nil: nothing
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	_, _ = io.Copy(io.Discard, request.Body)
+	if bad := r.refuses.Load(); bad != nil && bad.has(request) {
+		w.WriteHeader(http.StatusBadRequest)
+		return
+	}
 	if r.left.Add(-1) == 0 {
 		r.arrived <- time.Now()
 	}
@@ -66,7 +72,8 @@ func (r *receiver) worker(w *wire, group string, _ int) (func() error, error) {
 	}, nil
 }
 
-func push(c *config) (err error) {
+// withReceiver calls measure with a server whose remote r is the receiver.
+func withReceiver(c *config, measure func(*receiver, *trial) error) (err error) {
 	r := &receiver{arrived: make(chan time.Time, 1)}
 	r.Server = httptest.NewServer(r)
 	defer r.Close()
@@ -81,6 +88,14 @@ func push(c *config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.server.Kill()) }()
+	return measure(r, &t)
+}
+
+func push(c *config) error {
+	return withReceiver(c, func(r *receiver, t *trial) error { return r.besidePuller(c, t) })
+}
+
+func (r *receiver) besidePuller(c *config, t *trial) error {
 	if _, err := fillAyder(t.server.Addr, c.jobs); err != nil {
 		return err
 	}
