@@ -1294,6 +1294,7 @@ paths:
                 path: {type: string, description: below the remote's URL; it may have a query}
                 url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
                 content_type: {type: string, description: 'by default JSON or binary, as each value is'}
+                pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-; 503 `not_upgraded` until every node knows it'}
                 concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
                 timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
                 rate: {type: number, minimum: 0, maximum: 1000000, description: requests a second; 0 means no limit}
@@ -3641,6 +3642,7 @@ components:
         path: {type: string}
         url: {type: string}
         content_type: {type: string}
+        pass_headers: {type: boolean, description: absent if false}
         concurrency: {type: integer, format: int64}
         timeout_ms: {type: integer, format: int64}
         rate: {type: number}
