@@ -131,8 +131,8 @@ func TestRefusedJobsHardlySlowTheOthers(t *testing.T) {
 			}
 			return accepted
 		})
-		if t.Logf("%s: %.3f of the rate", refusal.reason, got/full); got < 0.8*full {
-			t.Fail()
+		if got < 0.8*full {
+			t.Errorf("%s: %.3f of the rate", refusal.reason, got/full)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestADaysOutageMakesNoDeadLetters(t *testing.T) {
 		s := simulate(100_000, 5)
 		s.run(always(outage), func() bool { return s.now > day })
 		if failing, _ := s.status(s.now, false); !failing || s.dead > 0 || s.requests > requestsMax {
-			t.Errorf("%+v: %d dead of %d tried in %d requests, failing: %v", outage, s.dead, s.tried, s.requests, failing)
+			t.Errorf("%+v: %d of %d dead, %d requests, failing: %v", outage, s.dead, s.tried, s.requests, failing)
 		}
 		s.run(always(accepted), func() bool { return s.now > day+10*time.Minute })
 		if s.acked != s.jobs {

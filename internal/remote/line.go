@@ -113,7 +113,7 @@ func (l *line) readFile(path string) (string, error) {
 	l.paths = append(l.paths, path)
 	text, err := ReadText(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		err = fmt.Errorf("%w; want a path, absolute or from the server's working directory, without quotes, ~ or $",
+		err = fmt.Errorf("%w; want a path, absolute or from the working directory, without spaces, quotes, ~ or $",
 			failed.Err)
 	}
 	return strings.TrimSpace(text), err
@@ -201,7 +201,7 @@ func (l *line) readProxy(text string) (err error) {
 	l.proxy, err = url.Parse(text)
 	switch u := l.proxy; {
 	case err == nil && u.User != nil:
-		return errors.New("want a URL without a user; put user:password into a file, and name it with proxy-basic-file=")
+		return errors.New("want a URL without a user; put user:password into a file named by proxy-basic-file=")
 	case err != nil || !isHTTP(u) || u.Port() == "" || strings.TrimSuffix(text, "/") != u.Scheme+"://"+u.Host:
 		return errors.New("want a URL like http://proxy.example.com:3128")
 	}

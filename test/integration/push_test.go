@@ -166,8 +166,8 @@ func TestPushSendsACloudEventAsOne(t *testing.T) {
 	t.Parallel()
 	r := startPush(t, nil)
 	r.do("PUT", pushEndpoint, `{"remote":"r","content_type":"text/plain","pass_headers":true}`)
-	r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", `{"value":"a,b","headers":{"content-type":"text/csv",`+
-		`"ce_specversion":"1.0","ce_id":"7","ce_source":"/shop","ce_type":"paid"}}`)
+	r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", `{"value":"a,b","headers":{`+
+		`"content-type":"text/csv","ce_specversion":"1.0","ce_id":"7","ce_source":"/shop","ce_type":"paid"}}`)
 	p := r.next()
 	p.Body = io.NopCloser(bytes.NewReader(p.body))
 	e, err := cehttp.NewEventFromHTTPRequest(p.Request)
