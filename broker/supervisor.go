@@ -89,7 +89,8 @@ func (r *Runner) ReportHalt(reason string) {
 	was := r.status.Halted
 	r.status.State, r.status.Reason, r.status.Halted = RunnerPaused, reason, true
 	r.mu.Unlock()
-	if d := r.Definition; !was {
+	d := r.Definition
+	if !was {
 		r.broker.options.Logger.Warn("a runner has halted", "kind", d.Kind, "name", d.Name, "reason", reason)
 	}
 }
