@@ -1846,7 +1846,7 @@ paths:
               schema:
                 type: object
                 required: [ok, topic, compact]
-                properties: {ok: {type: boolean, const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}}
+                properties: {ok: {type: boolean, const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}, warning: {$ref: '#/components/schemas/UnitWarning'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
@@ -1928,6 +1928,7 @@ paths:
                   ttl_ms: {type: integer, format: int64}
                   ttl_applied: {type: boolean, description: the request had ttl_ms}
                   size_applied: {type: boolean, description: the request had max_bytes}
+                  warning: {$ref: '#/components/schemas/UnitWarning'}
                   retain: {$ref: '#/components/schemas/Retain'}
                   max_bytes: {type: integer, format: int64}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -2534,7 +2535,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, certificate, clock, runner, pipeline, mixed_versions or
+                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, mixed_versions or
                             unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -3037,7 +3038,8 @@ components:
       type: object
       description: microseconds
       properties: {count: {type: integer, format: int64}, p50_us: {type: number}, p90_us: {type: number}, p99_us: {type: number}, p99_9_us: {type: number}, p99_99_us: {type: number}, p99_999_us: {type: number}, max_us: {type: number}}
-    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partitions: {type: integer, format: int64}}}
+    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partitions: {type: integer, format: int64}, warning: {$ref: '#/components/schemas/UnitWarning'}}}
+    UnitWarning: {type: string, description: 'a number was applied, but seems meant in a larger unit, like `"ttl_ms":86400`. One with a unit, like `"1d"`, gets no warning'}
     BackupList:
       type: object
       required: [log, index, time_ms, whole_from, pieces]
@@ -3712,7 +3714,7 @@ components:
     QueueSet:
       type: object
       required: [ok, topic, group, settings]
-      properties: {ok: {type: boolean, const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`start` had no effect'}}
+      properties: {ok: {type: boolean, const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`lease_ms` seems to be in seconds, or `start` had no effect'}}
     Queue:
       type: object
       required: [topic, group, waiting, in_flight, delayed, dead_letters, dead_pending, totals, settings]

@@ -31,6 +31,7 @@ const (
 	DiskLow       Kind = "disk_low"
 	MemoryFull    Kind = "memory_full"
 	Certificate   Kind = "certificate"
+	Tokens        Kind = "tokens"
 	Clock         Kind = "clock"
 	Runner        Kind = "runner"
 	Pipeline      Kind = "pipeline"
@@ -63,6 +64,7 @@ var Kinds = []KindInfo{
 	{DiskLow, Warning, true},
 	{MemoryFull, Warning, false},
 	{Certificate, Warning, false},
+	{Tokens, Warning, false},
 	{Clock, Warning, true},
 	{Runner, Warning, false},
 	{Pipeline, Warning, false},

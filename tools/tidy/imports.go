@@ -60,7 +60,7 @@ var arrows = map[string][]string{
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health",
+		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
 	},
 	"api/page": {
 		"internal/headerjson",
@@ -139,7 +139,7 @@ var arrows = map[string][]string{
 	"raftlog": {
 		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget", "internal/slow",
 	},
-	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn"},
+	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn", "internal/pemfile"},
 
 	// Small leaves that several layers share. None imports upward.
 	"internal/...": {"internal/..."},
@@ -167,7 +167,7 @@ var modules = map[string][]string{
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/hgrm", "cmd/ayder/cli", "bench/..."},
-	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config"},
+	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config", "internal/typo"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
 	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
