@@ -4,7 +4,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
@@ -12,6 +11,8 @@ import (
 	"math/big"
 	"path/filepath"
 	"time"
+
+	"ayder/internal/pemfile"
 )
 
 // Authority signs certificates for the nodes of one cluster. It may be used by any goroutine.
@@ -55,7 +56,7 @@ func Create(dir string, valid time.Duration, replace bool) (*Authority, error) {
 
 // Open finds the authority of a directory. Where there is none the error is fs.ErrNotExist.
 func Open(dir string) (*Authority, error) {
-	pair, err := tls.LoadX509KeyPair(CertFile(dir, name), KeyFile(dir, name))
+	pair, err := pemfile.KeyPair(CertFile(dir, name), KeyFile(dir, name))
 	if err != nil {
 		return nil, fmt.Errorf("CA in %s: %w", dir, err)
 	}

@@ -1,7 +1,6 @@
 package authority
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ayder/internal/pemfile"
 )
 
 // Node describes a certificate.
@@ -49,7 +50,7 @@ func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 // HasValidCertificate reports whether the node has a key and a certificate of this authority, for all its hosts, from
 // now until then.
 func (a *Authority) HasValidCertificate(n Node, until time.Time) bool {
-	pair, err := tls.LoadX509KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
+	pair, err := pemfile.KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
 	if err != nil {
 		return false
 	}

@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"ayder/internal/pemfile"
 )
 
 // TLS is a node's certificate and the CA that it trusts, read from files. A Reload takes effect with the next
@@ -82,7 +83,7 @@ func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) 
 	if err != nil {
 		return nil, err
 	}
-	own, err := tls.LoadX509KeyPair(certFile, keyFile)
+	own, err := pemfile.KeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: certificate %s, key %s: %w", certFile, keyFile, err)
 	}
@@ -108,7 +109,7 @@ func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) 
 }
 
 func loadCA(file string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(file)
+	pem, err := pemfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: CA: %w", err)
 	}

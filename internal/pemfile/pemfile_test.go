@@ -1,0 +1,46 @@
+package pemfile_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"ayder/internal/pemfile"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+)
+
+func TestChainsAreReadAsPeopleSaveThem(t *testing.T) {
+	ca, path := certstest.New(t), t.TempDir()+"/all.pem"
+	ca.Issue("a")
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		testkit.Must(t, err)
+		return string(text)
+	}
+	leaf, issuer, key := read(ca.CertFile("a")), read(ca.File()), read(ca.KeyFile("a"))
+	all := leaf + issuer + key
+	for name, tt := range map[string]struct {
+		text           string
+		chain, damaged int
+	}{
+		"plain":         {all, 2, 0},
+		"marks":         {"\uFEFF" + leaf + "\uFEFF" + issuer + "\uFEFF" + key, 2, 0},
+		"CR":            {strings.ReplaceAll(all, "\n", "\r"), 2, 0},
+		"UTF-16":        {"\xff\xfe" + strings.Join(strings.Split(all, ""), "\x00") + "\x00", 2, 0},
+		"joined":        {strings.TrimSpace(leaf) + strings.TrimSpace(issuer) + key, 2, 0},
+		"indented":      {leaf + "  " + strings.ReplaceAll(issuer, "\n", "\n  ") + key, 2, 0},
+		"one line":      {strings.ReplaceAll(all, "\n", " "), 2, 0},
+		"from JSON":     {`"` + strings.ReplaceAll(all, "\n", `\n`) + `"`, 2, 0},
+		"commented out": {leaf + key + "# " + strings.ReplaceAll(strings.TrimSpace(issuer), "\n", "\n# "), 1, 0},
+		"cut off":       {leaf + key + issuer[:200], 1, 1},
+		"short of text": {leaf + key + issuer[:100] + issuer[104:], 2, 1},
+	} {
+		testkit.Must(t, os.WriteFile(path, []byte(tt.text), 0o600))
+		text, _ := pemfile.Read(path)
+		pair, err := pemfile.KeyPair(path, path)
+		if err != nil || len(pair.Certificate) != tt.chain || pemfile.Damaged(text) != tt.damaged {
+			t.Errorf("%s: %d certificates, %d damaged, %v", name, len(pair.Certificate), pemfile.Damaged(text), err)
+		}
+	}
+}
