@@ -12,6 +12,7 @@ import (
 	"ayder/api/routing"
 	"ayder/internal/auth"
 	"ayder/internal/clock"
+	"ayder/internal/pemfile"
 	"ayder/internal/remote"
 	"ayder/link"
 	"ayder/push"
@@ -46,6 +47,7 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 		return nil, SettingsError{err}
 	}
 	s.all = s.list()
+	s.warnOfDamage()
 	if s.c.TLSCert != "" {
 		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
 	}
@@ -81,6 +83,19 @@ func (s *secrets) reload() {
 		s.logReload(one.name, one.reload())
 	}
 	s.warnOfExpiry()
+	s.warnOfDamage()
+}
+
+// warnOfDamage names the files in which a certificate is ignored. The others in the file may be all that is needed.
+func (s *secrets) warnOfDamage() {
+	for _, path := range []string{s.c.TLSCert, s.c.HATLSCA, s.c.HATLSCert} {
+		if path == "" || statFiles([]string{path}) == nil {
+			continue
+		}
+		if text, err := pemfile.Read(path); err == nil && pemfile.Damaged(text) > 0 {
+			s.logger.Warn("a certificate is cut off or malformed, and cannot be used", "file", path)
+		}
+	}
 }
 
 func (s *secrets) logReload(what string, err error) {
@@ -121,17 +136,16 @@ func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		return auth.Dev(), nil
 	}
-	variable, separator, parse, from := "AYDER_BEARER_TOKENS", "colons", auth.Parse, string(c.BearerTokens)
+	variable, parse, from := "AYDER_BEARER_TOKENS", auth.Parse, string(c.BearerTokens)
 	if c.BearerTokensFile != "" {
-		variable, separator, parse, from = "AYDER_BEARER_TOKENS_FILE", "line breaks", auth.ParseFile, c.BearerTokensFile
+		variable, parse, from = "AYDER_BEARER_TOKENS_FILE", auth.ParseFile, c.BearerTokensFile
 	}
 	t, err := parse(from)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", variable, err)
 	}
-	if at := t.ListLike(); at != 0 {
-		logger.Warn(variable+": a token looks like a list but counts as one token; separate tokens with "+separator,
-			"position", at)
+	for _, d := range t.Doubts() {
+		logger.Warn(variable+": "+d.Reason, "position", d.Position)
 	}
 	return t, nil
 }
@@ -145,7 +159,7 @@ type keyPair struct {
 // loadKeyPair does the first load. It accepts an expired certificate, since the server may still be needed.
 func loadKeyPair(certFile, keyFile string) (*keyPair, error) {
 	c := &keyPair{certFile: certFile, keyFile: keyFile}
-	read, err := tls.LoadX509KeyPair(certFile, keyFile)
+	read, err := pemfile.KeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("TLS certificate: %w", err)
 	}
@@ -157,7 +171,7 @@ var errExpired = errors.New("the certificate has expired")
 
 // reload reloads the pair. An expired certificate does not replace the current one.
 func (c *keyPair) reload(now time.Time) error {
-	read, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	read, err := pemfile.KeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return err
 	}

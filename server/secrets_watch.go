@@ -77,6 +77,7 @@ func (s *secrets) reloadIfChanged(time.Time) {
 		case !one.seen.equal(one.loaded):
 			s.logReload(one.name, one.reload())
 			s.warnOfExpiry()
+			s.warnOfDamage()
 		case one.err != nil && one.reload() == nil:
 			s.logReload(one.name, nil)
 		}

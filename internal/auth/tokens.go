@@ -30,7 +30,7 @@ type Tokens struct {
 	entries    map[uint64]*entry // by the first eight bytes of the digest
 	byTicketID map[string]*Scope
 
-	listLike int // see ListLike
+	suspicion suspicion
 }
 
 // entry is one token. Digests with the same prefix are chained, so a match never depends on the map key alone.
@@ -106,6 +106,7 @@ func parseLines(r io.Reader) (*Tokens, error) {
 		return nil, err
 	}
 	t, number := newTokens(), 0
+	t.suspicion.inFile = true
 	for line := range bytes.Lines([]byte(plainLines.Replace(string(text)))) {
 		number++
 		line = bytes.TrimSpace(line)
@@ -146,9 +147,7 @@ func (t *Tokens) add(text []byte, position int) error {
 	if err := checkSecret(secret); err != nil {
 		return err
 	}
-	if t.listLike == 0 && bytes.ContainsAny(secret, ",;:") {
-		t.listLike = position
-	}
+	t.suspicion.examine(text, secret, position)
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
@@ -201,11 +200,6 @@ func (t *Tokens) size() int {
 	}
 	return len(t.entries)
 }
-
-// ListLike is the position or line of the first token with a comma, semicolon or colon in its secret, 0 if there is
-// none. It was probably meant as several. It stays one, because the pieces of a generated password would be short
-// tokens that may do everything.
-func (t *Tokens) ListLike() int { return t.listLike }
 
 // String tells how many tokens there are and nothing else, so that a set may reach a log by
 // accident.

@@ -1,0 +1,69 @@
+package auth
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+const strong = "Zq8v2LmP4xT7c1Hw9Rb3"
+
+// doubtsOf reads a list, or a file if there is a line break. § stands for a strong secret.
+func doubtsOf(t *testing.T, text string) []Doubt {
+	if text = strings.ReplaceAll(text, "§", strong); !strings.Contains(text, "\n") {
+		return mustParse(t, text).Doubts()
+	}
+	tokens, err := parseLines(strings.NewReader(text))
+	testkit.Must(t, err)
+	return tokens.Doubts()
+}
+
+func TestPlausibleMistakesInTokensAreDoubted(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"1 a plain word .* true": {
+			"alice:§@read", "Alice:§", "ADMIN:§", "svc_orders-2:§@write", "alice:hunter2!x@read",
+			"Tokens\n§\n", "[tokens]\n§@read\n", "---\n§\n", "//readers\n§@read\n",
+		},
+		"2 a plain word .* true": {
+			"§:read", "§@read:write", "§:read+write", "§@read:orders.", "§@write:rate=100/s", "§@read:bob:§2@write",
+		},
+		"1 a plain word .* false": {"alice:secret@read", "admin:password"},
+		"1 .* placeholder.* true": {"${TOKEN}", "$(TOKEN)@read", "$TOKEN", "{{token}}", "<token>", "false", "None\n"},
+		"1 .* path.* true":        {"/run/secrets/tokens", "./tokens.txt"},
+		"1 .* variable.* false":   {"AYDER_BEARER_TOKENS=§\n"},
+		"1 a role .* false":       {"§@read/write", "§@read@write"},
+		"1 .* with colons false":  {"§,§2"},
+		"1 .* line breaks false":  {"alice:§@read\nbob:§@write\n"},
+	} {
+		for _, text := range texts {
+			got := fmt.Sprint(doubtsOf(t, text))
+			if !regexp.MustCompile(`^\[\{`+want+`\}\]$`).MatchString(got) || strings.Count(got, "{") != 1 ||
+				strings.Contains(got, strong) || strings.Contains(got, "alice") {
+				t.Errorf("%q: %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
+func TestTokensThatAreMeantAreNotDoubted(t *testing.T) {
+	texts := []string{
+		"dev", "change-me", "alice@read+write+admin:§@read", "§:§2@read", "§:guest@read", "root\nshop@read\n",
+		"§@read/readings.", "§@read/admin.", "dev@100:200:5000,§", "# tokens\n§\n", "correct-horse-battery-staple:§",
+	}
+	for range 200 {
+		b := make([]byte, 16)
+		rand.Read(b)
+		texts = append(texts, hex.EncodeToString(b)+":"+rand.Text()+":/A"+base64.StdEncoding.EncodeToString(b)+"9x:§")
+	}
+	for _, text := range texts {
+		if got := doubtsOf(t, text); got != nil {
+			t.Errorf("%q: %v", text, got)
+		}
+	}
+}
