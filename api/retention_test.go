@@ -261,7 +261,7 @@ func TestRetention(t *testing.T) {
 		}
 		set(`{"topic":"kept","max_bytes":9000000000}`, `{"ok":true,"topic":"kept","ttl_ms":0,"max_bytes":9000000000}`)
 		set(`{"topic":"*","max_bytes":70000}`, `{"ok":true,"topic":"*","ttl_ms":0,"max_bytes":70000}`)
-		set(`{"topic":"old","partition":2,"ttl_ms":1}`,
+		set(`{"topic":"old","partition":2,"ttl_ms":"1ms"}`,
 			`{"ok":true,"topic":"old","partition":2,"ttl_ms":1,"max_bytes":0}`)
 		for i := range 3 {
 			waitFor(t, "the size", func() bool { return f.partitionOf("much", i)["bytes"].(float64) <= 70000 })
@@ -291,7 +291,7 @@ func TestRetention(t *testing.T) {
 		if r := f.partitionOf("later", 0)["retention"].(map[string]any); r["max_bytes"] != 7e4 {
 			t.Error("a later topic has", r)
 		}
-		set(`{"topic":"*","max_bytes":0,"ttl_ms":5}`, `{"ok":true,"topic":"*","ttl_ms":5,"max_bytes":0}`)
+		set(`{"topic":"*","max_bytes":0,"ttl_ms":"5ms"}`, `{"ok":true,"topic":"*","ttl_ms":5,"max_bytes":0}`)
 		set(`{"topic":"*","ttl_ms":0}`, `{"ok":true,"topic":"*","ttl_ms":0,"max_bytes":0}`)
 	}
 }

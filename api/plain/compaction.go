@@ -44,11 +44,12 @@ func SetCompaction(r *Request) (any, error) {
 		OK    ok     `json:"ok"`
 		Topic string `json:"topic"`
 		compactionState
+		Warning string `json:"warning,omitempty"`
 	}
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
 		return nil, err
 	}
-	a := answer{Topic: r.Path["topic"]}
+	a := answer{Topic: r.Path["topic"], Warning: unitWarning(r.Body, "tombstone_ms", "min_lag_ms", "max_lag_ms")}
 	err := r.SetCompaction(a.Topic, func(c *engine.Compaction) error {
 		if q.Compact == nil && !c.On {
 			return problem.BadCompaction.With(`topic %q is not compacted: add "compact":true`, a.Topic)

@@ -88,6 +88,7 @@ func SetRetention(r *Request) (any, error) {
 		Retain      retain `json:"retain,omitempty"`
 		TTLApplied  bool   `json:"ttl_applied"`
 		SizeApplied bool   `json:"size_applied"`
+		Warning     string `json:"warning,omitempty"`
 	}
 	var q retentionRequest
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
@@ -103,7 +104,7 @@ func SetRetention(r *Request) (any, error) {
 	now, err := r.SetRetention(u)
 	return answer{
 		Topic: q.Topic, Partition: q.Partition, policy: policy(now), TTLApplied: u.SetTTL, SizeApplied: u.SetMaxBytes,
-		Retain: retainOf(r.Server.Broker.Engine().Topic(u.Topic)),
+		Retain: retainOf(r.Server.Broker.Engine().Topic(u.Topic)), Warning: unitWarning(r.Body, "max_bytes", "ttl_ms"),
 	}, err
 }
 

@@ -14,6 +14,7 @@ type topicAnswer struct {
 	OK         ok     `json:"ok"`
 	Topic      string `json:"topic"`
 	Partitions uint32 `json:"partitions"`
+	Warning    string `json:"warning,omitempty"`
 }
 
 // CreateTopic responds 201 once the topic is durable, or 200 if it already exists with the requested settings.
@@ -55,7 +56,8 @@ func CreateTopic(r *Request) (any, error) {
 		}
 	}
 	partitions, created, err := r.CreateTopic(spec)
-	return createdIf(created, topicAnswer{Topic: q.Name, Partitions: partitions}), err
+	a := topicAnswer{Topic: q.Name, Partitions: partitions, Warning: unitWarning(r.Body, "max_bytes", "ttl_ms")}
+	return createdIf(created, a), err
 }
 
 // GrowTopic adds partitions to a topic.

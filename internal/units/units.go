@@ -113,3 +113,12 @@ func ParseDurationOrMs(text string) (d time.Duration, ok bool) {
 	}
 	return ParseDuration(text)
 }
+
+// SuggestsSeconds reports whether a number of milliseconds is an odd time to keep something, but a usual one in seconds
+// or days: 7, 300, 3600, 2592000.
+func SuggestsSeconds(ms int64) bool {
+	return ms > 0 && (ms < 1000 || (ms%3600 == 0 && ms%1000 != 0) || (ms%86_400 == 0 && ms%60_000 != 0))
+}
+
+// SuggestsLargerUnit reports whether a number of bytes is too small for a limit that somebody would set.
+func SuggestsLargerUnit(bytes int64) bool { return bytes > 0 && bytes < 1000 }
