@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -19,6 +20,7 @@ import (
 
 	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
+	"ayder/internal/typo"
 	"ayder/internal/uring"
 	"ayder/raftlog"
 	"ayder/server/config"
@@ -35,6 +37,9 @@ var (
 // Go exits with 2.
 const exitSettings = 78
 
+// clientFlag is one that other clients take before their command. Here it would be taken for a setting of the server.
+var clientFlag = regexp.MustCompile(`^(--(server|token|ca|cluster|output)|-o)(=|$)`)
+
 func main() { os.Exit(run(os.Args[1:])) }
 
 // run chooses the subcommand; the first argument that is not a flag names it.
@@ -45,6 +50,9 @@ func run(args []string) int {
 	command := "serve"
 	if len(args) > 0 && slices.Contains(cli.Words(), args[0]) {
 		return client(args)
+	}
+	if len(args) > 0 && clientFlag.MatchString(args[0]) {
+		return report(usageError{errors.New("the command comes before its flags, as in ayder topic list --server URL")})
 	}
 	if len(args) > 0 && (!strings.HasPrefix(args[0], "-") || args[0] == "--version") {
 		command, args = args[0], args[1:]
@@ -70,8 +78,30 @@ func run(args []string) int {
 		}
 		return 0
 	}
-	fmt.Fprintf(os.Stderr, "ayder: unknown command %q; ayder --help lists the commands\n", command)
-	return 2
+	return report(usageError{fmt.Errorf("unknown command %q; %s", command, commandHint(command))})
+}
+
+// commandHint suggests a command for a word that is none.
+func commandHint(word string) string {
+	var first, whole []string
+	for _, c := range program().Commands {
+		group, last, _ := strings.Cut(c.Name, " ")
+		first = append(first, group)
+		if last == word {
+			whole = append(whole, c.Name)
+		}
+	}
+	if len(whole) > 0 {
+		return "did you mean " + strings.Join(whole, ", or ") + "?"
+	}
+	return typo.Hint(word, append(first, "help"), "ayder --help lists the commands")
+}
+
+// warn prints what is allowed, but probably not meant.
+func warn(warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(os.Stderr, "ayder: warning:", w)
+	}
 }
 
 func isHelp(arg string) bool { return arg == "help" || arg == "--help" || arg == "-h" }
@@ -92,6 +122,7 @@ func clientEnv(name string) string { return config.Clean(os.Getenv(name)) }
 // client runs a client command. On SIGINT or SIGTERM it stores what it has read, commits what it has printed, and
 // exits. A second signal exits immediately, unless it comes within a second of the first, because timeout(1) sends two.
 func client(args []string) int {
+	warn(config.UnusedByClient(os.Environ()))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {

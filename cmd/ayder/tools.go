@@ -16,6 +16,7 @@ import (
 	"ayder/cmd/ayder/certs"
 	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
+	"ayder/internal/typo"
 	"ayder/server/config"
 )
 
@@ -58,11 +59,13 @@ func runTool(name string, args []string) (status int, ok bool) {
 		if t.Name != name {
 			continue
 		}
-		if err := t.flags.Parse(args); errors.Is(err, pflag.ErrHelp) {
+		warnings, err := typo.ParseFlags(t.flags, args, "see ayder "+name+" --help")
+		warn(warnings)
+		if errors.Is(err, pflag.ErrHelp) {
 			fmt.Printf("ayder %s %s\n\n%s.\n\n%s", t.Name, t.Args, t.Help, t.flags.FlagUsages())
 			return 0, true
 		} else if err != nil {
-			return report(usageError{fmt.Errorf("%w; see ayder %s --help", err, name)}), true
+			return report(usageError{err}), true
 		}
 		status, err := t.run(t.flags.Args())
 		if err != nil {

@@ -149,7 +149,7 @@ func BackupFlags(set *pflag.FlagSet) func(env func(string) string) (*Backup, err
 	return func(env func(string) string) (_ *Backup, err error) {
 		set.Visit(func(f *pflag.Flag) { raw[f.Name] = &rawFlag{f.Value.String(), true} })
 		for i := range settings {
-			_, fault := settings[i].fill(raw, env)
+			_, _, fault := settings[i].fill(raw, env)
 			err = errors.Join(err, fault)
 		}
 		b.takeUsualVariables(env)
@@ -158,6 +158,7 @@ func BackupFlags(set *pflag.FlagSet) func(env func(string) string) (*Backup, err
 }
 
 func (c *Config) checkBackup() error {
+	c.doubtBackupPlace()
 	switch b := &c.Backup; {
 	case b.RestoreIfEmpty && b.To == "":
 		return errors.New("restore-if-empty needs backup-to")

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -19,9 +20,9 @@ func (v compressValue) kind() string { return "ms|off|auto" }
 
 func (v compressValue) set(text string) error {
 	switch {
-	case text == "auto":
+	case strings.EqualFold(text, "auto"):
 		*v.to = CompressAuto
-	case text == "off":
+	case strings.EqualFold(text, "off"):
 		*v.to = 0
 	case duration(v.to, millisecond, 3650*24*hour).set(text) != nil:
 		return errors.New("want auto, off, or an age above 0 such as 1h")

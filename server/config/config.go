@@ -104,7 +104,7 @@ type Config struct {
 	MemoryLimit     int64         // the budget of the whole process, bytes; Fit fills it in
 
 	given        string // the flags whose settings were given, each between spaces
-	notes        string // warnings that came up in Resolve, a line each
+	notes        string // warnings that came up in Parse and Resolve, a line each
 	clusterGiven string // the flags and variables of the cluster group but its switch that were given, joined by ", "
 }
 

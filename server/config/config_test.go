@@ -218,7 +218,7 @@ func TestFaultsNameTheSetting(t *testing.T) {
 		{[]string{"--datadir", "x"}, nil, "unknown flag --datadir; did you mean --data-dir?"},
 		{[]string{"--no-such-thing-at-all"}, nil, "unknown flag --no-such-thing-at-all; serve --help lists all flags"},
 		{[]string{"--bearer-tokens=x"}, nil, "unknown flag --bearer-tokens"},
-		{[]string{"-x"}, nil, "unknown flag --x; serve --help lists all flags"},
+		{[]string{"-x"}, nil, "unknown flag -x; serve --help lists all flags"},
 		{[]string{"--listen"}, nil, "flag needs an argument: --listen"},
 		{[]string{"serve", "--dev"}, nil, `unexpected argument "serve"`},
 	}
@@ -301,21 +301,3 @@ var errFull = errors.New("full")
 type failing struct{}
 
 func (failing) Write([]byte) (int, error) { return 0, errFull }
-
-func TestDistance(t *testing.T) {
-	for _, tt := range []struct {
-		a, b string
-		want int
-	}{
-		{"", "", 0},
-		{"a", "", 1},
-		{"", "ab", 2},
-		{"kitten", "sitting", 3},
-		{"listen", "listen", 0},
-		{"lisen", "listen", 1},
-	} {
-		if got := distance(tt.a, tt.b); got != tt.want {
-			t.Errorf("distance(%q, %q) = %d, want %d", tt.a, tt.b, got, tt.want)
-		}
-	}
-}

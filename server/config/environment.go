@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ayder/internal/textfile"
+	"ayder/internal/typo"
 )
 
 var (
@@ -52,24 +53,62 @@ func isServiceLink(name, text string) bool {
 // Unused finds the variables of environ (os.Environ) that look like settings and that Parse ignores: the names of those
 // that the platform set, and a warning for each of the others. It shows no value, which may be a secret.
 func Unused(environ []string) (links, warnings []string) {
-	known := slices.Clone(portVariables)
-	for _, g := range table(new(Config)) {
-		for _, s := range g.settings {
-			known = append(known, s.env, s.alias())
-		}
-	}
+	known := knownVariables()
 	for _, pair := range environ {
 		switch name, text, _ := strings.Cut(strings.TrimPrefix(pair, textfile.BOM), "="); {
-		case !strings.HasPrefix(name, "AYDER_") && !strings.HasPrefix(name, "RF_"):
+		case slices.Contains(known, name) && !isServiceLink(name, text):
 		case isServiceLink(name, text):
-			links = append(links, name)
-		case !slices.Contains(known, name) && !slices.Contains(clientVariables, name):
+			if hasOurPrefix(name) {
+				links = append(links, name)
+			}
+		case hasOurPrefix(name) || hasMistypedPrefix(asVariable(name), known):
 			warning := name + " is not a setting and is ignored"
-			if near := nearest(name, known); near != "" {
+			if near := typo.Nearest(asVariable(name), known); near != "" {
 				warning += "; did you mean " + near + "?"
 			}
 			warnings = append(warnings, warning)
 		}
 	}
 	return links, warnings
+}
+
+// UnusedByClient warns of a typo in the variable for the server or the token, since the command would use the
+// default. It leaves other names alone, because scripts have variables of their own.
+func UnusedByClient(environ []string) (warnings []string) {
+	for _, meant := range []string{"AYDER_SERVER", "AYDER_TOKEN"} {
+		if slices.ContainsFunc(environ, func(pair string) bool { return strings.HasPrefix(pair, meant+"=") }) {
+			continue
+		}
+		for _, pair := range environ {
+			if name, _, _ := strings.Cut(pair, "="); typo.Distance(strings.ToUpper(name), meant) <= 1 {
+				warnings = append(warnings, name+" is ignored; did you mean "+meant+"?")
+			}
+		}
+	}
+	return warnings
+}
+
+func knownVariables() (known []string) {
+	for _, g := range table(new(Config)) {
+		for _, s := range g.settings {
+			known = append(known, s.env, s.alias())
+		}
+	}
+	return slices.Concat(known, portVariables, clientVariables)
+}
+
+func hasOurPrefix(name string) bool {
+	return strings.HasPrefix(name, "AYDER_") || strings.HasPrefix(name, "RF_")
+}
+
+// asVariable spells a name as ours are, without what a shell would have dropped.
+func asVariable(name string) string {
+	return strings.ToUpper(strings.NewReplacer("export ", "", " ", "", "-", "_", ".", "_").Replace(name))
+}
+
+// hasMistypedPrefix recognizes ADYER_PORT. RF_ is too short to tell its typos from the variables of other programs.
+func hasMistypedPrefix(name string, known []string) bool {
+	return slices.ContainsFunc(known, func(k string) bool {
+		return strings.HasPrefix(k, "AYDER_") && typo.Distance(name, k) <= 1
+	})
 }

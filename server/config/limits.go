@@ -72,8 +72,13 @@ const (
 	// portMax is the last TCP port.
 	portMax = 65535
 
-	// suggestionDistanceMax is how many typing errors a suggestion forgives.
-	suggestionDistanceMax = 3
+	// A time without a unit is doubted if the default is secondsRatio times as long: in seconds it would be nearer to
+	// that. It takes more if the setting's name says that it is in milliseconds.
+	secondsRatio      = 32
+	secondsRatioNamed = 300
+
+	// unprivilegedPortMin is where the ports begin that servers usually get.
+	unprivilegedPortMin = 1024
 )
 
 // bodyBytesMax is the largest body that fits in a log frame together with the shortest head.

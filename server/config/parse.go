@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"ayder/internal/auth"
+	"ayder/internal/typo"
 )
 
 // ErrHelp is returned by Parse when --help or -h was given.
@@ -25,7 +24,7 @@ var ErrHelp = errors.New("help requested")
 func Parse(args []string, env func(string) string) (Config, error) {
 	var c Config
 	groups := table(&c)
-	flags, err := parseFlags(args, groups)
+	flags, err := c.parseFlags(args, groups)
 	if err != nil {
 		return Config{}, err
 	}
@@ -33,10 +32,11 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	var given []string
 	for _, g := range groups {
 		for i := range g.settings {
-			source, err := g.settings[i].fill(flags, env)
+			source, text, err := g.settings[i].fill(flags, env)
 			faults = append(faults, err)
 			if source != "" {
 				c.given += " " + g.settings[i].flag + " "
+				c.doubtValue(&g.settings[i], source, text)
 			}
 			if g.title == clusterTitle && g.settings[i].flag != haSwitch && source != "" {
 				given = append(given, source)
@@ -60,26 +60,27 @@ func Parse(args []string, env func(string) string) (Config, error) {
 // isSet reports whether a setting was given, by its flag or by its variable.
 func (c *Config) isSet(flag string) bool { return strings.Contains(c.given, " "+flag+" ") }
 
-// fill stores the setting's value from the source that wins, and returns the source: a flag, a variable, or ""
-// for the default.
-func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (source string, err error) {
+// fill stores the setting's value from the source that wins. It returns the value's text and the source: a flag, a
+// variable, or "" for the default.
+func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (source, text string, err error) {
 	if f := flags[s.flag]; f != nil && f.given {
-		return "--" + s.flag, s.store(s.clean(f.text), "--"+s.flag)
+		source, text = "--"+s.flag, s.clean(f.text)
+		return source, text, s.store(text, source)
 	}
-	text, name, err := s.fromEnv(env)
-	if err != nil {
-		return "", err
+	if text, source, err = s.fromEnv(env); err != nil {
+		return "", "", err
 	}
 	if nextLine.MatchString(text) && !s.namesFile(text) {
-		return "", fmt.Errorf("%s holds several lines that end in CR alone; save the environment file with LF", name)
+		return "", "", fmt.Errorf(
+			"%s holds several lines that end in CR alone; save the environment file with LF", source)
 	}
 	if text != "" {
-		return name, s.store(text, name)
+		return source, text, s.store(text, source)
 	}
 	if err := s.to.set(s.initial); err != nil {
 		panic("bug: the default of " + s.env + " is not valid: " + err.Error())
 	}
-	return "", nil
+	return "", "", nil
 }
 
 // fromEnv reads the setting's variable under either prefix.
@@ -168,7 +169,7 @@ var (
 )
 
 // parseFlags reads the command line into raw texts by flag name.
-func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
+func (c *Config) parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 	set := pflag.NewFlagSet("ayder", pflag.ContinueOnError)
 	set.Usage = func() {}
 	set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -187,27 +188,19 @@ func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 			}
 		}
 	}
-	if err := set.Parse(args); err != nil {
-		return nil, explain(err, slices.Sorted(maps.Keys(raw)))
-	}
-	if set.NArg() > 0 {
-		return nil, fmt.Errorf("unexpected argument %q", set.Arg(0))
-	}
-	return raw, nil
-}
-
-// explain turns pflag's error into ours, with the nearest flag for a name that does not exist.
-func explain(err error, flags []string) error {
+	warnings, err := typo.ParseFlags(set, args, "serve --help lists all flags")
 	if errors.Is(err, pflag.ErrHelp) {
-		return ErrHelp
+		return nil, ErrHelp
 	}
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
-		return err
+	if err == nil && set.NArg() > 0 {
+		name, _, _ := strings.Cut(set.Arg(0), "=") // a variable that was put after the command may hold a secret
+		err = fmt.Errorf("unexpected argument %q", name)
 	}
-	name := unknown.GetSpecifiedName()
-	if near := nearest(name, flags); near != "" {
-		return fmt.Errorf("unknown flag --%s; did you mean --%s?", name, near)
+	for _, w := range warnings {
+		c.note("%s", w)
+		if err != nil {
+			err = fmt.Errorf("%w\n%s", err, w)
+		}
 	}
-	return fmt.Errorf("unknown flag --%s; serve --help lists all flags", name)
+	return raw, err
 }

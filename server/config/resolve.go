@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"net/url"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,6 +44,9 @@ func (c *Config) Resolve() error {
 	if c.Loops > loopsMax {
 		c.note("loops is %d: the maximum is %d", c.Loops, loopsMax)
 		c.Loops = loopsMax
+	}
+	if c.Shards > c.Loops {
+		c.note("shards is %d, but there can be no more than loops, which is %d", c.Shards, c.Loops)
 	}
 	c.Shards = min(cmp.Or(c.Shards, (c.Loops+loopsPerShard-1)/loopsPerShard), c.Loops)
 	c.SegmentBytes -= c.SegmentBytes % aof.BlockBytes
@@ -137,6 +141,8 @@ func (c *Config) checkOrigins() error {
 		case err != nil || u.Scheme == "" || u.Host == "" || u.Scheme+"://"+u.Host != origin ||
 			strings.ToLower(origin) != origin:
 			return fmt.Errorf("cors-origin: %q is not scheme://host[:port] in lower case, or *", origin)
+		case strings.Contains(u.Host, "*") || slices.Contains([]string{"http:80", "https:443"}, u.Scheme+":"+u.Port()):
+			c.note("cors-origin: %s matches no page: name each host in full, without the scheme's usual port", origin)
 		}
 	}
 	return nil

@@ -105,6 +105,7 @@ func choice(to *string, words ...string) value { return choiceValue{to, words} }
 func (v choiceValue) kind() string { return strings.Join(v.words, "|") }
 
 func (v choiceValue) set(text string) error {
+	text = strings.ToLower(text)
 	if !slices.Contains(v.words, text) {
 		return fmt.Errorf("want one of %s", strings.Join(v.words, ", "))
 	}

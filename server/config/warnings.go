@@ -8,7 +8,7 @@ import (
 // Warnings returns one sentence for each setting that is allowed but probably unintended, for the caller to log. Call
 // it after Resolve.
 func (c *Config) Warnings() []string {
-	warnings := c.clusterWarnings()
+	warnings := append(c.clusterWarnings(), c.idleWarnings()...)
 	for note := range strings.Lines(c.notes) {
 		warnings = append(warnings, strings.TrimSpace(note))
 	}
@@ -47,6 +47,16 @@ func (c *Config) clusterWarnings() []string {
 	if ids := c.withoutHTTPS(); ids != "" {
 		warn("AYDER_HA_NODES has no https_port for %s: TLS clients cannot be redirected there when it is the leader",
 			ids)
+	}
+	if c.HABootstrapLeader && c.HAFounder != "" && c.HAFounder != c.HANodeID {
+		warn("AYDER_HA_BOOTSTRAP_LEADER is on, but AYDER_HA_FOUNDER is %s: both nodes may create a cluster",
+			c.HAFounder)
+	}
+	for _, n := range c.HA.Nodes {
+		if n.Priority >= unprivilegedPortMin && n.Priority <= portMax && !strings.Contains(c.HANodes, n.String()) {
+			warn("AYDER_HA_NODES: %d is the priority of %s, and its http_port is %d; give that port after the priority",
+				n.Priority, n.ID, n.HTTPPort)
+		}
 	}
 	if c.HADedicatedWorker {
 		warn("AYDER_HA_DEDICATED_WORKER is accepted and ignored: replication never runs on the event loops")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"ayder/internal/typo"
 	"ayder/internal/units"
 )
 
@@ -145,11 +146,16 @@ func (s *session) run(args []string) error {
 	}
 	s.command = c
 	flags, do := s.flags(c)
-	if err := flags.Parse(rest); errors.Is(err, pflag.ErrHelp) {
+	help := "see ayder " + c.name + " --help"
+	warnings, err := typo.ParseFlags(flags, rest, help)
+	for _, w := range warnings {
+		s.warn("%s", w)
+	}
+	if errors.Is(err, pflag.ErrHelp) {
 		s.usage(flags)
 		return err
 	} else if err != nil {
-		return usagef("%s; see ayder %s --help", flagMistake(err), c.name)
+		return usagef("%s", flagMistake(err, help))
 	}
 	if n := flags.NArg(); n < c.count[0] || (c.count[1] >= 0 && n > c.count[1]) {
 		return usagef("usage: ayder %s %s", c.name, c.args)
@@ -206,7 +212,14 @@ func findCommand(args []string) (*command, []string, error) {
 	if len(args) == 1 || args[1] == "--help" || args[1] == "-h" || args[1] == "help" {
 		return nil, nil, nil
 	}
-	return nil, nil, usagef("unknown command %q; see ayder %s --help", strings.Join(args[:2], " "), args[0])
+	var verbs []string
+	for _, c := range all {
+		if verb, ok := strings.CutPrefix(c.name, args[0]+" "); ok {
+			verbs = append(verbs, verb)
+		}
+	}
+	return nil, nil, usagef("unknown command %q; %s", strings.Join(args[:2], " "),
+		typo.Hint(args[1], verbs, "ayder "+args[0]+" is followed by one of "+strings.Join(verbs, ", ")))
 }
 
 // list prints the commands that begin with word.
@@ -251,6 +264,11 @@ func (s *session) notice(format string, args ...any) {
 	if !s.quiet {
 		fmt.Fprintf(s.Err, format+"\n", args...)
 	}
+}
+
+// warn tells the user of what is probably a mistake, even with --quiet.
+func (s *session) warn(format string, args ...any) {
+	fmt.Fprintf(s.Err, "ayder: warning: "+format+"\n", args...)
 }
 
 // Help prints one line per command.

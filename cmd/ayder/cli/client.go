@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +17,7 @@ import (
 	"time"
 
 	ayder "ayder/client"
-	"ayder/internal/textfile"
+	"ayder/internal/pemfile"
 )
 
 // call is one request.
@@ -81,22 +80,25 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		return nil, usagef("--server %v", err)
 	}
 	if caFile != "" {
-		c.options.TLS, err = trusting(caFile)
+		if !strings.Contains(servers, "://") {
+			notice("warning: --server has no scheme, so the token goes in clear text despite --ca; write https://")
+		}
+		c.options.TLS, err = trusting(caFile, notice)
 	}
 	return c, err
 }
 
-func trusting(caFile string) (*tls.Config, error) {
-	pem, err := os.ReadFile(caFile)
-	if err == nil {
-		pem, err = toUTF8(caFile, pem)
-	}
+func trusting(caFile string, notice func(string, ...any)) (*tls.Config, error) {
+	pem, err := pemfile.Read(caFile)
 	if err != nil {
 		return nil, usagef("--ca: %v", err)
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(textfile.TrimBOM(pem)) {
+	if !pool.AppendCertsFromPEM(pem) {
 		return nil, usagef("--ca %s holds no certificate in PEM format", caFile)
+	}
+	if pemfile.Damaged(pem) > 0 {
+		notice("warning: a certificate in %s is cut off or malformed, and cannot be used", caFile)
 	}
 	return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}, nil
 }

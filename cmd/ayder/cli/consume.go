@@ -69,6 +69,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	format := formatFlag(f)
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {
+		s.warnOfFormats(f, *format)
 		if *format == "" && s.tables && !s.OutTerminal { // scripts for 0.2.0 get the values despite -o table
 			*format = "value"
 			s.notice("printing values; a pipe or file gets a table only with --format table")
@@ -131,6 +132,8 @@ func filterFlags(f *pflag.FlagSet) func(url.Values) error {
 // prepare checks and completes the settings.
 func (c *consumer) prepare(from, since string) error {
 	switch {
+	case c.left.Load() < 0:
+		return usagef("--limit cannot be negative: 0 is no limit, and --offset -N begins with the last N")
 	case c.commit && c.group == "":
 		return usagef("--commit needs --group")
 	case from != "" && since != "":

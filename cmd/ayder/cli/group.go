@@ -68,8 +68,42 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 		if f.Changed("partition") {
 			command["partition"] = *partition
 		}
-		return s.post("/broker/groups/"+segment(args[0])+"/reset", command)
+		body, err := json.Marshal(command)
+		if err != nil {
+			return err
+		}
+		q := call{method: http.MethodPost, path: "/broker/groups/" + segment(args[0]) + "/reset", body: body}
+		if body, _, err = s.client.do(s.ctx, q); err != nil {
+			return err
+		}
+		if pastEveryEnd(*to, body) {
+			s.warn("--to %s is read as an offset, which no partition has reached, so the group skips all messages; "+
+				"write latest, or %s", *to, units.TimeForms)
+		}
+		if s.quiet && s.tables {
+			return nil
+		}
+		return s.printJSON(body)
 	}
+}
+
+// pastEveryEnd tells from the answer to a reset whether its target was a number beyond all messages, as a Unix time is.
+func pastEveryEnd(to string, answer []byte) bool {
+	var reset struct {
+		Partitions []struct {
+			Committed *uint64 `json:"committed_offset"`
+		}
+	}
+	offset, err := strconv.ParseUint(to, 10, 63)
+	if err != nil || decode(answer, &reset) != nil {
+		return false
+	}
+	for _, p := range reset.Partitions {
+		if p.Committed != nil && *p.Committed+1 >= offset { // a server may show the last offset, not the next
+			return false
+		}
+	}
+	return offset > 0
 }
 
 // resetTarget is the "to" field in the form that the server expects.

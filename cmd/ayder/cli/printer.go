@@ -18,8 +18,19 @@ import (
 type printer func(m *message) error
 
 func formatFlag(f *pflag.FlagSet) *string {
-	return f.String("format", "", "value (one per line), raw (no separator), json, table, or a string like "+
-		`'%k\t%s\n' with `+verbsHelp)
+	return f.String("format", "", "value (one per line), raw (no separator), table, "+
+		"json (-o json, and in a pipe base64 as well), or a string like "+`'%k\t%s\n' with `+verbsHelp)
+}
+
+// warnOfFormats says which flag counts, if several ask for different output.
+func (s *session) warnOfFormats(f *pflag.FlagSet, format string) {
+	answers := f.Changed("json-answer")
+	switch {
+	case format != "" && (answers || (s.output != "" && s.output != format)):
+		s.warn("--format counts, and not -o or --json-answer; give only one of them")
+	case answers && s.output == "json":
+		s.warn("-o json prints each message, and --json-answer the server's pages; -o json counts")
+	}
 }
 
 // printer returns the printer for --format, or else for --output.

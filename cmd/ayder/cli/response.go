@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 )
 
 // get requests path and decodes the response into v, unless it is to be printed unchanged.
@@ -64,6 +65,10 @@ func decode(body []byte, v any) error {
 	return nil
 }
 
+// timeWarning is the server's doubt about a number of milliseconds. The flags for times demand a unit, which leaves
+// none; the request has a bare number only because older servers read nothing else.
+var timeWarning = regexp.MustCompile(`,"warning":"\w+_ms is in milliseconds([^"\\]|\\.)*"`)
+
 // printAnswer makes a call and prints what the server says.
 //
 // The JSON is printed unchanged, so that scripts can rely on it. They get it even with --quiet.
@@ -71,6 +76,9 @@ func (s *session) printAnswer(q call) error {
 	body, _, err := s.client.do(s.ctx, q)
 	if err != nil || (q.writes() && s.quiet && s.tables) {
 		return err
+	}
+	if q.writes() {
+		body = timeWarning.ReplaceAll(body, nil)
 	}
 	return s.printJSON(body)
 }

@@ -46,6 +46,7 @@ func search(f *pflag.FlagSet) func(*session, []string) error {
 	limit := f.Uint("limit", searchMatches, "print at most this many messages; 0: all")
 	format := formatFlag(f)
 	return func(s *session, args []string) (err error) {
+		s.warnOfFormats(f, *format)
 		r := searchRequest{Topic: args[0]}
 		if r.Filter, err = conditions(args[1:]); err != nil {
 			return err

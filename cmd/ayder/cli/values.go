@@ -121,7 +121,7 @@ func unescape(text string) string {
 }
 
 // flagMistake says what is wrong with a flag. For numbers pflag would quote Go's parsers.
-func flagMistake(err error) string {
+func flagMistake(err error, help string) string {
 	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
 	if !ok {
 		return err.Error()
@@ -135,5 +135,5 @@ func flagMistake(err error) string {
 	case errors.Is(err, strconv.ErrSyntax):
 		why = "want a whole number, 0 or more"
 	}
-	return "--" + flag.Name + " " + strconv.Quote(bad.GetValue()) + ": " + why
+	return "--" + flag.Name + " " + strconv.Quote(bad.GetValue()) + ": " + why + "; " + help
 }

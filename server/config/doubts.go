@@ -1,0 +1,90 @@
+package config
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"ayder/backup/objstore"
+	"ayder/internal/units"
+)
+
+// These are the warnings about values that are valid, but that a plausible slip would have produced. Each goes away if
+// the value is written so that it can mean only one thing.
+
+var fewMinutes = regexp.MustCompile(`^([1-9]|1[0-2]|18|24)m$`)
+
+// doubtValue looks at the text of a setting; source is its flag or variable.
+func (c *Config) doubtValue(s *setting, source, text string) {
+	switch s.to.(type) {
+	case durationValue, compressValue:
+		c.doubtTime(s, source, text)
+	case textValue:
+		if found := strings.TrimSpace(shellSyntax.FindString(text)); found != "" {
+			c.note("%s is taken as it stands: only a shell understands the %s in it", source, found)
+		}
+	}
+}
+
+func (c *Config) doubtTime(s *setting, source, text string) {
+	usual, ok := units.ParseDurationOrMs(s.initial)
+	if !ok {
+		usual = CompressAfterNew
+	}
+	least := usual / secondsRatio
+	if strings.HasSuffix(source, "_MS") || strings.HasSuffix(source, "-ms") {
+		least = usual / secondsRatioNamed
+	}
+	if ms, bare := units.ParseRounded(text); bare && ms > 0 && ms < least.Milliseconds() {
+		c.note("%s=%s is in milliseconds, which makes %v; add the unit that is meant, as in %[2]ss or %[2]sms",
+			source, text, time.Duration(ms)*millisecond)
+	}
+	if usual >= 30*24*hour && fewMinutes.MatchString(text) {
+		c.note("%s=%s is in minutes; write months in days, as in 90d, or minutes in seconds", source, text)
+	}
+}
+
+// doubtBackupPlace notices a backup that would be lost with what it backs up.
+func (c *Config) doubtBackupPlace() {
+	if c.Backup.To == "" || objstore.IsBucket(c.Backup.To) {
+		return
+	}
+	data, _ := filepath.Abs(c.DataDir)
+	to, _ := filepath.Abs(c.Backup.To)
+	if within, err := filepath.Rel(data, to); err == nil && filepath.IsLocal(within) {
+		c.note("backup-to is within data-dir, and would be lost with it; choose a directory on another disk")
+	}
+}
+
+// idleWarnings names the settings that were given, but do nothing without another.
+func (c *Config) idleWarnings() (warnings []string) {
+	needs := func(has bool, other string, flags ...string) {
+		flags = slices.DeleteFunc(flags, func(flag string) bool { return !c.isSet(flag) })
+		if !has && len(flags) > 0 {
+			warnings = append(warnings, "without "+other+", these settings have no effect: "+strings.Join(flags, ", "))
+		}
+	}
+	b := &c.Backup
+	bucket := []string{
+		"backup-endpoint", "backup-region", "backup-credentials-file", "backup-profile",
+		"backup-web-identity-token-file", "backup-sts-endpoint",
+	}
+	if b.InstanceRole { // a switch that is given as off says what happens
+		bucket = append(bucket, "backup-instance-role")
+	}
+	switch {
+	case b.To == "":
+		needs(false, "backup-to", append(bucket, "backup-every", "backup-keep", "backup-reread", "backup-key-file")...)
+	case !objstore.IsBucket(b.To):
+		needs(false, "s3:// in backup-to", bucket...)
+	default:
+		needs(b.CredentialsFile != "", "backup-credentials-file", "backup-profile")
+		needs(b.InstanceRole, "backup-instance-role", "backup-web-identity-token-file", "backup-sts-endpoint")
+	}
+	needs(!c.PushPublic || c.SigningKeyFile != "", "signing-key-file", "push-public")
+	kafka := c.Kafka.Listen != "" || c.KafkaTLS.Listen != "" || c.KafkaInternal.Listen != ""
+	needs(kafka, "kafka-listen", "kafka-rack", "kafka-join-delay")
+	return warnings
+}
