@@ -114,6 +114,8 @@ type avroSchema struct {
 	root   *avroType
 	absent avroAbsent
 	bare   func() (*avro.Schema, error) // the library's, without the defaults of fields
+
+	tolerated bool // the library reads it only with other names allowed, or rewritten
 }
 
 // parseAvro reads a schema.
@@ -126,11 +128,20 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 		return nil, errWide
 	}
 	text = WithoutComments(textfile.TrimBOM(text))
-	source := lenient(string(text))
+	if s, err = parseAvroSource(lenient(string(text))); err == nil {
+		return s, nil
+	}
+	if s, err = parseAvroSource(tolerated(string(text)), anyName); err == nil {
+		s.tolerated = true
+	}
+	return s, err
+}
+
+func parseAvroSource(source string, opts ...avro.SchemaOpt) (*avroSchema, error) {
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}
-	lib, err := avro.Parse(source, rawLogicals()...)
+	lib, err := avro.Parse(source, append(rawLogicals(), opts...)...)
 	if err != nil {
 		return nil, fmt.Errorf("the Avro schema: %w", err)
 	}
@@ -140,7 +151,7 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 		return nil, err
 	}
 	bare := sync.OnceValues(func() (*avro.Schema, error) { return parseBare(source, true) })
-	return &avroSchema{lib, root, newAvroAbsent(root), bare}, nil
+	return &avroSchema{lib: lib, root: root, absent: newAvroAbsent(root), bare: bare}, nil
 }
 
 // rawLogicals make the library pass on what is meant to be a time or decimal as the number or bytes that it is: the

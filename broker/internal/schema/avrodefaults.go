@@ -39,7 +39,7 @@ func parseBare(text string, always bool) (lib *avro.Schema, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("the Avro schema: %w", err)
 	}
-	if lib, err = avro.Parse(string(bare), rawLogicals()...); err != nil {
+	if lib, err = avro.Parse(string(bare), append(rawLogicals(), anyName)...); err != nil {
 		return nil, fmt.Errorf("the Avro schema: %w", err)
 	}
 	return lib, nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -11,7 +12,10 @@ import (
 // CanRead returns the reason why reader cannot read every message that is written with writer, or nil.
 func CanRead(reader, writer Schema) error {
 	if reader.Type != writer.Type {
-		return errors.New("one schema is Avro and the other Protobuf")
+		return fmt.Errorf("the writer's schema is of type %s and the reader's of type %s", writer.Type, reader.Type)
+	}
+	if reader.Type == JSON {
+		return shortened(canReadJSON(reader, writer))
 	}
 	if reader.Type == Avro {
 		r, errReader := parseAvro(reader.Text)
@@ -114,19 +118,22 @@ func (seen protoPairs) message(w, r protoreflect.MessageDescriptor) error {
 			return fmt.Errorf("field %d of %s is required only by the reader", n, r.FullName())
 		}
 	}
+	kept := map[protoreflect.OneofDescriptor]bool{} // the writer's oneofs of which the reader has the name or a field
+	for _, f := range listed(w.Fields()) {
+		o := realOneof(f)
+		if o != nil && (r.Oneofs().ByName(o.Name()) != nil || r.Fields().ByNumber(f.Number()) != nil) {
+			kept[o] = true
+		}
+	}
 	firstIn := map[protoreflect.OneofDescriptor]protoreflect.FieldDescriptor{} // the writer's, by the reader's oneof
 	for i := range w.Fields().Len() {
 		from := w.Fields().Get(i)
 		to, group := r.Fields().ByNumber(from.Number()), from.ContainingOneof()
-		var kept protoreflect.OneofDescriptor
-		if group != nil && !group.IsSynthetic() {
-			kept = r.Oneofs().ByName(group.Name())
-		}
 		var fault string
 		switch {
 		case to == nil && from.Cardinality() == protoreflect.Required:
 			fault = "is required, and the reader lacks it"
-		case kept != nil && (to == nil || to.ContainingOneof() != kept):
+		case to == nil && kept[realOneof(from)]:
 			fault = "is missing from the reader's oneof"
 		case to == nil:
 			continue
@@ -162,8 +169,12 @@ func typeName(f protoreflect.FieldDescriptor) string {
 	return f.Kind().String()
 }
 
-// encodingOf is the same for the types that Protobuf's guide allows to be exchanged.
+// encodingOf is the same for the types that Protobuf's guide allows to be exchanged. As in Confluent's registry, a
+// message may move to another package but must keep its name; then its fields are compared.
 func encodingOf(f protoreflect.FieldDescriptor) string {
+	if m := f.Message(); m != nil && !f.IsMap() {
+		return f.Kind().String() + " " + strings.TrimPrefix(string(m.FullName()), string(m.ParentFile().Package())+".")
+	}
 	switch name := typeName(f); name {
 	case "int32", "int64", "uint32", "uint64", "bool", "enum":
 		return "varint"

@@ -9,4 +9,6 @@
 //	JSON text; another writer's schema; unusual binary ─rewritten─► usual binary ──┘
 //
 // So there is one walk per format. Texts in Avro's and Protobuf's JSON go through the libraries.
+//
+// For the registry it also resolves references, prints .proto files, and compares versions, those of JSON Schemas too.
 package schema

@@ -38,6 +38,17 @@ const (
 	matchStepsMax = 1 << 21
 	stepsPerMatch = 16
 
+	// jsonStepsMax bounds the comparison of two JSON Schemas. A step may leave a fault's text behind.
+	jsonStepsMax      = 1 << 18
+	stepsPerPattern   = 500 // that is compiled
+	patternBytesMax   = 500 // compiled it can take ten thousand times that
+	patternsMax       = 16  // that are kept compiled
+	urlBytesMax       = 500 // of an $id, which every $id inside it may lengthen
+	numberBytesMax    = 400 // of a number in a JSON Schema, which is compared exactly
+	exponentDigitsMax = 3
+
+	decimalDigitsMax = 1 << 16 // the precision of an Avro decimal that the library accepts
+
 	fileBytesMax   = 32 << 20 // of the records of an Avro file, unpacked
 	fileRecordsMax = 1 << 20
 	anyDepthMax    = 16 // levels of Any inside Any that are unpacked

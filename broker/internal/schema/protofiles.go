@@ -2,7 +2,6 @@ package schema
 
 import (
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,38 +17,26 @@ import (
 // protoMainName is the name of a resolved schema's main file. No import is likely to have it.
 const protoMainName = "default"
 
-// protoKnown are files that Confluent's serializers import without registering them.
-var protoKnown = map[string]string{
-	"google/type/date.proto": `package google.type;
-		message Date { int32 year = 1; int32 month = 2; int32 day = 3; }`,
-	"google/type/decimal.proto": "package google.type; message Decimal { string value = 1; }",
-	"google/type/latlng.proto":  "package google.type; message LatLng { double latitude = 1; double longitude = 2; }",
-	"google/type/money.proto": `package google.type;
-		message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }`,
-	"google/type/timeofday.proto": `package google.type;
-		message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }`,
-	"confluent/type/decimal.proto": `package confluent.type;
-		message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
-	"confluent/meta.proto": `package confluent; import "google/protobuf/descriptor.proto";
-		message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-		extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-		extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-		extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-		extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-		extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
-}
-
 // protoFiles are the files that a schema may import, by their paths.
 type protoFiles map[string]*descriptorpb.FileDescriptorProto
 
 func (files protoFiles) find(path string) (f *descriptorpb.FileDescriptorProto, err error) {
 	if text := protoKnown[path]; text != "" && files[path] == nil {
-		return compileProtoFile(path, `syntax = "proto3"; `+text, nil)
+		return compileKnown(path, text)
 	}
 	if files[path] == nil {
 		return nil, fmt.Errorf("the import %.100q is not among the references", path)
 	}
 	return files[path], nil
+}
+
+// findToCompile is find for the compiler, which reads the options of a text.
+func (files protoFiles) findToCompile(path string) (*descriptorpb.FileDescriptorProto, error) {
+	f, err := files.find(path)
+	if err != nil {
+		return nil, err
+	}
+	return withRules(f)
 }
 
 // resolveProto takes the text of a .proto file, as Java sends it, or a FileDescriptorProto in base64, as Python does.
@@ -72,7 +59,7 @@ func resolveProto(text string, imports map[string]Schema) (s Schema, err error) 
 	main := &descriptorpb.FileDescriptorProto{}
 	if raw, notBase64 := base64.StdEncoding.DecodeString(text); notBase64 != nil {
 		s.Text = []byte(text)
-		main, err = compileProtoFile(protoMainName, text, files.find)
+		main, err = compileProtoFile(protoMainName, text, files.findToCompile)
 	} else if err = proto.Unmarshal(raw, main); err != nil {
 		err = fmt.Errorf("the Protobuf schema is base64, but no FileDescriptorProto: %w", err)
 	}
@@ -133,18 +120,15 @@ func normalProto(file protoreflect.FileDescriptor) *descriptorpb.FileDescriptorP
 	return normal
 }
 
-// File is one .proto file of a schema.
-type File struct {
-	Descriptor []byte         // a FileDescriptorProto
-	Imports    map[string]int // the numbers of the files that it imports, but for those that all clients have
-	Set        []byte         // a FileDescriptorSet of the file, after all that it imports
+// sameProto compares descriptor sets by their content, because compilers write options in different orders.
+func sameProto(a, b Schema) bool {
+	var x, y descriptorpb.FileDescriptorSet
+	return proto.Unmarshal(a.DescriptorSet, &x) == nil && proto.Unmarshal(b.DescriptorSet, &y) == nil &&
+		proto.Equal(&x, &y)
 }
 
-// ErrNoFile means that a schema has no file with that number.
-var ErrNoFile = errors.New("the schema has no such file")
-
-// FileOf returns file n of a Protobuf schema, counted from 1. 0 is the main file.
-func FileOf(s Schema, n int) (f File, err error) {
+// protoFileOf is FileOf for Protobuf.
+func protoFileOf(s Schema, n int) (f File, err error) {
 	p, err := loadProto(s)
 	if err != nil {
 		return f, err
@@ -162,7 +146,7 @@ func FileOf(s Schema, n int) (f File, err error) {
 	}
 	f.Imports = map[string]int{}
 	for _, path := range file.Dependency {
-		if numbers[path] > 0 && protoKnown[path] == "" {
+		if numbers[path] > 0 && !isKnown(files[path]) {
 			f.Imports[path] = numbers[path]
 		}
 	}
@@ -172,5 +156,25 @@ func FileOf(s Schema, n int) (f File, err error) {
 	if err == nil {
 		f.Descriptor, err = proto.Marshal(file)
 	}
+	if n == 0 {
+		f.Text = string(s.Text)
+	}
+	if err == nil && f.Text == "" {
+		f.Text, err = protoText(set)
+	}
 	return f, err
+}
+
+// protoText prints the last file of a set, which it may change.
+func protoText(set *descriptorpb.FileDescriptorSet) (_ string, err error) {
+	for i, f := range set.File {
+		if set.File[i], err = withRules(f); err != nil {
+			return "", err
+		}
+	}
+	p, err := linkProto(set)
+	if err != nil {
+		return "", err
+	}
+	return printProto(p.main, p.types), nil
 }

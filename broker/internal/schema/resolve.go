@@ -3,9 +3,10 @@ package schema
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 // to. So decoders know nothing of references, and deleting a subject breaks no other.
 //
 // The result is in a normal form, because clients spell one schema in many ways: equal schemas have the same Text if
-// they are Avro, and the same DescriptorSet if they are Protobuf.
+// they are Avro, and the same DescriptorSet if they are not.
 func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error) {
 	defer guard(&err)
 	if len(text) > textBytesMax {
@@ -28,8 +29,11 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 		}
 	}
 	text = string(textfile.TrimBOM([]byte(text)))
-	if kind == Proto {
+	switch kind {
+	case Proto:
 		return resolveProto(text, imports)
+	case JSON:
+		return resolveJSON(text, imports)
 	}
 	w, direct := avroNormalizer{defined: avroDefinitions{}}, avroDefinitions{}
 	for _, name := range slices.Sorted(maps.Keys(imports)) {
@@ -40,14 +44,51 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 		}
 	}
 	maps.Copy(w.defined, direct) // a reference counts for more than what another reference includes
-	tree, err := jsonTree(string(WithoutComments([]byte(text))))
+	tree, err := jsonTree(quoteNonFinite(string(WithoutComments([]byte(text)))))
 	if err != nil {
 		return s, fmt.Errorf("the Avro schema is not JSON: %w", err)
 	}
 	w = avroNormalizer{imported: w.defined, defined: avroDefinitions{}}
 	w.writeType(tree, "")
 	s = Schema{Type: Avro, Text: w.Bytes()}
-	return s, shortened(Check(s))
+	parsed, err := parseAvro(s.Text)
+	if err == nil && parsed.tolerated { // so that clients in other languages than Java can read it
+		tree, _ = jsonTree(w.String())
+		text, _ = definedFirst(tree)
+		s.Text = []byte(text)
+	}
+	return s, shortened(err)
+}
+
+// Same reports whether two resolved schemas are one, however they were spelled.
+func Same(a, b Schema) bool {
+	switch {
+	case a.Type != b.Type || len(a.DescriptorSet) != len(b.DescriptorSet):
+		return false
+	case a.Type == Avro:
+		return bytes.Equal(a.Text, b.Text)
+	}
+	return bytes.Equal(a.DescriptorSet, b.DescriptorSet) || (a.Type == Proto && sameProto(a, b))
+}
+
+// File is one file of a schema that keeps its references apart.
+type File struct {
+	Text       string
+	Descriptor []byte         // of Proto: a FileDescriptorProto
+	Imports    map[string]int // the numbers of the files that it refers to, but for those that all clients have
+	Set        []byte         // with Text, what makes it a Schema of its own
+}
+
+// ErrNoFile means that a schema has no file with that number.
+var ErrNoFile = errors.New("the schema has no such file")
+
+// FileOf returns file n of a Protobuf or JSON schema, counted from 1. 0 is the main file.
+func FileOf(s Schema, n int) (f File, err error) {
+	defer guard(&err)
+	if s.Type == JSON {
+		return jsonFileOf(s, n)
+	}
+	return protoFileOf(s, n)
 }
 
 // avroDefinitions are named types by their full names.
@@ -58,6 +99,7 @@ type avroNormalizer struct {
 	bytes.Buffer
 	imported, defined avroDefinitions
 	inImport          int
+	conflict          bool // a name has two definitions that differ
 }
 
 func (w *avroNormalizer) writeType(t any, namespace string) {
@@ -72,7 +114,7 @@ func (w *avroNormalizer) writeType(t any, namespace string) {
 		switch {
 		case len(t) == 1 && kind != "":
 			w.writeName(kind, namespace)
-		case named && slices.Contains([]string{"record", "error", "enum", "fixed"}, kind):
+		case named && slices.Contains(avroNamed, kind):
 			w.writeDefinition(t, name, namespace)
 		default:
 			w.writeObject(t, namespace)
@@ -115,12 +157,14 @@ func (w *avroNormalizer) writeDefinition(t map[string]any, name, outer string) {
 		t = w.imported[full]
 	}
 	t["name"], t["namespace"] = name, namespace
+	earlier, spelled := w.defined[full], t
 	w.defined[full] = t
 	if namespace == outer {
 		t = maps.Clone(t)
 		delete(t, "namespace")
 	}
 	w.writeObject(t, namespace)
+	w.conflict = w.conflict || (earlier != nil && !reflect.DeepEqual(earlier, spelled))
 }
 
 var avroFirstKeys = map[string]int{"type": -3, "name": -2, "namespace": -1}
@@ -164,7 +208,4 @@ func (w *avroNormalizer) writeList(items []any, write func(any)) {
 	w.WriteByte(']')
 }
 
-func (w *avroNormalizer) writeJSON(v any) {
-	text, _ := json.Marshal(v) // it came from JSON
-	w.Write(text)
-}
+func (w *avroNormalizer) writeJSON(v any) { w.WriteString(sortedJSON(v)) }

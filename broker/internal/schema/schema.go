@@ -13,14 +13,15 @@ import (
 const (
 	Avro  = "avro"
 	Proto = "proto"
+	JSON  = "json" // a JSON Schema, which only the registry's clients need
 )
 
 // Schema is a registered schema.
 type Schema struct {
 	ID            uint32
-	Type          string // Avro or Proto
+	Type          string // Avro, Proto or JSON
 	Text          []byte
-	DescriptorSet []byte // of Proto: a FileDescriptorSet, in place of the text
+	DescriptorSet []byte // of Proto: a FileDescriptorSet, in place of the text; of JSON: a jsonBundle
 	Message       string // of Proto: the message meant, if there are several
 }
 
@@ -40,8 +41,19 @@ func Check(s Schema) error {
 	case Proto:
 		_, err := parseProto(s)
 		return err
+	case JSON:
+		return errors.New("a JSON Schema is registered under a subject, at /registry; queries need none")
 	}
 	return fmt.Errorf("type %q: want avro or proto", s.Type)
+}
+
+// IsNovel reports whether nodes that speak a protocol before 1.9 cannot read a valid schema.
+func IsNovel(s Schema) bool {
+	if s.Type == Avro {
+		parsed, err := parseAvro(s.Text)
+		return err == nil && parsed.tolerated
+	}
+	return s.Type == JSON
 }
 
 // Compile builds the format that d specifies; nil means JSON. Errors are addressed to the author of d.
@@ -54,7 +66,7 @@ func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 		return query.JSONFormat(), nil
 	}
 	switch d.Type {
-	case "", "json":
+	case "", JSON:
 		return compileJSON(d)
 	case Avro, Proto:
 	default:
