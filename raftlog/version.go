@@ -38,7 +38,8 @@ const (
 	FeatureCompaction Feature = transport.MinorRecovery
 
 	// FeaturePush is a push endpoint's origin and pass_headers. An older leader would ignore them.
-	FeaturePush Feature = transport.MinorReaders
+	FeaturePush         Feature = transport.MinorReaders
+	FeatureNovelSchemas Feature = transport.MinorReaders // JSON Schemas, and Avro beyond its specification
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.
