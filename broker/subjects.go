@@ -28,6 +28,9 @@ func (c *Call) EditSubject(name string, edit SubjectEdit) (*engine.Subject, erro
 		s := *old
 		s.Name, s.Versions = name, slices.Clone(old.Versions)
 		changed, add, refusal := edit(&s, defaults)
+		if add != nil && refusal == nil {
+			refusal = c.requireReaders(add)
+		}
 		if add != nil {
 			next := engine.SubjectVersion{Number: 1}
 			if n := len(s.Versions); n > 0 {
@@ -94,6 +97,12 @@ func (c *Call) ResolveSchema(kind, text string, imports map[string]*engine.Schem
 	return &engine.Schema{Type: kind, Text: string(s.Text), DescriptorSet: s.DescriptorSet}, err
 }
 
+// SameSchema reports whether two results of ResolveSchema are one schema.
+func SameSchema(a, b *engine.Schema) bool {
+	return len(a.DescriptorSet) == len(b.DescriptorSet) && // or each look-up would copy every version's text
+		(len(a.DescriptorSet) > 0 || len(a.Text) == len(b.Text)) && schema.Same(eval.SchemaOf(a), eval.SchemaOf(b))
+}
+
 // Incompatibility says why reader cannot read everything that is written with writer. It is empty if it can.
 func (c *Call) Incompatibility(reader, writer *engine.Schema) (why string, err error) {
 	err = c.onSchemaWorker(func() error {
@@ -105,13 +114,13 @@ func (c *Call) Incompatibility(reader, writer *engine.Schema) (why string, err e
 	return why, err
 }
 
-// SchemaFile is a .proto file of a registered schema.
+// SchemaFile is a file of a registered schema.
 type SchemaFile = schema.File
 
 // ErrNoSchemaFile means that a schema has no file with that number.
 var ErrNoSchemaFile = schema.ErrNoFile
 
-// SchemaFile returns file n of a Protobuf schema, counted from 1. 0 is the main file.
+// SchemaFile returns file n of a Protobuf or JSON schema, counted from 1. 0 is the main file.
 func (c *Call) SchemaFile(s *engine.Schema, n int) (f SchemaFile, err error) {
 	err = c.onSchemaWorker(func() (err error) {
 		if f, err = schema.FileOf(eval.SchemaOf(s), n); errors.Is(err, ErrNoSchemaFile) {

@@ -28,7 +28,7 @@ var (
 	ErrFenced       = errors.New("the partition belongs to another member or was reassigned")
 	ErrCAS          = errors.New("the key's cas does not match")
 	ErrKVLimit      = errors.New("key limit reached in this part of the key-value store")
-	errSchemaType   = errors.New("a schema's type must be avro or proto")
+	errSchemaType   = errors.New("a schema's type must be avro, proto or json")
 	ErrSchemaSize   = errors.New(
 		"a schema must have 1 byte to 256 KiB of text and descriptors, and a message name of at most 1024 bytes")
 	ErrPipelineName = errors.New(

@@ -26,10 +26,11 @@ var schemaKind = stateKind{
 const (
 	schemaAvro  = "avro"
 	schemaProto = "proto"
+	schemaJSON  = "json"
 )
 
 // schemaTypes are the types by their numbers in the log, less one.
-var schemaTypes = [...]string{schemaAvro, schemaProto}
+var schemaTypes = [...]string{schemaAvro, schemaProto, schemaJSON}
 
 // Schema is a registered schema. It is immutable, including its slice, and may be used from any goroutine.
 //
@@ -38,9 +39,9 @@ var schemaTypes = [...]string{schemaAvro, schemaProto}
 // ids. The caller validates the text; the engine only stores bytes.
 type Schema struct {
 	ID            uint32
-	Type          string // schemaAvro or schemaProto
+	Type          string // one of schemaTypes
 	Text          string // may be empty where there is a descriptor set
-	DescriptorSet []byte // a FileDescriptorSet, of schemaProto; may be empty where there is a text
+	DescriptorSet []byte // of schemaProto a FileDescriptorSet, of schemaJSON its references; may be empty
 	Message       string // the message that is meant, of schemaProto; may be empty
 }
 

@@ -84,7 +84,7 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		sc   Schema
 		want error
 	}{
-		"type":     {Schema{Type: "json", Text: "x"}, errSchemaType},
+		"type":     {Schema{Type: "xml", Text: "x"}, errSchemaType},
 		"no type":  {Schema{Text: "x"}, errSchemaType},
 		"empty":    {Schema{Type: schemaAvro}, ErrSchemaSize},
 		"large":    {Schema{Type: schemaAvro, Text: large + "x"}, ErrSchemaSize},
@@ -223,7 +223,7 @@ func TestSchemaCommandsThatDoNotFollow(t *testing.T) {
 		"id too high": {record.Stream{}, 3, good()},
 		"id of 64":    {record.Stream{}, 1<<32 + 2, good()},
 		"type 0":      {record.Stream{}, 2, edited(0, 0)},
-		"type 3":      {record.Stream{}, 2, edited(0, 3)},
+		"type 4":      {record.Stream{}, 2, edited(0, 4)},
 		"reserved":    {record.Stream{}, 2, edited(1, 1)},
 		"name":        {record.Stream{}, 2, edited(2, 255)},
 		"text":        {record.Stream{}, 2, edited(7, 255)},

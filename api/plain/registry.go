@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
@@ -37,6 +36,9 @@ var (
 // Registry gives the answers of h Confluent's content type.
 func Registry(h Handler) Handler {
 	return func(r *Request) (any, error) {
+		if r.Query["format"] == "ignore_extensions" {
+			return nil, errBadSchema.With("The format ignore_extensions is not supported")
+		}
 		value, err := h(r)
 		if errors.Is(err, problem.BadSchema) {
 			err = errBadSchema.With("%s", wire.From(err).Message)
@@ -77,19 +79,29 @@ type reference struct {
 	Version int    `json:"version"`
 }
 
-// A stored schema includes all that it imports, but clients fetch each .proto file as a version of a subject. So file N
-// of schema 7 is version N of the subject "@7". Whoever may read the schema may read that, whatever has been deleted.
+// A stored schema includes all that it imports, but clients fetch each file as a version of a subject. So file N of
+// schema 7 is version N of the subject "@7". Whoever may read the schema may read that, whatever has been deleted.
 const filesPrefix = "@"
 
-// show presents a file of a schema; 0 is the main one.
-func (r *Request) show(s *engine.Schema, file int) (shownSchema, error) {
+// schemaTypes are our names of the types of schemas, by Confluent's.
+var schemaTypes = map[string]string{"AVRO": "avro", "JSON": "json", "PROTOBUF": "proto"}
+
+func (r *Request) wantsDescriptor() bool { return strings.EqualFold(r.Query["format"], "serialized") }
+
+// show presents a file of a schema; 0 is the main one. Protobuf is text, or else a descriptor in base64.
+func (r *Request) show(s *engine.Schema, file int, descriptor bool) (shownSchema, error) {
 	shown := shownSchema{ID: s.ID, Text: s.Text}
 	if s.Type == "avro" {
 		return shown, nil
 	}
 	f, err := r.SchemaFile(s, file)
-	shown.Type = "PROTOBUF"
-	if file > 0 || s.Text == "" || r.Query["format"] == "serialized" {
+	shown.Text = f.Text
+	for theirs, ours := range schemaTypes {
+		if ours == s.Type {
+			shown.Type = theirs
+		}
+	}
+	if descriptor && f.Descriptor != nil {
 		shown.Text = base64.StdEncoding.EncodeToString(f.Descriptor)
 	}
 	for _, path := range slices.Sorted(maps.Keys(f.Imports)) {
@@ -99,8 +111,11 @@ func (r *Request) show(s *engine.Schema, file int) (shownSchema, error) {
 }
 
 // showVersion presents a version under the name that the client has used.
-func (r *Request) showVersion(v engine.SubjectVersion) (shownSchema, error) {
-	shown, err := r.show(r.Engine.SchemaByID(v.SchemaID), 0)
+//
+// sent is the schema in the request, if there is one. Who sends a descriptor gets one back: Python's client keeps the
+// answer, and its deserializer later takes that for the descriptor that it would have asked for.
+func (r *Request) showVersion(v engine.SubjectVersion, sent *engine.Schema) (shownSchema, error) {
+	shown, err := r.show(r.Engine.SchemaByID(v.SchemaID), 0, r.wantsDescriptor() || (sent != nil && sent.Text == ""))
 	shown.Subject, shown.Version = r.Path["subject"], v.Number
 	return shown, err
 }
@@ -135,7 +150,7 @@ func (r *Request) referenced(ref reference) (*engine.Schema, error) {
 		return nil, err
 	}
 	f, err := r.SchemaFile(s, n)
-	return &engine.Schema{Type: s.Type, DescriptorSet: f.Set}, err
+	return &engine.Schema{Type: s.Type, Text: f.Text, DescriptorSet: f.Set}, err
 }
 
 // sentSchema is the body of a call that takes a schema.
@@ -155,11 +170,11 @@ func (r *Request) readSchema() (sent sentSchema, s *engine.Schema, err error) {
 	if err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &sent) }); err != nil {
 		return sent, nil, err
 	}
-	kind := map[string]string{"": "avro", "AVRO": "avro", "PROTOBUF": "proto"}[sent.Type]
+	kind := schemaTypes[cmp.Or(sent.Type, "AVRO")]
 	given := func(raw json.RawMessage) bool { return len(raw) > 0 && string(raw) != "null" && string(raw) != "{}" }
 	switch {
 	case kind == "":
-		return sent, nil, errBadSchema.With("schemaType %.100q is not supported: want AVRO or PROTOBUF", sent.Type)
+		return sent, nil, errBadSchema.With("schemaType %.100q is not AVRO, JSON or PROTOBUF", sent.Type)
 	case strings.TrimSpace(sent.Text) == "":
 		return sent, nil, errBadSchema.With("schema is required")
 	case given(sent.Metadata) || given(sent.RuleSet):
@@ -178,6 +193,9 @@ func (r *Request) readSchema() (sent sentSchema, s *engine.Schema, err error) {
 		if size > referencedBytesMax {
 			return sent, nil, errBadSchema.With("The references exceed the fixed limit of %d bytes", referencedBytesMax)
 		}
+		if other := imports[ref.Name]; other != nil && !broker.SameSchema(other, i) {
+			return sent, nil, errBadSchema.With("Two references have the name %.300q", ref.Name)
+		}
 		imports[ref.Name] = i
 	}
 	s, err = r.ResolveSchema(kind, sent.Text, imports)
@@ -187,8 +205,7 @@ func (r *Request) readSchema() (sent sentSchema, s *engine.Schema, err error) {
 // findSchema finds the newest of the versions that is the schema s, however it was spelled.
 func (r *Request) findSchema(versions []engine.SubjectVersion, s *engine.Schema) (engine.SubjectVersion, bool) {
 	for _, v := range slices.Backward(versions) {
-		if has := r.Engine.SchemaByID(v.SchemaID); bytes.Equal(has.DescriptorSet, s.DescriptorSet) &&
-			(s.Type != "avro" || has.Text == s.Text) {
+		if broker.SameSchema(r.Engine.SchemaByID(v.SchemaID), s) {
 			return v, true
 		}
 	}
@@ -219,7 +236,7 @@ func RegisterVersion(r *Request) (any, error) {
 		return nil, err
 	}
 	v, _ := r.findSchema(versionsOf(s, false), schema)
-	return r.showVersion(v)
+	return r.showVersion(v, schema)
 }
 
 // incompatibility says why a level forbids s after these versions. It is empty if the level allows it.
@@ -288,7 +305,7 @@ func LookUpVersion(r *Request) (any, error) {
 		return nil, err
 	}
 	if v, has := r.findSchema(versions, schema); has {
-		return r.showVersion(v)
+		return r.showVersion(v, schema)
 	}
 	return nil, errNoSchema.With("The subject has no version with this schema")
 }
@@ -299,7 +316,7 @@ func GetByID(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.show(s, 0)
+	return r.show(s, 0, r.wantsDescriptor())
 }
 
 // GetVersion shows a version of a subject.
@@ -308,7 +325,7 @@ func GetVersion(r *Request) (any, error) {
 		var shown shownSchema
 		s, n, err := r.fileOf(name, r.Path["version"])
 		if err == nil {
-			shown, err = r.show(s, n)
+			shown, err = r.show(s, n, r.wantsDescriptor())
 		}
 		shown.Subject, shown.Version, shown.ID = name, uint32(n), 0
 		if err == broker.ErrNoSchemaFile {
@@ -324,7 +341,7 @@ func GetVersion(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.showVersion(v)
+	return r.showVersion(v, nil)
 }
 
 // OnlyText answers with the text of the schema that h shows.
@@ -337,4 +354,4 @@ func OnlyText(h Handler) Handler {
 }
 
 // SchemaTypes names the types of schemas that can be registered.
-func SchemaTypes(*Request) (any, error) { return []string{"AVRO", "PROTOBUF"}, nil }
+func SchemaTypes(*Request) (any, error) { return slices.Sorted(maps.Keys(schemaTypes)), nil }

@@ -63,7 +63,11 @@ func GetSchema(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return answer{ok{}, schemaSummary{s.ID, s.Type, s.Message}, s.Text, s.DescriptorSet, r.role()}, nil
+	a := answer{schemaSummary: schemaSummary{s.ID, s.Type, s.Message}, Text: s.Text, role: r.role()}
+	if s.Type == "proto" { // a JSON Schema has its references there, which the registry shows
+		a.DescriptorSet = s.DescriptorSet
+	}
+	return a, nil
 }
 
 type listedSchema struct {

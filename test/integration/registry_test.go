@@ -58,7 +58,7 @@ func TestRegistry(t *testing.T) {
 		GET /subjects/s/versions/0 => 422 42202
 
 		POST /subjects/s/versions {"schema":"\"nope\""} => 422 42201
-		POST /subjects/s/versions {"schema":"{}","schemaType":"JSON"} => 422 42201
+		POST /subjects/s/versions {"schema":"{}","schemaType":"XML"} => 422 42201
 		POST /subjects/s/versions {"schema":"\"int\"","ruleSet":{"domainRules":[]}} => 422 42201
 		POST /subjects/s/versions {"schema":"\"int\"","id":7} => 422 42205
 		POST /subjects/s/versions {"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]} => 422 nowhere
@@ -106,6 +106,39 @@ func TestRegistry(t *testing.T) {
 		GET /subjects => 200 ["acme.a/b"]
 		GET /schemas/ids/2/subjects => 200 []
 		PUT /config {"compatibility":"NONE"} => 403 40301`)
+}
+
+func TestRegistryServesFiles(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	short := strings.NewReplacer("JSON:", `{"schemaType":"JSON","schema":`,
+		"PROTO:", `{"schemaType":"PROTOBUF","schema":`,
+		"REF:", `"references":[{"name":"a","version":1,"subject":`, "'", `\"`)
+	// IgMKAUE= is the descriptor of "message A {}".
+	registryScript(t, s.Connect(t), short.Replace(`
+		GET /schemas/types => 200 ["AVRO","JSON","PROTOBUF"]
+		POST /subjects/a/versions PROTO:"IgMKAUE="} => 200 "schema":"CgdkZWZhdWx0IgMKAUE="
+		POST /subjects/a PROTO:"message A {}"} => 200 message A {
+		POST /subjects/b/versions PROTO:"import 'a';",REF:"a"}]} => 200 "subject":"@2","version":1
+		GET /schemas/ids/1 => 200 message A {
+		GET /subjects/@2/versions/1 => 200 message A {
+		GET /subjects/@2/versions/1?format=serialized => 200 "schema":"CgFhIgMKAUE="
+		GET /schemas/ids/1?format=ignore_extensions => 422 not supported
+
+		POST /subjects/j/versions JSON:"{'type': 'integer'}"} => 200 "id":3,"schemaType":"JSON"
+		POST /subjects/k/versions JSON:"{'$ref':'a'}"} => 422 leads neither
+		POST /subjects/k/versions JSON:"{'$ref':'a'}",REF:"a"}]} => 422 another type
+		POST /subjects/k/versions JSON:"{'$ref':'a'}",REF:"j"},{"name":"a","version":1,"subject":"a"}]} => 422 Two
+		POST /subjects/k/versions JSON:"{'$ref':'a'}",REF:"j"}]} => 200 "id":4
+		POST /subjects/k/versions JSON:"{'type':'string'}"} => 409 does not accept the type integer
+		POST /subjects/k/versions JSON:"{'type':'number'}"} => 200 "version":2
+		POST /subjects/k/versions INT => 409 of type json`))
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	registryScript(t, s.Connect(t), short.Replace(`
+		GET /subjects/@4/versions/1?format=serialized => 200 "schema":"{'type':'integer'}"
+		GET /subjects/@4/versions/2 => 404 40402
+		POST /subjects/k JSON:"{'$ref': 'a'}",REF:"@4"}]} => 200 "version":1,"id":4`))
 }
 
 // Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.

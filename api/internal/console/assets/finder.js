@@ -63,6 +63,7 @@ export class Finder {
   async offerSchemas(signal) {
     const { format } = this.controls;
     for (const s of (await get('/broker/schemas', { signal })).schemas) {
+      if (s.type === 'json') continue; // JSON is read without one
       const value = `${s.type}-${s.id}`;
       if (value !== format.value) format.append(h('option', { value }, `${s.type} schema ${s.id} ${s.message ?? ''}`.trim()));
     }

@@ -1,4 +1,4 @@
-// The registered Avro and Protobuf schemas.
+// The registered schemas.
 
 import { h, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
@@ -8,7 +8,7 @@ import { button, crumb, Facts, head, input, panel, reveal } from './parts.js';
 import { fromBase64, layOut, parseExact } from './bytes.js';
 import { bytes } from './format.js';
 
-const types = { avro: 'Avro', proto: 'Protobuf' };
+const types = { avro: 'Avro', proto: 'Protobuf', json: 'JSON Schema' };
 const samples = {
   avro: '{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}',
   proto: 'syntax = "proto3";\nmessage Order { int64 id = 1; }',
@@ -41,14 +41,14 @@ async function showSchema({ main, signal }, id) {
 
 function readable({ type, schema_text: source }) {
   try {
-    return type === 'avro' ? layOut(parseExact(source)) : source;
+    return type === 'proto' ? source : layOut(parseExact(source));
   } catch {
     return source;
   }
 }
 
 async function add(say) {
-  const type = select({}, Object.entries(types)), message = input({ placeholder: 'the only one' });
+  const type = select({}, Object.keys(samples).map((name) => [name, types[name]])), message = input({ placeholder: 'the only one' });
   const source = h('textarea', { rows: 10, required: true, spellcheck: 'false' });
   const added = await form({
     title: 'Add a schema', action: 'Add', content: [field('Type', type), field('Schema', source), field('Message', message)],
