@@ -1,4 +1,4 @@
-"""Sends records through Confluent's Avro and Protobuf serializers, and reads them back with its deserializers.
+"""Sends records through Confluent's serializers of all three kinds, and reads them back with its deserializers.
 
 Usage: registry.py BOOTSTRAP REGISTRY_URL TOKEN TOPIC_PREFIX
 """
@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
+from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
@@ -80,11 +81,18 @@ ORDER_TEXT = """syntax = "proto3"; package shop;
     import "common/address.proto"; import "google/protobuf/timestamp.proto";
     message First {}
     message Orders { message Order { Address to = 1; google.protobuf.Timestamp at = 2; } }"""
+TAGS = """name: "tags.proto" package: "shop" syntax: "proto3"
+    message_type { name: "Tagged"
+        field { name: "tags" number: 1 label: LABEL_REPEATED type: TYPE_MESSAGE type_name: ".shop.Tagged.TagsEntry" }
+        nested_type { name: "TagsEntry" options { map_entry: true }
+            field { name: "key" number: 1 label: LABEL_OPTIONAL type: TYPE_STRING }
+            field { name: "value" number: 2 label: LABEL_OPTIONAL type: TYPE_INT32 }
+    }}"""
 
 
 def protobuf() -> None:
     pool = descriptor_pool.Default()
-    for text in (ADDRESS, ORDER):
+    for text in (ADDRESS, ORDER, TAGS):
         pool.AddSerializedFile(text_format.Parse(text, descriptor_pb2.FileDescriptorProto()).SerializeToString())
     order = message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.Orders.Order"))
     value = order(to={"city": "Oslo", "valid_from": {"year": 2020}}, at={"seconds": 1})
@@ -102,6 +110,32 @@ def protobuf() -> None:
     first = message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.First"))
     latest = ProtobufSerializer(first, registry(), {"auto.register.schemas": False, "use.latest.version": True})
     round_trip("text", latest, ProtobufDeserializer(first, None, registry()), first())
+    # A serializer and a deserializer that share a client share what the registration was answered with.
+    tagged, shared = message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.Tagged")), registry()
+    round_trip("tags", ProtobufSerializer(tagged, shared), ProtobufDeserializer(tagged, None, shared), tagged())
+
+
+def json_schema() -> None:
+    def order(**more: Any) -> Schema:
+        properties = {"to": {"$ref": "address.json"}, **more}
+        text = json.dumps({"title": "Order", "type": "object", "properties": properties, "additionalProperties": False})
+        return Schema(text, "JSON", [SchemaReference("address.json", "address.json", 1)])
+
+    def send(schema: Schema, value: Any, conf: Any = None) -> None:
+        deserializer = JSONDeserializer(None, schema_registry_client=registry())
+        round_trip("json", JSONSerializer(schema, registry(), conf=conf), deserializer, value)
+
+    address = {"type": "object", "properties": {"city": {"type": "string"}}}
+    registry().register_schema("address.json", Schema(json.dumps(address), "JSON"))
+    value = {"to": {"city": "Oslo"}}
+    for conf in ({}, {"auto.register.schemas": False}, {"auto.register.schemas": False, "use.latest.version": True}):
+        send(order(), value, conf)
+    send(order(n={"type": "integer"}), {**value, "n": 1})
+    try:
+        send(order(n={"type": "string"}), value)
+        raise AssertionError("an incompatible schema was registered")
+    except SchemaRegistryError as e:
+        assert (e.http_status_code, e.error_code) == (409, 40901), e
 
 
 def administer() -> None:
@@ -119,4 +153,5 @@ def administer() -> None:
 
 avro()
 protobuf()
+json_schema()
 administer()
