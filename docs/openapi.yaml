@@ -447,7 +447,7 @@ paths:
                       required: [id, type]
                       properties:
                         id: {type: integer, format: int64}
-                        type: {enum: [avro, proto]}
+                        type: {enum: [avro, proto, json]}
                         message: {type: string}
                         versions: {type: array, description: 'in the subjects that the token reaches', items: {type: object, properties: {subject: {type: string}, version: {type: integer, format: int64}}}}
                   count: {type: integer, format: int64}
@@ -474,7 +474,7 @@ paths:
                 properties:
                   ok: {type: boolean, const: true}
                   id: {type: integer, format: int64}
-                  type: {enum: [avro, proto]}
+                  type: {enum: [avro, proto, json]}
                   message: {type: string}
                   schema_text: {type: string}
                   descriptor_set_b64: {type: string, contentEncoding: base64}
@@ -3783,8 +3783,8 @@ components:
       type: object
       required: [schema]
       properties:
-        schema: {type: string, description: 'an Avro schema, a .proto file, or a FileDescriptorProto in base64'}
-        schemaType: {enum: [AVRO, PROTOBUF], description: Avro if absent}
+        schema: {type: string, description: 'an Avro schema, a JSON Schema, a .proto file, or a FileDescriptorProto in base64'}
+        schemaType: {enum: [AVRO, JSON, PROTOBUF], description: Avro if absent}
         references: {type: array, items: {type: object, properties: {name: {type: string}, subject: {type: string}, version: {type: integer, format: int64}}}}
         subject: {type: string, description: in responses}
         version: {type: integer, format: int64, description: in responses}
