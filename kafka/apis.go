@@ -27,7 +27,7 @@ func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
 // transactions and to the newer protocol of groups.
 var apis = []api{
 	{key: kmsg.Produce, min: produceVersionMin, max: 11, role: produceRole},
-	{key: kmsg.Fetch, min: 4, max: 12, role: fetchRole},
+	{key: kmsg.Fetch, min: 4, max: 18, role: fetchRole},
 	{kmsg.ListOffsets, 1, 7, auth.Read, broker.Coordinated, handle(listOffsets)},
 	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
 	{kmsg.OffsetCommit, 1, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},

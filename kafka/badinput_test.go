@@ -40,7 +40,7 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 			"oversized":            append([]byte{0, 0x20, 0, 0}, good[4:]...),
 			"an upload that stops": append([]byte{6, 0, 0, 0}, produceHead...),
 			"an unknown key":       framed([]byte("\x7f\x00\x00\x00\x00\x00\x00\x07\x00\x00")),
-			"an unknown version":   encode(&kmsg.FetchRequest{Version: 13}),
+			"an unknown version":   encode(&kmsg.FetchRequest{Version: 99}),
 			"a count that lies":    framed(append([]byte(produceHead+"\x00\x50\x00\x00"), make([]byte, 6<<20)...)),
 			"names to be echoed":   encode(echo),
 			"tags that lie": framed([]byte("\x00\x03\x00\x09\x00\x00\x00\x07\x00\x00\x00" +

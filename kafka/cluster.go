@@ -107,7 +107,8 @@ func (view *cluster) leaderID() int32 {
 	return view.leader.id
 }
 
-// topicID is unique among the topics that a cluster has ever had.
+// topicID is unique among the topics that a cluster has ever had. It follows from the log alone, and must not change:
+// clients take another id from another node, or from another release, for a new topic.
 func topicID(t *engine.Topic) (id [16]byte) {
 	copy(id[:], "aydr")
 	binary.BigEndian.PutUint64(id[4:], t.Created())
@@ -115,13 +116,35 @@ func topicID(t *engine.Topic) (id [16]byte) {
 	return id
 }
 
-// topicByID finds a topic that the token can access.
-func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
-	t := c.server.broker.Engine().TopicByID(binary.BigEndian.Uint32(id[12:]))
-	if t == nil || topicID(t) != id || !c.CanAccess(t.Name()) {
-		return nil, refuse(unknownTopicID, "there is no topic with this id")
+var errUnknownTopicID = refuse(unknownTopicID, "there is no topic with this id")
+
+// topicWithID returns nil if this node knows of no such topic. Ids can be guessed, so a topic that r cannot access is
+// treated as one that does not exist.
+func topicWithID(r *broker.Request, e *engine.Engine, id [16]byte) *engine.Topic {
+	if t := e.TopicByID(binary.BigEndian.Uint32(id[12:])); t != nil && topicID(t) == id && r.CanAccess(t.Name()) {
+		return t
 	}
-	return t, nil
+	return nil
+}
+
+// topicByID finds a topic that the token can access. Only a leader that has caught up says that there is none.
+func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
+	e := c.server.broker.Engine()
+	if t := topicWithID(&c.Request, e, id); t != nil {
+		return t, nil
+	}
+	if err := c.Confirm(); err != nil {
+		return nil, err
+	}
+	if t := topicWithID(&c.Request, e, id); t != nil {
+		return t, nil
+	}
+	return nil, errUnknownTopicID
+}
+
+// asksByID reports whether a topic is named by its id. Java then sends an empty name, and other clients send none.
+func asksByID(t kmsg.MetadataRequestTopic) bool {
+	return t.Topic == nil || (*t.Topic == "" && t.TopicID != [16]byte{})
 }
 
 func allTopics(req *kmsg.MetadataRequest) bool {
@@ -149,10 +172,10 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 		return
 	}
 	key := func(t kmsg.MetadataRequestTopic) string {
-		if t.Topic != nil {
-			return *t.Topic
+		if asksByID(t) {
+			return string(t.TopicID[:])
 		}
-		return string(t.TopicID[:])
+		return *t.Topic
 	}
 	for _, asked := range distinct(req.Topics, key) {
 		t, err := c.metadataTopic(asked, req.Version < 4 || req.AllowAutoTopicCreation)
@@ -162,6 +185,9 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 		}
 		missing := kmsg.NewMetadataResponseTopic()
 		missing.Topic, missing.TopicID, missing.ErrorCode = asked.Topic, asked.TopicID, codeOf(err)
+		if asksByID(asked) {
+			missing.Topic = nil
+		}
 		if missing.ErrorCode == notLeaderOrFollower || missing.ErrorCode == requestTimedOut {
 			missing.ErrorCode = leaderNotAvailable
 		}
@@ -171,7 +197,7 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 
 // metadataTopic finds a topic, and creates it where a write over HTTP would.
 func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*engine.Topic, error) {
-	if asked.Topic == nil || (*asked.Topic == "" && asked.TopicID != [16]byte{}) {
+	if asksByID(asked) {
 		return c.topicByID(asked.TopicID)
 	}
 	b, name := c.server.broker, *asked.Topic

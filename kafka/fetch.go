@@ -22,6 +22,9 @@ import (
 // and at such a batch it goes back to offset 1.
 const emptyBatchVersionMin = 11
 
+// fetchByIDVersionMin is the first version of Fetch that gives the ids of topics in place of their names.
+const fetchByIDVersionMin = 13
+
 // fetch is a Fetch request. It stays on its connection's loop, which can read any partition. While it waits for
 // records or for memory, it has a timer, and neither a goroutine nor a buffer.
 type fetch struct {
@@ -62,10 +65,11 @@ type fetch struct {
 
 // read is what a fetch wants of one partition.
 type read struct {
-	topicPartition
+	wantedPartition
 	maxBytes int32
 	offset   uint64
 
+	name         string // of its topic; empty until its id has been found
 	partition    *engine.Partition
 	stats        engine.Stats // when it was read
 	err          error
@@ -74,6 +78,17 @@ type read struct {
 	next         uint64 // the offset after them
 	grown        int    // bytes since it was read, which the fetch has taken off what is missing
 	subscription broker.Subscription
+}
+
+// wantedTopic is a topic as a fetch names it: only one of the two is set.
+type wantedTopic struct {
+	topic string
+	id    [16]byte
+}
+
+type wantedPartition struct {
+	wantedTopic
+	index int32
 }
 
 type topicPartition struct {
@@ -99,13 +114,13 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			f.reads = append(f.reads, read{
-				topicPartition: topicPartition{t.Topic, p.Partition},
-				maxBytes:       p.PartitionMaxBytes, offset: uint64(p.FetchOffset),
+				wantedPartition: wantedPartition{wantedTopic{t.Topic, t.TopicID}, p.Partition},
+				maxBytes:        p.PartitionMaxBytes, offset: uint64(p.FetchOffset), name: t.Topic,
 			})
 		}
 	}
 	if len(f.reads) > 1 { // so what a fetch keeps while it waits is bounded by the partitions that there are
-		f.reads = distinct(f.reads, func(r read) topicPartition { return r.topicPartition })
+		f.reads = distinct(f.reads, func(r read) wantedPartition { return r.wantedPartition })
 	}
 	c.begin()
 	c.fetch = f
@@ -170,17 +185,36 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 	return true
 }
 
-func (f *fetch) open(r *read) (err error) {
-	l := f.conn.loop
-	if err := checkTopic(&f.request, r.topic, fetchRole); err != nil {
-		return err
-	}
-	if r.partition == nil {
-		if r.partition, err = l.server.broker.Partition([]byte(r.topic), uint32(r.index)); err != nil {
+func (f *fetch) byID() bool { return f.header.version >= fetchByIDVersionMin }
+
+// find looks the partition up once, and checks the token's rights every time.
+func (f *fetch) find(r *read) (err error) {
+	if r.partition == nil && f.byID() {
+		if err := f.request.CheckRole(fetchRole); err != nil {
 			return err
 		}
+		t := topicWithID(&f.request, f.request.Engine, r.id)
+		if t == nil {
+			return errUnknownTopicID
+		}
+		r.name = t.Name()
+		r.partition, err = broker.PartitionOf(t, uint32(r.index))
+		return err
+	}
+	if err = checkTopic(&f.request, r.name, fetchRole); err == nil && r.partition == nil {
+		r.partition, err = f.conn.loop.server.broker.Partition([]byte(r.name), uint32(r.index))
+	}
+	return err
+}
+
+func (f *fetch) open(r *read) (err error) {
+	l := f.conn.loop
+	if err := f.find(r); err != nil {
+		return err
 	}
 	switch r.stats = r.partition.Stats(); {
+	case r.partition.DeletedAt() != 0 && f.byID():
+		return errUnknownTopicID
 	case r.partition.DeletedAt() != 0:
 		return errUnknownPartition
 	case !l.broker.Leads(r.partition.Stream()) && (!f.request.Follower || r.partition.Rocket()):
@@ -257,8 +291,8 @@ func (f *fetch) measure() (backlog, first, most int) {
 	for i := range f.reads {
 		r := &f.reads[i]
 		f.frame += fetchEntryBytes
-		if i == 0 || r.topic != f.reads[i-1].topic {
-			f.frame += len(r.topic)
+		if i == 0 || r.wantedTopic != f.reads[i-1].wantedTopic {
+			f.frame += max(len(r.topic), len(r.id))
 		}
 		r.from = 0
 		r.to = 0
@@ -518,8 +552,8 @@ func (f *fetch) response() *kmsg.FetchResponse {
 	resp := &kmsg.FetchResponse{Version: f.header.version}
 	for i := range f.reads {
 		r := &f.reads[i]
-		if i == 0 || r.topic != f.reads[i-1].topic {
-			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic})
+		if i == 0 || r.wantedTopic != f.reads[i-1].wantedTopic {
+			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic, TopicID: r.id})
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.Partition, p.HighWatermark, p.RecordBatches = r.index, -1, []byte{}

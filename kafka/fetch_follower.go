@@ -70,15 +70,15 @@ func (v *replicas) otherLeader() int32 {
 
 // expiringSet is a set of partitions that is emptied expiringSetTTL after it got its first.
 type expiringSet struct {
-	set   map[topicPartition]bool
+	set   map[wantedPartition]bool
 	until int64
 }
 
-func (s *expiringSet) has(p topicPartition, now int64) bool { return now < s.until && s.set[p] }
+func (s *expiringSet) has(p wantedPartition, now int64) bool { return now < s.until && s.set[p] }
 
-func (s *expiringSet) add(p topicPartition, now int64) {
+func (s *expiringSet) add(p wantedPartition, now int64) {
 	if now >= s.until {
-		s.set, s.until = map[topicPartition]bool{}, now+int64(expiringSetTTL)
+		s.set, s.until = map[wantedPartition]bool{}, now+int64(expiringSetTTL)
 	}
 	s.set[p] = true
 }
@@ -115,10 +115,10 @@ func (f *fetch) redirect() {
 	f.preferred = v.ids[to]
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.err != nil || r.partition.Rocket() || c.redirected.has(r.topicPartition, now) {
+		if r.err != nil || r.partition.Rocket() || c.redirected.has(r.wantedPartition, now) {
 			continue
 		}
-		if t := f.request.Engine.Topic([]byte(r.topic)); t != nil && t.Created() <= v.Members[to].Match {
+		if t := f.request.Engine.Topic([]byte(r.name)); t != nil && t.Created() <= v.Members[to].Match {
 			r.err = errRedirected
 		}
 	}
@@ -130,12 +130,12 @@ func (f *fetch) noteRedirects() {
 	for i := range f.reads {
 		switch r := &f.reads[i]; {
 		case r.err == errRedirected:
-			c.redirected.add(r.topicPartition, c.loop.net.Now())
+			c.redirected.add(r.wantedPartition, c.loop.net.Now())
 			c.loop.stats.Redirects.Add(1)
 		case r.err != nil:
-			delete(c.followed.set, r.topicPartition)
+			delete(c.followed.set, r.wantedPartition)
 		case f.request.Follower:
-			c.followed.add(r.topicPartition, c.loop.net.Now())
+			c.followed.add(r.wantedPartition, c.loop.net.Now())
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (f *fetch) follow() error {
 func (f *fetch) knowsTopics() bool {
 	c, b := f.conn, f.conn.loop.server.broker
 	for i := 0; i < len(f.reads) && f.logged == 0; i++ {
-		if !c.followed.has(f.reads[i].topicPartition, f.header.began) {
+		if !c.followed.has(f.reads[i].wantedPartition, f.header.began) {
 			f.logged = b.Status().LastIndex
 		}
 	}

@@ -32,6 +32,7 @@ func (p peer) withBacklog() *kmsg.FetchRequest {
 	req := fetching("t", 0, 0, 0)
 	parts := append(req.Topics[0].Partitions, fetching("t", 1, 0, 0).Topics[0].Partitions...)
 	parts[0].PartitionMaxBytes, parts[1].PartitionMaxBytes, req.Topics[0].Partitions = 200_000, 200_000, parts
+	req.Topics[0].TopicID = p.idOf("t")
 	return req
 }
 

@@ -30,7 +30,10 @@ func (c *call) forwards(req kmsg.Request, st *broker.Status) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
 		missing := func(t kmsg.MetadataRequestTopic) bool { // it may have to be created, or just has been
-			return t.Topic != nil && c.server.broker.Engine().Topic([]byte(*t.Topic)) == nil
+			if asksByID(t) {
+				return topicWithID(&c.Request, c.server.broker.Engine(), t.TopicID) == nil
+			}
+			return c.server.broker.Engine().Topic([]byte(*t.Topic)) == nil
 		}
 		return c.mayBeStale(st) || slices.ContainsFunc(req.Topics, missing)
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:

@@ -49,6 +49,7 @@ const (
 	outOfOrderSequenceNumber = 45
 	saslAuthenticationFailed = 58
 	unknownProducerID        = 59
+	unknownTopicID           = 100
 )
 
 func want[T comparable](t testing.TB, what string, got, wanted T) {
@@ -114,8 +115,11 @@ func dial(t testing.TB, addr string) peer {
 	return peer{conn, t}
 }
 
-// encode frames a request, in the highest version that is served unless it has one.
+// encode frames a request, in the highest version that is served and can express it, unless it has one.
 func encode(req kmsg.Request) []byte {
+	if f, ok := req.(*kmsg.FetchRequest); ok && f.Version == 0 && f.Topics[0].TopicID == [16]byte{} {
+		f.Version = 12
+	}
 	if req.GetVersion() == 0 {
 		req.SetVersion(kafka.VersionMax(req))
 	}

@@ -1,0 +1,126 @@
+package kafka_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+)
+
+func (p peer) idOf(topic string) [16]byte {
+	p.t.Helper()
+	return p.metadata(false, topic).Topics[0].TopicID
+}
+
+func fetchingByID(id [16]byte, partition int32, offset int64, waitMs int32) *kmsg.FetchRequest {
+	req := fetching("", partition, offset, waitMs)
+	req.Topics[0].TopicID = id
+	return req
+}
+
+func TestFetchByID(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{"--loops", "4"}})
+	p, waiting := dial(t, s.kafka), dial(t, s.kafka)
+	fill := func(topic, value string) [16]byte {
+		want(t, "creation", p.create(topic, 1), 0)
+		p.wantOffset("a write", values(value), 0)
+		return p.idOf(topic)
+	}
+	// fetch returns the error or the values for each of the topics.
+	fetch := func(version int16, ids ...[16]byte) (all string) {
+		req := fetching("", 0, 0, 0)
+		req.Version, req.Topics = version, nil
+		for _, id := range ids {
+			req.Topics = append(req.Topics, fetchingByID(id, 0, 0, 0).Topics...)
+		}
+		for i, topic := range ask[*kmsg.FetchResponse](p, req).Topics {
+			want(t, "the id", topic.TopicID, ids[i])
+			all += "|" + listed(t, topic.Partitions[0])
+		}
+		return all
+	}
+	old := fill("t", "old")
+	for version := int16(13); version <= 18; version++ {
+		want(t, "among unknown ids", fetch(version, [16]byte{}, old, [16]byte{1}), "|error 100|0:old |error 100")
+	}
+	beyond := ask[*kmsg.FetchResponse](p, fetchingByID(old, 1, 0, 0))
+	want(t, "an unknown partition", beyond.Topics[0].Partitions[0].ErrorCode, unknownTopicOrPartition)
+
+	poll := fetchingByID(old, 0, 1, 60_000)
+	waiting.send(poll)
+	s.Connect(t).MustDo(t, "DELETE", "/broker/topics/t", "")
+	ended := receive[*kmsg.FetchResponse](waiting, poll)
+	want(t, "a long poll", ended.Topics[0].Partitions[0].ErrorCode, unknownTopicID)
+	want(t, "a topic that is made anew", fetch(18, old, fill("t", "new")), "|error 100|0:new ")
+}
+
+// Java gives each of them an empty name.
+func TestMetadataByID(t *testing.T) {
+	t.Parallel()
+	c := runBehindNAT(t, servertest.Options{})
+	c.Produce("a", 0, []byte("x"))
+	c.Produce("b", 0, []byte("x"))
+	withLeader(c.Cluster, func(leader *cluster.Node) (err error) {
+		l, req := c.dial(leader), &kmsg.MetadataRequest{}
+		for _, id := range [][16]byte{l.idOf("a"), l.idOf("b"), {1}} {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(""), TopicID: id})
+		}
+		for _, n := range c.Nodes {
+			resp, failed := try[*kmsg.MetadataResponse](c.dial(n), req)
+			if failed != nil {
+				return failed
+			}
+			got := ""
+			for _, topic := range resp.Topics {
+				if got += fmt.Sprint(" ", topic.ErrorCode); topic.Topic != nil {
+					got += ":" + *topic.Topic
+				}
+			}
+			err = errors.Join(err, differs(n.ID, got, " 0:a 0:b 100"))
+		}
+		return err
+	})
+}
+
+// A follower that has yet to hear of a topic must not call its id unknown: franz-go would give the topic up.
+func TestRackAndTopicIDs(t *testing.T) {
+	t.Parallel()
+	c := runBehindNAT(t, servertest.Options{})
+	c.Produce("t", 0, []byte("x"))
+	withLeader(c.Cluster, func(leader *cluster.Node) error {
+		follower, id := c.Others(leader)[0], c.dial(leader).idOf("t")
+		fetch := func(n *cluster.Node, id [16]byte) fetched {
+			req := fetchingByID(id, 0, 0, 0)
+			req.Rack = follower.ID
+			resp, err := try[*kmsg.FetchResponse](c.dial(n), req)
+			if err != nil {
+				return fetched{ErrorCode: -1}
+			}
+			return resp.Topics[0].Partitions[0]
+		}
+		return errors.Join(
+			c.answered("the leader", fetch(leader, id), 0, follower),
+			c.answered("the follower", fetch(follower, id), 0, nil, "x"),
+			c.answered("an unknown id there", fetch(follower, [16]byte{1}), notLeaderOrFollower, leader),
+			c.answered("and at the leader", fetch(leader, [16]byte{1}), unknownTopicID, nil))
+	})
+}
+
+func TestTopicIDsOutlastARestart(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	id := p.idOf("t")
+	for _, stop := range []func() error{s.PowerCut, s.Stop} { // the log, and then a checkpoint
+		testkit.Must(t, stop())
+		s.Start()
+		want(t, "the id", dial(t, s.kafka).idOf("t"), id)
+	}
+}
