@@ -38,6 +38,7 @@ const (
 	endless                           // the answer is a stream of events
 	anyNode                           // Kafka's clients send it to followers too
 	newestOnly                        // older versions of the request cannot express this
+	oldestOnly                        // newer ones cannot
 )
 
 func route(needs, request string, traits ...rowTrait) expectation {
@@ -274,11 +275,8 @@ var kafkaRights = []expectation{
 
 	request("write", 0, func(names) kmsg.Request { return &kmsg.InitProducerIDRequest{} }),
 	request("write", 0, func(n names) kmsg.Request { return produceRequest(n("topic"), n("producer"), 1) }),
-	request("read", 0, func(n names) kmsg.Request {
-		partitions := []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}}
-		topics := []kmsg.FetchRequestTopic{{Topic: n("topic"), Partitions: partitions}}
-		return &kmsg.FetchRequest{ReplicaID: -1, MaxBytes: 1 << 20, SessionEpoch: -1, Topics: topics}
-	}),
+	request("read", oldestOnly, func(n names) kmsg.Request { return fetchRequest(n("topic"), [16]byte{}) }),
+	request("read", newestOnly, func(n names) kmsg.Request { return fetchRequest("", idOf(n("topicID"))) }),
 	request("read", 0, func(n names) kmsg.Request {
 		partitions := []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}
 		return &kmsg.ListOffsetsRequest{
@@ -398,6 +396,12 @@ func describeRequest(n names) kmsg.Request {
 func idOf(text string) (id [16]byte) {
 	_ = json.Unmarshal([]byte(text), &id) // it is empty while the walk asks which names a row takes
 	return id
+}
+
+func fetchRequest(topic string, id [16]byte) kmsg.Request {
+	partitions := []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}}
+	topics := []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: partitions}}
+	return &kmsg.FetchRequest{ReplicaID: -1, MaxBytes: 1 << 20, SessionEpoch: -1, Topics: topics}
 }
 
 func generationOf(n names) int32 {

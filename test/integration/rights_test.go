@@ -165,8 +165,10 @@ func (w *walk) rowOnce(e expectation) {
 		}
 	}
 	w.own, w.state = w.newTenant("own"), ""
-	w.roles(e)
-	w.prefixes(e)
+	if !e.is(oldestOnly) {
+		w.roles(e)
+		w.prefixes(e)
+	}
 	if e.kafka != nil && !e.is(newestOnly) {
 		e.version = 1
 		w.roles(e)
