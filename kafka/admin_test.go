@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
-	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
@@ -237,9 +236,6 @@ func TestTheGuideNamesEveryCall(t *testing.T) {
 	testkit.Must(t, err)
 	p := dial(t, run(t, servertest.Options{}).kafka)
 	for _, a := range ask[*kmsg.ApiVersionsResponse](p, &kmsg.ApiVersionsRequest{}).ApiKeys {
-		if a.ApiKey == int16(kmsg.Produce) {
-			a.MinVersion = kafka.ProduceVersionMin
-		}
 		call := strings.TrimSuffix(fmt.Sprint(kmsg.NameForKey(a.ApiKey), " ", a.MinVersion, "–", a.MaxVersion), "–0")
 		want(t, call, regexp.MustCompile(`(?i) `+call+`[, ]`).Match(guide), true)
 	}

@@ -26,7 +26,7 @@ func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
 // apis is every request that is served. The versions end before those that name topics by id, or that belong to
 // transactions and to the newer protocol of groups.
 var apis = []api{
-	{key: kmsg.Produce, min: produceVersionMin, max: 11, role: produceRole},
+	{key: kmsg.Produce, min: 0, max: 11, role: produceRole},
 	{key: kmsg.Fetch, min: 4, max: 18, role: fetchRole},
 	{kmsg.ListOffsets, 1, 7, auth.Read, broker.Coordinated, handle(listOffsets)},
 	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
@@ -59,12 +59,15 @@ var apis = []api{
 	{kmsg.DescribeQuorum, 0, 0, auth.Read, broker.Anywhere, handle(describeQuorum)},
 	{kmsg.DescribeCluster, 0, 1, 0, broker.Anywhere, handle(describeCluster)},
 	{kmsg.DescribeProducers, 0, 0, auth.Read, broker.Coordinated, handle(describeProducers)},
+	{kmsg.ShareGroupHeartbeat, 0, 1, 0, broker.Anywhere, handle(shareHeartbeat)},
+	{kmsg.StreamsGroupHeartbeat, 0, 1, 0, broker.Anywhere, handle(streamsHeartbeat)},
 }
 
 // The roles of the requests that are served on the loop.
 const produceRole, fetchRole = auth.Write, auth.Read
 
-// produceVersionMin is the first version with record batches.
+// produceVersionMin is the first version with record batches. Those before it are listed, as Kafka lists them, or
+// librdkafka would not compress. Each of their writes is refused.
 const produceVersionMin = 3
 
 // findAPI returns nil for a request that is not served. ApiVersions is answered in any version.
@@ -115,9 +118,6 @@ func apiVersions(version int16) kmsg.Response {
 		resp.ErrorCode = unsupportedVersion
 	}
 	for _, a := range apis {
-		if a.key == kmsg.Produce {
-			a.min = 0 // as Kafka says too: without it librdkafka does not compress
-		}
 		if resp.ErrorCode == 0 || a.key == kmsg.ApiVersions {
 			resp.ApiKeys = append(resp.ApiKeys,
 				kmsg.ApiVersionsResponseApiKey{ApiKey: int16(a.key), MinVersion: a.min, MaxVersion: a.max})

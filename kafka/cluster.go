@@ -253,9 +253,9 @@ func findCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindC
 	switch {
 	case req.CoordinatorType == ofTransaction && req.Version <= 2:
 		// librdkafka asks in these versions, and gives up only at this code. Java would drop its message.
-		err = refuse(transactionalIDAuthorizationFailed, "%v", errTransactions)
+		err = refuse(transactionalIDAuthorizationFailed, "%v", c.unsupported(errTransactions))
 	case req.CoordinatorType == ofTransaction:
-		err = errTransactions
+		err = c.unsupported(errTransactions)
 	case req.CoordinatorType != ofGroup:
 		err = refuse(invalidRequest, "Ayder has no coordinators of type %d", req.CoordinatorType)
 	case !c.permitted():

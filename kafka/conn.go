@@ -98,8 +98,8 @@ func (c *conn) next(buf []byte) (used int) {
 	}
 	h := readHeader(buf[sizeBytes:])
 	switch a := findAPI(h); {
-	case a == nil: // Kafka hangs up too: ApiVersions has said what may be asked
-		return c.disconnect("version %d of request %d (%s) is not supported", h.version, h.key, h.key.Name())
+	case a == nil:
+		return c.refuseUnlisted(h, buf, size)
 	case !c.authenticated() && !isLogin(h.key):
 		c.loop.broker.Counters().AuthFailures.Add(1)
 		return c.disconnect("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
@@ -325,12 +325,6 @@ func (c *conn) disconnect(format string, args ...any) (used int) {
 	c.uploadMemory.Release()
 	c.net.CloseWhenSent()
 	return 0
-}
-
-// warn logs why the client is turned away or held back. Many clients report nothing themselves, and only try again.
-func (c *conn) warn(kind, reason string) {
-	s := c.loop.server
-	s.refusals.Log(s.options.Logger, "Kafka client turned away", c.net.RemoteAddr(), kind, reason)
 }
 
 func (c *conn) timeout() {

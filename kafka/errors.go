@@ -78,8 +78,6 @@ func refuse(code int16, format string, args ...any) error {
 	return &refusal{code, fmt.Sprintf(format, args...)}
 }
 
-var errTransactions = refuse(unsupportedVersion, "Ayder does not support transactions: leave transactional.id unset")
-
 // codes translates the errors of other packages. The first that matches counts.
 var codes = []struct {
 	err  error

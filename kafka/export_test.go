@@ -13,6 +13,7 @@ const (
 var (
 	ErrTransactions = errTransactions
 	Joining         = joining
+	FirstError      = firstError
 )
 
 // VersionMax is the highest version of a request that is served.

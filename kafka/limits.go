@@ -7,6 +7,7 @@ const (
 	produceBytesMax   = 100 << 20 // a Produce request, and its batches once decompressed; Kafka's default
 	requestBytesMax   = 1 << 20   // any other request
 	anonymousBytesMax = 4 << 10   // a request before authentication
+	unlistedBytesMax  = 16 << 10  // a larger request that is not served is not read either
 	smallRequestBytes = 64 << 10  // a larger request takes its memory from broker.Uploads
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up

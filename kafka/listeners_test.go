@@ -147,9 +147,12 @@ func TestMetrics(t *testing.T) {
 			`request_duration_seconds_count{request="Produce"} 3`,
 			`connections{listener="internal"} 1`, `connections{listener="plain"} 0`, "disconnects_total 0",
 			fmt.Sprint("received_bytes_total ", bytes.written), fmt.Sprint("sent_bytes_total ", bytes.read))
-		p.send(&kmsg.FetchRequest{Version: 3})
-		p.wantEnd("an old version")
+		cut := encode(producing("t", values("v")))
+		_, err := p.Write(framed(cut[4 : len(cut)-9]))
+		testkit.Must(t, err)
+		p.wantEnd("a malformed Produce")
 		testkit.Must(t, p.Close())
-		shows(`connections{listener="internal"} 0`, "disconnects_total 1")
+		shows(`connections{listener="internal"} 0`, "disconnects_total 1",
+			`request_duration_seconds_count{request="Produce"} 3`)
 	})
 }

@@ -46,6 +46,7 @@ type produce struct {
 	// until the connection waits for it, and then unfinished has one more until it is zero: see awaitPlaced.
 	unplaced, unfinished atomic.Int32
 	finished             bool
+	dropped              bool // it is neither carried out nor answered, and counts only as a disconnection
 
 	// What the loops send each other, bound once.
 	onPlaced, onCommitted func()
@@ -142,7 +143,7 @@ func (p *produce) offLoop(work func() bool) {
 // decode makes the writes. False: the request is malformed.
 func (p *produce) decode(request []byte, r broker.Request) bool {
 	_, body, ok := splitRequest(request, &p.req)
-	if !ok || !plausibleProduce(body, p.req.IsFlexible()) || p.req.ReadFrom(body) != nil {
+	if !ok || !plausibleProduce(body, &p.req) || p.req.ReadFrom(body) != nil {
 		return false
 	}
 	for i := range p.req.Topics {
@@ -161,6 +162,8 @@ func (p *produce) decode(request []byte, r broker.Request) bool {
 
 func (p *produce) refusal() error {
 	switch acks := p.req.Acks; {
+	case p.req.Version < produceVersionMin:
+		return errOldFormat
 	case p.req.TransactionID != nil:
 		return errTransactions
 	case acks != acksNone && acks != acksLeader && acks != acksAll:
@@ -246,13 +249,11 @@ func (p *produce) reserve(w *write, size int) bool {
 // place hands each write to its partition's loop.
 func (p *produce) place(wellFormed bool) {
 	home := p.conn.loop
-	if !wellFormed {
+	if p.dropped = !wellFormed; p.dropped {
 		p.conn.disconnect("a malformed Produce")
-		p.req.Acks = acksNone
-	}
-	if p.req.Acks != acksNone && p.conn.abandoned(p.header) { // with acks=0, hanging up is no sign of giving up
+	} else if p.req.Acks != acksNone && p.conn.abandoned(p.header) { // with acks=0, hanging up is not giving up
 		p.conn.disconnect(abandonedReason, "Produce")
-		p.req.Acks, p.writes = acksNone, p.writes[:0]
+		p.dropped, p.writes = true, p.writes[:0]
 	}
 	p.life.Appended = home.net.Now()
 	p.conn.scope.Limit().Charge(home.net.Now(), p.unchargedBytes)
@@ -476,6 +477,9 @@ func (p *produce) finish() {
 
 func (p *produce) answer() {
 	c, writes := p.conn, p.writes
+	if p.dropped {
+		return
+	}
 	if p.req.Acks == acksNone {
 		for i := range writes {
 			if err := writes[i].err; err != nil { // the only way to have the client ask for metadata
@@ -488,8 +492,8 @@ func (p *produce) answer() {
 		return
 	}
 	for i := range writes {
-		if err := writes[i].err; err != nil && turnsAway(err) {
-			c.warn("produce", "Produce: "+err.Error())
+		if err := writes[i].err; err != nil {
+			c.warnOfWrite(err)
 		}
 	}
 	resp := &c.loop.produced
@@ -544,7 +548,7 @@ func (p *produce) recycle() {
 func initProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	switch {
 	case req.TransactionalID != nil:
-		resp.ErrorCode, resp.ProducerEpoch = codeOf(errTransactions), -1
+		resp.ErrorCode, resp.ProducerEpoch = codeOf(c.unsupported(errTransactions)), -1
 	case !c.permitted():
 		resp.ErrorCode, resp.ProducerEpoch = clusterAuthorizationFailed, -1
 	default:

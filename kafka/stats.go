@@ -53,11 +53,15 @@ func firstErrorIn(v reflect.Value) (code int16) {
 		switch f := v.Field(i); {
 		case f.Kind() == reflect.Int16 && f.Int() != 0 && v.Type().Field(i).Name == "ErrorCode":
 			code = int16(f.Int())
-		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct:
+		case isStructs(f):
 			for j := 0; j < f.Len() && code == 0; j++ {
 				code = firstErrorIn(f.Index(j))
 			}
 		}
 	}
 	return code
+}
+
+func isStructs(v reflect.Value) bool {
+	return v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct
 }

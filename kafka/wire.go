@@ -59,15 +59,17 @@ func appendAnswer(b []byte, correlation int32, resp kmsg.Response) []byte {
 // plausibleProduce reports whether the body of a Produce has as many topics and partitions as it says, and not too
 // many. kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
 // The names of its topics are limited too, because the answer repeats them and waits outside the budget for uploads.
-func plausibleProduce(body []byte, flexible bool) bool {
-	r, entries, names := reader{rest: body, flexible: flexible}, 0, 0
+func plausibleProduce(body []byte, req *kmsg.ProduceRequest) bool {
+	r, entries, names := reader{rest: body, flexible: req.IsFlexible()}, 0, 0
 	more := func() bool {
 		entries++
 		r.failed = r.failed || entries > produceEntriesMax
 		return !r.failed
 	}
-	r.take(r.length(2)) // the transaction's id
-	r.take(2 + 4)       // acks and timeout
+	if req.Version >= produceVersionMin {
+		r.take(r.length(2)) // the transaction's id
+	}
+	r.take(2 + 4) // acks and timeout
 	for topics := r.length(4); topics > 0 && more(); topics-- {
 		names += len(r.take(r.length(2)))
 		for partitions := r.length(4); partitions > 0 && more(); partitions-- {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,7 +13,7 @@ import (
 func FuzzRequest(f *testing.F) {
 	for version := range int16(12) {
 		f.Add(kafkawire.Encode(&kmsg.ProduceRequest{
-			Version: max(version, produceVersionMin),
+			Version: version,
 			Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{
 				{Records: kafkawire.EncodeBatch(kmsg.RecordBatch{}, kmsg.Record{Value: []byte("a")})}, {Partition: 1},
 			}}},
@@ -29,7 +30,7 @@ func FuzzRequest(f *testing.F) {
 		_, body, ok := splitRequest(request, req)
 		switch req := req.(type) {
 		case *kmsg.ProduceRequest:
-			plausible := plausibleProduce(body, req.IsFlexible())
+			plausible := plausibleProduce(body, req)
 			if ok && req.ReadFrom(body) == nil && !plausible && len(body) < produceEntriesMax {
 				t.Fatal("a Produce that kmsg decodes is not plausible")
 			}
@@ -39,4 +40,30 @@ func FuzzRequest(f *testing.F) {
 			}
 		}
 	})
+}
+
+// The refusal is made by reflection, which would panic at a field of an unexpected type.
+func TestEveryRequestCanBeRefused(t *testing.T) {
+	var fill func(v reflect.Value)
+	fill = func(v reflect.Value) {
+		for _, f := range v.Fields() {
+			if f.Kind() == reflect.Slice && f.CanSet() {
+				f.Set(reflect.MakeSlice(f.Type(), 1, 1))
+				if isStructs(f) {
+					fill(f.Index(0))
+				}
+			}
+		}
+	}
+	for key := range int16(kmsg.MaxKey + 1) {
+		req := kmsg.RequestForKey(key)
+		for version := int16(0); req != nil && version <= req.MaxVersion(); version++ {
+			fill(reflect.ValueOf(req).Elem())
+			req.SetVersion(version)
+			resp := refusalOf(kmsg.RequestForKey(key), kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:])
+			if resp != nil && (resp.GetVersion() != version || firstError(resp) != unsupportedVersion) {
+				t.Errorf("version %d of %s: %+v", version, kmsg.NameForKey(key), resp)
+			}
+		}
+	}
 }

@@ -1,0 +1,116 @@
+package kafka
+
+import (
+	"errors"
+	"reflect"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/kafka/recordbatch"
+)
+
+// Whatever is not supported is refused twice: with an error that the client can show, and with a line in the log,
+// because some clients show nothing and only try again.
+
+var (
+	errTransactions = refuse(unsupportedVersion, "Ayder does not support transactions: leave transactional.id unset")
+	errOldFormat    = refuse(unsupportedVersion, "Ayder does not support the message formats before Kafka 0.11")
+	errShareGroups  = refuse(unsupportedVersion, "Ayder does not support share groups: use a consumer group or a queue")
+	errStreamsGroup = refuse(unsupportedVersion, "Ayder does not support streams groups: set group.protocol=classic")
+)
+
+const turnedAway = "Kafka client turned away"
+
+// warn logs why the client is turned away or held back.
+func (c *conn) warn(kind, reason string) {
+	s := c.loop.server
+	s.refusals.Log(s.options.Logger, turnedAway, c.net.RemoteAddr(), kind, reason)
+}
+
+// unsupported logs err, which is one of the few above, and returns it.
+func (c *call) unsupported(err error) error {
+	c.server.refusals.Log(c.server.options.Logger, turnedAway, c.host, err.Error(), err.Error())
+	return err
+}
+
+// warnOfWrite logs a refused write, unless it is one that clients get over by themselves.
+func (c *conn) warnOfWrite(err error) {
+	switch {
+	case err == errTransactions || err == errOldFormat || err == errRocketAcks:
+		c.warn(err.Error(), err.Error())
+	case errors.Is(err, recordbatch.ErrInvalid):
+		c.warn("batch", "Produce: "+err.Error())
+	case turnsAway(err):
+		c.warn("produce", "Produce: "+err.Error())
+	}
+}
+
+// ApiVersions lists the heartbeats of share groups and streams groups only so that they can be refused. Otherwise a
+// client would never send one, and the server could not say why that client gets nothing.
+
+func shareHeartbeat(c *call, _ *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse) {
+	resp.ErrorCode, resp.ErrorMessage = unsupportedVersion, messageOf(c.unsupported(errShareGroups))
+}
+
+func streamsHeartbeat(c *call, _ *kmsg.StreamsGroupHeartbeatRequest, resp *kmsg.StreamsGroupHeartbeatResponse) {
+	resp.ErrorCode, resp.ErrorMessage = unsupportedVersion, messageOf(c.unsupported(errStreamsGroup))
+}
+
+// refuseUnlisted ends the connection of a request that ApiVersions does not list, as Kafka does. But a client that has
+// not asked for that list would only connect again. So it first gets an error, if the request can be read and its
+// response has a place for one.
+func (c *conn) refuseUnlisted(h header, buf []byte, size int) (used int) {
+	switch req := kmsg.RequestForKey(int16(h.key)); {
+	case req == nil || h.version < 0 || h.version > req.MaxVersion():
+	case size > unlistedBytesMax || !c.authenticated():
+	case len(c.pending) > 0: // their answers come first
+		c.leaveUnread()
+		return 0
+	case len(buf) < sizeBytes+size:
+		return c.await(sizeBytes + size)
+	default:
+		if resp := refusalOf(req, buf[sizeBytes:sizeBytes+size]); resp != nil {
+			c.write(c.net.Buffer(), h, resp)
+		}
+	}
+	return c.disconnect("version %d of request %d (%s) is not supported", h.version, h.key, h.key.Name())
+}
+
+// refusalOf decodes request into req, and returns a response that refuses all of it, or nil if there can be none.
+func refusalOf(req kmsg.Request, request []byte) kmsg.Response {
+	if _, body, ok := splitRequest(request, req); !ok || req.ReadFrom(body) != nil {
+		return nil
+	}
+	resp, sent := req.ResponseKind(), req.ResponseKind()
+	refuseAll(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem())
+	if sent.ReadFrom(resp.AppendTo(nil)) != nil || firstError(sent) == 0 { // this version lacks the fields
+		return nil
+	}
+	return resp
+}
+
+// refuseAll gives resp an entry for each topic and partition of req, and sets every error in it. kmsg names these
+// fields alike in all requests.
+func refuseAll(resp, req reflect.Value) {
+	if req.Kind() == reflect.Int32 { // a partition that is only a number
+		req = reflect.ValueOf(struct{ Partition int32 }{int32(req.Int())})
+	}
+	for field, to := range resp.Fields() {
+		from := reflect.Value{}
+		if req.Kind() == reflect.Struct {
+			from = req.FieldByName(field.Name)
+		}
+		switch name := field.Name; {
+		case name == "ErrorCode":
+			to.SetInt(unsupportedVersion)
+		case !from.IsValid():
+		case (name == "Topic" || name == "TopicID" || name == "Partition") && from.Type() == to.Type():
+			to.Set(from)
+		case (name == "Topics" || name == "Partitions") && from.Kind() == reflect.Slice && isStructs(to):
+			to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
+			for i := range from.Len() {
+				refuseAll(to.Index(i), from.Index(i))
+			}
+		}
+	}
+}

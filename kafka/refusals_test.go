@@ -1,0 +1,66 @@
+package kafka_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/kafka"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
+)
+
+func TestWhatIsNotSupportedIsAnsweredAndLogged(t *testing.T) {
+	t.Parallel()
+	const unsupportedVersion, invalidRecord = 35, 87
+	oldRequest, oldBatch, inTransaction := producing("t", values("v")), values("v"), producing("t", values("v"))
+	oldRequest.Version, oldBatch[16], inTransaction.TransactionID = 2, 1, new("x")
+	oldFetch := fetching("t", 0, 0, 0)
+	oldFetch.Version = 3
+	type refusal struct {
+		req    kmsg.Request
+		code   int16
+		reason string
+	}
+	for _, refusals := range [][]refusal{{ // Two of one kind would leave only one line, so they have their own servers.
+		{oldRequest, unsupportedVersion, "formats before Kafka 0.11"},
+		{producing("t", oldBatch), invalidRecord, "format 1, want 2"},
+		{inTransaction, unsupportedVersion, "support transactions"},
+		{&kmsg.ShareGroupHeartbeatRequest{}, unsupportedVersion, "support share groups"},
+		{&kmsg.StreamsGroupHeartbeatRequest{}, unsupportedVersion, "support streams groups"},
+		{oldFetch, unsupportedVersion, "version 3 of request 1 (Fetch)"},
+	}, {
+		{&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1}, unsupportedVersion, "support transactions"},
+		{&kmsg.EndTxnRequest{Version: 1}, unsupportedVersion, "(EndTxn) is not supported"},
+	}, {
+		{&kmsg.InitProducerIDRequest{TransactionalID: new("x")}, unsupportedVersion, "support transactions"},
+	}} {
+		s := run(t, servertest.Options{})
+		want(t, "creation", dial(t, s.kafka).create("t", 1), 0)
+		for _, r := range refusals {
+			for range 3 {
+				want(t, r.reason, kafka.FirstError(ask[kmsg.Response](dial(t, s.kafka), r.req)), r.code)
+			}
+			testkit.Eventually(t, "a warning: "+r.reason, func() bool { return strings.Contains(s.Log(), r.reason) })
+			want(t, "few warnings", strings.Count(s.Log(), r.reason) <= 2, true) // a new minute may have begun
+		}
+	}
+}
+
+// An error that named no partition would be lost on the client. The refusal does not overtake an earlier answer.
+func TestAnUnlistedVersionIsRefusedForEachPartition(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, servertest.Options{}).kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	write := producing("t", values("v"))
+	old := &kmsg.OffsetFetchRequest{Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{7}}}}
+	_, err := p.Write(append(encode(write), kafkawire.Encode(old)...))
+	testkit.Must(t, err)
+	want(t, "the write before it", receive[*kmsg.ProduceResponse](p, write).Topics[0].Partitions[0].ErrorCode, 0)
+	got := receive[*kmsg.OffsetFetchResponse](p, old).Topics[0]
+	want(t, "the refusal", fmt.Sprint(got.Topic, got.Partitions[0].Partition, got.Partitions[0].ErrorCode), "t7 35")
+	p.wantEnd("after the refusal")
+}
