@@ -261,6 +261,8 @@ var kafkaLogin = []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate}
 var kafkaRights = []expectation{
 	request(anybody, anyNode, func(names) kmsg.Request { return &kmsg.ApiVersionsRequest{} }),
 	request(someToken, anyNode, func(names) kmsg.Request { return &kmsg.DescribeClusterRequest{EndpointType: 1} }),
+	request(someToken, 0, func(names) kmsg.Request { return &kmsg.ShareGroupHeartbeatRequest{} }),
+	request(someToken, 0, func(names) kmsg.Request { return &kmsg.StreamsGroupHeartbeatRequest{} }),
 	request(someToken, anyNode|listing, func(names) kmsg.Request { return &kmsg.MetadataRequest{} }),
 	request(someToken, anyNode, func(n names) kmsg.Request {
 		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(n("topic"))}}}

@@ -365,7 +365,7 @@ func (w *walk) begin() {
 	for _, a := range served.ApiKeys {
 		w.versions[kmsg.Key(a.ApiKey)] = [2]int16{a.MaxVersion, a.MinVersion}
 	}
-	w.versions[kmsg.Produce] = [2]int16{w.versions[kmsg.Produce][0], 3} // older ones are listed, but not served
+	w.versions[kmsg.Produce] = [2]int16{w.versions[kmsg.Produce][0], 3} // older ones are listed, but refused
 	w.deleted, w.foreign = w.newTenant("ghost"), w.newTenant(foreignMark)
 	for _, w.own = range []*party{w.foreign, w.deleted} {
 		for _, kind := range slices.Sorted(maps.Keys(nameKinds)) {
@@ -630,6 +630,9 @@ func firstEvents(c *testkit.Client) (r testkit.Response) {
 var (
 	kafkaDenial = regexp.MustCompile(`"ErrorCode":(29|30|31)\b`)
 	kafkaError  = regexp.MustCompile(`"ErrorCode":[^0]`)
+
+	// An error is all that these requests are served with.
+	kafkaAlwaysErrors = []kmsg.Key{kmsg.DescribeACLs, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat}
 )
 
 func (w *walk) sendKafka(at ports, token string, req kmsg.Request, version int) answer {
@@ -648,7 +651,7 @@ func (w *walk) sendKafka(at ports, token string, req kmsg.Request, version int) 
 	check(err)
 	a.text, a.all = string(text), string(resp.AppendTo(text))
 	switch {
-	case !kafkaError.MatchString(strings.ReplaceAll(a.text, `"ErrorCode":54`, "")): // all that DescribeAcls says
+	case !kafkaError.MatchString(a.text) || slices.Contains(kafkaAlwaysErrors, kmsg.Key(req.Key())):
 		a.outcome = served
 	case !kafkaDenial.MatchString(a.text):
 		a.outcome = refused

@@ -378,6 +378,10 @@ func TestAbandonedWritesAreNotCarriedOut(t *testing.T) {
 		if got := n.client.MustProduce(t, "t", 0, []byte("x")); got.Offset != stored {
 			t.Errorf("%d messages were stored, want %d", got.Offset, stored)
 		}
+		const produced = `ayder_kafka_requests_total{code="0",request="Produce"} `
+		testkit.Eventually(t, "only the Produce with acks=0 is counted", func() bool {
+			return strings.Contains(string(n.client.MustDo(t, "GET", "/metrics", "").Body), produced+"1\n")
+		})
 		for _, want := range []string{"HTTP client turned away", "a Produce was not carried out"} {
 			if !strings.Contains(n.server.Log(), want) {
 				t.Errorf("the log lacks %q", want)
