@@ -40,6 +40,7 @@ const (
 	// FeaturePush is a push endpoint's origin and pass_headers. An older leader would ignore them.
 	FeaturePush         Feature = transport.MinorReaders
 	FeatureNovelSchemas Feature = transport.MinorReaders // JSON Schemas, and Avro beyond its specification
+	FeatureConsumers    Feature = transport.MinorReaders
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

@@ -222,7 +222,7 @@ func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 		Relay:    func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens:   s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
 		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
-		JoinDelay: c.KafkaJoinDelay, Rack: c.KafkaRack,
+		JoinDelay: c.KafkaJoinDelay, Session: c.KafkaSession, Rack: c.KafkaRack,
 	})
 	if cl != nil {
 		cl.relayed = s.kafka.ServeRelayed

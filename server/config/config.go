@@ -21,6 +21,7 @@ type Config struct {
 	Kafka, KafkaTLS, KafkaInternal KafkaListener
 
 	KafkaJoinDelay time.Duration // for which a Kafka group without members waits for more
+	KafkaSession   time.Duration // of a Kafka member with group.protocol=consumer
 	KafkaRack      string        // in a cluster, Resolve fills it in
 
 	// Access.

@@ -44,6 +44,7 @@ func TestDefaults(t *testing.T) {
 		RocketBytes:   4 << 30,
 		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
 		KafkaJoinDelay:  3 * time.Second,
+		KafkaSession:    45 * time.Second,
 		CompressAfter:   CompressAuto,
 		Backup:          Backup{Every: 10 * time.Second, Keep: 720 * time.Hour, Reread: 720 * time.Hour},
 		GroupRetention:  35 * 24 * time.Hour,

@@ -102,6 +102,11 @@ func listening(c *Config) []setting {
 			"how long a Kafka group waits for more members after its first has joined",
 		},
 		{
+			"kafka-session", "AYDER_KAFKA_SESSION_MS", "45000",
+			duration(&c.KafkaSession, 3*time.Second, hour/2),
+			"how long a Kafka member with group.protocol=consumer may be silent before it loses its partitions",
+		},
+		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
 			choice(&c.Backend, netpoll.BackendAuto, netpoll.BackendUring, netpoll.BackendEvio),
 			"network backend; auto: io_uring if the kernel allows it",

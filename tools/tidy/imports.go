@@ -87,7 +87,7 @@ var arrows = map[string][]string{
 	"api/wire":                {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
-		"internal/slow", "internal/warn",
+		"internal/slow", "internal/warn", "internal/codec",
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
 		"internal/budget", "internal/metrics",
 	},
