@@ -142,6 +142,8 @@ func (t *Topic) Partition(i uint32) *Partition {
 // Catalogue is the topics and their policies. The catalogue's shard, or recovery, changes it, and any goroutine may
 // read it through the Engine.
 type Catalogue struct {
+	changes atomic.Uint64 // see Engine.TopicChanges
+
 	engine *Engine
 	names  nameTable
 	list   atomic.Pointer[topicList] // safe: a list never changes up to its last id
@@ -271,6 +273,7 @@ func (c *Catalogue) add(t *Topic) {
 	}
 	c.list.Store(l.append(t))
 	c.names.set(t.spec.Name, t)
+	c.changes.Add(1)
 	c.partitions += len(t.partitions)
 	c.retaining.Add(t.retaining())
 }
@@ -281,6 +284,7 @@ func (c *Catalogue) replace(t *Topic) {
 	old := l.get(t.id)
 	c.list.Store(l.with(t.id, t))
 	c.names.set(t.spec.Name, t)
+	c.changes.Add(1)
 	c.partitions += len(t.partitions) - len(old.partitions)
 	c.retaining.Add(t.retaining() - old.retaining())
 }
@@ -289,6 +293,7 @@ func (c *Catalogue) replace(t *Topic) {
 func (c *Catalogue) remove(t *Topic) {
 	c.names.set(t.spec.Name, nil)
 	c.list.Store(c.topics().with(t.id, nil))
+	c.changes.Add(1)
 	c.partitions -= len(t.partitions)
 	c.retaining.Add(-t.retaining())
 }
@@ -324,6 +329,9 @@ func (e *Engine) appendPartitions(list []*Partition, t *Topic, count uint32) []*
 
 // Topic returns the topic of that name, nil if there is none. Any goroutine may ask; it does not allocate.
 func (e *Engine) Topic(name []byte) *Topic { return e.catalogue.names.get(name) }
+
+// TopicChanges grows after a topic has been created, changed or deleted. Nodes count differently.
+func (e *Engine) TopicChanges() uint64 { return e.catalogue.changes.Load() }
 
 // TopicByID returns the topic with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) TopicByID(id uint32) *Topic { return e.catalogue.get(id) }

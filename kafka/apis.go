@@ -30,8 +30,8 @@ var apis = []api{
 	{key: kmsg.Fetch, min: 4, max: 18, role: fetchRole},
 	{kmsg.ListOffsets, 1, 7, auth.Read, broker.Coordinated, handle(listOffsets)},
 	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
-	{kmsg.OffsetCommit, 1, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},
-	{kmsg.OffsetFetch, 1, 8, auth.Read, broker.Coordinated, handle(offsetFetch)},
+	{kmsg.OffsetCommit, 1, 9, auth.Read, broker.Coordinated, handle(offsetCommit)},
+	{kmsg.OffsetFetch, 1, 9, auth.Read, broker.Coordinated, handle(offsetFetch)},
 	{kmsg.FindCoordinator, 0, 4, auth.Read, broker.Anywhere, handle(findCoordinator)},
 	{kmsg.JoinGroup, 0, 9, auth.Read, broker.Coordinated, handle(joinGroup)},
 	{kmsg.Heartbeat, 0, 4, auth.Read, broker.Coordinated, handle(heartbeat)},
@@ -39,6 +39,8 @@ var apis = []api{
 	{kmsg.SyncGroup, 0, 5, auth.Read, broker.Coordinated, handle(syncGroup)},
 	{kmsg.DescribeGroups, 0, 5, auth.Read, broker.Coordinated, handle(describeGroups)},
 	{kmsg.ListGroups, 0, 5, auth.Read, broker.Coordinated, handle(listGroups)},
+	{kmsg.ConsumerGroupHeartbeat, 0, 1, auth.Read, broker.Coordinated, handle(consumerHeartbeat)},
+	{kmsg.ConsumerGroupDescribe, 0, 1, auth.Read, broker.Coordinated, handle(describeConsumerGroups)},
 	{key: kmsg.SASLHandshake, min: 0, max: 1},
 	{key: kmsg.ApiVersions, min: 0, max: 4},
 	{kmsg.CreateTopics, 0, 7, auth.Admin, broker.LeaderOnly, handle(createTopics)},
@@ -103,7 +105,7 @@ func waitsForGroup(key kmsg.Key) bool { return key == kmsg.JoinGroup || key == k
 func keepsMembership(key kmsg.Key) bool {
 	switch key {
 	case kmsg.Heartbeat, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch,
-		kmsg.FindCoordinator, kmsg.Metadata:
+		kmsg.FindCoordinator, kmsg.Metadata, kmsg.ConsumerGroupHeartbeat:
 		return true
 	}
 	return isLogin(key)

@@ -38,7 +38,7 @@ func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
 	lanes := map[laneKey]*broker.Lane{{kmsg.Metadata, true}: b.NewLane()}
 	for _, key := range []kmsg.Key{
 		kmsg.Fetch, kmsg.Metadata, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups, kmsg.DescribeConfigs,
-		kmsg.DescribeLogDirs, kmsg.DescribeProducers,
+		kmsg.DescribeLogDirs, kmsg.DescribeProducers, kmsg.ConsumerGroupDescribe,
 	} {
 		lanes[laneKey{key: key}] = b.NewLane()
 	}

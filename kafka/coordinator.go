@@ -30,8 +30,10 @@ var (
 type coordinator struct {
 	engine         *engine.Engine
 	mayLog         func() bool // see Broker.KeepsKafkaGroups
+	hasOldNode     func() bool // see Broker.MemberLacksConsumers
 	ownCall        func() (log groupLog, cancel func())
 	joinDelay      time.Duration // for which a new group waits for more members
+	session        time.Duration // of a consumer, whose client cannot choose
 	bytesMax       int           // that all members and assignments may take
 	memberBytesMax int           // that one member may take in the log
 
@@ -218,6 +220,8 @@ func (co *coordinator) member(name string, who identity, generation int32) (*gro
 	switch {
 	case err != nil:
 		return nil, nil, err
+	case g.dealer != nil:
+		return nil, nil, errUnknownMember
 	case generation != g.generation:
 		return nil, nil, errGeneration
 	}
@@ -329,6 +333,12 @@ func (co *coordinator) EndTerm() {
 			m.refuse(broker.ErrNotLeader)
 			m.client.claim.Release()
 		}
+		g.dealer.releaseClaims()
+	}
+	for _, list := range co.unsaved {
+		for _, g := range list {
+			g.dealer.releaseClaims()
+		}
 	}
 	co.groups, co.unsaved, co.count, co.bytes, co.leading = nil, nil, 0, 0, false
 	co.term++
@@ -350,18 +360,27 @@ func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGro
 	all := map[string]kmsg.ListGroupsResponseGroup{}
 	for g := range co.each {
 		if _, has := all[g.name]; g.openTo(prefix) && (!has || g.rebalancing()) {
-			all[g.name] = kmsg.ListGroupsResponseGroup{Group: g.name, ProtocolType: g.protocolType, GroupState: g.state}
+			listed := kmsg.ListGroupsResponseGroup{
+				Group: g.name, ProtocolType: g.protocolType, GroupState: g.state, GroupType: typeClassic,
+			}
+			if g.dealer != nil {
+				listed.ProtocolType, listed.GroupType = consumerProtocol, typeConsumer
+			}
+			all[g.name] = listed
 		}
 	}
 	return all
 }
 
-// describe fills in d with the groups of a name that are open to a prefix, and reports whether they have members.
+// describe fills in d with the classic groups of a name that are open to a prefix, and reports whether any group has
+// members. As in Kafka, one of consumers is not a classic group that is empty, but none at all.
 func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsResponseGroup) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
+	hasConsumers := false
 	for _, g := range co.groups[name] {
-		if !g.openTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
+		hasConsumers = hasConsumers || (g.dealer != nil && g.openTo(prefix))
+		if g.dealer != nil || !g.openTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
 			continue // a client decodes all members by one type
 		}
 		if len(d.Members) == 0 || g.rebalancing() {
@@ -378,5 +397,8 @@ func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsRespo
 			d.Members = append(d.Members, about)
 		}
 	}
-	return len(d.Members) > 0
+	if hasConsumers && len(d.Members) == 0 {
+		d.State = stateDead
+	}
+	return hasConsumers || len(d.Members) > 0
 }

@@ -17,7 +17,7 @@ import (
 // change before it is committed: every answer waits for save, except that a member of the present generation goes on.
 //
 // A change that is too large for one command takes several. All but the last say that the group is rebalancing, so a
-// leader that finds only some of them has the members join again.
+// leader that finds only some of them has the members join again. Consumers need not: see mendConsumers.
 
 // groupLog is the coordinator's part of a broker.Call.
 type groupLog interface {
@@ -32,10 +32,11 @@ type logged struct {
 }
 
 // Coordinate has the sessions of Kafka's members end on a node that serves no Kafka clients.
-func Coordinate(b *broker.Broker) { new(coordinator).attach(b, 0) }
+func Coordinate(b *broker.Broker) { new(coordinator).attach(b, Options{}) }
 
-func (co *coordinator) attach(b *broker.Broker, joinDelay time.Duration) {
-	co.engine, co.joinDelay, co.mayLog = b.Engine(), joinDelay, b.KeepsKafkaGroups
+func (co *coordinator) attach(b *broker.Broker, o Options) {
+	co.engine, co.mayLog, co.hasOldNode = b.Engine(), b.KeepsKafkaGroups, b.MemberLacksConsumers
+	co.joinDelay, co.session = o.JoinDelay, o.Session
 	co.bytesMax, co.memberBytesMax = b.Options().Memory.Share(groupBytesMax), b.CommandBytesMax()-headBytesMax
 	co.ownCall = func() (groupLog, func()) { return b.OwnCall() }
 	b.SetCoordinator(co)
@@ -58,11 +59,16 @@ func (co *coordinator) BeginTerm() {
 	for _, from := range all.All() {
 		co.updateGroup(co.load(from, now))
 	}
+	co.mendConsumers(now)
 }
 
 func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 	g := co.newGroup(from.Name, from.Members[0].Prefix)
 	g.id, g.generation, g.protocolType, g.protocol = from.ID, from.Generation, from.ProtocolType, from.Protocol
+	if ofConsumers(&from.KafkaHead) {
+		co.loadConsumers(g, from, now)
+		return g
+	}
 	for _, saved := range from.Members {
 		req := &kmsg.JoinGroupRequest{
 			MemberID: saved.ID, InstanceID: saved.Instance, ProtocolType: from.ProtocolType,
@@ -83,7 +89,7 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 	return g
 }
 
-// noClaim is the claim of a member that has not joined in this term. The broker finds it in the log.
+// noClaim is the claim of a consumer, or of a member that has not joined in this term. The broker finds it in the log.
 type noClaim struct{}
 
 func (noClaim) Show(broker.GroupMember) {}
@@ -91,6 +97,9 @@ func (noClaim) Release()                {}
 
 // Show implements broker.Coordinator.
 func (*coordinator) Show(g *engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
+	if ofConsumers(g) {
+		return showConsumer(g, m)
+	}
 	return describeMember(*g, m)
 }
 
@@ -112,7 +121,10 @@ func (g *group) head() engine.KafkaHead {
 		Name: g.name, ID: g.id, Generation: g.generation, Moving: g.state != stateStable,
 		ProtocolType: g.protocolType, Protocol: g.protocol,
 	}
-	if !h.Moving {
+	switch {
+	case g.dealer != nil: // It has no leader, and goes on after a failover in any state.
+		h.Moving, h.Leader = false, g.state
+	case !h.Moving:
 		h.Leader = g.members[0].id
 	}
 	return h
@@ -120,10 +132,17 @@ func (g *group) head() engine.KafkaHead {
 
 func (m *member) record() *engine.KafkaMember {
 	return &engine.KafkaMember{
-		ID: m.id, Prefix: m.prefix, ClientID: m.client.id, Host: m.client.host, Instance: m.instance,
+		ID: m.loggedID(), Prefix: m.prefix, ClientID: m.client.id, Host: m.client.host, Instance: m.instance,
 		SessionMs: uint32(m.session.Milliseconds()), RebalanceMs: uint32(m.rebalance.Milliseconds()),
 		Topics: m.client.topics, Protocols: m.protocols, Assignment: m.assignment,
 	}
+}
+
+func (m *member) loggedID() string {
+	if m.consumer != nil {
+		return m.key
+	}
+	return m.id
 }
 
 // loggedBytes is the most that m takes in a command with an assignment, apart from what headBytesMax covers.
@@ -142,7 +161,10 @@ func (m *member) loggedBytes(assignment []byte) int {
 // drop notes that m is no longer a member under its id.
 func (g *group) drop(m *member) {
 	if m.written {
-		g.logged.gone = append(g.logged.gone, m.id)
+		g.logged.gone = append(g.logged.gone, m.loggedID())
+	}
+	if g.dealer != nil {
+		g.dealer.free(m)
 	}
 }
 
@@ -174,7 +196,7 @@ func (g *group) write(open engine.Opener, bytes int) error {
 			c.Members, written = append(c.Members, m.record()), append(written, m)
 		}
 	}
-	c.Moving = c.Moving || !complete
+	c.Moving = c.Moving || (!complete && (g.dealer == nil || g.logged.head.Moving))
 	if err := c.Write(open); err != nil {
 		return err
 	}
@@ -193,6 +215,8 @@ func (co *coordinator) noteChanges(g *group) {
 	case !slices.Contains(co.unsaved[g.name], g):
 		if g.changed() {
 			co.unsaved[g.name] = append(co.unsaved[g.name], g)
+		} else {
+			g.dealer.releaseClaims()
 		}
 	case g.logged.writes == 0 && !g.changed():
 		co.noteSaved(g)
@@ -200,6 +224,7 @@ func (co *coordinator) noteChanges(g *group) {
 }
 
 func (co *coordinator) noteSaved(g *group) {
+	g.dealer.releaseClaims()
 	co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
 	if len(co.unsaved[g.name]) == 0 {
 		delete(co.unsaved, g.name)

@@ -22,10 +22,12 @@ const (
 	statePreparing  = "PreparingRebalance"
 	stateCompleting = "CompletingRebalance"
 	stateStable     = "Stable"
+	stateDead       = "Dead" // of a group that does not exist
 )
 
-// group is a group of Kafka's classic protocol. One of its members, the leader, decides who reads what; the coordinator
-// only collects the subscriptions and distributes the result. It is used under the coordinator's lock.
+// group is a group of Kafka's clients. In the classic protocol, which this file has, one of its members, the leader,
+// decides who reads what; the coordinator only collects the subscriptions and distributes the result. It is used under
+// the coordinator's lock.
 type group struct {
 	name                   string
 	id                     uint64 // in the log
@@ -35,6 +37,7 @@ type group struct {
 	protocolType, protocol string
 	members                []*member            // the first is the leader
 	pendingMembers         map[string]time.Time // ids that were given and have not joined yet, until when they may
+	dealer                 *dealer              // nil in the classic protocol
 
 	joinDelay           time.Duration
 	generations         *engine.Generations // the coordinator's
@@ -45,6 +48,7 @@ type group struct {
 
 type member struct {
 	identity
+	*consumer           // nil in the classic protocol
 	client              client
 	protocols           []engine.KafkaProtocol // best first
 	session, rebalance  time.Duration
@@ -79,13 +83,13 @@ type synced struct {
 
 // newMember copies what it needs: a slice of the request would keep all of it in memory.
 func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
-	const skipsFrom, topicBytes = 9, 24 // a version, and what a string takes besides its text
-	from.id = strings.Clone(strings.ToValidUTF8(from.id[:min(len(from.id), clientIDMax)], ""))
+	const skipsFrom = 9 // the version
+	from.id = shortClientID(from.id)
 	m := &member{
 		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
-		joinBytes: memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + topicBytes*len(from.topics),
+		joinBytes: memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + textBytes*len(from.topics),
 	}
 	m.canSkipAssignment = req.Version >= skipsFrom
 	if m.rebalance <= 0 {
@@ -97,6 +101,10 @@ func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 	return m
 }
 
+func shortClientID(id string) string {
+	return strings.Clone(strings.ToValidUTF8(id[:min(len(id), clientIDMax)], ""))
+}
+
 func (m *member) offer(protocols ...engine.KafkaProtocol) {
 	for _, p := range protocols {
 		m.protocols = append(m.protocols, p)
@@ -104,7 +112,13 @@ func (m *member) offer(protocols ...engine.KafkaProtocol) {
 	}
 }
 
-func (m *member) size() int { return m.joinBytes + len(m.assignment) }
+func (m *member) size() int {
+	size := m.joinBytes + len(m.assignment)
+	if m.consumer != nil {
+		size += shareBytes * max(len(m.held), len(m.target))
+	}
+	return size
+}
 
 func (m *member) metadata(protocol string) ([]byte, bool) {
 	for _, p := range m.protocols {
@@ -240,8 +254,12 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	}
 }
 
-// rebalance has all members join again, unless they are at it.
+// rebalance has all members join again, unless they are at it. Consumers only get new targets.
 func (g *group) rebalance(now time.Time) {
+	if g.dealer != nil {
+		g.unsettle(now)
+		return
+	}
 	if g.state != statePreparing {
 		g.notBefore = now
 		if g.state == stateEmpty {
@@ -369,12 +387,12 @@ func (g *group) assign(byID map[string][]byte, now time.Time) {
 	}
 }
 
-func (g *group) rebalancing() bool { return g.state == statePreparing || g.state == stateCompleting }
+func (g *group) rebalancing() bool { return g.state != stateStable && g.state != stateEmpty }
 
-// publishMembers tells the broker what has changed about the members.
+// publishMembers tells the broker what has changed about the members. Consumers are shown from the log alone.
 func (g *group) publishMembers() {
 	for _, m := range g.members {
-		if m.publishedState == g.state && m.publishedGeneration == g.generation {
+		if m.consumer != nil || (m.publishedState == g.state && m.publishedGeneration == g.generation) {
 			continue
 		}
 		m.publishedState, m.publishedGeneration = g.state, g.generation
@@ -424,6 +442,9 @@ func (g *group) postpone(by time.Duration) {
 	g.deadline = g.deadline.Add(by)
 	for _, m := range g.members {
 		m.lastHeard = m.lastHeard.Add(by)
+		if m.consumer != nil {
+			m.revokeBy = m.revokeBy.Add(by)
+		}
 	}
 }
 
@@ -433,6 +454,9 @@ func (g *group) check(now time.Time) {
 	maps.DeleteFunc(g.pendingMembers, func(_ string, until time.Time) bool { return now.After(until) })
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
+		if m.consumer != nil {
+			return m.overdue(now)
+		}
 		tardy := late && (m.instance == nil || g.state == stateCompleting)
 		return m.joining == nil && m.syncing == nil && (tardy || now.Sub(m.lastHeard) > m.session)
 	}, now)

@@ -73,6 +73,8 @@ func checkLinked(linked []*group, m *member, protocolType string) error {
 		switch {
 		case !part.openTo(m.prefix):
 			return errGroupReach
+		case part.dealer != nil:
+			return errConsumerGroup
 		case len(part.members) > 0 && part.protocolType != protocolType:
 			return errProtocol
 		}
@@ -86,16 +88,21 @@ func checkLinked(linked []*group, m *member, protocolType string) error {
 	return nil
 }
 
-// mergeGroups moves other's members to g, because a partition must not get two owners. All have to join again, even
-// those who wait: their tokens may not reach what the others read.
+// mergeGroups moves other's members to g, because a partition must not get two owners. Classic ones have to join
+// again, even those who wait: their tokens may not reach what the others read.
 func (co *coordinator) mergeGroups(g, other *group, now time.Time) {
 	for _, m := range other.members {
 		m.dirty = true
 	}
 	g.members, g.generation = append(g.members, other.members...), max(g.generation, other.generation)
 	other.members, other.state = nil, stateEmpty
+	if g.dealer != nil {
+		g.dealer.absorb(other.dealer)
+		g.unsettle(now)
+	} else {
+		g.restart(errRebalance, now)
+	}
 	co.updateGroup(other)
-	g.restart(errRebalance, now)
 }
 
 // withinLimits reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most

@@ -63,7 +63,12 @@ const (
 	groupSubscribedToTopic             = 86
 	invalidRecord                      = 87
 	unknownTopicID                     = 100
+	fencedMemberEpoch                  = 110
+	unreleasedInstanceID               = 111
+	unsupportedAssignor                = 112
+	staleMemberEpoch                   = 113
 	unsupportedEndpointType            = 115
+	invalidRegularExpression           = 128
 )
 
 // refusal is an error that already has its Kafka error code.

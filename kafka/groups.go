@@ -18,6 +18,12 @@ import (
 // consumerProtocol is the protocol type of groups whose members read topics.
 const consumerProtocol = "consumer"
 
+// The types of groups, which are the values of the clients' group.protocol.
+const typeClassic, typeConsumer = "classic", "consumer"
+
+// noTopic ends a name that no topic has.
+const noTopic = "\x00"
+
 var (
 	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
 	errNoGroup    = refuse(groupIDNotFound, "there is no such group")
@@ -44,11 +50,11 @@ func (c *call) afterSave(name string, verdict error) error {
 	return cmp.Or(c.server.groups.save(c.Call, name, c.term), verdict)
 }
 
-// checkCommit checks whether who may commit offsets in topics, which are sorted.
-func (c *call) checkCommit(name string, who identity, generation int32, topics []string) error {
-	err := c.server.groups.checkCommit(name, who, generation, topics)
-	if err != nil || generation < 0 {
-		return c.afterSave(name, err)
+// checkCommit checks whether a request may commit offsets in topics, which are sorted.
+func (c *call) checkCommit(req *kmsg.OffsetCommitRequest, topics []string) error {
+	err := c.server.groups.checkOffsets(req, c.Prefix(), topics)
+	if err != nil || req.Generation < 0 {
+		return c.afterSave(req.Group, err)
 	}
 	return nil
 }
@@ -56,7 +62,6 @@ func (c *call) checkCommit(name string, who identity, generation int32, topics [
 // subscribed is the sorted topics of a member that joins. If there are none, it is a name that no topic has, and that
 // decides who may use the group: for another protocol than the consumers' the group's, and else the token's prefix.
 func subscribed(req *kmsg.JoinGroupRequest, prefix string) (topics []string) {
-	const noTopic = "\x00"
 	for _, p := range req.Protocols {
 		r := reader{rest: p.Metadata}
 		r.take(2) // the version: all begin with the topics
@@ -110,13 +115,14 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	name, from := req.Group, client{id: c.client, host: c.host, topics: topics}
 	if err == nil {
 		from.jointName = c.server.broker.Engine().JointName(topics)
-		from.claim, err = c.claim(req.Group, topics, true, errProtocol)
+		from.claim, err = c.claim(req.Group, topics, true, errHTTPMembers)
 	}
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
 		got = awaitGroup(c, req, c.server.groups.join(req, c.Prefix(), from))
 		got.err = c.afterSave(name, got.err)
 	}
+	c.warnOfRefusal(name, got.err)
 	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
 	if got.err == nil {
 		resp.Generation, resp.ProtocolType, resp.Protocol = got.generation, &protocolType, &got.protocol
@@ -184,30 +190,35 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 			if withOffsets == nil {
 				withOffsets, err = c.groupsWithOffsets()
 			}
-			g.State = "Dead"
+			g.State = stateDead
 			if withOffsets[name] {
 				g.State, g.ProtocolType = stateEmpty, consumerProtocol
 			}
 		}
 		g.Group, g.ErrorCode = name, groupCode(err)
 		if err == nil && req.IncludeAuthorizedOperations {
-			g.AuthorizedOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe
-			if c.HasRole(auth.Admin) {
-				g.AuthorizedOperations |= 1 << kmsg.ACLOperationDelete
-			}
+			g.AuthorizedOperations = c.groupOperations()
 		}
 		resp.Groups = append(resp.Groups, g)
 	}
 }
 
+// groupOperations is what the token may do with a group that it can describe.
+func (c *call) groupOperations() int32 {
+	operations := int32(1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe)
+	if c.HasRole(auth.Admin) {
+		operations |= 1 << kmsg.ACLOperationDelete
+	}
+	return operations
+}
+
 // listGroups is asked of every node. Only the leader has groups.
 func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
-	const kind = "classic"
 	passes := func(filter []string, value string) bool {
 		return len(filter) == 0 ||
 			slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 	}
-	if !c.permitted() || !passes(req.TypesFilter, kind) || c.Confirm() != nil {
+	if !c.permitted() || c.Confirm() != nil {
 		return
 	}
 	names, err := c.groupsWithOffsets()
@@ -219,10 +230,9 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		g, has := live[name]
 		if !has {
-			g = kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: consumerProtocol, GroupState: stateEmpty}
+			g.Group, g.ProtocolType, g.GroupState, g.GroupType = name, consumerProtocol, stateEmpty, typeClassic
 		}
-		g.GroupType = kind
-		if passes(req.StatesFilter, g.GroupState) {
+		if passes(req.TypesFilter, g.GroupType) && passes(req.StatesFilter, g.GroupState) {
 			resp.Groups = append(resp.Groups, g)
 		}
 	}

@@ -53,6 +53,9 @@ const (
 	groupMembersMax = 1000
 	groupBytesMax   = 256 << 20 // what the members of all groups have said, and been assigned
 	memberBytes     = 512       // what a member counts for besides
+	textBytes       = 24        // a string, besides its text
+	shareBytes      = 192       // and a consumer's partition
+	patternSizeMax  = 16 << 10  // bytes of a pattern, also with its counted repeats written out
 	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
 	termTagChars    = 6         // of the random characters in a member's id, that stand for the term
@@ -63,6 +66,15 @@ const (
 	formerMembersFor = 45 * time.Second // after a fail-over, members that the log does not have may still commit
 	groupsCheckEvery = 100 * time.Millisecond
 	groupsCheckLate  = time.Second // by which a check is late only if the node was paused
+)
+
+// The pace of consumers. A change reaches a member with its next heartbeat, which costs no write.
+const (
+	heartbeatEvery      = time.Second
+	heartbeatQuickEvery = 50 * time.Millisecond // for one that waits for a partition, or is to give one up
+	heartbeatsQuickFor  = 3 * time.Second       // after the last step of any hand-over in its group
+
+	patternPausePerThousand = 10 * time.Millisecond // of topics, before a pattern is matched again
 )
 
 // Limits of the other requests.

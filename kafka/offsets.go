@@ -109,10 +109,10 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 		}
 	}
 	slices.Sort(topics)
-	co, who := &c.server.groups, identity{req.MemberID, req.InstanceID, c.Prefix()}
+	co, prefix := &c.server.groups, c.Prefix()
 	checked := co.changes.Load()
 	if err = c.checkCoordinator(req.Group); err == nil {
-		err = c.checkCommit(req.Group, who, req.Generation, topics)
+		err = c.checkCommit(req, topics)
 	}
 	if err == nil {
 		claim, err = c.claim(req.Group, topics, false, errUnknownMember)
@@ -120,7 +120,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	var verdict error
 	return claim, func() error {
 		if now := co.changes.Load(); now != checked && verdict == nil {
-			checked, verdict = now, co.checkCommit(req.Group, who, req.Generation, topics)
+			checked, verdict = now, co.checkOffsets(req, prefix, topics)
 		}
 		return verdict
 	}, err
@@ -201,6 +201,11 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	var committed commits
 	err := c.checkCoordinator(asked.Group)
+	if id := text(asked.MemberID); err == nil && id != "" && asked.MemberEpoch >= 0 {
+		if err = c.server.groups.checkFetch(asked.Group, identity{id, nil, c.Prefix()}, asked.MemberEpoch); err != nil {
+			err = c.afterSave(asked.Group, err)
+		}
+	}
 	if err == nil {
 		committed, err = c.committed(asked)
 	}

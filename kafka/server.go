@@ -27,6 +27,8 @@ type Options struct {
 	Election time.Duration
 	// JoinDelay is how long a group without members waits for more after the first has joined.
 	JoinDelay time.Duration
+	// Session is how long a member with group.protocol=consumer may be silent.
+	Session time.Duration
 	// Rack is the one whose consumers this node serves as a follower.
 	Rack string
 
@@ -62,7 +64,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 		options: o, broker: b,
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
-	s.groups.attach(b, o.JoinDelay)
+	s.groups.attach(b, o)
 	s.replicas.Store(new(replicas))
 	s.lanes = newLanes(b)
 	s.started.Add(b.Loops())

@@ -1,0 +1,166 @@
+package kafka
+
+import (
+	"cmp"
+	"crypto/rand"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+var (
+	errNoConsumers = refuse(groupIDNotFound, "no member of such a group has group.protocol=consumer")
+	errTopicReach  = refuse(topicAuthorizationFailed, "the token has no access to some of the subscribed topics")
+	errHTTPMembers = refuse(inconsistentGroupProtocol, "HTTP members read one of these topics in this group")
+)
+
+func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) {
+	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.Prefix()}
+	got := beaten{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
+	var r *renewal
+	if got.err == nil {
+		if r = co.renewalFor(req, who); r != nil {
+			got.err = c.complete(req.Group, r)
+		}
+	}
+	if got.err == nil {
+		got = co.consumerBeat(req, who, client{id: c.client, host: c.host}, r)
+	}
+	if got.mustSave {
+		got.err = c.afterSave(req.Group, got.err)
+	}
+	if got.err != nil {
+		if req.MemberID == "" && got.epoch > 0 { // It will not learn its id, and will try again with another.
+			co.consumerBeat(&kmsg.ConsumerGroupHeartbeatRequest{Group: req.Group, MemberEpoch: epochLeave}, who,
+				client{}, nil)
+		}
+		resp.ErrorCode, resp.ErrorMessage = groupCode(got.err), messageOf(got.err)
+		c.warnOfRefusal(req.Group, got.err)
+		return
+	}
+	resp.MemberID, resp.MemberEpoch = &who.id, got.epoch
+	resp.HeartbeatIntervalMillis = int32(got.interval.Milliseconds())
+	if got.assigned != nil {
+		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
+		for _, t := range byTopic(got.assigned).TopicPartitions {
+			resp.Assignment.Topics = append(resp.Assignment.Topics,
+				kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: t.TopicID, Partitions: t.Partitions})
+		}
+	}
+}
+
+// checkHeartbeat refuses what no state of the group could make valid.
+func checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
+	const ownIDFrom = 1 // the version from which on a member chooses its id
+	joins, assignor := req.MemberEpoch == epochJoin, *cmp.Or(req.ServerAssignor, new(assignorUniform))
+	switch {
+	case req.MemberID == "" && (req.Version >= ownIDFrom || !joins):
+		return refuse(invalidRequest, "the member id is missing")
+	case req.InstanceID != nil && *req.InstanceID == "":
+		return refuse(invalidRequest, "the instance id is empty")
+	case max(len(req.MemberID), len(text(req.InstanceID)), len(text(req.RackID))) > clientIDMax:
+		return refuse(invalidRequest, "a member's id, instance id and rack may have %d bytes each", clientIDMax)
+	case req.MemberEpoch < epochAway, req.MemberEpoch == epochAway && req.InstanceID == nil:
+		return refuse(invalidRequest, "the member epoch is below -2, or is -2 without an instance id")
+	case joins && (!saysAll(req) || len(req.Topics) > 0):
+		return refuse(invalidRequest, "a join needs a rebalance timeout, a subscription and an empty list of partitions")
+	case assignor != assignorUniform && assignor != assignorRange:
+		return refuse(unsupportedAssignor, "group.remote.assignor must be %s or %s", assignorUniform, assignorRange)
+	}
+	return nil
+}
+
+// complete finds the topics of a renewal, and claims them if they are not those that the member has.
+func (c *call) complete(group string, r *renewal) error {
+	if !c.CanAccessAll(r.names) {
+		return errTopicReach
+	}
+	e, topics := c.server.broker.Engine(), r.names
+	if r.pattern != "" {
+		pattern, err := compilePattern(r.pattern)
+		if err != nil {
+			return err
+		}
+		r.resolved.topicChanges, topics = e.TopicChanges(), slices.Clone(topics)
+		tried := 0
+		for t := range e.AllTopics() {
+			if tried++; c.CanAccess(t.Name()) && pattern.MatchString(t.Name()) {
+				topics = append(topics, t.Name())
+			}
+		}
+		r.resolved.notBefore = time.Now().Add(time.Duration(tried/1000) * patternPausePerThousand)
+		slices.Sort(topics)
+		topics = slices.Compact(topics)
+	}
+	if len(topics) == 0 {
+		topics = []string{c.Prefix() + noTopic}
+	}
+	if slices.Equal(topics, r.wanted) {
+		return nil
+	}
+	claim, err := c.claim(group, topics, true, errHTTPMembers)
+	if err == nil {
+		r.wanted, r.claim = topics, claim
+	}
+	return err
+}
+
+// compilePattern returns a matcher of whole names.
+func compilePattern(pattern string) (*regexp.Regexp, error) {
+	tooLarge := refuse(invalidRegularExpression, "the pattern is too large")
+	if len(pattern) > patternSizeMax {
+		return nil, tooLarge
+	}
+	tree, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return nil, refuse(invalidRegularExpression, "the pattern is not RE2: %v", err)
+	}
+	if expandedSize(tree) > patternSizeMax {
+		return nil, tooLarge
+	}
+	whole, err := regexp.Compile(`^(?:` + tree.String() + `)$`)
+	if err != nil {
+		return nil, tooLarge
+	}
+	return whole, nil
+}
+
+// expandedSize is about the size of a pattern with its counted repeats written out, which is what matching costs.
+func expandedSize(re *syntax.Regexp) int {
+	size := max(1, len(re.Rune))
+	for _, sub := range re.Sub {
+		size += expandedSize(sub)
+	}
+	return size * max(1, re.Min, re.Max)
+}
+
+// warnOfRefusal logs why a member cannot be in its group, unless that is part of the protocol's normal course. Several
+// clients show only the code.
+func (c *call) warnOfRefusal(group string, err error) {
+	switch code := groupCode(err); code {
+	case 0, notCoordinator, unknownMemberID, fencedMemberEpoch, memberIDRequired, rebalanceInProgress:
+	default:
+		s, reason := c.server, "group "+strconv.Quote(group)+": "+*messageOf(err)
+		s.refusals.Log(s.options.Logger, "Kafka client turned away", c.host, "group "+strconv.Itoa(int(code)), reason)
+	}
+}
+
+// describeConsumerGroups knows only groups with members. Clients then ask DescribeGroups, which has the empty ones.
+func describeConsumerGroups(c *call, req *kmsg.ConsumerGroupDescribeRequest, resp *kmsg.ConsumerGroupDescribeResponse) {
+	for _, name := range distinct(req.Groups, itself) {
+		g := kmsg.NewConsumerGroupDescribeResponseGroup()
+		err := c.checkCoordinator(name)
+		if err == nil && !c.server.groups.describeConsumers(name, c.Prefix(), &g) {
+			err = errNoConsumers
+		}
+		g.Group, g.ErrorCode, g.ErrorMessage = name, groupCode(err), messageOf(err)
+		if err == nil && req.IncludeAuthorizedOperations {
+			g.AuthorizedOperations = c.groupOperations()
+		}
+		resp.Groups = append(resp.Groups, g)
+	}
+}
