@@ -103,6 +103,8 @@ func refuseAll(resp, req reflect.Value) {
 		switch name := field.Name; {
 		case name == "ErrorCode":
 			to.SetInt(unsupportedVersion)
+		case name == "RecordBatches": // librdkafka cannot read a null
+			to.SetBytes([]byte{})
 		case !from.IsValid():
 		case (name == "Topic" || name == "TopicID" || name == "Partition") && from.Type() == to.Type():
 			to.Set(from)

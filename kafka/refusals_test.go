@@ -53,7 +53,8 @@ func TestWhatIsNotSupportedIsAnsweredAndLogged(t *testing.T) {
 // An error that named no partition would be lost on the client. The refusal does not overtake an earlier answer.
 func TestAnUnlistedVersionIsRefusedForEachPartition(t *testing.T) {
 	t.Parallel()
-	p := dial(t, run(t, servertest.Options{}).kafka)
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	write := producing("t", values("v"))
 	old := &kmsg.OffsetFetchRequest{Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{7}}}}
@@ -63,4 +64,9 @@ func TestAnUnlistedVersionIsRefusedForEachPartition(t *testing.T) {
 	got := receive[*kmsg.OffsetFetchResponse](p, old).Topics[0]
 	want(t, "the refusal", fmt.Sprint(got.Topic, got.Partitions[0].Partition, got.Partitions[0].ErrorCode), "t7 35")
 	p.wantEnd("after the refusal")
+
+	fetch := fetching("t", 0, 0, 0)
+	fetch.Version = 1
+	refused := ask[*kmsg.FetchResponse](dial(t, s.kafka), fetch).Topics[0].Partitions[0]
+	want(t, "the records are null", refused.RecordBatches == nil, false)
 }
