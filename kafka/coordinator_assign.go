@@ -3,9 +3,10 @@ package kafka
 import (
 	"cmp"
 	"encoding/binary"
-	"maps"
 	"slices"
 	"strings"
+
+	"ayder/engine"
 )
 
 // The assignors decide which consumer should have which partition. Both leave a partition where it is unless the
@@ -35,136 +36,197 @@ type shape struct {
 	partitions int32
 }
 
-// pool is the topics that have the same subscribers. Members are named by their places in the group.
+// board is a topic while its partitions are dealt. Members are named by their places in the group, and -1 is nobody.
+type board struct {
+	name string
+	shape
+	circles []int // that subscribe to it. A circle is the members with one subscription
+	seats   []seat
+}
+
+// seat says who reads a partition, and who should.
+type seat struct{ owner, target int }
+
+// pool is the topics that have the same subscribers.
 type pool struct {
 	members []int // ascending
-	topics  []string
+	boards  []*board
 	lots    map[int][]lot // by the member that should have them; those that it need not give up come first
 }
 
 // lot is partitions that move together.
 type lot struct {
-	shares []share
-	owner  int // -1: nobody reads them
+	seats []*seat
+	owner int
 }
 
-// setTargets gives every consumer of g its target.
-func (g *group) setTargets() {
-	owners, targets := map[share]int{}, map[share]int{}
-	for i, m := range g.members {
-		for _, h := range m.held {
-			if !h.revoking {
-				owners[h.share] = i
-			}
-		}
-		for _, s := range m.target {
-			targets[s] = i
-		}
-		m.target = nil
-	}
-	pools, load := g.pools(), make([]int, len(g.members))
+// setTargets gives every consumer of g its target, and returns the shapes of their topics. It runs under the lock at
+// each join, so it takes time by the number of partitions, and not by that times the number of members.
+func (g *group) setTargets(e *engine.Engine) map[string]shape {
+	boards, circles := g.boards(e)
+	pools, load := g.pools(boards, circles), make([]int, len(g.members))
 	if g.protocol == assignorRange {
 		for _, p := range pools {
 			clear(load)
-			p.fill(p.keep(p.cut(g.dealer.shapes, len(p.topics)), owners, targets, load), load)
+			p.fill(p.keep(len(p.boards), load), load)
 			p.balance(load)
 		}
 	} else {
-		var free [][]lot
-		for _, p := range pools {
-			free = append(free, p.keep(p.cut(g.dealer.shapes, 1), owners, targets, load))
-		}
-		for i, p := range pools {
-			p.fill(free[i], load)
-		}
-		for moved := true; moved; { // This ends, because each move lowers the sum of the loads' squares.
-			moved = false
-			for _, p := range pools {
-				moved = p.balance(load) || moved
-			}
-		}
+		balanceTogether(pools, load)
 	}
 	for _, p := range pools {
 		for i, lots := range p.lots {
 			for _, l := range lots {
-				g.members[i].target = append(g.members[i].target, l.shares...)
+				for _, s := range l.seats {
+					s.target = i
+				}
 			}
 		}
 	}
 	for _, m := range g.members {
-		slices.SortFunc(m.target, compareShares)
+		m.target = make([]share, 0, len(m.target))
+	}
+	shapes := make(map[string]shape, len(boards))
+	for _, b := range boards {
+		shapes[b.name] = b.shape
+		for index, s := range b.seats {
+			m := g.members[s.target]
+			m.target = append(m.target, share{topicPartition{b.name, int32(index)}, b.id})
+		}
+	}
+	return shapes
+}
+
+func balanceTogether(pools []*pool, load []int) {
+	var free [][]lot
+	for _, p := range pools {
+		free = append(free, p.keep(1, load))
+	}
+	for i, p := range pools {
+		p.fill(free[i], load)
+	}
+	for moved := true; moved; { // This ends, because each move lowers the sum of the loads' squares.
+		moved = false
+		for _, p := range pools {
+			moved = p.balance(load) || moved
+		}
 	}
 }
 
-// pools begins with those that have the fewest members to choose from.
-func (g *group) pools() (all []*pool) {
-	subscribers := map[string][]int{}
+// boards returns the topics that members want, by name, and the members of each circle.
+func (g *group) boards(e *engine.Engine) (boards []*board, circles [][]int) {
+	byName, circleOf := map[string]*board{}, map[string]int{}
+	var key []byte
 	for i, m := range g.members {
+		key = appendTexts(key[:0], m.wanted...)
+		if c, has := circleOf[string(key)]; has {
+			circles[c] = append(circles[c], i)
+			continue
+		}
 		for _, topic := range m.wanted {
-			subscribers[topic] = append(subscribers[topic], i)
+			b := byName[topic]
+			if b == nil {
+				b = &board{name: topic, shape: shapeOf(e, topic)}
+				b.seats = slices.Repeat([]seat{{-1, -1}}, int(b.partitions))
+				byName[topic], boards = b, append(boards, b)
+			}
+			b.circles = append(b.circles, len(circles))
+		}
+		circleOf[string(key)], circles = len(circles), append(circles, []int{i})
+	}
+	var unwanted seat
+	seatOf := func(s share) *seat {
+		if b := byName[s.topic]; b != nil && b.id == s.id && s.index < b.partitions {
+			return &b.seats[s.index]
+		}
+		return &unwanted
+	}
+	for i, m := range g.members {
+		for _, h := range m.held {
+			if !h.revoking {
+				seatOf(h.share).owner = i
+			}
+		}
+		for _, s := range m.target {
+			seatOf(s).target = i
 		}
 	}
+	slices.SortFunc(boards, func(a, b *board) int { return strings.Compare(a.name, b.name) })
+	return boards, circles
+}
+
+// pools begins with those that have the fewest members to choose from.
+func (g *group) pools(boards []*board, circles [][]int) (all []*pool) {
 	byKey := map[string]*pool{}
 	var key []byte
-	for _, topic := range slices.Sorted(maps.Keys(subscribers)) {
+	for _, b := range boards {
+		if b.partitions == 0 {
+			continue
+		}
 		key = key[:0]
 		if g.protocol == assignorRange {
-			key = binary.AppendUvarint(key, uint64(g.dealer.shapes[topic].partitions))
+			key = binary.AppendUvarint(key, uint64(b.partitions))
 		}
-		for _, i := range subscribers[topic] {
-			key = binary.AppendUvarint(key, uint64(i))
+		for _, c := range b.circles {
+			key = binary.AppendUvarint(key, uint64(c))
 		}
 		p := byKey[string(key)]
 		if p == nil {
-			p = &pool{members: subscribers[topic], lots: map[int][]lot{}}
+			p = &pool{lots: map[int][]lot{}}
+			for _, c := range b.circles {
+				p.members = append(p.members, circles[c]...)
+			}
+			slices.Sort(p.members)
 			byKey[string(key)], all = p, append(all, p)
 		}
-		p.topics = append(p.topics, topic)
+		p.boards = append(p.boards, b)
 	}
 	slices.SortStableFunc(all, func(a, b *pool) int { return len(a.members) - len(b.members) })
 	return all
 }
 
-// cut divides the pool into lots of a size. They are ordered by partition, so that each topic is spread out.
-func (p *pool) cut(shapes map[string]shape, size int) (lots []lot) {
-	var all []share
-	for _, topic := range p.topics {
-		for index := range shapes[topic].partitions {
-			all = append(all, share{topicPartition{topic, index}, shapes[topic].id})
+// seats are ordered by partition first, so that each topic is spread over the members.
+func (p *pool) seats() (all []*seat) {
+	for index, left := 0, slices.Clone(p.boards); len(left) > 0; index++ {
+		for _, b := range left {
+			all = append(all, &b.seats[index])
 		}
+		left = slices.DeleteFunc(left, func(b *board) bool { return len(b.seats) == index+1 })
 	}
-	slices.SortStableFunc(all, func(a, b share) int { return int(a.index - b.index) })
-	for shares := range slices.Chunk(all, size) {
-		lots = append(lots, lot{shares: shares})
-	}
-	return lots
+	return all
 }
 
-// keep leaves each lot with its last target, or else with its owner. It returns those that have neither.
-func (p *pool) keep(lots []lot, owners, targets map[share]int, load []int) (free []lot) {
-	subscriber := func(of map[share]int, l lot) int {
-		for _, s := range l.shares {
-			i, has := of[s]
-			if _, subscribes := slices.BinarySearch(p.members, i); has && subscribes {
-				return i
+// keep cuts the pool into lots of a size, and leaves each with its last target, or else with its owner. It returns
+// those that have neither.
+func (p *pool) keep(size int, load []int) (free []lot) {
+	subscribes := func(member int) bool {
+		_, has := slices.BinarySearch(p.members, member)
+		return has
+	}
+	underWay := map[int][]lot{}
+	for seats := range slices.Chunk(p.seats(), size) {
+		l, target := lot{seats, -1}, -1
+		for _, s := range seats {
+			if l.owner < 0 && subscribes(s.owner) {
+				l.owner = s.owner
+			}
+			if target < 0 && subscribes(s.target) {
+				target = s.target
 			}
 		}
-		return -1
-	}
-	var underWay []lot
-	for _, l := range lots {
-		l.owner = subscriber(owners, l)
-		switch target := subscriber(targets, l); {
+		switch {
 		case target >= 0 && target != l.owner:
-			underWay = append(underWay, l)
+			underWay[target] = append(underWay[target], l)
 		case l.owner >= 0:
 			p.give(l, l.owner, load)
 		default:
 			free = append(free, l)
 		}
 	}
-	for _, l := range underWay {
-		p.give(l, subscriber(targets, l), load)
+	for target, lots := range underWay {
+		for _, l := range lots {
+			p.give(l, target, load)
+		}
 	}
 	return free
 }

@@ -100,21 +100,15 @@ func (g *group) refresh(e *engine.Engine, now time.Time) bool {
 	if !d.stale {
 		return false
 	}
-	d.shapes, d.stale = map[string]shape{}, false
 	votes := map[string]int{}
 	for _, m := range g.members {
 		votes[m.assignor]++
-		for _, topic := range m.wanted {
-			if _, has := d.shapes[topic]; !has {
-				d.shapes[topic] = shapeOf(e, topic)
-			}
-		}
 	}
 	g.protocol = assignorUniform
 	if votes[assignorRange] > votes[assignorUniform] {
 		g.protocol = assignorRange
 	}
-	g.setTargets()
+	d.shapes, d.stale = g.setTargets(e), false
 	for _, m := range g.members {
 		m.checkSettled()
 	}
