@@ -35,8 +35,8 @@ func (b *Broker) KeepsKafkaGroups() bool {
 	return b.options.allSupport(raftlog.FeatureMembers)
 }
 
-// MemberLacksConsumers reports whether a node is known to be too old to coordinate Kafka's newer groups. Such a node can
-// apply their commands, so one that is merely silent is no reason to refuse them.
+// MemberLacksConsumers reports whether a node is known to be too old to coordinate Kafka's newer groups. Such a node
+// can apply their commands, so one that is merely silent is no reason to refuse them.
 func (b *Broker) MemberLacksConsumers() bool {
 	return b.options.AnyUnsupported != nil && b.options.AnyUnsupported(raftlog.FeatureConsumers)
 }

@@ -95,7 +95,9 @@ func (a *api) anyNode() bool {
 }
 
 // changesState reports whether a request that is served on a goroutine could undo a later one.
-func (a *api) changesState() bool { return a.role == auth.Admin || a.key == kmsg.OffsetCommit }
+func (a *api) changesState() bool {
+	return a.role == auth.Admin || a.key == kmsg.OffsetCommit || a.key == kmsg.ConsumerGroupHeartbeat
+}
 
 // waitsForGroup reports whether the response to a request comes when the group's other members have asked too.
 func waitsForGroup(key kmsg.Key) bool { return key == kmsg.JoinGroup || key == kmsg.SyncGroup }

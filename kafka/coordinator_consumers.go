@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 )
 
 // A consumer is a member that speaks Kafka's newer protocol (KIP-848). It has one request, the heartbeat, with which it
@@ -220,6 +221,8 @@ func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, wh
 func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m *member) (*group, *member, error) {
 	home, namesake := co.consumerOf(name, identity{who.id, nil, who.prefix})
 	switch {
+	case !co.persistent && co.hasOldNode():
+		return nil, nil, errOldNode
 	case !co.persistent:
 		return nil, nil, errNotLogged
 	case m == nil:
@@ -260,6 +263,7 @@ func (co *coordinator) subscribe(
 	if g.dealer == nil {
 		g.dealer, g.protocolType = newDealer(), ""
 		clear(g.pendingMembers)
+		co.graceUntil = time.Time{} // A consumer's id does not show its term, so one that is expelled could commit.
 	}
 	for _, other := range linked[1:] {
 		co.mergeGroups(g, other, now)
@@ -272,7 +276,8 @@ func (co *coordinator) subscribe(
 	next.dirty = next.dirty || m == next || !next.equal(m.interest) || next.rebalance != m.rebalance || moves
 	*m = *next
 	for _, other := range alike {
-		if other.resolved = m.resolved; !slices.Equal(other.wanted, m.wanted) {
+		other.resolved = m.resolved
+		if !slices.Equal(other.wanted, m.wanted) {
 			other.wanted, other.dirty, moves = m.wanted, true, true
 			other.pack(co.engine)
 		}
@@ -325,7 +330,7 @@ func (co *coordinator) admitConsumer(linked []*group, home *group, m *member, is
 		members++
 	}
 	switch {
-	case home == nil && linked[0].dealer == nil && co.hasOldNode():
+	case linked[0].dealer == nil && co.hasOldNode():
 		return errOldNode
 	case m.loggedBytes(m.assignment) > co.memberBytesMax:
 		return errMemberSize
@@ -378,6 +383,27 @@ func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, prefix string
 		}
 	}
 	return nil
+}
+
+// outlived refuses the topics of a commit that were made anew since the consumer got them. Its offsets are of the old
+// topic, and would skip messages of the new one.
+func (co *coordinator) outlived(req *kmsg.OffsetCommitRequest, prefix string) map[string]error {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	_, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
+	if m == nil {
+		return nil
+	}
+	refused := map[string]error{}
+	for _, t := range req.Topics {
+		id := shapeOf(co.engine, t.Topic).id
+		for _, p := range t.Partitions {
+			if h := m.holding(topicPartition{t.Topic, p.Partition}); h != nil && h.id != id {
+				refused[t.Topic] = problem.UnknownTopic
+			}
+		}
+	}
+	return refused
 }
 
 // checkFetch checks who asks for a group's offsets, if it says that it is a consumer.

@@ -67,7 +67,7 @@ func checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	case req.MemberEpoch < epochAway, req.MemberEpoch == epochAway && req.InstanceID == nil:
 		return refuse(invalidRequest, "the member epoch is below -2, or is -2 without an instance id")
 	case joins && (!saysAll(req) || len(req.Topics) > 0):
-		return refuse(invalidRequest, "a join needs a rebalance timeout, a subscription and an empty list of partitions")
+		return refuse(invalidRequest, "a join needs a rebalance timeout, topics and an empty list of partitions")
 	case assignor != assignorUniform && assignor != assignorRange:
 		return refuse(unsupportedAssignor, "group.remote.assignor must be %s or %s", assignorUniform, assignorRange)
 	}
@@ -88,7 +88,8 @@ func (c *call) complete(group string, r *renewal) error {
 		r.resolved.topicChanges, topics = e.TopicChanges(), slices.Clone(topics)
 		tried := 0
 		for t := range e.AllTopics() {
-			if tried++; c.CanAccess(t.Name()) && pattern.MatchString(t.Name()) {
+			tried++
+			if c.CanAccess(t.Name()) && pattern.MatchString(t.Name()) {
 				topics = append(topics, t.Name())
 			}
 		}
@@ -141,6 +142,11 @@ func expandedSize(re *syntax.Regexp) int {
 // warnOfRefusal logs why a member cannot be in its group, unless that is part of the protocol's normal course. Several
 // clients show only the code.
 func (c *call) warnOfRefusal(group string, err error) {
+	select {
+	case <-c.Cancelled(): // The client has hung up.
+		return
+	default:
+	}
 	switch code := groupCode(err); code {
 	case 0, notCoordinator, unknownMemberID, fencedMemberEpoch, memberIDRequired, rebalanceInProgress:
 	default:

@@ -133,11 +133,11 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	if failed == nil {
 		defer claim.Release()
 	}
-	storesMetadata := c.server.broker.RequireConfigs() == nil
+	storesMetadata, outlived := c.server.broker.RequireConfigs() == nil, c.server.groups.outlived(req, c.Prefix())
 	offsets, codes := map[*engine.Partition]broker.Committed{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
-		find := c.partitions(t.Topic, failed)
+		find := c.partitions(t.Topic, cmp.Or(failed, outlived[t.Topic]))
 		for i, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			metadata := text(asked.Metadata)
@@ -204,6 +204,7 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 	if id := text(asked.MemberID); err == nil && id != "" && asked.MemberEpoch >= 0 {
 		if err = c.server.groups.checkFetch(asked.Group, identity{id, nil, c.Prefix()}, asked.MemberEpoch); err != nil {
 			err = c.afterSave(asked.Group, err)
+			return kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: groupCode(err)}
 		}
 	}
 	if err == nil {

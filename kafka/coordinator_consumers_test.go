@@ -1,0 +1,485 @@
+package kafka
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/test/testkit"
+)
+
+// table is a scene with topics and consumers.
+type table struct {
+	*lastingScene
+	players []*player // those that are running
+}
+
+// player is a client. It reads what it owns, and gives up partitions only when it is told to by work.
+type player struct {
+	who      identity
+	topics   []string
+	assignor string
+	epoch    int32
+	owned    []share
+	told     []share // the last assignment
+	unsure   bool    // its next heartbeat says everything
+	reported []share // what it last said that it owns
+	mustAck  bool    // it was told an assignment since
+}
+
+func newTable(t *testing.T, topics map[string]uint32) *table {
+	s := &table{lastingScene: newLastingScene(t)}
+	s.session, s.hasOldNode = time.Hour, func() bool { return false }
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		s.resize(name, topics[name])
+	}
+	return s
+}
+
+// resize creates or grows a topic, or deletes it if it is to have no partitions.
+func (s *table) resize(name string, partitions uint32) {
+	s.t.Helper()
+	var err error
+	b := record.NewBatch()
+	catalogue := s.engine.Shard(engine.CatalogueShard).Catalogue()
+	switch {
+	case partitions == 0:
+		_, err = catalogue.DeleteTopic(b, []byte(name))
+	case s.engine.Topic([]byte(name)) == nil:
+		_, err = catalogue.CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
+	default:
+		_, err = catalogue.GrowTopic(b, []byte(name), partitions)
+	}
+	testkit.Must(s.t, err)
+	s.frames++
+	b.Seal(record.Header{Kind: record.KindBatch, Index: s.frames}, 1)
+	testkit.Must(s.t, s.engine.Shard(engine.CatalogueShard).Apply(b.Frame()))
+}
+
+func (s *table) seat(id string, topics ...string) *player {
+	p := &player{who: identity{id: id}, topics: topics, assignor: assignorUniform}
+	s.players = append(s.players, p)
+	return p
+}
+
+func (p *player) request() *kmsg.ConsumerGroupHeartbeatRequest {
+	req := &kmsg.ConsumerGroupHeartbeatRequest{
+		Group: "g", MemberID: p.who.id, InstanceID: p.who.instance, MemberEpoch: p.epoch, RebalanceTimeoutMillis: none,
+	}
+	all := p.epoch == epochJoin || p.unsure
+	if all {
+		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = 600_000, p.topics, &p.assignor
+	}
+	if all || p.mustAck || !slices.Equal(p.owned, p.reported) {
+		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		for _, t := range byTopic(p.owned).TopicPartitions {
+			req.Topics = append(req.Topics,
+				kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
+		}
+	}
+	return req
+}
+
+// serve is consumerHeartbeat without a broker.
+func (s *table) serve(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) beaten {
+	r := s.renewalFor(req, who)
+	if r != nil && !slices.Equal(r.wanted, r.names) {
+		s.claims++
+		r.wanted, r.claim = r.names, s.scene
+	}
+	got := s.consumerBeat(req, who, client{id: "c"}, r)
+	if got.mustSave {
+		if err := s.save(s, "g", s.term); err != nil {
+			got.err = err
+		}
+	}
+	return got
+}
+
+// send sends a heartbeat. The player starts to read what it is given at once.
+func (s *table) send(p *player) int16 {
+	got := s.serve(p.request(), p.who)
+	p.unsure, p.reported, p.mustAck = got.err != nil, p.owned, got.assigned != nil
+	switch groupCode(got.err) {
+	case 0:
+		p.epoch = got.epoch
+		if got.assigned != nil {
+			p.told = got.assigned
+			p.owned = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(p.owned, p.told)), compareShares))
+		}
+	case fencedMemberEpoch, unknownMemberID:
+		p.epoch, p.owned, p.told = epochJoin, nil, nil
+	}
+	return groupCode(got.err)
+}
+
+// work gives up what the player is not to keep, and returns how much that is.
+func (p *player) work() (stopped int) {
+	stopped, p.owned = len(p.owned)-len(p.told), p.told
+	return stopped
+}
+
+func (s *table) quit(p *player, epoch int32) int16 {
+	s.players = slices.DeleteFunc(s.players, func(other *player) bool { return other == p })
+	p.epoch, p.owned = epoch, nil
+	return s.send(p)
+}
+
+// settle goes on until the group is stable, and returns how many partitions were stopped for that.
+func (s *table) settle() (stopped int) {
+	s.t.Helper()
+	for range 5 {
+		for _, p := range s.players {
+			s.send(p)
+			s.checkOwners()
+			stopped += p.work()
+		}
+	}
+	for g := range s.each {
+		want(s.t, "the state", g.state, stateStable)
+	}
+	testkit.Must(s.t, s.save(s, "g", s.term))
+	return stopped
+}
+
+func (s *table) checkOwners() map[topicPartition]*player {
+	s.t.Helper()
+	owners := map[topicPartition]*player{}
+	for _, p := range s.players {
+		for _, o := range p.owned {
+			if other := owners[o.topicPartition]; other != nil && other != p {
+				s.t.Fatalf("%v is read by %s and %s", o.topicPartition, other.who.id, p.who.id)
+			}
+			owners[o.topicPartition] = p
+		}
+	}
+	return owners
+}
+
+// checkBalance wants every partition read by a subscriber, and no subscriber to have two fewer than that one.
+func (s *table) checkBalance() {
+	s.t.Helper()
+	owners := s.checkOwners()
+	load := func(p *player, topic string) int {
+		if p.assignor == assignorUniform {
+			return len(p.owned)
+		}
+		return len(slices.DeleteFunc(slices.Clone(p.owned), func(o share) bool { return o.topic != topic }))
+	}
+	for _, p := range s.players {
+		for _, o := range p.owned {
+			want(s.t, "a partition of a subscribed topic that exists",
+				slices.Contains(p.topics, o.topic) && o.id == shapeOf(s.engine, o.topic).id, true)
+		}
+		for _, topic := range p.topics {
+			for index := range shapeOf(s.engine, topic).partitions {
+				owner := owners[topicPartition{topic, index}]
+				if owner == nil || load(owner, topic) > load(p, topic)+1 {
+					s.t.Fatalf("%s %d is read by %+v, and not by %+v", topic, index, owner, p)
+				}
+			}
+		}
+	}
+}
+
+func (s *table) commitAt(p *player, epoch int32, at share) int16 {
+	return groupCode(s.checkOffsets(&kmsg.OffsetCommitRequest{
+		Version: 9, Group: "g", MemberID: p.who.id, Generation: epoch, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: at.topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: at.index}}},
+		},
+	}, p.who.prefix, []string{at.topic}))
+}
+
+func (p *player) String() string {
+	var all []string
+	for _, o := range p.owned {
+		all = append(all, fmt.Sprint(o.topic, o.index))
+	}
+	return strings.Join(all, " ")
+}
+
+// Members come, go and change their minds, answers get lost, leaders die within a change, and topics change.
+func TestConsumersAgainstAModel(t *testing.T) {
+	random := testkit.Random(t)
+	for range testkit.BriefOrLong(60, 3000) {
+		s := newTable(t, map[string]uint32{"a": 6, "b": 6, "c": 1})
+		assignor := []string{assignorUniform, assignorRange}[random.IntN(2)]
+		for step := range 200 {
+			s.step(random, fmt.Sprint("m", step), assignor)
+			s.checkOwners()
+		}
+		s.settle()
+		s.checkBalance()
+		want(t, "claims that are left", s.claims, 0)
+
+		frames := s.frames
+		s.failOver()
+		want(t, "partitions that a failover stops", s.settle(), 0)
+		want(t, "commands for it", s.frames, frames)
+		for len(s.players) > 0 {
+			s.quit(s.players[0], epochLeave)
+		}
+		want(t, "what is left", s.bytes+s.count+len(s.unsaved)+len(s.engine.KafkaGroups().All()), 0)
+	}
+}
+
+func (s *table) step(random *rand.Rand, newID, assignor string) {
+	subscribe := func(p *player) {
+		p.topics = [][]string{{"a", "b"}, {"a", "b", "c"}, {"a"}, {"b"}, {"c", "d"}}[random.IntN(5)]
+		p.unsure = true
+	}
+	if len(s.players) == 0 || random.IntN(len(s.players)*8) == 0 {
+		p := s.seat(newID)
+		p.assignor = assignor
+		if random.IntN(2) == 0 {
+			p.who.instance = new(newID)
+		}
+		subscribe(p)
+	}
+	switch p, dice := s.players[random.IntN(len(s.players))], random.IntN(100); {
+	case dice < 50:
+		if code := s.send(p); code != 0 {
+			s.t.Fatalf("a member that has followed the rules got %d", code)
+		}
+	case dice < 70:
+		p.work()
+	case dice < 78: // The answer is lost, and only some clients notice.
+		s.serve(p.request(), p.who)
+		p.unsure = p.unsure || random.IntN(2) == 0
+	case dice < 84:
+		s.lostAt = s.frames + 1 + uint64(random.IntN(3))
+		s.send(p)
+		s.failOver()
+		s.mayLog = func() bool { return true }
+	case dice < 87:
+		s.quit(p, epochLeave)
+	case dice < 90 && p.who.instance != nil:
+		s.quit(p, epochAway)
+		back := s.seat(newID+"-back", p.topics...)
+		back.who.instance, back.assignor = p.who.instance, assignor
+		want(s.t, "a static member's return", s.send(back), 0)
+	case dice < 93:
+		subscribe(p)
+	case dice < 96:
+		name := []string{"a", "c", "d"}[random.IntN(3)]
+		size := uint32(shapeOf(s.engine, name).partitions) + 1 + uint32(random.IntN(3))
+		if s.engine.Topic([]byte(name)) != nil && random.IntN(2) == 0 {
+			size = 0
+		}
+		s.resize(name, size)
+	default:
+		for _, o := range p.owned {
+			want(s.t, "the commit of an owner", s.commitAt(p, p.epoch, o), 0)
+		}
+	}
+}
+
+func TestOnlyThePartitionsThatMoveStop(t *testing.T) {
+	for _, assignor := range []string{assignorUniform, assignorRange} {
+		s := newTable(t, map[string]uint32{"a": 30, "b": 30})
+		for i := range 10 {
+			p := s.seat(fmt.Sprint(i), "a", "b")
+			p.assignor = assignor
+			stopped := s.settle()
+			if i > 0 {
+				want(t, assignor+": partitions stopped for a newcomer", stopped, len(p.owned))
+			}
+			s.checkBalance()
+		}
+		s.quit(s.players[3], epochLeave)
+		want(t, assignor+": partitions stopped when one leaves", s.settle(), 0)
+		s.checkBalance()
+		owners := s.checkOwners()
+		for index := int32(0); index < 30 && assignor == assignorRange; index++ {
+			want(t, "one owner in both topics", owners[topicPartition{"a", index}], owners[topicPartition{"b", index}])
+		}
+	}
+}
+
+func TestAChangeWritesOnlyTheConsumersThatItConcerns(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 202})
+	for i := range 100 {
+		s.seat(fmt.Sprint(i), "t")
+	}
+	s.settle()
+	frames := s.frames
+	s.settle()
+	want(t, "commands while nothing changes", s.frames, frames)
+	s.seat("new", "t")
+	want(t, "partitions stopped", s.settle(), 2)
+	want(t, "a join, and twice a revocation and a release, and up to two grants", s.frames-frames <= 7, true)
+}
+
+func TestAConsumerCommitsOnlyWhileItOwns(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a := s.seat("a", "t")
+	s.settle()
+	first, kept, moved := a.epoch, a.owned[0], a.owned[1]
+	b := s.seat("b", "t")
+	s.send(b)
+	s.send(a)
+	s.failOver()
+	s.send(b)
+	want(t, "before the owner has let go", a.String()+"|"+b.String(), "t0 t1|")
+	want(t, "its last commit", s.commitAt(a, first, moved), 0)
+	s.settle()
+	want(t, "afterwards", a.String()+"|"+b.String(), "t0|t1")
+	want(t, "commits that have crossed a heartbeat",
+		[3]int16{s.commitAt(a, first, kept), s.commitAt(a, first, moved), s.commitAt(b, b.epoch-1, moved)},
+		[3]int16{0, staleMemberEpoch, staleMemberEpoch})
+	want(t, "an epoch to come", s.commitAt(a, a.epoch+1, kept), staleMemberEpoch)
+	want(t, "a stranger", s.commitAt(new(player), -1, kept), unknownMemberID)
+	want(t, "fetches of offsets", [3]error{
+		s.checkFetch("g", a.who, a.epoch), s.checkFetch("g", a.who, first), s.checkFetch("g", identity{id: "x"}, first),
+	}, [3]error{nil, errStaleEpoch, errUnknownMember})
+
+	before := a.epoch
+	a.epoch, a.owned, a.unsure = first, []share{kept, moved}, true
+	want(t, "a heartbeat from the past", s.send(a), fencedMemberEpoch)
+	want(t, "partitions stopped by its new join", s.settle(), 0)
+	want(t, "its former self", s.commitAt(a, before, kept), staleMemberEpoch)
+}
+
+func TestConsumersThatAreSilentOrSlowAreExpelled(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a := s.seat("a", "t")
+	s.settle()
+	b := s.seat("b", "t")
+	s.send(b)
+	s.send(a)
+	s.after(9 * time.Minute)
+	want(t, "within the rebalance timeout", s.commitAt(a, a.epoch, a.owned[0]), 0)
+	s.after(11 * time.Minute)
+	want(t, "after it", [2]int16{s.commitAt(a, a.epoch, a.owned[0]), s.send(a)},
+		[2]int16{unknownMemberID, unknownMemberID})
+	s.send(b)
+	want(t, "the other", b.String(), "t0 t1")
+	s.after(2 * time.Hour)
+	s.failOver()
+	want(t, "after its session", s.send(b), unknownMemberID)
+}
+
+func TestAStaticConsumerKeepsItsPartitions(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 4})
+	a, b := s.seat("a", "t"), s.seat("b", "t")
+	a.who.instance = new("host")
+	s.settle()
+	had, epoch, first := a.String(), a.epoch, a.owned[0]
+	back := &player{who: identity{id: "back", instance: a.who.instance}, topics: a.topics, assignor: a.assignor}
+	want(t, "a second of its instance", s.send(back), unreleasedInstanceID)
+	want(t, "its leave", s.quit(a, epochAway), 0)
+	s.failOver()
+	want(t, "its commit while it is away", s.commitAt(a, epoch, first), staleMemberEpoch)
+	s.settle()
+	want(t, "the other's partitions meanwhile", len(b.owned), 2)
+	s.players = append(s.players, back)
+	want(t, "partitions stopped by its return", s.settle(), 0)
+	want(t, "its partitions", back.String(), had)
+	a.epoch = epoch
+	want(t, "its former self", s.send(a), fencedInstanceID)
+
+	want(t, "an operator's removal", s.leave("g", identity{instance: a.who.instance}), nil)
+	s.send(b)
+	want(t, "the other's partitions then", len(b.owned), 4)
+}
+
+func TestTenantsConsumersShareNamesAndCanBeLinked(t *testing.T) {
+	for lostAfter := range uint64(4) {
+		s := newTable(t, map[string]uint32{"shop.a": 2, "bank.a": 2})
+		for _, prefix := range []string{"shop.", "bank."} {
+			s.seat("same", prefix+"a").who.prefix = prefix
+			s.seat("second", prefix+"a").who.prefix = prefix
+		}
+		root := s.seat("root", "other")
+		s.settle()
+		s.failOver()
+		want(t, "groups", s.count, 3)
+		root.topics, root.unsure, s.lostAt = []string{"bank.a", "shop.a"}, true, s.frames+1+lostAfter
+		s.send(root)
+		s.failOver()
+		s.settle()
+		s.checkBalance()
+		want(t, "groups once they are linked", s.count, 1)
+		late := &player{who: identity{id: "late", prefix: "shop."}, topics: []string{"shop.a"}, assignor: assignorRange}
+		want(t, "a tenant that joins beside foreign topics", s.send(late), groupAuthorizationFailed)
+	}
+}
+
+func TestATopicStaysInItsGroupUntilItIsGivenUp(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 1})
+	a := s.seat("a", "t")
+	s.settle()
+	a.topics, a.unsure = []string{"tt"}, true
+	s.send(a)
+	s.failOver()
+	b := s.seat("b", "t")
+	b.who.prefix = "t"
+	s.send(b)
+	want(t, "before it is given up", b.String(), "")
+	s.settle()
+	want(t, "afterwards", b.String(), "t0")
+}
+
+func TestARepairFencesConsumers(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a := s.seat("a", "t")
+	s.seat("b", "t")
+	s.settle()
+	_, err := engine.NewSalvager(s.engine).Finish(engine.Damage{End: s.frames, EndUnknown: true})
+	testkit.Must(t, err)
+	s.failOver()
+	s.lostAt = s.frames + 2
+	s.failOver()
+	for _, p := range s.players {
+		want(t, "a commit, whose member may have left", s.commitAt(p, p.epoch, p.owned[0]), staleMemberEpoch)
+	}
+	want(t, "a heartbeat", s.send(a), fencedMemberEpoch)
+	s.settle()
+	s.checkBalance()
+}
+
+func TestConsumersThatCannotBeKeptAreRefused(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 1000})
+	a := s.seat("a", "t")
+	s.mayLog = func() bool { return false }
+	want(t, "before the log may have groups", s.send(a), coordinatorNotAvailable)
+	s.hasOldNode = func() bool { return true }
+	want(t, "beside a node of 0.2.0", s.send(a), unsupportedVersion)
+	s.mayLog = func() bool { return true }
+	want(t, "beside one of 0.3.0", s.send(a), unsupportedVersion)
+	s.hasOldNode, s.memberBytesMax = func() bool { return false }, 1000
+	want(t, "too many partitions for a command", s.send(a), groupMaxSizeReached)
+	s.memberBytesMax, s.bytesMax = requestBytesMax, 100_000
+	want(t, "and for the memory", s.send(a), groupMaxSizeReached)
+	want(t, "what is left", s.bytes+s.count+s.claims+len(s.unsaved)+len(s.engine.KafkaGroups().All()), 0)
+}
+
+// The log refuses a full disk, for one.
+func TestConsumersThatDoNotChangeGoOnWhileTheLogRefuses(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a, b := s.seat("a", "t"), s.seat("b", "t")
+	s.settle()
+	s.lostAt = s.frames
+	want(t, "a join, and the others", [3]int16{s.send(s.seat("c", "t")), s.send(a), s.send(b)},
+		[3]int16{notCoordinator, 0, 0})
+}
+
+func TestPatternsMatchWholeNamesAndAreBounded(t *testing.T) {
+	for pattern, matches := range map[string]bool{`a|b\.c`: true, `b`: false, `\Qb.c`: true, `(?i)B.*`: true} {
+		re, err := compilePattern(pattern)
+		testkit.Must(t, err)
+		want(t, pattern, re.MatchString("b.c"), matches)
+	}
+	for _, pattern := range []string{`a)|(b`, `(?!a)`, strings.Repeat(`a{1000}`, 20)} {
+		_, err := compilePattern(pattern)
+		want(t, pattern, codeOf(err), invalidRegularExpression)
+	}
+}
