@@ -322,6 +322,11 @@ var kafkaRights = []expectation{
 	request("read", newestOnly, func(n names) kmsg.Request {
 		return &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: n("group")}}}
 	}),
+	request("read", 0, func(n names) kmsg.Request { return consumerJoinRequest(n("group"), n("topic"), n("topic2")) }),
+	request("read", 0, func(n names) kmsg.Request { return consumerJoinRequest(n("consumerGroup"), n("topic")) }),
+	request("read", 0, func(n names) kmsg.Request {
+		return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{n("consumerGroup")}}
+	}),
 	request("read", 0, describeRequest),
 	request("read", listing|emptyRefusal, func(names) kmsg.Request { return &kmsg.ListGroupsRequest{} }),
 	request("admin", 0, func(n names) kmsg.Request {
@@ -389,6 +394,12 @@ var kafkaRights = []expectation{
 			},
 		}}}
 	}),
+}
+
+func consumerJoinRequest(group string, topics ...string) kmsg.Request {
+	return &kmsg.ConsumerGroupHeartbeatRequest{
+		Group: group, MemberID: "m", SubscribedTopicNames: topics, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+	}
 }
 
 func describeRequest(n names) kmsg.Request {

@@ -92,6 +92,7 @@ func init() {
 			`POST /broker/groups/{group}/join {"member":%q,"topics":["{topic}"],"session_ms":300000}`),
 		"generation":      field(follows, `POST /broker/groups/{group}/heartbeat {"member":"{member}"}`, generation),
 		"kafkaGroup":      {free, makeKafkaGroup},
+		"consumerGroup":   {free, makeConsumerGroup},
 		"kafkaMember":     {opaque, madeWithKafkaGroup("kafkaMember")},
 		"kafkaGeneration": {follows, madeWithKafkaGroup("kafkaGeneration")},
 		"receipt":         field(byID, "POST "+queueRoute+"/take?lease_ms=3600000", `"receipt":"(.*?)"`),
@@ -179,6 +180,12 @@ func makeKafkaGroup(t *party, name string) string {
 		}
 	}
 	panic(failure{"no Kafka group became stable"})
+}
+
+// makeConsumerGroup makes one of Kafka's newer protocol.
+func makeConsumerGroup(t *party, name string) string {
+	t.asRoot(request("", 0, func(n names) kmsg.Request { return consumerJoinRequest(name, n("topic")) }), t.get)
+	return name
 }
 
 func madeWithKafkaGroup(kind string) func(*party, string) string {

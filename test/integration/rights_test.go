@@ -80,7 +80,7 @@ func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 
 func listenForKafka(t *testing.T, args *[]string) string {
 	addr := testkit.MustFreeAddr(t)
-	*args = append(*args, "--kafka-listen", addr, "--head-timeout=1h")
+	*args = append(*args, "--kafka-listen", addr, "--head-timeout=1h", "--kafka-session=30m")
 	return addr
 }
 
@@ -293,7 +293,8 @@ func (w *walk) try(token string, e expectation, other map[string]string) answer 
 	got.changed = w.state != before
 	w.moved = got.changed
 	told := got.all
-	for _, name := range other {
+	longestFirst := func(a, b string) int { return len(b) - len(a) } // A generation's digit may be part of a name.
+	for _, name := range slices.SortedFunc(maps.Values(other), longestFirst) {
 		told = strings.ReplaceAll(told, name, "…")
 	}
 	switch unlimited := slices.Contains(roleSets, token); {
