@@ -104,7 +104,7 @@ func listening(c *Config) []setting {
 		{
 			"kafka-session", "AYDER_KAFKA_SESSION_MS", "45000",
 			duration(&c.KafkaSession, 3*time.Second, hour/2),
-			"how long a Kafka member with group.protocol=consumer may be silent before it loses its partitions",
+			"how long a Kafka member with group.protocol=consumer may be silent",
 		},
 		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
