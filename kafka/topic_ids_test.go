@@ -78,7 +78,8 @@ func TestMetadataByID(t *testing.T) {
 			}
 			got := ""
 			for _, topic := range resp.Topics {
-				if got += fmt.Sprint(" ", topic.ErrorCode); topic.Topic != nil {
+				got += fmt.Sprint(" ", topic.ErrorCode)
+				if topic.Topic != nil {
 					got += ":" + *topic.Topic
 				}
 			}

@@ -60,7 +60,7 @@ func TestEveryRequestCanBeRefused(t *testing.T) {
 		for version := int16(0); req != nil && version <= req.MaxVersion(); version++ {
 			fill(reflect.ValueOf(req).Elem())
 			req.SetVersion(version)
-			resp := refusalOf(kmsg.RequestForKey(key), kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:])
+			resp := refusalOf(kmsg.RequestForKey(key), kafkawire.Encode(req)[sizeBytes:])
 			if resp != nil && (resp.GetVersion() != version || firstError(resp) != unsupportedVersion) {
 				t.Errorf("version %d of %s: %+v", version, kmsg.NameForKey(key), resp)
 			}
