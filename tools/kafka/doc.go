@@ -10,4 +10,6 @@
 //
 //	basics ADDR TOPIC TIME_MS    does what clients_test.go describes, and prints what it has read
 //	member ADDR TOPIC GROUP      reads as a member of a group until it is killed, and prints each value
+//
+// The clients that know the newer protocol of groups have a second driver, which members_test.go describes.
 package kafka

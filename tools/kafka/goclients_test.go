@@ -33,9 +33,12 @@ func driveGo(name string, args []string) {
 		"sarama":   {saramaBasics, saramaMember},
 		"kafka-go": {segmentBasics, segmentMember},
 	}[name]
-	if args[0] == "member" {
+	switch args[0] {
+	case "members":
+		franzMembers(args[1], args[2])
+	case "member":
 		driver.member(args[1], args[2], args[3])
-	} else {
+	default:
 		driver.basics(args[1], args[2], time.UnixMilli(get(strconv.ParseInt(args[3], 10, 64))))
 	}
 }

@@ -28,6 +28,8 @@ java3() { jars "$1" kafka-clients 3.9.1 && compile "$1" Driver; }
 
 streams() { jars "$1" kafka-streams 4.4.0 && compile "$1" WordCount && compile "$1" Committer; }
 
+members() { jars "$1" kafka-streams 4.4.0 && compile "$1" Members; }
+
 connect() { jars "$1" connect-runtime 4.3.1 && jars "$1" connect-mirror 4.3.1 && jars "$1" connect-file 4.3.1; }
 
 # Connect wants each plugin in a directory of its own, and has a logger already.
@@ -37,7 +39,7 @@ broker() {
 	mvn -q -B -f ../../bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$1"
 }
 
-for what in python node java4 java3 streams connect debezium broker; do
+for what in python node java4 java3 streams members connect debezium broker; do
 	[ -d "$to/$what" ] && continue
 	rm -rf "$to/$what.tmp"
 	if "$what" "$to/$what.tmp"; then

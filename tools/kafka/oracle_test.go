@@ -34,7 +34,23 @@ var differences = []struct{ field, why string }{
 	{`^batch (1|3|10) .*LogAppendTime$`, "to a duplicate Kafka gives its create time"},
 	{`^produce a wrong count.*LogStartOffset$`, "Ayder checks a batch before it looks at the partition"},
 	{`^first batch out of order.*(ErrorCode|BaseOffset)$`, "Kafka may take it, and then refuses the batch before it"},
+	{`^(beat|new group).*Epoch$`, "each server numbers its epochs: it is noted when they rise"},
+	{`^epoch: the second gets it`, "in Ayder a member's epoch rises whenever it gets a partition"},
+	{`HeartbeatIntervalMillis$`, "Ayder asks for heartbeats more often, above all during a hand-over"},
+	{`^beat: in no group.*ErrorCode$`, "a group may be gone with its last member, who must then join again"},
+	{`^beat: the (first gives it up|answer was lost).*Assignment`, "Ayder repeats the assignment with each new epoch"},
+	{`groups? during the pause.*State$`, "to Ayder, a static member that is away is no change"},
+	{`^(list )?new groups? after`, "a group without members has no protocol, and is described as a classic one"},
+	{`^offset fetch in a new group [123].*Topics`, "Ayder repeats a group's error for each partition"},
+	{`^offset fetch in a new group 4`, "Ayder takes an empty member id for none"},
 }
+
+// oracleProperties make Kafka start sooner, and assign partitions within the heartbeat that makes it necessary.
+const oracleProperties = `offsets.topic.replication.factor=1
+offsets.topic.num.partitions=1
+group.consumer.assignment.interval.ms=0
+group.consumer.assignor.offload.enable=false
+`
 
 // runKafka starts a real broker, and returns its address.
 func runKafka(t *testing.T) string {
@@ -44,7 +60,7 @@ func runKafka(t *testing.T) string {
 	file := filepath.Join(dir, "n1.properties")
 	properties, err := os.ReadFile(file)
 	testkit.Must(t, err)
-	properties = append(properties, "offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1\n"...)
+	properties = append(properties, oracleProperties...)
 	testkit.Must(t, os.WriteFile(file, properties, 0o600))
 	specs[0].Env = append(specs[0].Env, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1")
 	real, err := peers.StartAll(t.Context(), specs, dir)
@@ -61,7 +77,8 @@ func TestAgainstKafka(t *testing.T) {
 	proc.Run(t, o)
 
 	now := time.Now().UnixMilli()
-	theirs, ours := play(t, real, now), play(t, addr, now)
+	theirs := play(t, real, now)
+	ours := play(t, addr, now)
 	all := maps.Clone(theirs)
 	maps.Copy(all, ours)
 	allowed := map[string]int{}
@@ -97,9 +114,11 @@ func play(t *testing.T, addr string, now int64) map[string]string {
 	s := &script{t, conn, now, map[string]string{}}
 	s.topics()
 	s.records()
+	s.topicIDs()
 	s.producers()
 	s.offsets()
 	s.group()
+	s.newGroup()
 	s.deletions()
 	return s.fields
 }
@@ -267,9 +286,15 @@ func (s *script) produce(step string, version int16, acks int, topic string, par
 		`{"Partition":%d,"Records":%s}]}]}`, acks, topic, partition, records)
 }
 
-// fetch notes the records of the answer in place of its batches, which Ayder cuts anew.
+// fetch notes the records of the answer in place of its batches, which Ayder cuts anew. From version 13 on, topic is an
+// id.
 func (s *script) fetch(step string, version int16, topic string, partition int, offset int64) {
-	resp := s.exchange(s.request(kmsg.Fetch, version, `{"MaxWaitMillis":10,"MinBytes":1,"Topics":[{"Topic":%q,`+
+	if version < 13 {
+		topic = fmt.Sprintf(`"Topic":%q`, topic)
+	} else {
+		topic = `"TopicID":` + topic
+	}
+	resp := s.exchange(s.request(kmsg.Fetch, version, `{"MaxWaitMillis":10,"MinBytes":1,"Topics":[{%s,`+
 		`"Partitions":[{"Partition":%d,"FetchOffset":%d,"CurrentLeaderEpoch":-1,"LastFetchedEpoch":-1,`+
 		`"PartitionMaxBytes":100000,"HighWatermark":%d}]}]}`,
 		topic, partition, offset, math.MaxInt64)).(*kmsg.FetchResponse)

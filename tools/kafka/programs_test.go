@@ -141,13 +141,6 @@ func TestConsumerCommitsAcrossAFailover(t *testing.T) {
 	p.await("both are committed", func() bool { return committed(t, client, "workers", "jobs") == 2 })
 }
 
-func TestNewGroupProtocolIsRefusedClearly(t *testing.T) {
-	t.Parallel()
-	argv := java(installed(t, "streams"), "Committer")
-	_, addr := run(t)
-	start(t, append(argv, addr, "consumer")...).says("does not support the new CONSUMER group protocol")
-}
-
 func TestStreamsRestoresItsState(t *testing.T) {
 	argv := java(installed(t, "streams"), "WordCount")
 	c := runCluster(t)
