@@ -3,6 +3,7 @@
 //
 //	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
 //	go run -C bench/kafka . -nodes 1
+//	go run -C bench/kafka . -leave -warmup 1
 //
 // With the arguments "lines BROKERS TOPIC" it is only a producer, for the suite's part pauses. "go-lines" is the same
 // with package client.
@@ -37,6 +38,7 @@ var (
 	dir       = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
 	library   = flag.Bool("library", false, "measure package client instead, beside wrk and franz-go")
 	atomics   = flag.Bool("atomic", false, "measure atomic requests instead, beside Kafka's transactions")
+	leaving   = flag.Bool("leave", false, "measure instead how long a group of ten pauses when one member leaves")
 	jvmWarmup = flag.Duration("jvm-warmup", 40*time.Second, "how long Kafka runs transactions before the rounds")
 	wrk       = flag.String("wrk", "wrk", "the wrk `program`; empty: leave it out")
 	nodes     = flag.Int("nodes", 1, "nodes of each server")
@@ -74,6 +76,9 @@ func main() {
 func measure(work string) (err error) {
 	if *atomics {
 		return measureAtomic(work)
+	}
+	if *leaving {
+		return measureLeaving(work)
 	}
 	http, ours, stop, err := startAyder(work)
 	defer stop()
