@@ -23,8 +23,8 @@ func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
 	return func(c *call, req kmsg.Request, resp kmsg.Response) { f(c, req.(Q), resp.(A)) }
 }
 
-// apis is every request that is served. The versions end before those that name topics by id, or that belong to
-// transactions and to the newer protocol of groups.
+// apis is every request that is served. The versions end before those of transactions. Only Fetch, Metadata and
+// DeleteTopics go on to those that name topics by id: no client needs that of the others.
 var apis = []api{
 	{key: kmsg.Produce, min: 0, max: 11, role: produceRole},
 	{key: kmsg.Fetch, min: 4, max: 18, role: fetchRole},

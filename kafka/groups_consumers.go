@@ -151,7 +151,7 @@ func (c *call) warnOfRefusal(group string, err error) {
 	case 0, notCoordinator, unknownMemberID, fencedMemberEpoch, memberIDRequired, rebalanceInProgress:
 	default:
 		s, reason := c.server, "group "+strconv.Quote(group)+": "+*messageOf(err)
-		s.refusals.Log(s.options.Logger, "Kafka client turned away", c.host, "group "+strconv.Itoa(int(code)), reason)
+		s.refusals.Log(s.options.Logger, turnedAway, c.host, "group "+strconv.Itoa(int(code)), reason)
 	}
 }
 
