@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines and images without a zone database
-	"unicode"
 
 	"github.com/robfig/cron/v3"
 
@@ -29,6 +27,8 @@ type Times struct {
 	spec   *cron.SpecSchedule // otherwise. It sees local times as if they were UTC, which has no gaps
 	hourly bool
 	zone   *time.Location
+
+	Outdated string // why the zone's rules are known to be wrong, if they are
 }
 
 var parser = cron.NewParser(
@@ -36,14 +36,13 @@ var parser = cron.NewParser(
 
 // Parse reads an expression and the name of a zone. An error begins with "cron" or "zone".
 func Parse(expression, zone string) (*Times, error) {
-	at, err := time.LoadLocation(zone)
-	// Names begin with a capital. Other files of the database, such as localtime, differ from node to node.
-	if err != nil || zone == "Local" || strings.IndexFunc(zone, unicode.IsUpper) != 0 {
-		return nil, fmt.Errorf("zone: %q is not the name of a time zone, such as Europe/Berlin or UTC", zone)
+	at, outdated, err := loadZone(zone)
+	if err != nil {
+		return nil, err
 	}
-	t := &Times{zone: at}
+	t := &Times{zone: at, Outdated: outdated}
 	if err := t.parse(strings.Fields(expression)); err != nil {
-		return nil, fmt.Errorf("cron: %w", err)
+		return nil, fmt.Errorf("cron: %w", explain(strings.Fields(expression), err))
 	}
 	return t, nil
 }
@@ -66,16 +65,38 @@ func (t *Times) parse(fields []string) error {
 			return err
 		}
 		fields[len(fields)-1] = sundayAsZero(fields[len(fields)-1])
+		if err := checkFields(fields); err != nil {
+			return err
+		}
+	case fields[0][0] != '@':
+		return fmt.Errorf("an expression has five fields, or six with the second first, and this has %d", len(fields))
 	}
 	parsed, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
-		return err
+		return fmt.Errorf("%.40s is not @hourly, @daily, @weekly, @monthly, @yearly or @every", fields[0])
 	}
 	const allHours = 1<<24 - 1
 	s := parsed.(*cron.SpecSchedule)
 	t.spec, t.hourly, s.Location = s, s.Hour&allHours == allHours, time.UTC
 	if s.Second == 0 || s.Minute == 0 || s.Next(time.Unix(0, 0)).IsZero() { // Next would try every second for years
 		return errors.New("no date matches the expression")
+	}
+	return nil
+}
+
+// checkFields names the field that the parser refuses, which itself speaks of Go's functions.
+func checkFields(fields []string) error {
+	wanted := []string{
+		"second (0-59)", "minute (0-59)", "hour (0-23)", "day of the month (1-31)", "month (1-12 or jan-dec)",
+		"day of the week (0-7 or sun-sat)",
+	}
+	for i, what := range wanted[len(wanted)-len(fields):] {
+		alone := slices.Repeat([]string{"*"}, len(fields))
+		alone[i] = fields[i]
+		if _, err := parser.Parse(strings.Join(alone, " ")); err != nil {
+			return fmt.Errorf("%.40q is no %s, nor a list, a rising range or a step of those; "+
+				"it is field %d of %d", fields[i], what, i+1, len(fields))
+		}
 	}
 	return nil
 }
@@ -123,6 +144,9 @@ func sundayAsZero(weekdays string) string {
 	}
 	return strings.Join(parts, ",")
 }
+
+// Zone returns the zone of the ticks.
+func (t *Times) Zone() *time.Location { return t.zone }
 
 // Next returns the first tick after a moment, in the series' zone.
 func (t *Times) Next(after time.Time) time.Time {

@@ -1,6 +1,7 @@
 package cron
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -90,4 +91,62 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("after %v comes %v", at, times.Next(at))
 		}
 	})
+}
+
+func TestOtherDialectsAreRefusedByName(t *testing.T) {
+	for name, expressions := range map[string][]string{
+		"EventBridge": {
+			"0 10 * * ? *", "5/15 * * * ? *", "0 10 ? * 2 *", "0 18 ? * MON-FRI *", "0 10 1 1 ? 2027", "0 10 L * ? *",
+			"0 10 * * * 2027", "cron(0 10 * * ? *)", "rate(5 minutes)", "at(2027-01-01T10:00:00)",
+		},
+		"Quartz's form": {"0 15 10 * * ? 2027", "0 15 10 ? * 2 *"},
+		"Quartz's L":    {"0 3 L * *", "0 15 10 ? * 6L", "0 3 L-2 * *", "0 3 LW * *", "0 3 1,l * *", "0 3 * * FRIL"},
+		"Quartz's W":    {"0 3 15W * *"},
+		"Quartz's #":    {"0 3 * * 1#1", "0 15 10 ? * FRI#3"},
+		"Jenkins":       {"H * * * *", "H/15 * * * *", "H(0-29) 3 * * *"},
+		"OpenBSD":       {"0~30 3 * * *"},
+		"systemd":       {"daily", "*-*-* 03:00:00", "Mon..Fri 09:30", "OnCalendar=weekly", "*:0/15", "*-*-01"},
+		"App Engine":    {"every 5 minutes", "every day 09:00"},
+		"crontab":       {"0 3 * * * /bin/backup", "0 3 * * * root backup", "@daily backup", "@reboot"},
+		"quotes":        {`"0 3 * * *"`},
+		"no hour":       {"0 24 * * *", "0 0 noon * * *", "0 22-2 * * *"},
+		"no month":      {"0 3 * july *"},
+		"no day of the": {"0 3 * * monday", "0 0 3 * * monday"},
+		"this has 4":    {"0 3 * *"},
+		"not @hourly":   {"@dayly"},
+	} {
+		for _, expression := range expressions {
+			_, err := Parse(expression, "UTC")
+			if err = cmp.Or(err, Foreign(expression)); err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("%q: %v, want %s", expression, err, name)
+			}
+		}
+	}
+}
+
+func TestDoubts(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 10 * * ? *": "EventBridge", "0 0 12 ? * 2-6": "Quartz", "0 10 * * * *": "every hour", "? 3 * * *": "start",
+		"0 0 12 ? * mon": "", "0 0 12 ? * 0-4": "", "0 0 12 ? * */2": "", "0 0 12 * * ?": "", "0 0 12 * * 1": "",
+		"0 3 ? * 1": "", "*/5 * * * * *": "", "30 0 3 * * *": "", "0 3 * jul wed": "", "@every 1h": "",
+	} {
+		must(Parse(expression, "UTC"))
+		if got := Doubt(expression); !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("%q: %q, want %q", expression, got, want)
+		}
+	}
+}
+
+func TestZonesThatTheDatabaseIsTooOldFor(t *testing.T) {
+	winter := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	if tick := must(Parse("0 9 * * *", "America/Vancouver")).Next(winter); tick.UTC().Hour() != 16 {
+		t.Errorf("09:00 in Vancouver is at %v", tick)
+	}
+	old, current := time.FixedZone("", -5*3600), time.FixedZone("", -4*3600)
+	if _, outdated := updated("America/Havana", old); outdated == "" {
+		t.Error("old rules are used in silence")
+	}
+	if zone, outdated := updated("America/Havana", current); zone != current || outdated != "" {
+		t.Errorf("a current database is not trusted: %s", outdated)
+	}
 }
