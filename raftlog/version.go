@@ -41,6 +41,7 @@ const (
 	FeaturePush         Feature = transport.MinorReaders
 	FeatureNovelSchemas Feature = transport.MinorReaders // JSON Schemas, and Avro beyond its specification
 	FeatureConsumers    Feature = transport.MinorReaders
+	FeatureSkips        Feature = transport.MinorReaders // an older leader would tick while a schedule's group is busy
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

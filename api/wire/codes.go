@@ -24,6 +24,7 @@ var statuses = map[int][]*problem.Error{
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
+		problem.ScheduleBusy,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},

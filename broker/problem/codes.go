@@ -42,6 +42,7 @@ var (
 var (
 	UnknownPipeline  = fromState("unknown_pipeline", "The pipeline does not exist")
 	UnknownSchedule  = fromState("unknown_schedule", "The schedule does not exist")
+	ScheduleBusy     = fromState("schedule_busy", "The schedule's group has not finished its last message")
 	UnknownLink      = fromState("unknown_link", "The link does not exist")
 	LinkConflict     = fromState("link_conflict", "The link cannot be changed like that now; the message says why")
 	PipelineExists   = fromState("pipeline_exists", "The pipeline exists with a different definition")

@@ -35,6 +35,7 @@ const (
 	Clock         Kind = "clock"
 	Runner        Kind = "runner"
 	Pipeline      Kind = "pipeline"
+	Edge          Kind = "edge"
 	MixedVersions Kind = "mixed_versions"
 	Unchecked     Kind = "unchecked"
 )
@@ -68,6 +69,7 @@ var Kinds = []KindInfo{
 	{Clock, Warning, true},
 	{Runner, Warning, false},
 	{Pipeline, Warning, false},
+	{Edge, Notice, false}, // edges are built for lines that are often down
 	{MixedVersions, Notice, true},
 	{Unchecked, Notice, false},
 }

@@ -134,6 +134,24 @@ var families = []family{
 		func(r *Runner) float64 { return float64(r.Failures) }),
 	perRunner("last_success_timestamp_seconds", "When the runner last succeeded under this leader, or 0.",
 		prometheus.GaugeValue, func(r *Runner) float64 { return float64(r.LastSuccessMs) / 1e3 }),
+	labelled("schedule_skipped_ticks_total", "Ticks skipped under this leader, because the group was busy.",
+		func(s *Sample, out *series) {
+			for _, r := range s.Runners {
+				if r.Kind == "schedule" {
+					out.add(prometheus.CounterValue, float64(r.Skipped), r.Name)
+				}
+			}
+		}, "name"),
+
+	labelled("edges", "Links of other servers that call this one.", func(s *Sample, out *series) {
+		for state, n := range s.EdgesByState {
+			out.add(prometheus.GaugeValue, float64(n), state)
+		}
+	}, "state"),
+	perEdge("silent", "Whether the edge has stopped calling (1) or not (0).",
+		func(e Edge) float64 { return flag(e.Silent) }),
+	perEdge("last_contact_timestamp_seconds", "When the edge last called.",
+		func(e Edge) float64 { return float64(e.LastContactMs) / 1e3 }),
 
 	perLink("lag_messages", "Messages that the link has yet to copy.", func(l Link) float64 { return float64(l.Lag) }),
 	perLink("lost_messages", "Messages that were deleted or skipped before the link had copied them.",
@@ -338,6 +356,14 @@ func perCluster(name, help string, read func(Routed) uint64) family {
 			}
 		}
 	}, "cluster")
+}
+
+func perEdge(name, help string, read func(Edge) float64) family {
+	return labelled("edge_"+name, help, func(s *Sample, out *series) {
+		for _, e := range s.Edges {
+			out.add(prometheus.GaugeValue, read(e), e.Topic, e.Name, e.Direction)
+		}
+	}, "topic", "name", "direction")
 }
 
 func perLink(name, help string, read func(Link) float64) family {

@@ -14,6 +14,9 @@ const (
 	// QueueGroupsMax is how many queue groups get series of their own, eleven each.
 	QueueGroupsMax = 500
 
+	// EdgesMax is how many edges get series of their own, two each.
+	EdgesMax = 2000
+
 	// boundsMax is the largest number of bounds of a Histogram.
 	boundsMax = 24
 

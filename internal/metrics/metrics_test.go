@@ -42,9 +42,13 @@ func fullSample() *Sample {
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 		Routing:     &Routing{Clusters: []Routed{{Cluster: "a", Requests: 2}}},
 		Links:       []Link{{Name: "up", Lag: 2}},
-		Runners:     []Runner{{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500}},
-		Push:        &Push{},
-		Backup:      &Backup{},
+		Edges:       []Edge{{Topic: "t", Name: "l", Direction: "push"}}, EdgesByState: map[string]int{"silent": 1},
+		Runners: []Runner{
+			{Kind: "schedule", Name: "s", Skipped: 1},
+			{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500},
+		},
+		Push:   &Push{},
+		Backup: &Backup{},
 
 		Problems:     &health.List{},
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},

@@ -65,6 +65,9 @@ type Sample struct {
 	Pipelines []Pipeline // those that are shown
 	Runners   []Runner   // likewise; only the leader has any
 	Links     []Link     // likewise
+	Edges     []Edge     // likewise
+
+	EdgesByState map[string]int // with those that are not shown
 
 	QueueGroups        []QueueGroup // those that are shown
 	QueueGroupsOmitted int
@@ -161,11 +164,19 @@ type Link struct {
 	Lag, Lost, LastContactMs uint64
 }
 
+// Edge is another server's link that calls this one.
+type Edge struct {
+	Topic, Name, Direction string
+	Silent                 bool
+	LastContactMs          uint64
+}
+
 // Runner is how a link, a push or a schedule is doing.
 type Runner struct {
 	Kind, Name                         string
 	Failing, Paused                    bool
 	Successes, Failures, LastSuccessMs uint64
+	Skipped                            uint64
 }
 
 // Pipeline is how far a query that runs continuously has come.

@@ -26,6 +26,7 @@ var arrows = map[string][]string{
 	// Puts a node together.
 	"server": {
 		"server/config", "server/internal/...", "api", "api/plain", "api/proxy", "api/routing", "kafka", "push", "link",
+		"link/edges",
 		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
 		"backup/objstore", "raftlog", "internal/...",
 	},
@@ -59,6 +60,7 @@ var arrows = map[string][]string{
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
+		"link/edges",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
 	},
@@ -102,6 +104,8 @@ var arrows = map[string][]string{
 		"api/wire", "broker/...", "engine", "netpoll", "internal/budget", "internal/clock", "internal/record",
 		"internal/remote",
 	},
+	// Knows the links of other servers that call this one.
+	"link/edges": {"broker/...", "engine", "internal/budget", "internal/clock"},
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
