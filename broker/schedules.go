@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // ScheduleKind is the kind of a schedule's definition.
@@ -25,6 +26,8 @@ type ScheduleSpec struct {
 	Headers   map[string]string `json:"headers,omitempty"`
 	Value     string            `json:"value"`
 	Paused    bool              `json:"paused"`
+
+	SkipIfBusy string `json:"skip_if_busy,omitempty"` // a group of the topic, which must have finished the last message
 }
 
 // schedule is the body of a definition.
@@ -52,13 +55,23 @@ func readSchedule(d *engine.Definition) *schedule {
 // writer is no valid name, so no client can move it.
 func (s *schedule) writer() string { return ScheduleKind + ":" + s.name }
 
-const positionFormat = "%d since %d"
+// positionFormat has the fields of progress. Release 0.3.0 reads and writes only the first two numbers.
+const positionFormat = "%d since %d wrote %d next %d"
 
 // progress is how far a schedule has come.
 type progress struct {
 	position string
-	tickMs   int64 // the last one that was written; 0: none
-	doneMs   int64 // no tick up to here is owed
+	tickMs   int64  // the last one that was written or skipped; 0: none
+	wroteMs  int64  // the last one that was written; 0: none
+	next     uint64 // the offset after the last message, which may have been asked for by hand; 0: unknown
+	doneMs   int64  // no tick up to here is owed
+}
+
+func (p progress) skipped() bool { return p.tickMs != p.wroteMs }
+
+// moveTo is the move from where p was read to what it says now.
+func (s *schedule) moveTo(p progress) Move {
+	return Move{s.writer(), p.position, fmt.Sprintf(positionFormat, p.tickMs, s.SinceMs, p.wroteMs, p.next)}
 }
 
 // ahead reports that the clock has been set far back since the last tick, or since the schedule was made.
@@ -75,9 +88,11 @@ func (s *schedule) progress(c *Call) (progress, error) {
 		}
 	}
 	var sinceMs int64
-	_, _ = fmt.Sscanf(at.position, positionFormat, &at.tickMs, &sinceMs) // an empty one leaves zeros
+	if _, err := fmt.Sscanf(at.position, positionFormat, &at.tickMs, &sinceMs, &at.wroteMs, &at.next); err != nil {
+		at.wroteMs = at.tickMs // it is empty, or of a release that skips nothing
+	}
 	if sinceMs != s.SinceMs && at.tickMs > s.SinceMs+clockBackMsMax {
-		at.tickMs = 0
+		at.tickMs, at.wroteMs = 0, 0
 	}
 	at.doneMs = max(at.tickMs, s.SinceMs)
 	return at, nil
@@ -117,10 +132,10 @@ func (s *schedule) definition() *engine.Definition {
 func (c *Call) PutSchedule(name string, spec ScheduleSpec) (is *engine.Definition, created bool, err error) {
 	s := schedule{ScheduleSpec: spec, name: name}
 	s.Zone = cmp.Or(s.Zone, "UTC")
-	if _, err := cron.Parse(s.Cron, s.Zone); err != nil {
-		return nil, false, problem.BadDefinition.With("%v", err)
-	}
 	seen := readSchedule(c.Engine.Definitions().Find(ScheduleKind, name))
+	if err := s.check(c, seen); err != nil {
+		return nil, false, err
+	}
 	at, err := seen.progress(c)
 	if err != nil {
 		return nil, false, err
@@ -143,6 +158,23 @@ func (c *Call) PutSchedule(name string, spec ScheduleSpec) (is *engine.Definitio
 	})
 	c.dropSchedulePosition(was)
 	return is, was == nil, err
+}
+
+// check refuses what is wrong with s. What the stored schedule has already passes, so that it can be paused.
+func (s *schedule) check(c *Call, stored *schedule) error {
+	_, err := cron.Parse(s.Cron, s.Zone)
+	if err == nil && s.Cron != stored.Cron {
+		err = cron.Foreign(s.Cron)
+	}
+	switch {
+	case err != nil:
+		return problem.BadDefinition.With("%v", err)
+	case s.SkipIfBusy == "" || s.SkipIfBusy == stored.SkipIfBusy:
+		return nil
+	case !engine.ValidGroup([]byte(s.SkipIfBusy)):
+		return problem.BadDefinition.With("skip_if_busy: it must be the name of a group that reads the topic")
+	}
+	return c.broker.options.require(raftlog.FeatureSkips)
 }
 
 var errOthersSchedule = problem.Forbidden.With("the token has no access to the schedule's topic")
@@ -204,6 +236,9 @@ type ScheduleStatus struct {
 	RunnerStatus
 	LastTick string `json:"last_tick,omitempty"`
 	NextTick string `json:"next_tick,omitempty"` // in the past while it is owed
+
+	SkippedTick string `json:"skipped_tick,omitempty"` // the latest tick, if that was skipped
+	Warning     string `json:"warning,omitempty"`      // why it may not tick when its owner expects
 }
 
 // ScheduleStatus describes a schedule.
@@ -216,9 +251,13 @@ func (c *Call) ScheduleStatus(d *engine.Definition) (ScheduleStatus, error) {
 		return status, err
 	}
 	next := times.Next(time.UnixMilli(at.doneMs))
-	if at.tickMs != 0 {
-		status.LastTick = time.UnixMilli(at.tickMs).In(next.Location()).Format(time.RFC3339)
+	if at.wroteMs != 0 {
+		status.LastTick = time.UnixMilli(at.wroteMs).In(next.Location()).Format(time.RFC3339)
 	}
+	if at.skipped() {
+		status.SkippedTick = time.UnixMilli(at.tickMs).In(next.Location()).Format(time.RFC3339)
+	}
+	status.Warning = cmp.Or(times.Outdated, cron.Doubt(s.Cron))
 	if !s.Paused {
 		status.NextTick = next.Format(time.RFC3339)
 	}

@@ -44,6 +44,8 @@ type RunnerStatus struct {
 	LastSuccessMs uint64      `json:"last_success_ms,omitempty"`
 	Successes     uint64      `json:"successes"`
 	Failures      uint64      `json:"failures"`
+	Skipped       uint64      `json:"skipped,omitempty"` // ticks of a schedule whose group was busy
+	Mistake       string      `json:"-"`                 // why it is sure to do other work than its owner meant
 
 	// Halted says that it is paused although its owner has not asked for that, which makes it a problem.
 	Halted bool `json:"-"`
@@ -104,6 +106,12 @@ func (r *Runner) Count(successes, failures int) {
 	if successes > 0 {
 		r.status.LastSuccessMs = r.broker.WallMs()
 	}
+}
+
+func (r *Runner) change(f func(*RunnerStatus)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(&r.status)
 }
 
 // Status returns what the runner has reported and counted.
@@ -180,6 +188,7 @@ func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 	if last != nil {
 		was := last.Status()
 		r.status.LastSuccessMs, r.status.Successes, r.status.Failures = was.LastSuccessMs, was.Successes, was.Failures
+		r.status.Skipped = was.Skipped
 	}
 	s.runners[runnerKey(d)] = r
 	go func() {

@@ -71,3 +71,9 @@ func (s *QueueState) Jobs(from QueueRef, state string, nowMs, leadMs uint64) ite
 		}
 	}
 }
+
+// Finished reports whether the group is done with a message of its topic: that is acknowledged, cancelled or dead.
+func (q *Queue) Finished(ref QueueRef) bool {
+	l := q.state.findLane(ref.Stream)
+	return l != nil && !l.unreached(ref.Offset) && l.jobs.get(ref.Offset).state == 0
+}

@@ -24,6 +24,8 @@ func PutSchedule(r *Request) (any, error) {
 		Headers   map[string]string `json:"headers"`
 		Paused    bool              `json:"paused"`
 		Value     json.RawMessage   `json:"value"`
+
+		SkipIfBusy string `json:"skip_if_busy"`
 	}
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
 		return nil, err
@@ -32,7 +34,7 @@ func PutSchedule(r *Request) (any, error) {
 		return nil, err
 	}
 	spec := broker.ScheduleSpec{
-		Cron: q.Cron, Zone: q.Zone, Paused: q.Paused,
+		Cron: q.Cron, Zone: q.Zone, Paused: q.Paused, SkipIfBusy: q.SkipIfBusy,
 		Topic: q.Topic, Partition: q.Partition, Key: q.Key, Headers: q.Headers,
 	}
 	if json.Unmarshal(q.Value, &spec.Value) != nil { // as in an envelope, other JSON than a string stands for itself
@@ -109,6 +111,19 @@ func ListSchedules(r *Request) (any, error) {
 		}
 	}
 	return answer{Schedules: list, pageEnd: end}, nil
+}
+
+// RunSchedule writes a schedule's message now.
+func RunSchedule(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+		broker.ScheduleRun
+	}
+	if err := wire.DecodeCommand(r.Body, new(struct{})); err != nil && len(r.Body) > 0 {
+		return nil, err
+	}
+	run, err := r.RunScheduleNow(r.Path["schedule"])
+	return answer{ScheduleRun: run}, err
 }
 
 // DeleteSchedule removes a schedule. Its messages stay.

@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"ayder/broker"
 	"ayder/cmd/ayder/cli/clitest"
+	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/tenant"
@@ -176,6 +178,8 @@ func TestSchedulesThatCannotWork(t *testing.T) {
 		`"cron":"@daily","topic":"a b"`:            "topic",
 		`"cron":"@daily","topic":"r"`:              "topic",
 		`"cron":"@daily","topic":"c"`:              "key",
+		`"cron":"0 10 * * ? *","topic":"new"`:      "EventBridge",
+		daily + `"skip_if_busy":".."`:              "skip_if_busy",
 		daily + `"zone":"Mars"`:                    "zone",
 		daily + `"timezone":"UTC"`:                 "timezone",
 		daily + `"since_ms":1`:                     "since_ms",
@@ -195,6 +199,89 @@ func TestSchedulesThatCannotWork(t *testing.T) {
 	if r := n.do("GET", "/broker/topics/new", nil); r.Status != 404 {
 		t.Error("a refused schedule has made its topic")
 	}
+}
+
+const skippingSpec = `{"cron":"30 2 * * *","zone":"Europe/Berlin","topic":"t","skip_if_busy":"w"}`
+
+func TestScheduleSkipsTicksWhileItsQueueGroupIsBusy(t *testing.T) {
+	n := startNightly(t)
+	n.must("PUT", nightlyPath, skippingSpec)
+	n.Pass(oneDay)
+	n.wantTick("2077-10-30", 0)
+	n.Pass(oneDay)
+	n.await(nightlyPath, `"failing","reason":"it skips all ticks, because no group \"w\"`)
+	n.must("PUT", "/broker/queues/t/w", `{"max_attempts":0}`)
+	n.await(nightlyPath, `"running","reason":"it skips ticks until`)
+	n.must("POST", "/broker/queues/t/w/take", "")
+	n.Pass(oneDay)
+	n.await("/metrics", `ayder_schedule_skipped_ticks_total{name="nightly"} 2`)
+	if r := n.do("POST", nightlyPath+"/run", nil); r.ErrorCode() != "schedule_busy" {
+		t.Errorf("it runs beside its last job: %s", &r)
+	}
+
+	testkit.Must(t, n.PowerCut())
+	n.start()
+	n.await(nightlyPath, `"last_tick":"2077-10-30T02:30:00+02:00","next_tick":"2077-11-02T02:30:00+01:00",`+
+		`"skipped_tick":"2077-11-01`)
+	var taken struct{ Messages []struct{ Receipt string } }
+	r := n.must("POST", "/broker/queues/t/w/take?wait_ms=30000", "")
+	testkit.Must(t, r.JSON(&taken))
+	n.must("POST", "/broker/queues/t/w/ack?receipt="+taken.Messages[0].Receipt, "")
+	n.Pass(oneDay)
+	n.wantTick("2077-11-02", 2)
+}
+
+func TestScheduleSkipsTicksUntilItsConsumerGroupCommits(t *testing.T) {
+	n := startNightly(t)
+	n.must("PUT", nightlyPath, skippingSpec)
+	n.must("POST", "/broker/commit", `{"topic":"t","group":"w","partition":0,"offset":0}`)
+	n.must("POST", nightlyPath+"/run", "")
+	n.read++
+	n.Pass(oneDay)
+	n.await(nightlyPath, `"skipped":1`)
+	n.must("POST", "/broker/commit", `{"topic":"t","group":"w","partition":0,"offset":1}`)
+	n.Pass(oneDay)
+	n.wantTick("2077-10-31", 1)
+}
+
+func TestRunningAScheduleNow(t *testing.T) {
+	n := startNightly(t)
+	if out := clitest.Must(t, n.Addr, "", "schedule", "run", "nightly"); !strings.Contains(out, `"offset":0`) {
+		t.Error(out)
+	}
+	n.await("/broker/consume/t/g/0?offset=0", `"ayder-schedule-manual":"true"`)
+	n.read++
+	n.Pass(oneDay)
+	n.wantTick("2077-10-30", 0)
+
+	clitest.Must(t, n.Addr, "", "schedule", "pause", "nightly")
+	n.must("DELETE", "/broker/topics/t", "")
+	if r := n.do("POST", nightlyPath+"/run", nil); r.ErrorCode() != "unknown_topic" {
+		t.Error(&r)
+	}
+	n.must("POST", "/broker/topics", `{"name":"t"}`)
+	n.must("POST", nightlyPath+"/run", "")
+	n.await("/broker/consume/t/g/0?offset=0", `"report"`)
+}
+
+// Release 0.3.0 took Amazon's form.
+func TestAStoredScheduleOfAnotherDialectIsAProblem(t *testing.T) {
+	n := startNightly(t)
+	c, cancel := n.Broker().OwnCall()
+	defer cancel()
+	_, _, err := c.Define(broker.ScheduleKind, "nightly", func(d *engine.Definition) (*engine.Definition, error) {
+		body := strings.Replace(string(d.Body), "30 2 * * *", "0 10 * * ? *", 1)
+		return &engine.Definition{Topic: d.Topic, Body: []byte(body)}, nil
+	})
+	testkit.Must(t, err)
+	n.Pass(time.Hour)
+	n.await(nightlyPath, "last_tick")
+	n.await("/admin/problems", "the schedule nightly runs at the wrong times")
+	if out := clitest.Must(t, n.Addr, "", "schedule", "pause", "nightly"); !strings.Contains(out, "EventBridge") {
+		t.Errorf("no warning: %s", out)
+	}
+	n.must("PUT", nightlyPath, nightlySpec)
+	n.await("/admin/problems", `"problems":[]`)
 }
 
 // Ticks fall due just as the leader is cut off, or loses power. A leader that is cut off still tries to write them.

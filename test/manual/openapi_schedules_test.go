@@ -17,7 +17,20 @@ func (d *documentTest) schedules() {
 		{200, "GET", "/broker/schedules", "", ""},
 		{200, "PUT", s, spec + `,"paused":true}`, ""},
 		{200, "GET", s, "", ""},
+		{200, "POST", s + "/run", "", ""},
 		{200, "GET", "/broker/schedules?limit=1&after=a", "", ""},
+		{200, "GET", "/broker/runners", "", ""},
+		{200, "PUT", s, `{"cron":"* * * ? * 1-7","topic":"beat","skip_if_busy":"w"}`, ""},
+		{409, "POST", s + "/run", "{}", ""},
+	} {
+		d.call(call)
+	}
+	testkit.Eventually(d.T, "a skipped tick", func() bool {
+		return strings.Contains(string(d.send("GET", s, "", "").Body), `"skipped":`)
+	})
+	for _, call := range []documentCall{
+		{200, "GET", s, "", ""},
+		{200, "GET", "/broker/schedules", "", ""},
 		{200, "GET", "/broker/runners", "", ""},
 		{200, "DELETE", s, "", ""},
 		{404, "GET", s, "", ""},

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"unicode/utf8"
@@ -12,7 +13,7 @@ import (
 	"ayder/broker"
 )
 
-const scheduleColumns = "name cron zone topic next_tick state reason"
+const scheduleColumns = "name cron zone topic next_tick state reason skipped warning"
 
 var scheduleCommands = []command{
 	{name: "runner list", count: [2]int{0, 0}, help: "Show all links, pushes and schedules", build: runnerList},
@@ -22,7 +23,11 @@ var scheduleCommands = []command{
 		help: "Create or replace a schedule, which produces a message at each tick of a cron expression",
 	},
 	onSchedule("describe", "Show a schedule, with its last and next tick", func(s *session, path string) error {
-		return s.show(path, view{"", scheduleColumns}, view{"", "last_tick partition key headers value"})
+		return s.show(path, view{"", scheduleColumns}, view{"", "last_tick partition key headers value"},
+			view{"", "skip_if_busy skipped_tick"})
+	}),
+	onSchedule("run", "Produce a schedule's message now; its ticks stay", func(s *session, path string) error {
+		return s.printAnswer(call{method: http.MethodPost, path: path + "/run"})
 	}),
 	onSchedule("pause", "Skip a schedule's ticks until it is resumed", pauseSchedule(true)),
 	onSchedule("resume", "Have a paused schedule go on with its next tick", pauseSchedule(false)),
@@ -50,9 +55,11 @@ func scheduleSet(f *pflag.FlagSet) func(*session, []string) error {
 	key := f.String("key", "", "the key of every message")
 	partition := f.Uint32("partition", 0, "append to this partition, instead of the key's or the first")
 	headers := f.StringArray("header", nil, "NAME=VALUE, a header of every message; may be repeated")
+	group := f.String("skip-if-busy", "", "skip a tick while this `group` has not finished the last message")
 	return func(s *session, args []string) error {
 		spec := broker.ScheduleSpec{
 			Cron: args[1], Zone: *zone, Topic: args[2], Value: strings.Join(args[3:], ""), Headers: map[string]string{},
+			SkipIfBusy: *group,
 		}
 		if !utf8.ValidString(strings.Join(append(*headers, *key, spec.Value), " ")) { // JSON would change them
 			return usagef("a schedule's value, key and headers must be UTF-8")
@@ -92,5 +99,16 @@ func (s *session) putSchedule(path string, spec broker.ScheduleSpec) error {
 	if err := out.Encode(spec); err != nil {
 		return err
 	}
-	return s.printAnswer(call{method: http.MethodPut, path: path, body: body.Bytes(), repeat: true})
+	answer, _, err := s.client.do(s.ctx, call{method: http.MethodPut, path: path, body: body.Bytes(), repeat: true})
+	if err != nil {
+		return err
+	}
+	var said struct{ Warning string }
+	if json.Unmarshal(answer, &said) == nil && said.Warning != "" {
+		fmt.Fprintln(s.Err, "warning:", said.Warning)
+	}
+	if s.quiet && s.tables {
+		return nil
+	}
+	return s.printJSON(answer)
 }
