@@ -8,15 +8,16 @@ import "time"
 type Config struct {
 	// Listening.
 
-	Listen     string // host:port of the plain HTTP listener; Resolve fills in what an empty one means
-	Port       int    // 1…65535 replaces Listen's port; 0: not given. Resolve moves it into Listen
-	TLSListen  string // host:port of the TLS listener; empty: none, unless TLSCert is set (Resolve)
-	TLSCert    string // file with the PEM certificate chain
-	TLSKey     string // file with the PEM key
-	Backend    string // "auto", "uring" or "evio"
-	Loops      int    // event loops; 0: one fewer than the cores, at least one (Resolve fills it in)
-	Shards     int    // loops that own state; 0: one for every loopsPerShard (Resolve fills it in)
-	CORSOrigin string // origins joined by commas, or *; empty: no CORS
+	Listen        string // host:port of the plain HTTP listener; Resolve fills in what an empty one means
+	ListenDefault string // stands for an empty Listen, but leaves the port to PORT
+	Port          int    // 1…65535 replaces Listen's port; 0: not given. Resolve moves it into Listen
+	TLSListen     string // host:port of the TLS listener; empty: none, unless TLSCert is set (Resolve)
+	TLSCert       string // file with the PEM certificate chain
+	TLSKey        string // file with the PEM key
+	Backend       string // "auto", "uring" or "evio"
+	Loops         int    // event loops; 0: one fewer than the cores, at least one (Resolve fills it in)
+	Shards        int    // loops that own state; 0: one for every loopsPerShard (Resolve fills it in)
+	CORSOrigin    string // origins joined by commas, or *; empty: no CORS
 
 	Kafka, KafkaTLS, KafkaInternal KafkaListener
 

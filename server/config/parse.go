@@ -49,6 +49,7 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	if !c.isSet("listen") && !c.isSet("port") && !c.HAEnabled {
 		c.takeFallbackPort(env)
 	}
+	c.Listen = cmp.Or(c.Listen, c.ListenDefault)
 	c.Backup.takeUsualVariables(env)
 	c.clusterGiven = strings.Join(given, ", ")
 	if err := errors.Join(faults...); err != nil {

@@ -64,6 +64,10 @@ func listening(c *Config) []setting {
 			"(or -p) HTTP port, overriding the one in --listen; without either, AYDER_HTTP_PORT or PORT",
 		},
 		{
+			"listen-default", "AYDER_LISTEN_DEFAULT", "", text(&c.ListenDefault),
+			"the HTTP address without --listen, whose port gives way to PORT; the image sets it",
+		},
+		{
 			"tls-listen", "AYDER_TLS_LISTEN", "", text(&c.TLSListen),
 			"HTTPS address, host:port; default :1443 if there is a certificate",
 		},
