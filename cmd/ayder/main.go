@@ -122,7 +122,14 @@ func clientEnv(name string) string { return config.Clean(os.Getenv(name)) }
 // client runs a client command. On SIGINT or SIGTERM it stores what it has read, commits what it has printed, and
 // exits. A second signal exits immediately, unless it comes within a second of the first, because timeout(1) sends two.
 func client(args []string) int {
+	if os.Getpid() == 1 && len(args) > 1 && args[0] == "queue" && args[1] == "work" {
+		return runBelowReaper()
+	}
 	warn(config.UnusedByClient(os.Environ()))
+	env := clientEnv
+	if args[0] == "health" {
+		env = healthEnv
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
@@ -130,7 +137,7 @@ func client(args []string) int {
 		stop()
 		fmt.Fprintln(os.Stderr, "ayder: finishing work in progress; interrupt again to quit immediately")
 	})()
-	return cli.Run(ctx, args, clientEnv, cli.Streams{
+	return cli.Run(ctx, args, env, cli.Streams{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		Terminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout),
 	})

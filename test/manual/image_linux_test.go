@@ -57,6 +57,22 @@ func buildImage(t *testing.T) string {
 	return filepath.Join(source, "bin")
 }
 
+// addZones runs the Dockerfile's command that copies the time zones, and adds one as a mount of newer ones would.
+func addZones(t *testing.T, dockerfile, image string) {
+	t.Helper()
+	const zones = "/usr/share/zoneinfo"
+	line := regexp.MustCompile(`(?m)^RUN (zones=.*)`).FindStringSubmatch(dockerfile)[1]
+	mustRun(t, image, "sh", "-c", strings.ReplaceAll(line, "/image", image))
+	if _, err := os.Stat(zones + "/Asia/Tokyo"); err == nil {
+		_, err = os.Stat(image + zones + "/Asia/Tokyo")
+		testkit.Must(t, err)
+	}
+	// The smallest file of version 1: no transitions, and one type of time, 20,700 seconds ahead.
+	file := "TZif" + strings.Repeat("\x00", 35) + "\x01\x00\x00\x00\x04" + "\x00\x00\x50\xdc\x00\x00NEW\x00"
+	testkit.Must(t, os.MkdirAll(image+zones+"/Mounted", 0o755))
+	testkit.Must(t, os.WriteFile(image+zones+"/Mounted/Zone", []byte(file), 0o644))
+}
+
 // The image, without an engine: a root directory with what the Dockerfile puts there and nothing else, its user, its
 // environment, its entry point, and its health check.
 func TestImageServesFromAnEmptyRoot(t *testing.T) {
@@ -82,8 +98,10 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		testkit.Must(t, os.Chown(filepath.Join(image, dir), 65532, 65532))
 	}
 	addr := testkit.MustFreeAddr(t)
-	environment := []string{"AYDER_LISTEN=" + addr, "RF_BEARER_TOKENS=dev", "AYDER_SERVER=http://" + addr}
-	environment = append(environment, regexp.MustCompile(`AYDER_DATA_DIR=\S+`).FindAllString(text, -1)...)
+	host, port, _ := strings.Cut(addr, ":")
+	ofImage := strings.Replace(regexp.MustCompile(`(?m)^ENV (.*)`).FindStringSubmatch(text)[1], "=:", "="+host+":", 1)
+	environment := append(strings.Fields(ofImage), "PORT="+port, "RF_BEARER_TOKENS=dev")
+	addZones(t, text, image)
 	command := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "/ayder", args...)
 		cmd.Env, cmd.Dir = environment, "/"
@@ -98,6 +116,11 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		_ = server.Wait()
 	})
 	testkit.Eventually(t, "a healthy container", func() bool { return command("health").Run() == nil })
+	environment = append(environment, "AYDER_SERVER=http://"+addr)
+	out, err := command("schedule", "set", "s", "@daily", "ticks", "--zone", "Mounted/Zone").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "+05:45") {
+		t.Errorf("it does not use the zones that are mounted: %v: %s", err, out)
+	}
 	if out, err := command("topic", "create", "t", "--partitions", "1").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
