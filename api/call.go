@@ -63,6 +63,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if x.args.has(pClusters) || x.route.params.has(pLocal) {
 		r.Authorization, r.Secure = bytes.Clone(x.req.Authorization), x.conn.net.Secure()
 	}
+	if x.route.is(safe) {
+		r.Puller = string(x.req.Lookup("ayder-link"))
+	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	if c.waits {

@@ -52,6 +52,27 @@ func (c *Call) DeleteWriter(partitions []*engine.Partition, name string) (delete
 	return deleted, err
 }
 
+// SetWriters puts some of the server's own writers of p at their positions, wherever they are. An empty one deletes.
+func (c *Call) SetWriters(p *engine.Partition, writers []engine.Writer) error {
+	return c.write(p.Stream(), func(l *Loop) (command, error) {
+		refused := aof.NoData
+		if !slices.ContainsFunc(writers, func(w engine.Writer) bool { return w.Position != "" }) {
+			refused = aof.NoWrites
+		}
+		if err := l.broker.options.require(raftlog.FeatureWriters); err != nil || p.DeletedAt() != 0 {
+			return command{}, err
+		}
+		open, err := l.batches.reserve(refused, len(writers)*MoveBytes)
+		if err != nil {
+			return command{}, err
+		}
+		for _, w := range writers {
+			p.MoveWriter(open.batch, w.Name, w.Position)
+		}
+		return command{batch: open.batch, concern: l.CommandConcern()}, nil
+	})
+}
+
 // deleteWriter forgets a writer's position, if it has one. A full disk has space for that.
 func (l *Loop) deleteWriter(p *engine.Partition, name string) (command, error) {
 	if at, inFlight := p.Position(name); at == "" {

@@ -82,12 +82,29 @@ func (p *Partition) Writers() []Writer {
 	return t.list
 }
 
-// WriterCount is at least how many writers there will be once the moves in flight are applied.
+// WriterCount is at least how many writers there will be once the moves in flight are applied, without EdgeWriters.
 func (p *Partition) WriterCount() int {
 	if t := p.owner.writers[p]; t != nil {
-		return len(t.list) + len(t.moves)
+		return len(t.list) - len(t.edges()) + len(t.moves)
 	}
 	return 0
+}
+
+// EdgeWriter begins the names of the writers in which a centre keeps the last contacts of its edges.
+const EdgeWriter = "edge:"
+
+func (t *writerTable) edges() []Writer {
+	first, _ := t.find(EdgeWriter)
+	end, _ := t.find(EdgeWriter + "\xff")
+	return t.list[first:end]
+}
+
+// EdgeWriters returns a copy of the applied writers whose names begin with EdgeWriter.
+func (p *Partition) EdgeWriters() []Writer {
+	if t := p.owner.writers[p]; t != nil {
+		return slices.Clone(t.edges())
+	}
+	return nil
 }
 
 // Position returns what a writer's next move starts from, and the batch that must commit for that to hold, if any.

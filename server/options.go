@@ -184,7 +184,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		Options: plain.Options{
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
-			Router: s.secrets.router, Erase: s.store.erase,
+			Router: s.secrets.router, Erase: s.store.erase, Edges: s.secrets.edges,
 			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(),
 		},
 		HTTP: httpparse.Limits{

@@ -6,6 +6,7 @@ import (
 	"ayder/api"
 	"ayder/internal/remote"
 	"ayder/link"
+	"ayder/link/edges"
 	"ayder/push"
 	"ayder/server/config"
 )
@@ -35,6 +36,7 @@ func (s *secrets) loadOutgoing() (err error) {
 		Remotes: s.remotes, Clock: s.clock, Memory: s.c.Budget(),
 		MessageBytes: int(api.MessageBytesMax(s.c.BodyBytesMax, s.c.HeadBytesMax)),
 	})
+	s.edges = edges.New(s.clock, s.c.Budget())
 	s.push, err = push.New(push.Options{
 		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(s.c),
 		Clock: s.clock,

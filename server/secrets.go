@@ -15,6 +15,7 @@ import (
 	"ayder/internal/pemfile"
 	"ayder/internal/remote"
 	"ayder/link"
+	"ayder/link/edges"
 	"ayder/push"
 	"ayder/raftlog"
 	"ayder/server/config"
@@ -35,6 +36,7 @@ type secrets struct {
 	router  *routing.Router // nil: no routes
 	push    *push.Service   // has the signing key
 	links   *link.Service
+	edges   *edges.Table
 
 	mu  sync.Mutex // held for a reload
 	all []*secret

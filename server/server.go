@@ -114,6 +114,7 @@ func (s *Server) Serve() error {
 	serving, stop := context.WithCancel(context.Background())
 	go s.secrets.watch(serving)
 	go s.slow.Run(serving)
+	go s.secrets.edges.Run(serving, s.broker)
 	if router := s.secrets.router; router != nil {
 		go router.Run(serving)
 	}
@@ -137,6 +138,9 @@ func (s *Server) Stop() {
 	s.secrets.links.Drain()
 	if err := within(timeout, s.secrets.push.Drain); err != nil { // while this node can still commit
 		s.o.Logger.Warn("pushes were cut off at shutdown", "error", err)
+	}
+	if err := within(timeout/8, s.secrets.edges.Flush); err != nil {
+		s.o.Logger.Info("the last contacts of edges were not stored", "error", err)
 	}
 	if cl := s.store.cluster; cl != nil {
 		s.http.BeginStop()

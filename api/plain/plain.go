@@ -21,6 +21,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
 	"ayder/link"
+	"ayder/link/edges"
 	"ayder/push"
 )
 
@@ -39,6 +40,7 @@ type Options struct {
 	Storage      Storage
 	Push         *push.Service
 	Links        *link.Service
+	Edges        *edges.Table           // may be nil
 	Router       *routing.Router        // nil: this cluster has all names
 	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
@@ -67,6 +69,8 @@ type Request struct {
 	Body  []byte
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
+
+	Puller string // the link that asks for a page, if it says so
 
 	// For a call that asks other clusters or nodes.
 	Authorization []byte

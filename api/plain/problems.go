@@ -181,6 +181,7 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 		r.addPipelines(own, loops.Pipelines)
 	})
 	r.addRunners(own)
+	r.addEdges(own)
 	if s.Problems != nil {
 		s.Problems(own, !r.HasPrefix())
 	}
@@ -217,6 +218,12 @@ func (r *Request) addRunners(l *health.List) {
 				Kind: health.Runner, Subject: d.Kind + " " + d.Name,
 				Reason: fmt.Sprintf("the %s %s has halted: %s", d.Kind, d.Name, is.Reason),
 				Advice: "remove the cause and resume it with --paused=false, or pause or delete the " + d.Kind,
+			})
+		} else if is.Mistake != "" {
+			l.Add(health.Problem{
+				Kind: health.Runner, Subject: d.Kind + " " + d.Name,
+				Reason: fmt.Sprintf("the %s %s runs at the wrong times: %s", d.Kind, d.Name, is.Mistake),
+				Advice: "remove the cause, and put the " + d.Kind + " again",
 			})
 		}
 	}

@@ -30,6 +30,7 @@ func observeRunners(r *Request, s *metrics.Sample) {
 	if cluster := b.Options().Cluster; cluster != nil && !cluster.Leading() {
 		return
 	}
+	observeEdges(r, s)
 	for _, l := range r.links() {
 		s.Links = append(s.Links, metrics.Link{Name: l.Name, Lag: l.Lag, Lost: l.Lost, LastContactMs: l.LastContactMs})
 	}
@@ -38,7 +39,7 @@ func observeRunners(r *Request, s *metrics.Sample) {
 		s.Runners = append(s.Runners, metrics.Runner{
 			Kind: d.Kind, Name: d.Name,
 			Failing: is.State == broker.RunnerFailing, Paused: is.State == broker.RunnerPaused,
-			Successes: is.Successes, Failures: is.Failures, LastSuccessMs: is.LastSuccessMs,
+			Successes: is.Successes, Failures: is.Failures, LastSuccessMs: is.LastSuccessMs, Skipped: is.Skipped,
 		})
 	}
 }

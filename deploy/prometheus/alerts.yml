@@ -138,6 +138,15 @@ groups:
           summary: "The link {{ $labels.name }} has lost messages"
           description: They were deleted or skipped before they were copied. Let its source retain more.
 
+      - alert: AyderEdgeSilent
+        # An edge is silent after five minutes. Wait longer if yours are often offline.
+        expr: max by (member_of, topic, name, direction) (ayder_edge_silent) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The edge {{ $labels.name }} of {{ $labels.topic }} has stopped calling"
+          description: It is down, cut off, paused or diverged. If it is retired, run ayder link forget.
+
       - alert: AyderCertificateExpires
         expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -37,6 +37,21 @@ tests:
           - {exp_labels: {severity: warning, member_of: other, name: up}, exp_annotations: *lost}
       - {eval_time: 2h, alertname: AyderLinkLostMessages}
 
+  - name: an edge is silent, under one leader and the next
+    interval: 1m
+    input_series:
+      - {series: 'ayder_edge_silent{instance="a",topic="t",name="plant-7",direction="push"}', values: 0x4 1x4 stale}
+      - {series: 'ayder_edge_silent{instance="b",topic="t",name="plant-7",direction="push"}', values: _x10 1x10}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: AyderEdgeSilent}
+      - eval_time: 16m
+        alertname: AyderEdgeSilent
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, name: plant-7, direction: push}
+            exp_annotations:
+              summary: The edge plant-7 of t has stopped calling
+              description: It is down, cut off, paused or diverged. If it is retired, run ayder link forget.
+
   - name: all is well
     interval: 15s
     input_series:

@@ -64,6 +64,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	}
 	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
 	c.MustDo(t, "PUT", "/broker/links/l", `{"remote":"r","push":"t","paused":true}`)
+	c.MustDo(t, "POST", "/broker/topics/t/link-open", `{"link":"l","history":"h","partitions":1}`)
 	there := map[string]bool{"ayder_build_info": true}
 	routed := servertest.StartRouted(t, 1, "a. a", servertest.Options{}).Clusters["a"]
 	for _, r := range []testkit.Response{

@@ -45,6 +45,9 @@ func (d *documentTest) links() {
 		{200, "POST", topic + "/link-write", page, ""},
 		{409, "POST", topic + "/link-write", page, ""},
 		{200, "POST", topic + "/link-open", sender, ""},
+		{200, "GET", "/broker/edges?sort=last_contact_ms&search=link&limit=1", "", ""},
+		{200, "GET", "/broker/edges?after=a", "", ""},
+		{200, "DELETE", topic + "/edges?name=l", "", ""},
 	} {
 		d.call(call)
 	}

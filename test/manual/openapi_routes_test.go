@@ -24,10 +24,11 @@ func (d *documentTest) routes() {
 		{201, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`, ""},
 		{201, "PUT", "/broker/schedules/s", `{"cron":"0 0 29 2 *","topic":"t"}`, ""},
 		{201, "PUT", "/broker/links/l", `{"remote":"a","push":"t","into":"shop.t","paused":true}`, ""},
+		{200, "POST", "/broker/topics/t/link-open", `{"link":"l","history":"h","partitions":1}`, ""},
 	} {
 		d.call(call)
 	}
-	for list := range strings.FieldsSeq("topics groups queues streams pipelines schedules links runners") {
+	for list := range strings.FieldsSeq("topics groups queues streams pipelines schedules links runners edges") {
 		d.call(documentCall{200, "GET", "/broker/" + list + "?clusters=all", "", ""})
 	}
 }

@@ -40,8 +40,8 @@ var views = []view{
 	{"#/queries/orders", "Keep running", []string{"Keep running"}},
 	{"#/pipelines", "copy", nil},
 	{"#/pipelines/copy", "to copies", nil},
-	{"#/runners", "nightly", nil},
-	{"#/runners/nightly", "Next tick", nil},
+	{"#/runners", "plant-7", []string{"Forget"}},
+	{"#/runners/nightly", "Next tick", []string{"Run now"}},
 	{"#/runners/link/up", "Last contact", nil},
 	{"#/schemas", "Schema 1", []string{"Add a schema"}},
 	{"#/schemas/1", "Order", nil},
@@ -69,6 +69,7 @@ func furnish(t *testing.T, s *servertest.Server) {
 	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
 	s.Connect(t).MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"@daily","topic":"copies","value":"v"}`)
 	s.Connect(t).MustDo(t, "PUT", "/broker/links/up", `{"remote":"centre","push":"copies","paused":true}`)
+	post(t, s, "/broker/topics/copies/link-open", `{"link":"plant-7","history":"h","partitions":1}`)
 	toStream(t, s, "PUT", "chat/1", "application/json", `[{"say":"hello"},{"say":"world"}]`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)
 	post(t, s, "/kv/settings/"+strings.Repeat("long", 40), strings.Repeat("value", 100))

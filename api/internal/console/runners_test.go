@@ -8,7 +8,8 @@ import (
 func TestRunners(t *testing.T) {
 	p, s := newTab(t), server(t)
 	c := s.Connect(t)
-	c.MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"0 3 * * *","zone":"Asia/Tokyo","topic":"jobs","key":"k"}`)
+	c.MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"0 3 * * *","zone":"Asia/Tokyo","topic":"jobs","key":"k",`+
+		`"skip_if_busy":"w"}`)
 	p.open(s.Addr, "dev", "#/runners")
 	p.column("Runners", 2, "running")
 	c.MustDo(t, "DELETE", "/broker/topics/jobs", "")
@@ -20,7 +21,15 @@ func TestRunners(t *testing.T) {
 	p.press("Pause")
 	p.press("Pause the schedule")
 	p.sees("Resume")
-	mustSay(t, s, "/broker/schedules/nightly", `"key":"k","value":"","paused":true`)
+	mustSay(t, s, "/broker/schedules/nightly", `"key":"k","value":"","paused":true,"skip_if_busy":"w"`)
+	post(t, s, "/broker/topics", `{"name":"jobs"}`)
+	p.press("Run now")
+	p.press("Produce its message")
+	p.sees("The message is produced.")
+	p.press("Run now")
+	p.press("Produce its message")
+	p.sees("has not finished offset 0")
+	p.press("Cancel")
 	p.press("Delete")
 	p.fill("Type nightly to confirm", "nightly")
 	p.press("Delete the schedule")
@@ -64,4 +73,18 @@ func TestLinks(t *testing.T) {
 	p.fill("Type plant-7 to confirm", "plant-7")
 	p.press("Delete the link")
 	p.sees("There is no link, push or schedule yet.")
+}
+
+func TestEdges(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics/readings/link-open", `{"link":"plant-7","history":"h","partitions":1}`)
+	p.open(s.Addr, "dev", "#/runners")
+	p.column("Edges", 3, "connected")
+	s.Pass(time.Hour)
+	p.column("Edges", 3, "silent")
+	p.press("Forget")
+	p.fill("Type plant-7 to confirm", "plant-7")
+	p.press("Forget the edge")
+	p.sees("Edge plant-7 is forgotten.")
+	mustSay(t, s, "/broker/edges", `"edges":[]`)
 }

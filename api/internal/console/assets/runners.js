@@ -6,6 +6,7 @@ import { Notice, poll } from './poll.js';
 import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, link, panel, stateBadge } from './parts.js';
 import { count, moment } from './format.js';
+import { Edges } from './edges.js';
 import { showLink } from './links.js';
 
 const states = { running: 'good', paused: 'warn', failing: 'bad' };
@@ -19,8 +20,8 @@ export async function show(context) {
   return context.args[1] ? showSchedule(context, context.args[1]) : showList(context);
 }
 
-function showList({ main, signal }) {
-  const notice = new Notice(), more = h('p');
+function showList({ main, signal, say }) {
+  const notice = new Notice(), more = h('p'), edges = new Edges(say);
   const table = new Table('Runners', [
     { name: 'Runner', node: (r) => h('a', { href: pageOf(r) }, r.name) },
     { name: 'Kind', text: (r) => r.kind },
@@ -32,11 +33,12 @@ function showList({ main, signal }) {
     { name: 'Reason', text: (r) => r.reason ?? '' },
   ], (r) => `${r.kind} ${r.name} ${r.topic}`, 'There is no link, push or schedule yet.');
   table.node.classList.add('broad');
-  main.append(head('Runners'), notice.node, h('p', {}, 'Links, pushes and schedules. Their figures begin anew after a restart or with a new leader.'), table.node, more);
+  main.append(head('Runners'), notice.node, h('p', {}, 'Links, pushes and schedules. Their figures begin anew after a restart or with a new leader.'), table.node, more, edges.node);
   poll(signal, notice, async () => {
     const { runners } = await get('/broker/runners', { signal });
     table.update(runners.sort((a, b) => (b.state === 'failing') - (a.state === 'failing')).slice(0, rowsMax));
     text(more, runners.length > rowsMax ? `These are ${rowsMax} of ${count(runners.length)}, the failing ones first. "ayder runner list" shows all.` : '');
+    await edges.update(signal);
   });
 }
 
@@ -44,17 +46,26 @@ function showSchedule({ main, signal, say }, name) {
   const path = address`/broker/schedules/${name}`;
   const notice = new Notice(), facts = new Facts(), value = h('pre');
   const pause = button('Pause', () => setPaused(path, pause.textContent === 'Pause'));
-  main.append(crumb('Runners', '#/runners'), head(name, pause, button('Delete', () => remove(path, name, say), 'danger')), notice.node,
+  main.append(crumb('Runners', '#/runners'), head(name, button('Run now', () => run(path, say)), pause, button('Delete', () => remove(path, name, say), 'danger')), notice.node,
     panel('Schedule', facts.node), panel('Value', value));
   poll(signal, notice, async () => {
     const s = await get(path, { signal });
     facts.update({
-      State: s.state === 'failing' ? `failing: ${s.reason}` : s.state, Expression: s.cron, Zone: s.zone, Topic: s.topic,
+      State: s.reason && !s.paused ? `${s.state}: ${s.reason}` : s.state, Expression: s.cron, Zone: s.zone, Topic: s.topic,
       'Last tick': s.last_tick ?? 'none', 'Next tick': s.next_tick ?? 'none',
+      'Skips while busy': s.skip_if_busy ?? 'no', 'Skipped ticks': count(s.skipped ?? 0), Warning: s.warning ?? 'none',
     });
     text(pause, s.paused ? 'Resume' : 'Pause');
     text(value, s.value);
   });
+}
+
+async function run(path, say) {
+  const done = await form({
+    title: 'Run this schedule now?', action: 'Produce its message', content: [h('p', {}, 'Its ticks stay as they are.')],
+    submit: () => call('POST', `${path}/run`),
+  });
+  if (done) say('The message is produced.');
 }
 
 function setPaused(path, paused) {
@@ -62,8 +73,8 @@ function setPaused(path, paused) {
   return form({
     title: `${verb} this schedule?`, action: `${verb} the schedule`, content: [h('p', {}, 'The ticks during a pause are not made up for.')],
     async submit() {
-      const { cron, zone, topic, partition, key, headers, value } = await get(path);
-      return call('PUT', path, { body: JSON.stringify({ cron, zone, topic, partition, key, headers, value, paused }) });
+      const { cron, zone, topic, partition, key, headers, value, skip_if_busy } = await get(path);
+      return call('PUT', path, { body: JSON.stringify({ cron, zone, topic, partition, key, headers, value, skip_if_busy, paused }) });
     },
   });
 }

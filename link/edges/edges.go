@@ -1,0 +1,246 @@
+// Package edges lists the links of other servers that call this one, because a dead gateway cannot report itself.
+//
+// The leader notes every contact in memory. The log gets one only when an edge is new, falls silent or returns, once
+// an hour besides, and when the server stops. So a stored time is always that of a real contact, and after a crash it
+// is at most an hour before the last. It is the position of one of the server's own writers in the edge's topic, which
+// needs no new format, and goes when the topic does.
+package edges
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/budget"
+	"ayder/internal/clock"
+)
+
+const (
+	silentAfter  = 5 * time.Minute // an idle link calls every minute, and a blocked one within this time
+	refreshAfter = time.Hour       // from which on the stored contact of a living edge is replaced
+	sweepEvery   = time.Minute     // while there are edges
+	gatherFor    = 5 * time.Second // new edges, so that a crowd shares its commits
+	perCommit    = 64              // edges
+	edgesMax     = 100_000         // on a large machine; tokens with a prefix may fill three quarters
+	edgesMin     = 16_000          // that a small one takes all the same
+)
+
+// The directions, as the edge sees them.
+const Push, Pull = "push", "pull"
+
+// The states.
+const (
+	Connected = "connected"
+	Silent    = "silent"
+	Expected  = "expected" // it was connected under the last leader, and this one has only just begun
+)
+
+// Edge is one link of another server, in one topic here.
+type Edge struct {
+	Name          string `json:"name"`
+	Topic         string `json:"topic"`
+	Direction     string `json:"direction"`
+	State         string `json:"state"`
+	LastContactMs uint64 `json:"last_contact_ms"`
+}
+
+type key struct {
+	topic           uint32 // its id
+	direction, name string
+}
+
+// contact is what the log keeps of an edge.
+type contact struct {
+	ms     uint64 // by the wall clock; 0: none
+	silent bool
+}
+
+type entry struct {
+	lastMs    uint64
+	heardAt   time.Duration // by the steady clock, if heard
+	stored    contact
+	partition uint32 // that has its writer
+	heard     bool   // under this leader
+	replaced  bool   // it has got a name, and is to be forgotten
+}
+
+// term is what one leader knows.
+type term struct {
+	epoch   *broker.Epoch
+	began   time.Duration
+	loaded  bool // it has what the log holds
+	entries map[key]*entry
+
+	refused   bool // an edge, for lack of room
+	refusedAt time.Duration
+}
+
+func (t *term) state(e *entry, now time.Duration) string {
+	switch {
+	case e.heard && now-e.heardAt < silentAfter:
+		return Connected
+	case !e.heard && !e.stored.silent && now-t.began < silentAfter:
+		return Expected
+	}
+	return Silent
+}
+
+// Table is a node's list of edges. Any goroutine may use it.
+type Table struct {
+	clock clock.Clock
+	most  int
+	news  clock.Alarm
+
+	storing sync.Mutex // is held while the log is read or written, so that a forgotten edge stays so
+
+	mu     sync.Mutex
+	term   *term
+	broker *broker.Broker // nil until Run
+}
+
+// New returns an empty table.
+func New(c clock.Clock, memory budget.Budget) *Table {
+	return &Table{clock: c, most: max(memory.Share(edgesMax), edgesMin), news: clock.NewAlarm()}
+}
+
+// with calls f under the lock. Another leader may have served between two epochs, so each begins with the log.
+func (tb *Table) with(b *broker.Broker, f func(t *term, now time.Duration)) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	_, now := tb.clock.Read()
+	if epoch := b.LeaderEpoch(); tb.term == nil || tb.term.epoch != epoch {
+		tb.term = &term{epoch: epoch, began: now, entries: map[key]*entry{}}
+	}
+	f(tb.term, now)
+}
+
+// Heard notes a call of a link, whatever its outcome. The caller has checked that c may access the topic.
+func (tb *Table) Heard(c *broker.Call, topic, direction, name string) {
+	tb.heard(c, topic, direction, name, "")
+}
+
+// HeardPull is Heard for a pull. One of release 0.3.0 has no name, and is known by its filter until it gets one.
+func (tb *Table) HeardPull(c *broker.Call, topic, name, keyPrefix string) {
+	unnamed := "unnamed"
+	if keyPrefix != "" {
+		unnamed += "." + strings.Map(inName, keyPrefix[:min(len(keyPrefix), engine.NameBytesMax/2)])
+	}
+	if name == "" {
+		tb.heard(c, topic, Pull, unnamed, "")
+	} else {
+		tb.heard(c, topic, Pull, name, unnamed)
+	}
+}
+
+func inName(r rune) rune {
+	if engine.ValidName("a" + string(r)) {
+		return r
+	}
+	return '_'
+}
+
+func (tb *Table) heard(c *broker.Call, topic, direction, name, formerly string) {
+	b, in := c.Broker(), c.Engine.Topic([]byte(topic))
+	if in == nil || in.Mode() == engine.Rocket || !engine.ValidName(name) {
+		return
+	}
+	most, k := tb.most, key{in.ID(), direction, name}
+	if c.HasPrefix() {
+		most = most / 4 * 3
+	}
+	tb.with(b, func(t *term, now time.Duration) {
+		e := t.entries[k]
+		if e == nil && len(t.entries) >= most {
+			t.refused, t.refusedAt = true, now
+			return
+		}
+		if e == nil {
+			e = &entry{partition: broker.PartitionOfKey([]byte(name), in.Partitions())}
+			t.entries[k] = e
+			if old := t.entries[key{k.topic, direction, formerly}]; old != nil && t.loaded {
+				old.replaced = true
+			}
+		}
+		if e.stored.ms == 0 || e.stored.silent {
+			tb.news.Ring()
+		}
+		e.lastMs, e.heardAt, e.heard, e.replaced = b.WallMs(), now, true, false
+	})
+}
+
+// Known returns the edges in the topics that c may access, in no order, and whether others found no room. It never
+// waits for the log, so just after a change of leader it may lack some; see Load.
+func (tb *Table) Known(c *broker.Call) (all []Edge, full bool) {
+	var topics []uint32
+	tb.with(c.Broker(), func(t *term, now time.Duration) {
+		full = t.refused && now-t.refusedAt < silentAfter
+		for k, e := range t.entries {
+			if !e.replaced {
+				all = append(all, Edge{k.name, "", k.direction, t.state(e, now), e.lastMs})
+				topics = append(topics, k.topic)
+			}
+		}
+	})
+	shown := all[:0]
+	for i, e := range all {
+		if in := c.Engine.TopicByID(topics[i]); in != nil && c.CanAccess(in.Name()) {
+			e.Topic = in.Name()
+			shown = append(shown, e)
+		}
+	}
+	return shown, full
+}
+
+// Run keeps the log up to date while this node leads, until ctx ends.
+func (tb *Table) Run(ctx context.Context, b *broker.Broker) {
+	tb.mu.Lock()
+	tb.broker = b
+	tb.mu.Unlock()
+	due := clock.NewAlarm()
+	go tb.clock.Poll(ctx, gatherFor, tb.news, func(time.Time) (rest time.Duration) {
+		rest = refreshAfter
+		tb.with(b, func(t *term, _ time.Duration) {
+			if len(t.entries) > 0 {
+				rest = sweepEvery
+				due.Ring()
+			}
+		})
+		return rest
+	})
+	for ctx.Err() == nil {
+		epoch := b.LeaderEpoch()
+		var again <-chan time.Time
+		err := b.AsLeader(func(c *broker.Call) error { return tb.store(c, refreshAfter) })
+		if err != nil && !errors.Is(err, broker.ErrNotLeader) { // such as a full disk, of which others tell
+			again = time.After(sweepEvery)
+		}
+		select {
+		case <-again:
+		case <-due:
+		case <-epoch.Done():
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Flush stores every last contact, for a node that is about to stop.
+func (tb *Table) Flush(ctx context.Context) error {
+	tb.mu.Lock()
+	b, none := tb.broker, tb.term == nil || len(tb.term.entries) == 0
+	tb.mu.Unlock()
+	if b == nil || none {
+		return nil
+	}
+	done := make(chan error, 1)
+	go func() { done <- b.AsLeader(func(c *broker.Call) error { return tb.store(c, 0) }) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
