@@ -87,7 +87,7 @@ func (l *link) ends(c *broker.Call) (from, to end) {
 	if l.Push != "" {
 		return here, &remoteEnd{service: l.service, remote: l.Remote, topic: l.Into, other: here.topic}
 	}
-	return &remoteEnd{service: l.service, remote: l.Remote, topic: l.Pull, other: here.topic}, here
+	return &remoteEnd{service: l.service, remote: l.Remote, topic: l.Pull, other: here.topic, puller: l.name()}, here
 }
 
 // linkOf returns the link of a definition. Its progress outlasts a change such as a pause.

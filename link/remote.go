@@ -22,6 +22,7 @@ type remoteEnd struct {
 	service       *Service
 	remote, topic string
 	other         string        // the topic at the link's other end, on this server
+	puller        string        // the link's name, if it pulls
 	timeout       time.Duration // for a page, which may be one large message on a slow line
 }
 
@@ -136,6 +137,7 @@ func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
+	d.introduce(request)
 	response, err := to.RoundTrip(request)
 	if err != nil {
 		return nil, err

@@ -87,6 +87,7 @@ func ReadForLink(r *Request) (any, error) {
 	if err := wire.DecodeJSON(r.Body, &q); err != nil {
 		return nil, err
 	}
+	r.heardPull(q)
 	pg, err := r.linkEnd().Read(context.Background(), q, time.Duration(r.number("wait_ms", 0))*time.Millisecond)
 	if err != nil {
 		return nil, err
@@ -105,6 +106,7 @@ func OpenForLink(r *Request) (any, error) {
 		return nil, err
 	}
 	opened, err := r.linkEnd().Open(context.Background(), from)
+	r.heardPush(from)
 	return Response{Status: 200, Header: r.Server.Links.Header(), value: answer{Opened: opened}}, err
 }
 
@@ -118,5 +120,6 @@ func WriteForLink(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.heardPush(pg.Sender)
 	return answer{Parts: len(pg.Parts)}, r.linkEnd().Write(context.Background(), pg)
 }

@@ -15,7 +15,8 @@ import (
 const linkColumns = "name remote state lag lost last_contact_ms reason"
 
 var linkCommands = []command{
-	{name: "link list", count: [2]int{0, 0}, help: "List the links, with their lag and losses", build: linkList},
+	{name: "link list", count: [2]int{0, 0}, help: "List the links, and the edges that call here", build: linkList},
+	forgetEdge,
 	{
 		name: "link set", args: "LINK REMOTE", count: [2]int{2, 2}, build: linkSet,
 		help: "Create or replace a link, which copies a topic to or from another server, each message once",
@@ -50,7 +51,7 @@ func onLink(verb, help string, do func(s *session, path string) error) command {
 	return command{name: "link " + verb, args: "LINK", count: [2]int{1, 1}, help: help, build: build}
 }
 
-var linkList = listing{view: view{"links", linkColumns}, whole: true}.build
+var linkList = withEdges(listing{view: view{"links", linkColumns}, whole: true})
 
 func linkSet(f *pflag.FlagSet) func(*session, []string) error {
 	var spec link.Spec
