@@ -81,6 +81,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			if strings.HasSuffix(r.path, "/heartbeat") || strings.HasSuffix(r.path, "/poll") {
 				status, code, name = 409, "unknown_member", ""
 			}
+			if strings.Contains(r.path, "{schedule}") {
+				name = `"t-daily"`
+			}
 			f.refused(method, path, body, "Authorization", "Bearer q").want(t, what, status, code, name)
 		}
 	})

@@ -155,7 +155,7 @@ func pathOf(r *route, topic, group, partition string) string {
 
 // withQuery adds what a call cannot do without.
 func withQuery(path string) string {
-	if strings.HasSuffix(path, "/writers") {
+	if strings.HasSuffix(path, "/writers") || strings.HasSuffix(path, "/t/edges") {
 		return path + "?name=w"
 	}
 	if strings.HasSuffix(path, "/poll") {

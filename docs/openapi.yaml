@@ -796,6 +796,49 @@ paths:
         '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/schedules/{schedule}/run:
+    post:
+      operationId: runSchedule
+      summary: Produce a schedule's message now, even if it is paused
+      description: |
+        The ticks stay as they are. The message has the header `ayder-schedule-manual`, and the present time as its tick.
+        While the group of `skip_if_busy` has not finished the last message, the answer is 409 `schedule_busy`.
+      x-role: write+admin
+      parameters:
+        - $ref: '#/components/parameters/schedule'
+      requestBody: {required: false, content: {application/json: {schema: {type: object}}}}
+      responses:
+        '200': {description: Produced, content: {application/json: {schema: {type: object, required: [ok, topic, partition, offset], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partition: {type: integer, format: int64}, offset: {type: integer, format: int64}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/edges:
+    get:
+      operationId: listEdges
+      summary: List the links of other servers that call this one, by topic, name and direction
+      description: A server lists 16,000 edges, or up to 100,000 with much memory. Further ones are served all the same, and the list of problems says so.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/clusters'
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
+        - {name: after, in: query, description: the last `topic/name/direction` of the previous page, schema: {type: string}}
+        - {name: search, in: query, description: only those whose `topic/name/direction` contains this, schema: {type: string}}
+        - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, last_contact_ms, -last_contact_ms]}}
+      responses:
+        '200': {description: The edges, content: {application/json: {schema: {type: object, required: [ok, edges, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, edges: {type: array, items: {$ref: '#/components/schemas/Edge'}}, count: {type: integer, format: int64}, total: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/edges:
+    delete:
+      operationId: forgetEdge
+      summary: Take an edge off the list until it calls again; its messages and positions stay
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: name, in: query, required: true, schema: {type: string}}
+      responses:
+        '200': {description: It is not listed, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, const: true}, deleted: {type: boolean, description: it was listed}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/links:
     get:
       operationId: listLinks
@@ -2535,7 +2578,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, mixed_versions or
+                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, edge, mixed_versions or
                             unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -2925,6 +2968,7 @@ components:
         last_success_ms: {type: integer, format: int64}
         successes: {type: integer, format: int64, description: ticks written or jobs delivered}
         failures: {type: integer, format: int64, description: attempts that failed}
+        skipped: {type: integer, format: int64, description: "a schedule's ticks while its group was busy; absent if none"}
     ScheduleSpec:
       type: object
       required: [cron, topic]
@@ -2936,6 +2980,7 @@ components:
         key: {type: string}
         headers: {type: object, additionalProperties: {type: string}}
         value: {description: 'a string is stored as its text, and other JSON as it is; responses show the text'}
+        skip_if_busy: {type: string, description: 'a queue group or consumer group of the topic; a tick is skipped while that has not finished the last message'}
         paused: {type: boolean, default: false}
     Schedule:
       allOf:
@@ -2948,7 +2993,19 @@ components:
             name: {type: string}
             last_tick: {type: string, description: "RFC 3339, in the schedule's zone"}
             next_tick: {type: string, description: 'likewise; absent while it is paused, and in the past while it is owed'}
+            skipped_tick: {type: string, description: 'the latest tick, if that was skipped'}
+            warning: {type: string, description: 'why it may not tick as meant: another scheduler reads the expression differently, or the rules of the zone are outdated'}
     ScheduleShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Schedule'}]}
+    Edge:
+      type: object
+      required: [name, topic, direction, state, last_contact_ms]
+      properties:
+        cluster: {$ref: '#/components/schemas/ItemCluster'}
+        name: {type: string, description: 'of the link; `unnamed`, with its key prefix, for a pull of release 0.3.0'}
+        topic: {type: string, description: on this server}
+        direction: {enum: [push, pull]}
+        state: {enum: [connected, expected, silent], description: '`silent` after five minutes without a call; `expected` in the first five minutes of a leader that has not heard from it'}
+        last_contact_ms: {type: integer, format: int64, description: 'after a crash or a failover it may be up to an hour early, if the edge was connected then'}
     LinkSpec:
       type: object
       required: [remote]
@@ -3816,6 +3873,7 @@ components:
             - bad_pipeline # 400
             - unknown_pipeline # 404
             - unknown_schedule # 404
+            - schedule_busy # 409
             - unknown_link # 404
             - pipeline_exists # 409
             - pipeline_limit # 409

@@ -176,6 +176,7 @@ var httpRights = []expectation{
 
 	route("write+admin", `PUT /broker/schedules/{schedule} `+leapDays),
 	route("read", `GET /broker/schedules/{schedule}`),
+	route("write+admin", `POST /broker/schedules/{schedule}/run`),
 	route("admin", `DELETE /broker/schedules/{schedule}`),
 	route("read", `GET /broker/schedules`, listing),
 	route("read", `GET /broker/runners`, listing),
@@ -186,6 +187,8 @@ var httpRights = []expectation{
 	route("admin", `POST /broker/links/{link}/resume`, wholeServer),
 	route("admin", `DELETE /broker/links/{link}`, wholeServer),
 	route("read", `GET /broker/links`, listing),
+	route("read", `GET /broker/edges`),
+	route("admin", `DELETE /broker/topics/{topic}/edges?name=l`),
 	route("read", `POST /broker/topics/{topic}/link-read {}`),
 	route("write", `POST /broker/topics/{topic}/link-open `+someSender),
 	route("write", `POST /broker/topics/{topic}/link-write {"sender":`+someSender+`}`),
