@@ -107,6 +107,7 @@ func (s *scanner) appendText(b []byte, c *column, cell []byte) ([]byte, error) {
 			return nil, fmt.Errorf("has %w; if column %.40q holds no dates, keep it as text with %.80s",
 				err, c.name, s.setting("text_columns", c.name))
 		}
+		s.examineConversion(c, cell, date)
 		if date != nil {
 			cell = date
 		}

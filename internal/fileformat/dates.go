@@ -36,32 +36,47 @@ func ParseDateOrder(name string) (DateOrder, bool) {
 const (
 	monthName = `(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|` +
 		`sep(?:t|tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)`
-	fullYear = `(?:19|2\d|99)\d\d`
+	fullYear = `(?:1[89]|2\d|99)\d\d`
 	anyYear  = `(?:` + fullYear + `|\d\d)`
 
 	dateBytesMin, dateBytesMax = len("1/2/26"), 64
 )
 
-// writtenDate matches a date as spreadsheets write it, and captures it, the hour, the minutes and seconds, and AM or
-// PM. With points, a year of two digits needs two for the day and month too, since 1.2.10 is a version.
+// writtenDate matches a date as spreadsheets write it, and captures it, the hour, the minutes and seconds, AM or PM,
+// and the zone. With points, a year of two digits needs two for the day and month too, since 1.2.10 is a version.
 var writtenDate = regexp.MustCompile(`(?i)^(` +
 	`\d\d?/\d\d?/` + anyYear + `|\d\d?-\d\d?-` + anyYear + `|\d\d?\. ?\d\d?\. ?` + fullYear + `|\d\d\.\d\d\.\d\d|` +
 	fullYear + `[-/.]\d\d?[-/.]\d\d?|` +
 	`\d\d?\.?[- ]` + monthName + `\.?[- ]` + anyYear + `|` + monthName + `\.? \d\d?,? ` + fullYear +
-	`)(?:,?[ T](\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?)(?:\pZ?([ap]m))?)?$`)
+	`)(?:,?[ T](\d\d?)(:[0-5]\d(?::[0-5]\d(?:\.\d+)?)?)(?:\pZ?([ap]m))?` +
+	`(Z| UTC| ?[-+][01]\d(?::?[0-5]\d)?)?)?$`)
+
+// otherDate is looser. It also has weekdays, the months of other languages, and whatever may follow a time of day.
+var otherDate = regexp.MustCompile(`(?i)^(\pL+\.?, )?(` +
+	`\d\d?[-/.]\d\d?[-/.]` + fullYear + `|\d\d?/\d\d?/\d\d |` + fullYear + `[/.]\d\d?[/.]\d\d?|` +
+	`\d\d?\.?[-/ ]\pL{3,9}\.?[-/ ]` + fullYear + `|` + monthName + `\.? \d\d?,? ` + fullYear +
+	`)([ ,:T]*\d\d?[:.h]\d\d.{0,20})?$`)
 
 var dateParts = regexp.MustCompile(`\d+|\pL+`)
 
 // matchDate returns the captures of writtenDate, or nil for anything else, and for what queries read already.
 func matchDate(cell []byte) []string {
+	if !mayBeDate(cell) {
+		return nil
+	}
+	return writtenDate.FindStringSubmatch(string(cell))
+}
+
+// mayBeDate rules out most text at once, and also the forms that queries read.
+func mayBeDate(cell []byte) bool {
 	if len(cell) < dateBytesMin || len(cell) > dateBytesMax || !bytes.ContainsAny(cell, "0123456789") {
-		return nil
+		return false
 	}
-	m := writtenDate.FindStringSubmatch(string(cell))
-	if m != nil && len(m[1]) == len(time.DateOnly) && m[1][4] == '-' && m[1][7] == '-' && len(m[2]) != 1 && m[4] == "" {
-		return nil
+	if len(cell) < len(time.DateOnly) || cell[4] != '-' || cell[7] != '-' {
+		return true
 	}
-	return m
+	clock, _, _ := bytes.Cut(cell[len(time.DateOnly):], []byte("[")) // before the name of a zone
+	return bytes.HasPrefix(clock, []byte(",")) || bytes.ContainsAny(clock, "mM")
 }
 
 // looksLikeDate reports whether a cell is one in some order, and in a form that queries do not read.
@@ -117,7 +132,7 @@ func (o DateOrder) rewrite(m []string) (text string, ok bool) {
 	if strings.EqualFold(m[4], "pm") {
 		hour += 12
 	}
-	return fmt.Sprintf("%sT%02d%s", date.Format(time.DateOnly), hour, m[3]), ok
+	return fmt.Sprintf("%sT%02d%s%s", date.Format(time.DateOnly), hour, m[3], strings.ToUpper(m[5])), ok
 }
 
 func isName(part string) bool { return part[0] > '9' }

@@ -11,12 +11,20 @@ import (
 // kind in its first rows.
 const textsExamined = 100
 
+// farYear is the first that two digits are unlikely to stand for: 15/03/55 is rather a day of birth.
+const farYear = "2040"
+
+const writeISO = "write dates like 2026-03-15"
+
 // doubts is what a column remembers for its one warning. Cells are kept with their lines.
 type doubts struct {
 	warned, hasNumber bool
 	texts             int
 	firstText         string
 	namedDate         bool
+
+	hasDate     bool   // that was converted
+	unconverted string // the first text that may be a date in another form
 
 	places     int    // after the point, in the first number that has one
 	placesVary bool   // another number has more or fewer
@@ -50,8 +58,27 @@ func (s *scanner) examineText(c *column, cell []byte) {
 	case looksLikeDate(cell):
 		s.warnOf(c, "the date "+s.cite(cell)+", which queries do not read as a time",
 			"convert it with "+s.setting("dates", "dmy")+" or mdy")
+	case mayBeDate(cell) && matchDate(cell) == nil && otherDate.Match(cell):
+		s.warnOf(c, "the date "+s.cite(cell)+", which queries do not read as a time", writeISO)
 	case c.hasNumber || formattedNumber.Match(cell):
 		s.warnOf(c, "numbers, but "+s.cite(cell)+" is stored as text", "correct the input")
+	}
+}
+
+// examineConversion notes what has become of a text where dates are converted: date is nil if it stays as it is.
+func (s *scanner) examineConversion(c *column, cell, date []byte) {
+	if c.warned {
+		return
+	}
+	c.hasDate = c.hasDate || date != nil
+	if date == nil && c.unconverted == "" && mayBeDate(cell) {
+		c.unconverted = s.cite(cell)
+	}
+	switch {
+	case c.hasDate && c.unconverted != "":
+		s.warnOf(c, "dates, but "+c.unconverted+" is not converted", writeISO)
+	case date != nil && string(date[:4]) >= farYear && !bytes.Contains(cell, date[:4]):
+		s.warnOf(c, fmt.Sprintf("%s, which is read as a date in %s", s.cite(cell), date[:4]), "write years in full")
 	}
 }
 
@@ -72,7 +99,7 @@ func (s *scanner) examineNumber(c *column, cell, number []byte) {
 	case exponent != nil && mayBeCode(number, mantissa, exponent):
 		s.warnOf(c, s.cite(cell)+", which is read as a number with an exponent", "sign the exponent if it is one")
 	case c.namedDate && (len(number) == 5 || len(number) == 8) && !bytes.ContainsAny(number, "-."):
-		s.warnOf(c, s.cite(cell)+", which is read as a number and not as a date", "write dates like 2026-03-15")
+		s.warnOf(c, s.cite(cell)+", which is read as a number and not as a date", writeISO)
 	case exponent == nil && s.mayBeVersions(c, cell, mantissa):
 		s.warnOf(c, c.paddedCell+", whose last zero counts for nothing in a number",
 			"give all numbers as many places if they are no versions or codes")

@@ -57,6 +57,9 @@ func (o *Options) Check(envelope bool) error {
 		return fmt.Errorf("envelopes are JSON, so they cannot have %s", o.setting("format", names[o.Format]))
 	case o.TextColumns != "" && o.Format != CSV:
 		return fmt.Errorf("%s needs %s", o.setting("text_columns", o.TextColumns), o.setting("format", "csv"))
+	case o.Dates != 0 && o.TextColumns == "*":
+		return fmt.Errorf("%s leaves no column for %s",
+			o.setting("text_columns", "*"), o.setting("dates", dateOrders[o.Dates]))
 	case o.Dates != 0 && o.Format != CSV:
 		return fmt.Errorf("%s needs %s", o.setting("dates", dateOrders[o.Dates]), o.setting("format", "csv"))
 	}

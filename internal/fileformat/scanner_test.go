@@ -231,6 +231,7 @@ func TestOrdinaryColumnsGetNoWarning(t *testing.T) {
 	for _, cells := range []string{
 		"1e6|1.0E10|1e+06|2.5E-7", "1.10|1.90|12.00|3", "1.0|1.25|1.5|2.00", "007|010", "+49301234", "1.2.10|10.0.0.1",
 		"2026-03-15|2026-03-15 14:30|2026-03-15T14:30:00Z", "12-34-56", "May|March 5", "46096",
+		"2026-03-15 9:05|2026-03-15T09:05+01:00[Europe/Rome]",
 	} {
 		if got := warningsOfColumn(t, "updates", cells); got != "" {
 			t.Errorf("%s: %s", cells, got)
@@ -249,6 +250,10 @@ func TestDatesAreRewrittenInTheGivenOrder(t *testing.T) {
 		{"3-APR-26", "2026-04-03", "2026-04-03"},
 		{"September 3, 2026", "2026-09-03", "2026-09-03"},
 		{"2026-04-03 14:30", "2026-04-03 14:30", "2026-04-03 14:30"},
+		{"2026-04-03, 14:30", "2026-04-03T14:30", "2026-04-03T14:30"},
+		{"15/03/2026 14:30:00 +0100", "2026-03-15T14:30:00 +0100", ""},
+		{"3/15/2026 2:30 PM UTC", "", "2026-03-15T14:30 UTC"},
+		{"30/12/1899", "1899-12-30", ""},
 		{"1.2.10", "1.2.10", "1.2.10"},
 		{"30/02/2026", "", ""},
 		{"1/1/2026 13:00 PM", "", ""},
@@ -263,5 +268,27 @@ func TestDatesAreRewrittenInTheGivenOrder(t *testing.T) {
 				t.Errorf("%s is read as %s in the order %s: %s%v", c.cell, got, dateOrders[order], warnings, err)
 			}
 		}
+	}
+}
+
+func TestDatesThatAreLeftOrMayBeMisreadGetAWarning(t *testing.T) {
+	for cells, want := range map[string]string{
+		"15/03/2026 14:30 CET":       "not read as a time",
+		"15/03/2026 14:61":           "not read as a time",
+		"15. März 2026":              "not read as a time",
+		"Sunday, March 15, 2026":     "not read as a time",
+		"15/Mar/2026:14:30:00 +0000": "not read as a time",
+		"15.03.26|never|1.4.26":      `"1.4.26" in line 4 is not converted`,
+		"01/01/0001|15/03/2026":      `"01/01/0001" in line 2 is not converted`,
+		"15/03/2055|15/03/55":        `"15/03/55" in line 3, which is read as a date in 2055`,
+	} {
+		input := strings.NewReader("a;b\nx;" + strings.ReplaceAll(cells, "|", "\nx;"))
+		_, got, err := scan(input, Options{Format: CSV, Dates: DayFirst})
+		if err != nil || !strings.Contains(got, want) || strings.Count(got, "\n") != 1 {
+			t.Errorf("%s: %q, %v, want one with %q", cells, got, err, want)
+		}
+	}
+	if o := (Options{Format: CSV, Dates: DayFirst, TextColumns: "*"}); o.Check(false) == nil {
+		t.Error("dates are accepted although no column may be converted")
 	}
 }
