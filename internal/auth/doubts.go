@@ -16,7 +16,8 @@ type Doubt struct {
 var (
 	// placeholder is what a shell or a template should have replaced, or has made of a value that was missing.
 	placeholder = regexp.MustCompile(
-		`^(\$[{(].*|\$[A-Z_][A-Z0-9_]*|\{\{.*\}\}|%\w+%|<[\w-]+>|(?i:true|false|off|none|null|nil|undefined))$`)
+		`^(\$[{(](.*[})]|[\w.]*)|\$[A-Z_][A-Z0-9_]*|\{\{.*\}\}|%\w+%|<[\w-]+>|` +
+			`(?i:true|false|off|none|null|nil|undefined))$`)
 	// filePath has no capitals, unlike base64 that begins with a slash.
 	filePath = regexp.MustCompile(`^(\.{0,2}|~)(/[a-z0-9._-]+)+$`)
 	// plainWord is a name, a role, a prefix or a heading, with punctuation around it. Random text is hardly ever so.

@@ -55,6 +55,7 @@ func TestTokensThatAreMeantAreNotDoubted(t *testing.T) {
 	texts := []string{
 		"dev", "change-me", "alice@read+write+admin:§@read", "§:§2@read", "§:guest@read", "root\nshop@read\n",
 		"§@read/readings.", "§@read/admin.", "dev@100:200:5000,§", "# tokens\n§\n", "correct-horse-battery-staple:§",
+		"$(k7!Qz^2v&Lp9*Xw", "${8Rb)x!4Tq~Zm2+c",
 	}
 	for range 200 {
 		b := make([]byte, 16)
