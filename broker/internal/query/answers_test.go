@@ -27,7 +27,7 @@ var answers = []struct{ name, request, messages, want string }{ // lists are sep
 	},
 	{
 		"dates in other forms", `"filter":[{"field":"t","op":"lt","value":"2026-03-10"}]`,
-		`{"t":"15/03/2026"};{"t":"never"};{"t":"2026-03-15"}`, `"unusable":{"t":1}`,
+		`{"t":"15/03/2026"};{"t":"never"};{"t":"2026-03-15"};{"t":"2026-03-15 08:00 CET"}`, `"unusable":{"t":2}`,
 	},
 	{
 		"first and last time", `"aggregate":{"measures":[{"op":"min","field":"t"},{"op":"max","field":"t"}]}`, zoned,

@@ -113,7 +113,11 @@ func (c *fieldCount) miscompares(v *Value) bool {
 // mistimed reports whether v is compared with a time, but as text, like 15/03/2026. Text without a digit is more likely
 // a marker than a date.
 func (c *fieldCount) mistimed(v *Value) bool {
-	return c.timed && v.kind == String && !mayBeTime(v.text) && bytes.ContainsAny(v.text, "0123456789")
+	if !c.timed || v.kind != String {
+		return false
+	}
+	_, isTime := parseTime(v.text)
+	return !isTime && bytes.ContainsAny(v.text, "0123456789")
 }
 
 // mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
