@@ -28,7 +28,7 @@ import (
 const Dir = "data"
 
 // defaults come before a test's own flags. A default segment would take 64 MiB of memory.
-var defaults = append([]string{"--data-dir", Dir}, testkit.SmallLog...)
+var defaults = append([]string{"--data-dir=" + Dir}, testkit.SmallLog...)
 
 // retentionPause is a hundredth of the product's, like the other pauses.
 const retentionPause = 2 * time.Second / hurry
@@ -223,12 +223,15 @@ func (s *Server) launch() error {
 }
 
 func (s *Server) parse() (config.Config, error) {
-	args := slices.Concat(defaults, []string{"--listen", s.Addr, "--shards", testkit.Shards()},
-		testkit.LoopsFlag(), s.Args)
+	args := slices.Concat(defaults, []string{"--listen=" + s.Addr, "--shards=" + testkit.Shards()})
+	if loops := testkit.LoopsFlag(); loops != nil {
+		args = append(args, strings.Join(loops, "="))
+	}
+	args = append(slices.DeleteFunc(args, s.overrides), s.Args...) // a flag that is given twice gets a warning
 	if s.Backend != "" {
 		args = append(args, "--backend", s.Backend)
 	}
-	return config.Parse(args, func(name string) (value string) {
+	c, err := config.Parse(args, func(name string) (value string) {
 		for _, v := range s.Env {
 			if rest, ok := strings.CutPrefix(v, name+"="); ok {
 				value = rest
@@ -236,6 +239,16 @@ func (s *Server) parse() (config.Config, error) {
 		}
 		return value
 	})
+	if resolved := c; err == nil && !s.overrides("--shards") && resolved.Resolve() == nil {
+		c.Shards = resolved.Shards // more shards than loops would get one too
+	}
+	return c, err
+}
+
+// overrides reports whether the test gives the flag of arg itself.
+func (s *Server) overrides(arg string) bool {
+	flag, _, _ := strings.Cut(arg, "=")
+	return slices.ContainsFunc(s.Args, func(own string) bool { return own == flag || strings.HasPrefix(own, flag+"=") })
 }
 
 // Alive reports whether a node is running. One that restarts itself counts as running throughout.

@@ -233,3 +233,13 @@ func TestAFailurePrintsAScreen(t *testing.T) {
 		t.Errorf("the file has %d of %d bytes: %v", len(all), len(said), err)
 	}
 }
+
+func TestTheDefaultsCauseNoWarning(t *testing.T) {
+	t.Parallel()
+	c, err := New(t, Options{Args: []string{"--loops", "1", "--body-bytes=64KiB"}}).parse()
+	testkit.Must(t, err)
+	testkit.Must(t, c.Resolve())
+	if warnings := c.Warnings(); warnings != nil {
+		t.Error(warnings)
+	}
+}
