@@ -23,12 +23,14 @@ func TestClientNamesPlausibleSlips(t *testing.T) {
 		"search t --oldest false":               "write --oldest=false",
 		"consume t --limit -1":                  "cannot be negative",
 		"group reset g t --to 1767000000":       "is read as an offset",
-		"topic list --ca nothing":               "in clear text",
-		"topic create small --max-bytes 100":    "only 100 bytes",
+		"topic list --ca nothing -q":            "in clear text",
+		"topic create small --max-bytes 100 -q": "only 100 bytes",
+		"produce t --json --key-field=":         "needs the name",
 
 		"consume t -o json": "", "search t -o json": "", "consume t --json-answer": "",
 		"consume t --format json -o json": "", "topic create new --ttl 500ms": "", "queue set t q --lease 30ms": "",
 		"topic retention brief --ttl 3.6s": "", "topic compact c --min-lag 1ms": "", "group reset g t --to 1": "",
+		"topic create tiny --max-bytes 100B": "",
 	} {
 		got := u.terminal(command)
 		silent := !strings.Contains(got, "ayder:") && !strings.Contains(got, "warning")

@@ -188,11 +188,17 @@ func (s *session) setUp(flags *pflag.FlagSet) (err error) {
 	if s.output != "" && s.output != "json" && s.output != "table" {
 		return usagef("--output %q is not json or table", s.output)
 	}
+	flags.Visit(s.warnOfSize)
 	s.json = s.json || s.output == "json"
 	s.tables = !s.json && (s.OutTerminal || s.output == "table")
 	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err == nil {
 		s.client.failFast.Store(!flags.Changed("retry"))
 		s.client.minBatch, s.client.cluster = s.minBatch, s.cluster
+	}
+	if s.client != nil {
+		for _, w := range s.client.warnings {
+			s.warn("%s", w)
+		}
 	}
 	return err
 }

@@ -57,6 +57,7 @@ type client struct {
 	retry    time.Duration // how long to go on trying
 	budget   *ayder.Budget // if set, all calls share that time
 	failFast atomic.Bool
+	warnings []string // about the settings
 
 	once sync.Once
 	api  *ayder.Client
@@ -80,15 +81,16 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		return nil, usagef("--server %v", err)
 	}
 	if caFile != "" {
-		if !strings.Contains(servers, "://") {
-			notice("warning: --server has no scheme, so the token goes in clear text despite --ca; write https://")
+		if strings.Count(servers, "://") < len(c.servers) {
+			c.warnings = append(c.warnings,
+				"a server has no scheme, so the token goes in clear text despite --ca; write https://")
 		}
-		c.options.TLS, err = trusting(caFile, notice)
+		c.options.TLS, err = c.trusting(caFile)
 	}
 	return c, err
 }
 
-func trusting(caFile string, notice func(string, ...any)) (*tls.Config, error) {
+func (c *client) trusting(caFile string) (*tls.Config, error) {
 	pem, err := pemfile.Read(caFile)
 	if err != nil {
 		return nil, usagef("--ca: %v", err)
@@ -98,7 +100,7 @@ func trusting(caFile string, notice func(string, ...any)) (*tls.Config, error) {
 		return nil, usagef("--ca %s holds no certificate in PEM format", caFile)
 	}
 	if pemfile.Damaged(pem) > 0 {
-		notice("warning: a certificate in %s is cut off or malformed, and cannot be used", caFile)
+		c.warnings = append(c.warnings, "a certificate in "+caFile+" is cut off or malformed, and cannot be used")
 	}
 	return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}, nil
 }

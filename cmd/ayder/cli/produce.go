@@ -107,6 +107,9 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if err := p.chooseFormat(f); err != nil {
 			return err
 		}
+		if f.Changed("key-field") && p.keyField == "" {
+			return usagef("--key-field needs the name of a column or member")
+		}
 		if *whole && (p.envelope || p.keyField != "" || p.input.Format == fileformat.Lines || f.Changed("format")) {
 			return usagef("--whole cannot be combined with --envelope, --key-field, --text or --format")
 		}

@@ -65,9 +65,9 @@ func decode(body []byte, v any) error {
 	return nil
 }
 
-// timeWarning is the server's doubt about a number of milliseconds. The flags for times demand a unit, which leaves
-// none; the request has a bare number only because older servers read nothing else.
-var timeWarning = regexp.MustCompile(`,"warning":"\w+_ms is in milliseconds([^"\\]|\\.)*"`)
+// unitWarning is the server's doubt about a number without a unit. Only the flag knows whether the user wrote one: the
+// request has a bare number because older servers read nothing else.
+var unitWarning = regexp.MustCompile(`,"warning":"\w+(_ms is in milliseconds|_bytes is only)([^"\\]|\\.)*"`)
 
 // printAnswer makes a call and prints what the server says.
 //
@@ -78,7 +78,7 @@ func (s *session) printAnswer(q call) error {
 		return err
 	}
 	if q.writes() {
-		body = timeWarning.ReplaceAll(body, nil)
+		body = unitWarning.ReplaceAll(body, nil)
 	}
 	return s.printJSON(body)
 }

@@ -80,9 +80,28 @@ func parseSince(text string) (time.Duration, bool) {
 type sizeValue int64
 
 func sizeFlag(f *pflag.FlagSet, name, help string) *int64 {
-	size := new(int64)
-	f.Var((*sizeValue)(size), name, help+", like 500MB or 1GiB")
-	return size
+	v := new(limitValue)
+	f.Var(v, name, help+", like 500MB or 1GiB")
+	return (*int64)(&v.sizeValue)
+}
+
+// limitValue is a size that remembers whether it was written without a unit.
+type limitValue struct {
+	sizeValue
+	bare bool
+}
+
+// Set implements pflag.Value.
+func (v *limitValue) Set(text string) error {
+	_, v.bare = units.ParseRounded(text)
+	return v.sizeValue.Set(text)
+}
+
+// warnOfSize doubts a limit that seems to lack its unit.
+func (s *session) warnOfSize(f *pflag.Flag) {
+	if v, is := f.Value.(*limitValue); is && v.bare && units.SuggestsLargerUnit(int64(v.sizeValue)) {
+		s.warn("--%s is only %d bytes; add the unit that is meant, as in %[2]dMB or %[2]dB", f.Name, v.sizeValue)
+	}
 }
 
 // Type implements pflag.Value.
