@@ -184,7 +184,7 @@ func queueTake(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		switch {
 		case answer.Warning != "":
-			s.notice("%s", answer.Warning)
+			s.warn("%s", answer.Warning)
 		case answer.Limited == "paused":
 			s.notice("the group is paused")
 		case answer.Limited != "":

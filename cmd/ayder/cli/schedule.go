@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 	"unicode/utf8"
@@ -105,7 +104,7 @@ func (s *session) putSchedule(path string, spec broker.ScheduleSpec) error {
 	}
 	var said struct{ Warning string }
 	if json.Unmarshal(answer, &said) == nil && said.Warning != "" {
-		fmt.Fprintln(s.Err, "warning:", said.Warning)
+		s.warn("%s", said.Warning)
 	}
 	if s.quiet && s.tables {
 		return nil
