@@ -24,6 +24,10 @@ func TestNovelSchemasWaitForTheLastNodesUpgrade(t *testing.T) {
 	})
 	const named = `"{\"type\":\"array\",\"name\":\"tags\",\"items\":\"int\"}"`
 	f.expect(200, "POST", "/registry/subjects/s/versions", `{"schema":"\"int\""}`)
+	const pipeline = `{"name":"p","into":"rows","query":{"source":{"topic":"t",` +
+		`"decode":{"type":"avro","schema_text":` + named + `}}}}`
+	f.expect(201, "POST", "/broker/topics", `{"name":"t"}`)
+	f.expect(503, "POST", "/broker/pipelines", pipeline)
 	for _, status := range []int{503, 200} {
 		f.expect(status, "POST", "/registry/subjects/j/versions", `{"schemaType":"JSON","schema":"{}"}`)
 		f.expect(status, "POST", "/registry/subjects/a/versions", `{"schema":`+named+`}`)
@@ -33,4 +37,5 @@ func TestNovelSchemasWaitForTheLastNodesUpgrade(t *testing.T) {
 		}
 		upgraded.Store(true)
 	}
+	f.expect(201, "POST", "/broker/pipelines", pipeline)
 }

@@ -70,6 +70,13 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		return nil, problem.NodeConflict.With(
 			"to create a pipeline with ignore_case, all nodes must be up and upgraded")
 	}
+	for _, s := range plan.Sources() { // an older leader would stop the pipeline for good
+		if d := s.Decode; d != nil && d.SchemaText != "" {
+			if err := c.requireReaders(&engine.Schema{Type: d.Type, Text: d.SchemaText}); err != nil {
+				return nil, err
+			}
+		}
+	}
 	inputs, err := c.inputs(plan.Sources())
 	if err != nil {
 		return nil, err
