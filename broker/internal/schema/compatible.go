@@ -118,10 +118,10 @@ func (seen protoPairs) message(w, r protoreflect.MessageDescriptor) error {
 			return fmt.Errorf("field %d of %s is required only by the reader", n, r.FullName())
 		}
 	}
-	kept := map[protoreflect.OneofDescriptor]bool{} // the writer's oneofs of which the reader has the name or a field
+	kept := map[protoreflect.OneofDescriptor]bool{} // the writer's oneofs that the reader has, under any name
 	for _, f := range listed(w.Fields()) {
-		o := realOneof(f)
-		if o != nil && (r.Oneofs().ByName(o.Name()) != nil || r.Fields().ByNumber(f.Number()) != nil) {
+		o, to := realOneof(f), r.Fields().ByNumber(f.Number())
+		if o != nil && (r.Oneofs().ByName(o.Name()) != nil || (to != nil && realOneof(to) != nil)) {
 			kept[o] = true
 		}
 	}

@@ -57,6 +57,7 @@ func TestCanRead(t *testing.T) {
 		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg("oneof o { int32 a = 1; } int32 b = 2;"), ""},
 		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg("oneof p { int32 a = 1; }"), "missing"},
 		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg(""), ""},
+		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg("int32 a = 1;"), ""},
 		{Proto, "message M {}", "message M { required int32 a = 1; }", "required only by the reader"},
 		{Proto, "message M { required int32 a = 1; }", "message M {}", "is required"},
 		{Proto, "package a; message M {}", "package b; message M {}", "no message a.M"},
