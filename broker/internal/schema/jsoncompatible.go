@@ -248,10 +248,21 @@ func (p *jsonProof) chooses(w *jsonNode, c jsonChoice) error {
 			(w.kinds&jsonBoolean == 0 || (c.literals["true"] && c.literals["false"])),
 			"only the reader has the %s", c.keyword)
 	}
+	// The branches of two versions mostly correspond, in the same order. Trying that first keeps long unions cheap.
+	for _, own := range w.choices {
+		if each(own.branches, func(branch *jsonNode) error {
+			return p.guarantees(branch, w.kinds, func(part *jsonNode) error { return p.chooses(part, c) })
+		}) == nil {
+			return nil
+		}
+	}
 	var nearest error
-	for _, branch := range c.branches {
+	for tried, start := 0, *c.fitted; tried < len(c.branches); tried++ {
+		i := (start + tried) % len(c.branches)
+		branch := c.branches[i]
 		err := p.covers(w, branch)
 		if err == nil || err == errJSONIntricate {
+			*c.fitted = i
 			return err
 		}
 		if nearest == nil || branch.kinds&w.kinds != 0 {

@@ -67,6 +67,7 @@ type jsonChoice struct {
 	keyword  string
 	branches []*jsonNode
 	literals map[string]bool // of an enum or const
+	fitted   *int            // of the others: the branch that a comparison has chosen last
 }
 
 var jsonAnything, jsonNothing = &jsonNode{kinds: jsonAll}, &jsonNode{}
@@ -377,7 +378,7 @@ func (p *jsonParser) schemaKeyword(n *jsonNode, keyword string, object map[strin
 	case "allOf":
 		n.all = append(n.all, list()...)
 	case "anyOf", "oneOf":
-		n.choices = append(n.choices, jsonChoice{keyword: keyword, branches: list()})
+		n.choices = append(n.choices, jsonChoice{keyword: keyword, branches: list(), fitted: new(int)})
 	case "prefixItems":
 		n.prefix = list()
 	case "items":

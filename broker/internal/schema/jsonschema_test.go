@@ -105,6 +105,25 @@ func TestCanReadJSONBoundsItsWork(t *testing.T) {
 	}
 }
 
+// A union of events, or of constants that have titles, can be long and still gain a branch.
+func TestLongJSONUnionGrows(t *testing.T) {
+	for _, branch := range []string{
+		`{const:%d,title:x}`,
+		`{type:object,required:[at,id,kind],properties:{at:{type:string},id:{type:string},kind:{const:%d}}}`,
+	} {
+		union := func(from int) Schema {
+			var branches []string
+			for i := from; i < 400; i++ {
+				branches = append(branches, fmt.Sprintf(branch, i))
+			}
+			return resolved(t, JSON, quoted(`{oneOf:[`+strings.Join(branches, ",")+`]}`), nil)
+		}
+		if err := CanRead(union(0), union(1)); err != nil {
+			t.Errorf("%s: %v", branch, err)
+		}
+	}
+}
+
 func TestResolveJSON(t *testing.T) {
 	for text, fault := range map[string]string{
 		`{`:                          "not JSON",
