@@ -90,6 +90,8 @@ type jsonParser struct {
 	places map[uintptr]jsonPlace
 	nodes  map[uintptr]*jsonNode
 	err    error // the first
+
+	dynamic map[string]any // an allOf of all that a $dynamicRef or $recursiveRef may lead to
 }
 
 func addressOf(object map[string]any) uintptr { return reflect.ValueOf(object).Pointer() }
@@ -100,7 +102,7 @@ func parseJSONSchema(s Schema) (*jsonNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := jsonParser{places: map[uintptr]jsonPlace{}, nodes: map[uintptr]*jsonNode{}}
+	p := jsonParser{places: map[uintptr]jsonPlace{}, nodes: map[uintptr]*jsonNode{}, dynamic: map[string]any{}}
 	var d *jsonDocument
 	for _, f := range files {
 		d = &jsonDocument{targets: map[string]any{}}
@@ -119,7 +121,13 @@ func parseJSONSchema(s Schema) (*jsonNode, error) {
 		}
 		p.files = append(p.files, d)
 	}
+	p.addDynamic(d.root)
 	return p.node(d.root, "the top"), p.err
+}
+
+func (p *jsonParser) addDynamic(target any) {
+	others, _ := p.dynamic["allOf"].([]any)
+	p.dynamic["allOf"] = append(others, target)
 }
 
 // index notes the place of every object, and the names that it has.
@@ -137,7 +145,11 @@ func (p *jsonParser) index(v any, at jsonPlace) {
 		id, _ = object["id"].(string)
 	}
 	anchor, _ := object["$anchor"].(string)
-	for _, name := range []string{id, "#" + anchor} {
+	dynamic, _ := object["$dynamicAnchor"].(string)
+	if dynamic != "" || object["$recursiveAnchor"] == true {
+		p.addDynamic(object)
+	}
+	for _, name := range []string{id, "#" + anchor, "#" + dynamic} {
 		u, err := at.base.Parse(name)
 		if err != nil || name == "" || name == "#" || len(u.String()) > urlBytesMax {
 			continue
@@ -374,7 +386,10 @@ func (p *jsonParser) schemaKeyword(n *jsonNode, keyword string, object map[strin
 		n.all = append(n.all, child("", target))
 	case "$dynamicRef", "$recursiveRef":
 		n.opaque = keyword
-		child(sortedJSON(v), p.files[len(p.files)-1].root) // it may lead anywhere
+		child(sortedJSON(v), p.dynamic)
+		if target := p.follow(expect[string](p, v, keyword, "a string"), at); target != nil {
+			child("", target)
+		}
 	case "allOf":
 		n.all = append(n.all, list()...)
 	case "anyOf", "oneOf":

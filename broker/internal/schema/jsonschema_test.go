@@ -29,6 +29,9 @@ func TestCanReadJSON(t *testing.T) {
 			`B:{properties:{a:{$ref:"#/$defs/A"}}}}}`
 	}
 	const viaA, viaB = `{properties:{a:{$ref:"#/$defs/A"}}}`, `{properties:{b:{$ref:"#/$defs/B"}}}`
+	dynamic := func(ref, kind string) string {
+		return `{` + modern + `items:{$dynamicRef:"` + ref + `"},$defs:{t:{$dynamicAnchor:t,type:` + kind + `}}}`
+	}
 	for _, c := range []struct{ writer, reader, fault string }{
 		{`{type:integer}`, `{type:[number,"null"],title:x}`, ""},
 		{`{type:number}`, `{type:integer}`, "type number"},
@@ -85,6 +88,9 @@ func TestCanReadJSON(t *testing.T) {
 		{`{}`, `{$ref:"#/$defs/a",type:string,$defs:{a:{}}}`, ""},
 		{`{}`, `{` + modern + `$ref:"#a",type:string,$defs:{a:{$anchor:a}}}`, "type object"},
 		{`{$ref:"#"}`, `{type:string}`, "intricate"},
+		{dynamic("#t", "string"), dynamic("#t", "string"), ""},
+		{dynamic("#/$defs/t", "string"), dynamic("#/$defs/t", "integer"), "$dynamicRef"},
+		{dynamic("#t", "string"), dynamic("#t", "integer"), "$dynamicRef"},
 	} {
 		err := CanRead(resolved(t, JSON, quoted(c.reader), nil), resolved(t, JSON, quoted(c.writer), nil))
 		if (err == nil) != (c.fault == "") || (err != nil && !strings.Contains(err.Error(), c.fault)) {
