@@ -36,9 +36,6 @@ var (
 // Registry gives the answers of h Confluent's content type.
 func Registry(h Handler) Handler {
 	return func(r *Request) (any, error) {
-		if r.Query["format"] == "ignore_extensions" {
-			return nil, errBadSchema.With("The format ignore_extensions is not supported")
-		}
 		value, err := h(r)
 		if errors.Is(err, problem.BadSchema) {
 			err = errBadSchema.With("%s", wire.From(err).Message)

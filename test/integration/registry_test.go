@@ -123,7 +123,7 @@ func TestRegistryServesFiles(t *testing.T) {
 		GET /schemas/ids/1 => 200 message A {
 		GET /subjects/@2/versions/1 => 200 message A {
 		GET /subjects/@2/versions/1?format=serialized => 200 "schema":"CgFhIgMKAUE="
-		GET /schemas/ids/1?format=ignore_extensions => 422 not supported
+		GET /schemas/ids/1?format=ignore_extensions => 200 message A {
 
 		POST /subjects/j/versions JSON:"{'type': 'integer'}"} => 200 "id":3,"schemaType":"JSON"
 		POST /subjects/k/versions JSON:"{'$ref':'a'}"} => 422 leads neither
