@@ -8,10 +8,10 @@ import (
 
 const (
 	breakerJobs   = 5    // different jobs that must fail in a row to open the breaker; one bad job must not
-	searchJobs    = 5000 // different jobs that may fail in a row before the search for a good one slows down
+	searchJobs    = 5000 // failures in a row that slow the search for a good job down, and different jobs that end it
 	probePauseMin = time.Second
 	probePauseMax = time.Minute
-	spareDelayMax = 5 * time.Minute       // so that searchJobs which wait make fewer than 20 requests a second
+	spareDelayMax = 5 * time.Minute       // that a spared job may still wait when the receiver works again
 	failingAfter  = 10 * time.Second      // of nothing but failures, even if requests are still open
 	retryShare    = 32                    // new jobs that may go first for each retry that fails
 	burst         = 50 * time.Millisecond // of the rate may be sent at once, because each take costs a commit
@@ -43,6 +43,7 @@ type streak struct {
 	began    time.Duration
 	failures int
 	last     outcome
+	first    bool                         // the last failure is known to be its job's first
 	silent   bool                         // a request has timed out, and none has succeeded while it was open
 	jobs     map[engine.QueueRef]struct{} // the first searchJobs different ones that failed
 	probes   int                          // that have found the receiver unreachable or overloaded
@@ -53,9 +54,10 @@ type streak struct {
 
 func (g *gate) breakerOpen() bool { return len(g.jobs) >= breakerJobs }
 
-// single reports whether jobs go one at a time, as probes. The others stay in the log.
+// single reports whether jobs go one at a time, as probes. The others stay in the log. Retries count towards
+// the end of the search, or a backlog of fewer than searchJobs would flood a broken receiver for good.
 func (g *gate) single() bool {
-	return g.breakerOpen() && (g.last.blameless || g.last.hung || len(g.jobs) == searchJobs)
+	return g.breakerOpen() && (g.last.blameless || g.last.hung || (g.failures >= searchJobs && !g.first))
 }
 
 // admit returns how many jobs may be taken. If none, ask again at the time returned, or when a request has ended.
@@ -104,12 +106,12 @@ func (g *gate) end(job engine.Receipt, o outcome, probe bool, now time.Duration)
 		return release(o.busyFor)
 	}
 	wasOpen := g.breakerOpen()
-	firstInStreak := g.note(job, o, probe, now)
+	g.note(job, o, probe, now)
 	switch {
 	case !wasOpen:
 	case o.blameless:
 		return release(0)
-	case firstInStreak && job.Delivery > 1 && g.succeeded: // it fails again, though another job has succeeded meanwhile
+	case g.first && job.Delivery > 1 && g.succeeded: // it fails again, though another job has succeeded meanwhile
 	case o.kind == failed && now >= g.chargeAt: // bad jobs must come to an end even if no good one follows
 		g.charges++
 		g.chargeAt = max(g.chargeAt, now-spareDelayMax) + probePause(g.charges)
@@ -119,8 +121,8 @@ func (g *gate) end(job engine.Receipt, o outcome, probe bool, now time.Duration)
 	return engine.Verdict{Kind: engine.Nack, Reason: o.reason}
 }
 
-// note adds a failure to the streak, and reports whether that is known to be the job's first in it.
-func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration) (first bool) {
+// note adds a failure to the streak.
+func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration) {
 	if g.failures == 0 {
 		g.began, g.jobs = now, map[engine.QueueRef]struct{}{}
 	}
@@ -130,8 +132,9 @@ func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration
 	g.failures++
 	g.last, g.heldUntil = o, max(g.heldUntil, now+o.retryAfter)
 	g.silent = g.silent || (o.hung && (!g.succeeded || now-g.succeededAt >= g.timeout))
-	if _, known := g.jobs[job.QueueRef]; !known && len(g.jobs) < searchJobs {
-		g.jobs[job.QueueRef], first = struct{}{}, true
+	_, known := g.jobs[job.QueueRef]
+	if g.first = !known && len(g.jobs) < searchJobs; g.first {
+		g.jobs[job.QueueRef] = struct{}{}
 	}
 	if job.Delivery > 1 && !o.blameless {
 		g.newFirst = min(g.newFirst+retryShare, retryShare*g.concurrency)
@@ -146,7 +149,6 @@ func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration
 	default:
 		g.probeAt = max(g.probeAt, now+probePauseMin)
 	}
-	return first
 }
 
 func probePause(n int) time.Duration { return min(probePauseMin<<min(n, 16), probePauseMax) }

@@ -154,6 +154,21 @@ func TestADaysOutageMakesNoDeadLetters(t *testing.T) {
 	}
 }
 
+// The jobs are too few to end the search for a good one by their number.
+func TestASmallBacklogDoesNotFloodABrokenReceiver(t *testing.T) {
+	for _, outage := range []outcome{refused, crashed} {
+		s := simulate(searchJobs-1, 80)
+		s.run(always(outage), func() bool { return s.now > time.Hour })
+		if s.requests > 2*searchJobs {
+			t.Errorf("%s: %d requests in an hour", outage.reason, s.requests)
+		}
+		s.run(always(accepted), func() bool { return s.now > time.Hour+6*time.Minute })
+		if s.acked != s.jobs {
+			t.Errorf("%s: %d jobs have arrived six minutes later", outage.reason, s.acked)
+		}
+	}
+}
+
 func TestBadJobsBecomeDeadLetters(t *testing.T) {
 	alone := simulate(10, 3)
 	alone.run(always(refused), func() bool { return alone.now > time.Hour })
@@ -173,14 +188,15 @@ func TestBadJobsBecomeDeadLetters(t *testing.T) {
 }
 
 func TestAGoodJobIsFoundBehindAnOldPileOfBadOnes(t *testing.T) {
-	s := simulate(1000, 80)
-	s.run(always(refused), func() bool { return s.now > time.Hour })
-	if s.requests > 25*s.jobs {
-		t.Errorf("%d requests in an hour", s.requests)
-	}
-	s.jobs++
-	if jobs, until := s.admit(s.now); jobs != s.concurrency || !s.prefersNew() {
-		t.Errorf("a new job must wait: %d at %v", jobs, until)
+	for moreBad, waitMax := range map[int]time.Duration{0: 2 * time.Second, 1000: time.Minute} {
+		s := simulate(1000, 80)
+		s.run(always(refused), func() bool { return s.now > time.Hour })
+		s.jobs += moreBad + 1
+		began := s.now
+		s.run(always(refused), func() bool { return s.tried == s.jobs })
+		if waited := s.now - began; waited > waitMax {
+			t.Errorf("behind %d new bad jobs it has waited for %v", moreBad, waited)
+		}
 	}
 }
 
