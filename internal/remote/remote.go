@@ -42,10 +42,15 @@ func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
 		}
 	}
 	response, err := r.Transport.RoundTrip(&out)
-	if err != nil {
+	if err != nil || r.mayBeProxysFailure(out.URL, response.StatusCode) {
 		r.current.CompareAndSwap(n, (n+1)%uint32(len(r.URLs)))
 	}
 	return response, err
+}
+
+// mayBeProxysFailure recognises how a proxy says that it has got no response, when there is no tunnel.
+func (r *Remote) mayBeProxysFailure(u *url.URL, status int) bool {
+	return r.HasProxy() && u.Scheme == "http" && status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
 }
 
 // Avoid has later requests go to the next URL, if they still go to the host of u.

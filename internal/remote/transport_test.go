@@ -95,6 +95,22 @@ func TestRequestsGoThroughTheProxy(t *testing.T) {
 	}
 }
 
+// Without a tunnel, a host that is down shows only in the proxy's status.
+func TestTheNextURLIsTriedBehindAProxy(t *testing.T) {
+	down, up := serve(t, nil), serve(t, nil)
+	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
+		proxy := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if "http://"+r.Host == down.URL {
+				w.WriteHeader(status)
+			}
+		})
+		r := listed(t, down.URL+","+up.URL+" proxy="+proxy.URL)
+		if got := post(r, nil) + post(r, nil) + post(r, nil); got != fmt.Sprint(status, " 200 200 ") {
+			t.Error(got)
+		}
+	}
+}
+
 func TestOnlyARequestOnAStaleConnectionIsRepeated(t *testing.T) {
 	var script atomic.Pointer[[]int] // the statuses of the next requests; 0 closes the connection
 	r := listed(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
