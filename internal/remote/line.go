@@ -3,7 +3,6 @@ package remote
 import (
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +15,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"ayder/internal/pemfile"
 )
 
 var (
@@ -112,11 +113,15 @@ func (l *line) option(name, value string) error {
 func (l *line) readFile(path string) (string, error) {
 	l.paths = append(l.paths, path)
 	text, err := ReadText(path)
+	return strings.TrimSpace(text), withoutPath(err)
+}
+
+func withoutPath(err error) error {
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		err = fmt.Errorf("%w; want a path, absolute or from the working directory, without spaces, quotes, ~ or $",
+		return fmt.Errorf("%w; want a path, absolute or from the working directory, without spaces, quotes, ~ or $",
 			failed.Err)
 	}
-	return strings.TrimSpace(text), err
+	return err
 }
 
 func (l *line) setHeader(name, value string) error {
@@ -209,21 +214,15 @@ func (l *line) readProxy(text string) (err error) {
 }
 
 func (l *line) readRoots(path string) error {
-	text, err := l.readFile(path)
+	l.paths = append(l.paths, path)
+	text, err := pemfile.Read(path)
 	if err != nil {
-		return err
+		return withoutPath(err)
 	}
-	l.roots = x509.NewCertPool()
-	found := 0
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if l.roots.AppendCertsFromPEM(pem.EncodeToMemory(block)) {
-			found++
-		}
-	}
-	if found == 0 {
+	if l.roots = x509.NewCertPool(); !l.roots.AppendCertsFromPEM(text) {
 		return errors.New("the file holds no certificate in PEM")
 	}
-	l.warnIf(found < strings.Count(text, "BEGIN CERTIFICATE"), "ca: a certificate is damaged, and is left out")
+	l.warnIf(pemfile.Damaged(text) > 0, "ca: a certificate is damaged, and is left out")
 	return nil
 }
 

@@ -179,6 +179,31 @@ func TestRequestsThatHangLeaveConnectionsForOthers(t *testing.T) {
 	testkit.Eventually(t, "each request has its own connection", func() bool { return dials.Load() == requests })
 }
 
+func TestCAsAreReadAsPeopleSaveThem(t *testing.T) {
+	s := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer s.Close()
+	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	for name, c := range map[string]struct {
+		text     string
+		warnings int
+	}{
+		"one line":      {strings.ReplaceAll(ca, "\n", " "), 0},
+		"from JSON":     {strings.ReplaceAll(ca, "\n", `\n`), 0},
+		"joined":        {strings.TrimSpace(ca) + ca, 0},
+		"commented out": {ca + "# " + strings.ReplaceAll(ca, "\n", "\n# "), 0},
+		"cut off":       {ca + ca[:200], 1},
+	} {
+		f, err := Open(write(t, "r "+s.URL+" ca="+write(t, c.text)))
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		if r, _ := f.Find("r"); post(r, nil) != "200 " || len(f.Warnings()) != c.warnings {
+			t.Errorf("%s: %s, %q", name, post(r, nil), f.Warnings())
+		}
+	}
+}
+
 func TestRemoteUsesItsTokenItsCAAndItsNextURL(t *testing.T) {
 	broken := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		panic(http.ErrAbortHandler)
