@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -62,6 +63,9 @@ type Runner struct {
 
 	mu     sync.Mutex
 	status RunnerStatus
+
+	warned   []string // the reasons that have been logged since warnedAt; mu guards both
+	warnedAt time.Time
 }
 
 // Context ends when the definition changes or is deleted, the term ends, or the server stops.
@@ -76,13 +80,25 @@ func (r *Runner) newLastingCall() *Call {
 // Report sets the state and its reason, which readers of the definition's topic can see.
 func (r *Runner) Report(state RunnerState, reason string) {
 	r.mu.Lock()
-	was := r.status.State
+	warn := state == RunnerFailing && r.status.State != state && r.isNews(reason)
 	r.status.State, r.status.Reason, r.status.Halted = state, reason, false
 	r.mu.Unlock()
 	d := r.Definition
-	if state == RunnerFailing && was != state {
+	if warn {
 		r.broker.options.Logger.Warn("a runner is failing", "kind", d.Kind, "name", d.Name, "reason", reason)
 	}
+}
+
+// isNews is true once a minute for each reason, because a runner may fail and recover many times a second.
+func (r *Runner) isNews(reason string) bool {
+	if time.Since(r.warnedAt) >= time.Minute {
+		r.warned, r.warnedAt = nil, time.Now()
+	}
+	if slices.Contains(r.warned, reason) {
+		return false
+	}
+	r.warned = append(r.warned, reason)
+	return true
 }
 
 // ReportHalt says that the runner is paused, and that its owner may not know.

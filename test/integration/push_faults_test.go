@@ -190,6 +190,27 @@ func TestPushIsNotStoppedByJobsThatAlwaysFail(t *testing.T) {
 	r.await(pushGroup, `"acked":1`)
 }
 
+func TestPushToAFlappingReceiverDoesNotFloodTheLog(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	r := startPush(t, func(w http.ResponseWriter, _ pushed) {
+		if requests.Add(1)%6 != 0 {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	r.do("PUT", pushGroup, `{"backoff_ms":3600000,"backoff_max_ms":3600000}`)
+	r.do("PUT", pushEndpoint, `{"remote":"r","concurrency":1}`)
+	for range 3 {
+		r.produce(5, "1")
+		r.await(pushEndpoint, `"state":"failing"`)
+		r.produce(1, "1")
+		r.await(pushEndpoint, `"state":"running"`)
+	}
+	if lines := strings.Count(r.Log(), "a runner is failing"); lines < 1 || lines > 2 { // a minute may end meanwhile
+		t.Errorf("%d lines:\n%s", lines, r.Log())
+	}
+}
+
 func TestPushKeepsAKeysOrderOverAChange(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
