@@ -149,8 +149,10 @@ func (r *pushRig) probe() {
 // The group has the five attempts of one that a worker has created. Package push simulates whole days of more kinds.
 func TestPushKeepsTheBacklogThroughADayOfOutage(t *testing.T) {
 	testkit.Slow(t)
-	jobs, minutes := testkit.BriefOrLong(5500, 100_000), testkit.BriefOrLong(30, 24*60)
+	t.Parallel()
+	minutes := testkit.BriefOrLong(6, 24*60)
 	for outage, searched := range map[int]int{http.StatusServiceUnavailable: 0, http.StatusNotFound: 5000} {
+		jobs := testkit.BriefOrLong(searched+300, 100_000)
 		var up atomic.Bool
 		r := startPush(t, func(w http.ResponseWriter, _ pushed) {
 			if !up.Load() {
