@@ -3,6 +3,7 @@ package kafka
 import (
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -482,4 +483,20 @@ func TestPatternsMatchWholeNamesAndAreBounded(t *testing.T) {
 		_, err := compilePattern(pattern)
 		want(t, pattern, codeOf(err), invalidRegularExpression)
 	}
+}
+
+func TestAConsumerThatCannotBeToldIsNotExpelledAsSlow(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a := s.seat("a", "t")
+	s.settle()
+	b := s.seat("b", "t")
+	s.send(b)
+	s.lostAt = s.frames
+	want(t, "a heartbeat while the log refuses", s.send(a), notCoordinator)
+	s.after(11 * time.Minute)
+	want(t, "its commit after the rebalance timeout", s.commitAt(a, a.epoch, a.owned[0]), 0)
+	s.lostAt = math.MaxUint64
+	want(t, "a heartbeat once the log takes commands", s.send(a), 0)
+	s.after(22 * time.Minute)
+	want(t, "after it has had its time", s.send(a), unknownMemberID)
 }

@@ -29,6 +29,7 @@ type dealer struct {
 	shapes       map[string]shape // of the topics that members want
 	topicChanges uint64           // Engine.TopicChanges before shapes was taken
 	stale        bool             // the targets must be set anew
+	mute         bool             // since the last check, answers have failed because the log refused
 	changedAt    time.Time        // when a hand-over last began or went on
 	claims       []claim          // of subscriptions that the log may not have yet
 }
@@ -247,6 +248,17 @@ func (g *group) hold(e *engine.Engine, m *member, held []holding) {
 	m.held, m.dirty = held, true
 	m.checkSettled()
 	m.pack(e)
+}
+
+// excuse starts the time to give up partitions anew if the members could not be told to.
+func (g *group) excuse(now time.Time) {
+	if g.dealer == nil || !g.dealer.mute {
+		return
+	}
+	g.dealer.mute = false
+	for _, m := range g.members {
+		m.revokeBy = now.Add(m.rebalance)
+	}
 }
 
 // overdue reports whether a consumer's session is over, or its time to give up partitions.

@@ -264,7 +264,20 @@ func (co *coordinator) save(log groupLog, name string, term uint64) error {
 	for ; err == nil && len(groups) > 0; groups = groups[1:] {
 		err = co.saveGroup(log, groups[0], term)
 	}
+	if err != nil {
+		co.noteRefused(name)
+	}
 	return err
+}
+
+func (co *coordinator) noteRefused(name string) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	for _, g := range co.groups[name] {
+		if g.dealer != nil {
+			g.dealer.mute = true
+		}
+	}
 }
 
 func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {

@@ -452,6 +452,7 @@ func (g *group) postpone(by time.Duration) {
 // member that does not join stays until its session is over.
 func (g *group) check(now time.Time) {
 	maps.DeleteFunc(g.pendingMembers, func(_ string, until time.Time) bool { return now.After(until) })
+	g.excuse(now)
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
 		if m.consumer != nil {
