@@ -500,3 +500,23 @@ func TestAConsumerThatCannotBeToldIsNotExpelledAsSlow(t *testing.T) {
 	s.after(22 * time.Minute)
 	want(t, "after it has had its time", s.send(a), unknownMemberID)
 }
+
+func TestPartitionsThatMoveNeedNoMoreMemory(t *testing.T) {
+	for _, prefix := range []string{"", "t"} {
+		s := newTable(t, map[string]uint32{"t": 300, "tt": 1000})
+		s.bytesMax = (len(prefix) + 1) * 360 * shareBytes // A tenant gets half.
+		for i := range 3 {
+			s.seat(fmt.Sprint(i), "t").who.prefix = prefix
+			s.settle()
+		}
+		s.quit(s.players[0], epochLeave)
+		s.failOver()
+		s.settle()
+		s.checkBalance()
+		before, greedy := s.bytes, &player{who: identity{"greedy", nil, prefix}, topics: []string{"t", "tt"}}
+		want(t, "a join with more than fits, and what it leaves", [2]int{int(s.send(greedy)), max(s.bytes, before)},
+			[2]int{int(groupMaxSizeReached), before})
+		s.resize("t", 1000)
+		want(t, "more partitions than fit", s.send(s.players[0]), groupMaxSizeReached)
+	}
+}

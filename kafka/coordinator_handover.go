@@ -28,6 +28,8 @@ type dealer struct {
 	owners       map[topicPartition]*member
 	shapes       map[string]shape // of the topics that members want
 	topicChanges uint64           // Engine.TopicChanges before shapes was taken
+	dealt        int              // partitions in the targets
+	admitted     int              // how many of those the memory is known to have room for
 	stale        bool             // the targets must be set anew
 	mute         bool             // since the last check, answers have failed because the log refused
 	changedAt    time.Time        // when a hand-over last began or went on
@@ -46,6 +48,7 @@ func newDealer() *dealer { return &dealer{owners: map[topicPartition]*member{}, 
 // absorb takes over from the dealer of a group whose members have moved to d's.
 func (d *dealer) absorb(other *dealer) {
 	maps.Copy(d.owners, other.owners)
+	d.admitted += other.admitted
 	d.claims, other.claims = append(d.claims, other.claims...), nil
 }
 
@@ -110,9 +113,12 @@ func (g *group) refresh(e *engine.Engine, now time.Time) bool {
 		g.protocol = assignorRange
 	}
 	d.shapes, d.stale = g.setTargets(e), false
+	d.dealt = 0
 	for _, m := range g.members {
 		m.checkSettled()
+		d.dealt += len(m.target)
 	}
+	d.admitted = min(d.dealt, max(d.admitted, len(d.owners)))
 	g.review()
 	return true
 }
@@ -211,7 +217,7 @@ func (co *coordinator) handOver(
 		return false, nil
 	}
 	slices.SortFunc(next, func(a, b holding) int { return compareShares(a.share, b.share) })
-	if err := co.checkGain(m, next, gained); err != nil {
+	if err := co.checkGain(g, m, next, gained); err != nil {
 		return false, err
 	}
 	if joins || lost+gained > 0 {
@@ -224,18 +230,20 @@ func (co *coordinator) handOver(
 	return true, nil
 }
 
-// checkGain checks that the log and the memory have room for m with more partitions.
-func (co *coordinator) checkGain(m *member, held []holding, gained int) error {
+// checkGain checks that the log and the memory have room for m with more partitions. Those that only move within the
+// group have their memory already.
+func (co *coordinator) checkGain(g *group, m *member, held []holding, gained int) error {
 	if gained == 0 {
 		return nil
 	}
-	packed := appendHoldings(nil, held)
-	switch grown := len(packed) - len(m.assignment) + shareBytes*gained; {
+	d, packed := g.dealer, appendHoldings(nil, held)
+	switch grown := g.size() - g.countedBytes + len(packed) - len(m.assignment); {
 	case m.loggedBytes(packed) > co.memberBytesMax:
 		return errMemberSize
-	case !co.withinLimits(m.prefix, 0, grown):
+	case d.dealt > d.admitted && !co.withinLimits(m.prefix, 0, max(grown, 1)):
 		return errGroupsFull
 	}
+	d.admitted = d.dealt
 	return nil
 }
 

@@ -165,6 +165,7 @@ func (g *group) drop(m *member) {
 	}
 	if g.dealer != nil {
 		g.dealer.free(m)
+		g.dealer.dealt -= len(m.target)
 	}
 }
 

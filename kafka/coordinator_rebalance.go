@@ -112,13 +112,7 @@ func (m *member) offer(protocols ...engine.KafkaProtocol) {
 	}
 }
 
-func (m *member) size() int {
-	size := m.joinBytes + len(m.assignment)
-	if m.consumer != nil {
-		size += shareBytes * max(len(m.held), len(m.target))
-	}
-	return size
-}
+func (m *member) size() int { return m.joinBytes + len(m.assignment) }
 
 func (m *member) metadata(protocol string) ([]byte, bool) {
 	for _, p := range m.protocols {
@@ -144,6 +138,9 @@ func (g *group) size() int {
 	size := memberBytes * len(g.pendingMembers)
 	for _, m := range g.members {
 		size += m.size()
+	}
+	if d := g.dealer; d != nil && len(g.members) > 0 {
+		size += shareBytes * max(d.dealt, len(d.owners))
 	}
 	return size
 }
