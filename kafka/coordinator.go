@@ -47,6 +47,7 @@ type coordinator struct {
 	bytes       int                 // that members and assignments take
 	term        uint64              // how often the groups were forgotten
 	termTag     string              // in the ids of the members that have joined in this term
+	termBegan   time.Time
 	leading     bool
 	persistent  bool // the groups are kept in the log
 	watching    bool // a check of the deadlines is due

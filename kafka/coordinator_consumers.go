@@ -29,6 +29,8 @@ var (
 	errOldCommit  = refuse(unsupportedVersion, "a member with group.protocol=consumer must commit in version 9")
 	errOldNode    = refuse(unsupportedVersion,
 		"group.protocol=consumer needs every node upgraded: until then, use group.protocol=classic")
+	errSilentNode = refuse(unsupportedVersion, "group.protocol=consumer needs to know every node's release, "+
+		"and one is silent: start or remove it, or use group.protocol=classic")
 	errClassicGroup = refuse(inconsistentGroupProtocol,
 		"the group has members with group.protocol=classic: stop them all before you change the protocol")
 	errConsumerGroup = refuse(inconsistentGroupProtocol,
@@ -223,8 +225,10 @@ func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m 
 	switch {
 	case !co.persistent && co.hasOldNode():
 		return nil, nil, errOldNode
-	case !co.persistent:
+	case !co.persistent && time.Since(co.termBegan) < silentNodeFor:
 		return nil, nil, errNotLogged
+	case !co.persistent: // Clients would retry that for ever, and without a word.
+		return nil, nil, errSilentNode
 	case m == nil:
 		return home, namesake, nil
 	case m != namesake && (!m.away || namesake != nil):

@@ -452,6 +452,9 @@ func TestConsumersThatCannotBeKeptAreRefused(t *testing.T) {
 	a := s.seat("a", "t")
 	s.mayLog = func() bool { return false }
 	want(t, "before the log may have groups", s.send(a), coordinatorNotAvailable)
+	s.termBegan = s.termBegan.Add(-silentNodeFor)
+	want(t, "once a node has been silent for long", s.send(a), unsupportedVersion)
+	s.failOver()
 	s.hasOldNode = func() bool { return true }
 	want(t, "beside a node of 0.2.0", s.send(a), unsupportedVersion)
 	s.mayLog = func() bool { return true }

@@ -52,7 +52,7 @@ func (co *coordinator) BeginTerm() {
 	all, now := co.engine.KafkaGroups(), time.Now()
 	co.leading, co.persistent, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
 	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
-	co.termTag = "-" + rand.Text()[:termTagChars]
+	co.termTag, co.termBegan = "-"+rand.Text()[:termTagChars], now
 	if !co.persistent {
 		co.graceUntil = now.Add(formerMembersFor)
 	}

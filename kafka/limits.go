@@ -73,6 +73,7 @@ const (
 	heartbeatEvery      = time.Second
 	heartbeatQuickEvery = 50 * time.Millisecond // for one that waits for a partition, or is to give one up
 	heartbeatsQuickFor  = 3 * time.Second       // after the last step of any hand-over in its group
+	silentNodeFor       = time.Minute           // of a term, for which the log's first group waits for every node
 
 	patternPausePerThousand = 10 * time.Millisecond // of topics, before a pattern is matched again
 )
