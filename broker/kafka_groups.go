@@ -41,6 +41,10 @@ func (b *Broker) MemberLacksConsumers() bool {
 	return b.options.AnyUnsupported != nil && b.options.AnyUnsupported(raftlog.FeatureConsumers)
 }
 
+// CountExpiredMembers adds Kafka members whose sessions have ended to the metric that has the HTTP members. That is
+// rare enough to write a loop's counter from another thread.
+func (b *Broker) CountExpiredMembers(n int) { b.loops[0].counters.MembersExpired.Add(uint64(n)) }
+
 // CommandBytesMax is the size of the largest command that fits a frame.
 func (b *Broker) CommandBytesMax() int { return b.options.FrameBytesMax - batchOverheadMax }
 

@@ -31,6 +31,7 @@ type coordinator struct {
 	engine         *engine.Engine
 	mayLog         func() bool // see Broker.KeepsKafkaGroups
 	hasOldNode     func() bool // see Broker.MemberLacksConsumers
+	countExpired   func(members int)
 	ownCall        func() (log groupLog, cancel func())
 	joinDelay      time.Duration // for which a new group waits for more members
 	session        time.Duration // of a consumer, whose client cannot choose
@@ -206,7 +207,9 @@ func (co *coordinator) check(due, now time.Time) {
 		if late := now.Sub(due); late > groupsCheckLate {
 			g.postpone(late)
 		}
-		g.check(now)
+		if expired := g.check(now); expired > 0 {
+			co.countExpired(expired)
+		}
 		co.updateGroup(g)
 	}
 	co.startLogging()

@@ -366,6 +366,7 @@ func TestConsumersThatAreSilentOrSlowAreExpelled(t *testing.T) {
 	s.after(2 * time.Hour)
 	s.failOver()
 	want(t, "after its session", s.send(b), unknownMemberID)
+	want(t, "sessions that are counted as expired", s.expired, 1)
 }
 
 func TestAStaticConsumerKeepsItsPartitions(t *testing.T) {

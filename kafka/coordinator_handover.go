@@ -268,8 +268,3 @@ func (g *group) excuse(now time.Time) {
 		m.revokeBy = now.Add(m.rebalance)
 	}
 }
-
-// overdue reports whether a consumer's session is over, or its time to give up partitions.
-func (m *member) overdue(now time.Time) bool {
-	return now.Sub(m.lastHeard) > m.session || (now.After(m.revokeBy) && m.revoking())
-}

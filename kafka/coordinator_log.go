@@ -36,7 +36,7 @@ func Coordinate(b *broker.Broker) { new(coordinator).attach(b, Options{}) }
 
 func (co *coordinator) attach(b *broker.Broker, o Options) {
 	co.engine, co.mayLog, co.hasOldNode = b.Engine(), b.KeepsKafkaGroups, b.MemberLacksConsumers
-	co.joinDelay, co.session = o.JoinDelay, o.Session
+	co.joinDelay, co.session, co.countExpired = o.JoinDelay, o.Session, b.CountExpiredMembers
 	co.bytesMax, co.memberBytesMax = b.Options().Memory.Share(groupBytesMax), b.CommandBytesMax()-headBytesMax
 	co.ownCall = func() (groupLog, func()) { return b.OwnCall() }
 	b.SetCoordinator(co)

@@ -446,19 +446,25 @@ func (g *group) postpone(by time.Duration) {
 }
 
 // check removes the members whose sessions are over, and those that a rebalance has waited for in vain. A static
-// member that does not join stays until its session is over.
-func (g *group) check(now time.Time) {
+// member that does not join stays until its session is over. It returns how many sessions have ended.
+func (g *group) check(now time.Time) (expired int) {
 	maps.DeleteFunc(g.pendingMembers, func(_ string, until time.Time) bool { return now.After(until) })
 	g.excuse(now)
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
-		if m.consumer != nil {
-			return m.overdue(now)
+		switch {
+		case m.joining != nil || m.syncing != nil:
+			return false
+		case now.Sub(m.lastHeard) > m.session:
+			expired++
+			return true
+		case m.consumer != nil:
+			return now.After(m.revokeBy) && m.revoking()
 		}
-		tardy := late && (m.instance == nil || g.state == stateCompleting)
-		return m.joining == nil && m.syncing == nil && (tardy || now.Sub(m.lastHeard) > m.session)
+		return late && (m.instance == nil || g.state == stateCompleting)
 	}, now)
 	if g.state == statePreparing {
 		g.completeJoin(now)
 	}
+	return expired
 }

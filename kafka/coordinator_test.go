@@ -36,8 +36,9 @@ func joining(id string, topics ...string) *kmsg.JoinGroupRequest {
 // scene is a coordinator whose time is moved by hand.
 type scene struct {
 	coordinator
-	t      *testing.T
-	claims int // that are not released
+	t       *testing.T
+	claims  int // that are not released
+	expired int // members
 }
 
 const firstJoinDelay = time.Minute // which no slow machine lets pass by itself
@@ -47,6 +48,7 @@ func newScene(t *testing.T) *scene {
 	s := &scene{t: t}
 	s.engine, s.mayLog = engine.New(engine.Config{}), func() bool { return false }
 	s.joinDelay, s.bytesMax, s.memberBytesMax = firstJoinDelay, groupBytesMax, requestBytesMax
+	s.countExpired = func(n int) { s.expired += n }
 	s.BeginTerm()
 	s.saving = true // only a test saves
 	t.Cleanup(s.close)
