@@ -34,6 +34,7 @@ type Broker struct {
 
 	coordinator Coordinator // may be nil
 	supervisor  supervisor
+	run         atomic.Pointer[ownRun] // nil between terms
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
@@ -134,6 +135,9 @@ func (b *Broker) Start(n *netpoll.Loop, frontend Frontend, counters *metrics.Cou
 	l := newLoop(b, n, frontend, counters)
 	b.loops[l.index] = l
 	if int(b.running.Add(1)) == len(b.loops) {
+		if b.options.Cluster == nil {
+			b.beginRun(b.Engine().Shard(0).TimeMs())
+		}
 		close(b.started)
 		if b.options.GroupRetention > 0 {
 			go b.options.Clock.Every(b.lifetime, b.options.GroupRetention/groupTicks, b.expireGroups)

@@ -101,6 +101,13 @@ func (c *logClock) tick() uint64 {
 // advance brings the time of an open batch up to now.
 func (c *logClock) advance(b *record.Batch) { b.TimeMs = max(b.TimeMs, c.tick()) }
 
+// passBeyond makes all further frames later than a time that the log has reached.
+func (c *logClock) passBeyond(ms uint64) {
+	if _, steady := c.read(); c.now() <= ms {
+		c.advanceTo(ms+1, steady, false)
+	}
+}
+
 // observeFrame notes that the log has a frame of this time. The frames with which a cluster begins have none.
 func (c *logClock) observeFrame(ms uint64) {
 	if ms == 0 {

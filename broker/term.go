@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"slices"
 
 	"ayder/broker/problem"
 	"ayder/raftlog"
@@ -30,8 +31,11 @@ func (b *Broker) BeginTerm() {
 		return
 	}
 	b.groups.reset() // the last leader may have left the cluster, with all that it knew of their use
-	b.onLoops(b.loops, func(l *Loop) {
+	b.run.Store(nil)
+	lastMs := make([]uint64, len(b.loops))
+	begun := b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
+		lastMs[l.index] = l.shard.TimeMs()
 		l.term.over = false
 		l.term.begun++
 		l.coordinate(Coordinator.BeginTerm)
@@ -39,11 +43,15 @@ func (b *Broker) BeginTerm() {
 		l.streams.watchExpiry()
 		l.pipelines.reconcileIn(pipelineLeadEvery)
 	})
+	if begun {
+		b.beginRun(slices.Max(lastMs))
+	}
 }
 
 // EndTerm fails all waiters at once when this node loses leadership, instead of batch by batch. It does not wait.
 func (b *Broker) EndTerm() {
 	if b.awaitStart() {
+		b.run.Store(nil)
 		postAll(b.loops, (*Loop).endTerm)
 	}
 }
