@@ -71,6 +71,7 @@ func (c *Call) AwaitMessages(ctx context.Context, t *engine.Topic, ends []uint64
 // Copy is messages for one partition, and the move that they stand for.
 type Copy struct {
 	Move
+	Note          Move // of a second writer, which moves along from wherever it is; optional
 	Into          *engine.Partition
 	Count, Bytes  int
 	Null, Delayed bool                     // some of the messages are
@@ -106,7 +107,7 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		if err != nil {
 			return cmd, err
 		}
-		size, null = size+o.Bytes+MoveBytes, null || o.Null
+		size, null = size+o.Bytes+2*MoveBytes, null || o.Null
 	}
 	to, err := l.Reserve(0, size, first)
 	if err == nil && null {
@@ -120,6 +121,9 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 			return cmd, err
 		}
 		to.Move(o.Into, o.Move)
+		if o.Note.To != "" {
+			to.Move(o.Into, o.Note)
+		}
 	}
 	return command{batch: to.Batch(), target: first, concern: l.CommandConcern()}, nil
 }

@@ -15,7 +15,7 @@ import (
 const (
 	PositionBytesMax = 64
 	MoveBytes        = 512    // the space that a move takes in a batch
-	writersMax       = 10_000 // of one partition
+	writersMax       = 20_000 // of one partition; a link takes two
 )
 
 // Move takes an engine.Writer from one position to another. A new writer's is empty. The server's own writers have

@@ -30,6 +30,23 @@ func (s Spec) sameEnds(o Spec) bool {
 	return s.Remote == o.Remote && s.Push == o.Push && s.Pull == o.Pull && s.Into == o.Into
 }
 
+// movedLike returns s with the name that o has for the remote's topic.
+func (s Spec) movedLike(o Spec) Spec {
+	if s.Push != "" {
+		s.Into = o.Into
+	} else if o.Pull != "" {
+		s.Pull = o.Pull
+	}
+	return s
+}
+
+func (s Spec) describe() string {
+	if s.Push != "" {
+		return fmt.Sprintf("%q into %q on %s", s.Push, s.Into, s.Remote)
+	}
+	return fmt.Sprintf("%q on %s into %q", s.Pull, s.Remote, s.Into)
+}
+
 func (s Spec) reverses(o Spec) bool {
 	return s.Remote == o.Remote && ((s.Push == o.Into && s.Into == o.Pull) || (s.Pull == o.Into && s.Into == o.Push))
 }
@@ -43,9 +60,12 @@ type body struct {
 	Skip    map[uint32]Range `json:"skip,omitempty"`    // what an operator has given up; by partition
 	Resumes int              `json:"resumes,omitempty"` // so that resuming always restarts the runner
 
+	Made  uint32 `json:"made,omitempty"`  // the id of the topic that a pull has created without having seen its source
+	Doubt string `json:"doubt,omitempty"` // a warning that stays until the next resume
+
 	Diverged []uint32   `json:"diverged,omitempty"` // the partitions for which the link has stopped
 	Reached  []Position `json:"reached,omitempty"`  // what the destination had stored by then
-	Before   *body      `json:"before,omitempty"`   // the one that had diverged, if the link was resumed from that
+	Before   *body      `json:"before,omitempty"`   // the one that the link has left for other writers
 }
 
 func (b *body) define() *engine.Definition {
@@ -72,27 +92,18 @@ func (l *link) boundTo(pg *Page) body {
 	b.History = fmt.Sprint(pg.Source.Site, "-", pg.Source.Topic)
 	lag, lost := l.lagAndLost(l.known())
 	b.Start[0].Lost = lag + lost // what the old topic still had is gone
-	for i, held := range pg.Ranges {
-		switch l.Source.Site {
-		case "": // what was deleted before there was a link is no loss
+	if l.Source.Site == "" {     // what was deleted before there was a link is no loss
+		for i, held := range pg.Ranges {
 			b.Start[i].Next = held.Earliest
-		case pg.Source.Site: // the topic was made anew
-		default: // a wipe looks the same as a backup from before the site had its id, whose messages have been copied
-			b.Diverged, b.Reached = append(b.Diverged, uint32(i)), append(b.Reached, Position{})
 		}
 	}
 	return b
 }
 
-func (b *body) divergence() string {
-	return fmt.Sprintf("the source does not continue what was copied, in partitions %v: it was restored, wiped or "+
-		"cloned; resume the link from an offset or a time, and accept duplicates or a gap", b.Diverged)
-}
-
 // redefine stores another body, unless the definition has changed meanwhile.
 //
-// Nothing else tells which writers a resume has chosen, so a copy outlasts the link. It is stored before those writers
-// can move.
+// Nothing else tells which writers a fork or a resume has chosen, so a copy outlasts the link. It is stored before
+// those writers can move.
 func (l *link) redefine(c *broker.Call, b body) error {
 	store := func(kind string) error {
 		_, _, err := c.Define(kind, l.name(), func(*engine.Definition) (*engine.Definition, error) {
@@ -130,42 +141,80 @@ func (s *Service) check(name string, spec Spec) error {
 	return nil
 }
 
-// Put creates or replaces a link. It goes on where it was if its topics stay the same.
-func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, err error) {
-	spec.Into = cmp.Or(spec.Into, spec.Push, spec.Pull)
-	if err := s.check(name, spec); err != nil {
-		return false, err
-	}
-	here, fresh := s.Local(c, spec.topic()), &link{service: s, body: body{Spec: spec}}
-	pausing := spec.Paused && bodyOf(c.Engine.Definitions().Find(Kind, name)).sameEnds(spec)
-	if !pausing { // which must not bring back a topic that was deleted
-		if _, err := here.call.SealedTopic(here.topic, true); err != nil {
-			return false, err
+// begin returns the body of a new link, and creates its topic here if that is missing.
+func (s *Service) begin(c *broker.Call, spec Spec) (b body, warning string, err error) {
+	fresh, here := &link{service: s, body: body{Spec: spec}}, s.Local(c, spec.topic())
+	source, _ := fresh.ends(c)
+	missing := here.missing()
+	if spec.Push != "" {
+		if _, err := c.SealedTopic(spec.Push, true); err != nil {
+			return b, "", err
 		}
-	}
-	if spec.Push != "" && !pausing { // from now on, what retention deletes is lost
+		if missing {
+			warning = fmt.Sprintf("topic %q did not exist, so the link has created it, empty", spec.Push)
+		}
 		pg, err := here.Read(context.Background(), Query{}, 0)
 		if err != nil {
-			return false, err
+			return b, "", err
 		}
-		fresh.body = fresh.boundTo(pg)
+		return fresh.boundTo(pg), warning, nil // from now on, what retention deletes is lost
+	}
+	seen := new(Page)
+	if missing && !spec.Paused {
+		ctx, cancel := context.WithTimeout(s.lifetime, glanceTime)
+		defer cancel()
+		if pg, err := source.Read(ctx, Query{}, 0); err == nil { // or else the runner will say why not
+			seen = pg
+		}
+	}
+	t, err := here.destination(seen.Compaction, uint32(len(seen.Ranges)))
+	if err == nil && missing && seen.Ranges == nil {
+		fresh.Made = t.ID()
+	}
+	return fresh.body, "", err
+}
+
+// Put creates or replaces a link. It goes on where it was if its topics stay the same. The warning, which is logged
+// too, points out what is probably a mistake.
+func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, warning string, err error) {
+	spec.Into = cmp.Or(spec.Into, spec.Push, spec.Pull)
+	if err := s.check(name, spec); err != nil {
+		return false, "", err
+	}
+	fresh := body{Spec: spec}
+	pausing := spec.Paused && bodyOf(c.Engine.Definitions().Find(Kind, name)).sameEnds(spec)
+	if !pausing { // which must not bring back a topic that was deleted
+		if fresh, warning, err = s.begin(c, spec); err != nil {
+			return false, "", err
+		}
 	}
 	was, _, err := c.Define(Kind, name, func(d *engine.Definition) (*engine.Definition, error) {
 		for _, o := range c.Engine.Definitions().All() {
-			if o != d && o.Kind == Kind && o.Topic == here.topic && s.linkOf(c.Engine, o).reverses(spec) {
+			if o != d && o.Kind == Kind && o.Topic == spec.topic() && s.linkOf(c.Engine, o).reverses(spec) {
 				return nil, problem.LinkConflict.With("link %q copies the other way, which makes a cycle", o.Name)
 			}
 		}
 		for _, old := range []body{bodyOf(d), bodyOf(c.Engine.Definitions().Find(broker.SiteKind, name))} {
-			old.Remote = spec.Remote
-			if old.sameEnds(spec) { // a remote may have been renamed
+			old.Remote = spec.Remote // it may have been renamed
+			if old.Before != nil {   // the remote's topic may have been moved, and no new link would find the writers
+				old.Spec = old.movedLike(spec)
+			}
+			if old.sameEnds(spec) {
 				old.Spec = spec
 				return old.define(), nil
 			}
 		}
 		return fresh.define(), nil
 	})
-	return was == nil, err
+	if err != nil {
+		return false, "", err
+	}
+	if old := bodyOf(was); was != nil && !old.sameEnds(spec) {
+		warning = joinWarnings(fmt.Sprintf("this replaces the link %q, which no longer copies %s. To have both, set "+
+			"that one again, and give this one another name", name, old.describe()), warning)
+	}
+	logWarning(c, name, warning)
+	return was == nil, warning, nil
 }
 
 // Delete removes a link. Its positions stay, so one with the same name and topics goes on where this one was.
@@ -192,43 +241,85 @@ func Find(c *broker.Call, name string) (*engine.Definition, error) {
 // From is where the partitions that have stopped a link go on. An offset beyond a partition's ends stands for that end.
 type From struct {
 	Offset *uint64 `json:"offset,omitempty"`
-	TimeMs *uint64 `json:"from_ts_ms,omitempty"`
+	TimeMs *uint64 `json:"from_ts_ms,omitempty"` // at which messages were stored, whatever times they have
 }
 
 // Resume has a link try again at once. If it has diverged, from is needed. If it is blocked, from skips messages.
-func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) error {
+func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
 	l := s.linkOf(c.Engine, d)
-	b, known := l.body, l.known()
-	b.Paused, b.Diverged, b.Resumes = false, nil, b.Resumes+1
-	switch given := from != (From{}); {
+	b, known, given := l.body, l.known(), from != From{}
+	b.Paused, b.Doubt, b.Resumes = false, "", b.Resumes+1
+	errRunning := problem.LinkConflict.With(
+		"link %q: the offset can be set only when the link is diverged or blocked", d.Name)
+	switch {
 	case from.Offset != nil && from.TimeMs != nil:
-		return problem.BadJSON.With("give offset or from_ts_ms, not both")
+		return "", problem.BadJSON.With("give offset or from_ts_ms, not both")
+	case known.otherSource: // unless the former one is back
 	case !given && l.Diverged != nil:
-		return problem.LinkConflict.With("%s", l.divergence())
+		return "", problem.LinkConflict.With("%s", l.divergence())
 	case !given:
-		return l.redefine(c, b)
+		return "", l.redefine(c, b)
 	case l.Diverged == nil && known.blocked == nil:
-		return problem.LinkConflict.With(
-			"link %q: the offset can be set only when the link is diverged or blocked", d.Name)
+		return "", errRunning
 	}
 	source, _ := l.ends(c)
 	pg, err := source.Read(s.lifetime, Query{TimeMs: from.TimeMs}, 0)
 	if err != nil {
-		return problem.LinkConflict.With("the source must answer first: %v", err)
+		return "", problem.LinkConflict.With("the source must answer first: %v", err)
 	}
-	b.Skip = map[uint32]Range{}
-	if l.Diverged == nil {
-		maps.Copy(b.Skip, l.Skip)
-	} else { // it gets new writers, because the old ones may be those of a clone, which goes on with them
-		b.History, b.Start, b.Reached, b.Before = rand.Text(), l.adjusted(l.Reached), nil, &l.body
-	}
+	offsets := make([]uint64, len(pg.Ranges))
 	for i, held := range pg.Ranges {
-		n, offset := uint32(i), min(max(*cmp.Or(from.Offset, new(uint64)), held.Earliest), held.Next)
-		if slices.Contains(l.Diverged, n) {
-			b.Start[n] = Position{Next: offset, Lost: b.Start[n].Lost}
-		} else if at := known.blocked; at != nil && at.Partition == n {
-			b.Skip[n] = Range{at.From.Next, offset}
-		}
+		offsets[i] = min(max(*cmp.Or(from.Offset, new(uint64)), held.Earliest), held.Next)
 	}
-	return l.redefine(c, b)
+	switch at := known.blocked; {
+	case !given && l.isOther(pg):
+		return "", problem.LinkConflict.With("%v", errOtherSource)
+	case !given:
+	case l.isOther(pg) || l.Diverged != nil:
+		b = l.resumedAt(pg, offsets)
+	case at == nil || pg.Source != l.Source || int(at.Partition) >= len(offsets):
+		return "", errRunning
+	case offsets[at.Partition] <= at.Offset:
+		return "", problem.LinkConflict.With("link %q is blocked at offset %d, and can only skip forward, not to %d",
+			d.Name, at.Offset, offsets[at.Partition])
+	default:
+		b.Skip = map[uint32]Range{}
+		maps.Copy(b.Skip, l.Skip)
+		b.Skip[at.Partition] = Range{at.From.Next, offsets[at.Partition]}
+	}
+	l.update(func(p *progress) { p.otherSource = false })
+	if err := l.redefine(c, b); err != nil {
+		return "", err
+	}
+	if from.TimeMs != nil && pg.Run == nil && l.Pull != "" {
+		warning = l.Remote + " runs an older version, which goes by the times that producers gave: a message that " +
+			"was stored later with an earlier ts_ms may be skipped, and is not counted as lost"
+	}
+	logWarning(c, d.Name, warning)
+	return warning, nil
+}
+
+// resumedAt returns the body of a link that has diverged, and is told where to go on. It gets new writers, because the
+// old ones may be those of a clone, which goes on with them.
+func (l *link) resumedAt(pg *Page, offsets []uint64) body {
+	b, same := l.boundTo(pg), pg.Source == l.Source
+	if same {
+		clear(b.Start)
+		copy(b.Start, l.adjusted(l.Reached))
+	}
+	b.Paused, b.History, b.Before = false, rand.Text(), l.body.left()
+	for n, offset := range offsets {
+		if same && !slices.Contains(l.Diverged, uint32(n)) {
+			continue
+		}
+		at := Position{Next: offset, Lost: b.Start[n].Lost}
+		if same { // nothing beyond the old position has been copied, in any history
+			at.Lost = b.Start[n].skipTo(offset).Lost
+		}
+		if pg.Run != nil { // so that the other history is noticed if it comes back
+			at.Trail = trail{pg.Run.AfterMs + 1, []leg{{pg.Run.ID, offset}}}.String()
+		}
+		b.Start[n] = at
+	}
+	return b
 }

@@ -22,7 +22,8 @@ import (
 // The first link that a message crosses adds originHeader, and later ones count in hopsHeader.
 const originHeader, hopsHeader = "ayder-origin", "ayder-hops"
 
-const writerPrefix = "link."
+// The writer that has a position's trail is named like the position's own, with trailSuffix.
+const writerPrefix, trailSuffix = "link.", "-trail"
 
 func (s Sender) check() error {
 	if s.Link == "" || s.Partitions == 0 || s.Partitions > engine.TopicPartitionsMax ||
@@ -43,11 +44,14 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	if err := from.check(); err != nil {
 		return nil, err
 	}
-	t, err := l.call.SealedTopic(l.topic, true)
+	t, err := l.destination(from.Compaction, from.Partitions)
 	if err != nil {
 		return nil, err
 	}
-	o := &Opened{make([]uint32, from.Partitions), make([]Position, from.Partitions), l.service.MessageBytes}
+	o := &Opened{make([]uint32, from.Partitions), make([]Position, from.Partitions), l.service.MessageBytes, nil}
+	if from.Compaction != nil {
+		o.Compacted = new(t.Compacted())
+	}
 	for n := range from.Partitions {
 		o.Into[n] = n
 		if from.Partitions != t.Partitions() {
@@ -55,6 +59,7 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 		}
 	}
 	stored, prefix, claimed := make([]string, from.Partitions), writerPrefix+from.Link+".", Position{}.String()
+	trails := make([]string, from.Partitions)
 	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
 		all := p.Writers()
 		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
@@ -64,6 +69,7 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			case err != nil || n < 0 || n >= len(stored):
 			case history == from.History && (stored[n] == "" || stored[n] == claimed): // a late Open may claim it twice
 				o.Into[n], stored[n] = p.Stream().Partition, all[i].Position
+				trails[n] = p.Writer(all[i].Name + trailSuffix).Position
 			case stored[n] == "":
 				o.Into[n] = p.Stream().Partition
 			}
@@ -79,6 +85,8 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			claims = append(claims, broker.Copy{Move: move, Into: t.Partition(o.Into[n])})
 		} else if o.Positions[n], err = parsePosition(stored[n]); err != nil {
 			return nil, problem.PositionMismatch.With("a client has moved writer %q to %q", from.writer(n), stored[n])
+		} else if trail, sealed := strings.CutPrefix(trails[n], o.Positions[n].seal()); sealed {
+			o.Positions[n].Trail = trail
 		}
 	}
 	return o, l.call.AppendCopies(t, claims)
@@ -149,6 +157,12 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 			return m
 		}}
 		c.Move = broker.Move{Writer: pg.Sender.writer(part.Partition), From: part.From.String(), To: part.To.String()}
+		if trail := part.To.Trail; trail != "" {
+			c.Note = broker.Move{Writer: c.Writer + trailSuffix, To: part.To.seal() + trail}
+			if len(trail) > trailBytesMax || !engine.ValidName(trail) || !engine.ValidName(c.Note.Writer) {
+				return nil, problem.BadPage.With("the trail of partition %d is malformed", part.Partition)
+			}
+		}
 		for range part.Count {
 			pace.Step()
 			switch {

@@ -9,7 +9,7 @@ import (
 )
 
 func pageOf(count uint32) *Page {
-	return &Page{Sender: Sender{"l", "h", 1}, Parts: []Part{{Count: count}}}
+	return &Page{Sender: Sender{"l", "h", 1, nil}, Parts: []Part{{Count: count}}}
 }
 
 func TestAPageHoldsOnlyWhatAProducerCouldWrite(t *testing.T) {

@@ -3,12 +3,16 @@ package link
 import (
 	"time"
 
+	"ayder/broker"
 	"ayder/engine"
 )
 
 const (
 	nameBytesMax = 128 // of a link, so that the name of its writers is valid
 	hopsMax      = 8   // links that one message may cross
+
+	trailBytesMax = broker.PositionBytesMax - sealBytes // which is enough for about five runs
+	sealBytes     = 6                                   // see Position.seal
 
 	// Sizes of the records in a page, before compression.
 	pageBytesFirst      = 32 << 10
@@ -27,6 +31,7 @@ const (
 	idleCheck          = time.Minute           // after which a push looks whether its destination was restored
 	pollMax            = 30 * time.Second      // that a remote lets a read wait
 	idleStep           = 2 * time.Second       // long waits end at a multiple of this
+	glanceTime         = 2 * time.Second       // that a new pull waits for its source, before it creates its topic
 	timeoutMin         = 20 * time.Second      // of a request; that for a page doubles whenever it runs out
 	timeoutMax         = time.Hour
 	retryMin           = 100 * time.Millisecond

@@ -2,8 +2,9 @@
 //
 // A link reads a page from its source, and appends it to its destination together with a writer's position. That
 // position is the only progress that counts, so a request may be lost, late or repeated, and a destination that is
-// restored from a backup gets the missing part again. The position also describes the last message, so a source that
-// is restored or cloned stops the link instead of leaving a gap.
+// restored from a backup gets the missing part again. The position also describes the last message, and the runs
+// of the source that have stored the latest ones. A source that is restored or cloned finds by those where its history
+// parts from the copied one (trail.go), and the link goes on from there. If that cannot be proved, it stops (fork.go).
 package link
 
 import (
@@ -11,6 +12,8 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -64,9 +67,22 @@ type progress struct {
 	ranges    []Range
 	blocked   *blocked
 	topic     *engine.Topic // that is pushed; it has the ranges, even once it is deleted
+
+	otherSource bool   // see errOtherSource
+	warning     string // about the destination
 }
 
 func (l *link) name() string { return l.definition.Name }
+
+func logWarning(c *broker.Call, name, warning string) {
+	if warning != "" {
+		c.Broker().Options().Logger.Warn("a link has a warning", "name", name, "warning", warning)
+	}
+}
+
+func joinWarnings(warnings ...string) string {
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), ". Also, ")
+}
 
 func (l *link) update(change func(*progress)) {
 	l.service.mu.Lock()

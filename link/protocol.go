@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"time"
 
+	"ayder/broker"
 	"ayder/broker/problem"
 )
 
@@ -27,6 +28,9 @@ type Position struct {
 	Next uint64 `json:"next,omitempty"` // offset in the source
 	Sum  uint32 `json:"sum,omitempty"`  // of the message before Next, which tells histories apart; 0: unknown
 	Lost uint64 `json:"lost,omitempty"` // messages before Next that were not copied, though they should have been
+
+	// Trail is a trail as text, or empty. A second writer keeps it, because 0.3.0 cannot move a position that has more.
+	Trail string `json:"trail,omitempty"`
 }
 
 const positionFormat = "%d.%x.%d"
@@ -39,6 +43,11 @@ func parsePosition(text string) (p Position, err error) {
 	return p, err
 }
 
+// seal begins the position of the writer that has the trail. It shows when the first writer has moved alone.
+func (p Position) seal() string {
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(p.String())))[:sealBytes]
+}
+
 func (p Position) ends(r Range) bool { return p.Next == r.Next }
 
 // skipTo gives up the messages below an offset.
@@ -46,7 +55,7 @@ func (p Position) skipTo(offset uint64) Position {
 	if offset <= p.Next {
 		return p
 	}
-	return Position{Next: offset, Lost: p.Lost + offset - p.Next}
+	return Position{Next: offset, Lost: p.Lost + offset - p.Next, Trail: p.Trail}
 }
 
 func checksumOf(encoded []byte) uint32 { return max(crc32.ChecksumIEEE(encoded), 1) }
@@ -65,7 +74,7 @@ type Query struct {
 	First     uint32     `json:"first,omitempty"`     // the partition to begin with, so that each gets its turn
 	Bytes     int        `json:"max_bytes,omitempty"` // of the records; the first may exceed it
 	KeyPrefix string     `json:"key_prefix,omitempty"`
-	TimeMs    *uint64    `json:"from_ts_ms,omitempty"` // the page's ranges are to begin at this time
+	TimeMs    *uint64    `json:"from_ts_ms,omitempty"` // the page's ranges are to begin with what was stored then
 }
 
 // Sender says whose messages a destination gets.
@@ -73,6 +82,8 @@ type Sender struct {
 	Link       string `json:"link"`
 	History    string `json:"history"` // changes when the link begins anew
 	Partitions uint32 `json:"partitions"`
+
+	Compaction *Compaction `json:"compaction,omitempty"` // of the source, for a destination that has to be created
 }
 
 // Opened is the destination's answer to a Sender. The lists go by the partitions of the source.
@@ -80,6 +91,8 @@ type Opened struct {
 	Into      []uint32   `json:"into"`
 	Positions []Position `json:"positions"`
 	Bytes     int        `json:"max_bytes"` // of the records in a page
+
+	Compacted *bool `json:"compacted,omitempty"` // only for a sender that has a compaction
 }
 
 // Range is the offsets that a partition holds.
@@ -95,6 +108,13 @@ type Page struct {
 	Ranges   []Range  `json:"ranges,omitempty"`
 	Diverged []uint32 `json:"diverged,omitempty"` // partitions that lack the message which their position describes
 	More     bool     `json:"more,omitempty"`     // the page is full
+
+	Forks  map[uint32]Position `json:"forks,omitempty"`  // where those that have diverged go on, if that is known
+	Branch string              `json:"branch,omitempty"` // the first run that has a message beyond a fork
+
+	// Only a page that describes the topic has these.
+	Run        *broker.Run `json:"run,omitempty"` // the present one; a source without it takes no trails
+	Compaction *Compaction `json:"compaction,omitempty"`
 
 	Sender Sender `json:"sender,omitzero"` // set by the link
 	Parts  []Part `json:"parts,omitempty"`

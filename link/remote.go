@@ -70,6 +70,10 @@ func (d *remoteEnd) Read(ctx context.Context, q Query, wait time.Duration) (*Pag
 // Open implements end.
 func (d *remoteEnd) Open(ctx context.Context, from Sender) (*Opened, error) {
 	answer, err := d.post(ctx, "link-open", marshal(from), 0, false)
+	if from.Compaction != nil && errors.Is(err, problem.UnknownField) { // the remote runs 0.3.0
+		from.Compaction = nil
+		return d.Open(ctx, from)
+	}
 	o, n := new(Opened), int(from.Partitions)
 	if err == nil && (json.Unmarshal(answer, o) != nil || len(o.Into) != n || len(o.Positions) != n || o.Bytes <= 0) {
 		err = d.notAyderError()

@@ -17,6 +17,7 @@ type runner struct {
 	*broker.Runner
 	*link
 	from, to end
+	source   *Page  // as it has described itself when the session began
 	first    uint32 // the partition that the next page begins with
 	bytes    int    // of the next page
 	failures int    // in a row
@@ -44,7 +45,6 @@ func (s *Service) Run(br *broker.Runner) error {
 	}
 	if r.Diverged != nil {
 		r.Report(broker.RunnerFailing, r.divergence())
-		return nil
 	}
 	r.from, r.to = r.ends(r.Call)
 	for ctx.Err() == nil && s.lifetime.Err() == nil {
@@ -61,7 +61,7 @@ func (r *runner) failed(err error) time.Duration {
 	r.failures++
 	b, isBlocked := errors.AsType[*blocked](err)
 	r.update(func(p *progress) { p.blocked = b })
-	if r.failures > 1 || isBlocked { // a connection that was closed meanwhile is no news
+	if r.failures > 1 || isBlocked || errors.Is(err, errOtherSource) { // a connection that was closed meanwhile is no news
 		r.Report(broker.RunnerFailing, err.Error())
 	}
 	most := retryMax
@@ -82,37 +82,36 @@ func (r *runner) session(ctx context.Context) error {
 		return err
 	}
 	if pg.Source != r.Source {
-		return r.redefine(r.Call, r.boundTo(pg))
+		return r.meet(pg)
 	}
-	sender := Sender{r.name(), r.History, uint32(len(pg.Ranges))}
+	r.source = pg
+	r.update(func(p *progress) { p.otherSource = false })
+	sender := Sender{r.name(), r.History, uint32(len(pg.Ranges)), pg.Compaction}
 	stored, err := r.to.Open(ctx, sender)
 	if err != nil {
 		return err
 	}
 	r.Count(1, 0)
-	if r.Before != nil && slices.Max(offsetsOf(stored.Positions)) == 0 {
-		if err := r.undoResume(ctx); err != nil || ctx.Err() != nil {
+	r.warnOfCompaction(stored)
+	if r.Diverged != nil {
+		return r.lookAgain(ctx, stored)
+	}
+	if !stored.moved() {
+		if err := r.undoFork(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
 	return r.copyPages(ctx, sender, stored)
 }
 
-// undoResume goes back to former writers if the destination has been restored to before they stopped. The present ones
-// begin later, and would leave a gap.
-func (r *runner) undoResume(ctx context.Context) error {
-	for b := r.Before; b != nil; b = b.Before {
-		now, err := r.to.Open(ctx, Sender{r.name(), b.History, uint32(len(b.Reached))})
-		if err != nil {
-			return err
-		}
-		if !slices.EqualFunc(now.Positions, b.Reached, func(is, was Position) bool { return is.Next >= was.Next }) {
-			back := *b
-			back.Spec, back.Diverged, back.Reached = r.Spec, nil, nil
-			return r.redefine(r.Call, back)
+func (r *runner) query(at []Position, bytes int) Query {
+	if r.source.Run == nil { // 0.3.0 refuses a field that it does not know
+		at = slices.Clone(at)
+		for i := range at {
+			at[i].Trail = ""
 		}
 	}
-	return nil
+	return Query{r.Source, at, r.first, bytes, r.KeyPrefix, nil}
 }
 
 // fetched is the outcome of a read.
@@ -126,7 +125,7 @@ type fetched struct {
 // fetch begins to read the page that follows the stored positions.
 func (r *runner) fetch(ctx context.Context, stored *Opened, wait time.Duration) <-chan fetched {
 	r.bytes = max(min(r.bytes, stored.Bytes, r.service.pageBytesMax()), 1)
-	q := Query{r.Source, r.adjusted(stored.Positions), r.first, r.bytes, r.KeyPrefix, nil}
+	q := r.query(r.adjusted(stored.Positions), r.bytes)
 	done := make(chan fetched, 1)
 	go func() {
 		defer close(done)
@@ -146,6 +145,7 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 	defer cancel()
 	next := r.fetch(ctx, stored, 0)
 	defer func() { <-next }() // an end serves one call at a time
+	var due []Range           // see dueBeforeFork
 	for waited := false; ; {
 		f := <-next
 		switch {
@@ -154,19 +154,27 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 			return f.err
 		case !f.page.answers(f.Query):
 			return nil
+		case f.page.Diverged != nil && waited: // the next session looks at every partition
+			return nil
 		case f.page.Diverged != nil:
-			stopped := r.body
-			stopped.Reached, stopped.Diverged = stored.Positions, slices.Sorted(slices.Values(f.page.Diverged))
-			return r.redefine(r.Call, stopped)
+			if due == nil {
+				if due, f.err = r.dueBeforeFork(ctx, f.page); f.err != nil {
+					return f.err
+				}
+			}
+			if f.reached(due) {
+				return r.fork(ctx, stored, f)
+			}
+			f.page.More = true
 		case waited && f.page.Parts == nil && r.Push != "": // the remote may have been restored meanwhile
 			return nil
 		}
 		pg, began := f.page, time.Now()
-		r.update(func(p *progress) { p.positions, p.ranges = f.Positions, pg.Ranges })
+		r.update(func(p *progress) { p.positions, p.ranges = pg.atForks(f.Positions), pg.Ranges })
 		for i := range pg.Parts {
 			p := &pg.Parts[i]
 			p.Into, p.From = stored.Into[p.Partition], stored.Positions[p.Partition]
-			stored.Positions[p.Partition] = p.To
+			p.From.Trail, stored.Positions[p.Partition] = "", p.To
 		}
 		r.first++
 		if pg.More {
@@ -191,6 +199,7 @@ func (r *runner) write(ctx context.Context, sender Sender, stored *Opened, pg *P
 	case pg.Bytes > stored.Bytes:
 		return tooLarge(pg.Bytes, stored.Bytes)
 	case pg.Parts != nil:
+		sender.Compaction = nil
 		return r.to.Write(ctx, &Page{Sender: sender, Parts: pg.Parts, Bytes: pg.Bytes, records: pg.records})
 	case r.Pull == "":
 		return nil
@@ -204,7 +213,7 @@ func (r *runner) write(ctx context.Context, sender Sender, stored *Opened, pg *P
 
 // confirmed notes that a page has arrived, and fits the size of the next to the line.
 func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
-	r.update(func(p *progress) { p.positions, p.blocked = r.adjusted(stored.Positions), nil })
+	r.update(func(p *progress) { p.positions, p.blocked = pg.atForks(r.adjusted(stored.Positions)), nil })
 	r.failures = 0
 	r.Count(1, 0)
 	r.Report(broker.RunnerRunning, "")

@@ -46,15 +46,9 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		return nil, err
 	}
 	pg := &Page{Source: Source{site, t.ID()}, Ranges: rangesOf(t)}
-	if q.TimeMs != nil {
-		offsets, err := l.call.OffsetsAt(broker.Partitions(t), *q.TimeMs)
-		for p, offset := range offsets {
-			pg.Ranges[p.Stream().Partition].Earliest = offset
-		}
-		return pg, err
-	}
-	if !pg.answers(q) {
-		return pg, nil
+	all := runs(l.call.Runs())
+	if q.TimeMs != nil || !pg.answers(q) {
+		return pg, l.describe(pg, t, all, q.TimeMs)
 	}
 	if wait >= pollMax { // waking costs a centre more than answering, so idle links come in groups
 		wait -= time.Duration(time.Now().Add(wait).UnixNano()) % idleStep
@@ -62,7 +56,8 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, page: pg, at: slices.Clone(q.Positions), checkAll: wait == 0}
+	s := &scan{Query: q, call: l.call, topic: t, runs: all, page: pg, checkAll: wait == 0}
+	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
 			if err := l.call.Offload(s.fill); err != nil {
@@ -80,6 +75,23 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		}
 		pg.Ranges, pg.Parts = rangesOf(t), nil
 	}
+}
+
+// describe completes a page without messages. With sinceMs, its ranges leave out what was stored earlier.
+func (l Local) describe(pg *Page, t *engine.Topic, all runs, sinceMs *uint64) error {
+	pg.Compaction = compactionOf(t)
+	if len(all) > 0 {
+		pg.Run = &all[len(all)-1]
+	}
+	if sinceMs == nil {
+		return nil
+	}
+	return l.call.Offload(func(r broker.Reader) (err error) {
+		for n := 0; n < len(pg.Ranges) && err == nil; n++ {
+			pg.Ranges[n].Earliest, err = shelfOf(l.call, r, t.Partition(uint32(n)), pg.Ranges[n]).since(*sinceMs)
+		}
+		return err
+	})
 }
 
 // answers reports whether the query has described the page's topic as it is.
@@ -114,10 +126,13 @@ type scan struct {
 	*compressor
 	call     *broker.Call
 	topic    *engine.Topic
+	runs     runs
+	branch   int // the index of the page's Branch
 	page     *Page
 	at       []Position
 	checkAll bool
-	scanned  int // bytes
+	refuted  bool // the message before the position that is being read has another sum
+	scanned  int  // bytes
 }
 
 func (s *scan) fill(r broker.Reader) (err error) {
@@ -126,7 +141,7 @@ func (s *scan) fill(r broker.Reader) (err error) {
 		part := Part{Partition: (s.First%s.topic.Partitions() + i) % s.topic.Partitions()}
 		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
 		case at.Next > end:
-			s.page.Diverged = append(s.page.Diverged, part.Partition)
+			err = s.diverge(r, part.Partition, true)
 		case s.checkAll || (at.Next < end && !s.page.More):
 			err = s.read(r, &part)
 		}
@@ -146,14 +161,35 @@ func (s *scan) flush() {
 	}
 }
 
+// diverge notes that a position is of another history, and where the two part. See runs.fork for refuted.
+func (s *scan) diverge(r broker.Reader, n uint32, refuted bool) error {
+	pg := s.page
+	pg.Diverged = append(pg.Diverged, n)
+	f, err := s.runs.fork(shelfOf(s.call, r, s.topic.Partition(n), pg.Ranges[n]), s.at[n], refuted)
+	if f == nil {
+		return err
+	}
+	if pg.Forks == nil {
+		pg.Forks = map[uint32]Position{}
+	}
+	s.branch = min(s.branch, f.run)
+	pg.Forks[n], pg.Branch = f.Position, s.runs[s.branch].ID
+	return nil
+}
+
 // read moves a partition's position on. It begins one message early, to see that the position is of this history.
 func (s *scan) read(r broker.Reader, part *Part) error {
 	p, held, at := s.topic.Partition(part.Partition), s.page.Ranges[part.Partition], &s.at[part.Partition]
+	t := parseTrail(at.Trail)
+	if s.runs.disown(t) {
+		return s.diverge(r, part.Partition, false)
+	}
 	*at = at.skipTo(held.Earliest)
 	began, offset, going := at.Next, at.Next, true
 	if at.Sum != 0 && offset > held.Earliest {
 		offset--
 	}
+	noted := offset // the trail has the messages below this
 	var m record.Record
 	_, err := r.Read(p.Stream(), offset, held.Next, true, func(sec record.Section) bool {
 		if eval.IsGap(&sec) {
@@ -171,8 +207,19 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 		if at.Next > before {
 			at.Sum = checksumOf(s.last)
 		}
+		if at.Next > noted {
+			s.runs.extend(&t, noted, sec.FrameMs)
+			noted = at.Next
+		}
 		return going
 	})
+	if s.refuted {
+		s.refuted = false
+		return s.diverge(r, part.Partition, true)
+	}
+	if at.Next > began {
+		at.Trail = t.String()
+	}
 	for _, g := range s.call.Engine.Gaps(p.Stream(), began) { // unlike compaction, a repair loses what it takes out
 		at.Lost += min(g.Next, at.Next) - min(max(g.First, began), at.Next)
 	}
@@ -193,7 +240,7 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	pg, at := s.page, &s.at[part.Partition]
 	if offset < at.Next {
 		if s.last = m.AppendTo(s.last[:0]); checksumOf(s.last) != at.Sum {
-			pg.Diverged = append(pg.Diverged, part.Partition)
+			s.refuted = true
 			return false
 		}
 		return true

@@ -9,6 +9,7 @@ import (
 type Status struct {
 	State         string `json:"state"` // running, paused, waiting, blocked or diverged
 	Reason        string `json:"reason,omitempty"`
+	Warning       string `json:"warning,omitempty"` // what is probably not as meant, though the link goes on
 	Lag           uint64 `json:"lag"`
 	Lost          uint64 `json:"lost"`
 	LastContactMs uint64 `json:"last_contact_ms,omitempty"`
@@ -23,7 +24,10 @@ func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
 	st := Status{State: string(runner.State), Reason: runner.Reason, LastContactMs: runner.LastSuccessMs}
 	st.Name, st.Spec = d.Name, l.Spec
 	st.Lag, st.Lost = l.lagAndLost(known)
+	st.Warning = joinWarnings(l.Doubt, known.warning)
 	switch {
+	case known.otherSource:
+		st.State, st.Reason = "diverged", errOtherSource.Error()
 	case l.Diverged != nil:
 		st.State, st.Reason = "diverged", l.divergence()
 	case known.blocked != nil:

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -14,16 +15,19 @@ func PutLink(r *Request) (any, error) {
 	if err := wire.DecodeCommand(r.Body, &spec); err != nil {
 		return nil, err
 	}
-	created, err := r.Server.Links.Put(r.Call, r.Path["link"], spec)
+	created, warning, err := r.Server.Links.Put(r.Call, r.Path["link"], spec)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := DescribeLink(r)
+	answer, err := r.showLink(warning)
 	return createdIf(created, answer), err
 }
 
 // DescribeLink shows a link with its status.
-func DescribeLink(r *Request) (any, error) {
+func DescribeLink(r *Request) (any, error) { return r.showLink("") }
+
+// showLink has a warning about the request take the place of the link's own.
+func (r *Request) showLink(warning string) (any, error) {
 	type answer struct {
 		OK ok `json:"ok"`
 		link.Status
@@ -32,7 +36,9 @@ func DescribeLink(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return answer{Status: r.Server.Links.Status(r.Server.Broker, d)}, nil
+	status := r.Server.Links.Status(r.Server.Broker, d)
+	status.Warning = cmp.Or(warning, status.Warning)
+	return answer{Status: status}, nil
 }
 
 // ListLinks shows the links that the token reaches, by name.
@@ -62,13 +68,14 @@ func ResumeLink(r *Request) (any, error) {
 		return nil, err
 	}
 	d, err := link.Find(r.Call, r.Path["link"])
-	if err == nil {
-		err = r.Server.Links.Resume(r.Call, d, from)
-	}
 	if err != nil {
 		return nil, err
 	}
-	return DescribeLink(r)
+	warning, err := r.Server.Links.Resume(r.Call, d, from)
+	if err != nil {
+		return nil, err
+	}
+	return r.showLink(warning)
 }
 
 // DeleteLink removes a link. Its messages stay.

@@ -17,7 +17,7 @@ import (
 
 var linkSeed = flag.Uint64("link-seed", 1, "chooses the faults of TestLinksThroughFaults")
 
-// linkTrial numbers the messages of a source, and follows the destination. A message's time is its number too.
+// linkTrial numbers the messages of a source, and follows the destination.
 type linkTrial struct {
 	*linkRig
 	random *rand.Rand
@@ -26,7 +26,7 @@ type linkTrial struct {
 	laneOf  []int   // by number: the partition of the source, which for a clone is -1
 	history [][]int // the numbers that the source has had, by partition and offset
 	floors  map[int]int
-	forked  int    // the first number after the source was last restored, wiped or cloned; 0 once that is settled
+	wiped   bool   // the source is, and the link has not been resumed yet
 	excused uint64 // of the link's losses, those of an earlier source
 
 	read    []uint64 // offsets in the destination
@@ -35,8 +35,8 @@ type linkTrial struct {
 	stops   int
 }
 
-// Every message arrives once and in order, or is counted as lost. The link stops only after its source has forked, and
-// is then resumed from the time of the fork.
+// Every message arrives once and in order, or is counted as lost. The link finds its way after every restore, and
+// stops only when the source of a pull is wiped.
 func TestLinksThroughFaults(t *testing.T) {
 	testkit.Slow(t)
 	for i, name := range []string{"push", "pull", "push between clusters", "pull between clusters"} {
@@ -96,7 +96,8 @@ func (x *linkTrial) reread() {
 func (x *linkTrial) produceOn(s *linkSite, lane int) (numbers []int) {
 	var lines strings.Builder
 	for range 1 + x.random.IntN(x.batch) {
-		fmt.Fprintf(&lines, `{"value":%d,"ts_ms":%[1]d}`+"\n", len(x.laneOf))
+		times := []string{"", `,"ts_ms":1`, `,"ts_ms":1700000000000`, `,"ts_ms":4000000000000`}
+		fmt.Fprintf(&lines, `{"value":%d%s}`+"\n", len(x.laneOf), times[x.random.IntN(len(times))])
 		numbers, x.laneOf = append(numbers, len(x.laneOf)), append(x.laneOf, lane)
 	}
 	const target = "/broker/topics/from/produce-ndjson?envelope=1&partition=%d&idempotency_key=%d"
@@ -138,10 +139,9 @@ func (x *linkTrial) missing(numbers []int) uint64 {
 
 // resume is the operator of a link that has diverged. The call fails if the line does, and is then made again.
 func (x *linkTrial) resume(edge *linkSite) {
-	if st := edge.status(); st.State == "diverged" && x.forked == 0 {
-		x.t.Fatalf("the link has stopped without a fork: %+v", st)
-	} else if st.State == "diverged" &&
-		edge.ask("POST", linkPath+"/resume", fmt.Sprintf(`{"from_ts_ms":%d}`, x.forked)).Status == 200 {
+	if st := edge.status(); st.State == "diverged" && !x.wiped {
+		x.t.Fatalf("the link has stopped: %+v", st)
+	} else if st.State == "diverged" && edge.ask("POST", linkPath+"/resume", `{"offset":0}`).Status == 200 {
 		x.stops++
 	}
 }
@@ -157,7 +157,7 @@ func (x *linkTrial) awaitCopied() {
 	}) {
 		x.t.Fatalf("%d missing, %d excused: %+v", x.missing(slices.Concat(x.history...)), x.excused, x.edge.status())
 	}
-	x.forked = 0
+	x.wiped = false
 }
 
 func (x *linkTrial) kill(s *linkSite) {
@@ -193,17 +193,8 @@ func (x *linkTrial) overtake() {
 	x.line.down.Store(false)
 }
 
-// offline runs f while nothing is on its way.
-func (x *linkTrial) offline(f func()) {
-	x.line.down.Store(true)
-	x.line.forget()
-	f()
-	x.line.down.Store(false)
-}
-
-// fork gives every partition new messages, so that only their sums may tell the histories apart.
+// fork gives every partition new messages, so that its length does not tell the histories apart.
 func (x *linkTrial) fork() {
-	x.forked = len(x.laneOf)
 	for p := range x.history {
 		x.history[p] = append(x.history[p], x.produceOn(x.source, p)...)
 	}
@@ -241,7 +232,7 @@ func (x *linkTrial) wipeSource() {
 		x.define("")
 	})
 	x.excused = 0
-	if x.source == x.centre {
+	if x.wiped = x.source == x.centre; x.wiped {
 		x.excused = x.await("diverged").Lost
 	}
 	x.awaitCopied()
@@ -270,7 +261,9 @@ func (x *linkTrial) clone() {
 		x.produce()
 		twin.restore(x.edge.backup())
 	})
-	x.awaitCopied()
+	if x.random.IntN(2) == 0 { // or else they find the fork while some of the backlog has yet to arrive
+		x.awaitCopied()
+	}
 	var own []int
 	x.offline(func() {
 		x.fork()

@@ -105,6 +105,9 @@ func TestAMessageThatCannotPassBlocksItsLink(t *testing.T) {
 		if st := r.await("blocked 2 0"); !strings.Contains(st.Reason, "offset 2 of partition 0") {
 			t.Fatal(st.Reason)
 		}
+		if got := r.edge.ask("POST", linkPath+"/resume", `{"offset":2}`); got.Status != 409 {
+			t.Fatal("a resume that skips nothing was accepted: ", got.String())
+		}
 		r.edge.must("POST", linkPath+"/resume", `{"offset":3}`)
 		r.await("running 0 1")
 		r.destination.awaitWords("to", "a b c")
@@ -198,6 +201,7 @@ func TestADestinationFromBeforeAResumeGetsWhatItLacks(t *testing.T) {
 	edge := r.edge.backup()
 	r.send("b")
 	r.centre.awaitWords("to", "a b")
+	r.loseTrails()
 	r.edge.restore(edge)
 	r.await("diverged")
 	r.send("c")
@@ -274,6 +278,7 @@ func TestALinkThatIsMadeAgainRemembersItsResume(t *testing.T) {
 		disks := r.source.backup()
 		r.send("a")
 		r.destination.awaitWords("to", "a")
+		r.loseTrails()
 		r.source.restore(disks)
 		r.await("diverged")
 		r.edge.must("POST", linkPath+"/resume", `{"offset":0}`)
@@ -356,6 +361,7 @@ func TestARefusedResumeChangesNothing(t *testing.T) {
 	disks := r.source.backup()
 	r.send("a")
 	r.destination.awaitWords("to", "a")
+	r.loseTrails()
 	r.source.restore(disks)
 	r.await("diverged")
 	edge := r.edge.machines[0]

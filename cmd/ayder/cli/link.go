@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"net/http"
 	"strconv"
@@ -22,7 +23,7 @@ var linkCommands = []command{
 		help: "Create or replace a link, which copies a topic to or from another server, each message once",
 	},
 	onLink("describe", "Show a link", func(s *session, path string) error {
-		return s.show(path, view{"", linkColumns}, view{"", "push pull into key_prefix"})
+		return s.show(path, view{"", linkColumns}, view{"", "push pull into key_prefix warning"})
 	}),
 	onLink("pause", "Copy nothing until the link is resumed", func(s *session, path string) error {
 		var spec link.Spec
@@ -70,11 +71,27 @@ func linkSet(f *pflag.FlagSet) func(*session, []string) error {
 
 func (s *session) putLink(path string, spec link.Spec) error {
 	body, _ := json.Marshal(spec) // it has only texts and a flag
-	return s.printAnswer(call{method: http.MethodPut, path: path, body: body, repeat: true})
+	return s.changeLink(call{method: http.MethodPut, path: path, body: body, repeat: true})
+}
+
+// changeLink is printAnswer that also says the answer's warning where a person sees it.
+func (s *session) changeLink(q call) error {
+	body, _, err := s.client.do(s.ctx, q)
+	if err != nil {
+		return err
+	}
+	var answer struct{ Warning string }
+	if json.Unmarshal(body, &answer) == nil && answer.Warning != "" {
+		fmt.Fprintln(s.Err, "warning:", answer.Warning)
+	}
+	if s.quiet && s.tables {
+		return nil
+	}
+	return s.printJSON(body)
 }
 
 func linkResume(f *pflag.FlagSet) func(*session, []string) error {
-	text := f.String("from", "", "where stopped partitions go on: earliest, latest, an offset or a time")
+	text := f.String("from", "", "where stopped partitions go on: earliest, latest, an offset, or a time of storing")
 	return func(s *session, args []string) error {
 		from := map[string]any{}
 		if end, ok := map[string]int64{"earliest": 0, "latest": math.MaxInt64}[*text]; ok {
@@ -86,6 +103,7 @@ func linkResume(f *pflag.FlagSet) func(*session, []string) error {
 		} else if *text != "" {
 			return usagef("--from %q is not earliest, latest, an offset, %s", *text, units.TimeForms)
 		}
-		return s.post(linkPath(args[0])+"/resume", from)
+		body, _ := json.Marshal(from) // it has only a number
+		return s.changeLink(call{method: http.MethodPost, path: linkPath(args[0]) + "/resume", body: body})
 	}
 }

@@ -19,6 +19,7 @@ export function showLink({ main, signal, say }, name) {
     now = await get(path, { signal });
     facts.update({
       State: now.reason && now.state !== 'paused' ? `${now.state}: ${now.reason}` : now.state,
+      Warning: now.warning ?? 'none',
       From: now.push ?? `${now.pull} on ${now.remote}`, Into: now.push ? `${now.into} on ${now.remote}` : now.into, 'Key prefix': now.key_prefix ?? 'none',
       Lag: count(now.lag), Lost: count(now.lost), 'Last contact': now.last_contact_ms ? moment(now.last_contact_ms) : 'none',
     });

@@ -1,0 +1,225 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+var errOtherSource = errors.New("the source is another server than before, or was wiped, or the topic was moved; " +
+	"the link goes on when the former one is back. To copy this one instead, resume the link from earliest, " +
+	"latest or an offset")
+
+func (b *body) divergence() string {
+	return fmt.Sprintf("the source does not continue what was copied, in partitions %v: it was restored or cloned, "+
+		"and the link cannot tell where the histories part. It goes on if the former source comes back. Or resume "+
+		"it from the time of the restore or from an offset, and accept duplicates or a gap", b.Diverged)
+}
+
+// meet decides what a source means that is not the link's.
+func (r *runner) meet(pg *Page) error {
+	for b := r.Before; b != nil; b = b.Before {
+		if b.Source == pg.Source {
+			back := r.backTo(b)
+			back.Before = r.body.left()
+			return r.takeUp(back)
+		}
+	}
+	if r.isOther(pg) {
+		r.update(func(p *progress) { p.otherSource = true })
+		return errOtherSource
+	}
+	if err := r.adopt(pg); err != nil {
+		return err
+	}
+	return r.redefine(r.Call, r.boundTo(pg))
+}
+
+// isOther reports that a page is from another site. That may be a backup from before the site had its id, whose
+// messages have been copied, or an empty directory that is there by mistake.
+func (l *link) isOther(pg *Page) bool { return l.Source.Site != "" && l.Source.Site != pg.Source.Site }
+
+// left returns b as a later body keeps it. Of what its writers had reached, only the offsets still matter.
+func (b body) left() *body {
+	reached := make([]Position, max(len(b.Reached), len(b.Start)))
+	for i, at := range b.Reached {
+		reached[i].Next = at.Next
+	}
+	b.Reached = reached
+	return &b
+}
+
+// backTo returns an earlier body as one that runs.
+func (r *runner) backTo(b *body) body {
+	back := *b
+	back.Spec, back.Diverged, back.Reached = r.Spec, nil, nil
+	return back
+}
+
+func (r *runner) takeUp(b body) error {
+	r.update(func(p *progress) { p.otherSource = false })
+	err := r.redefine(r.Call, b)
+	if err == nil {
+		logWarning(r.Call, r.name(), "its former source is back, so it goes on where it was")
+	}
+	return err
+}
+
+// formerBodies yields those that the link has had for its present source, the latest first.
+func (r *runner) formerBodies(yield func(*body) bool) {
+	for b := r.Before; b != nil; b = b.Before {
+		if b.Source == r.Source && b.History != r.History && !yield(b) {
+			return
+		}
+	}
+}
+
+func (r *runner) openHistory(ctx context.Context, history string, partitions int) (*Opened, error) {
+	return r.to.Open(ctx, Sender{Link: r.name(), History: history, Partitions: uint32(partitions)})
+}
+
+func (o *Opened) moved() bool { return slices.Max(offsetsOf(o.Positions)) > 0 }
+
+// undoFork goes back to former writers if the destination has been restored to before they stopped. The present ones
+// begin later, and would leave a gap.
+func (r *runner) undoFork(ctx context.Context) error {
+	for b := range r.formerBodies {
+		now, err := r.openHistory(ctx, b.History, len(b.Reached))
+		if err != nil {
+			return err
+		}
+		if !slices.EqualFunc(now.Positions, b.Reached, func(is, was Position) bool { return is.Next >= was.Next }) {
+			return r.redefine(r.Call, r.backTo(b))
+		}
+	}
+	return nil
+}
+
+// check asks the source what it makes of positions. It returns nil if the source has changed meanwhile.
+func (r *runner) check(ctx context.Context, at []Position) (*Page, error) {
+	q := r.query(at, 1)
+	pg, err := r.from.Read(ctx, q, 0)
+	if err != nil || ctx.Err() != nil || !pg.answers(q) {
+		return nil, err
+	}
+	return pg, nil
+}
+
+// proves reports that the source has the message before a position, rather than just nothing against it.
+func (r *runner) proves(pg *Page, n uint32, at Position) bool {
+	return !slices.Contains(pg.Diverged, n) && at.Sum != 0 && at.Next > pg.Ranges[n].Earliest &&
+		(r.source.Compaction == nil || (at.Trail != "" && r.source.Run != nil))
+}
+
+// lookAgain takes a link up that has stopped, if the source has what was copied after all.
+func (r *runner) lookAgain(ctx context.Context, stored *Opened) error {
+	at := r.adjusted(stored.Positions)
+	for n, held := range r.source.Ranges {
+		if !slices.Contains(r.Diverged, uint32(n)) {
+			at[n] = Position{Next: held.Next} // so that no message travels
+		}
+	}
+	pg, err := r.check(ctx, at)
+	if pg == nil {
+		return err
+	}
+	if slices.ContainsFunc(r.Diverged, func(n uint32) bool { return int(n) >= len(at) || !r.proves(pg, n, at[n]) }) {
+		return errors.New(r.divergence())
+	}
+	return r.takeUp(r.backTo(&r.body))
+}
+
+// branchOf names the history that follows a fork. A source that is restored once more, and has forgotten the fork,
+// comes to the same name, and so finds the writers. A clone has runs of its own, and comes to another.
+func (r *runner) branchOf(pg *Page) string {
+	sum := sha256.Sum256([]byte(r.History + " " + pg.Branch))
+	return fmt.Sprintf("%X", sum[:13])
+}
+
+// dueBeforeFork returns how far the present writers have to go in the partitions that have not diverged. What a clone
+// has too must pass those writers, or both would send it.
+func (r *runner) dueBeforeFork(ctx context.Context, pg *Page) ([]Range, error) {
+	if pg.Branch == "" {
+		return pg.Ranges, nil
+	}
+	branch, err := r.openHistory(ctx, r.branchOf(pg), len(pg.Ranges))
+	if err == nil && branch.moved() { // that was done before
+		return make([]Range, len(pg.Ranges)), nil
+	}
+	return pg.Ranges, err
+}
+
+func (f *fetched) reached(due []Range) bool {
+	for n, at := range f.Positions {
+		if at.Next < due[n].Next && !slices.Contains(f.page.Diverged, uint32(n)) {
+			return false
+		}
+	}
+	return true
+}
+
+// atForks returns the positions with those that have diverged set back, as far as they may have to be.
+func (pg *Page) atForks(positions []Position) []Position {
+	at := slices.Clone(positions)
+	for _, n := range pg.Diverged {
+		at[n] = cmp.Or(pg.Forks[n], Position{Next: pg.Ranges[n].Earliest, Lost: at[n].Lost})
+	}
+	return at
+}
+
+// fork goes on from where the histories part, or else stops the link. It takes new writers, because the old ones may
+// be those of a clone, which goes on with them.
+func (r *runner) fork(ctx context.Context, stored *Opened, f fetched) error {
+	pg, stopped := f.page, r.body
+	stopped.Reached, stopped.Diverged = stored.Positions, slices.Sorted(slices.Values(pg.Diverged))
+	start := pg.atForks(f.Positions)
+	unknown := slices.DeleteFunc(slices.Clone(pg.Diverged), func(n uint32) bool { return pg.Forks[n].Trail != "" })
+	for b := range r.formerBodies { // the source may be one that they have copied further
+		former, err := r.openHistory(ctx, b.History, len(start))
+		if err != nil {
+			return err
+		}
+		was := b.adjusted(former.Positions)
+		verdict, err := r.check(ctx, was)
+		if verdict == nil {
+			return err
+		}
+		for i, at := range was {
+			if n := uint32(i); !r.proves(verdict, n, at) {
+				at = verdict.Forks[n]
+			} else if slices.Contains(b.Diverged, n) {
+				unknown = slices.DeleteFunc(unknown, func(m uint32) bool { return m == n })
+			}
+			if at.Next > start[i].Next {
+				at.Lost = max(at.Lost, start[i].Lost)
+				start[i] = at
+			}
+		}
+	}
+	if len(unknown) > 0 {
+		return r.redefine(r.Call, stopped)
+	}
+	b := body{Spec: r.Spec, Source: r.Source, History: r.branchOf(pg), Start: start, Doubt: r.Doubt}
+	b.Before = stopped.left()
+	var offsets []uint64
+	var unsure []uint32
+	for _, n := range stopped.Diverged {
+		offsets = append(offsets, start[n].Next)
+		if floor := pg.Ranges[n].Earliest; floor > 0 && start[n].Next <= floor {
+			unsure = append(unsure, n)
+		}
+	}
+	if unsure != nil {
+		b.Doubt = fmt.Sprintf("the source was restored or cloned, and partitions %v no longer reach back to that. If "+
+			"they have deleted newer messages too, lost does not count all of those. A resume clears this", unsure)
+	}
+	err := r.redefine(r.Call, b)
+	if err == nil {
+		logWarning(r.Call, r.name(), joinWarnings(fmt.Sprintf("its source was restored or cloned; partitions %v go "+
+			"on from offsets %v, where the histories part", stopped.Diverged, offsets), b.Doubt))
+	}
+	return err
+}
