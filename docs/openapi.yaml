@@ -866,6 +866,7 @@ paths:
       summary: Create or replace a link, which copies a topic to or from another server
       description: |
         If its topics stay the same, it goes on where it was. Only a token without a prefix may change links.
+        The answer has a `warning` if this replaces a link of other topics, or creates the topic to push.
       x-role: read+write+admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -891,7 +892,7 @@ paths:
       summary: Have a link go on now
       description: |
         A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
-        Either applies only to the partitions that have stopped the link.
+        Either applies only to the partitions that have stopped the link. The time is that of storing, not a message's `ts_ms`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -924,9 +925,9 @@ paths:
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [link, history, partitions], properties: {link: {type: string}, history: {type: string}, partitions: {type: integer, format: int64}}}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [link, history, partitions], properties: {compaction: {type: object, description: 'of the source, for a topic that has to be created'}, link: {type: string}, history: {type: string}, partitions: {type: integer, format: int64}}}}}}
       responses:
-        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
+        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {compacted: {type: boolean}, ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/link-write:
@@ -3026,11 +3027,12 @@ components:
             name: {type: string}
             state: {enum: [running, paused, waiting, blocked, diverged]}
             reason: {type: string, description: why it is not running}
+            warning: {type: string, description: 'what is probably not as meant, though the link goes on'}
             lag: {type: integer, format: int64, description: 'messages of the source that are not confirmed yet'}
             lost: {type: integer, format: int64, description: 'messages that were deleted or skipped before they were copied'}
             last_contact_ms: {type: integer, format: int64, description: 'absent until this leader has heard from the remote'}
     LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
-    LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}}}}
+    LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}
