@@ -41,6 +41,9 @@ type Appender struct {
 // change of leader waits for a commit, while the shard claims a range of offsets through the log.
 func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
 	if !partitions[0].Rocket() {
+		if err := l.checkOpen(partitions[0]); err != nil {
+			return Appender{}, err
+		}
 		c, err := l.batches.reserve(aof.NoData, size)
 		return Appender{l, c}, err
 	}

@@ -236,6 +236,9 @@ func (op *Op) check(l *Loop, c *commit) error {
 }
 
 func (op *Op) checkProduce(l *Loop) (err error) {
+	if err := l.checkOpen(op.partition); err != nil {
+		return err
+	}
 	p, m := op.partition, &op.Message
 	if m.DeliverAtMs != 0 {
 		err = cmp.Or(l.broker.CheckDelay(p), l.broker.MayGrow())
@@ -254,7 +257,7 @@ func (op *Op) checkProduce(l *Loop) (err error) {
 
 func (op *Op) checkCommit(l *Loop) error {
 	p := op.partition
-	if err := l.mayCommit(p, op.Group); err != nil {
+	if err := cmp.Or(l.checkOpen(p), l.mayCommit(p, op.Group)); err != nil {
 		return err
 	}
 	op.Result.Offset = op.Offset

@@ -58,11 +58,8 @@ func (n NameCheck) Applied(b *Broker) error {
 
 // Committed is Applied on the leader, after the writes that are in flight.
 func (n NameCheck) Committed(c *Call) error {
-	for _, l := range c.broker.owners {
-		err := c.run(l, func(l *Loop) (command, error) { return command{batch: l.LastBatch(), shared: true}, nil })
-		if err != nil {
-			return err
-		}
+	if err := c.AwaitWrites(); err != nil {
+		return err
 	}
 	return n.Applied(c.broker)
 }

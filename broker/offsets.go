@@ -18,6 +18,9 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.Route(r, p.Stream()); err != nil {
 		return Write{}, err
 	}
+	if err := l.checkOpen(p); err != nil && !r.adopting {
+		return Write{}, err
+	}
 	if err := l.mayCommit(p, group); err != nil {
 		return Write{}, err
 	}

@@ -16,6 +16,9 @@ type Committed struct {
 	Metadata string
 }
 
+// MetadataBytesMax limits that text, as Kafka does by default.
+const MetadataBytesMax = 4096
+
 // metadataBytesAlwaysAllowed is how much metadata a commit may have even while memory is full. Some clients always send
 // their id.
 const metadataBytesAlwaysAllowed = 128
@@ -44,6 +47,9 @@ func (c *Call) SetOffsets(
 }
 
 func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committed) error {
+	if err := l.checkOpen(p); err != nil && !c.adopting {
+		return err
+	}
 	committed, _ := p.Committed(group)
 	stored := p.Metadata(group)
 	plain := to.Metadata == "" && stored == ""

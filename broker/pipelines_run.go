@@ -271,6 +271,10 @@ func (p *pipeline) write() (done bool) {
 		p.state, p.reason = stateWaiting, noKey
 		return false
 	}
+	if err := l.checkOpen(at); err != nil {
+		p.state, p.reason = stateWaiting, problem.From(err).Message
+		return false
+	}
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}

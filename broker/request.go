@@ -23,6 +23,7 @@ type Request struct {
 	Follower  bool          // it is served by a node that does not lead
 	Confirmed bool          // this node led at some moment after the request came
 	MadeQueue bool          // OpenQueue has created its group
+	adopting  bool          // it is a move's, whose commits a closed topic takes
 	caughtUp  uint64        // a bit for each loop whose writes it has waited for, in case they brought what it missed
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
 	"ayder/engine"
 )
 
@@ -230,7 +231,7 @@ func parseLimit(value string) uint64 {
 // applyTo returns v with the edits.
 func (a *alteration) applyTo(v values) (values, error) {
 	if a.replace {
-		clear(v)
+		maps.DeleteFunc(v, func(name, _ string) bool { return !strings.HasPrefix(name, broker.OwnConfigs) })
 	}
 	for name, e := range a.edits {
 		switch e.Op {

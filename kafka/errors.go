@@ -111,6 +111,7 @@ var codes = []struct {
 	{problem.CompactionConflict, invalidConfig},
 	{problem.KeyRequired, invalidRecord},
 	{problem.LimitReached, policyViolation},
+	{problem.TopicClosed, policyViolation},
 	{problem.TwoClusters, invalidTopic},
 	{problem.RoutesDiffer, leaderNotAvailable},
 	{problem.OffsetGone, offsetOutOfRange},

@@ -82,7 +82,6 @@ const (
 const (
 	entriesMax       = 10_000 // resources that a request may have described
 	configBytesMax   = 1024   // the value of a topic config
-	metadataBytesMax = 4096   // of a commit, for one partition; Kafka's default
 	forwardsMax      = 8      // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout   = 15 * time.Second
 	disconnectDelay  = 100 * time.Millisecond // from the last response to a client that must leave

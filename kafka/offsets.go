@@ -126,7 +126,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	}, err
 }
 
-var errMetadata = refuse(offsetMetadataTooLarge, "a commit's metadata may have %d bytes", metadataBytesMax)
+var errMetadata = refuse(offsetMetadataTooLarge, "a commit's metadata may have %d bytes", broker.MetadataBytesMax)
 
 func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	claim, recheck, failed := c.beginCommit(req)
@@ -145,7 +145,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 			case err != nil || metadata == "":
 			case !storesMetadata:
 				metadata, c.dropped = "", true
-			case len(metadata) > metadataBytesMax:
+			case len(metadata) > broker.MetadataBytesMax:
 				err = errMetadata
 			}
 			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)

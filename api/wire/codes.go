@@ -25,6 +25,7 @@ var statuses = map[int][]*problem.Error{
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
 		problem.ScheduleBusy,
+		problem.TopicClosed, problem.MoveConflict,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},

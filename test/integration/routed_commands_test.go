@@ -125,6 +125,14 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	expect(0, "group list --all-clusters", "", `"count":1100`)
 	expect(4, "cluster remove n9 --cluster a", "", "unknown_node")
 	expect(4, "group describe any", "", "cluster main was asked")
+	for kind := range strings.FieldsSeq("topic group queue stream pipeline schedule link runner schema") {
+		expect(0, kind+" list", "", "this is only cluster b")
+	}
+	expect(0, "group delete any", "", "this is only cluster main")
+	for _, missing := range []string{"group describe", "pipeline describe", "schedule delete", "link describe"} {
+		expect(4, missing+" b.none", "", "cluster b was asked")
+	}
+	expect(4, "schema get 1", "", "cluster b was asked")
 	expect(1, "topic describe b.t --cluster a", "", "two_clusters")
 	expect(1, "topic list --cluster c", "", "unknown_cluster")
 	expect(1, "health --cluster c", "", `no cluster "c"`)

@@ -50,6 +50,8 @@ func TestSeveralClusters(t *testing.T) {
 	p.fill("Name", "metrics.new")
 	p.press("Create")
 	p.sees(`This is the console of cluster a, and the topic "metrics.new" belongs to cluster b.`)
+	p.view("#/groups/billing")
+	p.sees("this is the console of cluster a")
 	p.view("#/cluster")
 	leads("b", "http://"+b.Addr+"/console#/cluster")
 	p.sees("a (this cluster)\tshop.\tok\thttp://" + a.Addr)

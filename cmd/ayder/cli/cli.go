@@ -116,6 +116,9 @@ func exitCode(err error) int {
 	if errors.Is(err, errIncomplete) {
 		return exitDamaged
 	}
+	if errors.As(err, new(conflictError)) {
+		return exitConflict
+	}
 	var e *responseError
 	if !errors.As(err, &e) {
 		return exitFailed
@@ -168,7 +171,7 @@ func (s *session) run(args []string) error {
 			return err
 		}
 	}
-	return do(s, flags.Args())
+	return s.withCluster(do(s, flags.Args()))
 }
 
 // flags declares a command's flags, and returns what runs it once they are parsed.

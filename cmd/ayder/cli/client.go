@@ -162,9 +162,6 @@ func withHint(err error) error {
 	if errors.Is(err, ayder.ErrUnreachable) {
 		return fmt.Errorf("%w; is the server running? Set its address with --server or AYDER_SERVER", err)
 	}
-	if e := refusal(err); e.Code == "unknown_group" && e.Header.Get(clusterHeader) != "" {
-		return fmt.Errorf("%w; cluster %s was asked, and --cluster chooses another", err, e.Header.Get(clusterHeader))
-	}
 	return err
 }
 

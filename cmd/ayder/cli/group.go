@@ -122,7 +122,16 @@ func (s *session) resetTarget(to string) (any, error) {
 
 func groupDelete(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		return s.printAnswer(call{method: http.MethodDelete, path: "/broker/groups/" + segment(args[0])})
+		var answer struct{ Deleted bool }
+		q := call{method: http.MethodDelete, path: "/broker/groups/" + segment(args[0])}
+		body, header, err := s.client.do(s.ctx, q)
+		if err != nil || (s.quiet && s.tables) {
+			return err
+		}
+		if decode(body, &answer) == nil && !answer.Deleted {
+			s.sayCluster(header, chooseCluster)
+		}
+		return s.printJSON(body)
 	}
 }
 

@@ -28,7 +28,12 @@ type missedCluster struct {
 
 func (l listing) build(f *pflag.FlagSet) func(*session, []string) error {
 	everywhere := f.Bool("all-clusters", false, "list those of every cluster; exit code 1 if one is unreachable")
-	return func(s *session, prefix []string) error {
+	return func(s *session, prefix []string) (err error) {
+		defer func() {
+			if err == nil && !*everywhere {
+				s.sayCluster(nil, "--all-clusters lists those of all")
+			}
+		}()
 		s.tables = s.tables || (l.table && !s.json)
 		query := url.Values{"prefix": prefix}
 		if l.key != "" {

@@ -246,7 +246,12 @@ func schemaGet(*pflag.FlagSet) func(*session, []string) error {
 }
 
 func schemaList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
+	return func(s *session, _ []string) (err error) {
+		defer func() {
+			if err == nil {
+				s.sayCluster(nil, chooseCluster)
+			}
+		}()
 		var answer struct {
 			Schemas []struct {
 				ID       uint32 `json:"id"`

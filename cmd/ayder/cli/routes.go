@@ -1,17 +1,23 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	ayder "ayder/client"
 )
 
-const clusterHeader = "Ayder-Cluster"
+const (
+	clusterHeader = "Ayder-Cluster"
+	hintTimeout   = 5 * time.Second // to learn which cluster has answered
+)
 
 var routeCommands = []command{{
 	name: "routes", count: [2]int{0, 0}, build: showRoutes, nodes: true,
@@ -20,10 +26,63 @@ var routeCommands = []command{{
 
 // routing is the response of /broker/routes.
 type routing struct {
+	Cluster  string // of the server that was asked
+	Routes   []struct{ Prefix, Cluster string }
 	Clusters []struct {
 		Name, State string
 		URLs        []string
 	}
+}
+
+// owner returns the cluster of a name, or "" without routes.
+func (r *routing) owner(name string) (cluster string) {
+	longest := -1
+	for _, route := range r.Routes {
+		if len(route.Prefix) > longest && strings.HasPrefix(name, route.Prefix) {
+			cluster, longest = route.Cluster, len(route.Prefix)
+		}
+	}
+	return cluster
+}
+
+// askedCluster returns the cluster that has answered a call which names no topic, unless the user has chosen it or
+// there is no other. header is that of the answer, if it may have been forwarded.
+func (s *session) askedCluster(header http.Header) string {
+	if forwarded := header.Get(clusterHeader); s.cluster != "" {
+		return ""
+	} else if forwarded != "" {
+		return forwarded
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, hintTimeout)
+	defer cancel()
+	var r routing
+	if s.client.fetch(ctx, getCall("/broker/routes", nil), &r) != nil || len(r.Clusters) < 2 {
+		return ""
+	}
+	return r.Cluster
+}
+
+// sayCluster tells that a command has concerned only one of several clusters. Standard output stays as scripts know it.
+func (s *session) sayCluster(header http.Header, advice string) {
+	if s.quiet {
+		return
+	}
+	if name := s.askedCluster(header); name != "" {
+		s.notice("this is only cluster %s; %s", name, advice)
+	}
+}
+
+const chooseCluster = "--cluster chooses another"
+
+// withCluster names the cluster that lacks something which another may have. Where a topic is, its name decides.
+func (s *session) withCluster(err error) error {
+	switch e := refusal(err); e.Code {
+	case "unknown_group", "unknown_pipeline", "unknown_schedule", "unknown_link", "unknown_schema":
+		if name := s.askedCluster(e.Header); name != "" {
+			return fmt.Errorf("%w; cluster %s was asked, and %s", err, name, chooseCluster)
+		}
+	}
+	return err
 }
 
 func showRoutes(*pflag.FlagSet) func(*session, []string) error {

@@ -25,6 +25,11 @@ var topicCommands = []command{
 		help: "Add partitions to a topic",
 	},
 	{
+		name: "topic move", args: "TOPIC [NEW-NAME]", count: [2]int{1, 2}, build: topicMove,
+		help: "Move a topic to another cluster, server or name, with its settings, groups and writers; " +
+			"run it again if it is interrupted",
+	},
+	{
 		name: "topic delete-before", args: "TOPIC PARTITION|all OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
 		help: "Delete a partition's messages below an offset",
 	},
@@ -176,7 +181,11 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 		if f.Changed("max-bytes") {
 			command["max_bytes"] = *size
 		}
-		return s.set("/broker/retention", command)
+		err := s.set("/broker/retention", command)
+		if err == nil && args[0] == "*" {
+			s.sayCluster(nil, chooseCluster)
+		}
+		return err
 	}
 }
 

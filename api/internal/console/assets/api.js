@@ -94,6 +94,9 @@ export async function call(method, path, options = {}) {
       if (await ownCluster(options) !== named) continue;
     }
     if (data.error === 'two_clusters') throw await foreign(failure(response, data), options);
+    if (own && /^unknown_(group|pipeline|schedule|link|schema)$/.test(data.error)) { // another cluster may have it
+      data.message += `; this is the console of cluster ${own}, and the others have their own`;
+    }
     if ((!response.ok || data.ok === false) && !options.any) throw failure(response, data);
     return { status: response.status, data, ms };
   }

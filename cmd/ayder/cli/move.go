@@ -1,0 +1,312 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"ayder/broker"
+	"ayder/link"
+)
+
+// moveEnd is the old or the new topic of a move.
+type moveEnd struct {
+	client *client
+	name   string
+	moveState
+}
+
+// moveState is what a topic's server says about moving it.
+type moveState struct {
+	Source   link.Source
+	Move     broker.TopicMove
+	Ranges   []link.Range
+	Settings json.RawMessage
+	Stays    []string
+	Queues   []struct {
+		Group      string
+		Unfinished uint64
+		Settings   map[string]any
+	}
+}
+
+func (e *moveEnd) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
+
+func (e *moveEnd) id() string { return fmt.Sprint(e.Source.Site, "-", e.Source.Topic) }
+
+// mover moves a topic. It keeps nothing itself: the two topics say how far it has come, and each step can be repeated.
+//
+// The new topic is closed until the last step, and the old one from the moment that the copy has caught up. So the
+// messages, offsets and writers that it takes along are final, and nobody else adds to the copy.
+type mover struct {
+	*session
+	from, to moveEnd
+	place    string // the new topic, as the old one's refusals name it
+	progress *progress
+	notes    []string
+}
+
+func topicMove(f *pflag.FlagSet) func(*session, []string) error {
+	server := f.String("to-server", "", "the new topic's server, unless routes lead there")
+	token := f.String("to-token", "", "the token for that server, if it is another [AYDER_TO_TOKEN]")
+	ca := f.String("to-ca", "", "the certificates to trust for that server, if they are others")
+	leave := f.Bool("leave-behind", false, "move although jobs, runners, pipelines, subjects or members stay behind")
+	abort := f.Bool("abort", false, "give up an unfinished move: delete the copy, and open the old topic again")
+	return func(s *session, args []string) (err error) {
+		m := &mover{session: s, place: args[len(args)-1], progress: s.progress("copied", false)}
+		m.from, m.to = moveEnd{client: s.client, name: args[0]}, moveEnd{client: s.client, name: m.place}
+		switch {
+		case *server != "":
+			m.place += " at " + *server
+			toToken := cmp.Or(*token, s.env("AYDER_TO_TOKEN", s.token))
+			if m.to.client, err = newClient(*server, toToken, cmp.Or(*ca, s.caFile), s.retry, s.notice); err != nil {
+				return fmt.Errorf("the new topic's server: %w", err)
+			}
+			m.to.client.failFast.Store(s.client.failFast.Load())
+		case *token != "" || *ca != "":
+			return usagef("--to-token and --to-ca need --to-server")
+		case m.from.name == m.to.name:
+			return usagef("give the topic a new name, or --to-server; with routes, its name decides on its cluster")
+		}
+		if err := m.survey(); err != nil {
+			return err
+		}
+		if *abort {
+			return m.abort()
+		}
+		return m.run(*leave)
+	}
+}
+
+func (m *mover) look(e *moveEnd) error {
+	var now moveState
+	err := e.client.fetch(m.ctx, getCall(e.path("/move"), nil), &now)
+	switch {
+	case refusal(err).Code == "not_found":
+		return fmt.Errorf("the server of %s cannot move topics: it needs Ayder 0.4 or later", e.name)
+	case err != nil:
+		return err
+	case e.Ranges != nil && now.Source != e.Source:
+		return fmt.Errorf("topic %s was deleted and made anew meanwhile", e.name)
+	}
+	e.moveState = now
+	return nil
+}
+
+// send makes a call that can be repeated. answer may be nil.
+func (m *mover) send(e *moveEnd, method, path string, command, answer any) error {
+	body, err := json.Marshal(command)
+	if err == nil {
+		body, _, err = e.client.do(m.ctx, call{method: method, path: path, body: body, repeat: true})
+	}
+	if err != nil || answer == nil {
+		return err
+	}
+	return decode(body, answer)
+}
+
+func (m *mover) step(e *moveEnd, name string, fields map[string]any) error {
+	fields["step"], fields["from"] = name, m.from.id()
+	return m.send(e, http.MethodPost, e.path("/move"), fields, nil)
+}
+
+// conflictf is a refusal of the command's own, with the exit code of the server's.
+func conflictf(format string, args ...any) error { return conflictError{fmt.Errorf(format, args...)} }
+
+type conflictError struct{ error }
+
+// survey looks at both topics. The new one need not exist.
+func (m *mover) survey() error {
+	if err := m.look(&m.from); err != nil {
+		return err
+	}
+	if err := m.look(&m.to); err != nil && refusal(err).Code != "unknown_topic" {
+		return err
+	}
+	switch to := m.from.Move.To; {
+	case m.from.Source == m.to.Source:
+		return conflictf("both addresses lead to the same topic")
+	case m.from.Move.Arriving:
+		return conflictf("topic %s is itself still arriving: finish that move first", m.from.name)
+	case !m.begun() && to != "" && to != m.place:
+		return conflictf("topic %s has moved to %s already", m.from.name, to)
+	}
+	return nil
+}
+
+func (m *mover) begun() bool { return m.to.Move.From == m.from.id() }
+
+func (m *mover) finished() bool { return m.begun() && !m.to.Move.Arriving }
+
+func (m *mover) abort() error {
+	switch {
+	case m.finished():
+		return conflictf("the move has finished, and %s may have new messages: move that instead", m.place)
+	case m.begun():
+		_, _, err := m.to.client.do(m.ctx, call{method: http.MethodDelete, path: m.to.path(""), repeat: true})
+		if err != nil && refusal(err).Code != "unknown_topic" {
+			return err
+		}
+	case m.to.Move.Arriving:
+		m.notice("%s stays: it is the unfinished copy of another topic", m.place)
+	}
+	if err := m.step(&m.from, "reopen", map[string]any{}); err != nil {
+		return err
+	}
+	m.notice("%s is open, and has not moved", m.from.name)
+	return nil
+}
+
+func (m *mover) run(leave bool) error {
+	closed := m.from.Move.To != ""
+	switch {
+	case m.to.Ranges != nil && !m.begun():
+		return conflictf("topic %s exists already: delete it, or choose another name", m.place)
+	case m.finished() && !closed:
+		return conflictf("%s has moved to %s, but was restored or opened since, and what it has taken after that is "+
+			"only there", m.from.name, m.place)
+	case !m.begun() && !closed && !leave && len(m.from.Stays) > 0:
+		return conflictf("nothing was changed, because a move cannot take this along:\n  %s\nSee to that first, or "+
+			"add --leave-behind", strings.Join(m.from.Stays, "\n  "))
+	}
+	err := m.steps()
+	m.progress.end()
+	switch {
+	case err == nil:
+		return m.report()
+	case m.from.Move.To != "" || m.begun():
+		m.sayUnfinished()
+	}
+	return err
+}
+
+// sayUnfinished tells the user what is left. That is no part of the error, because an interruption prints none.
+func (m *mover) sayUnfinished() {
+	state := "is still in use"
+	if m.from.Move.To != "" {
+		state = "may be closed"
+	}
+	fmt.Fprintf(m.Err, "ayder: the move is unfinished, and %s %s: run the command again, or with --abort\n",
+		m.from.name, state)
+}
+
+func (m *mover) steps() error {
+	if !m.finished() {
+		if m.from.Move.To == "" {
+			if err := m.catchUp(); err != nil {
+				return err
+			}
+		}
+		m.from.Move.To = m.place
+		// Even a topic that is closed may have writes in flight, and this step waits for them.
+		if err := m.step(&m.from, "close", map[string]any{"to": m.place}); err != nil {
+			return err
+		}
+		for _, next := range []func() error{
+			func() error { return m.look(&m.from) }, m.catchUp, m.takePositions, m.takeQueues, m.checkFinal,
+		} {
+			if err := next(); err != nil {
+				return err
+			}
+		}
+	}
+	return m.finish()
+}
+
+// checkFinal makes sure that nobody has opened the old topic, or restored it, since its positions were read.
+func (m *mover) checkFinal() error {
+	before := m.from.Ranges
+	if err := m.look(&m.from); err != nil {
+		return err
+	}
+	if m.from.Move.To == "" || !slices.EqualFunc(before, m.from.Ranges, func(a, b link.Range) bool {
+		return a.Next == b.Next
+	}) {
+		return fmt.Errorf("topic %s has changed although it was closed", m.from.name)
+	}
+	return nil
+}
+
+// takeQueues makes each queue group anew, behind all that was copied. Its unfinished jobs remain the old group's.
+func (m *mover) takeQueues() error {
+	for _, q := range m.from.Queues {
+		dead, _ := q.Settings["dead_letter_topic"].(string)
+		if shared, err := m.sharesCluster(dead); err != nil {
+			return err
+		} else if !shared {
+			delete(q.Settings, "dead_letter_topic")
+			if dead != "" {
+				m.note("queue group %s gets a dead-letter topic of its own: %s is in another cluster", q.Group, dead)
+			}
+		}
+		if q.Settings["ordered"] == true && q.Unfinished > 0 {
+			q.Settings["paused"] = true
+			m.note("queue group %s is paused, to keep its order: resume it once the old one has finished", q.Group)
+		}
+		q.Settings["start"] = "latest"
+		var answer struct{ Warning string }
+		path := "/broker/queues/" + segment(m.to.name) + "/" + segment(q.Group)
+		err := m.send(&m.to, http.MethodPut, path, q.Settings, &answer)
+		if err == nil && answer.Warning != "" { // A worker that came early has made it, with every job.
+			err = m.send(&m.to, http.MethodPost, path+"/purge", struct{}{}, nil)
+		}
+		if err != nil {
+			return fmt.Errorf("queue group %s: %w", q.Group, err)
+		}
+	}
+	return nil
+}
+
+// sharesCluster reports whether a topic of that name would be in the new topic's cluster.
+func (m *mover) sharesCluster(topic string) (bool, error) {
+	if topic == "" {
+		return false, nil
+	}
+	var r routing
+	err := m.to.client.fetch(m.ctx, getCall("/broker/routes", nil), &r)
+	return r.owner(topic) == r.owner(m.to.name), err
+}
+
+func (m *mover) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(m.notes, text) {
+		m.notes = append(m.notes, text)
+	}
+}
+
+// finish opens the new topic. Links that pull are to see the first topic in it, however often that has moved.
+func (m *mover) finish() error {
+	first, shifts := m.from.Source, make([]uint64, len(m.from.Ranges))
+	if was := m.from.Move; was.From != "" {
+		first = link.Source{Site: was.Site, Topic: was.Topic}
+		copy(shifts, was.Shifts)
+	}
+	for i := 0; i < len(shifts) && !m.finished(); i++ {
+		shifts[i] += m.from.Ranges[i].Next - m.to.Ranges[i].Next
+	}
+	return m.step(&m.to, "finish", map[string]any{"settings": m.from.Settings, "source": first, "shifts": shifts})
+}
+
+// report names what was left even with --quiet, because it may be lost with the old topic.
+func (m *mover) report() error {
+	m.notice("%s has moved to %s. The old topic refuses messages and commits; delete it once all clients and links "+
+		"have the new address.", m.from.name, m.place)
+	left := slices.Concat(m.from.Stays, m.notes)
+	for _, text := range left {
+		fmt.Fprintln(m.Err, "ayder:", text)
+	}
+	if m.tables {
+		return nil
+	}
+	body, _ := json.Marshal(struct { // It has only texts and numbers.
+		OK     bool     `json:"ok"`
+		Topic  string   `json:"topic"`
+		Copied uint64   `json:"copied"` // by this run
+		Left   []string `json:"left_behind,omitempty"`
+	}{true, m.to.name, m.progress.messages, left})
+	return m.printJSON(body)
+}
