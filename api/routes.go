@@ -73,6 +73,8 @@ func dataRoutes() []route {
 		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, noParams),
 		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, noParams),
 		offLoop("POST /broker/topics/{topic}/compaction", plain.SetCompaction, admin, leader, noParams),
+		offLoop("GET /broker/topics/{topic}/move", plain.DescribeMove, admin, coordinated, accepts(pPartition)),
+		offLoop("POST /broker/topics/{topic}/move", plain.StepMove, admin, leader, noParams),
 		offLoop("GET /broker/topics/{topic}/writers", plain.ListWriters, write, coordinated,
 			accepts(pName, pPrefix, pPartition, pLimit, pAfter)),
 		offLoop("DELETE /broker/topics/{topic}/writers", plain.DeleteWriter, write, leader, accepts(pName, pPartition)),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -101,6 +102,9 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		return cmd, problem.PositionMismatch.With("topic %q has just grown, or was deleted", t.Name())
 	}
 	for _, o := range copies {
+		if err = l.checkCopy(o.Into, o.Writer); err != nil {
+			return cmd, err
+		}
 		if err = l.CheckMove(o.Into, o.Move); err == nil && o.Delayed {
 			err = c.broker.MayGrow()
 		}
@@ -109,7 +113,8 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		}
 		size, null = size+o.Bytes+2*MoveBytes, null || o.Null
 	}
-	to, err := l.Reserve(0, size, first)
+	open, err := l.batches.reserve(aof.NoData, size)
+	to := Appender{l, open}
 	if err == nil && null {
 		err = to.AllowNull(first)
 	}

@@ -129,6 +129,8 @@ func (s *Service) check(name string, spec Spec) error {
 	switch _, unknown := s.Remotes.Find(spec.Remote); {
 	case len(name) > nameBytesMax:
 		return problem.BadDefinition.With("name: that of a link has at most %d characters", nameBytesMax)
+	case name == broker.MoveLink:
+		return problem.BadDefinition.With("name: %q is that of ayder topic move", name)
 	case (spec.Push == "") == (spec.Pull == ""):
 		return problem.BadDefinition.With("give either push, a topic of this server, or pull, one of the remote")
 	case !engine.ValidName(spec.Push+spec.Pull) || !engine.ValidName(spec.Into):

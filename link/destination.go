@@ -143,6 +143,7 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err error) {
 	it := (&record.Section{Type: record.SectionRecords, Body: records}).Records()
 	s := &stamper{origin: record.AppendHeader(nil, []byte(originHeader), []byte(pg.Sender.Link))}
+	s.off = pg.Sender.Link == broker.MoveLink
 	seen, m := map[uint32]bool{}, new(record.Record)
 	var pace broker.Pacer
 	for _, part := range pg.Parts {
@@ -199,10 +200,16 @@ func producible(m *record.Record) bool {
 }
 
 // stamper gives messages the headers of a link. They are valid until its next call.
-type stamper struct{ origin, headers []byte }
+type stamper struct {
+	origin, headers []byte
+	off             bool // a move leaves messages as they are
+}
 
 // stamp returns how many links m has crossed, with this one.
 func (s *stamper) stamp(m *record.Record) (hops int) {
+	if s.off {
+		return 0
+	}
 	s.headers = s.headers[:0]
 	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
 		switch string(name) {

@@ -42,6 +42,7 @@ const (
 	FeatureNovelSchemas Feature = transport.MinorReaders // JSON Schemas, and Avro beyond its specification
 	FeatureConsumers    Feature = transport.MinorReaders
 	FeatureSkips        Feature = transport.MinorReaders // an older leader would tick while a schedule's group is busy
+	FeatureMoves        Feature = transport.MinorReaders
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

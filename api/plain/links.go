@@ -95,7 +95,8 @@ func ReadForLink(r *Request) (any, error) {
 		return nil, err
 	}
 	r.heardPull(q)
-	pg, err := r.linkEnd().Read(context.Background(), q, time.Duration(r.number("wait_ms", 0))*time.Millisecond)
+	wait := time.Duration(r.number("wait_ms", 0)) * time.Millisecond
+	pg, err := r.linkEnd().ReadAsMoved(context.Background(), q, wait)
 	if err != nil {
 		return nil, err
 	}
