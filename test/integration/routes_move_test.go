@@ -1,44 +1,64 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
-// These are the steps of the guide, with producers at work and a leader killed on either side.
+// A leader is killed on either side while the command runs, and a producer goes on until it is refused.
 func TestRoutesMoveATopic(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{})
+	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{Args: []string{"--loops=2"}})
 	main, a := r.Clusters["main"], r.Clusters["a"]
-	load := main.Load("orders", 2)
-	load.More(20)
-	main.MustDo("POST", "/broker/topics", `{"name":"shop.orders"}`)
-	a.MustDo("PUT", "/broker/links/orders", `{"remote":"a","push":"orders","into":"shop.orders"}`)
+	servers := strings.Join(main.Addrs(), ",")
+	main.MustDo("POST", "/broker/topics", `{"name":"orders","partitions":2}`)
+	main.Produce("orders", 1, []byte("read"))
+	main.MustDo("POST", "/broker/groups/billing/reset", `{"topic":"orders","to":"latest"}`)
+	var stored [][]byte
+	var refusal string
+	produced, moved := make(chan bool), make(chan bool)
+	go func() {
+		defer close(produced)
+		for i := 0; t.Context().Err() == nil; i++ {
+			out, code := clitest.Run(t, servers, fmt.Sprint(i), "produce", "orders", "--partition=0", "--retry=1m")
+			if code != 0 {
+				refusal = out
+				return
+			}
+			stored = append(stored, fmt.Append(nil, i))
+		}
+	}()
+	go func() {
+		defer close(moved)
+		for code := 1; code != 0 && t.Context().Err() == nil; {
+			_, code = clitest.Run(t, servers, "", "topic", "move", "orders", "shop.orders", "--retry=1m")
+		}
+	}()
 	for _, c := range r.Clusters {
-		load.More(20)
 		leader := c.Leader()
 		c.Crash(leader)
-		load.More(20)
+		c.Leader(leader)
 		c.Start(leader)
 	}
-	load.Stop()
-	testkit.Eventually(t, "the link", func() bool {
-		return strings.Contains(string(a.MustDo("GET", "/broker/links/orders", "").Body), `"lag":0,"lost":0`)
-	})
-	want := [][][]byte{main.Holds(main.Leader(), "orders", 0, 100), main.Holds(main.Leader(), "orders", 1, 100)}
-	main.MustDo("POST", "/broker/groups/billing/reset", `{"topic":"shop.orders","to":"latest"}`)
-	a.Do("DELETE", "/broker/links/orders", nil)
-	a.Do("DELETE", "/broker/topics/orders", nil)
-	for partition, old := range want {
-		main.Produce("shop.orders", partition, []byte("new"))
-		a.MustAllHold("shop.orders", partition, append(old, []byte("new")))
+	<-moved
+	<-produced
+	if !strings.Contains(refusal, "has moved to shop.orders") {
+		t.Fatal(refusal)
 	}
-	got := main.MustDo("GET", "/broker/consume/shop.orders/billing", "")
-	if !strings.Contains(string(got.Body), `"count":2`) {
-		t.Errorf("the group does not go on with the two new messages: %s", got.String())
+	// The last one may have been stored by a leader that was killed before it could answer.
+	if held := main.Holds(main.Leader(), "orders", 0, len(stored)); len(held) == len(stored)+1 {
+		stored = append(stored, fmt.Append(nil, len(stored)))
+	}
+	main.Produce("shop.orders", 0, []byte("new"))
+	a.MustAllHold("shop.orders", 0, append(stored, []byte("new")))
+	got := main.MustDo("GET", "/broker/consume/shop.orders/billing/1", "")
+	if !strings.Contains(string(got.Body), `"count":0`) {
+		t.Errorf("the group reads a message again: %s", got.String())
 	}
 }
