@@ -128,6 +128,7 @@ var goodBodies = map[string]string{
 	"/broker/queues/{topic}/{group}/push":    someEndpoint,
 
 	"/broker/links/{link}":              `{"remote":"t","push":"t"}`,
+	"/broker/topics/{topic}/move":       `{"step":"reopen"}`,
 	"/broker/topics/{topic}/link-read":  `{}`,
 	"/broker/topics/{topic}/link-open":  `{"link":"l","history":"h","partitions":1}`,
 	"/broker/topics/{topic}/link-write": `{"sender":{"link":"l","history":"h","partitions":1}}`,

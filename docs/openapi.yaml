@@ -916,6 +916,40 @@ paths:
         '200': {description: A page, content: {application/octet-stream: {schema: {type: string}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/move:
+    get:
+      operationId: describeMove
+      summary: Show what a move of the topic needs, and how far one has come
+      description: |
+        `ayder topic move` makes this call. `move.to` is set once the topic is closed, and `move.arriving` while it is being
+        copied here. `stays` names what a move cannot take along. With `partition`, the answer has only the `offsets` and
+        `writers` of that partition.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: partition, in: query, description: Show the groups and writers of this partition, schema: {type: integer, format: int64, minimum: 0}}
+      responses:
+        '200': {description: The topic as a move sees it, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}, source: {type: object, additionalProperties: true}, move: {type: object, additionalProperties: true}, settings: {type: object, additionalProperties: true}, ranges: {type: array, items: {type: object, additionalProperties: true}}, queues: {type: array, items: {type: object, additionalProperties: true}}, stays: {type: array, items: {type: string}}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: stepMove
+      summary: Take a step of a move
+      description: |
+        `ayder topic move` makes this call, and each step can be repeated. `from` is `SITE-TOPIC` of the old topic's `source`.
+
+        `create` makes the new topic, closed, from the old one's `settings`. `close` has the old one refuse messages and commits
+        with 409 `topic_closed`, which names `to`. `adopt` gives a `partition` of the new one `offsets` and `writers`. `finish`
+        gives it its `settings` and opens it; links that pull see it as `source`, with offsets that are higher by `shifts`.
+        `reopen` undoes `close`, and needs no other field. A topic that is not of this move gets 409 `move_conflict`.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, finish, reopen]}, from: {type: string}, to: {type: string}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
+      responses:
+        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/link-open:
     post:
       operationId: openForLink
@@ -3881,6 +3915,8 @@ components:
             - pipeline_limit # 409
             - limit_reached # 409
             - link_conflict # 409
+            - topic_closed # 409
+            - move_conflict # 409
             - output_too_large # 422
             - bad_ndjson # 400
             - empty_ndjson # 400

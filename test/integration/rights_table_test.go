@@ -189,6 +189,8 @@ var httpRights = []expectation{
 	route("read", `GET /broker/links`, listing),
 	route("read", `GET /broker/edges`),
 	route("admin", `DELETE /broker/topics/{topic}/edges?name=l`),
+	route("admin", `GET /broker/topics/{topic}/move`),
+	route("admin", `POST /broker/topics/{topic}/move {"step":"reopen"}`),
 	route("read", `POST /broker/topics/{topic}/link-read {}`),
 	route("write", `POST /broker/topics/{topic}/link-open `+someSender),
 	route("write", `POST /broker/topics/{topic}/link-write {"sender":`+someSender+`}`),

@@ -369,6 +369,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.skips()
 	d.schedules()
 	d.links()
+	d.moves()
 	d.queues()
 	d.push()
 	d.backup()
