@@ -2,7 +2,9 @@ package link
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ayder/broker"
@@ -33,12 +35,14 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 	shifts := make([]uint64, max(len(q.Positions), len(move.Shifts)))
 	copy(shifts, move.Shifts)
 	var astray []uint32
+	mark := trailMark(own)
 	if q.Source == former {
 		q.Source, q.Positions = own, slices.Clone(q.Positions)
 		for i, at := range q.Positions {
 			if at.Next > 0 && at.Next < shifts[i] && t.MayHaveHoles() { // the copy has closed holes after it
 				astray = append(astray, uint32(i))
 			}
+			at.Trail = unmarked(mark, at.Trail)
 			q.Positions[i] = at.skipTo(shifts[i])
 			q.Positions[i].Next -= shifts[i]
 		}
@@ -58,8 +62,36 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 		part := &pg.Parts[i]
 		part.Offset += shifts[part.Partition]
 		part.To.Next += shifts[part.Partition]
+		part.To.Trail = marked(mark, part.To.Trail)
+	}
+	for n, at := range pg.Forks {
+		at.Next, at.Trail = at.Next+shifts[n], marked(mark, at.Trail)
+		pg.Forks[n] = at
 	}
 	return pg, nil
+}
+
+// trailMark begins the trails of a moved topic. They tell of its own runs and offsets, so those that a link has from
+// the former topic mean nothing here, and the sum alone has to vouch for such a position.
+func trailMark(own Source) string {
+	return fmt.Sprintf("_%04x", uint16(checksumOf(marshal(own))))
+}
+
+func marked(mark, trail string) string {
+	if trail == "" {
+		return ""
+	}
+	if len(mark)+len(trail) > trailBytesMax { // a leg is longer than the mark
+		trail = trail[:strings.LastIndex(trail, ".")]
+	}
+	return mark + trail
+}
+
+func unmarked(mark, trail string) string {
+	if own, ok := strings.CutPrefix(trail, mark); ok {
+		return own
+	}
+	return ""
 }
 
 // Sums returns a checksum of each of the page's messages. A move keeps them, so they tell where a message has gone.

@@ -3,6 +3,7 @@ package integration
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -26,8 +28,9 @@ type linkTrial struct {
 	laneOf  []int   // by number: the partition of the source, which for a clone is -1
 	history [][]int // the numbers that the source has had, by partition and offset
 	floors  map[int]int
-	wiped   bool   // the source is, and the link has not been resumed yet
-	excused uint64 // of the link's losses, those of an earlier source
+	shifts  map[int]int // what a move of the source has taken off its offsets
+	wiped   bool        // the source is, and the link has not been resumed yet
+	excused uint64      // of the link's losses, those of an earlier source
 
 	read    []uint64 // offsets in the destination
 	arrived map[int]bool
@@ -53,7 +56,7 @@ func TestLinksThroughFaults(t *testing.T) {
 			x.awaitCopied()
 			faults := []func(){
 				func() { x.kill(x.source) }, func() { x.kill(x.destination) },
-				x.growSource, x.growDestination, x.overtake,
+				x.growSource, x.growDestination, x.overtake, x.move,
 			}
 			if x.edge.cluster == nil || testkit.Long() {
 				faults = append(faults, x.restoreSource, x.restoreDestination, x.wipeSource, x.wipeDestination)
@@ -79,7 +82,7 @@ func TestLinksThroughFaults(t *testing.T) {
 
 func (x *linkTrial) newSource() {
 	x.source.createTopic("from", 2)
-	x.history, x.floors = make([][]int, 2), map[int]int{}
+	x.history, x.floors, x.shifts = make([][]int, 2), map[int]int{}, map[int]int{}
 }
 
 func (x *linkTrial) newDestination() {
@@ -189,8 +192,22 @@ func (x *linkTrial) overtake() {
 	p := x.random.IntN(len(x.history))
 	x.floors[p] = max(len(x.history[p])-10, 0)
 	x.source.must("POST", "/broker/delete-before",
-		fmt.Sprintf(`{"topic":"from","partition":%d,"before_offset":%d}`, p, x.floors[p]))
+		fmt.Sprintf(`{"topic":"from","partition":%d,"before_offset":%d}`, p, x.floors[p]-x.shifts[p]))
 	x.line.down.Store(false)
+}
+
+// move takes the centre's topic away and back, so that the link's name for it leads to the copy of a copy.
+func (x *linkTrial) move() {
+	topic, addr := "to", x.centre.machines[0].Addr
+	if x.source == x.centre {
+		topic, x.shifts = "from", maps.Clone(x.floors)
+	}
+	x.offline(func() {
+		for _, names := range [][2]string{{topic, "away"}, {"away", topic}} {
+			clitest.Must(x.t, addr, "", "topic", "move", names[0], names[1])
+			x.centre.must("DELETE", "/broker/topics/"+names[0], "")
+		}
+	})
 }
 
 // fork gives every partition new messages, so that its length does not tell the histories apart.
