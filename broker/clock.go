@@ -103,7 +103,8 @@ func (c *logClock) advance(b *record.Batch) { b.TimeMs = max(b.TimeMs, c.tick())
 
 // passBeyond makes all further frames later than a time that the log has reached.
 func (c *logClock) passBeyond(ms uint64) {
-	if _, steady := c.read(); c.now() <= ms {
+	if c.now() <= ms {
+		_, steady := c.read()
 		c.advanceTo(ms+1, steady, false)
 	}
 }

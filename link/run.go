@@ -61,7 +61,8 @@ func (r *runner) failed(err error) time.Duration {
 	r.failures++
 	b, isBlocked := errors.AsType[*blocked](err)
 	r.update(func(p *progress) { p.blocked = b })
-	if r.failures > 1 || isBlocked || errors.Is(err, errOtherSource) { // a connection that was closed meanwhile is no news
+	lasting := isBlocked || errors.Is(err, errOtherSource)
+	if r.failures > 1 || lasting { // a connection that was closed meanwhile is no news
 		r.Report(broker.RunnerFailing, err.Error())
 	}
 	most := retryMax

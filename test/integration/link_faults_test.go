@@ -56,10 +56,10 @@ func TestLinksThroughFaults(t *testing.T) {
 			x.awaitCopied()
 			faults := []func(){
 				func() { x.kill(x.source) }, func() { x.kill(x.destination) },
-				x.growSource, x.growDestination, x.overtake, x.move,
+				x.growSource, x.growDestination, x.overtake,
 			}
 			if x.edge.cluster == nil || testkit.Long() {
-				faults = append(faults, x.restoreSource, x.restoreDestination, x.wipeSource, x.wipeDestination)
+				faults = append(faults, x.restoreSource, x.restoreDestination, x.wipeSource, x.wipeDestination, x.move)
 			}
 			if name == "push" {
 				faults = append(faults, x.clone)
@@ -109,7 +109,7 @@ func (x *linkTrial) produceOn(s *linkSite, lane int) (numbers []int) {
 }
 
 func (x *linkTrial) produce() {
-	for range 6 {
+	for range testkit.BriefOrLong(3, 6) {
 		p := x.random.IntN(len(x.history))
 		x.history[p] = append(x.history[p], x.produceOn(x.source, p)...)
 		time.Sleep(time.Duration(x.random.IntN(10)) * time.Millisecond) // so that faults meet the link at any point

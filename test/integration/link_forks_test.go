@@ -84,6 +84,32 @@ func TestTheOriginalOfACloneFindsTheForkToo(t *testing.T) {
 	r.centre.awaitWords("to", "a b x c d y")
 }
 
+// Partition 1 has a message that both clones have, and that the destination lacks when one of them finds the fork.
+func TestClonesSendWhatTheyShareOnce(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.source.must("POST", "/broker/topics/from/partitions", `{"partitions":2}`)
+	r.define(`,"key_prefix":"own","paused":true`)
+	produce := func(s *linkSite, partition int, key string) {
+		s.must("POST", fmt.Sprintf("/broker/topics/from/produce?partition=%d&key=%s", partition, key), "")
+	}
+	produce(r.edge, 1, "shared")
+	twin := &linkSite{t: t, machines: []*servertest.Server{servertest.New(t, r.edge.machines[0].Options)}}
+	twin.restore(r.edge.backup())
+	produce(r.edge, 0, "own")
+	r.define(`,"key_prefix":"own"`)
+	r.await("running 0 0")
+	r.define(`,"paused":true`)
+	var list struct{ Writers []struct{ Name string } }
+	testkit.Must(t, r.centre.must("GET", "/broker/topics/to/writers", "").JSON(&list))
+	r.centre.must("DELETE", "/broker/topics/to/writers?name="+list.Writers[2].Name, "")
+	produce(twin, 0, "twin")
+	twin.must("PUT", linkPath, pushLink+"}")
+	r.centre.awaitWords("to", "own shared twin")
+	r.define("")
+	produce(r.edge, 1, "last")
+	r.centre.awaitWords("to", "own shared twin last")
+}
+
 func TestARestoreIsNoticedAfterTheLastCopiedOffsetIsDeleted(t *testing.T) {
 	bothWays(t, func(t *testing.T, r *linkRig) {
 		r.define("")
@@ -103,6 +129,7 @@ func TestARestoreIsNoticedAfterTheLastCopiedOffsetIsDeleted(t *testing.T) {
 }
 
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
+	testkit.Slow(t)
 	r := startLink(t, pullLink)
 	r.define("")
 	r.copied("", "a")

@@ -22,7 +22,8 @@ func (d *documentTest) links() {
 	const l, topic = "/broker/links/up", "/broker/topics/linked"
 	const spec = `{"remote":"unlisted","push":"linked","into":"all","key_prefix":"k","paused":true}`
 	const sender = `{"link":"l","history":"h","partitions":1}`
-	const page = `{"sender":` + sender + `,"parts":[{"to":{"next":1,"sum":1,"lost":1}}]}`
+	const page = `{"sender":` + sender + `,"parts":[{"to":{"next":1,"sum":1,"lost":1,"trail":"1.run-a0"}}]}`
+	const compacted = `{"link":"l","history":"h","partitions":1,"compaction":{}}`
 	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"linked","partitions":1}`, ""})
 	d.call(documentCall{201, "PUT", l + "2", `{"remote":"centre","pull":"all","into":"linked"}`, ""})
 	testkit.Eventually(d.T, "contact", func() bool {
@@ -37,11 +38,13 @@ func (d *documentTest) links() {
 		{409, "POST", l + "/resume", `{"offset":0}`, ""},
 		{409, "POST", l + "/resume", `{"from_ts_ms":0}`, ""},
 		{200, "POST", l + "/resume", `{}`, ""},
+		{200, "PUT", l, `{"remote":"unlisted","push":"linked","into":"other","paused":true}`, ""},
 		{200, "DELETE", l, "", ""},
 		{200, "DELETE", l + "2", "", ""},
 		{404, "GET", l, "", ""},
 		{200, "POST", topic + "/link-read?wait_ms=1", `{}`, ""},
 		{200, "POST", topic + "/link-open", sender, ""},
+		{200, "POST", topic + "/link-open", compacted, ""},
 		{200, "POST", topic + "/link-write", page, ""},
 		{409, "POST", topic + "/link-write", page, ""},
 		{200, "POST", topic + "/link-open", sender, ""},
