@@ -216,7 +216,8 @@ func TestSlugs(t *testing.T) {
 // Every operation of the OpenAPI document is called by a curl in api.md, or in the page of its feature.
 func TestEveryOperationHasACommand(t *testing.T) {
 	var called []string
-	for _, page := range strings.Fields("api atomic writers queries queues push schedules links streams registry") {
+	const pages = "api atomic writers queries queues push schedules links streams registry scale-out"
+	for _, page := range strings.Fields(pages) {
 		called = append(called, curls(textOf(t, "docs/guide/"+page+".md"))...)
 	}
 	p := &sheet{root: node{document()}}
