@@ -51,7 +51,8 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 	if err != nil || pg.Source != own {
 		return pg, err
 	}
-	if pg.Source = former; astray != nil {
+	pg.Source = former
+	if astray != nil {
 		pg.Diverged = slices.Compact(slices.Sorted(slices.Values(append(astray, pg.Diverged...))))
 	}
 	for i, shift := range shifts[:min(len(shifts), len(pg.Ranges))] {

@@ -336,7 +336,8 @@ func (q *moveStep) finish(r *Request, topic string) error {
 		return err
 	}
 	if n := t.Partitions(); arriving && (n != q.Settings.Partitions || int(n) != len(q.Shifts)) {
-		return problem.MoveConflict.With("topic %q has %d partitions, and needs settings and a shift for each", topic, n)
+		return problem.MoveConflict.With("topic %q has %d partitions, which each need settings and a shift",
+			topic, n)
 	}
 	if arriving {
 		if err := q.open(r, topic); err != nil {
@@ -356,10 +357,12 @@ func (q *moveStep) open(r *Request, topic string) error {
 	s, here := q.Settings, r.Engine.DefaultPolicy()
 	u := engine.RetentionUpdate{Scope: engine.OnePartition, Topic: []byte(topic), SetTTL: true, SetMaxBytes: true}
 	for i, own := range s.Own {
-		if u.Partition, u.TTLMs, u.MaxBytes = uint32(i), own.TTLMs, own.MaxBytes; own != (policy{}) {
-			if _, err := r.SetRetention(u); err != nil {
-				return err
-			}
+		if own == (policy{}) {
+			continue
+		}
+		u.Partition, u.Policy = uint32(i), engine.Policy(own)
+		if _, err := r.SetRetention(u); err != nil {
+			return err
 		}
 	}
 	u.Partition, u.SetUnfinished, u.OnlyUnfinished = 0, s.Unfinished, s.Unfinished

@@ -66,7 +66,7 @@ var (
 	PositionMismatch = fromState("position_mismatch", "The writer is not at from; continue from its position")
 	OffsetOutOfRange = fromState("offset_out_of_range", "The offset is past the end of the partition")
 
-	TopicClosed  = fromState("topic_closed", "The topic has moved, or is still being moved here; the message says which")
+	TopicClosed  = fromState("topic_closed", "The topic has moved, or is still being moved here")
 	MoveConflict = fromState("move_conflict", "The topic is not at that step of that move")
 
 	KeyRequired        = fromState("key_required", "Every message of a compacted topic needs a key")

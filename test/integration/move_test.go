@@ -108,7 +108,7 @@ func (s moveSite) move(code int, part string, args ...string) {
 }
 
 // watched returns the address of a proxy of the site. It calls around for each request, which passes that on or not.
-func (s moveSite) watched(around func(r *http.Request, pass func(w http.ResponseWriter), w http.ResponseWriter)) string {
+func (s moveSite) watched(around func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter)) string {
 	proxy := &httputil.ReverseProxy{
 		Rewrite:      func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: s.addr()}) },
 		Transport:    &http.Transport{DisableKeepAlives: true},
@@ -133,10 +133,12 @@ func TestAMoveIsInterruptedAtEveryRequest(t *testing.T) {
 	around := func(_ *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
 		mu.Lock()
 		defer mu.Unlock()
-		if left -= 2; left >= 0 {
+		left -= 2
+		if left >= 0 {
 			pass(w)
 			return
-		} else if left == -1 {
+		}
+		if left == -1 {
 			pass(httptest.NewRecorder())
 		}
 		kill()
@@ -224,9 +226,10 @@ func TestAMoveKeepsSettingsAndMessages(t *testing.T) {
 	if configs := toServer.Broker().Engine().Topic([]byte("t")).Configs(); !strings.Contains(string(configs), "=1000") {
 		t.Errorf("the configs are %q", configs)
 	}
-	for path, field := range map[string]string{"/consume/t/new/0": "messages", "/topics/t/move?partition=0": "offsets"} {
-		if want, got := from.must("GET", path, "")[field], to.must("GET", path, "")[field]; want == nil ||
-			!reflect.DeepEqual(got, want) {
+	fields := map[string]string{"/consume/t/new/0": "messages", "/topics/t/move?partition=0": "offsets"}
+	for path, field := range fields {
+		want, got := from.must("GET", path, "")[field], to.must("GET", path, "")[field]
+		if want == nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
@@ -386,5 +389,6 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 	s.move(0, "", "t", "u", "--abort")
 	s.send("t", 0, "b")
 	s.move(0, `"copied":2`, "t", "u")
-	s.expectRefusal("POST", "/topics/u/link-open", `{"link":"ayder-move","history":"h","partitions":1}`, "move_conflict")
+	const late = `{"link":"ayder-move","history":"h","partitions":1}`
+	s.expectRefusal("POST", "/topics/u/link-open", late, "move_conflict")
 }

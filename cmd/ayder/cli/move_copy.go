@@ -43,7 +43,7 @@ func (m *mover) copyPages() error {
 	q := link.Query{Positions: stored.Positions, Bytes: min(stored.Bytes, movePageBytes)}
 	for more := true; more; q.First++ {
 		page, err := m.read(&m.from, q)
-		if err != nil || len(page.Parts) == 0 && !page.More {
+		if err != nil || (len(page.Parts) == 0 && !page.More) {
 			return err
 		}
 		count := 0

@@ -48,9 +48,10 @@ func (r *routing) owner(name string) (cluster string) {
 // askedCluster returns the cluster that has answered a call which names no topic, unless the user has chosen it or
 // there is no other. header is that of the answer, if it may have been forwarded.
 func (s *session) askedCluster(header http.Header) string {
-	if forwarded := header.Get(clusterHeader); s.cluster != "" {
+	if s.cluster != "" {
 		return ""
-	} else if forwarded != "" {
+	}
+	if forwarded := header.Get(clusterHeader); forwarded != "" {
 		return forwarded
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, hintTimeout)

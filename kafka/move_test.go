@@ -1,0 +1,28 @@
+package kafka_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/server/servertest"
+)
+
+const policyViolation = 44
+
+func TestAMovedTopicKeepsItsConfigsAndTheOldOneStaysClosed(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creating", p.createWith("t", "flush.ms=1"), 0)
+	want(t, "a produce", p.produce("t", values("a")).ErrorCode, 0)
+	clitest.Must(t, s.Addr, "", "topic", "move", "t", "u")
+	want(t, "the configs", p.configs("u"), "flush.ms=1")
+	ask[*kmsg.AlterConfigsResponse](p, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+	}}})
+	want(t, "after all were replaced", p.configs("t"), "")
+	want(t, "a late produce", p.produce("t", values("b")).ErrorCode, policyViolation)
+	want(t, "a late commit", p.commit("g", "t", 1), policyViolation)
+}
