@@ -50,7 +50,7 @@ func TestSeveralClusters(t *testing.T) {
 	p.fill("Name", "metrics.new")
 	p.press("Create")
 	p.sees(`This is the console of cluster a, and the topic "metrics.new" belongs to cluster b.`)
-	p.view("#/groups/billing")
+	p.view("#/groups/elsewhere")
 	p.sees("this is the console of cluster a")
 	p.view("#/cluster")
 	leads("b", "http://"+b.Addr+"/console#/cluster")
