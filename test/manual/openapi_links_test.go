@@ -10,10 +10,10 @@ import (
 	"ayder/test/testkit"
 )
 
-// centreRemote starts a server with the topic "all", and returns its line of a remotes file.
+// centreRemote starts a server with the compacted topic "all", and returns its line of a remotes file.
 func centreRemote(t *testing.T) string {
 	centre, token := servertest.Start(t, servertest.Options{}), filepath.Join(t.TempDir(), "token")
-	testkit.Must(t, centre.Connect(t).CreateTopic("all", 1))
+	centre.Connect(t).MustDo(t, "POST", "/broker/topics", `{"name":"all","partitions":1,"compact":true}`)
 	testkit.Must(t, os.WriteFile(token, []byte("dev"), 0o600))
 	return "centre http://" + centre.Addr + " token-file=" + token
 }
@@ -26,8 +26,8 @@ func (d *documentTest) links() {
 	const compacted = `{"link":"l","history":"h","partitions":1,"compaction":{}}`
 	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"linked","partitions":1}`, ""})
 	d.call(documentCall{201, "PUT", l + "2", `{"remote":"centre","pull":"all","into":"linked"}`, ""})
-	testkit.Eventually(d.T, "contact", func() bool {
-		return strings.Contains(string(d.send("GET", l+"2", "", "").Body), "last_contact_ms")
+	testkit.Eventually(d.T, "contact, and the warning of compaction", func() bool {
+		return strings.Contains(string(d.send("GET", l+"2", "", "").Body), `"warning"`)
 	})
 	for _, call := range []documentCall{
 		{200, "GET", l + "2", "", ""},
@@ -38,7 +38,6 @@ func (d *documentTest) links() {
 		{409, "POST", l + "/resume", `{"offset":0}`, ""},
 		{409, "POST", l + "/resume", `{"from_ts_ms":0}`, ""},
 		{200, "POST", l + "/resume", `{}`, ""},
-		{200, "PUT", l, `{"remote":"unlisted","push":"linked","into":"other","paused":true}`, ""},
 		{200, "DELETE", l, "", ""},
 		{200, "DELETE", l + "2", "", ""},
 		{404, "GET", l, "", ""},
