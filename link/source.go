@@ -35,7 +35,8 @@ func rangesOf(t *engine.Topic) (ranges []Range) {
 	return ranges
 }
 
-// Read implements end. Without a wait it checks the sum of every position, and else only where it reads.
+// Read implements end. Without a wait it checks the sum of every position, and else only where it reads, unless a
+// trail shows that the server was restored between two polls.
 func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
 	t, err := l.call.SealedTopic(l.topic, false)
 	if err != nil {
@@ -56,7 +57,8 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, runs: all, page: pg, checkAll: wait == 0}
+	s := &scan{Query: q, call: l.call, topic: t, runs: all, page: pg}
+	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.disownPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {

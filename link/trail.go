@@ -97,6 +97,8 @@ func (rs runs) disown(t trail) bool {
 	return len(t.legs) > 0 && i >= 0 && rs[i].ID != t.legs[0].run
 }
 
+func (rs runs) disownPosition(at Position) bool { return rs.disown(parseTrail(at.Trail)) }
+
 // shelf is the messages that a partition holds, for a search by the times of their frames.
 type shelf struct {
 	call   *broker.Call

@@ -65,6 +65,20 @@ func TestALinkFindsWhereTheHistoriesPart(t *testing.T) {
 	})
 }
 
+// A pull may notice no outage if its source is restored between two polls, and the new history may be just as long.
+func TestAPollNoticesAnotherHistoryAtItsEnd(t *testing.T) {
+	t.Parallel()
+	s := startLinkSite(t, 1, "--partitions=1")
+	s.must("POST", "/broker/topics/from/produce", "a")
+	described := string(s.must("POST", "/broker/topics/from/link-read", "{}").Body)
+	source, _, _ := strings.Cut(described, "}")
+	query := source + `},"positions":[{"next":1,"trail":"zzzzzzzzz.other0"}]}`
+	got := string(s.must("POST", "/broker/topics/from/link-read?wait_ms=1", query).Body)
+	if !strings.Contains(got, `"diverged":[0]`) {
+		t.Fatal(got)
+	}
+}
+
 // The original goes on in the run that it was cloned in, so only the clone's positions say where they part.
 func TestTheOriginalOfACloneFindsTheForkToo(t *testing.T) {
 	r := startLink(t, pushLink)
