@@ -247,12 +247,13 @@ type From struct {
 }
 
 // Resume has a link try again at once. If it has diverged, from is needed. If it is blocked, from skips messages.
+// If it is paused and has copied nothing, from is where it begins.
 func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
 	l := s.linkOf(c.Engine, d)
 	b, known, given := l.body, l.known(), from != From{}
 	b.Paused, b.Doubt, b.Resumes = false, "", b.Resumes+1
-	errRunning := problem.LinkConflict.With(
-		"link %q: the offset can be set only when the link is diverged or blocked", d.Name)
+	errRunning := problem.LinkConflict.With("link %q: the offset can be set only when the link is diverged or "+
+		"blocked, or is paused and has copied nothing", d.Name)
 	switch {
 	case from.Offset != nil && from.TimeMs != nil:
 		return "", problem.BadJSON.With("give offset or from_ts_ms, not both")
@@ -261,10 +262,10 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		return "", problem.LinkConflict.With("%s", l.divergence())
 	case !given:
 		return "", l.redefine(c, b)
-	case l.Diverged == nil && known.blocked == nil:
+	case l.Diverged == nil && known.blocked == nil && !l.Paused:
 		return "", errRunning
 	}
-	source, _ := l.ends(c)
+	source, destination := l.ends(c)
 	pg, err := source.Read(s.lifetime, Query{TimeMs: from.TimeMs}, 0)
 	if err != nil {
 		return "", problem.LinkConflict.With("the source must answer first: %v", err)
@@ -279,6 +280,15 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	case !given:
 	case l.isOther(pg) || l.Diverged != nil:
 		b = l.resumedAt(pg, offsets)
+	case at == nil && l.Paused && l.Before == nil:
+		b = l.startedAt(pg, offsets)
+		stored, err := destination.Open(s.lifetime, Sender{d.Name, b.History, uint32(len(offsets)), pg.Compaction})
+		if err != nil {
+			return "", problem.LinkConflict.With("the destination must answer first: %v", err)
+		}
+		if stored.moved() {
+			return "", errRunning
+		}
 	case at == nil || pg.Source != l.Source || int(at.Partition) >= len(offsets):
 		return "", errRunning
 	case offsets[at.Partition] <= at.Offset:
@@ -299,6 +309,16 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	}
 	logWarning(c, d.Name, warning)
 	return warning, nil
+}
+
+// startedAt returns the body of a new link whose destination has the earlier messages already, so they are not lost.
+func (l *link) startedAt(pg *Page, offsets []uint64) body {
+	b := l.boundTo(pg)
+	b.Paused = false
+	for n, offset := range offsets {
+		b.Start[n] = Position{Next: offset}
+	}
+	return b
 }
 
 // resumedAt returns the body of a link that has diverged, and is told where to go on. It gets new writers, because the

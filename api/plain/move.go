@@ -137,7 +137,8 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 		switch {
 		case d.Topic != t.Name():
 		case d.Kind == link.Kind && r.Server.Links.Status(r.Server.Broker, d).Push != "":
-			say("link %s pushes it: one from the new topic sends everything again, unless it is given a start", d.Name)
+			say("link %s pushes it: one from the new topic sends everything again, unless it is made paused and "+
+				"resumed from latest", d.Name)
 		default:
 			say("%s %s stays with the old topic: set it again for the new one", d.Kind, d.Name)
 		}

@@ -79,6 +79,20 @@ func TestALinkKeepsWholeMessages(t *testing.T) {
 	})
 }
 
+func TestANewLinkTakesAStart(t *testing.T) {
+	bothWays(t, func(t *testing.T, r *linkRig) {
+		r.send("a b c")
+		r.define(`,"paused":true`)
+		r.edge.must("POST", linkPath+"/resume", `{"offset":2}`)
+		r.destination.awaitWords("to", "c")
+		r.await("running 0 0")
+		r.define(`,"paused":true`)
+		if got := r.edge.ask("POST", linkPath+"/resume", `{"offset":0}`); got.Status != 409 {
+			t.Fatalf("a link that has copied takes a start: %s", got.Body)
+		}
+	})
+}
+
 func TestALinkFollowsItsTopics(t *testing.T) {
 	bothWays(t, func(t *testing.T, r *linkRig) {
 		r.define("")
