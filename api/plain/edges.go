@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/link"
@@ -14,11 +15,8 @@ import (
 
 const edgesPerPage = 1000
 
-// moveLink is the name under which a topic's move writes. That ends, and is no edge.
-const moveLink = "ayder-move"
-
 func (r *Request) heardPush(from link.Sender) {
-	if r.Server.Edges != nil && from.Link != moveLink {
+	if r.Server.Edges != nil && from.Link != broker.MoveLink { // a move ends, and is no edge
 		r.Server.Edges.Heard(r.Call, r.Path["topic"], edges.Push, from.Link)
 	}
 }
