@@ -39,7 +39,12 @@ func serverFlags(commandLine, program string) []string {
 // ownServer returns the URL at which a server with these settings listens, or "" if they do not tell. A server with a
 // certificate serves plain HTTP too, and its certificate is rarely one for this address.
 func ownServer(flags []string, env func(string) string) string {
-	c, err := config.Parse(flags, env)
+	c, err := config.Parse(flags, func(name string) string {
+		if name == "PORT" && env("AYDER_LISTEN_DEFAULT") == "" { // outside the image, it may be any program's
+			return ""
+		}
+		return env(name)
+	})
 	if err != nil {
 		return ""
 	}
@@ -48,11 +53,8 @@ func ownServer(flags []string, env func(string) string) string {
 	if err != nil || port == "0" {
 		return ""
 	}
-	switch ip, _ := netip.ParseAddr(host); {
-	case ip == netip.IPv6Unspecified():
-		host = "::1"
-	case host == "" || ip.IsUnspecified():
-		host = "127.0.0.1"
+	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
+		host = "127.0.0.1" // also for [::], which takes IPv4 too, because a container may lack ::1
 	}
 	return "http://" + net.JoinHostPort(host, port)
 }
