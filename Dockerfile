@@ -16,7 +16,9 @@ RUN mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /im
 # Push needs the public CAs for https.
 RUN roots=/etc/ssl/certs/ca-certificates.crt; [ ! -e $roots ] || cp --parents $roots /image
 # Schedules need current time zones, and those of Go and of its image can be a year old.
-RUN apt-get update -qq && apt-get install -qqy tzdata || echo 'WARNING: the time zones could not be updated' >&2
+# Without --error-on, apt reports success when it reaches no mirror.
+RUN apt-get update -qq --error-on=any && DEBIAN_FRONTEND=noninteractive apt-get install -qqy tzdata || \
+	echo 'WARNING: the time zones could not be updated' >&2
 RUN zones=/usr/share/zoneinfo; [ ! -e $zones ] || cp -RP --parents $zones /image; rm -rf /image$zones/right
 
 # Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.

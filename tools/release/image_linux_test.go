@@ -3,7 +3,9 @@ package main
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"ayder/test/testkit"
@@ -71,5 +73,26 @@ func TestImage(t *testing.T) {
 	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + testkit.HangGuard.String()}), t.Output()
 	if out, err := cmd.Output(); err != nil || string(out) != "hello\n" {
 		t.Errorf("read back %q: %v", out, err)
+	}
+}
+
+// The build image has old zones installed already, so apt finds nothing amiss when it knows of no newer ones.
+func TestImageSaysThatItsZonesAreOld(t *testing.T) {
+	if _, err := exec.LookPath("apt-get"); err != nil {
+		t.Skip(err)
+	}
+	inTree(t)
+	dockerfile, err := os.ReadFile("Dockerfile")
+	testkit.Must(t, err)
+	step := regexp.MustCompile(`(?m)^RUN (apt-get (.*\\\n)*.*)`).FindSubmatch(dockerfile)[1]
+	root := t.TempDir()
+	shell(t, root, `mkdir -p etc/apt var/lib/dpkg var/lib/apt/lists/partial var/cache/apt/archives/partial
+echo "deb http://`+testkit.MustFreeAddr(t)+`/ stable main" >etc/apt/sources.list
+printf 'Package: tzdata\nStatus: install ok installed\nArchitecture: all\nVersion: 2025b\n' >var/lib/dpkg/status
+echo "Dir \"$PWD\"; Acquire::Retries 0;" >config`)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", string(step))
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "APT_CONFIG=" + root + "/config"}
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "zones could not be updated") {
+		t.Errorf("without a mirror: %v\n%s", err, out)
 	}
 }
