@@ -3,6 +3,8 @@ package api
 import (
 	"encoding/base64"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,7 +57,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			}
 			f.refused(method, path, body, "Authorization", header).want(t, what+" "+header, 401, "unauthorized", "")
 		}
-		for header, role := range roles {
+		// If the token with a prefix joined the group first, it would be a member of its own, and fence the others.
+		for _, header := range slices.Sorted(maps.Keys(roles)) {
+			role := roles[header]
 			if role&r.role == r.role && r.is(global) && header == "Bearer p" {
 				f.refused(method, path, body, "Authorization", header).
 					want(t, what+" "+header, 403, "forbidden", "prefix")
