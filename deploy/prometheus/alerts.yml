@@ -145,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The edge {{ $labels.name }} of {{ $labels.topic }} has stopped calling"
-          description: It is down, cut off, paused or diverged. If it is retired, run ayder link forget.
+          description: It is down, cut off or paused, or its token is refused. If it is retired, run ayder link forget.
 
       - alert: AyderCertificateExpires
         expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400

@@ -50,7 +50,7 @@ tests:
           - exp_labels: {severity: warning, topic: t, name: plant-7, direction: push}
             exp_annotations:
               summary: The edge plant-7 of t has stopped calling
-              description: It is down, cut off, paused or diverged. If it is retired, run ayder link forget.
+              description: It is down, cut off or paused, or its token is refused. If it is retired, run ayder link forget.
 
   - name: all is well
     interval: 15s
