@@ -39,6 +39,8 @@ type Options struct {
 	MemoryFull  func() bool // see MayGrow; may be nil
 	UploadBytes int64       // what the large requests of writers may hold together; 0: no limit
 
+	TagTopics bool // new topics get an engine.Topic.Tag, once every member knows of tags
+
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
 	// AllSupport reports whether every member can apply a feature. Nil means yes.

@@ -8,6 +8,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // Topic finds a topic by its name.
@@ -59,15 +60,21 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if spec.Mode == engine.Rocket {
 		size = 0 // its messages need no space in a batch
 	}
-	c, err := l.batches.reserveToGrow(max(size, commandBytes))
+	c, err := l.batches.reserveToGrow(max(size, 2*commandBytes))
 	if err != nil {
 		return err
 	}
-	made, err := l.shard.Catalogue().CreateTopic(c.batch, spec)
+	made, err := l.createTopic(c.batch, spec)
 	if err != nil {
 		return topicError(err, spec.Name)
 	}
 	return &Wait{batch: made.Batch}
+}
+
+func (l *Loop) createTopic(b *record.Batch, spec engine.TopicSpec) (engine.Creation, error) {
+	o := &l.broker.options
+	spec.Tagged = o.TagTopics && o.allSupport(raftlog.FeatureTags)
+	return l.shard.Catalogue().CreateTopic(b, spec)
 }
 
 // Topic finds a topic by its name.
@@ -101,7 +108,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err != nil {
 			return command{}, err
 		}
-		got, err := l.shard.Catalogue().CreateTopic(open.batch, spec)
+		got, err := l.createTopic(open.batch, spec)
 		partitions, created = got.Partitions, got.State == engine.Created
 		switch {
 		case err != nil:

@@ -118,7 +118,7 @@ func (e *Engine) restoreTopic(d *codec.Reader, before uint32) (id uint32, err er
 	case t == nil && e.catalogue.deleted(id): // since this part was made
 		return id, nil
 	case t == nil:
-		return id, e.addTopic(id, spec, created)
+		return id, e.addTopic(id, spec, created, 0)
 	case t.spec.Name != spec.Name || t.spec.Mode != spec.Mode || t.created != created:
 		return 0, fmt.Errorf("topic %d differs between parts: %q and %q", id, t.spec.Name, spec.Name)
 	}

@@ -230,15 +230,15 @@ var kindCases = map[*stateKind]kindCase{
 	},
 	&configKind: {
 		steps: []func(*world){
-			createTopic(TopicSpec{Name: "new", Partitions: 1, Configs: "a=1\n"}),
+			createTopic(TopicSpec{Name: "new", Partitions: 1, Configs: "a=1\n", Tagged: true}),
 			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 1, "b=2\n") },
 			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 1, "") },
 			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 3, "a=2\nc=\n") },
 		},
 		show: func(e *Engine) any {
-			var all []Configs
+			var all []any
 			for t := range e.AllTopics() {
-				all = append(all, t.Configs())
+				all = append(all, t.Configs(), t.Tag())
 			}
 			return all
 		},

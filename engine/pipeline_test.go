@@ -676,7 +676,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		restore := func(b []byte) error {
 			e := New(Config{Shards: 2})
 			for id := uint32(1); id <= 3; id++ {
-				if err := e.addTopic(id, w.e.TopicByID(id).Spec(), uint64(id)); err != nil {
+				if err := e.addTopic(id, w.e.TopicByID(id).Spec(), uint64(id), 0); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -720,7 +720,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		"page of no source": func(c *capturedProgress) { c.Journal[0].Pages[0].Source = 1 },
 	} {
 		e := New(Config{})
-		if err := e.addTopic(1, TopicSpec{Name: "t", Partitions: 1}, 1); err != nil {
+		if err := e.addTopic(1, TopicSpec{Name: "t", Partitions: 1}, 1, 0); err != nil {
 			t.Fatal(err)
 		}
 		c := capturedProgress{3, record.Stream{Topic: 1}, PipelineProgress{

@@ -65,6 +65,7 @@ type TopicSpec struct {
 	Configs    Configs
 
 	OnlyUnfinished bool // messages go as soon as all its queue groups have finished them
+	Tagged         bool // asks CreateTopic for a Topic.Tag; Topic.Spec never has it set
 }
 
 func (t *TopicSpec) validate() error {
@@ -105,6 +106,7 @@ type Topic struct {
 	id         uint32
 	spec       TopicSpec
 	created    uint64 // index of the frame that created it
+	tag        uint64
 	partitions []*Partition
 	own        map[uint32]Policy // of single partitions, what is set; never changes
 	former     []formerSize      // oldest first; never changes

@@ -61,7 +61,11 @@ func (c *Catalogue) Configuring(t *Topic) *record.Batch {
 
 // SetConfigs adds a command to b that replaces the configs of a topic, for which Configuring must be nil.
 func (c *Catalogue) SetConfigs(b *record.Batch, id uint32, to Configs) {
-	b.AppendCommand(record.SectionTopicConfigs, record.Stream{Topic: id}, 0, []byte(to))
+	c.storeConfigs(b, id, joinTag(c.get(id).tag, to))
+}
+
+func (c *Catalogue) storeConfigs(b *record.Batch, id uint32, stored string) {
+	b.AppendCommand(record.SectionTopicConfigs, record.Stream{Topic: id}, 0, []byte(stored))
 	if c.pending.configuring == nil {
 		c.pending.configuring = map[uint32]*record.Batch{}
 	}
@@ -84,7 +88,7 @@ func (e *Engine) setConfigs(id uint32, configs []byte) error {
 		return fmt.Errorf("configs of topic %d: %w", id, ErrDiverged)
 	}
 	changed := *t
-	changed.spec.Configs = Configs(configs)
+	changed.tag, changed.spec.Configs = splitTag(string(configs))
 	e.catalogue.replace(&changed)
 	return nil
 }
@@ -94,7 +98,7 @@ func (e *Engine) setConfigs(id uint32, configs []byte) error {
 //	extension 25  to the end: topic | size | configs
 func (c *Capture) appendConfigs(dst []byte) []byte {
 	for t := range c.topics.all {
-		if configs := t.Configs(); configs != "" && c.includesCatalogue() {
+		if configs := joinTag(t.tag, t.Configs()); configs != "" && c.includesCatalogue() {
 			dst = appendPrefixed(appendUvarints(dst, uint64(t.id)), configs)
 		}
 	}

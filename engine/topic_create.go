@@ -63,13 +63,18 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 			return Creation{}, err
 		}
 	}
-	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
+	var tag uint64
+	if spec.Tagged {
+		tag = topicTag(spec.Name)
+	}
+	// The configs keep the tag. It is here too, because other goroutines see the topic before those are applied.
+	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, tag, appendSpec(nil, &spec))
 	c.pending.create(spec, b)
 	if spec.Compaction.On {
 		c.compact(b, id, spec.Compaction)
 	}
-	if spec.Configs != "" {
-		c.SetConfigs(b, id, spec.Configs)
+	if stored := joinTag(tag, spec.Configs); stored != "" {
+		c.storeConfigs(b, id, stored)
 	}
 	if spec.OnlyUnfinished {
 		u := RetentionUpdate{Scope: OneTopic, SetUnfinished: true, OnlyUnfinished: true}
@@ -194,7 +199,7 @@ func (e *Engine) applyCreate(sec section) error {
 		(t == nil && e.catalogue.deleted(id)) {
 		return nil
 	}
-	if err := e.addTopic(id, spec, sec.index); err != nil {
+	if err := e.addTopic(id, spec, sec.index, sec.Base); err != nil {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
 	e.catalogue.pending.created(spec.Name)
@@ -203,7 +208,7 @@ func (e *Engine) applyCreate(sec section) error {
 }
 
 // addTopic adds a topic from the log or a checkpoint, whose id must be the next one.
-func (e *Engine) addTopic(id uint32, spec TopicSpec, created uint64) error {
+func (e *Engine) addTopic(id uint32, spec TopicSpec, created, tag uint64) error {
 	known := e.catalogue.topics()
 	switch {
 	case uint64(id) != uint64(known.last)+1:
@@ -214,6 +219,8 @@ func (e *Engine) addTopic(id uint32, spec TopicSpec, created uint64) error {
 		e.catalogue.partitions+int(spec.Partitions) > partitionsTotalMax:
 		return ErrTopicLimit
 	}
-	e.catalogue.add(e.newTopic(id, spec, created))
+	t := e.newTopic(id, spec, created)
+	t.tag = tag
+	e.catalogue.add(t)
 	return nil
 }

@@ -16,7 +16,7 @@ func (v *Salvager) topicsUpTo(id uint32, mode Mode) error {
 		if next == id {
 			spec.Mode = mode
 		}
-		if err := v.addTopic(next, spec, v.index-1); err != nil {
+		if err := v.addTopic(next, spec, v.index-1, 0); err != nil {
 			return err
 		}
 		v.unnamed = append(v.unnamed, next)

@@ -202,7 +202,7 @@ func TestEmptyPartitionsAreSmall(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	e := New(Config{})
 	for i := range uint32(1000) {
-		if err := e.addTopic(i+1, TopicSpec{Name: fmt.Sprint("topic-", i), Partitions: 8}, 1); err != nil {
+		if err := e.addTopic(i+1, TopicSpec{Name: fmt.Sprint("topic-", i), Partitions: 8}, 1, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

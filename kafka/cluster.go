@@ -108,10 +108,11 @@ func (view *cluster) leaderID() int32 {
 }
 
 // topicID is unique among the topics that a cluster has ever had. It follows from the log alone, and must not change:
-// clients take another id from another node, or from another release, for a new topic.
+// clients take another id from another node, or from another release, for a new topic. With a tag, no other log
+// gives it to a topic of another name.
 func topicID(t *engine.Topic) (id [16]byte) {
 	copy(id[:], "aydr")
-	binary.BigEndian.PutUint64(id[4:], t.Created())
+	binary.BigEndian.PutUint64(id[4:], cmp.Or(t.Tag(), t.Created()))
 	binary.BigEndian.PutUint32(id[12:], t.ID())
 	return id
 }

@@ -10,6 +10,7 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 func (p peer) idOf(topic string) [16]byte {
@@ -119,9 +120,67 @@ func TestTopicIDsOutlastARestart(t *testing.T) {
 	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	id := p.idOf("t")
+	altered := ask[*kmsg.IncrementalAlterConfigsResponse](p, altering("t", "segment.ms=1000"))
+	want(t, "a config, which is stored with the id", altered.Resources[0].ErrorCode, 0)
 	for _, stop := range []func() error{s.PowerCut, s.Stop} { // the log, and then a checkpoint
 		testkit.Must(t, stop())
 		s.Start()
 		want(t, "the id", dial(t, s.kafka).idOf("t"), id)
+	}
+}
+
+// A consumer may keep running while its server starts again on an empty directory.
+func TestTopicIDsOfAnotherLog(t *testing.T) {
+	t.Parallel()
+	first := func(topic string, byWrite bool) (peer, [16]byte) {
+		s := run(t, servertest.Options{})
+		p := dial(t, s.kafka)
+		if byWrite {
+			s.Connect(t).MustDo(t, "POST", "/broker/topics/"+topic+"/produce", "x")
+		} else {
+			want(t, "creation", p.create(topic, 1), 0)
+		}
+		return p, p.idOf(topic)
+	}
+	for _, byWrite := range []bool{false, true} {
+		_, old := first("orders", byWrite)
+		for topic, code := range map[string]int16{"payments": unknownTopicID, "orders": 0} {
+			p, _ := first(topic, byWrite)
+			resp := ask[*kmsg.FetchResponse](p, fetchingByID(old, 0, 0, 0))
+			want(t, "the old id, where the first topic is "+topic, resp.Topics[0].Partitions[0].ErrorCode, code)
+		}
+	}
+}
+
+func TestTopicsKeepTheIDsOfAnOldRelease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds two programs")
+	}
+	older := proc.V03.Binary(t)
+	t.Parallel()
+	c := cluster.Prepare(t, 3, proc.Options{})
+	old, addrs := c.Nodes[2], map[*cluster.Node]string{}
+	old.Options.Bin = older
+	for _, n := range c.Nodes {
+		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
+	}
+	c.Start(c.Nodes...)
+	c.Produce("t", 0, []byte("x"))
+	var id [16]byte
+	testkit.Eventually(t, "the older node has the topic", func() bool {
+		resp, err := try[*kmsg.MetadataResponse](dial(t, addrs[old]), &kmsg.MetadataRequest{})
+		if err == nil && len(resp.Topics) == 1 {
+			id = resp.Topics[0].TopicID
+		}
+		return id != [16]byte{}
+	})
+	c.Stop(old)
+	old.Options.Bin = proc.Binary(t)
+	c.Start(old)
+	for _, n := range c.Nodes {
+		testkit.Eventually(t, n.ID+" gives the id of the older release", func() bool {
+			resp, err := try[*kmsg.MetadataResponse](dial(t, addrs[n]), &kmsg.MetadataRequest{})
+			return err == nil && len(resp.Topics) == 1 && resp.Topics[0].TopicID == id
+		})
 	}
 }

@@ -43,6 +43,7 @@ const (
 	FeatureConsumers    Feature = transport.MinorReaders
 	FeatureSkips        Feature = transport.MinorReaders // an older leader would tick while a schedule's group is busy
 	FeatureMoves        Feature = transport.MinorReaders
+	FeatureTags         Feature = transport.MinorReaders // an older node would give the topic another id for Kafka
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

@@ -150,6 +150,7 @@ func (s *Server) brokerOptions() broker.Options {
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
+		TagTopics: s.servesKafka(),
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
@@ -200,10 +201,15 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	}
 }
 
+func (s *Server) servesKafka() bool {
+	c := &s.o.Config
+	return c.Kafka.Listen+c.KafkaTLS.Listen+c.KafkaInternal.Listen != ""
+}
+
 // withKafka adds the Kafka front end to the HTTP front end's loops, if a Kafka listener is configured.
 func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 	c := &s.o.Config
-	if c.Kafka.Listen+c.KafkaTLS.Listen+c.KafkaInternal.Listen == "" {
+	if !s.servesKafka() {
 		kafka.Coordinate(s.broker)
 		return http
 	}
