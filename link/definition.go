@@ -144,8 +144,9 @@ func (s *Service) check(name string, spec Spec) error {
 }
 
 // begin returns the body of a new link, and creates its topic here if that is missing.
-func (s *Service) begin(c *broker.Call, spec Spec) (b body, warning string, err error) {
-	fresh, here := &link{service: s, body: body{Spec: spec}}, s.Local(c, spec.topic())
+func (s *Service) begin(c *broker.Call, name string, spec Spec) (b body, warning string, err error) {
+	fresh := &link{service: s, body: body{Spec: spec}, definition: &engine.Definition{Name: name}}
+	here := s.Local(c, spec.topic())
 	source, _ := fresh.ends(c)
 	missing := here.missing()
 	if spec.Push != "" {
@@ -186,7 +187,7 @@ func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, war
 	fresh := body{Spec: spec}
 	pausing := spec.Paused && bodyOf(c.Engine.Definitions().Find(Kind, name)).sameEnds(spec)
 	if !pausing { // which must not bring back a topic that was deleted
-		if fresh, warning, err = s.begin(c, spec); err != nil {
+		if fresh, warning, err = s.begin(c, name, spec); err != nil {
 			return false, "", err
 		}
 	}
