@@ -198,6 +198,8 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 			if offset = min(sec.Base, held.Next); offset > at.Next {
 				at.Next, at.Sum = offset, 0
 			}
+			noted = max(noted, began) // a gap has no time, so it counts as part of the frame that follows
+			return true
 		}
 		if sec.Base > offset {
 			return false

@@ -142,6 +142,24 @@ func TestARestoreIsNoticedAfterTheLastCopiedOffsetIsDeleted(t *testing.T) {
 	})
 }
 
+func TestAForkIsFoundAcrossWhatCompactionHasRemoved(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.source.must("POST", "/broker/topics/from/compaction", `{"compact":true,"max_lag_ms":7200000}`)
+	r.define("")
+	r.copied("", "a")
+	r.source.backup()
+	r.copied("a", "b")
+	disks := r.source.backup()
+	r.define(`,"paused":true`)
+	r.send("c c")
+	passDays(r.source.machines[0].Pass)
+	r.source.awaitWords("from", "a b c")
+	r.define("")
+	r.destination.awaitWords("to", "a b c")
+	r.source.restore(disks)
+	r.copied("a b c", "d")
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
