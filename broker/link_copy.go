@@ -69,6 +69,12 @@ func (c *Call) AwaitMessages(ctx context.Context, t *engine.Topic, ends []uint64
 	return more
 }
 
+// LastFrameMs returns the time of a committed frame, than which no message of p was stored later.
+func (c *Call) LastFrameMs(p *engine.Partition) (ms uint64, err error) {
+	err = c.on(c.broker.owner(p.Stream()), func(l *Loop) { ms = l.shard.TimeMs() })
+	return ms, err
+}
+
 // Copy is messages for one partition, and the move that they stand for.
 type Copy struct {
 	Move

@@ -65,6 +65,9 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 			if err := l.call.Offload(s.fill); err != nil {
 				return nil, err
 			}
+			if err := s.dateSkips(); err != nil {
+				return nil, err
+			}
 		}
 		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil {
 			return pg, nil
@@ -155,6 +158,25 @@ func (s *scan) fill(r broker.Reader) (err error) {
 	compressors.Put(s.compressor)
 	s.compressor = nil
 	return err
+}
+
+// dateSkips brings the trail up to the present where a part ends after messages that are gone. With the time of an
+// earlier message, a backup from before those would pass for this history, and its new ones would be skipped.
+func (s *scan) dateSkips() error {
+	for i := range s.page.Parts {
+		part := &s.page.Parts[i]
+		if part.To.Sum != 0 || len(s.runs) == 0 {
+			continue
+		}
+		lastMs, err := s.call.LastFrameMs(s.topic.Partition(part.Partition))
+		if err != nil {
+			return err
+		}
+		t := parseTrail(part.To.Trail)
+		t.arrive(s.runs[len(s.runs)-1], part.To.Next, lastMs)
+		part.To.Trail = t.String()
+	}
+	return nil
 }
 
 func (s *scan) flush() {

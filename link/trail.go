@@ -71,6 +71,12 @@ func (t *trail) enter(run string, first, storedMs uint64) {
 	t.storedMs = storedMs
 }
 
+// arrive notes that the present run has seen the partition at an offset, so that another history is noticed even before
+// a message follows. The log has a frame of lastMs.
+func (t *trail) arrive(now broker.Run, offset, lastMs uint64) {
+	t.enter(now.ID, offset, max(lastMs, now.AfterMs+1))
+}
+
 // runs is those of a source, oldest first.
 type runs []broker.Run
 
@@ -194,8 +200,7 @@ func (rs runs) fork(s shelf, at Position, refuted bool) (*fork, error) {
 	case offset == at.Next:
 		f.Sum = at.Sum
 	}
-	now := rs[len(rs)-1] // with it on the trail, the other history is noticed if it comes back
-	t.enter(now.ID, offset, max(lastMs, now.AfterMs+1))
+	t.arrive(rs[len(rs)-1], offset, lastMs)
 	f.Trail, f.run = t.String(), max(f.run, 0)
 	return f, nil
 }

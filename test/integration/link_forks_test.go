@@ -160,6 +160,28 @@ func TestAForkIsFoundAcrossWhatCompactionHasRemoved(t *testing.T) {
 	r.copied("a b c", "d")
 }
 
+// The link has given up offsets that the restored source fills again, and has no message there to tell them by.
+func TestARestoreIsNoticedAfterALoss(t *testing.T) {
+	bothWays(t, func(t *testing.T, r *linkRig) {
+		r.define("")
+		r.copied("", "a")
+		r.define(`,"paused":true`)
+		r.send("b")
+		disks := r.source.backup()
+		r.send("c d")
+		r.source.must("POST", "/broker/delete-before", `{"topic":"from","partition":0,"before_offset":4}`)
+		r.define("")
+		testkit.Eventually(t, "a position beyond the loss", func() bool {
+			return strings.Contains(string(r.destination.must("GET", "/broker/topics/to/writers", "").Body), `"4.0.3"`)
+		})
+		r.define(`,"paused":true`)
+		r.source.restore(disks)
+		r.send("x y z")
+		r.define("")
+		r.destination.awaitWords("to", "a x y z")
+	})
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
