@@ -312,12 +312,21 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	return warning, nil
 }
 
+// chosen returns the position at an offset that an operator has given, in the history that the page describes.
+func (pg *Page) chosen(offset uint64) Position {
+	var t trail
+	if pg.Run != nil {
+		t.arrive(*pg.Run, offset, 0)
+	}
+	return Position{Next: offset, Trail: t.String()}
+}
+
 // startedAt returns the body of a new link whose destination has the earlier messages already, so they are not lost.
 func (l *link) startedAt(pg *Page, offsets []uint64) body {
 	b := l.boundTo(pg)
 	b.Paused = false
 	for n, offset := range offsets {
-		b.Start[n] = Position{Next: offset}
+		b.Start[n] = pg.chosen(offset)
 	}
 	return b
 }
@@ -335,12 +344,10 @@ func (l *link) resumedAt(pg *Page, offsets []uint64) body {
 		if same && !slices.Contains(l.Diverged, uint32(n)) {
 			continue
 		}
-		at := Position{Next: offset, Lost: b.Start[n].Lost}
+		at := pg.chosen(offset)
+		at.Lost = b.Start[n].Lost
 		if same { // nothing beyond the old position has been copied, in any history
 			at.Lost = b.Start[n].skipTo(offset).Lost
-		}
-		if pg.Run != nil { // so that the other history is noticed if it comes back
-			at.Trail = trail{pg.Run.AfterMs + 1, []leg{{pg.Run.ID, offset}}}.String()
 		}
 		b.Start[n] = at
 	}

@@ -182,6 +182,21 @@ func TestARestoreIsNoticedAfterALoss(t *testing.T) {
 	})
 }
 
+func TestARestoreIsNoticedBeforeALinkWithAStartHasCopied(t *testing.T) {
+	r := startLink(t, pullLink)
+	r.source.must("POST", "/broker/topics/from/link-read", "{}") // as another edge would
+	r.send("a")
+	disks := r.source.backup()
+	r.send("b")
+	r.define(`,"paused":true`)
+	r.edge.must("POST", linkPath+"/resume", `{"offset":2}`)
+	r.define(`,"paused":true`)
+	r.source.restore(disks)
+	r.send("x y")
+	r.define("")
+	r.await("diverged")
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
