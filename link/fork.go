@@ -114,7 +114,8 @@ func (r *runner) proves(pg *Page, n uint32, at Position) bool {
 		(r.source.Compaction == nil || (at.Trail != "" && r.source.Run != nil))
 }
 
-// lookAgain takes a link up that has stopped, if the source has what was copied after all.
+// lookAgain takes a link up that has stopped, if the source has what was copied after all, or can now tell where the
+// histories part.
 func (r *runner) lookAgain(ctx context.Context, stored *Opened) error {
 	at := r.adjusted(stored.Positions)
 	for n, held := range r.source.Ranges {
@@ -126,8 +127,12 @@ func (r *runner) lookAgain(ctx context.Context, stored *Opened) error {
 	if pg == nil {
 		return err
 	}
-	if slices.ContainsFunc(r.Diverged, func(n uint32) bool { return int(n) >= len(at) || !r.proves(pg, n, at[n]) }) {
+	unknown := func(n uint32) bool { return int(n) >= len(at) || (!r.proves(pg, n, at[n]) && pg.Forks[n].Trail == "") }
+	switch {
+	case slices.ContainsFunc(r.Diverged, unknown):
 		return errors.New(r.divergence())
+	case pg.Forks != nil: // the next session takes the fork, and says so
+		return r.redefine(r.Call, r.backTo(&r.body))
 	}
 	return r.takeUp(r.backTo(&r.body))
 }

@@ -197,6 +197,23 @@ func TestARestoreIsNoticedBeforeALinkWithAStartHasCopied(t *testing.T) {
 	r.await("diverged")
 }
 
+func TestADivergedLinkGoesOnWithANewerBackup(t *testing.T) {
+	r := startLink(t, pullLink)
+	r.define("")
+	r.copied("", "a")
+	older := r.source.backup()
+	r.copied("a", "b")
+	r.define(`,"paused":true`)
+	r.loseTrails() // so that they no longer reach back to the older one
+	newer := r.source.backup()
+	r.define("")
+	r.copied("a b", "c")
+	r.source.restore(older)
+	r.await("diverged")
+	r.source.restore(newer)
+	r.copied("a b c", "d")
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
