@@ -62,6 +62,7 @@ type body struct {
 
 	Made  uint32 `json:"made,omitempty"`  // the id of the topic that a pull has created without having seen its source
 	Doubt string `json:"doubt,omitempty"` // a warning that stays until the next resume
+	Older bool   `json:"older,omitempty"` // the source had messages before the link; see warnOfNamesake
 
 	Diverged []uint32   `json:"diverged,omitempty"` // the partitions for which the link has stopped
 	Reached  []Position `json:"reached,omitempty"`  // what the destination had stored by then
@@ -94,7 +95,7 @@ func (l *link) boundTo(pg *Page) body {
 	b.Start[0].Lost = lag + lost // what the old topic still had is gone
 	if l.Source.Site == "" {     // what was deleted before there was a link is no loss
 		for i, held := range pg.Ranges {
-			b.Start[i].Next = held.Earliest
+			b.Start[i].Next, b.Older = held.Earliest, b.Older || held.Earliest < held.Next
 		}
 	}
 	return b
@@ -324,7 +325,7 @@ func (pg *Page) chosen(offset uint64) Position {
 // startedAt returns the body of a new link whose destination has the earlier messages already, so they are not lost.
 func (l *link) startedAt(pg *Page, offsets []uint64) body {
 	b := l.boundTo(pg)
-	b.Paused = false
+	b.Paused, b.Older = false, false
 	for n, offset := range offsets {
 		b.Start[n] = pg.chosen(offset)
 	}

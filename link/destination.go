@@ -38,6 +38,14 @@ func (s Sender) writer(partition uint32) string {
 	return writerPrefix + s.Link + "." + s.History + "." + strconv.Itoa(int(partition))
 }
 
+// siteOf returns the site that a link's first history names. Those after a fork or a resume name none.
+func siteOf(history string) string {
+	if site, _, first := strings.Cut(history, "-"); first {
+		return site
+	}
+	return ""
+}
+
 // Open implements end. A new writer is stored at once, so that it stays in its partition when the topic grows. It
 // joins those of the link's earlier histories, so that a key keeps its order.
 func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
@@ -48,7 +56,8 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Opened{make([]uint32, from.Partitions), make([]Position, from.Partitions), l.service.MessageBytes, nil}
+	o := &Opened{Into: make([]uint32, from.Partitions), Positions: make([]Position, from.Partitions)}
+	o.Bytes = l.service.MessageBytes
 	if from.Compaction != nil {
 		o.Compacted = new(t.Compacted())
 	}
@@ -65,6 +74,9 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
 		for ; i < len(all) && strings.HasPrefix(all[i].Name, prefix); i++ {
 			history, number, _ := strings.Cut(all[i].Name[len(prefix):], ".")
+			if site := siteOf(history); site != "" && site != siteOf(from.History) && all[i].Position != claimed {
+				o.Namesake = true
+			}
 			switch n, err := strconv.Atoi(number); {
 			case err != nil || n < 0 || n >= len(stored):
 			case history == from.History && (stored[n] == "" || stored[n] == claimed): // a late Open may claim it twice

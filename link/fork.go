@@ -42,6 +42,18 @@ func (r *runner) meet(pg *Page) error {
 // messages have been copied, or an empty directory that is there by mistake.
 func (l *link) isOther(pg *Page) bool { return l.Source.Site != "" && l.Source.Site != pg.Source.Site }
 
+// warnOfNamesake says what cannot be proved: a backup from before the site had its id looks like a wiped server.
+func (r *runner) warnOfNamesake() error {
+	b := r.body
+	b.Older, b.Doubt = false, "the destination has messages that a link of this name has copied from another server. "+
+		"If the source is a backup of that one, what both have arrives a second time. A resume clears this"
+	err := r.redefine(r.Call, b)
+	if err == nil {
+		logWarning(r.Call, r.name(), b.Doubt)
+	}
+	return err
+}
+
 // left returns b as a later body keeps it. Of what its writers had reached, only the offsets still matter.
 func (b body) left() *body {
 	reached := make([]Position, max(len(b.Reached), len(b.Start)))

@@ -93,6 +93,7 @@ type Opened struct {
 	Bytes     int        `json:"max_bytes"` // of the records in a page
 
 	Compacted *bool `json:"compacted,omitempty"` // only for a sender that has a compaction
+	Namesake  bool  `json:"namesake,omitempty"`  // a link of this name has copied from another site
 }
 
 // Range is the offsets that a partition holds.

@@ -98,6 +98,9 @@ func (r *runner) session(ctx context.Context) error {
 		return r.lookAgain(ctx, stored)
 	}
 	if !stored.moved() {
+		if r.Older && stored.Namesake {
+			return r.warnOfNamesake()
+		}
 		if err := r.undoFork(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}

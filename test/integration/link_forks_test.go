@@ -214,6 +214,20 @@ func TestADivergedLinkGoesOnWithANewerBackup(t *testing.T) {
 	r.copied("a b c", "d")
 }
 
+func TestALinkWarnsThatABackupFromBeforeItIsSentAgain(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.send("a")
+	disks := r.edge.backup()
+	for _, words := range []string{"a", "a a"} {
+		r.define("")
+		r.centre.awaitWords("to", words)
+		if st := r.await("running 0 0"); strings.Contains(st.Warning, "second time") != (words == "a a") {
+			t.Fatalf("with %q: %+v", words, st)
+		}
+		r.edge.restore(disks)
+	}
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
