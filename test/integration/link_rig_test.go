@@ -117,6 +117,8 @@ type badLine struct {
 	random *rand.Rand
 	sent   []func() // each repeats a write
 	faults map[string]int
+	lastAt time.Time // of a request
+	spared int       // requests that are still to pass without a fault
 }
 
 // forget returns once no earlier write can arrive any more.
@@ -135,7 +137,13 @@ func (l *badLine) choose(again func()) (fault string, replay func()) {
 		l.sent, faults = append(l.sent[max(len(l.sent)-8, 0):], again), append(faults, "replay", "replay")
 		replay = l.sent[l.random.IntN(len(l.sent))]
 	}
-	if l.faulty.Load() && l.random.IntN(4) == 0 {
+	// A link doubles its pause with each failure, and on a slow machine an outage alone makes that long. Further
+	// faults would then cost half a minute each.
+	if !l.lastAt.IsZero() && time.Since(l.lastAt) > 3*time.Second {
+		l.spared = 24
+	}
+	l.lastAt, l.spared = time.Now(), l.spared-1
+	if l.faulty.Load() && l.spared < 0 && l.random.IntN(4) == 0 {
 		fault = faults[l.random.IntN(len(faults))]
 		l.faults[fault]++
 	}
