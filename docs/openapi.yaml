@@ -893,6 +893,7 @@ paths:
       description: |
         A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
         Either applies only to the partitions that have stopped the link. The time is that of storing, not a message's `ts_ms`.
+        A paused link that has copied nothing begins there in all partitions, and loses nothing. Both of its ends must answer.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -961,7 +962,7 @@ paths:
         - $ref: '#/components/parameters/topic'
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [link, history, partitions], properties: {compaction: {type: object, description: 'of the source, for a topic that has to be created'}, link: {type: string}, history: {type: string}, partitions: {type: integer, format: int64}}}}}}
       responses:
-        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {compacted: {type: boolean}, ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
+        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {compacted: {type: boolean}, namesake: {type: boolean, description: 'a link of this name has copied from another site'}, ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/link-write:
