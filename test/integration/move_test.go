@@ -380,6 +380,7 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 			"/topics/T/link-open":                  `{"link":"l","history":"h","partitions":1}`,
 			"/commit":                              `{"topic":"T","group":"g","partition":0,"offset":1}`,
 			"/groups/g/commit":                     `{"offsets":[{"topic":"T","partition":0,"offset":1}]}`,
+			"/groups/g/reset":                      `{"topic":"T","to":"latest"}`,
 			"/atomic":                              `{"ops":[{"produce":{"topic":"T","value":"b"}}]}`,
 		} {
 			s.expectRefusal("POST", strings.ReplaceAll(path, "T", topic), strings.ReplaceAll(body, "T", topic), why)
