@@ -34,6 +34,7 @@ const MoveWriters = "link." + MoveLink + "."
 // refuses messages and commits, so that none is left behind or counted twice.
 type TopicMove struct {
 	To       string `json:"to,omitempty"`   // for people to read
+	Into     string `json:"into,omitempty"` // identifies that topic, which may have several addresses
 	From     string `json:"from,omitempty"` // identifies the topic that it was copied from
 	Arriving bool   `json:"arriving,omitempty"`
 
@@ -51,6 +52,11 @@ func MoveOf(configs engine.Configs) (m TopicMove) {
 		}
 	}
 	return m
+}
+
+// WentElsewhere reports whether the topic is closed for another copy than the one with that address or identity.
+func (m TopicMove) WentElsewhere(to, into string) bool {
+	return m.To != "" && m.To != to && (m.Into == "" || m.Into != into)
 }
 
 // In returns configs that say m.

@@ -199,6 +199,7 @@ type moveStep struct {
 	From string `json:"from"` // identifies the old topic
 
 	To        string        `json:"to"`
+	Into      string        `json:"into"` // identifies the new topic
 	Settings  movedSettings `json:"settings"`
 	Partition uint32        `json:"partition"`
 	Offsets   []movedOffset `json:"offsets"`
@@ -221,8 +222,8 @@ func StepMove(r *Request) (any, error) {
 		return nil, problem.BadJSON.With("step must be create, close, adopt, finish or reopen")
 	case q.Step != "reopen" && q.From == "", (q.Step == "close") != (q.To != ""):
 		return nil, problem.BadJSON.With("every step but reopen needs from, and only close takes and needs to")
-	case max(len(q.From), len(q.To), len(q.Source.Site)) > moveTextBytesMax:
-		return nil, problem.BadJSON.With("from, to and site have at most %d bytes", moveTextBytesMax)
+	case max(len(q.From), len(q.To), len(q.Into), len(q.Source.Site)) > moveTextBytesMax:
+		return nil, problem.BadJSON.With("from, to, into and site have at most %d bytes", moveTextBytesMax)
 	}
 	return struct {
 		OK ok `json:"ok"`
@@ -242,7 +243,14 @@ func (q *moveStep) close(r *Request, topic string) error {
 		if move.Arriving || spec.Mode == engine.Rocket || (q.From != "" && q.From != id) {
 			return none, problem.MoveConflict.With("topic %q is not the one that was copied", topic)
 		}
-		move.To = q.To
+		switch {
+		case q.To == "":
+			move.To, move.Into = "", ""
+		case move.WentElsewhere(q.To, q.Into):
+			return none, problem.MoveConflict.With("topic %q has moved to %s already", topic, move.To)
+		default:
+			move.To, move.Into = q.To, q.Into
+		}
 		spec.Configs = move.In(spec.Configs)
 		return none, nil
 	})

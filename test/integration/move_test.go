@@ -393,3 +393,35 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 	const late = `{"link":"ayder-move","history":"h","partitions":1}`
 	s.expectRefusal("POST", "/topics/u/link-open", late, "move_conflict")
 }
+
+// meanwhile returns the address of a proxy of the site, which calls f before the first request that has part in its
+// method, path and body.
+func (s moveSite) meanwhile(part string, f func()) string {
+	var once sync.Once
+	return s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		if strings.Contains(r.Method+" "+r.URL.Path+" "+string(body), part) {
+			once.Do(f)
+		}
+		pass(w)
+	})
+}
+
+func TestATopicMovesToOnlyOnePlace(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a")
+	proxy := s.meanwhile(`"step":"close"`, func() { clitest.Run(t, s.addr(), "", "topic", "move", "t", "v") })
+	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u"); code != 5 {
+		t.Fatalf("exit status %d: %s", code, out)
+	}
+	s.move(5, "has moved to v already", "t", "u")
+	s.expectRefusal("POST", "/topics/u/produce", "b", "still being moved")
+	s.move(0, "", "t", "u", "--abort")
+	s.expectRefusal("POST", "/topics/t/produce", "b", "has moved to v")
+	if status, answer := s.ask("GET", "/topics/u", ""); status != 404 {
+		t.Fatal(answer)
+	}
+	s.move(0, `"copied":0`, "t", "v", "--to-server", s.addr()) // another address of the same copy
+}

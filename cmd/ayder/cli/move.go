@@ -128,13 +128,13 @@ func (m *mover) survey() error {
 	if err := m.look(&m.to); err != nil && refusal(err).Code != "unknown_topic" {
 		return err
 	}
-	switch to := m.from.Move.To; {
+	switch {
 	case m.from.Source == m.to.Source:
 		return conflictf("both addresses lead to the same topic")
 	case m.from.Move.Arriving:
 		return conflictf("topic %s is itself still arriving: finish that move first", m.from.name)
-	case !m.begun() && to != "" && to != m.place:
-		return conflictf("topic %s has moved to %s already", m.from.name, to)
+	case !m.begun() && m.overtaken():
+		return conflictf("topic %s has moved to %s already", m.from.name, m.from.Move.To)
 	}
 	return nil
 }
@@ -142,6 +142,9 @@ func (m *mover) survey() error {
 func (m *mover) begun() bool { return m.to.Move.From == m.from.id() }
 
 func (m *mover) finished() bool { return m.begun() && !m.to.Move.Arriving }
+
+// overtaken reports whether another move has closed the old topic.
+func (m *mover) overtaken() bool { return m.from.Move.WentElsewhere(m.place, m.to.id()) }
 
 func (m *mover) abort() error {
 	switch {
@@ -155,6 +158,10 @@ func (m *mover) abort() error {
 	case m.to.Move.Arriving:
 		m.notice("%s stays: it is the unfinished copy of another topic", m.place)
 	}
+	if m.overtaken() {
+		m.notice("the copy is deleted, and %s stays closed: it has moved to %s", m.from.name, m.from.Move.To)
+		return nil
+	}
 	if err := m.step(&m.from, "reopen", map[string]any{}); err != nil {
 		return err
 	}
@@ -167,6 +174,9 @@ func (m *mover) run(leave bool) error {
 	switch {
 	case m.to.Ranges != nil && !m.begun():
 		return conflictf("topic %s exists already: delete it, or choose another name", m.place)
+	case m.overtaken():
+		return conflictf("topic %s has moved to %s already: --abort deletes an unfinished copy in %s",
+			m.from.name, m.from.Move.To, m.place)
 	case m.finished() && !closed:
 		return conflictf("%s has moved to %s, but was restored or opened since, and what it has taken after that is "+
 			"only there", m.from.name, m.place)
@@ -197,14 +207,12 @@ func (m *mover) sayUnfinished() {
 
 func (m *mover) steps() error {
 	if !m.finished() {
-		if m.from.Move.To == "" {
-			if err := m.catchUp(); err != nil {
-				return err
-			}
+		if err := m.catchUp(); err != nil {
+			return err
 		}
 		m.from.Move.To = m.place
 		// Even a topic that is closed may have writes in flight, and this step waits for them.
-		if err := m.step(&m.from, "close", map[string]any{"to": m.place}); err != nil {
+		if err := m.step(&m.from, "close", map[string]any{"to": m.place, "into": m.to.id()}); err != nil {
 			return err
 		}
 		for _, next := range []func() error{
@@ -224,9 +232,8 @@ func (m *mover) checkFinal() error {
 	if err := m.look(&m.from); err != nil {
 		return err
 	}
-	if m.from.Move.To == "" || !slices.EqualFunc(before, m.from.Ranges, func(a, b link.Range) bool {
-		return a.Next == b.Next
-	}) {
+	sameEnd := func(a, b link.Range) bool { return a.Next == b.Next }
+	if m.from.Move.To == "" || m.overtaken() || !slices.EqualFunc(before, m.from.Ranges, sameEnd) {
 		return fmt.Errorf("topic %s has changed although it was closed", m.from.name)
 	}
 	return nil
