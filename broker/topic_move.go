@@ -157,6 +157,18 @@ func (c *Call) Adopt(p *engine.Partition, offsets map[string]Committed, writers 
 	})
 }
 
+// PurgeArriving is PurgeQueue for a move. It is refused once the topic is open, when the jobs may be new ones.
+func (c *Call) PurgeArriving(topic, group string) error {
+	var refusal error
+	err := c.decideOnQueue(topic, group, true, func(t *engine.Topic, d *engine.Dispatcher, _ uint64) {
+		host := t.Partition(0)
+		if refusal = c.broker.owner(host.Stream()).mayAdopt(host); refusal == nil {
+			d.Purge(t)
+		}
+	})
+	return cmp.Or(err, refusal)
+}
+
 func (l *Loop) mayAdopt(p *engine.Partition) error { return l.checkCopy(p, MoveWriters) }
 
 // setWriter puts a writer at a position, wherever it was.

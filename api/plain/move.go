@@ -204,22 +204,23 @@ type moveStep struct {
 	Partition uint32        `json:"partition"`
 	Offsets   []movedOffset `json:"offsets"`
 	Writers   []movedWriter `json:"writers"`
+	Queue     string        `json:"queue"`
 	Source    link.Source   `json:"source"`
 	Shifts    []uint64      `json:"shifts"`
 }
 
-// StepMove takes a step of a move: with the old topic close or reopen, and with the new one create, adopt or finish.
+// StepMove takes a step of a move: close or reopen with the old topic, and the others with the new one.
 func StepMove(r *Request) (any, error) {
 	var q moveStep
 	if err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) }); err != nil {
 		return nil, err
 	}
 	step := map[string]func(*Request, string) error{
-		"close": q.close, "reopen": q.close, "create": q.create, "adopt": q.adopt, "finish": q.finish,
+		"close": q.close, "reopen": q.close, "create": q.create, "adopt": q.adopt, "purge": q.purge, "finish": q.finish,
 	}[q.Step]
 	switch {
 	case step == nil:
-		return nil, problem.BadJSON.With("step must be create, close, adopt, finish or reopen")
+		return nil, problem.BadJSON.With("step must be create, close, adopt, purge, finish or reopen")
 	case q.Step != "reopen" && q.From == "", (q.Step == "close") != (q.To != ""):
 		return nil, problem.BadJSON.With("every step but reopen needs from, and only close takes and needs to")
 	case max(len(q.From), len(q.To), len(q.Into), len(q.Source.Site)) > moveTextBytesMax:
@@ -335,6 +336,13 @@ func (q *moveStep) adopt(r *Request, topic string) error {
 		writers[w.Name] = w.Position
 	}
 	return r.Adopt(p, offsets, writers)
+}
+
+func (q *moveStep) purge(r *Request, topic string) error {
+	if _, _, err := q.destination(r, topic); err != nil {
+		return err
+	}
+	return r.PurgeArriving(topic, q.Queue)
 }
 
 // finish gives the topic its settings and opens it, in one frame. Before that the move's own writers must stay, or a

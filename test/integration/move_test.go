@@ -425,3 +425,19 @@ func TestATopicMovesToOnlyOnePlace(t *testing.T) {
 	}
 	s.move(0, `"copied":0`, "t", "v", "--to-server", s.addr()) // another address of the same copy
 }
+
+func TestAnOvertakenMoveCancelsNoNewJobs(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a")
+	s.must("PUT", "/queues/t/q", `{"start":"latest"}`)
+	proxy := s.meanwhile("PUT /broker/queues/u/q", func() {
+		s.must("PUT", "/queues/u/q", "") // as an early worker does, with the finished job
+		s.move(0, "", "t", "u")
+		s.send("u", 0, "b")
+	})
+	out, _ := clitest.Run(t, proxy, "", "topic", "move", "t", "u")
+	if waiting := s.must("GET", "/queues/u/q", "")["waiting"]; waiting != 1.0 {
+		t.Fatalf("%v jobs are waiting, want 1: %s", waiting, out)
+	}
+}

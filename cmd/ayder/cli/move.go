@@ -260,7 +260,7 @@ func (m *mover) takeQueues() error {
 		path := "/broker/queues/" + segment(m.to.name) + "/" + segment(q.Group)
 		err := m.send(&m.to, http.MethodPut, path, q.Settings, &answer)
 		if err == nil && answer.Warning != "" { // A worker that came early has made it, with every job.
-			err = m.send(&m.to, http.MethodPost, path+"/purge", struct{}{}, nil)
+			err = m.step(&m.to, "purge", map[string]any{"queue": q.Group})
 		}
 		if err != nil {
 			return fmt.Errorf("queue group %s: %w", q.Group, err)
