@@ -2615,7 +2615,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, edge, mixed_versions or
+                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, edge, move, mixed_versions or
                             unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -3597,6 +3597,7 @@ components:
         created_batch_id: {type: integer, format: int64, description: log index of the group commit that created it}
         compact: {type: boolean, description: it keeps only the newest message of each key}
         compaction: {$ref: '#/components/schemas/Compaction'}
+        closed: {type: string, description: 'why it refuses messages and commits, if it is being moved here or has moved away'}
     Retain:
       type: string
       enum: [all, unfinished]

@@ -36,6 +36,7 @@ const (
 	Runner        Kind = "runner"
 	Pipeline      Kind = "pipeline"
 	Edge          Kind = "edge"
+	Move          Kind = "move"
 	MixedVersions Kind = "mixed_versions"
 	Unchecked     Kind = "unchecked"
 )
@@ -70,6 +71,7 @@ var Kinds = []KindInfo{
 	{Runner, Warning, false},
 	{Pipeline, Warning, false},
 	{Edge, Notice, false}, // edges are built for lines that are often down
+	{Move, Notice, false}, // a large one takes hours
 	{MixedVersions, Notice, true},
 	{Unchecked, Notice, false},
 }
