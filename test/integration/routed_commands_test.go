@@ -125,7 +125,7 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	expect(0, "group list --all-clusters", "", `"count":1100`)
 	expect(4, "cluster remove n9 --cluster a", "", "unknown_node")
 	expect(4, "group describe any", "", "cluster main was asked")
-	for kind := range strings.FieldsSeq("topic group queue stream pipeline schedule link runner schema") {
+	for kind := range strings.FieldsSeq("topic group queue stream pipeline schedule link push runner schema") {
 		expect(0, kind+" list", "", "this is only cluster b")
 	}
 	expect(0, "group delete any", "", "this is only cluster main")
