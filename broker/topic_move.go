@@ -92,11 +92,18 @@ func (l *Loop) checkOpen(p *engine.Partition) error {
 	if t == nil {
 		return nil
 	}
-	if to := MoveOf(t.Configs()).To; to != "" {
-		return problem.TopicClosed.With("topic %q has moved to %s: use that instead", t.Name(), to)
+	return problem.TopicClosed.With("topic %q %s", t.Name(), WhyClosed(t))
+}
+
+// WhyClosed ends a sentence that begins with a closed topic. For an open one it returns "".
+func WhyClosed(t *engine.Topic) string {
+	if !strings.HasPrefix(string(t.Configs()), closedLine) {
+		return ""
 	}
-	return problem.TopicClosed.With("topic %q is still being moved here: wait until ayder topic move has ended, "+
-		"or run that again", t.Name())
+	if to := MoveOf(t.Configs()).To; to != "" {
+		return "has moved to " + to + ": use that instead"
+	}
+	return "is still being moved here: wait until ayder topic move has ended, or run that again"
 }
 
 // checkArrived refuses to hand out jobs while it is not known which of them are finished.

@@ -13,7 +13,9 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/health"
 	"ayder/link"
+	"ayder/raftlog"
 )
 
 const (
@@ -191,6 +193,22 @@ func describePositions(r *Request) (any, error) {
 		}
 	}
 	return a, err
+}
+
+// addMoves lists the closed topics, since a move that nobody finishes leaves them so. Only the leader does, once.
+func (r *Request) addMoves(l *health.List) {
+	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
+		return
+	}
+	for t := range r.Topics {
+		if why := broker.WhyClosed(t); why != "" {
+			l.Add(health.Problem{
+				Kind: health.Move, Subject: t.Name(), Reason: "the topic " + t.Name() + " " + why,
+				Advice: "if ayder topic move was interrupted, run it again, or with --abort; after it, delete the " +
+					"old topic once all clients have the new name",
+			})
+		}
+	}
 }
 
 // moveStep is one step of a move. Each can be repeated.

@@ -182,6 +182,7 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 	})
 	r.addRunners(own)
 	r.addEdges(own)
+	r.addMoves(own)
 	if s.Problems != nil {
 		s.Problems(own, !r.HasPrefix())
 	}

@@ -98,6 +98,7 @@ type topicSettings struct {
 	ID      uint32 `json:"id"`
 	Created uint64 `json:"created_batch_id"`
 	compactionState
+	Closed string `json:"closed,omitempty"`
 }
 
 func settingsOf(t *engine.Topic) topicSettings {
@@ -106,7 +107,7 @@ func settingsOf(t *engine.Topic) topicSettings {
 		s.Name, s.Partitions, s.Mode.String(),
 		policy{s.TTLMs, s.MaxBytes},
 		retainOf(t), t.ID(), t.Created(),
-		stateOf(s.Compaction),
+		stateOf(s.Compaction), broker.WhyClosed(t),
 	}
 }
 

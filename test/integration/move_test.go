@@ -374,6 +374,11 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 		t.Fatal(out)
 	}
 	for topic, why := range map[string]string{"t": "has moved to u", "u": "still being moved"} {
+		for _, command := range []string{"topic describe " + topic, "cluster status"} {
+			if out, _ := clitest.Run(t, s.addr(), "", strings.Fields(command)...); !strings.Contains(out, why) {
+				t.Errorf("%s does not say %q: %s", command, why, out)
+			}
+		}
 		for path, body := range map[string]string{
 			"/topics/T/produce":                    "b",
 			"/topics/T/produce-ndjson?partition=0": "1",

@@ -94,6 +94,11 @@ func TestTopicChanged(t *testing.T) {
 
 	p.press("Delete")
 	p.sees("the offsets of 1 group in it: slow")
+
+	post(t, s, "/broker/topics/new/move",
+		`{"step":"create","from":"x","settings":{"partitions":1,"own_retention":[{}]}}`)
+	p.view("#/topics/new")
+	p.sees("This topic is closed, because it is still being moved here")
 	p.mustBeClean()
 }
 

@@ -52,6 +52,7 @@ type topic struct {
 	MaxBytes   uint64 `json:"max_bytes"`
 	Compact    bool   `json:"compact"`
 	Retain     string `json:"retain"`
+	Closed     string `json:"closed"`
 	List       []struct {
 		Partition uint32 `json:"partition"`
 		Earliest  uint64 `json:"earliest_offset"`
@@ -119,6 +120,9 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 				readable("TTL_MS", fmt.Sprint(t.TTLMs)), readable("MAX_BYTES", fmt.Sprint(t.MaxBytes)))
 		}
 		fmt.Fprintf(s.Out, "%s: %s, %d partitions, %s\n", t.Name, t.Mode, t.Partitions, limits)
+		if t.Closed != "" {
+			fmt.Fprintf(s.Out, "It is closed, because it %s.\n", t.Closed)
+		}
 		var rows []string
 		for _, p := range t.List {
 			rows = append(rows, fmt.Sprintf("%d\t%d\t%d\t%d\t%d", p.Partition, p.Earliest, p.Next, p.Messages, p.Bytes))

@@ -11,7 +11,7 @@ import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.j
 import { bytes, count, duration, plural, sum } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
-  const notice = new Notice();
+  const notice = new Notice(), closed = h('p', { class: 'notice info', hidden: true });
   const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
   const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
   const told = { partitions: h('p'), retention: h('p'), compaction: h('p') };
@@ -29,7 +29,7 @@ export async function showTopic({ main, signal, say }, name) {
   const setting = (title, words, action) => h('div', { class: 'setting' }, h('div', {}, h('h3', {}, title), words), action);
   main.append(crumb('Topics', '#/topics'),
     head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
-    notice.node, tileRow(tiles),
+    notice.node, closed, tileRow(tiles),
     panel('Settings', h('div', {},
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
@@ -43,6 +43,8 @@ export async function showTopic({ main, signal, say }, name) {
     const [topic, readers] = await Promise.all([describe(), worstGroups({ topic: name, limit: 100 }, signal)]);
     const list = topic.partition_list;
     useTopic(name);
+    closed.hidden = !topic.closed;
+    text(closed, topic.closed ? `This topic is closed, because it ${topic.closed}.` : '');
     tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
     tiles.size.set(bytes(sum(list, (p) => p.bytes)), topic.mode === 'rocket' ? 'in memory only (rocket)' : 'on disk (sealed)');
     tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
