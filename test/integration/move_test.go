@@ -279,6 +279,7 @@ func TestAMoveFindsAGroupsPlaceAmongHoles(t *testing.T) {
 	}
 	from.send("t", 0, "a2 d2")
 	compact("b1 c1 x3 e1 a2 d2")
+	from.must("POST", "/topics/t/compaction", `{"compact":false}`) // or the copy may lose d1 before it is read
 	from.move(0, `"copied":2`, "t", "--to-server", to.addr())
 	to.expectUnread("t", "g", 0, "c1 x3 d1 e1 a2 d2")
 	to.expectUnread("t", "new", 0, "b1 c1 x3 d1 e1 a2 d2")
