@@ -235,10 +235,11 @@ func StepMove(r *Request) (any, error) {
 	}
 	step := map[string]func(*Request, string) error{
 		"close": q.close, "reopen": q.close, "create": q.create, "adopt": q.adopt, "purge": q.purge, "finish": q.finish,
+		"discard": q.discard,
 	}[q.Step]
 	switch {
 	case step == nil:
-		return nil, problem.BadJSON.With("step must be create, close, adopt, purge, finish or reopen")
+		return nil, problem.BadJSON.With("step must be create, close, adopt, purge, finish, discard or reopen")
 	case q.Step != "reopen" && q.From == "", (q.Step == "close") != (q.To != ""):
 		return nil, problem.BadJSON.With("every step but reopen needs from, and only close takes and needs to")
 	case max(len(q.From), len(q.To), len(q.Into), len(q.Source.Site)) > moveTextBytesMax:
@@ -263,9 +264,9 @@ func (q *moveStep) close(r *Request, topic string) error {
 			return none, problem.MoveConflict.With("topic %q is not the one that was copied", topic)
 		}
 		switch {
-		case q.To == "":
+		case q.To == "" && (q.Into == "" || move.Into == "" || q.Into == move.Into):
 			move.To, move.Into = "", ""
-		case move.WentElsewhere(q.To, q.Into):
+		case q.To == "" || move.WentElsewhere(q.To, q.Into):
 			return none, problem.MoveConflict.With("topic %q has moved to %s already", topic, move.To)
 		default:
 			move.To, move.Into = q.To, q.Into
@@ -361,6 +362,16 @@ func (q *moveStep) purge(r *Request, topic string) error {
 		return err
 	}
 	return r.PurgeArriving(topic, q.Queue)
+}
+
+// discard deletes the copy, unless it has been opened: then it may have messages that are nowhere else.
+func (q *moveStep) discard(r *Request, topic string) error {
+	return r.DeleteTopicIf(topic, func(configs engine.Configs) error {
+		if move := broker.MoveOf(configs); move.From != q.From || !move.Arriving {
+			return problem.MoveConflict.With("topic %q stays: it is open, or this move has not made it", topic)
+		}
+		return nil
+	})
 }
 
 // finish gives the topic its settings and opens it, in one frame. Before that the move's own writers must stay, or a

@@ -447,3 +447,41 @@ func TestAnOvertakenMoveCancelsNoNewJobs(t *testing.T) {
 		t.Fatalf("%v jobs are waiting, want 1: %s", waiting, out)
 	}
 }
+
+func TestAnAbortLeavesAMoveThatHasFinishedMeanwhile(t *testing.T) {
+	t.Parallel()
+	for _, begun := range []bool{true, false} {
+		s, _ := startMoveSite(t)
+		s.send("t", 0, "a")
+		if begun {
+			s.beginMove()
+		}
+		var once sync.Once
+		proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+			if r.Method != "GET" {
+				once.Do(func() {
+					s.move(0, "", "t", "u")
+					s.send("u", 0, "b")
+				})
+			}
+			pass(w)
+		})
+		if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u", "--abort"); code != 5 {
+			t.Fatalf("exit status %d: %s", code, out)
+		}
+		s.expectUnread("u", "g", 0, "a b")
+		s.expectRefusal("POST", "/topics/t/produce", "c", "has moved to u")
+	}
+}
+
+// beginMove copies t to u, and leaves t open.
+func (s moveSite) beginMove() {
+	proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+		if r.Method == "POST" && r.URL.Path == "/broker/topics/t/move" {
+			w.WriteHeader(http.StatusForbidden)
+		} else {
+			pass(w)
+		}
+	})
+	clitest.Run(s.t, proxy, "", "topic", "move", "t", "u")
+}

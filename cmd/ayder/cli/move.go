@@ -151,7 +151,7 @@ func (m *mover) abort() error {
 	case m.finished():
 		return conflictf("the move has finished, and %s may have new messages: move that instead", m.place)
 	case m.begun():
-		_, _, err := m.to.client.do(m.ctx, call{method: http.MethodDelete, path: m.to.path(""), repeat: true})
+		err := m.step(&m.to, "discard", map[string]any{})
 		if err != nil && refusal(err).Code != "unknown_topic" {
 			return err
 		}
@@ -162,7 +162,8 @@ func (m *mover) abort() error {
 		m.notice("the copy is deleted, and %s stays closed: it has moved to %s", m.from.name, m.from.Move.To)
 		return nil
 	}
-	if err := m.step(&m.from, "reopen", map[string]any{}); err != nil {
+	// Another command may have closed the topic since it was looked at, for a copy that is open by now.
+	if err := m.step(&m.from, "reopen", map[string]any{"into": cmp.Or(m.from.Move.Into, m.to.id())}); err != nil {
 		return err
 	}
 	m.notice("%s is open, and has not moved", m.from.name)
