@@ -943,11 +943,12 @@ paths:
         with 409 `topic_closed`, which names `to`; `into` is `SITE-TOPIC` of the new one, and only one copy can close it.
         `adopt` gives a `partition` of the new one `offsets` and `writers`, and `purge` cancels the jobs of its `queue`. `finish`
         gives it its `settings` and opens it; links that pull see it as `source`, with offsets that are higher by `shifts`.
-        `reopen` undoes `close`, and needs no other field. A topic that is not of this move gets 409 `move_conflict`.
+        `discard` deletes it, unless it is open. `reopen` undoes `close`, and needs no other field; with `into`, it undoes only
+        that copy's. A topic that is not of this move gets 409 `move_conflict`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, purge, finish, reopen]}, from: {type: string}, to: {type: string}, into: {type: string}, queue: {type: string}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, purge, finish, discard, reopen]}, from: {type: string}, to: {type: string}, into: {type: string}, queue: {type: string}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
       responses:
         '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
