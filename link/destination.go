@@ -52,7 +52,13 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	if err := from.check(); err != nil {
 		return nil, err
 	}
-	t, err := l.destination(from.Compaction, from.Partitions)
+	var t *engine.Topic
+	var err error
+	if from.Link == broker.MoveLink { // A move makes its own topic, so it was aborted if that is missing.
+		t, err = l.call.SealedTopic(l.topic, false)
+	} else {
+		t, err = l.destination(from.Compaction, from.Partitions)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -485,3 +485,17 @@ func (s moveSite) beginMove() {
 	})
 	clitest.Run(s.t, proxy, "", "topic", "move", "t", "u")
 }
+
+func TestAnAbortedMoveLeavesNoOpenTopic(t *testing.T) {
+	t.Parallel()
+	for _, before := range []string{"link-open", "PUT /broker/queues/u/q"} {
+		s, _ := startMoveSite(t)
+		s.send("t", 0, "a")
+		s.must("PUT", "/queues/t/q", `{"start":"latest"}`)
+		proxy := s.meanwhile(before, func() { s.move(0, "", "t", "u", "--abort") })
+		out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u")
+		if status, _ := s.ask("GET", "/topics/u", ""); code == 0 || status != 404 {
+			t.Errorf("aborted before %s: exit status %d, and u answers %d: %s", before, code, status, out)
+		}
+	}
+}
