@@ -57,6 +57,11 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		return reply{}, err
 	}
 	source.Stream = p.Stream()
+	if a.start == startCommitted && !a.has(pSince) {
+		if err := broker.CheckArrived(l.engine.TopicByID(source.Stream.Topic)); err != nil {
+			return reply{}, err
+		}
+	}
 	l.server.broker.UseGroup(a.group)
 	committed, _ := p.Committed(a.group)
 	pg := &page.Page{

@@ -80,8 +80,13 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	generation := mine.Group.Generation()
-	if (x.poll.group == nil || x.poll.group.Generation() != generation) && l.locate(x, mine, from) {
-		return reply{later: true}, nil
+	if x.poll.group == nil || x.poll.group.Generation() != generation {
+		mine.Group.Assigned(mine.Index, func(_ string, s record.Stream, _ bool) {
+			err = cmp.Or(err, broker.CheckArrived(l.engine.TopicByID(s.Topic)))
+		})
+		if err != nil || l.locate(x, mine, from) {
+			return reply{later: err == nil}, err
+		}
 	}
 	x.poll.patienceMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.patienceMs)

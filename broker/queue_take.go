@@ -62,7 +62,7 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 	l := q.loop
 	q.idle = 0
 	defer func() { q.stalled = err == ErrStall }()
-	if err := l.checkArrived(q.group.Host()); err != nil {
+	if err := CheckArrived(l.engine.TopicByID(q.group.Host().Stream().Topic)); err != nil {
 		return got, err
 	}
 	if err := q.prepare(); err != nil {

@@ -106,12 +106,12 @@ func WhyClosed(t *engine.Topic) string {
 	return "is still being moved here: wait until ayder topic move has ended, or run that again"
 }
 
-// checkArrived refuses to hand out jobs while it is not known which of them are finished.
-func (l *Loop) checkArrived(p *engine.Partition) error {
-	if l.marked(p, arrivingLine) == nil {
+// CheckArrived refuses to serve a group from a topic while it is not known how far the group has come. t may be nil.
+func CheckArrived(t *engine.Topic) error {
+	if t == nil || !strings.HasPrefix(string(t.Configs()), arrivingLine) {
 		return nil
 	}
-	return l.checkOpen(p)
+	return problem.TopicClosed.With("topic %q %s", t.Name(), WhyClosed(t))
 }
 
 // checkCopy is checkOpen for a link's writer. A move's is refused afterwards, when it would copy everything again.

@@ -5,8 +5,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
 	"ayder/cmd/ayder/cli/clitest"
+	"ayder/engine"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const policyViolation = 44
@@ -25,4 +28,19 @@ func TestAMovedTopicKeepsItsConfigsAndTheOldOneStaysClosed(t *testing.T) {
 	want(t, "after all were replaced", p.configs("t"), "")
 	want(t, "a late produce", p.produce("t", values("b")).ErrorCode, policyViolation)
 	want(t, "a late commit", p.commit("g", "t", 1), policyViolation)
+}
+
+func TestAGroupWaitsForTheOffsetsOfAnArrivingTopic(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	testkit.Must(t, s.Broker().AsLeader(func(c *broker.Call) error {
+		arriving := broker.TopicMove{From: "elsewhere", Arriving: true}
+		_, _, err := c.CreateTopic(engine.TopicSpec{Name: "u", Partitions: 1, Configs: arriving.In("")})
+		return err
+	}))
+	got := ask[*kmsg.OffsetFetchResponse](dial(t, s.kafka), &kmsg.OffsetFetchRequest{
+		Version: 7, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "u", Partitions: []int32{0}}},
+	})
+	const coordinatorLoadInProgress = 14
+	want(t, "the answer", got.ErrorCode, coordinatorLoadInProgress)
 }

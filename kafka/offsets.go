@@ -242,6 +242,9 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 	return g
 }
 
+// errArriving has a client ask again. If it were told that there is no offset, it would reread or skip messages.
+var errArriving = refuse(coordinatorLoadInProgress, "the topic is still being moved here")
+
 // commits is a group's, by topic and partition.
 type commits map[string]map[int32]broker.Committed
 
@@ -254,6 +257,9 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 		}
 	}
 	for _, t := range asked.Topics {
+		if c.CanAccess(t.Topic) && broker.CheckArrived(c.server.broker.Engine().Topic([]byte(t.Topic))) != nil {
+			return nil, errArriving
+		}
 		for _, index := range t.Partitions {
 			if p, err := c.server.broker.Partition([]byte(t.Topic), uint32(index)); err == nil && c.CanAccess(t.Topic) {
 				topics[p] = t.Topic

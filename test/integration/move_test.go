@@ -499,3 +499,18 @@ func TestAnAbortedMoveLeavesNoOpenTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestAGroupDoesNotReadATopicBeforeItsOffsetsHaveArrived(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a b")
+	s.commit("t", "g", 1)
+	s.beginMove()
+	s.expectRefusal("GET", "/consume/u/g/0", "", "still being moved")
+	s.must("GET", "/consume/u/g/0?offset=0", "")
+	s.must("POST", "/groups/h/join", `{"member":"m","topics":["u"],"session_ms":300000}`)
+	s.expectRefusal("GET", "/groups/h/poll?member=m", "", "still being moved")
+	s.move(0, "", "t", "u")
+	s.expectUnread("u", "g", 0, "b")
+	s.must("GET", "/groups/h/poll?member=m", "")
+}
