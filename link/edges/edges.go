@@ -188,6 +188,9 @@ func (tb *Table) Known(c *broker.Call) (all []Edge, full bool) {
 	shown := all[:0]
 	for i, e := range all {
 		if in := c.Engine.TopicByID(topics[i]); in != nil && c.CanAccess(in.Name()) {
+			if e.State == Silent && broker.WhyClosed(in) != "" { // It is meant to call the topic's new place.
+				continue
+			}
 			e.Topic = in.Name()
 			shown = append(shown, e)
 		}

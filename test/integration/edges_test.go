@@ -228,3 +228,13 @@ func TestATenantSeesOnlyTheEdgesOfItsTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEdgeThatHasFollowedItsTopicIsNotSilent(t *testing.T) {
+	t.Parallel()
+	s := startLinkSite(t, 1)
+	s.callAs("early")
+	clitest.Must(t, s.machines[0].Addr, "", "topic", "move", "to", "new")
+	s.awaitEdges("early push connected")
+	s.machines[0].Pass(6 * time.Minute)
+	s.awaitEdges("")
+}
