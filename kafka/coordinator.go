@@ -26,7 +26,8 @@ var (
 )
 
 // coordinator holds the groups that have members, on the leader. Any goroutine may use it; it never waits under its
-// lock.
+// lock. But large groups keep the lock for many milliseconds, so within a term an event loop only tries to take it, and
+// leaves the waiting to the request's goroutine.
 type coordinator struct {
 	engine         *engine.Engine
 	mayLog         func() bool // see Broker.KeepsKafkaGroups
@@ -294,8 +295,6 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 // If the previous leader did not log its members, so may they, until the group has re-formed. Nobody else has their
 // partitions, and they would otherwise reprocess everything since the failover.
 func (co *coordinator) checkCommit(name string, who identity, generation int32, topics []string) error {
-	co.mu.Lock()
-	defer co.mu.Unlock()
 	if !co.leading {
 		return broker.ErrNotLeader
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"time"
 
@@ -356,19 +357,58 @@ func (co *coordinator) depart(g *group, m *member, epoch int32, now time.Time) {
 	co.updateGroup(g)
 }
 
-// checkOffsets is checkCommit for members of either protocol.
+// checkOffsets checks a commit by a member of either protocol, or by none.
+func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	return co.judgeOffsets(req, prefix, topics)
+}
+
+// commitCheck repeats checkOffsets for a commit that is under way, if a group has changed. A refusal is final.
+type commitCheck struct {
+	co      *coordinator
+	req     *kmsg.OffsetCommitRequest
+	prefix  string
+	topics  []string
+	checked uint64 // coordinator.changes before the last check
+	verdict error
+}
+
+var errLocked = errors.New("the coordinator is busy")
+
+// try is for an event loop. After errLocked, the request's goroutine must call await and try again.
+func (k *commitCheck) try() error {
+	if k.verdict != nil || k.checked == k.co.changes.Load() {
+		return k.verdict
+	}
+	if !k.co.mu.TryLock() {
+		return errLocked
+	}
+	defer k.co.mu.Unlock()
+	k.repeat()
+	return k.verdict
+}
+
+func (k *commitCheck) await() {
+	k.co.mu.Lock()
+	defer k.co.mu.Unlock()
+	k.repeat()
+}
+
+func (k *commitCheck) repeat() {
+	k.checked, k.verdict = k.co.changes.Load(), cmp.Or(k.verdict, k.co.judgeOffsets(k.req, k.prefix, k.topics))
+}
+
+// judgeOffsets is checkOffsets under the lock.
 //
 // A commit may cross the heartbeat that raises its member's epoch. It then still counts if the member has had all of
 // its partitions without a break since that epoch.
-func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
+func (co *coordinator) judgeOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
 	const epochsFrom = 9 // the version
-	co.mu.Lock()
 	g, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
 	if m == nil {
-		co.mu.Unlock()
 		return co.checkCommit(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation, topics)
 	}
-	defer co.mu.Unlock()
 	switch {
 	case len(co.linked(req.Group, prefix, g, topics)) > 1:
 		return errUnknownMember

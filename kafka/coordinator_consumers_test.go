@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/test/testkit"
@@ -523,4 +524,68 @@ func TestPartitionsThatMoveNeedNoMoreMemory(t *testing.T) {
 		s.resize("t", 1000)
 		want(t, "more partitions than fit", s.send(s.players[0]), groupMaxSizeReached)
 	}
+}
+
+// busyLog runs its first step while somebody else has the coordinator's lock.
+type busyLog struct {
+	*table
+	steps int
+}
+
+// onLoop runs what an event loop would. If that waits for the lock, the test fails.
+func (l *busyLog) onLoop(f func()) {
+	if l.steps++; l.steps > 1 {
+		f()
+		return
+	}
+	l.mu.Lock()
+	stuck := time.AfterFunc(10*time.Second, l.mu.Unlock)
+	f()
+	if !stuck.Stop() {
+		l.t.Fatal("an event loop has waited for the coordinator")
+	}
+	l.mu.Unlock()
+}
+
+func (l *busyLog) WriteKafkaGroup(step broker.KafkaStep) (err error) {
+	l.onLoop(func() { err = l.table.WriteKafkaGroup(step) })
+	return err
+}
+
+func TestNoLoopWaitsForTheCoordinator(t *testing.T) {
+	s := newTable(t, map[string]uint32{"t": 2})
+	a := s.seat("a", "t")
+	s.settle()
+	commit := func() (written int, refused map[*engine.Partition]error) {
+		log, topic := &busyLog{table: s}, s.engine.Topic([]byte("t"))
+		set := func(_ []byte, offsets map[*engine.Partition]broker.Committed, may func() error) (
+			map[*engine.Partition]error, error,
+		) {
+			refused := map[*engine.Partition]error{}
+			for p := range offsets {
+				log.onLoop(func() { refused[p] = may() })
+				if refused[p] == nil {
+					delete(refused, p)
+					written++
+				}
+			}
+			return refused, nil
+		}
+		check := commitCheck{co: &s.coordinator, topics: a.topics, req: &kmsg.OffsetCommitRequest{
+			Version: 9, Group: "g", MemberID: "a", Generation: a.epoch,
+		}}
+		refused, err := check.commit(set,
+			map[*engine.Partition]broker.Committed{topic.Partition(0): {}, topic.Partition(1): {}})
+		testkit.Must(t, err)
+		return written, refused
+	}
+	written, refused := commit()
+	want(t, "a member's offsets, written and refused", [2]int{written, len(refused)}, [2]int{2, 0})
+
+	s.after(2 * time.Hour)
+	testkit.Must(t, s.save(&busyLog{table: s}, "g", s.term))
+	want(t, "groups in the log and unsaved", len(s.engine.KafkaGroups().All())+len(s.unsaved), 0)
+	written, refused = commit()
+	want(t, "offsets of one that is expelled", written, 0)
+	want(t, "why", refused[s.engine.Topic([]byte("t")).Partition(0)], errUnknownMember)
 }

@@ -282,10 +282,13 @@ func (co *coordinator) noteRefused(name string) {
 }
 
 func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {
-	writes := 0
-	for more := true; more; {
+	for {
+		writes, more := 0, true
 		err := log.WriteKafkaGroup(func(open engine.Opener, bytes int) error {
-			co.mu.Lock()
+			if !co.mu.TryLock() { // This runs on an event loop. The caller waits for the lock below.
+				more = true
+				return nil
+			}
 			defer co.mu.Unlock()
 			err := co.checkTerm(term)
 			if err == nil && g.changed() {
@@ -297,13 +300,15 @@ func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {
 		if err != nil {
 			return err
 		}
+		co.mu.Lock()
+		if !more && term == co.term && writes == g.logged.writes && !g.changed() {
+			co.noteSaved(g)
+		}
+		co.mu.Unlock()
+		if !more {
+			return nil
+		}
 	}
-	co.mu.Lock()
-	defer co.mu.Unlock()
-	if term == co.term && writes == g.logged.writes && !g.changed() {
-		co.noteSaved(g)
-	}
-	return nil
 }
 
 // saveInBackground saves the changes that no request may be waiting for, such as the end of a session. What fails now

@@ -58,6 +58,12 @@ func newScene(t *testing.T) *scene {
 func (s *scene) Show(broker.GroupMember) {}
 func (s *scene) Release()                { s.claims-- }
 
+func (s *scene) checkCommit(name string, who identity, generation int32, topics []string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.coordinator.checkCommit(name, who, generation, topics)
+}
+
 func (s *scene) after(d time.Duration) {
 	then := time.Now().Add(d)
 	s.check(then, then)

@@ -101,7 +101,7 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 
 // beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
 // recheck must precede each write, since the member's successor may have committed by then.
-func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupClaim, recheck func() error, err error) {
+func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupClaim, recheck *commitCheck, err error) {
 	var topics []string
 	for _, t := range req.Topics {
 		if c.CanAccess(t.Topic) {
@@ -109,21 +109,37 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 		}
 	}
 	slices.Sort(topics)
-	co, prefix := &c.server.groups, c.Prefix()
-	checked := co.changes.Load()
+	co := &c.server.groups
+	recheck = &commitCheck{co: co, req: req, prefix: c.Prefix(), topics: topics, checked: co.changes.Load()}
 	if err = c.checkCoordinator(req.Group); err == nil {
 		err = c.checkCommit(req, topics)
 	}
 	if err == nil {
 		claim, err = c.claim(req.Group, topics, false, errUnknownMember)
 	}
-	var verdict error
-	return claim, func() error {
-		if now := co.changes.Load(); now != checked && verdict == nil {
-			checked, verdict = now, co.checkOffsets(req, prefix, topics)
+	return claim, recheck, err
+}
+
+// offsetSetter is Call.SetOffsets.
+type offsetSetter func(
+	group []byte, offsets map[*engine.Partition]broker.Committed, may func() error,
+) (map[*engine.Partition]error, error)
+
+// commit calls set until every offset is set or refused. It empties offsets.
+func (k *commitCheck) commit(
+	set offsetSetter, offsets map[*engine.Partition]broker.Committed,
+) (map[*engine.Partition]error, error) {
+	all := map[*engine.Partition]error{}
+	for {
+		refused, err := set([]byte(k.req.Group), offsets, k.try)
+		maps.DeleteFunc(offsets, func(p *engine.Partition, _ broker.Committed) bool { return refused[p] != errLocked })
+		maps.DeleteFunc(refused, func(_ *engine.Partition, why error) bool { return why == errLocked })
+		maps.Copy(all, refused)
+		if err != nil || len(offsets) == 0 {
+			return all, err
 		}
-		return verdict
-	}, err
+		k.await()
+	}
 }
 
 var errMetadata = refuse(offsetMetadataTooLarge, "a commit's metadata may have %d bytes", broker.MetadataBytesMax)
@@ -159,7 +175,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	if c.dropped {
 		c.warnOfDrop("commit metadata")
 	}
-	refused, err := c.SetOffsets([]byte(req.Group), offsets, recheck)
+	refused, err := recheck.commit(c.SetOffsets, offsets)
 	if err == nil && len(refused) > 0 {
 		err = c.afterSave(req.Group, nil) // a member is told that it is out only once the log has that
 	}
