@@ -178,7 +178,7 @@ func (co *coordinator) consumerBeat(
 		moved, err = co.handOver(g, m, req, now)
 		changed, missed = changed || moved, missed || moved
 	}
-	if err != nil && joins {
+	if err != nil && (joins || len(m.held) == 0) { // Its target would keep memory that the groups do not have.
 		g.remove(func(other *member) bool { return other == m }, now)
 	}
 	if changed || err != nil {

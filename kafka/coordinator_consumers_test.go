@@ -589,3 +589,13 @@ func TestNoLoopWaitsForTheCoordinator(t *testing.T) {
 	want(t, "offsets of one that is expelled", written, 0)
 	want(t, "why", refused[s.engine.Topic([]byte("t")).Partition(0)], errUnknownMember)
 }
+
+func TestConsumersThatWaitForTooLargeATopicLeaveNothing(t *testing.T) {
+	s := newTable(t, nil)
+	s.bytesMax = 100 * shareBytes
+	a, b := s.seat("a", "late"), s.seat("b", "late")
+	s.settle()
+	s.resize("late", 1000)
+	want(t, "their heartbeats", [2]int16{s.send(a), s.send(b)}, [2]int16{groupMaxSizeReached, groupMaxSizeReached})
+	want(t, "the memory that they keep from other groups", s.bytes, 0)
+}
