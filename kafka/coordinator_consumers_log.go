@@ -157,6 +157,15 @@ func (co *coordinator) mendConsumers(now time.Time) {
 		}
 		co.updateGroup(g)
 	}
+	// The log may have a consumer's new topic, and not yet that a classic member is gone, or the other way round.
+	// Either way the classic one has no partitions that it may read.
+	for _, g := range slices.Collect(co.each) {
+		if g.dealer == nil {
+			taken := func(topic string) bool { return readers[[2]string{g.name, topic}] != nil }
+			g.remove(func(m *member) bool { return slices.ContainsFunc(m.client.topics, taken) }, now)
+			co.updateGroup(g)
+		}
+	}
 }
 
 // dropFormerOwners is for a log that has a partition's new owner, and not yet that the old one has let go.

@@ -534,7 +534,8 @@ type busyLog struct {
 
 // onLoop runs what an event loop would. If that waits for the lock, the test fails.
 func (l *busyLog) onLoop(f func()) {
-	if l.steps++; l.steps > 1 {
+	l.steps++
+	if l.steps > 1 {
 		f()
 		return
 	}
@@ -598,4 +599,29 @@ func TestConsumersThatWaitForTooLargeATopicLeaveNothing(t *testing.T) {
 	s.resize("late", 1000)
 	want(t, "their heartbeats", [2]int16{s.send(a), s.send(b)}, [2]int16{groupMaxSizeReached, groupMaxSizeReached})
 	want(t, "the memory that they keep from other groups", s.bytes, 0)
+}
+
+func TestAFailoverLeavesNoTopicToBothProtocols(t *testing.T) {
+	s := newTable(t, map[string]uint32{"ta": 1, "tb": 1})
+	a := s.seat("a", "tb")
+	a.who.prefix = "t"
+	s.settle()
+	classic, other := s.pair(joining("", "ta"))
+	testkit.Must(t, s.save(s, "g", s.term))
+	s.mu.Lock()
+	consumers, _ := s.consumerOf("g", a.who)
+	s.unsaved["g"] = []*group{consumers} // The log takes its next command first, and then no more.
+	expelled := s.groupOf("g", identity{id: classic.member}, false)
+	expelled.remove(func(*member) bool { return true }, time.Now())
+	s.updateGroup(expelled)
+	s.mu.Unlock()
+	a.topics, a.unsure = []string{"ta", "tb"}, true
+	s.lostAt = s.frames + 2
+	s.send(a)
+	s.failOver()
+	want(t, "a classic member that was expelled", s.beat(classic), unknownMemberID)
+	want(t, "the leave of one that reads another topic", s.leave("g", identity{id: other.member}), nil)
+	s.settle()
+	want(t, "the consumer", a.String(), "ta0 tb0")
+	want(t, "its commit", s.commitAt(a, a.epoch, a.owned[0]), 0)
 }
