@@ -67,6 +67,7 @@ type body struct {
 	Diverged []uint32   `json:"diverged,omitempty"` // the partitions for which the link has stopped
 	Reached  []Position `json:"reached,omitempty"`  // what the destination had stored by then
 	Before   *body      `json:"before,omitempty"`   // the one that the link has left for other writers
+	Cut      bool       `json:"cut,omitempty"`      // one that came between the two, and had copied, is forgotten
 }
 
 func (b *body) define() *engine.Definition {

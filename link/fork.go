@@ -45,8 +45,14 @@ func (l *link) isOther(pg *Page) bool { return l.Source.Site != "" && l.Source.S
 // warnOfNamesake says what cannot be proved: a backup from before the site had its id looks like a wiped server.
 func (r *runner) warnOfNamesake() error {
 	b := r.body
-	b.Older, b.Doubt = false, "the destination has messages that a link of this name has copied from another server. "+
-		"If the source is a backup of that one, what both have arrives a second time. A resume clears this"
+	b.Older = false
+	return r.doubt(b, "the destination has messages that a link of this name has copied from another server. "+
+		"If the source is a backup of that one, what both have arrives a second time")
+}
+
+// doubt goes on with b, and has the link show a warning.
+func (r *runner) doubt(b body, warning string) error {
+	b.Doubt = warning + ". A resume clears this"
 	err := r.redefine(r.Call, b)
 	if err == nil {
 		logWarning(r.Call, r.name(), b.Doubt)
@@ -61,7 +67,33 @@ func (b body) left() *body {
 		reached[i].Next = at.Next
 	}
 	b.Reached = reached
-	return &b
+	return b.trimmed()
+}
+
+// trimmed returns a copy of b that leads to no more than formerMax bodies. The first one stays, for a destination that
+// is wiped. Of the others, those go first that have copied nothing, and then the oldest.
+func (b body) trimmed() *body {
+	all := []body{b}
+	for o := b.Before; o != nil; o = o.Before {
+		all = append(all, *o)
+	}
+	for len(all) > formerMax {
+		i := 1 + slices.IndexFunc(all[1:len(all)-1], body.idle)
+		if i == 0 {
+			i = len(all) - 2
+			all[i-1].Cut = true
+		}
+		all = slices.Delete(all, i, i+1)
+	}
+	for i := range all[1:] {
+		all[i].Before = &all[i+1]
+	}
+	return &all[0]
+}
+
+// idle reports that a body was left at a fork before its writers had moved.
+func (b body) idle() bool {
+	return b.Diverged != nil && !b.Cut && !slices.ContainsFunc(b.Reached, func(at Position) bool { return at.Next > 0 })
 }
 
 // backTo returns an earlier body as one that runs.
@@ -107,7 +139,13 @@ func (r *runner) undoFork(ctx context.Context) error {
 			return r.redefine(r.Call, r.backTo(b))
 		}
 	}
-	return nil
+	if !r.Cut {
+		return nil
+	}
+	b := r.body
+	b.Cut = false
+	return r.doubt(b, "the destination is older than the restores of the source that the link remembers, so it may "+
+		"lack messages, which lost does not count. A link of another name copies everything")
 }
 
 // check asks the source what it makes of positions. It returns nil if the source has changed meanwhile.

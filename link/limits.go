@@ -11,6 +11,8 @@ const (
 	nameBytesMax = 128 // of a link, so that the name of its writers is valid
 	hopsMax      = 8   // links that one message may cross
 
+	formerMax = 8 // bodies that a link keeps of those that it has left
+
 	trailBytesMax = broker.PositionBytesMax - sealBytes // which is enough for about five runs
 	sealBytes     = 6                                   // see Position.seal
 

@@ -228,6 +228,31 @@ func TestALinkWarnsThatABackupFromBeforeItIsSentAgain(t *testing.T) {
 	}
 }
 
+func TestALinkWarnsOfADestinationFromForgottenHistories(t *testing.T) {
+	testkit.Slow(t)
+	r := startLink(t, pushLink)
+	r.define("")
+	r.copied("", "a")
+	words, early := "a", []*aoftest.MemFS(nil)
+	for i := range 11 {
+		disks := r.edge.backup()
+		r.copied(words, "lost")
+		r.edge.restore(disks)
+		r.copied(words+" lost", "kept")
+		words += " lost kept"
+		if i == 0 {
+			early = r.centre.backup()
+		}
+	}
+	if st := r.await("running 0 0"); st.Warning != "" {
+		t.Fatal(st.Warning)
+	}
+	r.centre.restore(early)
+	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(r.edge.status().Warning, "may lack") })
+	r.centre.wipe()
+	r.centre.awaitWords("to", "a"+strings.Repeat(" kept", 11))
+}
+
 func TestAPullGoesOnWhenItsRealSourceIsBack(t *testing.T) {
 	testkit.Slow(t)
 	r := startLink(t, pullLink)
