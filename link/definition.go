@@ -269,7 +269,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		return "", errRunning
 	}
 	source, destination := l.ends(c)
-	pg, err := source.Read(s.lifetime, Query{TimeMs: from.TimeMs}, 0)
+	pg, err := source.Read(s.lifetime, Query{TimeMs: cmp.Or(from.TimeMs, new(uint64))}, 0) // see Page.LastMs
 	if err != nil {
 		return "", problem.LinkConflict.With("the source must answer first: %v", err)
 	}
@@ -318,7 +318,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 func (pg *Page) chosen(offset uint64) Position {
 	var t trail
 	if pg.Run != nil {
-		t.arrive(*pg.Run, offset, 0)
+		t.arrive(*pg.Run, offset, pg.LastMs)
 	}
 	return Position{Next: offset, Trail: t.String()}
 }

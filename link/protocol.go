@@ -116,6 +116,7 @@ type Page struct {
 	// Only a page that describes the topic has these.
 	Run        *broker.Run `json:"run,omitempty"` // the present one; a source without it takes no trails
 	Compaction *Compaction `json:"compaction,omitempty"`
+	LastMs     uint64      `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
 
 	Sender Sender `json:"sender,omitzero"` // set by the link
 	Parts  []Part `json:"parts,omitempty"`

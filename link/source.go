@@ -91,6 +91,16 @@ func (l Local) describe(pg *Page, t *engine.Topic, all runs, sinceMs *uint64) er
 	if sinceMs == nil {
 		return nil
 	}
+	for _, p := range broker.Partitions(t) {
+		ms, err := l.call.LastFrameMs(p)
+		if err != nil {
+			return err
+		}
+		pg.LastMs = max(pg.LastMs, ms)
+	}
+	if *sinceMs == 0 { // that leaves nothing out, so nothing need be read
+		return nil
+	}
 	return l.call.Offload(func(r broker.Reader) (err error) {
 		for n := 0; n < len(pg.Ranges) && err == nil; n++ {
 			pg.Ranges[n].Earliest, err = shelfOf(l.call, r, t.Partition(uint32(n)), pg.Ranges[n]).since(*sinceMs)

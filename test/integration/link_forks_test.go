@@ -197,6 +197,24 @@ func TestARestoreIsNoticedBeforeALinkWithAStartHasCopied(t *testing.T) {
 	r.await("diverged")
 }
 
+func TestAStartIsDatedWithinItsRun(t *testing.T) {
+	r := startLink(t, pullLink)
+	source := r.source.machines[0]
+	r.source.must("POST", "/broker/topics/from/link-read", "{}") // as another edge would
+	source.SkewClock(time.Second)
+	r.send("a")
+	snapshot := source.Disk().Clone()
+	source.SkewClock(2 * time.Second)
+	r.send("b")
+	r.define(`,"paused":true`)
+	r.edge.must("POST", linkPath+"/resume", `{"offset":2}`)
+	r.define(`,"paused":true`)
+	r.source.restore([]*aoftest.MemFS{snapshot})
+	r.send("x y")
+	r.define("")
+	r.destination.awaitWords("to", "x y")
+}
+
 func TestADivergedLinkGoesOnWithANewerBackup(t *testing.T) {
 	r := startLink(t, pullLink)
 	r.define("")
