@@ -153,11 +153,24 @@ func (q *question) compareResponse(r testkit.Response) error {
 		}
 	}
 	was, is := parse(q.answer), parse(r.Body)
+	dropTrails(is)
 	if q.Unordered {
 		sortRows(was)
 		sortRows(is)
 	}
 	return q.compare("answer", was, is)
+}
+
+// dropTrails takes out of a list of writers the second ones of links, which no release had.
+func dropTrails(answer any) {
+	all := list(member(answer, "writers"))
+	kept := slices.DeleteFunc(all, func(writer any) bool {
+		name, _ := member(writer, "name").(string)
+		return strings.HasPrefix(name, "link.") && strings.HasSuffix(name, "-trail")
+	})
+	if len(kept) < len(all) {
+		object(answer)["writers"], object(answer)["count"] = kept, json.Number(fmt.Sprint(len(kept)))
+	}
 }
 
 func (n node) send(q *question) testkit.Response {

@@ -21,9 +21,9 @@ func centreRemote(t *testing.T) string {
 func (d *documentTest) links() {
 	const l, topic = "/broker/links/up", "/broker/topics/linked"
 	const spec = `{"remote":"unlisted","push":"linked","into":"all","key_prefix":"k","paused":true}`
-	const sender = `{"link":"l","history":"h","partitions":1}`
+	const sender = `{"link":"l","history":"h-1","partitions":1}`
 	const page = `{"sender":` + sender + `,"parts":[{"to":{"next":1,"sum":1,"lost":1,"trail":"1.run-a0"}}]}`
-	const compacted = `{"link":"l","history":"h","partitions":1,"compaction":{}}`
+	const compacted = `{"link":"l","history":"h-1","partitions":1,"compaction":{}}`
 	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"linked","partitions":1}`, ""})
 	d.call(documentCall{201, "PUT", l + "2", `{"remote":"centre","pull":"all","into":"linked"}`, ""})
 	testkit.Eventually(d.T, "contact, and the warning of compaction", func() bool {
@@ -47,6 +47,7 @@ func (d *documentTest) links() {
 		{200, "POST", topic + "/link-write", page, ""},
 		{409, "POST", topic + "/link-write", page, ""},
 		{200, "POST", topic + "/link-open", sender, ""},
+		{200, "POST", topic + "/link-open", strings.Replace(sender, "h-1", "other-1", 1), ""},
 		{200, "GET", "/broker/edges?sort=last_contact_ms&search=link&limit=1", "", ""},
 		{200, "GET", "/broker/edges?after=a", "", ""},
 		{200, "DELETE", topic + "/edges?name=l", "", ""},

@@ -8,6 +8,8 @@ func (d *documentTest) moves() {
 		{409, "POST", move, `{"step":"close","from":"s-1","to":"elsewhere"}`, ""},
 		{200, "POST", move, `{"step":"adopt","from":"s-1",` + positions + `}`, ""},
 		{409, "POST", "/broker/topics/moved/produce", "early", ""},
+		{200, "GET", "/broker/topics/moved", "", ""},
+		{200, "GET", "/broker/topics", "", ""},
 		{200, "POST", move, `{"step":"finish","from":"s-1","source":{"site":"s"},"shifts":[1],` + settings + `}`, ""},
 		{200, "POST", "/broker/topics/moved/produce", "job", ""},
 		{201, "PUT", "/broker/queues/moved/q", `{}`, ""},
