@@ -61,15 +61,15 @@ func explain(fields []string, complaint error) error {
 	case hasYear(fields):
 		return errors.New(amazonForm)
 	case hashed.MatchString(text):
-		return errors.New("H is Jenkins' way to spread the load; choose a number instead")
+		return errors.New("the H is Jenkins' way to spread the load; choose a number instead")
 	case strings.Contains(text, "~"):
 		return errors.New("~ is OpenBSD's random time; choose a number instead")
 	case lastDay.MatchString(text):
-		return errors.New("Quartz's L, for the last day, is not supported; " + pickInJob + ", such as 28-31")
+		return errors.New("there is no last day like Quartz's L; " + pickInJob + ", such as 28-31")
 	case workingDay.MatchString(text):
-		return errors.New("Quartz's W, for the nearest working day, is not supported; " + pickInJob)
+		return errors.New("there is no nearest working day like Quartz's W; " + pickInJob)
 	case strings.Contains(text, "#"):
-		return errors.New("Quartz's #, for a weekday in one week of the month, is not supported; " + pickInJob)
+		return errors.New("there is no weekday of one week in the month like Quartz's #; " + pickInJob)
 	}
 	return complaint
 }
