@@ -189,7 +189,7 @@ all_tests() { AYDER_TEST_ALL=1 go_test check -vet=off -count=1 "$@"; }
 tests_named() {
 	local packages
 	packages=$(grep -rlE --include='*_test.go' --exclude-dir={testdata,node_modules,bin} "^func Test[[:alnum:]]*($1)" . |
-		xargs dirname | sort -u) || return
+		xargs dirname | sort -u | grep -vx ./tools/kafka) || return # a module of its own, which the step kafka runs
 	# shellcheck disable=SC2086 # one word for each package
 	all_tests -run "$1" $packages
 }

@@ -62,7 +62,7 @@ function showSchedule({ main, signal, say }, name) {
 
 async function run(path, say) {
   const done = await form({
-    title: 'Run this schedule now?', action: 'Produce its message', content: [h('p', {}, 'Its ticks stay as they are.')],
+    title: 'Run this schedule now?', action: 'Produce its message', content: [], cost: () => ({ says: ['Its ticks stay as they are.'] }),
     submit: () => call('POST', `${path}/run`),
   });
   if (done) say('The message is produced.');
