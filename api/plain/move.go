@@ -381,6 +381,13 @@ func (q *moveStep) finish(r *Request, topic string) error {
 	if err = cmp.Or(q.Settings.check(), err); err != nil {
 		return err
 	}
+	site, err := r.Site()
+	if err != nil {
+		return err
+	}
+	if q.Into != "" && q.Into != fmt.Sprint(site, "-", t.ID()) { // The move was aborted, and another has begun.
+		return problem.MoveConflict.With("topic %q was deleted and made anew meanwhile", topic)
+	}
 	if n := t.Partitions(); arriving && (n != q.Settings.Partitions || int(n) != len(q.Shifts)) {
 		return problem.MoveConflict.With("topic %q has %d partitions, which each need settings and a shift",
 			topic, n)

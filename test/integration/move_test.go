@@ -514,3 +514,24 @@ func TestAGroupDoesNotReadATopicBeforeItsOffsetsHaveArrived(t *testing.T) {
 	s.expectUnread("u", "g", 0, "b")
 	s.must("GET", "/groups/h/poll?member=m", "")
 }
+
+func TestAnAbortedMoveOpensNoLaterCopy(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a")
+	proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		if strings.Contains(string(body), `"step":"finish"`) {
+			s.move(0, "", "t", "u", "--abort")
+			s.beginMove()
+			s.send("t", 0, "b")
+		}
+		pass(w)
+	})
+	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u"); code != 5 {
+		t.Fatalf("exit status %d: %s", code, out)
+	}
+	s.move(0, "", "t", "u")
+	s.expectUnread("u", "g", 0, "a b")
+}

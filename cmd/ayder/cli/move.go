@@ -296,7 +296,9 @@ func (m *mover) finish() error {
 	for i := 0; i < len(shifts) && !m.finished(); i++ {
 		shifts[i] += m.from.Ranges[i].Next - m.to.Ranges[i].Next
 	}
-	return m.step(&m.to, "finish", map[string]any{"settings": m.from.Settings, "source": first, "shifts": shifts})
+	return m.step(&m.to, "finish", map[string]any{
+		"into": m.to.id(), "settings": m.from.Settings, "source": first, "shifts": shifts,
+	})
 }
 
 // report names what was left even with --quiet, because it may be lost with the old topic.
