@@ -292,6 +292,9 @@ func (w *walk) try(token string, e expectation, other map[string]string) answer 
 	w.state = w.observe()
 	got.changed = w.state != before
 	w.moved = got.changed
+	if strings.Contains(e.http, "/link-") {
+		w.forgetEdges()
+	}
 	told := got.all
 	longestFirst := func(a, b string) int { return len(b) - len(a) } // A generation's digit may be part of a name.
 	for _, name := range slices.SortedFunc(maps.Values(other), longestFirst) {
@@ -348,6 +351,18 @@ func (w *walk) awaitWritten() {
 		}) {
 			fail("the %s do not come to rest", list)
 		}
+	}
+	w.state = w.observe()
+}
+
+// forgetEdges keeps the leader from logging a link's contact seconds later, which would pass for another call's work.
+func (w *walk) forgetEdges() {
+	var list struct {
+		Edges []struct{ Name, Topic string }
+	}
+	check(json.Unmarshal([]byte(w.sendHTTP(w.leader, root, route("", "GET /broker/edges"), nil).body), &list))
+	for _, edge := range list.Edges {
+		w.sendHTTP(w.leader, root, route("", "DELETE /broker/topics/"+edge.Topic+"/edges?name="+edge.Name), nil)
 	}
 	w.state = w.observe()
 }
