@@ -216,6 +216,7 @@ func TestACloneStops(t *testing.T) {
 		r.write(100)
 		r.round()
 		clone := r.clone()
+		clone.pass(time.Second) // Frames of one index and one millisecond pass for the same.
 		diverge(r, clone)
 		t.Log(name)
 		clone.refused("the backup has stopped")
