@@ -20,7 +20,7 @@ check releases 100 "$product clients test"
 check s3 50 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go test/testkit/proc/s3.go go.sum'
 check routed 150 'api broker'
 check console 70 'api/internal/console api/plain api/routes.go tools/web'
-check clients 70 'client clients package.json examples test/clients tools/clients docs/guide/clients.md docs/guide/workers.md'
+check clients 70 'client clients package.json examples test/clients tools/clients docs/guide/clients.md docs/guide/queues.md'
 check streams 50 'api/durable* broker/streams* engine/streams* tools/streams docs/guide/streams.md'
 check kafka 170 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
 check arm64 200 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'

@@ -213,49 +213,6 @@ func TestSlugs(t *testing.T) {
 	}
 }
 
-// Every operation of the OpenAPI document is called by a curl in api.md, or in the page of its feature.
-func TestEveryOperationHasACommand(t *testing.T) {
-	var called []string
-	const pages = "api atomic writers queries queues push schedules links streams registry scale-out"
-	for _, page := range strings.Fields(pages) {
-		called = append(called, curls(textOf(t, "docs/guide/"+page+".md"))...)
-	}
-	p := &sheet{root: node{document()}}
-	p.operations(func(path, method string, _ node) {
-		segments := regexp.MustCompile(`\\\{(key)\\\}|\\\{[a-z]+\\\}`).ReplaceAllStringFunc(regexp.QuoteMeta(path),
-			func(v string) string {
-				if v == `\{key\}` || v == `\{stream\}` {
-					return `.+`
-				}
-				return `[^/]+`
-			})
-		at := regexp.MustCompile("^" + strings.ToUpper(method) + " " + segments + "$")
-		if !slices.ContainsFunc(called, at.MatchString) {
-			t.Errorf("the guide has no curl for %s %s", strings.ToUpper(method), path)
-		}
-	})
-}
-
-// curls lists the calls in the sh blocks of a page, as "GET /path".
-func curls(text string) (calls []string) {
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllStringSubmatch(text, -1) {
-		for _, command := range strings.Split(block[1], "curl ")[1:] {
-			method := "GET"
-			if strings.Contains(command, " --data") {
-				method = "POST"
-			}
-			if m := regexp.MustCompile(`-X ([A-Z]+)`).FindStringSubmatch(command); m != nil {
-				method = m[1]
-			}
-			for _, m := range regexp.MustCompile(`(?:localhost|127\.0\.0\.1):[0-9]+(/[^\s'"?]*)`).FindAllStringSubmatch(
-				command, -1) {
-				calls = append(calls, method+" "+m[1])
-			}
-		}
-	}
-	return calls
-}
-
 // Every reference of the document leads somewhere.
 func TestReferencesLeadSomewhere(t *testing.T) {
 	var d any

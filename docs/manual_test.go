@@ -70,6 +70,7 @@ func TestOldAddressesStillWork(t *testing.T) {
 		"api": "query-and-join", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
 		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
 		"console": "", "install": "", "kafka": "", "queues": "", "repair": "", "streams": "",
+		"atomic": "", "compaction": "", "compression": "", "conditions": "", "standby": "", "workers": "", "writers": "",
 		"results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
 	} {
 		if !Has(name) || !strings.Contains(string(Page(name).Body), ` id="`+heading) {

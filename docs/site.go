@@ -52,7 +52,11 @@ var (
 )
 
 // moved maps the names of former pages to the page that has their content now.
-var moved = map[string]string{"backup": "repair", "broken-disk": "repair"}
+var moved = map[string]string{
+	"atomic": "exactly-once", "backup": "repair", "broken-disk": "repair", "client": "command-line",
+	"compaction": "api", "compression": "operations", "conditions": "queries", "faq": "concepts",
+	"standby": "cluster", "workers": "queues", "writers": "exactly-once",
+}
 
 // find returns the page with a current or former name, or nil.
 func find(name string) *page { return pagesByName[cmp.Or(moved[name], name)] }
@@ -65,44 +69,43 @@ func table() []section {
 		return &page{name: name, label: label, file: "docs/guide/" + name + ".md"}
 	}
 	return withOthers([]section{
-		{"Guide", []*page{
+		{"Start", []*page{
 			{name: "", label: "Quick start", file: "docs/guide/quickstart.md"},
 			guide("install", "Install"),
 			guide("concepts", "Concepts"),
-			guide("api", "API, with curl"),
+			guide("comparison", "Comparison"),
+		}},
+		{"Use", []*page{
+			guide("api", "Topics and keys over HTTP"),
 			guide("clients", "Client libraries"),
-			guide("atomic", "Atomic writes"),
-			guide("writers", "Writing exactly once"),
-			guide("queries", "Queries and pipelines"),
-			guide("conditions", "Matching text and numbers"),
+			guide("command-line", "Command line"),
+			guide("files", "Importing files"),
+			guide("exactly-once", "Exactly once"),
 			guide("queues", "Work queues"),
-			guide("workers", "Workers"),
 			guide("push", "Push"),
 			guide("schedules", "Schedules"),
+			guide("queries", "Queries and pipelines"),
 			guide("links", "Links"),
-			guide("compaction", "Compacted topics"),
-			guide("client", "Command line client"),
-			guide("files", "Importing files"),
 			guide("streams", "Durable Streams"),
-			guide("operations", "Operations"),
-			guide("machines", "Choosing a machine"),
-			guide("latency", "Slow requests"),
-			guide("problems", "Finding what is wrong"),
-			guide("console", "Console"),
-			guide("cluster", "Running a cluster"),
-			guide("compression", "Compression"),
-			guide("repair", "Backup and repair"),
-			guide("continuous-backup", "Continuous backup"),
-			guide("scale-out", "Several clusters"),
-			guide("standby", "A standby site"),
 			guide("kafka", "Kafka clients"),
 			guide("registry", "Schema registry"),
-			guide("benchmarks", "Benchmarks"),
-			guide("comparison", "Comparison"),
 			guide("moving", "Moving from the C program"),
-			guide("faq", "Questions"),
+		}},
+		{"Run", []*page{
+			guide("operations", "Operations"),
+			guide("machines", "Choosing a machine"),
+			guide("cluster", "Running a cluster"),
+			guide("scale-out", "Several clusters"),
+			guide("continuous-backup", "Continuous backup"),
+			guide("repair", "Backup and repair"),
+			guide("upgrading", "Upgrading"),
+			guide("console", "Console"),
+			guide("problems", "Finding what is wrong"),
+			guide("latency", "Slow requests"),
+			guide("benchmarks", "Benchmarks"),
 		}},
 		{"Reference", []*page{
+			guide("limits", "Limits and rare cases"),
 			{name: "reference", label: "Every call", body: reference},
 			{name: "errors", label: "Error codes"}, // served by package api, which has the table
 			{name: "deploy", label: "Deployment files", file: "deploy/README.md"},

@@ -20,7 +20,7 @@ import (
 func TestGuideWorkers(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	page := read(t, "docs/guide/workers.md")
+	page := read(t, "docs/guide/queues.md")
 	for _, w := range []struct{ language, file, command, needs string }{
 		{"bash", "worker.sh", "sh worker.sh", "jq"},
 		{"python", "worker.py", "python3 worker.py", "python3"},
