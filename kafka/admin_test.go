@@ -230,13 +230,13 @@ func TestRepeatsCostNoMoreThanOne(t *testing.T) {
 	want(t, "the first offset", p.fetch("t", 0, repeats).LogStartOffset, repeats-1)
 }
 
-func TestTheGuideNamesEveryCall(t *testing.T) {
+func TestThePackageDocNamesEveryCall(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/guide/kafka.md")
+	doc, err := os.ReadFile("doc.go")
 	testkit.Must(t, err)
 	p := dial(t, run(t, servertest.Options{}).kafka)
 	for _, a := range ask[*kmsg.ApiVersionsResponse](p, &kmsg.ApiVersionsRequest{}).ApiKeys {
 		call := strings.TrimSuffix(fmt.Sprint(kmsg.NameForKey(a.ApiKey), " ", a.MinVersion, "–", a.MaxVersion), "–0")
-		want(t, call, regexp.MustCompile(`(?i) `+call+`[, ]`).Match(guide), true)
+		want(t, call, regexp.MustCompile(`(?i) `+call+`[,. ]`).Match(doc), true)
 	}
 }

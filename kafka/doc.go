@@ -6,4 +6,76 @@
 //
 // Apart from connections, the only state here is consumer group membership (coordinator.go). The leader holds it in
 // memory and writes its changes to the log (coordinator_log.go), so the members outlast a failover.
+//
+// # Calls
+//
+// Clients learn these calls and versions from ApiVersions. They are listed by the role that they need.
+//
+//   - No login: ApiVersions 0–4, SaslHandshake 0–1, SaslAuthenticate 0–2.
+//   - Any role: Metadata 0–12, DescribeCluster 0–1, DescribeConfigs 0–4, DescribeAcls 0–3,
+//     ListPartitionReassignments 0.
+//   - Any role, and always refused: ShareGroupHeartbeat 0–1, StreamsGroupHeartbeat 0–1.
+//   - write: Produce 0–11 (refused before 3), InitProducerId 0–4.
+//   - read, for records: Fetch 4–18, ListOffsets 1–7, OffsetForLeaderEpoch 0–4.
+//   - read, for groups: FindCoordinator 0–4, JoinGroup 0–9, SyncGroup 0–5, Heartbeat 0–4, LeaveGroup 0–5,
+//     OffsetCommit 1–9, OffsetFetch 1–9, DescribeGroups 0–5, ListGroups 0–5, ConsumerGroupHeartbeat 0–1,
+//     ConsumerGroupDescribe 0–1.
+//   - read, for consoles: DescribeLogDirs 0–3, DescribeProducers 0, DescribeQuorum 0.
+//   - admin: CreateTopics 0–7, DeleteTopics 0–6, CreatePartitions 0–3, DeleteRecords 0–2, AlterConfigs 0–2,
+//     IncrementalAlterConfigs 0–1, DeleteGroups 0–2, OffsetDelete 0.
+//
+// Any other request or version gets UNSUPPORTED_VERSION, if its response has a place for that, and ends its connection.
+// The log says why a client is turned away, once a minute for each host and reason.
+//
+// DescribeAcls answers SECURITY_DISABLED, and ListPartitionReassignments finds none. DescribeLogDirs names one
+// directory, with the bytes of each partition's records. DescribeQuorum describes the Raft log, which here holds the
+// records too. An assignment of replicas must name existing nodes, and only sets the number of partitions. A topic
+// config is described as it was set, and deleting one always succeeds. A commit's leader epoch and retention time are
+// ignored.
+//
+// # Connections
+//
+// A client is told the addresses of the listener that it came to. Requests over 64 KiB wait for room in --upload-bytes,
+// which they share with HTTP. A throttled request delays those behind it on its connection, so what a group's member
+// needs, commits and metadata included, is never throttled.
+//
+// A node that knows no leader holds requests for metadata for the length of an election, at most 5 s. If it still knows
+// none, it names all nodes and disconnects the client, which then asks another node. A follower forwards requests that
+// create, change or delete topics to the leader's Raft port, so the nodes need not reach each other's advertised
+// addresses. Its next metadata shows the change. If it cannot forward, it disconnects the client.
+//
+// # Produce and Fetch
+//
+// A recreated topic has a new id and knows no producers. As with Kafka, an idempotent producer that goes on gets
+// UNKNOWN_PRODUCER_ID or OUT_OF_ORDER_SEQUENCE_NUMBER until it resets its sequence, and a fetch by the old id gets
+// UNKNOWN_TOPIC_ID. A topic's id can recur in another log if the topic was created without a Kafka listener, or before
+// the leader had heard from every node.
+//
+// Fetches have no sessions. Records carry no leader epoch, and the one that a client sends is not checked. A fetch
+// shares its bytes among its partitions; without room for responses it returns less, or waits. An empty batch crosses
+// the gap that a repair has left at a partition's end, but only from version 11 on, because it breaks older clients.
+//
+// The leader gives consumers with a rack to its followers in turn (KIP-392), each about once a minute at most, and
+// serves them in between. Their groups and commits stay with the leader. Consumers return if their follower dies, falls
+// one to two seconds behind, or knows no leader for the length of an election. A follower also sends back whatever it
+// would refuse, so only the leader says that an offset is out of range or a topic unknown.
+//
+// # Groups
+//
+// After a restart or a failover, the members' sessions start afresh. A static member keeps its partitions over its own
+// restart; if it misses a rebalance, it stays until its session ends. While the log takes no change of a group, its
+// members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
+// memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
+//
+// While Kafka members read a topic in a group, HTTP gets 409 group_active. While HTTP members do, a join gets
+// INCONSISTENT_GROUP_PROTOCOL and a commit UNKNOWN_MEMBER_ID. A member of Kafka's other group protocol gets
+// INCONSISTENT_GROUP_PROTOCOL too. A group without members is listed as classic.
+//
+// With group.protocol=consumer (KIP-848), a member learns of a change within a second. It loses its partitions if it
+// keeps one beyond its max.poll.interval.ms after it was told to give it up. Its epoch rises only when its own
+// partitions change, so it can be below the group's. A pattern matches only names within the token's prefix. The
+// assignor uniform balances all of the group's partitions. The assignor range balances each topic, and deals topics
+// with the same size and subscribers alike, but a member's partitions need not be adjacent. A log's first group needs
+// the leader to have heard from every node: its members wait during the leader's first minute, and then get
+// UNSUPPORTED_VERSION.
 package kafka
