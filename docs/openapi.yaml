@@ -494,6 +494,9 @@ paths:
     get:
       operationId: getRegistrySchema
       summary: Show a schema by its id
+      description: |
+        A stored schema includes what it refers to. Avro comes back as one text. The other types come back with references to
+        subjects such as `@7`, whose versions are the files of schema 7. Protobuf's imported files lose their comments.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_schema'
@@ -546,6 +549,8 @@ paths:
     get:
       operationId: listSubjects
       summary: Name the subjects
+      description: |
+        A token with a prefix sees only the subjects that begin with it.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_subjectPrefix'
@@ -574,6 +579,8 @@ paths:
     delete:
       operationId: deleteSubject
       summary: Delete a subject's versions
+      description: |
+        The subject loses its compatibility level with its last version. The schemas stay under their ids.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/registry_subject'
@@ -600,6 +607,13 @@ paths:
     post:
       operationId: registerVersion
       summary: Add a schema to a subject, if it is compatible
+      description: |
+        Registering a schema that the subject already has changes nothing. Schemas are always normalized, whatever `normalize` says,
+        and keep their extensions, whatever `format` says.
+
+        Avro may have any names and extra attributes, and a default that does not fit its field counts as none. Protobuf comes back as a
+        descriptor if it was sent as one, and needs no reference for `google/protobuf/*`, `google/type/*` and `confluent/*`. A JSON
+        Schema (drafts 4 to 2020-12) can point only into itself and to its references; nothing is fetched.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/registry_subject'
@@ -653,6 +667,14 @@ paths:
     post:
       operationId: checkCompatibility
       summary: Test a schema as a registration would
+      description: |
+        An Avro reader must follow the specification's rules of resolution. Of a decimal, only the scale must stay the same.
+
+        A Protobuf reader must keep the writer's messages, the encoding of each field number, the required fields and the fields of each
+        oneof, and must not join fields in a oneof. A field may leave its oneof, and an imported message its package.
+
+        A JSON Schema reader must accept every value that the writer does. As in Confluent's registry, a required property may be missing
+        if it has a default, and the branches of a `oneOf` count as distinct.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_subject'
@@ -688,6 +710,8 @@ paths:
     put:
       operationId: setRegistryConfig
       summary: Set the default compatibility level
+      description: |
+        A token with a prefix cannot change the default.
       x-role: admin
       requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [compatibility], properties: {compatibility: {enum: [BACKWARD, BACKWARD_TRANSITIVE, FORWARD, FORWARD_TRANSITIVE, FULL, FULL_TRANSITIVE, NONE]}}}}}}
       responses:
@@ -2139,12 +2163,12 @@ paths:
         This call and the next three implement the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol,
         version 1.0, without subscriptions. Unlike other calls, they ignore unknown query parameters, and need no token in dev
         mode on loopback. The body, if any, is the first append. `Content-Type` sets the stream's type. A fork inherits its
-        source's type, and its expiry unless the request sets one.
+        source's type, and its expiry unless the request sets one. Forking also needs the role `read` on the source.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
-        - {name: Stream-TTL, in: header, description: seconds without a read or write after which it expires, schema: {type: integer, format: int64, minimum: 0}}
-        - {name: Stream-Expires-At, in: header, description: when it expires as an RFC 3339 time; not with Stream-TTL, schema: {type: string}}
+        - {name: Stream-TTL, in: header, description: 'seconds without a read, a write or a waiting reader after which it expires; that can be 10% late, but at most a minute', schema: {type: integer, format: int64, minimum: 0}}
+        - {name: Stream-Expires-At, in: header, description: exactly when it expires as an RFC 3339 time; not with Stream-TTL, schema: {type: string}}
         - $ref: '#/components/parameters/stream_closed'
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
         - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
@@ -2161,7 +2185,8 @@ paths:
       description: |
         `Content-Type` must match the stream's. In an `application/json` stream, an array appends each of its elements. With the
         three `Producer-` headers, requests are stored once and in order. 403 `stale_epoch` returns the current `Producer-Epoch`,
-        and 409 `sequence_gap` returns `Producer-Expected-Seq`.
+        and 409 `sequence_gap` returns `Producer-Expected-Seq`. A stream remembers its last 1,000 producers, also across crashes and
+        failovers. A `POST` ticket can append to its stream and close it.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -2182,7 +2207,11 @@ paths:
       description: |
         A page ends after 1,000 appends, or with the append that takes it to 1 MiB. `Stream-Up-To-Date` means it reaches the tail,
         and `Stream-Closed` that nothing will follow. `HEAD` returns the tail and the expiry without renewing it. The leader
-        serves all reads.
+        serves all reads. Offsets from a deleted stream get 410, even if a new stream has the same path.
+
+        A long poll waits up to `--stream-poll-timeout`. Server-sent events end after a minute, and the client reconnects; a ticket,
+        which reads its stream from any offset, is then checked again. If an append ends inside a character or a CRLF, events hold
+        those bytes back until it is whole, also over a reconnect. Plain reads return the bytes as they were appended.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -2201,6 +2230,8 @@ paths:
     delete:
       operationId: deleteStream
       summary: Delete a durable stream; its path returns 410 while it has forks
+      description: |
+        The disk space comes back in the background. Appends that a fork inherits stay until the last such fork is deleted.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -2212,6 +2243,7 @@ paths:
     get:
       operationId: listStreams
       summary: List the durable streams that the token can access, by path
+      description: This call and the next are Ayder's additions to the protocol. They need a token in dev mode too.
       x-role: read
       parameters:
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
@@ -2872,6 +2904,8 @@ paths:
       operationId: getConsole
       summary: The web console
       description: A static page that loads its data through this API, with the user's token. Has an `ETag`, and is compressed if the client accepts gzip.
+        If more than 50 messages arrive between refreshes, its live view skips to the newest. It spells out characters that change the direction of text,
+        except in fields that you edit, copies and downloads.
       security: []
       responses:
         '200': {description: A page, content: {text/html: {}}}
