@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -287,6 +288,46 @@ func TestHelp(t *testing.T) {
 	} {
 		if !strings.Contains(text, part) {
 			t.Errorf("help lacks %q:\n%s", part, text)
+		}
+	}
+}
+
+func TestHelpOpensWithTenCommonSettings(t *testing.T) {
+	var out bytes.Buffer
+	if err := Help(&out); err != nil {
+		t.Fatal(err)
+	}
+	first, _, _ := strings.Cut(out.String(), "\n\n")
+	var got []string
+	for _, m := range regexp.MustCompile(`(?m)^  ([\w-]+)`).FindAllStringSubmatch(first, -1) {
+		got = append(got, m[1])
+	}
+	want := strings.Fields("--listen --data-dir AYDER_BEARER_TOKENS --bearer-tokens-file --tls-cert --tls-key " +
+		"--backup-to --kafka-listen --memory-limit --log-level")
+	if !strings.HasPrefix(first, "Common settings:\n") || !reflect.DeepEqual(got, want) {
+		t.Errorf("help opens with %q:\n%s", got, first)
+	}
+}
+
+func TestEverySettingIsListedOnce(t *testing.T) {
+	var out bytes.Buffer
+	if err := Help(&out); err != nil {
+		t.Fatal(err)
+	}
+	described := map[string][]string{} // the manual page's groups, by variable
+	for _, g := range Describe() {
+		for _, f := range g.Flags {
+			described[f.Env] = append(described[f.Env], g.Title)
+		}
+	}
+	for _, g := range table(new(Config)) {
+		for _, s := range g.settings {
+			if n := strings.Count(out.String(), "["+s.env+"]") + strings.Count(out.String(), "  "+s.env+"="); n != 1 {
+				t.Errorf("help lists %s %d times", s.env, n)
+			}
+			if in := described[s.env]; len(in) != 1 || in[0] != g.title {
+				t.Errorf("the manual page has %s under %q, want %q", s.env, in, g.title)
+			}
 		}
 	}
 }

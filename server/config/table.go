@@ -37,9 +37,9 @@ const haSwitch = "ha-enabled"
 // table binds every setting to its field of c.
 //
 // A row reads: flag, environment variable, default, type with bounds, help. The order and the groups are those of
-// --help. Defaults are texts, parsed like any other value, so that there is one notation; a test parses every one of
-// them. Another package's limit or default is taken from that package; a number written here is the server's own
-// choice.
+// --help, after its common settings. Defaults are texts, parsed like any other value, so that there is one notation; a
+// test parses every one of them. Another package's limit or default is taken from that package; a number written here
+// is the server's own choice.
 func table(c *Config) []group {
 	return []group{
 		{"Listening", listening(c)},
