@@ -4,14 +4,26 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // markdownFiles lists the manual's files by their paths in the repository, served or not.
-func markdownFiles(t *testing.T) (files []string) {
+func markdownFiles(t *testing.T) []string {
 	t.Helper()
-	patterns := []string{"*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "examples/*.md"}
+	return filesMatching(t, "*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "examples/*.md")
+}
+
+// usersManual lists the files that users read, without those for contributors.
+func usersManual(t *testing.T) []string {
+	t.Helper()
+	return filesMatching(t, "docs/guide/*.md", "README.md", "SECURITY.md", "BENCHMARKS.md", "CHANGELOG.md",
+		"client/README.md", "clients/*/README.md", "deploy/README.md", "deploy/*/README.md", "examples/README.md")
+}
+
+func filesMatching(t *testing.T, patterns ...string) (files []string) {
+	t.Helper()
 	for _, pattern := range patterns {
 		found, err := filepath.Glob("../" + pattern)
 		if err != nil || len(found) == 0 {
@@ -45,6 +57,82 @@ func TestPagesStayShort(t *testing.T) {
 	}
 }
 
+// The manual can be read in an evening. Words are counted as by wc -w, code included.
+func TestManualStaysShort(t *testing.T) {
+	const limit = 37_000
+	total := 0
+	for _, file := range usersManual(t) {
+		words := len(strings.Fields(textOf(t, file)))
+		t.Logf("%6d %s", words, file)
+		total += words
+	}
+	if total >= limit {
+		t.Errorf("the manual has %d words and must stay under %d; move rare cases to openapi.yaml or --help",
+			total, limit)
+	}
+}
+
+// Pages describe the present. What differs between releases stands in one place.
+func TestVersionsStayInUpgrading(t *testing.T) {
+	var releases []string
+	for _, m := range releaseHeading.FindAllStringSubmatch(textOf(t, "CHANGELOG.md"), -1) {
+		releases = append(releases, m[1])
+	}
+	if len(releases) == 0 {
+		t.Fatal("the changelog names no release")
+	}
+	for _, file := range usersManual(t) {
+		if file == "CHANGELOG.md" || file == "docs/guide/upgrading.md" {
+			continue
+		}
+		if found := strayVersions(file, textOf(t, file), releases); found != nil {
+			t.Errorf("%s names the releases %q; say that in docs/guide/upgrading.md", file, found)
+		}
+	}
+}
+
+var (
+	releaseHeading = regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+) `)
+	dottedNumber   = regexp.MustCompile(`\d+(\.\d+)+`) // all of it, so that no address passes for a version
+	measuredBuild  = regexp.MustCompile(`Ayder\s\d+\.\d+\.\d+`)
+)
+
+// strayVersions finds the releases, given newest first, that a file names and should not.
+//
+// Code may have the newest, as file names, tags and a command's output do. BENCHMARKS.md may say which Ayder it has
+// measured.
+func strayVersions(file, text string, releases []string) (found []string) {
+	if file == "BENCHMARKS.md" {
+		text = measuredBuild.ReplaceAllString(text, "")
+	}
+	for _, number := range dottedNumber.FindAllString(text, -1) {
+		if slices.Contains(releases[1:], number) {
+			found = append(found, number)
+		}
+	}
+	if slices.Contains(dottedNumber.FindAllString(withoutCode(text), -1), releases[0]) {
+		found = append(found, releases[0])
+	}
+	return found
+}
+
+func TestPlantedVersionsAreFound(t *testing.T) {
+	releases := []string{"0.4.0", "0.3.0"}
+	for text, stray := range map[string]bool{
+		"It needs 0.4.0.": true, "since v0.3.0, nodes": true, "`ayder_0.3.0_amd64.deb`": true, "Ayder 0.4.0": true,
+		"`ayder_0.4.0_amd64.deb`": false, "```text\nnode1  0.4.0-dev\n```": false, "Iggy 0.8.0": false,
+		"10.0.3.0 and 0.3.0.1": false, "0.3 seconds": false,
+	} {
+		if found := strayVersions("README.md", text, releases); (found != nil) != stray {
+			t.Errorf("%q: found %q", text, found)
+		}
+	}
+	found := strayVersions("BENCHMARKS.md", "Ayder 0.4.0-dev is faster than 0.3.0.", releases)
+	if !slices.Equal(found, []string{"0.3.0"}) {
+		t.Errorf("in BENCHMARKS.md: found %q", found)
+	}
+}
+
 var sourcePath = regexp.MustCompile("`((?:aof|api|backup|bench|broker|cmd|deploy|docs|engine|httpparse|internal|" +
 	"kafka|netpoll|raftlog|server|test|tools)/[\\w./*-]+)`")
 
@@ -70,8 +158,8 @@ func TestOldAddressesStillWork(t *testing.T) {
 		"api": "query-and-join", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
 		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
 		"console": "", "install": "", "kafka": "", "queues": "", "repair": "", "streams": "",
-		"atomic": "", "compaction": "", "compression": "", "conditions": "", "standby": "", "workers": "", "writers": "",
-		"results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
+		"atomic": "", "compaction": "", "compression": "", "conditions": "", "standby": "", "workers": "",
+		"writers": "", "results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
 	} {
 		if !Has(name) || !strings.Contains(string(Page(name).Body), ` id="`+heading) {
 			t.Errorf("/docs/%s is gone, or has no heading %q", name, heading)
