@@ -2614,7 +2614,13 @@ paths:
     get:
       operationId: getSlowLog
       summary: The last slow requests, and their causes
-      description: Each node reports its own. `/docs/latency` explains the causes and the stages.
+      description: |
+        Each node reports its own. `/docs/latency` explains the causes and the stages. The server's log has a line for each cause
+        once a minute, and sooner if it gets four times worse.
+
+        Time outside the machine is not counted, nor is a TLS handshake or a pause of an idle virtual machine. If a client keeps
+        sending on one connection during a stall, few of its requests are counted, or none. A host that takes a virtual machine's
+        memory or one of its cores can show as `disk`. Outside Linux, `cpu` shows as `paused`.
       x-role: read
       responses:
         '200': {description: The slow log, content: {application/json: {schema: {$ref: '#/components/schemas/SlowLog'}}}}
@@ -2623,10 +2629,18 @@ paths:
     get:
       operationId: listProblems
       summary: List what is wrong on every node
-      description: The node asks the others with the same token. A token with a prefix sees only its own runners and pipelines.
+      description: |
+        The node asks the others as when it forwards a request, with the same token. With `AYDER_HA_FORWARD=0` it adds a notice
+        instead. A token with a prefix sees only its own runners and pipelines, and not the tokens or why a backup fails.
+
+        A node is `unreachable` after three seconds. It is `stalled` if a commit has taken five seconds, or its disk or a loop does
+        not answer in two. It is `lagging` over 10,000 entries behind. A `backup` is late after two intervals and a minute.
+        `disk_low` means less than a tenth and less than 16 GiB free. A `certificate` is listed with less than 30 days and less
+        than a third of its life left. `tokens` means a placeholder, a path, or a word with all roles beside real secrets.
+        `runner` includes a push that a 410 has paused, and a schedule that is sure to tick at the wrong times.
       x-role: read
       parameters:
-        - {name: local, in: query, description: list only what this node knows without asking the others, schema: {type: boolean, default: false}}
+        - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
       responses:
         '200':
           description: The problems, the worst first
@@ -2663,7 +2677,9 @@ paths:
     get:
       operationId: checkHost
       summary: What on this node's host hurts latency or durability
-      description: It only reads. The token must have no prefix.
+      description: |
+        It only reads. The token must have no prefix. `sync` needs 100 commits since the start, and a follower times none. `steal`
+        hurts from 1% of the busy time since the boot. Outside Linux, only `sync` and `open_files` are known.
       x-role: read
       responses:
         '200':
@@ -2754,6 +2770,10 @@ paths:
         forwarded: call it on every node. It needs a leader, and all members upgraded. It goes on if the client leaves, and may be
         repeated. With `Accept: application/x-ndjson`, a line `{"progress":{"elapsed_ms":…}}` comes every second before the result.
         Needs a token without a prefix.
+
+        The names of deleted keys, streams, topics, groups and pipelines go too. The hash of an idempotency key stays until its
+        window ends, and that of a job's key until the job is done. Afterwards, new keys may start with a `cas` above 1, a watch
+        that resumes may get a `reset`, and a follower that is far behind has to fetch the leader's files.
       x-role: admin
       requestBody: {required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
@@ -2770,7 +2790,10 @@ paths:
                   segments: {type: integer, format: int64, description: how many were removed or rewritten}
                   kept:
                     type: array
-                    description: what may still hold deleted data
+                    description: >-
+                      What may still hold deleted data: a deleted stream with forks, a pipeline with windows or a join, a compacted
+                      topic within its `min_lag_ms`, a segment that is damaged or has no room to be rewritten, `quarantine/`,
+                      `incoming/`, or a stray copy of a file.
                     items:
                       type: object
                       required: [kind, name, reason]
@@ -2842,7 +2865,7 @@ paths:
       summary: A profile of this node, for `go tool pprof` or `go tool trace`
       description: |
         A recording ends early if the client leaves or the server stops, and a trace also when it reaches the size that
-        `/debug/pprof/` names. `block` and `mutex` are sampled only during `seconds`, and show all samples since the start.
+        `/debug/pprof/` names, which follows `--memory-limit`. `block` and `mutex` are sampled only during `seconds`, and show all samples since the start.
         There is no `cmdline` or `symbol`. Needs a token without a prefix.
       x-role: admin
       parameters:
@@ -3156,13 +3179,13 @@ components:
           description: The last three divide `commit_us` on a cluster's leader. They are absent if many more writes came before the response.
           required: [unread_us, recv_parse_us, queue_us, server_us, commit_us]
           properties:
-            unread_us: {type: integer, format: int64}
+            unread_us: {type: integer, format: int64, description: 'can be too short, as the kernel counts in steps of up to 10 ms; `Server-Timing` shows it from 1 ms on'}
             recv_parse_us: {type: integer, format: int64}
             queue_us: {type: integer, format: int64}
             server_us: {type: integer, format: int64}
             commit_us: {type: integer, format: int64}
-            batching_us: {type: integer, format: int64}
-            own_disk_us: {type: integer, format: int64}
+            batching_us: {type: integer, format: int64, description: until the leader's disk begins its next write}
+            own_disk_us: {type: integer, format: int64, description: that write}
             followers_us: {type: integer, format: int64}
     Percentiles:
       type: object
