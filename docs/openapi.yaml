@@ -763,6 +763,9 @@ paths:
     get:
       operationId: listRunners
       summary: Show the status of every link, push and schedule, by kind and name
+      description: |
+        The leader's metrics, by `kind` and `name`, are `ayder_runner_paused`, `ayder_runner_failing`, `ayder_runner_successes_total`,
+        `ayder_runner_failures_total` and `ayder_runner_last_success_timestamp_seconds`. Schedules also have `ayder_schedule_skipped_ticks_total`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/clusters'
@@ -801,6 +804,18 @@ paths:
         It produces one message at each tick, with the headers `ayder-schedule`, `ayder-schedule-tick` and `ayder-schedule-missed`.
         If its times and its partition stay the same, it goes on where it was. Otherwise, or if the clock was set far back, it begins
         with the next tick.
+
+        The topic must be sealed, and a missing one is created as by a produce. A token's prefix must fit both the name and the topic. The
+        partition stays when the topic grows; a tick that falls during a change of partition may go to both. An expression that no date
+        matches gets 400 `bad_definition`, and so do the forms of EventBridge, Quartz, Jenkins and systemd, with advice.
+
+        `ayder-schedule-missed` counts the ticks just before that got no message, up to 100,000. Ticks are missed without a leader, on a full
+        disk, when the clock is set forward, and when a restore or repair takes their messages away and no checkpoint remembers them.
+        Those that `skip_if_busy` skips count too. The schedule is `failing` if that group does not exist at a skipped tick, and while its
+        topic is deleted. It notices a new topic or a clock that was set forward within 30 seconds.
+
+        Without a zone database on the machine, the program uses its own. It makes up for changes that it knows and an older database
+        lacks, or lists a problem.
       x-role: write+admin
       parameters:
         - $ref: '#/components/parameters/schedule'
@@ -839,7 +854,13 @@ paths:
     get:
       operationId: listEdges
       summary: List the links of other servers that call this one, by topic, name and direction
-      description: A server lists 16,000 edges, or up to 100,000 with much memory. Further ones are served all the same, and the list of problems says so.
+      description: |
+        A server lists 16,000 edges, or up to 100,000 with much memory. Further ones are served all the same, and the list of problems says so.
+
+        An edge also falls silent if its link is paused or deleted, its token is refused, or one page takes five minutes. A link that is
+        blocked or has diverged still calls. Links with the same name and topic count as one, and a topic that has moved lists no silent
+        ones. The list outlasts restarts and failovers. `ayder_edge_silent` and `ayder_edge_last_contact_timestamp_seconds` cover 2,000
+        edges, silent ones first.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/clusters'
@@ -878,6 +899,14 @@ paths:
     get:
       operationId: getLink
       summary: Show a link, with its state, lag and losses
+      description: |
+        Only the destination stores progress. So from a restart or failover until the first contact, a push counts its whole topic as `lag`,
+        and does not know its losses. A pull's lag is that of its last contact. Both figures include what `key_prefix` would leave out. If the
+        source topic is made anew, the link copies it from its start, and its last known lag counts as lost. `lost` misses part of a gap
+        after a resume, and of what retention deletes between a restore and the next contact; the link warns of the latter.
+
+        A waiting link tries again at least every 30 seconds, and a blocked one every five minutes. The edge's leader has
+        `ayder_link_lag_messages`, `ayder_link_lost_messages` and `ayder_link_last_contact_timestamp_seconds`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/link'
@@ -891,6 +920,15 @@ paths:
       description: |
         If its topics stay the same, it goes on where it was. Only a token without a prefix may change links.
         The answer has a `warning` if this replaces a link of other topics, or creates the topic to push.
+
+        A link that is deleted and made again also goes on where it was, and one whose `key_prefix` changes does not go back. To begin
+        later than the oldest message, create it paused, and resume it from there. A link straight back is refused. From a message's
+        second link on, `ayder-hops` counts them, and `ayder-origin` still names the first.
+
+        Both topics must be sealed. A missing destination is created as by a produce. A partition always goes into the same partition, which
+        has its number if both topics have as many. A compacted topic's copy is created with the same compaction and as many partitions,
+        though a pull that is set offline may get more. An existing destination that is not compacted causes a `warning`, and one that
+        is blocks the link at a message without a key.
       x-role: read+write+admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -918,6 +956,14 @@ paths:
         A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
         Either applies only to the partitions that have stopped the link. The time is that of storing, not a message's `ts_ms`.
         A paused link that has copied nothing begins there in all partitions, and loses nothing. Both of its ends must answer.
+
+        After a skip to the very end, a restore of the source may go unnoticed until the next message is copied. New messages at the skipped
+        offsets are then left out too.
+
+        A restored or wiped destination is sent what it lacks within a minute. With a restored or cloned source, the link goes on from
+        where the histories part, and the destination keeps what only the lost one had. It diverges if the backup is older than the source's
+        last five or so starts or failovers that stored messages, if a virtual machine was set back with its memory, or while the centre of
+        a pull is wiped.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -969,6 +1015,15 @@ paths:
         gives it its `settings` and opens it; links that pull see it as `source`, with offsets that are higher by `shifts`.
         `discard` deletes it, unless it is open. `reopen` undoes `close`, and needs no other field; with `into`, it undoes only
         that copy's. A topic that is not of this move gets 409 `move_conflict`.
+
+        The command needs the roles `read`, `write` and `admin`. A closed topic also refuses resets, and gives Kafka's clients
+        `POLICY_VIOLATION`. A group that reads the new topic before it is open gets the 409 too, or through Kafka waits. `--abort` opens the old
+        topic unless that has moved elsewhere; `reopen` opens it even if the new one is lost.
+
+        Messages keep their partitions, and retention counts their age anew. The topic keeps its compaction, Kafka's configs and retention, even
+        if that was the old cluster's default. Queue groups keep their settings and get the new messages. An ordered one begins paused while
+        old jobs are unfinished; workers and pushes can finish those in the old topic. Other servers' links go on where they were once they have
+        the new name, but one that pulls a compacted topic should have no lag, or it may stop as `diverged`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1150,6 +1205,10 @@ paths:
     get:
       operationId: getQueue
       summary: Show a queue group's backlog and settings
+      description: |
+        The figures need no worker. For `oldest_ms`, the server reads for up to 3 seconds, and the next request reads on. It counts from a
+        message's `ts_ms` or from when it became due; of messages without a delay, the first counts as the oldest. In a shared dead-letter
+        topic, `waiting`, `dead_letters` and `expired` may be estimates once other messages lie between the group's letters in over 64 places.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1163,6 +1222,16 @@ paths:
     put:
       operationId: setQueue
       summary: Create a queue group, or change the settings in the body
+      description: |
+        With `ordered`, a message waits until all earlier ones with its key and partition are acknowledged or dead. A key that is in
+        several partitions, as after a topic has grown, still runs one job at a time, in the order in which the group reaches them. A
+        delayed job lets those of other partitions go ahead, if they are among the key's next 64. `ordered` cannot be switched on
+        while there is no memory for the keys of the group's jobs.
+
+        The dead-letter topic is created even with `--auto-create=false`, and groups may share one. A default one belongs to the group's
+        topic for as long as it exists: a token reaches `shop.billing.dead` only if it reaches `shop`, so the prefix `shop.` does not. One
+        with any other name belongs to whom that name says. If the default name is in use and may be another tenant's, the group gets one
+        like `shop.billing-5f0c2a9e71d3b846.dead`. To take the existing topic over, name it in `dead_letter_topic`; its pipelines keep running.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1176,6 +1245,8 @@ paths:
     delete:
       operationId: deleteQueue
       summary: Delete a queue group; its topic and dead letters stay
+      description: |
+        The next take creates the group again, at the oldest message. Deleting a topic also deletes its queue groups.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1192,6 +1263,19 @@ paths:
         A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
         `write` role. The response comes once the leases are durable. A message that is not settled before its lease ends is
         delivered again. With `wait_ms`, a take also waits for a topic that does not exist yet.
+
+        A take may return fewer messages than are waiting, and one of over 256 KiB comes alone. It returns none only if none is available,
+        or if the leader changes while a take with `ack` waits. It waits for a majority, whatever the write concern. After an error other
+        than 409, its `ack` may have worked. A response that is lost, or arrives after the lease, uses an attempt.
+
+        At a limit the group hands out no new messages, but still those that it knows and that are due. `limited` names the limit.
+        `max_in_flight` counts those that are leased or in `dead_pending`. `max_blocked` means that 100,000 wait for their key, and
+        `max_delayed` that 2,000,000 wait for their time or key. `memory_full` means that 1,024 are leased or waiting while the server's
+        memory is full. A `paused` group holds back due jobs too.
+
+        `job_memory` means that the group has too much of the memory for jobs, which is a fifth of the heap (`ayder_job_memory_bytes` of
+        `ayder_job_memory_limit_bytes`). A group stops while a quarter of its own size is still free. Groups with fewer than 1,024 jobs have
+        a reserve; if that runs out too, each stops at 16.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1212,6 +1296,9 @@ paths:
     post:
       operationId: ackJobs
       summary: Acknowledge messages
+      description: |
+        A receipt counts, even after its lease, until the job is handed out again, cancelled or given up. So on the last attempt it ends
+        with the lease. Any call but `extend` uses it up, so a 409 for a retry may mean that the first call worked.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1260,6 +1347,8 @@ paths:
     post:
       operationId: extendLeases
       summary: Extend leases
+      description: |
+        A lease that has ended can be extended while its receipt counts, if there is room under `max_in_flight`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1297,6 +1386,9 @@ paths:
       summary: Return dead letters to their queue group
       description: |
         The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
+
+        They arrive with their original `partition` and `offset`, the headers of a dead letter, and `attempt` 1. Only letters that the group
+        itself has written are returned, whatever the headers of other messages say.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1349,7 +1441,12 @@ paths:
     post:
       operationId: cancelJob
       summary: Cancel one job, or discard one dead letter
-      description: The message stays in its topic. One that is finished or does not exist gets 404 `unknown_job`.
+      description: |
+        The message stays in its topic. One that is finished or does not exist gets 404 `unknown_job`.
+
+        No take need have reached the job. A worker that has it goes on, and its receipt becomes stale. For a dead letter, redriven or not,
+        give the `topic`, `partition` and `offset` that the list of jobs shows. A group remembers 10,000 messages that were cancelled or
+        redriven singly ahead of older ones; further ones get 409 `limit_reached`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1383,6 +1480,30 @@ paths:
       summary: Have the server post a queue group's jobs to a URL, or change how
       description: |
         Settings that are left out stay as they are, but `remote` or `url` replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
+
+        Requests use HTTP/1.1, and a job's lease is 5 seconds longer than `timeout_ms`. The key is percent-encoded. A key or header
+        of over 4 KiB is left out, and so is a header that HTTP cannot carry. With `pass_headers`, a CloudEvent arrives in binary mode, and
+        a message's own type goes before `content_type`; a plain produce stores one from `X-Ayder-H-Content-Type`. Two messages share a
+        `webhook-id` only if server, group, partition, offset, `ts_ms`, key, headers and value are the same. A restored copy is the same server.
+
+        Only a response's status counts, and becomes the `reason`. A 410 uses no attempt, and is listed as a problem until the
+        group is resumed or the endpoint paused. If a kept connection closes, the request is repeated within the same attempt. A remote's
+        next URL is used after no response, or a proxy's 502 to 504.
+
+        While the circuit breaker is open, the last failure sets the pace. After no connection, 429 or 503, one job goes at a time, with pauses
+        from a second to a minute, and uses no attempt. After a timeout, one job goes at a time. After anything else, jobs go at full
+        speed; 5,000 failures slow retries to one a second, and 5,000 different jobs slow all jobs to that. In these two cases a failed job
+        comes again within five minutes, and uses an attempt only if another has succeeded since it last failed. About one failure a minute
+        uses one anyway, unless it is a 502, a 504 or a broken connection. During a backlog, retries that keep failing get one request
+        in 33. A restart, a failover or a change closes the breaker, and forgets `Retry-After` and the rate used.
+
+        Open requests get 5 more seconds when the endpoint is changed, paused or deleted, or the server stops. Their jobs then wait for
+        the rest of `timeout_ms`, or after a crash for their leases. A purge or cancel ends no request. An endpoint gets at most half of
+        the node's open requests and bytes that the others leave, and one message counts as at most two fifths of the node's bytes.
+        With 128 MiB of memory, a node has 64 requests and 4 MiB.
+
+        A `url` has no user name, and never goes through a proxy. After resolving its name, the server refuses loopback, private,
+        link-local, shared, multicast and reserved addresses, and IPv6 addresses that embed an IPv4 one. To reach those, list a remote.
       x-role: read+admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1402,7 +1523,7 @@ paths:
                 pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-; 503 `not_upgraded` until every node knows it'}
                 concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
                 timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
-                rate: {type: number, minimum: 0, maximum: 1000000, description: requests a second; 0 means no limit}
+                rate: {type: number, minimum: 0, maximum: 1000000, description: 'requests a second, from 0.001; 0 means no limit. A twentieth of a second''s worth may go at once'}
                 paused: {type: boolean, description: false also resumes a paused group}
                 rotate_secret: {type: boolean, description: make a new secret; the old one also signs for a day}
       responses:
@@ -1413,6 +1534,11 @@ paths:
     get:
       operationId: getPush
       summary: Show a push endpoint's status, secret and settings
+      description: |
+        An endpoint is `failing` after five failures in a row, after a timeout during which nothing succeeded, during a `Retry-After`, and
+        while the leader lacks its remote or its signing key. A node's metrics are `ayder_push_requests_total`, `ayder_push_request_seconds_total`,
+        `ayder_push_open_requests` and `ayder_push_breaker_trips_total`. The first counts `delivered`, `unavailable` (no or a broken
+        connection, 429, 502 to 504) and `failed`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1424,6 +1550,8 @@ paths:
     delete:
       operationId: deletePush
       summary: Delete a push endpoint, and keep its queue group
+      description: |
+        Deleting the group or its topic also deletes the endpoint.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -2510,7 +2638,24 @@ paths:
     get:
       operationId: listRoutes
       summary: Show which cluster has which names
-      description: Any token may ask. One with a prefix sees only the routes that concern its names.
+      description: |
+        Any token may ask. One with a prefix sees only the routes that concern its names.
+
+        Queue groups, and groups that only consume and commit, may have any name. A dead-letter topic must be in its source's
+        cluster. Metrics, backups and other calls about one node stay there. A Kafka client cannot create another cluster's topics. A
+        `batch_id` counts within its cluster; to read a forwarded write with `concern=async` at once, send it as `Ayder-Min-Batch-Id`.
+
+        A forwarded request goes to the other cluster's leader, one request of a connection at a time, with the client's token rather than the
+        remote's. Use `https://` in the remotes if clients use TLS. Each cluster has a share of a node's up to 4,096 outgoing connections, and
+        at most a quarter of its memory for large bodies; beyond that, requests wait or get 503 `overloaded`. They wait through an election,
+        and give up on a node that hangs after five seconds. A write that may have arrived gets `leadership_lost` and is not sent again, so
+        retry with an idempotency key. Idle clusters send each other nothing. The metrics are `ayder_routed_requests_total`,
+        `ayder_routed_failures_total` and `ayder_routes_settled`.
+
+        Routes are also reloaded on SIGHUP. While two nodes' routes differ, what one forwards to the other gets 503 `routes_differ`. A node keeps
+        its routes if the new ones give away a topic, namespace, stream, pipeline, schedule or link that it has. Groups are not checked, so
+        their members may then need `Ayder-Topic`. A single node does not start with such routes. A member of a cluster does, and those
+        names get 503 until the file is mended.
       x-role: any
       parameters:
         - {name: check, in: query, description: 'also asks each cluster how it is doing, for up to three seconds', schema: {type: boolean, default: false}}
@@ -2969,7 +3114,7 @@ components:
     registry_defaultToGlobal: {name: defaultToGlobal, in: query, description: "show the default if the subject has no setting", schema: {type: boolean}}
     stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
     stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream permanently', schema: {type: string}}
-    delay_ms: {name: delay_ms, in: query, description: how long queue groups hold the message back; other readers see it at once, schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
+    delay_ms: {name: delay_ms, in: query, description: 'how long queue groups hold the message back; other readers see it at once. Its ttl counts from when it is due, even if it is cancelled, and later messages of its partition stay as long', schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
     deliver_at_ms: {name: deliver_at_ms, in: query, description: 'like `delay_ms`, but as a time in Unix milliseconds', schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
     receipt: {name: receipt, in: query, description: 'a single receipt, instead of a body', schema: {type: string}}
     lease_ms: {name: lease_ms, in: query, description: "how long the lease lasts from now. Default: the group's setting", schema: {type: integer, format: int64, minimum: 1, maximum: 43200000}}
@@ -3059,7 +3204,7 @@ components:
       required: [state, successes, failures]
       properties:
         state: {enum: [running, paused, failing]}
-        reason: {type: string, description: why it is not running}
+        reason: {type: string, description: 'why it is not running, or skips'}
         last_success_ms: {type: integer, format: int64}
         successes: {type: integer, format: int64, description: ticks written or jobs delivered}
         failures: {type: integer, format: int64, description: attempts that failed}
@@ -3086,7 +3231,7 @@ components:
           properties:
             cluster: {$ref: '#/components/schemas/ItemCluster'}
             name: {type: string}
-            last_tick: {type: string, description: "RFC 3339, in the schedule's zone"}
+            last_tick: {type: string, description: "RFC 3339, in the schedule's zone; it outlasts restarts"}
             next_tick: {type: string, description: 'likewise; absent while it is paused, and in the past while it is owed'}
             skipped_tick: {type: string, description: 'the latest tick, if that was skipped'}
             warning: {type: string, description: 'why it may not tick as meant: another scheduler reads the expression differently, or the rules of the zone are outdated'}
@@ -3096,7 +3241,7 @@ components:
       required: [name, topic, direction, state, last_contact_ms]
       properties:
         cluster: {$ref: '#/components/schemas/ItemCluster'}
-        name: {type: string, description: 'of the link; `unnamed`, with its key prefix, for a pull of release 0.3.0'}
+        name: {type: string, description: 'of the link; `unnamed`, with its key prefix, for a pull of an old release'}
         topic: {type: string, description: on this server}
         direction: {enum: [push, pull]}
         state: {enum: [connected, expected, silent], description: '`silent` after five minutes without a call; `expected` in the first five minutes of a leader that has not heard from it'}
@@ -3661,7 +3806,12 @@ components:
       enum: [all, unfinished]
       description: |
         `unfinished` also deletes what all of the topic's queue groups and push links have finished, and nothing while it has none. It is for
-        one whole topic that is sealed and was never compacted. Responses leave out the default, `all`.
+        one whole topic that is sealed and was never compacted. Responses leave out the default, `all`. Kafka's config calls neither show nor change it.
+
+        A job is finished once it is acknowledged, cancelled or skipped, or its dead letter is written. It is deleted within seconds, but a link
+        keeps each partition's last copied message, and other servers' pulls keep nothing. A dead letter also stays until the group that wrote
+        it has finished it or is deleted. `bytes` follows in steps of a 64th of the partition, or of a batch. A partition may exceed
+        `max_bytes` by one step, and by a few seconds of writes.
     Compaction:
       type: object
       description: only while the topic is compacted
@@ -3859,7 +4009,7 @@ components:
       properties:
         lease_ms: {type: integer, format: int64, minimum: 1, maximum: 43200000, default: 30000}
         backoff_ms: {type: integer, format: int64, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one, plus up to a quarter of jitter. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
-        backoff_max_ms: {type: integer, format: int64, minimum: 0, maximum: 31622400000, default: 300000}
+        backoff_max_ms: {type: integer, format: int64, minimum: 0, maximum: 31622400000, default: 300000, description: 'the longest delay; at this limit, jitter takes off up to a fifth'}
         max_attempts: {type: integer, format: int64, minimum: 0, default: 5, description: '0: no limit'}
         max_in_flight: {type: integer, format: int64, minimum: 1, maximum: 1000000, default: 10000}
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}

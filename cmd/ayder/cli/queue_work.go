@@ -49,14 +49,16 @@ func describeJob(j *ayder.Job) string {
 
 func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 	w := new(worker)
-	concurrency := f.Uint("concurrency", 1, "how many jobs to run at a time")
+	concurrency := f.Uint("concurrency", 1, "how many jobs to run at a time, up to 1000")
 	f.DurationVar(&w.timeout, "timeout", 0, "end a command after this long, and count the attempt as failed")
 	f.Uint8Var(&w.rejectStatus, "reject-status", 0, "the exit `status` that makes a job a dead letter at once")
-	f.BoolVar(&w.envelope, "envelope", false, "give the command the whole message as JSON, instead of its value")
+	f.BoolVar(&w.envelope, "envelope", false,
+		"give the command the whole message as JSON; a key with a zero byte or over 64 KiB needs it")
 	f.DurationVar(&w.queue.Lease, "lease", 0,
 		"how long jobs stay leased if this worker dies, instead of the group's lease")
 	f.DurationVar(&w.grace, "grace", graceDefault, "how long running jobs may take after SIGINT or SIGTERM")
-	f.DurationVar(&w.idle, "idle", 0, "exit once there has been no job for this long")
+	f.DurationVar(&w.idle, "idle", 0,
+		"exit once there has been no job for this long, even if delayed jobs are still to come")
 	return func(s *session, args []string) error {
 		switch {
 		case f.ArgsLenAtDash() != 2:
