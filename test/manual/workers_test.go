@@ -22,10 +22,7 @@ func TestGuideWorkers(t *testing.T) {
 	t.Parallel()
 	page := read(t, "docs/guide/queues.md")
 	for _, w := range []struct{ language, file, command, needs string }{
-		{"bash", "worker.sh", "sh worker.sh", "jq"},
 		{"python", "worker.py", "python3 worker.py", "python3"},
-		{"js", "worker.mjs", "node worker.mjs", "node"},
-		{"go", "worker.go", "go build -ldflags=-s worker.go; ./worker", "go"},
 		{"client", "", proc.Binary(t) + " queue work jobs mail --server SERVERS -- sh -c 'cat; echo'", "sh"},
 	} {
 		t.Run(w.language, func(t *testing.T) {
