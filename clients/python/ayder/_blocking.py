@@ -103,6 +103,14 @@ class Client:
     `servers` are the URLs of all nodes, in a list or separated by commas. An attempt fails after `timeout` of silence,
     and a call is retried for `retry_for` after its first failure. A write that is interrupted may still take effect.
     Without `learn_routes`, calls for other clusters keep going through `servers`. All times are in seconds.
+
+    Values, keys and headers go in as bytes or str, and come back as bytes. A record also has `text`, `key_text`,
+    `headers_text`, `json()`, and `to_dict()` for json.dumps.
+
+    After a fork it opens new connections, and its iterators stay with the parent. To trust your own authority, pass
+    `tls=ssl.create_default_context(cafile=...)`. Proxy variables are ignored.
+
+    The logger "ayder" warns of failed jobs and of work that will be repeated, and has each retry at level INFO.
     """
 
     def __init__(
@@ -149,7 +157,8 @@ class Client:
         """Runs a queue group's jobs on threads, renewing their leases. A job whose handler raises is retried.
 
         At Ctrl-C or close, it takes no more jobs and lets the running ones finish. After close their calls of this
-        client fail, and a job that fails goes back without using an attempt.
+        client fail, and a job that fails goes back without using an attempt. If a job is cancelled or goes to another
+        worker, a warning is logged and its handler runs on.
         """
         if iscoroutinefunction(handler):
             raise WrongHandlerError("an async handler needs AsyncClient")

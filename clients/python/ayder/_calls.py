@@ -170,7 +170,8 @@ class Calls:
         `auto_commit`, only the iterator's commit() does that. Closing the iterator leaves the group.
 
         `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
-        group has read what was there at its beginning. Only one process at a time may use a `member`'s name.
+        group has read what was there at its beginning. Only one process at a time may use a `member`'s name. A topic
+        that appears while the loop runs is read from its beginning.
         """
         asked = Subscription(topics, group, session, member, start, until_end, auto_commit)
         return Member(self._transport, asked, itemgetter(0))
@@ -205,7 +206,11 @@ class Calls:
         key_prefix: bytes | str | None = None,
         header: str | None = None,
     ) -> Stream[Record]:
-        """Yields a whole topic from `start`, or after a message's `cursor`. The filter `header` is "name:value"."""
+        """Yields a whole topic from `start`, or after a message's `cursor`. The filter `header` is "name:value".
+
+        The topic must exist. Nothing is committed, and a lost connection is resumed. If the next messages are gone, it
+        raises ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its `details`.
+        """
 
         def to_record(event: Event) -> Record:
             if event.name == "reset":
@@ -259,7 +264,10 @@ class Calls:
         await self._transport.do(call)
 
     async def atomic(self, ops: Sequence[Op], *, idempotency_key: str | None = None) -> Outcome:
-        """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details."""
+        """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details.
+
+        After a lost response it may return as a duplicate, without results.
+        """
         query = {"idempotency_key": idempotency_key or os.urandom(16).hex()}
         call = Call("POST", path_of("broker", "atomic"), query, json.dumps({"ops": list(ops)}).encode(), write=True)
         for fields in ops[0].values() if ops else ():

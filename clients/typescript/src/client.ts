@@ -55,7 +55,16 @@ function toStored(stored: Stored): Stored {
   return stored;
 }
 
-/** A client of one server or cluster, for any number of concurrent calls. It needs no closing. */
+/**
+ * A client of one server or cluster, for any number of concurrent calls. It needs no closing. Its records and results
+ * can be given to JSON.stringify. An aborted write throws the signal's reason, and may still take effect.
+ *
+ * The keys of the key-value store are text, and `fetch` cannot name "." and "..". In Node, NODE_EXTRA_CA_CERTS trusts
+ * your own authority.
+ *
+ * A browser does not say why a request has failed, so a write to a server that is down ends in UncertainError. It may
+ * also resend a request whose connection broke, so a CasMismatchError can be the call's own doing.
+ */
 export class Client {
   readonly #transport: Transport;
   readonly #rocketTopics = new Set<string>();
@@ -124,6 +133,7 @@ export class Client {
   /**
    * Joins a group, and yields the messages of this member's partitions at least once. A message counts as handled when
    * the next is asked for, so it comes again after a break or an exception. To stop after it, commit and then break.
+   * To leave the group, end the loop, abort the signal, call `return()`, or declare it with `await using`.
    */
   consume(topics: string | string[], group: string, options: ConsumeOptions = {}): Consumer {
     return consumer(this.#transport, topics, group, options, singly);
@@ -154,7 +164,10 @@ export class Client {
     return this.#transport.do({ method: "GET", path, signal }, toTopic);
   }
 
-  /** Yields a whole topic without a group, each message once. */
+  /**
+   * Yields an existing topic without a group, each message once, and resumes after a lost connection. If the next
+   * messages are gone, it throws ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its details.
+   */
   async *follow(topic: string, options: FollowOptions = {}): AsyncGenerator<StoredRecord & { cursor: string }, void> {
     const { start = "earliest", key, keyPrefix, header, signal } = options;
     const query = { offset: start, key, key_prefix: keyPrefix, header };
@@ -171,7 +184,8 @@ export class Client {
 
   /**
    * Runs a queue group's jobs, renewing their leases. A job whose handler throws is retried. Once the signal is aborted
-   * it waits for the running jobs, and gives back those that fail without using an attempt.
+   * it waits for the running jobs, and gives back those that fail without using an attempt. A job's signal is
+   * also aborted if the job is cancelled or goes to another worker.
    */
   work(topic: string, group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
     return new Worker(this.#transport, topic, group, handler, options).run();
@@ -203,7 +217,10 @@ export class Client {
     await this.request("DELETE", pathOf(["kv", namespace, key], { cas }), undefined, { signal });
   }
 
-  /** Performs the operations of `op` once, all or none. A refusal has the `index` of one in its details. */
+  /**
+   * Performs the operations of `op` once, all or none. A refusal has the `index` of one in its details. After a lost
+   * response it may return as a duplicate, without results.
+   */
   async atomic(ops: readonly Op[], options: Omit<ProduceOptions, "partition"> = {}): Promise<Outcome> {
     if (!Array.isArray(ops)) throw wire.wrongType("the operations", "an array", ops);
     const path = pathOf(["broker", "atomic"], { idempotency_key: options.idempotencyKey || wire.randomID() });
