@@ -34,7 +34,8 @@ type command struct {
 	args  string // as help shows them
 	count [2]int // fewest and most arguments; most -1: any number
 	help  string
-	nodes bool // it is about the very nodes that it asks
+	notes string // that --help prints below the flags
+	nodes bool   // it is about the very nodes that it asks
 	build func(f *pflag.FlagSet) func(s *session, args []string) error
 }
 
@@ -243,6 +244,9 @@ func (s *session) list(word string) error {
 
 func (s *session) usage(flags *pflag.FlagSet) {
 	fmt.Fprintf(s.Out, "ayder %s %s\n\n%s.\n\n%s", s.command.name, s.command.args, s.command.help, flags.FlagUsages())
+	if s.command.notes != "" {
+		fmt.Fprintf(s.Out, "\n%s", s.command.notes)
+	}
 }
 
 func (s *session) addCommonFlags(f *pflag.FlagSet) {

@@ -21,7 +21,7 @@ import (
 
 var consumeCommands = []command{
 	{
-		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume,
+		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume, notes: consumeNotes,
 		help: "Print the messages of a topic or of one partition",
 	},
 }

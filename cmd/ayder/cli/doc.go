@@ -13,6 +13,18 @@
 // (produce makes one for every batch), commits, and topic settings. Any other write fails, and reports that it may have
 // taken effect. A read-only command does not wait for servers that were down when it started, unless --retry is given.
 //
+// The next server is tried after 2 s without first contact, after 10 s plus 4 s per MiB sent without a response, after
+// 15 s in consume --follow, after 25 s in kv watch, and after --timeout plus 10 s, at least 40 s, in query and join.
+// These times grow with each silent round and after a slow response, and the last attempt gets --retry plus 30 s. If
+// another listed server has become the leader, a request moves there at once, unless it is not safe to repeat.
+//
+// # Input
+//
+// Files of queries, schemas and certificates may be UTF-16, as Windows writes them.
+//
+// Without a key or partition, produce learns the number of partitions from the error for one that cannot exist, so it
+// needs no read role. The server's metrics count that as a 404, at most once a minute for each run.
+//
 // # Exit codes
 //
 //	0 done | 1 failed | 2 wrong usage | 3 the log is damaged (backup)

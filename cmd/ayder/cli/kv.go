@@ -33,7 +33,7 @@ var kvCommands = []command{
 		help: "List keys with their versions, one per line",
 	},
 	{
-		name: "kv watch", args: "NS", count: [2]int{1, 1}, build: kvWatch,
+		name: "kv watch", args: "NS", count: [2]int{1, 1}, build: kvWatch, notes: watchNotes,
 		help: "Print changes to a namespace as they happen",
 	},
 }

@@ -27,7 +27,7 @@ import (
 
 var produceCommands = []command{
 	{
-		name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, build: produce,
+		name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, build: produce, notes: produceNotes,
 		help: "Append each line, row or JSON value of the files, or of standard input, as a message",
 	},
 }

@@ -20,7 +20,7 @@ const (
 )
 
 var routeCommands = []command{{
-	name: "routes", count: [2]int{0, 0}, build: showRoutes, nodes: true,
+	name: "routes", count: [2]int{0, 0}, build: showRoutes, nodes: true, notes: routesNotes,
 	help: "Show which cluster has which names, and each cluster's state; exit code 0 or 1",
 }}
 

@@ -1,0 +1,45 @@
+package cli
+
+// These are the details that --help prints below a command's flags.
+
+const produceNotes = `Without --format, bytes are stored unchanged. With it, or with --envelope, the input may be
+UTF-16, and byte order marks and carriage returns at line ends are dropped. gzip and zstd are
+recognized by their content. A line may have 17 MiB, and its message must fit the server's
+--body-bytes. A batch that is too large for the server is split.
+
+With --key-separator, no more lines are sent for a key once one has failed. Do not add
+partitions while keyed messages are being retried, or between runs with one --idempotency-prefix.
+
+With --envelope, a message without a key keeps its partition number, modulo the number of
+partitions, and its order. The server checks envelopes, so a bad one can fail its whole batch;
+the error says where to go on.
+
+With --resume, each run reads the input from its start and compares it with a checksum. Several
+files count as one input, and a pipe works too. Messages without a key go to each partition in
+turn, a thousand at a time. A compressed file or a complete JSON object needs no --finished.
+`
+
+const consumeNotes = `A format string takes \n, \r, \t, \\ and \x00, and a size is -1 if there is no key or value.
+A table shows control characters escaped. A time without a zone in --since is local.
+
+With --follow, new partitions are noticed within two seconds, and --offset is ignored for a
+topic that does not exist yet. Filters run on the server, and both --offset -N and commits also
+count the messages that they skip. With --commit, messages are read from the leader, and the
+server's AYDER_COMMIT_IS makes no difference.
+
+With --join there is no filter or start position, and the output lacks deliver_at_ms and
+repeated headers.
+`
+
+const watchNotes = `It resumes after a lost connection. If it has missed changes, it prints the reason, compacted
+or restored, and then every key.
+`
+
+const routesNotes = `The exit code is 0 only if every cluster is ok. The prefix - stands for all other names.
+
+A group, pipeline, schedule or link whose name lacks its topics' prefix needs --cluster, except
+in consume, group commit and group reset. The commands health, doctor, routes, cluster status,
+cluster wait-ready, backup and erase concern single nodes: with --cluster they use that
+cluster's own URLs, which must be reachable from here. To measure one cluster, give bench one
+of its prefixes.
+`
