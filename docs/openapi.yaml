@@ -70,6 +70,14 @@ paths:
     post:
       operationId: produceLines
       summary: Append each line of the body as a message, atomically to one partition, or each to that of its key
+      description: |
+        A bad line gets 400 with its number, and nothing is stored. The format is never guessed. Bodies may be compressed with
+        zstd up to level 19. With `format=json`, a value that spans lines is stored on one line; `lines` keeps empty lines.
+
+        A CSV file's first row names the columns and decides between commas, semicolons, tabs and `|`, unless a line like `sep=;`
+        comes before it. A first column without a name is called `_row`. Empty rows and spaces outside quotes are skipped. A row
+        with too few cells, or with a value in a column without a name, is refused. Numbers such as `-3.50` and `1e6` keep their
+        digits. `True` and `TRUE` are booleans too, while `007` and `1,234.5` are strings.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -269,15 +277,20 @@ paths:
         field matches only `exists: false`. Values of different types are unequal and unordered, and `null` works only with `eq`,
         `ne`, `in` and `contains`. Two strings that are times compare as times. `ts_field`, `time_fields`, and Avro and Protobuf
         timestamps also compare with Unix milliseconds. A time is RFC 3339, or a form such as `2024-03-10`, `2024-03-10 08:00:00`
-        or `2024-03-10T08:00+0100`; without a zone it is UTC.
+        or `2024-03-10T08:00+0100`; without a zone it is UTC. A zone may also be `+01`, ` +0100`, ` UTC` or
+        `+01:00[Europe/Paris]`, and `t` and `z` may be lower case. Times count to the nanosecond, and a leap second is the last
+        nanosecond of its minute.
 
-        Groups compare by value, so 1 and 1.0 are one group, as are objects that differ only in spacing or member order. A missing
-        field groups as `null`. Without `group_by` and `window` there is one group, even if there are no messages. Windows are
+        Groups compare by value, so 1 and 1.0 are one group, as are arrays or objects that differ only in spacing, escapes or
+        member order, down to 32 levels. A missing field groups as `null`.
+        Without `group_by` and `window` there is one group, even if there are no messages. Windows are
         [start, end), aligned to 1970. Messages less than `gap_ms` apart share a session, which ends `gap_ms` after its last
         message. With windows, a match that has no usable time is `skipped`.
 
         Numbers keep all their digits. Sums of integers and decimals are exact up to 38 digits before the point and 18 after it,
-        and 64-bit floats beyond that. A measure other than `count` is `null` if it had no usable value.
+        and 64-bit floats beyond that. A measure other than `count` is `null` if it had no usable value. A number of over 1,000
+        characters, or with an exponent beyond about 9,999, is rounded to a 64-bit float, or to `null` if it is too large. Sums of
+        floats are floats.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -385,6 +398,9 @@ paths:
         messages before `next_offsets`. Continuing from `resume_offsets` misses no pair within the allowed lateness, and `resume`
         says whether rows will repeat. Inner, left and right joins without `dedupe_once` end a page between two messages of the
         left side (the right side in a right join), so a page may have fewer than `max_rows` rows.
+
+        Pages are `overlapping` for full joins, with `dedupe_once` (which starts over), with a `limit` on both sides, and after a
+        timeout. They are `stalled` if that happens within one window, or if one message has more rows than fit.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -415,7 +431,7 @@ paths:
               required: [type]
               properties:
                 type: {enum: [avro, proto]}
-                schema_text: {type: string, description: 'an Avro schema, or a .proto file'}
+                schema_text: {type: string, description: 'an Avro schema, or a .proto file. Comments in an Avro schema are allowed, and are not stored'}
                 descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
                 message: {type: string, description: 'which Protobuf message to use, if there are several'}
       responses:
@@ -1068,11 +1084,24 @@ paths:
         Each row is written exactly once, across crashes and failovers, because it is stored in one batch with the pipeline's
         position. Rows are messages in one partition of `into`, which is created if necessary. A row's key is the group's `key`,
         the join key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
-        millisecond, or else the message's time.
+        millisecond, or else the message's time. In a group's key, a string that looks like another type is quoted: `id="7"`.
 
         A window's rows are written when the watermark passes its end. The watermark is the event time of the slowest partition
         that is not idle, minus `allowed_lateness_ms`. Messages that arrive later are dropped, and those that do not decode are
-        skipped.
+        skipped. Stored messages that are in order within their partition are never late. Nor are messages that the server has
+        timestamped, even if its clock is set back by up to a minute.
+
+        A time is an outlier if it would make at least 8 of the partition's next 15 stored messages late, or if it is over an hour
+        ahead of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted after
+        16 rising ones in a row (2 if the source has had no others), unless they jump more than a year ahead. Until then no window
+        closes, and a join holds back its other side. After 16 outliers with no timely message between them, a pipeline with 64 KiB
+        of state or more accepts the next one, and older messages become late.
+
+        Messages that are deleted after being read stay counted. Those needed after a restart stay on disk until the pipeline next
+        reads a message.
+
+        A token with a prefix must reach all of the pipeline's topics. It cannot choose a name that lies outside its own prefix and
+        in that of another `admin` token.
 
         Reading starts as in `/broker/query`, and merges partitions by event time. `limit`, `emit_rows` and `max_rows` do not
         apply, and a query with measures needs a window. Topics must be sealed. If one is deleted the pipeline fails, even if
@@ -3402,6 +3431,22 @@ components:
         decode: {$ref: '#/components/schemas/Decode'}
     Decode:
       type: object
+      description: |
+        With `confluent`, the writer's schema is the one registered under the message's id, unless the request has a schema and no
+        `schema_id`. The reader's schema is the request's, or else that of `schema_id`, or else the writer's. An Avro file carries
+        its writer's schema. Avro is resolved value by value, so a message is skipped only if it uses an enum symbol or union branch
+        that the reader lacks. Times are rounded down to the reader's unit, and decimals must have the same scale.
+
+        A `container` may be uncompressed, deflate, snappy or zstandard, with up to 32 MiB unpacked and 1,048,576 records. `scanned`
+        then counts files and `matched` records. A page ends only after a whole file, so it can exceed `emit_rows`. A file that adds
+        more than twice the output or memory limit gets 400. Joins and pipelines skip files that do not have exactly one record.
+
+        `timestamp-*` and `Timestamp` are times, and `local-timestamp-*` is compared as UTC. A `decimal` is an exact number, or bytes
+        if its precision or scale is invalid. Integers compare exactly. A `float` or `double` is the shortest decimal that rounds to
+        it, and in a filter any decimal that rounds to a `double` equals it. A `Duration` such as `"10s"` can be compared, summed and
+        averaged. A `FieldMask` is its paths joined by commas, and a `NullValue` is `null`. An `Any` has `@type` and the packed
+        fields, or `value` for a well-known type. `value` holds the bytes if the type is not in the schema, does not decode, or is
+        nested over 16 levels deep.
       additionalProperties: false
       properties:
         type: {enum: [json, avro, proto], default: json}
@@ -3410,7 +3455,7 @@ components:
         descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
         schema_id: {type: integer, format: int64, description: of a registered schema}
         message: {type: string, description: 'the name of the Protobuf message'}
-        apply_defaults: {type: boolean, description: 'give missing fields their defaults. If omitted, this applies to all but proto2 fields that declare none'}
+        apply_defaults: {type: boolean, description: 'give missing fields their defaults. If omitted, this applies to all but proto2 fields that declare none, to which true gives zero values. With false, messages are shown as written'}
         field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'alternative names for a field, tried in order'}
         time_fields: {type: array, items: {type: string}, maxItems: 256, description: 'fields whose strings and numbers (Unix milliseconds) are times: they group and join by instant and are shown in UTC. Any other value becomes null'}
     FieldCounts:
@@ -3420,13 +3465,13 @@ components:
     UnusableCounts:
       type: object
       additionalProperties: {type: integer, format: int64}
-      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. A pipeline counts since this node started running it. Absent if there were none
+      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. Text with digits that is compared with a time and is none counts too. A pipeline counts since this node started running it. Absent if there were none
     Condition:
       type: object
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
       additionalProperties: false
       properties:
-        field: {type: string, description: names joined by dots}
+        field: {type: string, description: 'names joined by dots; `items.0` is `items[0]`. A nested member wins over one with a dot in its name, which `log\.level` finds alone. Escape such dots in a path of over six parts (except in its last name), and in a request with over a hundred deep paths: only about 4,096 spellings are tried per source'}
         part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string. `contains` also looks behind the escapes of JSON'}
         header: {type: string, description: 'the first header of that name, in any case, as a string'}
         ignore_case: {type: boolean, description: compares strings in any case}
@@ -3634,6 +3679,7 @@ components:
       description: |
         If `Accept` asks for JSON lines and the evaluation takes over a second: a line
         `{"progress":{"scanned":1,"total":9,"elapsed_ms":1000}}` every second, then the result or an error as the last line.
+        Check that line's `ok`, because the status has already been sent. If it never comes, the server stopped or the token was revoked.
     KVChanged:
       type: object
       required: [ok]
