@@ -23,6 +23,26 @@ info:
     the header `Ayder-Cluster`. As a request header, that chooses the cluster for a call that names no topic, namespace or
     stream. `Ayder-Topic` does so by the name of a topic. `/docs/scale-out` has the rules.
 
+    A follower forwards writes, group members' calls and reads of rocket topics to the leader. If the leader is lost meanwhile, a write
+    or a waiting take gets 503 `leadership_lost`, and is never retried. A read is repeated at the next leader, except a long poll from
+    `latest` or `now`, which gets 503 `no_leader`; poll from an offset to miss nothing. Without a leader, a request waits for up to
+    three times the sum of `--raft-heartbeat-ms` and `--raft-election-ms`, or its `timeout_ms`. A write that gets `no_leader`,
+    `overloaded` or 307 was not stored.
+
+    With full memory, these get 507 `memory_full`: creating keys, topics, partitions, queue groups, schemas, pipelines or topic configs;
+    writing to durable streams; producing with a delay or an idempotency key; and a group's first commit or reset in a partition that
+    has 16 other groups. So does a rocket topic, if dropping old messages makes no room. Joining a group then gets 409 `limit_reached`
+    once all groups together have 1,024 members. A large response may wait for memory, and gets 503 after 10 seconds; a list, a
+    description, a query or a forwarded read after a minute.
+
+    On a full disk, these get 507 `disk_full`: producing to sealed topics, writing keys, and creating topics, partitions, schemas or
+    pipelines. Deletions, commits, group membership, changes to queue groups, and taking and settling a few jobs at a time go on,
+    but the last free space is kept for deletions.
+
+    A token with a prefix cannot change the cluster's members, back up, compact or erase the log, set retention for `*`, read
+    `/admin/host` or reset `/admin/timing`. Joining, heartbeats, leaving and `extend` have a rate allowance of their own, and a poll that
+    gets 429 still counts as a heartbeat. The limit `bytes` counts request bodies after decompression.
+
     A token over its rate limits gets 429 with `Retry-After`. Web pages from the origins in `--cors-origin` may call with any
     request header.
   license: {name: MIT, identifier: MIT}
@@ -2653,12 +2673,12 @@ paths:
       security: []
       responses:
         '200': {description: Ready, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
-        '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
+        '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed, disk full; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
   /leader:
     get:
       operationId: checkLeader
       summary: Check that this node is the leader
-      description: For the health check of a load balancer that sends everything to the leader. A single node leads itself.
+      description: For the health check of a load balancer that sends everything to the leader. A single node leads itself. A leader that is cut off answers 503 before its successor begins.
       security: []
       responses:
         '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: true}}}}}}
@@ -2695,6 +2715,7 @@ paths:
     get:
       operationId: getMetrics
       summary: Metrics in Prometheus text format
+      description: '`ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the first 500. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
       x-role: read
       parameters:
         - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups, pipelines and problems', schema: {type: boolean, default: false}}
@@ -2719,6 +2740,7 @@ paths:
     get:
       operationId: listNodes
       summary: The nodes of the cluster
+      description: After a move to new addresses, it shows the leader's old one until another node leads, which is harmless.
       x-role: admin
       responses:
         '200': {description: The nodes, content: {application/json: {schema: {$ref: '#/components/schemas/Membership'}}}}
@@ -2749,7 +2771,7 @@ paths:
     post:
       operationId: removeNode
       summary: Remove a node
-      description: Only `node_id` is needed.
+      description: Only `node_id` is needed. Refused if the reachable nodes would no longer be a majority; start or remove the others first. A cluster of one is still a cluster, so restore a backup to get a single server.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}
       responses:
@@ -2760,6 +2782,7 @@ paths:
     post:
       operationId: transferLeadership
       summary: Make another node the leader
+      description: Writes in flight finish first. Waiting takes and long polls continue at the new leader. Those that began at the end, takes with `ack`, and those sent to a leader that is stopping return early, without messages.
       x-role: admin
       requestBody:
         required: false
@@ -3171,11 +3194,11 @@ components:
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
-    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time", schema: {type: integer, format: int64, minimum: 0}}
+    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: integer, format: int64, minimum: 0}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
+      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
