@@ -6,14 +6,24 @@ info:
   description: |
     Errors have the shape of `#/components/schemas/Error`, and `/docs/errors` explains their codes. Unknown query parameters and
     JSON fields get a 400 that names them. 64-bit values are JSON integers, and JSON responses end with a newline. Every response
-    has a `Server-Timing` header, unless that is turned off.
+    has a `Server-Timing` header, unless that is turned off. Durations and sizes may have a unit, as in `2d` or `4MiB`, and
+    a fraction of a millisecond is rounded.
 
     `HEAD` works wherever `GET` does, `OPTIONS` everywhere, and `QUERY` for queries and joins. A doubled or trailing slash is
     ignored, except in keys and in place of a name. A request that breaks HTTP's framing or limits gets 400, 408, 413, 414, 431,
     501 or 505, and its connection is closed.
 
-    With `AYDER_COMPAT=c` some answers differ, as `/docs/moving` explains. Those to writes then also have `durability_scope`,
-    `local_fsync`, `quorum_committed`, `failover_safe`, `applied_all_workers` and, in a cluster, `raft_index`.
+    With `AYDER_COMPAT=c` some answers differ, as `/docs/moving` explains. The errors that come with 200 are `not_found`,
+    `cas_mismatch`, `payload_too_large`, `invalid_json` and `bad_query`. Streams, long polls, whole-topic reads, keys read with
+    `raw=1` or `HEAD`, and a page whose messages are deleted while it is read keep their usual errors.
+
+    In that mode, the answers to produces, to `/broker/commit` and to changes of keys have the fields of the C program's commit
+    `3b9377b`. `local_fsync`: the write is on the disk of the single node or the leader; false if the timeout or the leadership
+    ended first. `quorum_committed`: a majority of a cluster's voters has it on disk. `failover_safe`: those are at least two.
+    `applied_all_workers`: every read on that node sees it. `raft_index`, in a cluster: its `batch_id`, or 0 for a duplicate.
+    `durability_scope`: `quorum`, or else `local`, or else `memory`. A rocket topic and `timeout_ms=0` give `memory`, and
+    `concern=async` gives `local` unless the commit was quicker. After `timeout_ms` the answer is 200 with `memory`, where the C
+    program sends 503. The write continues; repeat it with its `idempotency_key` to learn the outcome.
 
     The response to a write, or to a read that only the leader serves, has the header `Ayder-Batch-Id`: a log index that covers
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
@@ -63,7 +73,8 @@ paths:
 
         A rocket topic keeps the message in the leader's memory and responds at once, with `batch_id` 0 and `sealed`, `durable`
         and `synced` false. It refuses `idempotency_key`, and any `concern` but `async`, with 400 `needs_sealed`. A restart or a
-        change of leader loses its messages, and consumers get 410. Their offsets are never reused: the next ones start at a
+        change of leader loses its messages, also those that a leader acknowledges before it notices that it was replaced, and
+        consumers get 410. Their offsets are never reused: the next ones start at a
         multiple of 2^32.
       x-role: write
       parameters:
@@ -91,6 +102,15 @@ paths:
       operationId: produceLines
       summary: Append each line of the body as a message, atomically to one partition, or each to that of its key
       description: |
+        `traceparent` and `tracestate` become headers of every message, unless an envelope has its own `headers`, or the copies
+        would make the batch larger than twice `--body-bytes`.
+
+        A body of one envelope may be twice as large as `--body-bytes`, which then limits its decoded value. So the largest
+        message fits if it was read with `encoding=b64`; as text it may not. The members of `headers` keep their order.
+
+        A batch gets 400 if a partition knows its `idempotency_key` for another number of lines. In a compacted topic, keys that
+        belong in several partitions get 409 `compaction_conflict` without `route`.
+
         A bad line gets 400 with its number, and nothing is stored. The format is never guessed. Bodies may be compressed with
         zstd up to level 19. With `format=json`, a value that spans lines is stored on one line; `lines` keeps empty lines.
 
@@ -113,7 +133,7 @@ paths:
         - $ref: '#/components/parameters/durable'
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
-        - {name: writer, in: query, description: 'appends only if this writer''s position in the partition is `from`, and moves it to `to` atomically. Otherwise 409 `position_mismatch`. An empty body only moves it. Needs `partition` and a sealed topic; not with `route` or `idempotency_key`', schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}}
+        - {name: writer, in: query, description: 'appends only if this writer''s position in the partition is `from`, and moves it to `to` atomically. Otherwise 409 `position_mismatch`. An empty body only moves it. Needs `partition` and a sealed topic; not with `route` or `idempotency_key`. `concern=async` counts as a majority', schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}}
         - {name: from, in: query, description: empty for a new writer, schema: {type: string, maxLength: 64}}
         - {name: to, in: query, description: up to 64 bytes of UTF-8, schema: {type: string, minLength: 1, maxLength: 64}}
         - name: envelope
@@ -134,7 +154,7 @@ paths:
           schema: {enum: [dmy, mdy]}
         - name: route
           in: query
-          description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. All are stored or none; with `timeout_ms`, `concern=async` or a rocket topic, only those of one partition. After a 5xx, send the same batch with the same `idempotency_key`. Not with `partition` or `expected_offset`'
+          description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. All are stored or none; with `timeout_ms`, `concern=async` or a rocket topic, only those of one partition. After a 5xx or an error with `uncertain`, send the same batch with the same `idempotency_key`, which stores just the missing lines. Not with `partition` or `expected_offset`'
           schema: {enum: [key]}
       requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip` or `zstd`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
@@ -145,7 +165,12 @@ paths:
     get:
       operationId: listWriters
       summary: List the positions of a topic's writers, by name and partition
-      description: In a cluster the leader answers, so the list has every move that was acknowledged.
+      description: |
+        In a cluster the leader answers, so the list has every move that was acknowledged. A token that may write to the topic
+        can list, move and delete all its writers.
+
+        Retention and compaction leave positions alone. A backup has them, and deleting the topic deletes them. A repair that
+        loses messages does not move them back.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -185,7 +210,8 @@ paths:
 
         `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
         `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second. It merges up to 64
-        partitions by time; if more have unread messages, they take turns.
+        partitions by time; if more have unread messages, they take turns. A cursor takes a few bytes per partition, so with
+        hundreds of partitions and small messages, pages are much cheaper than events.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1613,7 +1639,7 @@ paths:
     post:
       operationId: commit
       summary: Durably commit a group's offset, the next one to read
-      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message.
+      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message; a higher one gets 416. `committed_offset` is then null until the group has processed a message.
       x-role: read
       parameters:
         - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
@@ -1644,6 +1670,16 @@ paths:
         All conditions hold at one point of the log. If one fails, nothing is written, and the error is that of the operation's own
         call, with its `index`. `produce`, `put` and `delete` need the write role, and the others the read role. A key, receipt or
         writer may be named once, and a rocket topic not at all.
+
+        The conditions are tested just before the request, but `expected_offset` counts the request's earlier messages. A
+        `produce` creates its topic first, and the topic stays if a condition then fails. In a cluster, the leader answers once a
+        majority has the request.
+
+        A crash, a failover or a restore keeps or loses a request whole. A repair that gives up a damaged request loses its
+        messages and values, but keeps the acks, commits and deletions that a checkpoint has.
+
+        Each prefix of tokens has its own idempotency keys, as many and for as long as a partition. Requests that need only the
+        read role have theirs apart. A refused request does not use its key up.
       x-role: any
       parameters:
         - {name: idempotency_key, in: query, description: as in the body, schema: {type: string, minLength: 1, maxLength: 512}}
@@ -1803,6 +1839,14 @@ paths:
 
         A member must assume it has been removed once its last successful request was sent more than `session_ms` ago. The server
         removes it a little later. Joining again with the same `member` is safe, but only one process may use an id at a time.
+
+        Tokens with different prefixes can use the same group and member ids, and have their own generations and limits of a
+        group. Of the server's limits on groups and members, a prefix gets at most half of what the others leave. An id that a
+        client has chosen belongs to its token's prefix: heartbeats and polls with another prefix or none get `unknown_member`,
+        unless no token has that prefix any more. A token that reaches all of a member's topics can always remove it.
+
+        Members that read the same topic always share its partitions. So if a member with wider rights reads the topics of two
+        tenants, they share generations and limits until all those members have left.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -2077,7 +2121,11 @@ paths:
       description: |
         Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
         partition. The current count changes nothing, and a lower one gets 409 `fewer_partitions`. A compacted topic that has
-        messages gets 409 `compaction_conflict`.
+        messages gets 409 `compaction_conflict`, though Kafka's call allows it.
+
+        A retry with an `idempotency_key` is also looked up where its key used to hash. Unless it names the `partition`, it can
+        still be stored twice if both attempts are in flight while partitions are added, or if the node has restarted and the
+        topic has grown more than eight times since the first attempt.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -2103,6 +2151,9 @@ paths:
         A compacted topic keeps the newest message of each key, and refuses messages without one. Omitted fields keep their values.
         Turning it off resets them, and brings no message back. A topic that has queue groups, takes dead letters or is a
         pipeline's input gets 409 `compaction_conflict`.
+
+        Turning it on moves nothing, so a key that is in several partitions keeps a message in each. Each node removes messages
+        on its own, so nodes may have different holes between offsets.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -2223,6 +2274,8 @@ paths:
         Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice. The key is
         the rest of the path, percent-decoded: 1 to 1024 bytes, which may include `/`. A trailing `/meta` is a different call, so
         write `%2Fmeta` for a key that ends that way. Values are written whole, and `Content-Range` gets 400.
+
+        The segment that holds the oldest keys or streams with an expiry may keep its disk space for up to two days.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
@@ -2630,7 +2683,7 @@ paths:
         The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in requests with
         this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
         expiry. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
-        itself.
+        itself, and its use counts against that token's limits. The server never logs URLs.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
         to post messages get an empty 200, and store nothing.
@@ -3147,7 +3200,7 @@ components:
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
     clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
-    filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, so a page can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
+    filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -3178,7 +3231,7 @@ components:
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default. With `AYDER_COMPAT=c` it implies `consistency=leader`', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
-    partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit', schema: {type: integer, format: int64, minimum: 0}}
+    partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit, so that messages that arrive together on one connection stay together', schema: {type: integer, format: int64, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
     if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or for `*` must exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
@@ -3187,7 +3240,7 @@ components:
     keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
     timing: {name: timing, in: query, description: add the time of each stage to the response, schema: {type: boolean, default: false}}
     ts_ms: {name: ts_ms, in: query, description: "event time. Default: the server's clock", schema: {type: integer, format: int64, minimum: 0}}
-    concern: {name: concern, in: query, description: "what to wait for. `async`: the leader's disk, but a majority if there is an idempotency_key. `sync-majority`: a majority's disks. `sync-all`: every voter's disk; a 504 says how many have it. Default: the cluster's setting. On a single node they are all the same", schema: {enum: [async, sync-majority, sync-all]}}
+    concern: {name: concern, in: query, description: "what to wait for. `async`: the leader's disk, but a majority if there is an idempotency_key. `sync-majority`: a majority's disks. `sync-all`: every voter's disk; a 504 says how many have it, and a duplicate waits until they also have what was written since. Default: the cluster's setting. On a single node they are all the same", schema: {enum: [async, sync-majority, sync-all]}}
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
     list_search: {name: search, in: query, description: 'only names that contain this, case-insensitive', schema: {type: string, minLength: 1, maxLength: 249}}
     list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, format: int64, minimum: 0}}
@@ -3325,7 +3378,7 @@ components:
     LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
     LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
-    GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
+    GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots. Percent-encode it in a path'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}
     Readiness: {type: object, required: [ready], properties: {ready: {type: boolean}, reason: {type: string}}}
     Timing:
@@ -3812,7 +3865,7 @@ components:
               topics: {type: array, items: {type: string}, description: the first 64}
               members: {type: integer, format: int64}
               partitions: {type: integer, format: int64, description: partitions with a commit or a member}
-              lag: {type: integer, format: int64, description: unread messages in those partitions}
+              lag: {type: integer, format: int64, description: 'unread messages in those partitions; without a commit, all that are stored'}
         count: {type: integer, format: int64}
         total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
@@ -4427,7 +4480,7 @@ components:
       properties:
         node_id: {type: string, minLength: 1, maxLength: 128}
         advertise_addr: {type: string, description: 'host:port of its raft listener; required to add'}
-        http_addr: {type: string, description: 'host:port for clients; if omitted, the node reports it itself'}
+        http_addr: {type: string, description: 'host:port for clients, or a URL with them; if omitted, the node reports it itself'}
         https_addr: {type: string, description: 'the same for clients that speak TLS'}
         priority: {type: integer, format: int64, description: the healthy node with the highest priority leads}
     MemberChanged:
