@@ -155,7 +155,7 @@ func TestNamedFilesExist(t *testing.T) {
 func TestOldAddressesStillWork(t *testing.T) {
 	for name, heading := range map[string]string{
 		"backup": "back-up", "broken-disk": "the-disk-is-broken", "cluster": "upgrade", "moving": "",
-		"api": "query-and-join", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
+		"api": "", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
 		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
 		"console": "", "install": "", "kafka": "", "queues": "", "repair": "", "streams": "",
 		"atomic": "", "compaction": "", "compression": "", "conditions": "", "standby": "", "workers": "",

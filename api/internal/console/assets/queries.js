@@ -24,7 +24,7 @@ export async function show({ main, args, signal, say, remember }) {
   example.classList.add('wide');
   const page = h('form', { class: 'panel', 'aria-label': 'Query' },
     h('div', { class: 'row' }, topic.node, example),
-    field('Query or join', editor, ['Ctrl+Enter runs it. See the ', h('a', { href: new URL('../docs/api#query-and-join', import.meta.url) }, 'guide to queries and joins'), '.']),
+    field('Query or join', editor, ['Ctrl+Enter runs it. See the ', h('a', { href: new URL('../docs/queries', import.meta.url) }, 'guide to queries and joins'), '.']),
     h('div', { class: 'toolbar' }, h('div', { class: 'actions' }, runner.button, button('Keep running', () => keepRunning(editor.value, notice, say))), runner.status));
   page.noValidate = true;
   main.append(h('h1', {}, 'Queries'), page, notice.node, runner.results.node);
