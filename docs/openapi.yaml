@@ -43,7 +43,8 @@ info:
     writing to durable streams; producing with a delay or an idempotency key; and a group's first commit or reset in a partition that
     has 16 other groups. So does a rocket topic, if dropping old messages makes no room. Joining a group then gets 409 `limit_reached`
     once all groups together have 1,024 members. A large response may wait for memory, and gets 503 after 10 seconds; a list, a
-    description, a query or a forwarded read after a minute.
+    description, a query or a forwarded read after a minute. Full memory also makes the server forget deleted keys, with the effects
+    of an erase on `cas` and watches.
 
     On a full disk, these get 507 `disk_full`: producing to sealed topics, writing keys, and creating topics, partitions, schemas or
     pipelines. Deletions, commits, group membership, changes to queue groups, and taking and settling a few jobs at a time go on,
@@ -465,7 +466,7 @@ paths:
     post:
       operationId: createSchema
       summary: Register a schema, which is replicated and never changes
-      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; tokens with a prefix can fill three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
+      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; none is ever removed, so tokens with a prefix can fill only three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
       requestBody:
         required: true
@@ -1994,7 +1995,7 @@ paths:
                 partitions: {type: integer, format: int64, minimum: 1, maximum: 1024, default: 8}
                 mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
                 ttl_ms: {type: integer, format: int64, minimum: 0}
-                max_bytes: {type: integer, format: int64, minimum: 0}
+                max_bytes: {type: integer, format: int64, minimum: 0, description: 'per partition; it also limits the memory of a rocket topic'}
                 retain: {$ref: '#/components/schemas/Retain'}
                 compact: {type: boolean, default: false, description: 'keep only the newest message of each key. Retention then applies only if `ttl_ms` or `max_bytes` is given'}
       responses:
@@ -3251,7 +3252,7 @@ components:
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections'
+      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections. A client that remembers the leader writes fastest'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}

@@ -33,6 +33,11 @@
 // config is described as it was set, and deleting one always succeeds. A commit's leader epoch and retention time are
 // ignored.
 //
+// An unknown config, message.timestamp.type=LogAppendTime and remote.storage.enable=true get INVALID_CONFIG.
+// max.message.bytes limits a batch as it is sent. A record outside a topic's limits on timestamps, of which there are
+// none by default, gets its batch INVALID_TIMESTAMP. A write that misses min.insync.replicas gets
+// NOT_ENOUGH_REPLICAS_AFTER_APPEND.
+//
 // # Connections
 //
 // A client is told the addresses of the listener that it came to. Requests over 64 KiB wait for room in --upload-bytes,
