@@ -36,6 +36,7 @@ type command struct {
 	help  string
 	notes string // that --help prints below the flags
 	nodes bool   // it is about the very nodes that it asks
+	waits bool   // it retries without end unless --retry is set
 	build func(f *pflag.FlagSet) func(s *session, args []string) error
 }
 
@@ -183,6 +184,10 @@ func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) er
 	flags.Usage = func() {}
 	do := c.build(flags)
 	s.addCommonFlags(flags)
+	if c.waits {
+		s.retry = 0 // help shows no default
+		flags.Lookup("retry").Usage = "how long to retry while no server responds; without end unless this is set"
+	}
 	flags.VisitAll(func(flag *pflag.Flag) { useUnits(flag, units.ParseDuration) })
 	return flags, do
 }

@@ -21,3 +21,17 @@ func TestEveryDurationTakesDays(t *testing.T) {
 		})
 	}
 }
+
+func TestHelpShowsHowLongACommandRetries(t *testing.T) {
+	for _, c := range Describe() {
+		want := retryDefault.String()
+		if c.Name == "queue work" {
+			want = ""
+		}
+		for _, flag := range c.Flags {
+			if flag.Name == "retry" && flag.Default != want {
+				t.Errorf("%s --retry shows the default %q, want %q", c.Name, flag.Default, want)
+			}
+		}
+	}
+}
