@@ -1,6 +1,7 @@
 #!/bin/sh
-# Searches the highest fixed rate at which three nodes keep p99 under 10 ms on 400 connections, for ayder and then for
-# the floor, on four Linux machines that ssh reaches without a question.
+# Runs the latency test of BENCHMARKS.md on four Linux machines that ssh reaches without a question. At each rate, three
+# nodes with housekeeping take writes by the clock on 400 connections, and name the causes of the slow ones. Then the
+# floor takes the same writes. So far this script has only been run on loopback.
 #
 #   bench/machines.sh NODE1 NODE2 NODE3 CLIENT
 #
@@ -10,14 +11,21 @@
 #
 #   DIR       where that directory is made, on the disk to be measured (the home directory)
 #   PORT      the first of three ports that the nodes open (7100)
-#   DUR       of each of a search's seven tries (10s); P99 is the limit (10ms)
+#   RATES     writes a second (1000 10000 25000 50000)
+#   DUR       at each rate (100s); p99.999 needs a million writes
+#   SIZE      bytes of a message (1024); the leader sends twice what it receives, which at 50000 fills a gigabit line
+#   KEYS      idempotency keys that the nodes remember (1000000)
+#   OUT       where each run's .hgrm file goes, for bench/plot (bench/out/machines)
 #   SSH       the command, with its options (ssh)
 #   BIN       a directory with ayder, ayder-bench and floor for those machines (built here, for this processor)
 #   NODE_FLAGS  further flags of ayder
 set -eu
 [ $# -eq 4 ] || { echo "usage: bench/machines.sh NODE1 NODE2 NODE3 CLIENT" >&2; exit 2; }
+root=$(cd "$(dirname "$0")/.." && pwd)
+OUT=${OUT:-$root/bench/out/machines}
+KEYS=${KEYS:-1000000}
+mkdir -p "$OUT"
 if [ -z "${BIN:-}" ]; then
-	root=$(cd "$(dirname "$0")/.." && pwd)
 	BIN=$root/bench/out/machines
 	mkdir -p "$BIN"
 	CGO_ENABLED=0 go build -C "$root" -o "$BIN/" ./cmd/ayder ./bench/ayder-bench
@@ -64,26 +72,65 @@ for n in 1 2 3 4; do
 	done
 done
 
-search() { on 4 "./ayder-bench -c 400 -p99 ${P99:-10ms} -d ${DUR:-10s} $*" </dev/null; }
+ask() { on 1 "AYDER_TOKEN=\$(cat tokens) ./ayder $* --server $(addresses "$http_port")" </dev/null; }
+load() { on 4 "./ayder-bench -allow-errors -size ${SIZE:-1024} -d ${DUR:-100s} $*" </dev/null; }
+load_ayder() { load -addr "$(addresses "$http_port")" -token "$token" "$@"; }
 
-members=n1:$(address 1):$raft_port:3,n2:$(address 2):$raft_port:2,n3:$(address 3):$raft_port:1
-for n in 1 2 3; do
-	echo "$token" | on "$n" "cat >tokens"
-	start "$n" "./ayder serve --data-dir data --listen $(address "$n"):$http_port --bearer-tokens-file tokens \
-		--ha-enabled --ha-node-id n$n --ha-nodes $members $([ "$n" -gt 1 ] || echo --ha-bootstrap-leader) ${NODE_FLAGS:-}"
-done
-for n in 1 2 3; do
-	on "$n" "AYDER_TOKEN=\$(cat tokens) ./ayder cluster wait-ready --server http://$(address "$n"):$http_port" </dev/null >/dev/null
-done
-search -addr "$(addresses "$http_port")" -token "$token"
-stop
+# measure NAME RATE COMMAND…
+measure() {
+	file=$1-$2.hgrm per_second=$2
+	shift 2
+	"$@" -c 400 -rate "$per_second" -hgrm "$file"
+	on 4 "cat $file" </dev/null >"$OUT/$file"
+}
+
+# The flags and topics are those of withBusy in bench/suite.
+start_ayder() {
+	members=n1:$(address 1):$raft_port:3,n2:$(address 2):$raft_port:2,n3:$(address 3):$raft_port:1
+	for n in 1 2 3; do
+		echo "$token" | on "$n" "mkdir backup && cat >tokens"
+		start "$n" "./ayder serve --data-dir data --listen $(address "$n"):$http_port --bearer-tokens-file tokens \
+			--ha-enabled --ha-node-id n$n --ha-nodes $members $([ "$n" -gt 1 ] || echo --ha-bootstrap-leader) \
+			--compress-after 20s --backup-to \"\$PWD/backup\" \
+			--idempotency-window 24h --idempotency-keys $((KEYS / 3)) ${NODE_FLAGS:-}"
+	done
+	for n in 1 2 3; do
+		on "$n" "AYDER_TOKEN=\$(cat tokens) ./ayder cluster wait-ready --server $(address "$n"):$http_port" </dev/null
+	done
+	ask topic create bench --partitions 3
+	ask topic create state --partitions 1 --compact
+	ask topic retention bench --partition 0 --max-bytes 32MiB
+	ask topic retention bench --partition 1 --max-bytes 32MiB
+	load_ayder -partitions 3 -idempotent -size 8 -pipeline 16 -warmup 0s -n "$KEYS"
+}
 
 # The floor's leader connects to its followers only once, so they start first.
-for n in 3 2 1; do
-	role=follower followers=
-	[ "$n" -gt 1 ] || role=leader followers="$(address 2):$floor_port $(address 3):$floor_port"
-	start "$n" "./floor $role $(address "$n"):$floor_port floor.data 128 $followers"
-	on "$n" 'for i in $(seq 600); do grep -qs listening log && exit; kill -0 $(cat pid) || exit; sleep 0.1; done; exit 1' </dev/null
+start_floor() {
+	await='for i in $(seq 600); do grep -qs listening log && exit; kill -0 $(cat pid) || exit; sleep 0.1; done; exit 1'
+	for n in 3 2 1; do
+		role=follower followers=
+		[ "$n" -gt 1 ] || role=leader followers="$(address 2):$floor_port $(address 3):$floor_port"
+		start "$n" "./floor $role $(address "$n"):$floor_port floor.data 128 $followers"
+		on "$n" "$await" </dev/null
+	done
+}
+
+for rate in ${RATES:-1000 10000 25000 50000}; do
+	start_ayder >/dev/null
+	since=$(on 1 'date -u +%Y-%m-%dT%H:%M:%SZ' </dev/null)
+	load_ayder -topic state -spread keys -keys 10000 -rate $(((rate + 9) / 10)) >/dev/null &
+	measure ayder "$rate" load_ayder -partitions 3 -idempotent
+	wait $!
+	echo
+	ask doctor --since "$since" -o table || true # it exits with 1 if it has found a problem
+	stop
+	for n in 1 2 3; do
+		on "$n" "rm -rf data backup" </dev/null
+	done
+
+	start_floor
+	echo
+	measure floor "$rate" load -addr "$(addresses "$floor_port")" -target floor
+	echo
+	stop
 done
-echo
-search -addr "$(addresses "$floor_port")" -target floor

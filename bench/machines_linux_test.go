@@ -11,7 +11,7 @@ import (
 	"ayder/test/testkit"
 )
 
-// TestMachines runs the script on loopback, with a shell in place of ssh and a limit that any machine keeps.
+// TestMachines runs the script on loopback, with a shell in place of ssh.
 func TestMachines(t *testing.T) {
 	testkit.LongOnly(t)
 	if _, err := exec.LookPath("cc"); err != nil {
@@ -32,20 +32,24 @@ func TestMachines(t *testing.T) {
 	testkit.Must(t, err)
 	cmd := exec.Command("sh", "machines.sh", "one=127.0.0.1", "me@127.0.0.2", "127.0.0.3", "client")
 	cmd.Env = append(os.Environ(), "SSH=sh "+ssh, "BIN="+bin, "DIR="+dir, fmt.Sprint("PORT=", port),
-		"DUR=20ms", "P99=1m", "NODE_FLAGS=--raft-heartbeat-ms=5000 --raft-election-ms=5000 --raft-lease-ms=4000 "+
+		"DUR=20ms", "RATES=1000", "KEYS=300", "OUT="+bin,
+		"NODE_FLAGS=--raft-heartbeat-ms=5000 --raft-election-ms=5000 --raft-lease-ms=4000 "+
 			strings.Join(testkit.SmallLog, " "))
 	text, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
+	t.Logf("%s", text)
 	for _, want := range []string{
-		"ayder produce, 400 connections, open loop", "floor produce, 400 connections, open loop",
+		"ayder produce, 400 connections, open loop at 1000/s", "floor produce, 400 connections, open loop at 1000/s",
 		"to one\n", "to me@127.0.0.2\n", "to client\n",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
+	_, err = os.Stat(filepath.Join(bin, "ayder-1000.hgrm"))
+	testkit.Must(t, err)
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
