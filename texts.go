@@ -7,4 +7,5 @@ import "embed"
 // Texts are Markdown files, and pictures that they show, under the names that they have in the repository.
 //
 //go:embed ARCHITECTURE.md BENCHMARKS.md CHANGELOG.md CONTRIBUTING.md SECURITY.md deploy/README.md bench/pictures/*.svg
+//go:embed bench/features.md
 var Texts embed.FS

@@ -25,7 +25,7 @@ check streams 50 'api/durable* broker/streams* engine/streams* tools/streams doc
 check kafka 170 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
 check arm64 200 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'
 check packages 160 'tools/release deploy Dockerfile .dockerignore Makefile docs/guide/install.md go.sum'
-check bench 180 'bench :!bench/results :!bench/pictures :!bench/suite/page.tmpl'
+check bench 180 'bench :!bench/results :!bench/pictures :!bench/features.* :!bench/suite/page.tmpl'
 check planted-faults 120 'tools/histcheck tools/crashtest raftlog :!raftlog/*_test.go server/internal'
 
 extra slow-plain 420

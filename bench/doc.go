@@ -13,13 +13,15 @@
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
+//	chart/         latency by percentile, as SVG
 //	plot/          the .hgrm files of ayder-bench -hgrm as one SVG chart
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
-//	machines.sh    three nodes at a fixed rate, on four machines
+//	machines.sh    the latency test, on four machines
 //	slowdisk/      a file system whose syncs take a set time, and whose bandwidth can be limited
-//	publish.sh     makes BENCHMARKS.md of one run
-//	results/       every round of that run, and its full report
+//	publish.sh     makes BENCHMARKS.md of one run, and a section of features.md of each feature's
+//	results/       every round of the page's run, and its full report
+//	features.json  every round behind features.md
 //
 // Two habits hold everywhere here. A comparison is made in one run, in interleaved
 // rounds, and its median is reported: two runs on a shared machine differ by more

@@ -1,43 +1,47 @@
 #!/bin/sh
-# Builds the tools and peers, and measures what BENCHMARKS.md and the report show. `make bench` runs this; bench/publish.sh publishes it.
+# Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh
+#   bench/run.sh                                             BENCHMARKS.md, in under 55 minutes on two cores
+#   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #
-# Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
+# Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it
+# measures. With other programs it starts anew, and the earlier run.json becomes run.json.old.
 #
-#   PARTS     "page": most rates that BENCHMARKS.md shows
-#             one node: produce import restart compaction history kafka iggy
-#             from Python and Node, beside the clients of NATS and Kafka: libraries
-#             one node and MinIO, from the PATH or where .ci/run installs it: backup restore
-#             three nodes: cluster fixed3 kafka3
-#             three nodes in network namespaces, as root: pauses catchup
-#             up to three clusters of three, as root with FUSE: routes
+#   PARTS     of BENCHMARKS.md, which are the default:
+#               at a fixed rate: latency latency3 (Ayder), peers peers3 (the floor, NATS and Redis)
+#               throughput: produce cluster iggy, and with Kafka's latency: kafka kafka3
+#               bytes: writes writes3 batches
+#               three nodes in network namespaces, as root: pauses
+#             of bench/features.md:
+#               queues backlog push refuse atomic appends readers streams import library libraries clients leave
+#               compaction history links restart pages cold tls keyed keyed3 scale neighbours
+#               with MinIO, from the PATH or where .ci/run installs it: backup restore
+#               as root: catchup, and with FUSE: routes
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
-#             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
-#             of these), and beside Kafka: batches
-#             other tools: scale neighbours queues push links backlog appends readers streams clients library atomic
-#             only if named: clients3 retention costs3
-#             the same, and with a DUR of some minutes: housekeeping housekeeping3
-#   EXTRAS    if set, adds evio, mTLS and write concerns
-#   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
+#             others: clients3 retention costs3, and with a DUR of some minutes: housekeeping housekeeping3
+#             "limits" stands for writes writes3 pages cold tls keyed keyed3
+#   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
+#   ROUNDS    rounds (as planned in bench/suite/parts.go)
+#   DUR       the length of a measurement (1s; wrk takes whole seconds)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the part restart (8000000)
-#   KILLS     of leaders in the part pauses, and as many cuts (10)
+#   KILLS     of leaders in the part pauses, and as many cuts (6)
 #   STORE_MIB  the larger store of the part catchup (5120), GAP_MIB what a follower misses there (200)
-#   EVENTS    for the part history: https://data.gharchive.org/2015-01-01-15.json.gz, unpacked; without it, that is left out
-#   SHRINK    divides the other tools' numbers of topics, jobs, streams and records, and multiplies the bandwidth in the part routes (1)
-#   OUT       where page.md, report.md, run.json, the chart and logs go, and data while it runs (bench/out)
+#   EVENTS    for the part history, which needs it: https://data.gharchive.org/2015-01-01-15.json.gz, unpacked
+#   SHRINK    divides the numbers of writes at a fixed rate, and of topics, jobs, streams and records; it multiplies the
+#             bandwidth in the part routes (1)
+#   OUT       where page.md, report.md, run.json, the charts and logs go, and data while it runs (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
 #   AYDER     the server (bin/ayder, which `make build` leaves; built here if missing)
 #   COMPARE   builds of ayder to compare with the first of them, separated by blanks; see bench/compare.sh
 #   NODE_FLAGS  further flags of those builds and of ayder's clusters
 #   WRK       wrk (the one in the PATH; empty: none)
-#   PEERS     those to look for or build (release redis nats etcd kafka floor reference)
+#   PEERS     those to look for or build (redis nats etcd kafka floor, and release or reference if a part needs it)
 #             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
-#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (3m)
+#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (100s)
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
-#   RELEASE (0.2.0), REDIS, NATS, ETCD  programs to use instead of those that are found or built
+#   RELEASE (0.2.0), REDIS, NATS, ETCD, KAFKA (its jars)  to use instead of those that are found or built
 #
 # A peer that is not available is left out with a message.
 set -eu
@@ -84,6 +88,7 @@ get_etcd() {
 }
 
 get_kafka() {
+	[ -z "${KAFKA:-}" ] || return 0
 	if [ ! -d "$BIN/kafka" ]; then
 		mvn -q -B -f bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$BIN/kafka.tmp" || return
 		mv "$BIN/kafka.tmp" "$BIN/kafka"
@@ -121,13 +126,21 @@ get_floor() {
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/suite \
 	./bench/scale ./bench/queues ./bench/links ./bench/streams
-case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "* | *" atomic "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
-case " ${PARTS:-libraries} " in
+parts=" ${PARTS:-pauses} " # of the page's parts, only this one needs more
+case $parts in
+*" clients"* | *" pauses "* | *" library "* | *" atomic "* | *" leave "*)
+	go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" .
+	;;
+esac
+case $parts in
 *" libraries "*) get_library_loads ;;
 *" pauses "*) get_libraries ;;
 esac || echo "the Python and TypeScript clients are left out" >&2
-case " ${PARTS:-routes} " in *" routes "*) go build -C bench/slowdisk -buildvcs=false -o "$BIN/slowdisk" . ;; esac
-for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
+case $parts in *" routes "*) go build -C bench/slowdisk -buildvcs=false -o "$BIN/slowdisk" . ;; esac
+peers="redis nats etcd kafka floor"
+case $parts in *" compare"* | *" tails"* | *" collector "* | *" history "*) peers="$peers release" ;; esac
+case $parts in *" appends "* | *" readers "*) peers="$peers reference" ;; esac
+for peer in ${PEERS-$peers}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2
 done
 

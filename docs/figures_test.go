@@ -9,7 +9,9 @@ import (
 	"testing"
 )
 
-// A figure that is copied goes stale. Measurements stand in BENCHMARKS.md, and only the README's headline repeats some.
+// A figure that is copied goes stale. Measurements stand on two generated pages, with their method and date:
+// BENCHMARKS.md has one run of the whole, and bench/features.md a run for each feature. Other pages link to them, and
+// only the README's headline repeats some.
 
 // measurement matches what only a benchmark can tell: rates, fine-grained times and sizes, and ratios of speed.
 var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99)[^ ]* \d|` +
@@ -20,7 +22,7 @@ var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99
 var figure = regexp.MustCompile(`\b(\d[\d,]*(?:\.\d+)?) (k|M|µs|ms|s|[KMG]i?B)\b|\b(\d{1,3}(?:,\d{3})+)\b`)
 
 func TestMeasurementsStayInBenchmarks(t *testing.T) {
-	benchmarks := textOf(t, "BENCHMARKS.md")
+	benchmarks := withUnits(textOf(t, "BENCHMARKS.md") + textOf(t, "bench/features.md"))
 	for _, file := range append(markdownFiles(t), "docs/openapi.yaml") {
 		text := withoutCode(textOf(t, file))
 		if file == "README.md" {
@@ -30,9 +32,38 @@ func TestMeasurementsStayInBenchmarks(t *testing.T) {
 			continue
 		}
 		for _, found := range strayFigures(text, benchmarks) {
-			t.Errorf("%s has the measurement %q; link to BENCHMARKS.md instead", file, found)
+			t.Errorf("%s has the measurement %q; link to BENCHMARKS.md or bench/features.md instead", file, found)
 		}
 	}
+}
+
+func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
+	origin := regexp.MustCompile(`^.+\n\n(Ayder \d\S+( \(\w+\))?, \d{4}-\d\d-\d\d, .+ cores|` +
+		"No figures are published)\\. `PARTS=")
+	for _, section := range strings.Split(textOf(t, "bench/features.md"), "\n## ")[1:] {
+		if !origin.MatchString(section) {
+			t.Errorf("no version, date, machine and command in\n%s", section)
+		}
+	}
+}
+
+var bareNumber = regexp.MustCompile(`^ [\d,.]+ $`)
+
+// withUnits gives the bare numbers of a table the unit of its first heading, if that ends in ", ms".
+func withUnits(page string) string {
+	var b strings.Builder
+	inMs := false
+	for line := range strings.Lines(page) {
+		cells := strings.Split(line, "|")
+		inMs = len(cells) > 1 && (inMs || strings.HasSuffix(cells[1], ", ms "))
+		for i, cell := range cells {
+			if inMs && bareNumber.MatchString(cell) {
+				cells[i] += "ms "
+			}
+		}
+		b.WriteString(strings.Join(cells, "|"))
+	}
+	return b.String()
 }
 
 // strayFigures finds what looks like a measurement in text, and what was copied from benchmarks.
@@ -54,7 +85,7 @@ func TestHeadlineAgreesWithBenchmarks(t *testing.T) {
 	if !measurement.MatchString(headline(t)) {
 		t.Fatal("the README's headline has no measurement")
 	}
-	for _, found := range unmeasured(headline(t), textOf(t, "BENCHMARKS.md")) {
+	for _, found := range unmeasured(headline(t), withUnits(textOf(t, "BENCHMARKS.md"))) {
 		t.Errorf("the README's headline says %s, but no figure in BENCHMARKS.md rounds to that", found)
 	}
 }
@@ -126,6 +157,11 @@ func TestPlantedFiguresAreFound(t *testing.T) {
 	}
 	got := unmeasured("77,000 writes (p99 1.5 ms), or 78,000 (p99 1.4 ms) in 19 MiB and 19 ms", benchmarks)
 	if want := []string{"78,000", "1.4 ms", "19 ms"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	const tables = "| one node, ms | rate | p99 |\n|---|--:|--:|\n| Ayder | 2,000/s | 0.62 |\n\n| MB | 7.5 |\n"
+	got = unmeasured("at 2,000 a second, p99 is 0.6 ms and not 7.5 ms", withUnits(tables))
+	if want := []string{"7.5 ms"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -119,6 +119,7 @@ func table() []section {
 			{name: "contributing", label: "Contributing", file: "CONTRIBUTING.md"},
 			{name: "testing", label: "Testing", file: "docs/testing.md"},
 			{name: "results", label: "Every measurement", file: "BENCHMARKS.md"},
+			{name: "figures", label: "Figures of features", file: "bench/features.md"},
 			{name: "decisions", label: "Decisions", body: decisionList},
 		}},
 	})

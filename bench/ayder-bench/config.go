@@ -38,7 +38,6 @@ type config struct {
 	pipeline    int
 	rate        float64 // requests per second; 0: closed loop
 	requests    int64   // instead of duration
-	p99         time.Duration
 	duration    time.Duration
 	warmup      time.Duration
 	engine      string
@@ -51,7 +50,6 @@ const usage = `ayder-bench measures one server with one thread.
 
   ayder-bench -c 64 -d 10s                      closed loop: 64 connections, one request each
   ayder-bench -c 64 -rate 20000                 open loop: 20 000 requests/s by the clock
-  ayder-bench -c 400 -p99 10ms -d 5s            the highest fixed rate at which p99 stays under 10 ms
   ayder-bench -workload consume -prefill 100000 pages of 100 messages
   ayder-bench -target redis -addr 127.0.0.1:6379
   ayder-bench -addr 127.0.0.1:7001,127.0.0.1:8001,127.0.0.1:9001    a cluster: its leader
@@ -115,7 +113,6 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.IntVar(&c.connections, "c", 64, "connections")
 	f.IntVar(&c.pipeline, "pipeline", 1, "requests outstanding per connection")
 	f.Float64Var(&c.rate, "rate", 0, "open loop: requests per second; 0: closed loop")
-	f.DurationVar(&c.p99, "p99", 0, "search the highest -rate with p99 under this in two of three tries; each lasts -d")
 	f.DurationVar(&c.duration, "d", 10*time.Second, "how long to measure")
 	f.Int64Var(&c.requests, "n", 0, "requests to send, instead of -d")
 	f.DurationVar(&c.warmup, "warmup", time.Second, "the same load before, unmeasured")
@@ -184,9 +181,6 @@ func (c *config) check() error {
 func (c *config) checkWorkload() error {
 	if c.spread != "turns" && c.spread != "keys" && c.spread != "connections" {
 		return fmt.Errorf("unknown spread %q: turns, keys or connections", c.spread)
-	}
-	if c.p99 != 0 && (c.p99 < 0 || c.rate > 0 || c.requests > 0) {
-		return errors.New("-p99: want a positive duration, and neither -rate nor -n")
 	}
 	if c.objects && c.size < len(emptyObject) {
 		return fmt.Errorf("-size %d: an object has at least %d bytes", c.size, len(emptyObject))

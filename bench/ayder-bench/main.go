@@ -83,13 +83,6 @@ func measure(c *config) (*measurement, error) {
 			return nil, fmt.Errorf("warming up: %w", err)
 		}
 	}
-	if c.p99 > 0 {
-		return highestRate(c.p99, func(rate float64) (*measurement, error) {
-			try := *c
-			try.rate = rate
-			return measurePhase(&try, l)
-		})
-	}
 	return measurePhase(c, l)
 }
 

@@ -84,8 +84,12 @@ func headline(r *result.Result) string {
 
 func row(t io.Writer, name string, p result.Percentiles) {
 	fmt.Fprintf(t, "%s\t%d", name, p.Count)
-	for _, v := range p.Row() {
-		fmt.Fprintf(t, "\t%s", result.FormatMicros(v))
+	for _, v := range p.Supported() {
+		text := "–"
+		if v > 0 {
+			text = result.FormatMicros(v)
+		}
+		fmt.Fprintf(t, "\t%s", text)
 	}
 	fmt.Fprint(t, "\t\n")
 }
@@ -111,6 +115,7 @@ func printTotals(w io.Writer, r *result.Result) error {
 	for _, f := range r.Followers {
 		printCPU(&b, "follower", f.CPU)
 	}
+	fmt.Fprintf(&b, "the host took %.1f %% of this machine's processor time\n", r.StolenPercent)
 	if r.LeaderMoved {
 		fmt.Fprintf(&b, "%s led in the beginning, and did not in the end\n", r.Leader)
 	}

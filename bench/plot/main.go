@@ -2,15 +2,7 @@
 //
 //	plot -o latency.svg -title "64 B, synced" ayder=a.hgrm redis=r.hgrm
 //
-// The horizontal axis counts nines: 90 %, 99 %, 99.9 % … are equally far apart,
-// since each step leaves a tenth of the requests of the one before. A distribution
-// that falls off a cliff at 99.9 % looks harmless on a linear axis. The vertical
-// axis is logarithmic too unless -linear is given, because servers that are compared
-// differ by factors.
-//
-// The picture is written by hand, with one style sheet that follows the reader's
-// light or dark mode; a plotting library would be the largest dependency of the
-// project, for a dozen lines and some text.
+// The axis of latency is logarithmic, unless -linear is given.
 package main
 
 import (
@@ -22,17 +14,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"ayder/bench/chart"
 	"ayder/internal/hgrm"
 )
-
-// linesMax is how many colours can be told apart.
-const linesMax = 8
-
-// line is one distribution with its name.
-type line struct {
-	name   string
-	points []hgrm.Point
-}
 
 func main() {
 	if err := run(os.Args[1:], os.Stdout, os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
@@ -55,7 +39,7 @@ func run(args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	text := newChart(*title, lines, *linear).svg()
+	text := chart.SVG(*title, lines, *linear)
 	if *out == "-" {
 		_, err = io.WriteString(stdout, text)
 		return err
@@ -64,11 +48,11 @@ func run(args []string, stdout, stderr io.Writer) error {
 }
 
 // load reads "name=file" or "file", which is then also the name.
-func load(args []string) ([]line, error) {
-	if len(args) == 0 || len(args) > linesMax {
-		return nil, fmt.Errorf("%d files, want 1 … %d", len(args), linesMax)
+func load(args []string) ([]chart.Line, error) {
+	if len(args) == 0 || len(args) > chart.LinesMax {
+		return nil, fmt.Errorf("%d files, want 1 … %d", len(args), chart.LinesMax)
 	}
-	var lines []line
+	var lines []chart.Line
 	for _, arg := range args {
 		name, file, ok := strings.Cut(arg, "=")
 		if !ok {
@@ -78,7 +62,7 @@ func load(args []string) ([]line, error) {
 		if err != nil {
 			return nil, err
 		}
-		lines = append(lines, line{name: name, points: points})
+		lines = append(lines, chart.Line{Name: name, Points: points})
 	}
 	return lines, nil
 }

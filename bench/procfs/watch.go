@@ -12,12 +12,13 @@ import (
 type Watch struct {
 	pids    []int
 	client  result.CPU
+	machine machineTicks
 	servers []result.Server // their counters at the beginning
 }
 
 // Begin reads the clocks of this process and of pids, of which there may be none.
 func Begin(pids ...int) (*Watch, error) {
-	w := &Watch{pids: pids}
+	w := &Watch{pids: pids, machine: readMachineTicks()}
 	if own, err := CPU(os.Getpid()); err == nil { // no /proc: the figure stays 0
 		w.client = own
 	}
@@ -36,6 +37,7 @@ func Begin(pids ...int) (*Watch, error) {
 // End reads them again and writes the differences, per request that r has, into r. The first process is r.Server, the
 // others are r.Followers.
 func (w *Watch) End(r *result.Result) error {
+	r.StolenPercent = readMachineTicks().stolenPercentSince(w.machine)
 	if now, err := CPU(os.Getpid()); err == nil {
 		r.ClientCPU = used(w.client, now, r.Requests)
 	}

@@ -8,11 +8,12 @@
 package result
 
 import (
-	"errors"
 	"fmt"
 	"sort"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"ayder/internal/hgrm"
 )
 
 // Result is one run of the load generator.
@@ -38,6 +39,12 @@ type Result struct {
 	Latency Percentiles  `json:"latency"`
 	SendLag *Percentiles `json:"send_lag,omitempty"`
 
+	// Distribution is the latency in ms. The suite adds it to the runs that it draws.
+	Distribution []hgrm.Point `json:"distribution,omitempty"`
+
+	// StolenPercent is the share of all cores' time for which the host paused this virtual machine.
+	StolenPercent float64 `json:"stolen_percent,omitempty"`
+
 	ClientCPU CPU     `json:"client_cpu"`
 	Server    *Server `json:"server,omitempty"`
 
@@ -47,9 +54,6 @@ type Result struct {
 	LeaderMoved bool     `json:"leader_moved,omitempty"`
 	Followers   []Server `json:"followers,omitempty"`
 }
-
-// ErrNoRate ends a search for the highest rate in which every try was too slow.
-var ErrNoRate = errors.New("no rate is kept")
 
 // ErrorCount is how many requests were not answered as expected.
 func (r *Result) ErrorCount() int64 {
@@ -112,6 +116,25 @@ var Columns = []string{"p50", "p90", "p99", "p99.9", "p99.99", "p99.999", "max"}
 // Row lists the percentiles in the order of Columns.
 func (p Percentiles) Row() []float64 {
 	return []float64{p.P50, p.P90, p.P99, p.P999, p.P9999, p.P99999, p.Max}
+}
+
+// Fractions are the shares of requests that the first of Columns stand for. The last column is the maximum.
+var Fractions = []float64{0.5, 0.9, 0.99, 0.999, 0.9999, 0.99999}
+
+// Supports reports whether ten samples lie beyond a percentile. With fewer it is a matter of chance.
+func (p Percentiles) Supports(fraction float64) bool {
+	return (1-fraction)*float64(p.Count) > 10-1e-6
+}
+
+// Supported is Row, with 0 for each percentile that has too few samples.
+func (p Percentiles) Supported() []float64 {
+	row := p.Row()
+	for i, fraction := range Fractions {
+		if !p.Supports(fraction) {
+			row[i] = 0
+		}
+	}
+	return row
 }
 
 // FormatMicros prints µs with about four significant digits, so that columns of

@@ -60,7 +60,11 @@ func goalsTable(l *lab, b *strings.Builder) {
 		if len(l.builds) > 1 {
 			reference = ratioText(g.value(buildName(0)), 1)
 		}
-		rows = append(rows, []string{g.text, reference, row[2], row[1], row[3]})
+		if row[3] != notMeasured {
+			rows = append(rows, []string{g.text, reference, row[2], row[1], row[3]})
+		}
 	}
-	table(b, []string{"ratio of medians", "reference (build A)", "current", "wanted", "result"}, rows)
+	if len(rows) > 0 {
+		table(b, []string{"ratio of medians", "reference (build A)", "current", "wanted", "result"}, rows)
+	}
 }

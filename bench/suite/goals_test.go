@@ -24,7 +24,7 @@ func TestGoalsJudgeTheLastBuild(t *testing.T) {
 	goalsTable(l, &b)
 	for _, want := range []string{
 		"large messages | 2.00 | 1.00 | ≤ 1.10 | met |", "÷ the disk | 0.25 | **0.50** | ≥ 0.60 | **missed** |",
-		"a third of it | 0.25 | 0.50 | ≥ 0.40 | met |", "loopback | – | – | ≥ 0.15 | not measured |",
+		"a third of it | 0.25 | 0.50 | ≥ 0.40 | met |",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)

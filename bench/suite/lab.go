@@ -106,7 +106,7 @@ const (
 // wanted leaves out the servers that the page does not show, unless -extras asks for them.
 func (l *lab) wanted(servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), func(name string) bool {
-		return l.brief && (name == evio || name == threeTLS)
+		return l.brief && (name == evio || name == polling || name == threeTLS)
 	})
 }
 

@@ -17,7 +17,9 @@
 //	libraries/  the programs in Python and JavaScript that part_libraries.go runs
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
-//	peers.go    the page's other systems, and its chart
+//	peers.go    the other systems in the page's table of throughput
+//	features.go bench/features.md, in which each feature has its own run
+//	publish.go  puts a run into the repository
 //	markdown.go tables and verdicts
 //	host.go     the machine and the programs
 //
@@ -57,9 +59,7 @@ type settings struct {
 	duration time.Duration // of one measurement
 	brief    bool          // leave out the servers and loads that the page does not show
 	shrink   int           // divides the sizes of the tools
-	from     string        // a run.json to make the report and the page of, instead of measuring
-	add      string        // another run.json, whose parts replace those of from
-	keep     string        // an older run.json, whose parts are kept where from lacks them
+	publish  string        // a run.json to publish, instead of measuring
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -90,15 +90,13 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f := flag.NewFlagSet("suite", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("parts", "",
-		"`parts` to run, separated by blanks (default: the whole plan): page limits "+strings.Join(partNames(), " "))
+		"`parts` to run, separated by blanks (default: those of BENCHMARKS.md): limits "+strings.Join(partNames(), " "))
 	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
 	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
 	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
-	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
-	f.StringVar(&s.from, "from", "", "measure nothing, and make the report and the page of this run.json `file`")
-	f.StringVar(&s.add, "add", "", "with -from: take over the parts of this run.json `file` of another run")
-	f.StringVar(&s.keep, "keep", "", "with -from: fill its gaps with the parts of this older run.json `file`")
+	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of writes, topics, jobs, streams and records by this")
+	f.StringVar(&s.publish, "publish", "", "measure nothing, and publish this run.json `file` in the repository -out")
 	f.StringVar(&s.tools, "tools", "", "`directory` with scale, queues, streams, slowdisk and kafka-clients")
 	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
@@ -114,7 +112,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
-	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 3*time.Minute, "after so long Kafka is measured, warm or not")
+	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 100*time.Second, "after so long Kafka is measured, warm or not")
 	f.StringVar(&s.iggy, "iggy", "", "iggy-server `program`")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
@@ -124,7 +122,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	s.parts, s.nodeFlags = expandParts(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
 	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
-		s.parts = namesOf(plan)
+		s.parts = namesOf(pagePlan)
 	}
 	return s, s.check()
 }
@@ -133,7 +131,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 func (s *settings) clusterFlags(f *flag.FlagSet) {
 	f.DurationVar(&s.calm, "calm", 200*time.Millisecond,
 		"files are unchanged for so long before a cluster is measured; 0: do not wait")
-	f.IntVar(&s.kills, "kills", 10, "of leaders in the part pauses, and as many cuts")
+	f.IntVar(&s.kills, "kills", 6, "of leaders in the part pauses, and as many cuts")
 	f.IntVar(&s.storeMiB, "store-mib", 5120, "of the larger store in the catchup part; the other has a tenth")
 	f.IntVar(&s.gapMiB, "gap-mib", 200, "that a follower misses there")
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
@@ -142,7 +140,7 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 
 // check refuses what could not run.
 func (s *settings) check() error {
-	if s.bench == "" && s.from == "" {
+	if s.bench == "" && s.publish == "" {
 		return errors.New("-bench is missing")
 	}
 	if s.rounds < 0 || s.duration <= 0 || s.kills < 1 {
@@ -165,18 +163,8 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if s.from != "" {
-		r, err := readRecord(s.from)
-		if err == nil && s.add != "" {
-			err = r.add(s.add, true)
-		}
-		if err == nil && s.keep != "" {
-			err = r.add(s.keep, false)
-		}
-		if err != nil {
-			return err
-		}
-		return r.save(s.out)
+	if s.publish != "" {
+		return publish(s.publish, s.out, log)
 	}
 	l, err := newLab(ctx, s, log)
 	if err != nil {
@@ -186,6 +174,9 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 	r, err := l.openRecord()
 	if err != nil {
 		return err
+	}
+	if err := r.checkOneCommit(); err != nil {
+		fmt.Fprintln(log, "suite: this run cannot be published:", err)
 	}
 	var failed []error
 	for _, name := range s.parts {
@@ -199,8 +190,9 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 			failed = append(failed, fmt.Errorf("part %s: %s", name, measured.Error))
 			fmt.Fprintln(log, "suite:", failed[len(failed)-1])
 		}
-		if err := r.save(l.out); err != nil {
-			return err
+		if err := r.save(l.out); err != nil { // the next part may be saved, and this one with it
+			failed = append(failed, err)
+			fmt.Fprintln(log, "suite:", err)
 		}
 	}
 	fmt.Fprintln(log, "wrote page.md, report.md and", recordFile, "in", l.out)

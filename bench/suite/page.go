@@ -35,31 +35,30 @@ func versionOf(description string) string {
 func (r record) render(w io.Writer) error {
 	l := r.figures()
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"ayder":    func() string { return versionOf(r.Host["ayder"]) },
-		"version":  func(program string) string { return cmp.Or(versionPattern.FindString(r.Host[program]), missing) },
-		"iggy":     func() string { return versionPattern.FindString(l.printed["iggy"]) },
-		"current":  l.current,
-		"list":     func(items ...string) []string { return items },
-		"problems": r.problems,
-		"peers":    func() []peer { return measuredPeers(l) },
-		"percent":  func(p peer, load string) string { return whole(p.percent(l, load)) },
-		"faster":   func(p peer) string { return p.fasterLoads(l) },
-		"share":    func(a, b float64) string { return whole(100 * ratio(a, b)) },
-		"ratio":    func(a, b string) string { return ratioText(l.median(a), l.median(b)) },
-		"slower":   func(ours, theirs float64) bool { return 0 < ours && ours < theirs },
-		"fact":     l.median,
-		"most":     l.most,
-		"times":    func(name string) int { return len(l.facts[name]) },
-		"count":    func(name string) string { return whole(l.median(name)) },
-		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
-		"slowest":  func(part, server, load string) float64 { return l.find(part, server, load).slowestPerS },
-		"fastest":  func(part, server, load string) float64 { return l.find(part, server, load).fastestPerS },
-		"mb":       func(part, server, load string) float64 { return l.find(part, server, load).mbPerS },
-		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
-		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
-		"p99":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P99 },
-		"n":        number,
-		"k":        func(v float64) string { return number(v / 1000) },
+		"ayder":     func() string { return versionOf(r.Host["ayder"]) },
+		"commit":    r.commit,
+		"version":   func(program string) string { return versionPattern.FindString(r.Host[program]) },
+		"programs":  r.programs,
+		"current":   l.current,
+		"list":      func(items ...string) []string { return items },
+		"problems":  r.problems,
+		"setups":    func() []latencySetup { return measuredSetups(l) },
+		"lower":     func(s latencySetup) string { return s.lowerLatencies() },
+		"peers":     func(nodes string) []peer { return measuredPeers(l, nodes) },
+		"percent":   func(p peer, load string) string { return withUnit(whole(p.percent(l, load)), " %") },
+		"faster":    func(nodes string) string { return fasterPeers(l, nodes) },
+		"libraries": func(load string) string { return fasterLibraries(l, load) },
+		"slower":    func(ours, theirs float64) bool { return ratio(theirs, ours) >= 1.005 },
+		"warm":      l.warm,
+		"fact":      l.median,
+		"most":      l.most,
+		"times":     func(name string) int { return len(l.facts[name]) },
+		"rate":      func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
+		"mb":        func(part, server, load string) float64 { return l.find(part, server, load).mbPerS },
+		"p50":       func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
+		"n":         number,
+		"ms":        func(micros float64) string { return number(micros / 1000) },
+		"k":         func(v float64) string { return withUnit(number(v/1000), " k") },
 	}).Parse(pageTemplate)
 	if err != nil {
 		return err
@@ -92,18 +91,51 @@ func whole(v float64) string {
 	return text
 }
 
+// withUnit leaves a dash alone.
+func withUnit(figure, unit string) string {
+	if figure == missing {
+		return missing
+	}
+	return figure + unit
+}
+
+var commitPattern = regexp.MustCompile(`[0-9a-f]{40}`)
+
+// commit is the beginning of the server's, "" if it does not say.
+func (r record) commit() string {
+	hash := commitPattern.FindString(r.Host["ayder"])
+	return hash[:min(len(hash), 8)]
+}
+
+// programs names the other servers that were measured, with their versions.
+func (r record) programs() string {
+	l := r.figures()
+	var list []string
+	for _, p := range [][2]string{
+		{"Redis", r.Host["redis"]},
+		{"NATS", r.Host["nats"]},
+		{"etcd", r.Host["etcd"]},
+		{"Kafka", r.Host["kafka"]},
+		{"Iggy", l.printed["iggy"]},
+	} {
+		isOfIt := func(s sample) bool { return strings.HasPrefix(s.Server, strings.ToLower(p[0])) }
+		if slices.ContainsFunc(l.runs, isOfIt) {
+			list = append(list, strings.TrimSpace(p[0]+" "+versionPattern.FindString(p[1])))
+		}
+	}
+	return strings.Join(list, ", ")
+}
+
+const coldJVM = "Kafka's JVM was **not fully warm**, so it can do better."
+
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
 	l := r.figures()
-	builds := strings.NewReplacer(l.current(), versionOf(r.Host["ayder"]), buildName(0), "the reference")
-	apart := map[string][]string{}
-	for _, name := range namesOf(slices.Concat(pagePlan, alsoShown)) {
+	var cold []string
+	for _, name := range namesOf(pagePlan) {
 		p := r.Parts[name]
-		if p.Apart != "" {
-			apart[p.Apart] = append(apart[p.Apart], "`"+name+"`")
-		}
 		if !l.warm(name) {
-			list = append(list, "In part `"+name+"` the JVM was **not fully warm**, so Kafka can do better.")
+			cold = append(cold, "`"+name+"`")
 		}
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
@@ -111,16 +143,15 @@ func (r record) problems() (list []string) {
 		failed := map[string]int64{}
 		for _, run := range p.Runs {
 			if n := run.Result.ErrorCount(); n > 0 {
-				failed[run.Server] += n
+				failed[strings.Replace(run.Server, l.current(), "Ayder", 1)] += n
 			}
 		}
 		for _, server := range slices.Sorted(maps.Keys(failed)) {
-			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.",
-				name, failed[server], builds.Replace(server)))
+			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.", name, failed[server], server))
 		}
 	}
-	for _, run := range slices.Sorted(maps.Keys(apart)) {
-		list = append(list, fmt.Sprintf("From another run (%s): %s.", run, inWords(apart[run])))
+	if len(cold) > 0 {
+		list = append(list, "In the rounds of "+inWords(cold)+", "+coldJVM)
 	}
 	return list
 }

@@ -3,11 +3,14 @@ package main
 import (
 	"errors"
 	"io"
-	"path/filepath"
+	"maps"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 
 	"ayder/bench/result"
+	"ayder/internal/hgrm"
 )
 
 // pageOf returns the page, followed by the report.
@@ -20,64 +23,146 @@ func pageOf(t *testing.T, r *record) string {
 	return b.String()
 }
 
-func TestWhatIsPublishedIsGenerated(t *testing.T) {
-	out := t.TempDir()
-	if err := run(t.Context(), []string{"-from", "../results/" + recordFile, "-out", out}, io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	for made, published := range map[string]string{
-		"page.md": "BENCHMARKS.md", "report.md": "bench/results/report.md", recordFile: "bench/results/" + recordFile,
-		chartFile: "bench/pictures/" + chartFile,
+// madeUpRun has every part of the page. Only the floor, and Kafka's fetch, are faster than Ayder.
+func madeUpRun() *record {
+	const server = "ayder 0.4.0 (0123456789012345678901234567890123456789)"
+	r := &record{Date: "2001-02-03", Parts: map[string]partRecord{}, Host: map[string]string{
+		"ayder": server, "ayder A": "`ayder`, " + server, "processor": "Z80, 2 cores", "kernel": "6.1.0",
+		"file system": "ext4", "redis": "v=7.0.15", "nats": "v2.15.2", "kafka": "4.4.0", "etcd": "3.7.3",
+	}}
+	l := &lab{log: io.Discard, facts: result.Facts{}}
+	for _, s := range []struct {
+		part, server string
+		scale        float64
+	}{
+		{"latency", "ayder A", 1},
+		{"peers", floor, 0.8},
+		{"peers", nats, 2},
+		{"peers", redis, 1.3},
+		{"kafka", kafka, 3},
+		{"latency3", "ayder A ×3", 3},
+		{"peers3", floorThree, 2},
+		{"peers3", natsR3, 5},
+		{"kafka3", kafkaThree, 9},
 	} {
-		if contents(filepath.Join(out, made)) != contents("../../"+published) {
-			t.Errorf("%s is not what the suite makes of its run; use bench/publish.sh bench/results", published)
+		writes := int64(theirWrites)
+		if strings.HasPrefix(s.part, "latency") {
+			writes = ourWrites
+		}
+		l.addSample(s.part, cell{server: s.server, load: latencyLoad}, 0, madeUpLatency(s.server, writes, s.scale))
+	}
+	add := func(part, server, load string, rate float64) {
+		l.addSample(part, cell{server: server, load: load}, 0, &result.Result{MessagesPerS: rate, MessageBytes: kib})
+	}
+	for _, p := range allPeers {
+		ours := map[string]string{"one": uring, "three": threePlain}[p.Nodes]
+		share := 0.5
+		if p.Name == "the floor" {
+			share = 1.2
+		}
+		for i, load := range []string{"1", "64", "400", smallBatches} {
+			rate := []float64{4000, 60_000, 80_000, 1e6}[i]
+			if p.part != "iggy" {
+				add(p.part, ours, load, rate)
+				add(p.part, p.server, load+p.suffix, rate*share)
+			}
+		}
+	}
+	for _, load := range []string{batchesLoad, fetchLoad, perfLoad} {
+		add("batches", "ayder A", load, 400_000)
+	}
+	add("batches", kafka, fetchLoad, 500_000)
+	add("writes", "ayder A", largeLoad, 250_000)
+	l.fact("writes"+diskWrites, 274)
+	for _, client := range pausesClients {
+		l.fact(pauseFact("kill", client), 212)
+		l.fact(pauseFact("cut", client), 1205)
+	}
+	l.facts.Add("pauses lost", 0, 0, 0)
+	for _, work := range []string{" task rewrite", " scans", " task compression", " task backup"} {
+		l.fact("latency"+work, mib)
+		l.fact("latency3"+work, mib)
+	}
+	for _, name := range namesOf(pagePlan) {
+		p := partRecord{Rounds: 1, Facts: result.Facts{}}
+		p.Runs = slices.DeleteFunc(slices.Clone(l.runs), func(s sample) bool { return s.Part != name })
+		r.Parts[name] = p
+	}
+	maps.Copy(r.Parts["pauses"].Facts, l.facts)
+	return r
+}
+
+// madeUpLatency doubles with each nine.
+func madeUpLatency(server string, writes int64, scale float64) *result.Result {
+	at := func(nines float64) float64 { return scale * 250 * math.Pow(2, nines) }
+	rate := float64(rateOf(server))
+	r := &result.Result{RatePerS: rate, RequestsPerS: rate, StolenPercent: 0.4, Latency: result.Percentiles{
+		Count: writes, P50: at(0.3), P90: at(1), P99: at(2), P999: at(3), P9999: at(4), P99999: at(5), Max: at(6),
+	}}
+	for nines := 0.0; nines <= 6; nines += 0.25 {
+		point := hgrm.Point{Value: at(nines) / 1000, Percentile: 1 - math.Pow(10, -nines)}
+		r.Distribution = append(r.Distribution, point)
+	}
+	return r
+}
+
+func checkText(t *testing.T, text string, has bool, wants ...string) {
+	t.Helper()
+	for _, want := range wants {
+		if strings.Contains(text, want) != has {
+			t.Errorf("has %q: want %t, in\n%s", want, has, text)
 		}
 	}
 }
 
-func TestPartsOfAnotherRunAreAdded(t *testing.T) {
-	other, out := t.TempDir(), t.TempDir()
-	r := &record{Date: "2001-02-03", Host: map[string]string{"ayder": "ayder v9.9.9 (abc)", "processor": "Z80"}}
-	r.Parts = map[string]partRecord{"pauses": {Facts: result.Facts{pauseFact("cut", "Java"): {700, 900, 800}}}}
-	args := []string{"-from", "../results/" + recordFile, "-add", filepath.Join(other, recordFile), "-out", out}
-	if err := errors.Join(r.save(other), run(t.Context(), args, io.Discard)); err != nil {
+func TestPageOfAWholeRun(t *testing.T) {
+	files, err := madeUpRun().files()
+	if err != nil {
 		t.Fatal(err)
 	}
-	page := contents(filepath.Join(out, "page.md"))
-	before, _, _ := strings.Cut(contents("../../BENCHMARKS.md"), "## Failures")
-	for _, want := range []string{
-		before, "in Java | – ms | 800 ms |", "another run (Ayder 9.9.9, 2001-02-03, Z80): `pauses`.",
-	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in\n%s", want, page)
-		}
+	page := string(files[pageFile])
+	checkText(t, page, true,
+		"| Ayder | 2,000/s | 1,001 k | 0.31 | 1.0 | 2.0 | 4.0 | 8.0 | 16 | 0.4 % |",
+		"| Kafka | 1,000/s | 100 k | 0.92 | 3.0 | 6.0 | 12 | – | 48 | 0.4 % |",
+		"- On one node, latency is lower with the floor (p50, p99, p99.9, p99.99).",
+		"- On three nodes, throughput is higher with the floor (1, 64 and 400 connections, batches).",
+		"| Redis | 50 % |", "- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
+	checkText(t, page, false, "Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
+	checkText(t, string(files["latency.svg"]), true, "Redis, 2,000/s", "99.999 %")
+	checkText(t, string(files["latency3.svg"]), false, "Redis", "99.9999 %")
+	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 850 {
+		t.Errorf("the page has %d words; move some to the report", words)
 	}
 }
 
-func TestOlderPartsAreKept(t *testing.T) {
-	old := t.TempDir()
-	r := &record{Date: "2001"}
-	r.Parts = map[string]partRecord{"restart": {}, "produce": {}, "pauses": {Apart: "2000"}, "tls": {}}
-	newer := &record{Parts: map[string]partRecord{"produce": {}}}
-	if err := errors.Join(r.save(old), newer.add(filepath.Join(old, recordFile), false)); err != nil {
-		t.Fatal(err)
-	}
-	p := newer.Parts
-	if len(p) != 3 || p["produce"].Apart != "" || p["pauses"].Apart != "2000" ||
-		!strings.Contains(p["restart"].Apart, "2001") {
-		t.Errorf("%+v", p)
-	}
+func TestPageWarnsOfDoubtfulLatency(t *testing.T) {
+	r := madeUpRun()
+	facts := r.Parts["pauses"].Facts
+	facts["kafka3 latency compiler percent"] = []float64{20}
+	delete(facts, "latency scans")
+	r.Parts["peers"].Runs[1].Result.RequestsPerS /= 2
+	r.Parts["latency"].Runs[0].Result.Latency.Count = 999_999
+	checkText(t, pageOf(t, r), true, "Kafka's JVM was **not fully warm**", "Ayder's compaction **found no work**",
+		"**not kept** by NATS", "| Ayder | 2,000/s | 1,000 k | 0.31 | 1.0 | 2.0 | 4.0 | – |")
 }
 
-func TestPageIsShort(t *testing.T) {
-	if lines := strings.Count(contents("../../BENCHMARKS.md"), "\n"); lines >= 150 {
-		t.Errorf("BENCHMARKS.md has %d lines; move some to the report", lines)
+func TestPageShowsSlowerLibraries(t *testing.T) {
+	consumes := func(name string, rate float64) sample {
+		return sample{librariesPart, name, "consume", 0, &result.Result{MessagesPerS: rate}}
 	}
+	text := pageOf(t, &record{Parts: map[string]partRecord{librariesPart: {Runs: []sample{
+		consumes("Python, ayder", 10), consumes("Python, nats.py", 20),
+		consumes("Node, ayder", 50), consumes("Node, kafkajs", 40),
+	}}}})
+	checkText(t, text, true, "- Consuming is faster with nats.py than with [our libraries]")
+	checkText(t, text, false, "Producing is")
 }
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
-	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>", "is faster o", "es faster"} {
+	for _, claim := range []string{
+		"| met |", "**missed**", "NaN", "Inf", "<no value>", "is higher", "es faster", "## Latency", "was warm",
+	} {
 		if strings.Contains(text, claim) {
 			t.Errorf("%q in\n%s", claim, text)
 		}
@@ -105,6 +190,7 @@ func TestPageShowsLosses(t *testing.T) {
 			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
 				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
 			}},
+			"produce": {Runs: []sample{run("produce", uring, "64", 1000, nil)}},
 			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
 				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
 				run("kafka", kafka, "1"+kafkaDefaults, 150, nil), run("kafka", kafka, "64"+kafkaDefaults, 500, nil),
@@ -114,9 +200,9 @@ func TestPageShowsLosses(t *testing.T) {
 	const missed = "| Three nodes ÷ 0.2.0 | ≥ 1.00 | 1.40, **0.50**, – | **missed** |"
 	text := pageOf(t, r)
 	for _, want := range []string{
-		missed, "| Kafka, unsynced | one | 150 | 50 | – | – |", "7 requests to ayder uring **failed**",
+		missed, "| unsynced Kafka | 150 % | 50 % | – | – |", "7 requests to ayder uring **failed**",
 		"beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
-		"- Kafka, unsynced, is faster on one connection.", "`kafka` the JVM was **not fully warm**",
+		"higher with unsynced Kafka (1 connection).", "`kafka`, Kafka's JVM was **not fully warm**",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

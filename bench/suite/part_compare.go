@@ -51,10 +51,6 @@ func comparisons() []part {
 	}, slices.Concat(limitParts(), housekeepingParts())...)
 }
 
-func isComparison(name string) bool {
-	return slices.ContainsFunc(comparisons(), func(p part) bool { return p.name == name })
-}
-
 // buildName gives builds letters, since their files often have the same name.
 func buildName(i int) string { return fmt.Sprintf("ayder %c", 'A'+i) }
 

@@ -52,6 +52,11 @@ func (c comparison) runHousekeeping(l *lab) error {
 }
 
 func (c comparison) busyTurn(l *lab, server string, round int) error {
+	return withBusy(l, server, func() error { return c.produceSteadily(l, server, busy, round) })
+}
+
+// withBusy is withFresh for a build that has every kind of housekeeping to do.
+func withBusy(l *lab, server string, use func() error) error {
 	backups, err := os.MkdirTemp(l.work, "backup")
 	if err != nil {
 		return err
@@ -66,7 +71,7 @@ func (c comparison) busyTurn(l *lab, server string, round int) error {
 			return err
 		}
 		defer every(housekeepingScrapes, func() { scrapeAll(l, server) })()
-		return c.produceSteadily(l, server, busy, round)
+		return use()
 	})
 }
 
@@ -120,7 +125,7 @@ func scrapeAll(l *lab, server string) {
 	}
 }
 
-// produceSteadily measures a turn, and notes the causes of its slow requests.
+// produceSteadily measures a turn.
 func (c comparison) produceSteadily(l *lab, server, load string, round int) error {
 	rate := 1000
 	if c.suffix == timesThree {
@@ -138,12 +143,20 @@ func (c comparison) produceSteadily(l *lab, server, load string, round int) erro
 	if err := l.awaitIdleFiles(l.dirs[server]); err != nil {
 		return err
 	}
+	return c.besideLoad(l, newCell(server, load, keyed), func() error {
+		return l.measureAndRecord(c.part, newCell(server, load, measured), round)
+	})
+}
+
+// besideLoad measures while a second load runs, and notes the causes of the slow requests of both.
+func (c comparison) besideLoad(l *lab, second cell, measure func() error) error {
+	server, load := second.server, second.load
 	before, beside := slowCauses(l, server), make(chan error, 1)
 	go func() {
-		_, err := l.measure(newCell(server, load, keyed))
+		_, err := l.measure(second)
 		beside <- err
 	}()
-	err := errors.Join(l.measureAndRecord(c.part, newCell(server, load, measured), round), <-beside)
+	err := errors.Join(measure(), <-beside)
 	for cause, count := range slowCauses(l, server) {
 		l.fact(c.causesFact(server, load)+cause, count-before[cause])
 	}

@@ -20,8 +20,7 @@ const iggyAbout = "64-byte messages to one partition, closed loop, sent by `ayde
 
 var iggyServers = []string{uring, iggySynced, iggyDefaults}
 
-// runIggy gives each server fresh data in every round, because an unsynced Iggy leaves many dirty pages. Its version
-// is kept with the part and not with the machine, so that the part can be added to a finished run.
+// runIggy gives each server fresh data in every round, because an unsynced Iggy leaves many dirty pages.
 func runIggy(l *lab) error {
 	if l.iggy == "" {
 		fmt.Fprintln(l.log, "iggy is not here and is left out")

@@ -19,7 +19,7 @@ const (
 		"and is asked for `acks=all`. With its **defaults** it answers without syncing. **Synced** is a topic with " +
 		"`flush.messages=1`, which syncs each request on its own. Ayder syncs in every row. Kafka's own producers " +
 		"collect messages into batches, so the last rows have batches. CPU is µs of the server per request, of the " +
-		"client in brackets."
+		"client in brackets. After the rounds the same JVM takes synced writes at a fixed rate, as the other peers do."
 	kafka3About = "The same with three nodes and three replicas. `acks=all` waits for every replica that is in " +
 		"sync, normally all three; ayder waits for two disks of three. CPU is the leader's + a follower's."
 )
@@ -83,7 +83,12 @@ func (m kafkaComparison) run(l *lab) error {
 	ours := func(round int) error {
 		return l.withFresh(m.ours, func() error { return l.measureWhenIdle(m.part, brokerCells(m.ours), round) })
 	}
-	return withKafka(l, m.theirs, func() error { return warmRounds(l, m.part, m.theirs, theirs, ours) })
+	return withKafka(l, m.theirs, func() error {
+		if err := warmRounds(l, m.part, m.theirs, theirs, ours); err != nil {
+			return err
+		}
+		return measureKafkaLatency(l, m.part, m.theirs)
+	})
 }
 
 // withKafka is withFresh for Kafka.
@@ -168,6 +173,7 @@ func (m kafkaComparison) report(l *lab, b *strings.Builder) {
 	}
 	table(b, brokerHeading, rows)
 	warmNote(l, b, m.part)
+	latencyTable(l, b, m.part)
 	l.errorsNote(b, m.part)
 }
 

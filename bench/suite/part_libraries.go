@@ -145,6 +145,22 @@ func (f libraryFigure) result() *result.Result {
 	}
 }
 
+// fasterLibraries names the other clients that have a higher rate than ours of the same language.
+func fasterLibraries(l *lab, load string) string {
+	var names []string
+	ours := 0.0
+	for _, c := range batchLoads {
+		rate := l.find(librariesPart, c.name, load).messagesPerS
+		name := strings.Split(c.name, ", ")[1]
+		if c.server == uring {
+			ours = rate
+		} else if ratio(rate, ours) > 1 && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return inWords(names)
+}
+
 func reportLibraries(l *lab, b *strings.Builder) {
 	find := func(c libraryLoad, load string) summary { return l.find(librariesPart, c.name, load) }
 	var rows [][]string

@@ -18,7 +18,7 @@ type part struct {
 
 // parts lists all of them in the report's order.
 func parts() []part {
-	return slices.Concat([]part{
+	return slices.Concat(latencyParts(), []part{
 		{"produce", "Synced produce", produceAbout, runProduce, reportProduce},
 		{"import", "Importing a file", importAbout, runImport, reportImport},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
@@ -31,7 +31,6 @@ func parts() []part {
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
 		{librariesPart, "Python and Node", librariesAbout, runLibraries, reportLibraries},
-		{"fixed3", "The highest rate with p99 under 10 ms", fixedAbout, runFixed, reportFixed},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
 		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
 		{"routes", "Several clusters", routesAbout, runRoutes, reportRoutes},
@@ -44,57 +43,62 @@ type step struct {
 	rounds int
 }
 
-// pagePlan measures most rates of the page, in about 25 minutes on two cores.
+// pagePlan measures BENCHMARKS.md, in 50 to 54 minutes on two cores. Two thirds of that are the parts at a fixed rate.
 var pagePlan = []step{
 	{"produce", 3},
 	{"cluster", 3},
-	{"fixed3", 3},
-	{"writes", 5},
-	{"writes3", 5},
+	{"pauses", 1},
+	{"writes", 3},
+	{"writes3", 3},
+	{"batches", 3},
+	{"iggy", 3},
+	{"kafka", 3},
+	{"peers", 1},
+	{"latency", 1},
+	{"kafka3", 3},
+	{"peers3", 1},
+	{"latency3", 1},
+}
+
+// featurePlan has the sections of bench/features.md, in their order.
+var featurePlan = []step{
+	{"queues", 5},
+	{"backlog", 1},
+	{"push", 5},
+	{"refuse", 5},
+	{"atomic", 5},
+	{"appends", 3},
+	{"readers", 1},
+	{"streams", 1},
+	{"import", 1},
+	{"library", 5},
+	{librariesPart, 5},
+	{"clients", 3},
+	{"leave", 5},
+	{"compaction", 1},
+	{historyPart, 5},
+	{"backup", 8},
+	{"restore", 1},
+	{"links", 3},
+	{"routes", 5},
+	{"restart", 3},
+	{"catchup", 1},
 	{"pages", 5},
 	{"cold", 5},
 	{"tls", 5},
 	{"keyed", 5},
 	{"keyed3", 5},
-	{"batches", 5},
-	{"kafka", 3},
+	{"scale", 3},
+	{"neighbours", 1},
 }
 
-// alsoShown are the page's other parts, which seldom change or take long.
-var alsoShown = []step{
-	{"kafka3", 3},
-	{"iggy", 3},
-	{"pauses", 1},
-	{"restart", 3},
-	{"queues", 5},
-	{"atomic", 5},
-	{"appends", 3},
-	{"compaction", 1},
-	{"import", 1},
-	{"backup", 8},
-	{"restore", 1},
-	{historyPart, 5},
-	{"library", 5},
-	{librariesPart, 5},
-	{"links", 3},
-	{"routes", 5},
-}
-
-// plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
-var plan = slices.Concat(pagePlan, alsoShown, []step{
+// plan gives parts their rounds.
+var plan = slices.Concat(pagePlan, featurePlan, []step{
 	{"compare", 5},
 	{"compare3", 5},
 	{"tails", 5},
 	{"tails3", 5},
 	{"collector", 5},
-	{"scale", 3},
-	{"neighbours", 1},
-	{"push", 5},
-	{"backlog", 1},
-	{"catchup", 1},
-	{"clients", 3},
-	{"readers", 1},
-	{"streams", 1},
 })
 
 func namesOf(steps []step) (names []string) {
@@ -104,17 +108,13 @@ func namesOf(steps []step) (names []string) {
 	return names
 }
 
-// expandParts reads a list of parts, in which two words stand for several.
+// expandParts reads a list of parts, in which one word stands for several.
 func expandParts(list string) (names []string) {
 	for _, name := range strings.Fields(list) {
-		switch name {
-		case "page":
-			names = append(names, namesOf(pagePlan)...)
-		case "limits":
-			names = append(names, strings.Fields(limitNames)...)
-		default:
-			names = append(names, name)
+		if name == "limits" {
+			name = limitNames
 		}
+		names = append(names, strings.Fields(name)...)
 	}
 	return names
 }

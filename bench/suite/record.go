@@ -19,7 +19,7 @@ import (
 	"ayder/bench/result"
 )
 
-const recordFile = "run.json"
+const recordFile, reportFile, pageFile = "run.json", "report.md", "page.md"
 
 // record is everything that one run has measured.
 type record struct {
@@ -32,7 +32,7 @@ type partRecord struct {
 	Rounds    int          `json:"rounds"`
 	DurationS float64      `json:"duration_s"`      // of one measurement
 	ElapsedS  float64      `json:"elapsed_s"`       // of the whole part
-	Apart     string       `json:"apart,omitempty"` // what was measured where and when, if not in this run
+	Ended     string       `json:"ended,omitempty"` // in UTC, as RFC 3339
 	Error     string       `json:"error,omitempty"`
 	Printed   string       `json:"printed,omitempty"` // by a tool
 	Facts     result.Facts `json:"facts,omitempty"`
@@ -49,27 +49,6 @@ func readRecord(file string) (*record, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return r, nil
-}
-
-// add takes over the parts of another run, and notes where they come from. Comparisons cannot move, since the report
-// names the programs of one run. Without replace, they and the parts that r has are passed over.
-func (r *record) add(file string, replace bool) error {
-	other, err := readRecord(file)
-	if err != nil {
-		return err
-	}
-	origin := fmt.Sprintf("Ayder %s, %s, %s", versionOf(other.Host["ayder"]), other.Date, other.Host["processor"])
-	for name, p := range other.Parts {
-		if _, has := r.Parts[name]; !replace && (has || isComparison(name)) {
-			continue
-		}
-		if isComparison(name) {
-			return fmt.Errorf("part %s cannot be added: the report names the programs of one run", name)
-		}
-		p.Apart = cmp.Or(p.Apart, origin)
-		r.Parts[name] = p
-	}
-	return nil
 }
 
 // openRecord continues the run in the output directory if it measured the same programs on the same machine.
@@ -99,7 +78,7 @@ func (l *lab) recordPart(p part) partRecord {
 	err := l.runPart(p)
 	r := partRecord{
 		Rounds: l.rounds, DurationS: l.duration.Seconds(), ElapsedS: time.Since(begin).Round(time.Second).Seconds(),
-		Printed: l.printed[p.name], Facts: l.facts, Runs: l.runs,
+		Ended: time.Now().UTC().Format(time.RFC3339), Printed: l.printed[p.name], Facts: l.facts, Runs: l.runs,
 	}
 	if err != nil {
 		r.Error = strings.ReplaceAll(err.Error(), l.out, "OUT")
@@ -127,19 +106,31 @@ func (r *record) figures() *lab {
 // string, whose quotes are escaped.
 var lineStart = regexp.MustCompile(`"\w+":\{"rounds":|\{"part":`)
 
-// save writes the record to dir, and then the report, the page and the chart that are made of it.
-func (r *record) save(dir string) error {
-	write := func(name string, text []byte) error { return os.WriteFile(filepath.Join(dir, name), text, 0o644) }
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	if err := write(recordFile, append(lineStart.ReplaceAll(text, []byte("\n$0")), '\n')); err != nil {
-		return err
-	}
+// marshal is JSON in lines that a diff can show.
+func marshal(v any) ([]byte, error) {
+	text, err := json.Marshal(v)
+	return append(lineStart.ReplaceAll(text, []byte("\n$0")), '\n'), err
+}
+
+// files are the record itself, and the report, the page and the charts that are made of it.
+func (r *record) files() (map[string][]byte, error) {
 	var report, page bytes.Buffer
-	return errors.Join(r.writeReport(&report), write("report.md", append(bytes.TrimSpace(report.Bytes()), '\n')),
-		r.render(&page), write("page.md", page.Bytes()), write(chartFile, []byte(chart(r.figures()))))
+	text, err := marshal(r)
+	err = errors.Join(err, r.writeReport(&report), r.render(&page))
+	files := latencyCharts(r.figures())
+	files[recordFile] = text
+	files[reportFile] = append(bytes.TrimSpace(report.Bytes()), '\n')
+	files[pageFile] = page.Bytes()
+	return files, err
+}
+
+// save writes the record's files to dir. It keeps the figures even if no page can be made of them.
+func (r *record) save(dir string) error {
+	files, err := r.files()
+	for name, text := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o644))
+	}
+	return err
 }
 
 // writeReport writes the scorecard and every table of every part.
@@ -155,17 +146,13 @@ func (r *record) writeReport(w io.Writer) error {
 	for _, name := range l.parts {
 		p := r.Parts[name]
 		rows = append(rows, []string{name, fmt.Sprint(p.Rounds), fmt.Sprint(p.DurationS), fmt.Sprint(p.ElapsedS)})
-		if p.Apart != "" {
-			fmt.Fprintf(&b, "Part %s is from another run: %s.\n\n", name, p.Apart)
-		}
 		if p.Error != "" {
 			fmt.Fprintf(&b, "**Failed:** part %s: %s\n\n", name, p.Error)
 		}
 	}
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
-	b.WriteString("## Bytes, TLS, readers and many loops\n\n")
-	goalsTable(l, &b)
 	l.scorecard(&b)
+	goalsTable(l, &b)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
 }

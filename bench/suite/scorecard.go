@@ -24,7 +24,17 @@ func (l *lab) scorecard(b *strings.Builder) {
 			targetRow("Three nodes ÷ "+baseline, comparison{"compare3", timesThree}.rateTargets(l)...))
 	}
 	b.WriteString("## Targets\n\nThree rates are at 1, 64 and 400 connections. Misses are bold.\n\n")
-	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
+	targetsTable(b, append(rows, l.toolTargets()...))
+}
+
+const notMeasured = "not measured"
+
+// targetsTable leaves out the rows of which nothing was measured.
+func targetsTable(b *strings.Builder, rows [][]string) {
+	rows = slices.DeleteFunc(rows, func(row []string) bool { return !strings.ContainsAny(row[2], "0123456789") })
+	if len(rows) > 0 {
+		table(b, []string{"target", "wanted", "measured", "result"}, rows)
+	}
 }
 
 func (l *lab) toolTargets() [][]string {
@@ -81,7 +91,7 @@ func targetRow(text string, list ...target) []string {
 	var limits, values []string
 	sign, verdict := "≥ ", "met"
 	if slices.ContainsFunc(list, func(t target) bool { return !t.measured() }) {
-		verdict = "not measured"
+		verdict = notMeasured
 	}
 	for _, t := range list {
 		value := t.number(t.value)

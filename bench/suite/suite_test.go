@@ -107,8 +107,8 @@ func TestParse(t *testing.T) {
 		t.Errorf("parts %v of the builds %v: %v", s.parts, s.builds, err)
 	}
 	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
-	if err != nil || !slices.Equal(s.parts, namesOf(plan)) {
-		t.Errorf("the whole plan is not the default: %v, %v", s.parts, err)
+	if err != nil || !slices.Equal(s.parts, namesOf(pagePlan)) {
+		t.Errorf("the page's plan is not the default: %v, %v", s.parts, err)
 	}
 	for _, args := range [][]string{
 		nil,
@@ -198,13 +198,12 @@ func TestWholeRun(t *testing.T) {
 		t.Error("a part without its program did not fail")
 	}
 	check("report.md", true, "## Builds compared", "| ayder uring | ayder-bench | 1.0 k |", "≥ 0.95 ×", "**Failed:**")
-	check("page.md", true, "Part `queues` **failed**")
 	if err := start("-parts", "queues", "-tools", tools); err != nil {
 		t.Fatal(err)
 	}
 	check("report.md", true, "## Builds compared", "a table of queues")
 	check("report.md", true, "| 64 | ayder A | 1.0 k | 1.00 |", "| ≥ 0.50 | **0.40** | **missed** |")
-	check("page.md", false, "**failed**")
+	check("report.md", false, "**Failed:**")
 	if err := start("-parts", "compare", "-node-flags", "--other"); err != nil {
 		t.Fatal(err)
 	}

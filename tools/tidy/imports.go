@@ -157,6 +157,7 @@ var arrows = map[string][]string{
 	"bench/...":              {"test/testkit/...", "bench/...", "internal/hgrm"},
 	"bench/suite": { // simulates days of a continuous backup
 		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore", "internal/clock", "aof",
+		"internal/hgrm",
 	},
 	"tools/...":  {"internal/codec", "internal/record", "internal/authority", "test/testkit/...", "tools/..."},
 	"tools/tidy": {},

@@ -1,15 +1,36 @@
-package main
+// Package chart draws latency distributions as one SVG.
+//
+// The horizontal axis counts nines: 90 %, 99 %, 99.9 % … are equally far apart, since each step leaves a tenth of the
+// requests of the one before. The vertical axis is usually logarithmic too, because servers differ by factors.
+//
+// The picture is written by hand, with one style sheet that follows the reader's light or dark mode. A plotting library
+// would be the largest dependency of the project, for a dozen lines and some text.
+package chart
 
 import (
 	"fmt"
 	"html"
 	"math"
 	"strings"
+
+	"ayder/internal/hgrm"
 )
+
+// LinesMax is how many colours can be told apart.
+const LinesMax = 8
+
+// Line is one distribution, in milliseconds.
+type Line struct {
+	Name   string
+	Points []hgrm.Point
+}
+
+// SVG draws one to LinesMax lines.
+func SVG(title string, lines []Line, linear bool) string { return newChart(title, lines, linear).svg() }
 
 // The picture's measures, in SVG units.
 const (
-	width, height            = 860, 460
+	width, height            = 860, 400
 	left, right, top, bottom = 78, 40, 46, 92
 	legendColumn             = 190
 	legendColumns            = 4
@@ -17,7 +38,7 @@ const (
 
 // colours are the ones of Okabe and Ito, which stay apart for colour-blind readers
 // and on light as on dark ground.
-var colours = [linesMax]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#999999", "#8c6bb1"}
+var colours = [LinesMax]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#999999", "#8c6bb1"}
 
 // style follows the mode of whoever looks at it.
 const style = `
@@ -37,19 +58,19 @@ const style = `
 // other colours come from the style sheet, so that the mode can change them.
 type chart struct {
 	title string
-	lines []line
+	lines []Line
 	x     int // nines at the right edge
 	y     axis
 }
 
 // newChart chooses axes that hold every line.
-func newChart(title string, lines []line, linear bool) *chart {
+func newChart(title string, lines []Line, linear bool) *chart {
 	c := &chart{title: title, lines: lines, x: 1}
 	low, high := math.Inf(1), 0.0
 	for _, l := range lines {
-		for _, p := range l.points {
+		for _, p := range l.Points {
 			low, high = min(low, p.Value), max(high, p.Value)
-			c.x = max(c.x, int(math.Ceil(nines(p))))
+			c.x = max(c.x, int(math.Ceil(nines(p)-1e-6))) // 99.999 % is not exactly five nines
 		}
 	}
 	c.y = newAxis(low, high, linear)
@@ -75,7 +96,7 @@ func (c *chart) svg() string {
 	c.grid(&b)
 	for i, l := range c.lines {
 		c.draw(&b, l, colours[i])
-		c.legend(&b, i, l.name)
+		c.legend(&b, i, l.Name)
 	}
 	b.WriteString("</svg>\n")
 	return b.String()
@@ -98,10 +119,10 @@ func (c *chart) grid(b *strings.Builder) {
 
 // draw is one distribution. Files step a little past the last value's own
 // percentile before they end at 100 %, whose place must not be left of that.
-func (c *chart) draw(b *strings.Builder, l line, colour string) {
+func (c *chart) draw(b *strings.Builder, l Line, colour string) {
 	fmt.Fprintf(b, `<polyline class="line" stroke="%s" points="`, colour)
 	furthest := 0.0
-	for i, p := range l.points {
+	for i, p := range l.Points {
 		furthest = max(furthest, nines(p))
 		x, y := c.place(furthest, p.Value)
 		if i > 0 {
