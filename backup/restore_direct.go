@@ -67,16 +67,28 @@ func RestoreFrom(
 	})
 }
 
-// planOf treats contents as a backup of one point.
-func planOf(c *aof.Contents, t Target) (*plan, error) {
+// listOf treats contents as a backup of one point.
+func listOf(c *aof.Contents) *List {
 	l := &List{Points: []Point{{Index: c.Index, WholeFrom: c.WholeFrom}}}
+	for _, p := range c.Pieces {
+		l.Files = append(l.Files, File{Piece: p})
+	}
+	return l
+}
+
+// RangeOf is the indexes that RestoreFrom can restore from a snapshot with these contents.
+func RangeOf(c *aof.Contents) (r Range, ok bool) {
+	l := listOf(c)
+	return l.rangeOf(&l.Points[0])
+}
+
+func planOf(c *aof.Contents, t Target) (*plan, error) {
 	for _, p := range c.Pieces {
 		if err := checkPiece(&p); err != nil {
 			return nil, err
 		}
-		l.Files = append(l.Files, File{Piece: p})
 	}
-	return l.planTo("", t)
+	return listOf(c).planTo("", t)
 }
 
 // download fetches the files of a restore into its directory.

@@ -111,7 +111,7 @@ type checker struct {
 // outcome is how far an era can be restored.
 type outcome struct {
 	era
-	first, good step    // the point, and the last state that restores; zero if there is none
+	first, good step    // the first and the last state that restore; zero if there is none
 	faults      []error // why the states after good do not
 	broken      bool    // a step cannot be read, so the era's end is unknown
 	lost        []string
@@ -132,7 +132,7 @@ func (c *checker) run() error {
 		o := &outcome{era: e}
 		c.later, c.verdicts = c.verdicts, map[chunk]error{}
 		c.Points++
-		if err := c.checkEra(o, len(all) == 0); err != nil {
+		if err := c.checkEra(o, len(all) == 0, e == eras[0]); err != nil {
 			return err
 		}
 		if len(o.faults) > 0 && len(points) > 0 { // expiry deletes a marker before the objects
@@ -225,7 +225,7 @@ func (c *checker) getStep(seq uint64, keep bool) ([]byte, error) {
 
 // checkEra reads the steps of an era and the chunks that each adds. That is the order of the log, so the newest era is
 // replayed on the way.
-func (c *checker) checkEra(o *outcome, newest bool) error {
+func (c *checker) checkEra(o *outcome, newest, oldest bool) error {
 	var s state
 	var r *replay
 	// The point comes alone: until it has been decoded, a wrong key cannot be told from damage.
@@ -259,6 +259,11 @@ func (c *checker) checkEra(o *outcome, newest bool) error {
 		if len(o.faults) == 0 {
 			o.good = reached
 		}
+		if oldest && seq == o.seq && len(o.faults) == 0 && !s.Point.Incomplete {
+			if err := c.reachBack(&o.first, &s); err != nil {
+				return err
+			}
+		}
 	}
 	if r != nil && len(o.faults) == 0 {
 		contents, _ := (&Source{state: s}).Contents(c.ctx)
@@ -266,6 +271,40 @@ func (c *checker) checkEra(o *outcome, newest bool) error {
 		if o.lost, err = r.audit().Finish(contents); err != nil || len(o.lost) > 0 {
 			err = cmp.Or(err, errors.New("some messages are in no segment"))
 			o.good, o.faults = step{}, []error{fmt.Errorf("the newest state does not replay: %w", err)}
+		}
+	}
+	return nil
+}
+
+// reachBack moves first to the earliest state that the files of a point restore. A restore looks that far back only in
+// the oldest point. No step has the time of that state, so its segment is fetched again, up to its frame.
+func (c *checker) reachBack(first *step, point *state) error {
+	contents, _ := (&Source{state: *point}).Contents(c.ctx)
+	r, ok := backup.RangeOf(contents)
+	if !ok || r.First >= first.Index {
+		return nil
+	}
+	for _, f := range point.Files {
+		if f.IsCheckpoint() || f.Last < r.First {
+			continue
+		}
+		pos, found := int64(0), false
+		for _, k := range f.Chunks {
+			b, err := c.a.read(c.ctx, &k)
+			if errors.Is(err, errDamaged) { // it was sound a moment ago, so the point is expiring
+				return nil
+			} else if err != nil {
+				return err
+			}
+			repair.WholeFrames(b, pos, f.ID, func(frame *record.Frame) {
+				if !found && frame.Index >= r.First && frame.TimeMs > 0 {
+					first.Index, first.TimeMs, found = frame.Index, frame.TimeMs, true
+				}
+			})
+			if found {
+				return nil
+			}
+			pos += k.Size
 		}
 	}
 	return nil

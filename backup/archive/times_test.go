@@ -23,12 +23,43 @@ func (r *rig) mustRestoreListed(s *store) *archive.Report {
 	report, text := r.check(r.archive(s))
 	for _, p := range report.Restorable {
 		for ms, index := range map[uint64]uint64{p.FromMs: p.First, p.ToMs: p.Last} {
-			if _, got, err := r.restore(s, at(ms)); err != nil || got.Index != index || got.TimeMs > ms {
+			_, got, err := r.restore(s, at(ms))
+			if err == nil && ms < p.ToMs && got.Index > index && got.TimeMs == ms { // that millisecond has more frames
+				_, got, err = r.restore(s, backup.Target{Index: &index})
+			}
+			if err != nil || got.Index != index || got.TimeMs > ms {
 				r.Errorf("%s: %+v, %v\n%s", backup.ShowTime(ms), got, err, text)
 			}
 		}
 	}
 	return report
+}
+
+// The first upload brings the writes before it too, as far back as the log has kept all that they need.
+func TestTheTimesBeforeTheFirstUpload(t *testing.T) {
+	t.Parallel()
+	for _, erased := range []bool{false, true} {
+		r := newRig(t)
+		if erased {
+			r.c.MustProduce(r, "junk", 0, []byte("junk"))
+			r.pass(time.Second)
+			r.erase("junk")
+		}
+		for range 3 {
+			r.pass(time.Second)
+			r.write(100)
+		}
+		r.round()
+		p := r.mustRestoreListed(r.store).Restorable[0]
+		if p.First > r.written[0].index {
+			t.Errorf("erased %v: %+v lacks index %d", erased, p, r.written[0].index)
+		}
+		for _, before := range []backup.Target{at(p.FromMs - 1), {Index: new(p.First - 1)}} {
+			if _, got, err := r.restore(r.store, before); err == nil {
+				t.Errorf("erased %v: %+v lacks %+v", erased, p, got)
+			}
+		}
+	}
 }
 
 // The later history has the same indexes as the earlier one, which has lost its end.
