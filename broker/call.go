@@ -29,6 +29,7 @@ type Call struct {
 	ctx    context.Context
 	memory *budget.Claim // for its answer, or nil
 	turn   *budget.Claim // in its lane, or nil; given up while a step waits for the log or for other nodes
+	first  firstWrite    // since destroy began
 }
 
 // NewCall takes over a request that has passed CheckCanServe. cancel must be called when the call is over, or earlier
@@ -185,12 +186,19 @@ func (t *stepTask) conclude(l *Loop, cmd command, err error) {
 	}
 	t.call.turn.Release()
 	parked := netpoll.Now()
-	told := func(failed error) {
+	first := err == nil && t.call.first.timeMs == 0
+	if first {
+		t.call.first.timeMs = cmd.batch.TimeMs
+	}
+	told := func(o Outcome, failed error) {
+		if first {
+			t.call.first.index = o.Index
+		}
 		t.call.CommitNs += netpoll.Now() - parked
 		t.done(cmd.finish(cmp.Or(failed, err)))
 	}
 	l.Park(cmd.batch, Waiter{
-		To: errorFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
+		To: outcomeFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
 		Partial: cmd.shared || cmd.repeatable,
 	})
 }

@@ -168,7 +168,7 @@ func (c *Call) CheckNotSubscribed(group, topic string) error {
 // DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckNotSubscribed.
 func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition]) (found bool, err error) {
 	name := []byte(group)
-	err = c.writeEach(partitions, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+	remove := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if !p.HasGroup(name) {
 			return nil, 0, nil
 		}
@@ -179,7 +179,11 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 		l.shard.Offsets().Delete(open.batch, p, name)
 		found = true
 		return open.batch, 0, nil
-	})
+	}
+	err = c.destroy("deleted a group's offsets", func() (bool, error) {
+		err := c.writeEach(partitions, remove)
+		return found, err
+	}, "group", group)
 	if found && err == ErrNotLeader { // the next leader might say that there was no such group
 		err = problem.LeadershipLost
 	}

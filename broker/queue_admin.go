@@ -98,7 +98,11 @@ func (c *Call) DeleteQueue(topic, group string) error {
 		return command{batch: open.batch, applied: func() { l.queues.of(q).markDirtyAndWake() }}, nil
 	}
 	leaves := func(name, _ string) bool { return name == group }
-	return c.withOwnerRecorded(topic, leaves, func() error { return c.onQueue(topic, group, remove) })
+	return c.withOwnerRecorded(topic, leaves, func() error {
+		return c.destroy("deleted a queue group", func() (bool, error) {
+			return true, c.onQueue(topic, group, remove)
+		}, "topic", topic, "group", group)
+	})
 }
 
 // QueueStatus describes a queue group as this node sees it.

@@ -60,7 +60,11 @@ func (c *Call) PurgeQueue(topic, group string) (n uint64, err error) {
 	if err := c.broker.options.require(raftlog.FeatureControl); err != nil {
 		return 0, err
 	}
-	err = c.decideOnQueue(topic, group, true, func(t *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Purge(t) })
+	purge := func(t *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Purge(t) }
+	err = c.destroy("purged a queue group", func() (bool, error) {
+		err := c.decideOnQueue(topic, group, true, purge)
+		return n > 0, err
+	}, "topic", topic, "group", group)
 	return n, err
 }
 

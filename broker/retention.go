@@ -136,6 +136,14 @@ var errPartitionChanged = errors.New("overtaken")
 
 // DeleteBefore raises a partition's floor to offset, and reports how much was deleted.
 func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (messages, bytes uint64, err error) {
+	err = c.destroy("deleted messages", func() (_ bool, err error) {
+		messages, bytes, err = c.deleteBefore(topic, partition, offset)
+		return messages > 0, err
+	}, "topic", topic, "partition", partition, "before_offset", offset)
+	return messages, bytes, err
+}
+
+func (c *Call) deleteBefore(topic string, partition uint32, offset uint64) (messages, bytes uint64, err error) {
 	for {
 		p, err := find(c, func() (*engine.Partition, error) { return c.broker.Partition([]byte(topic), partition) })
 		if err != nil {
@@ -163,11 +171,17 @@ func (c *Call) DeleteAllBefore(topic string, offset uint64) (messages, bytes uin
 	if last := slices.Max(ends); err == nil && offset > last {
 		err = problem.OffsetOutOfRange.With("the offset is past the end of every partition; the highest is %d", last)
 	}
-	for n := 0; n < len(ends) && err == nil; n++ {
-		var m, b uint64
-		m, b, err = c.DeleteBefore(topic, uint32(n), min(offset, ends[n]))
-		messages, bytes = messages+m, bytes+b
+	if err != nil {
+		return 0, 0, err
 	}
+	err = c.destroy("deleted messages", func() (_ bool, err error) {
+		for n := 0; n < len(ends) && err == nil; n++ {
+			var m, b uint64
+			m, b, err = c.deleteBefore(topic, uint32(n), min(offset, ends[n]))
+			messages, bytes = messages+m, bytes+b
+		}
+		return messages > 0, err
+	}, "topic", topic, "before_offset", offset)
 	return messages, bytes, err
 }
 

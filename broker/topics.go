@@ -130,18 +130,21 @@ func (c *Call) DeleteTopic(name string) error { return c.DeleteTopicIf(name, nil
 
 // DeleteTopicIf is DeleteTopic unless check, which may be nil, refuses the configs that the topic has at that moment.
 func (c *Call) DeleteTopicIf(name string, check func(engine.Configs) error) error {
-	return c.withOwnerRecorded(name, func(_, _ string) bool { return true }, func() error {
-		return c.changeTopic(name, aof.NoWrites, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
-			if t := c.broker.Engine().Topic([]byte(name)); t != nil && check != nil {
-				if earlier := s.Catalogue().Configuring(t); earlier != nil {
-					return engine.TopicChange{Batch: earlier, Again: true}, nil
-				}
-				if err := check(t.Configs()); err != nil {
-					return engine.TopicChange{}, err
-				}
+	remove := func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		if t := c.broker.Engine().Topic([]byte(name)); t != nil && check != nil {
+			if earlier := s.Catalogue().Configuring(t); earlier != nil {
+				return engine.TopicChange{Batch: earlier, Again: true}, nil
 			}
-			return s.Catalogue().DeleteTopic(b, []byte(name))
-		})
+			if err := check(t.Configs()); err != nil {
+				return engine.TopicChange{}, err
+			}
+		}
+		return s.Catalogue().DeleteTopic(b, []byte(name))
+	}
+	return c.withOwnerRecorded(name, func(_, _ string) bool { return true }, func() error {
+		return c.destroy("deleted a topic", func() (bool, error) {
+			return true, c.changeTopic(name, aof.NoWrites, remove)
+		}, "topic", name)
 	})
 }
 

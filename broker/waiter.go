@@ -29,6 +29,11 @@ type errorFunc func(error)
 
 func (f errorFunc) Done(_ Outcome, _ int64, err error) { f(err) }
 
+// outcomeFunc is a Receiver that does not ask when.
+type outcomeFunc func(Outcome, error)
+
+func (f outcomeFunc) Done(o Outcome, _ int64, err error) { f(o, err) }
+
 // Outcome is how far a write had come when its waiter was told.
 type Outcome struct {
 	Index   uint64 // of its frame; 0: not known
