@@ -10,7 +10,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-var edgeList = listing{view: view{"edges", "name topic direction state last_contact_ms"}, key: "topic name direction"}
+const edgesTitle = "Edges, whose links call this server:"
+
+var edgeList = listing{view: view{"edges", "name topic direction state last_contact"}, key: "topic name direction"}
 
 // withEdges makes a command that lists this server's links list those too that call it. Scripts get one JSON document,
 // which has both lists.
@@ -50,12 +52,16 @@ func (s *session) printLinksAndEdges(links, edges []byte) (err error) {
 	switch {
 	case !s.tables && decode(edges, &answer) == nil:
 		links = fmt.Appendf(bytes.TrimSuffix(links, []byte("}\n")), `,"edges":%s}`+"\n", answer["edges"])
-	case s.tables && bytes.Count(edges, []byte("\n")) > 1: // it has more than its head
-		links = fmt.Appendf(links, "\nEdges, whose links call this server:\n%s", edges)
+	case s.tables && hasRows(edges) && hasRows(links):
+		links = fmt.Appendf(links, "\n%s\n%s", edgesTitle, edges)
+	case s.tables && hasRows(edges):
+		links = fmt.Appendf(nil, "%s\n%s", edgesTitle, edges)
 	}
 	_, err = s.Out.Write(links)
 	return err
 }
+
+func hasRows(table []byte) bool { return bytes.Count(table, []byte("\n")) > 1 }
 
 var forgetEdge = command{
 	name: "link forget", args: "EDGE TOPIC", count: [2]int{2, 2},

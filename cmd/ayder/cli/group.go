@@ -83,7 +83,7 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 		if s.quiet && s.tables {
 			return nil
 		}
-		return s.printJSON(body)
+		return s.showAnswer(body, view{"partitions", "partition committed_offset"})
 	}
 }
 

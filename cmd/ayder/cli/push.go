@@ -24,7 +24,7 @@ var pushCommands = []command{
 }
 
 var pushList = listing{
-	view: view{"runners", "name state successes failures last_success_ms reason"}, kind: "push",
+	view: view{"runners", "name state successes failures last_success reason"}, kind: "push",
 }.build
 
 func pushSet(f *pflag.FlagSet) func(*session, []string) error {

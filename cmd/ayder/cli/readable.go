@@ -16,7 +16,7 @@ func readable(column, cell string) string {
 	case err != nil:
 	case n == 0 && (column == "TTL_MS" || column == "MAX_BYTES"):
 		return "unset" // not unlimited: the policy for all topics, or a partition's own, may apply
-	case column == "UNTIL_MS" || column == "EXPIRES_MS" || strings.HasPrefix(column, "LAST_"):
+	case isMoment(column):
 		return time.UnixMilli(n).Format(time.DateTime)
 	case strings.HasSuffix(column, "_MS"):
 		return readableMs(n)
@@ -24,6 +24,19 @@ func readable(column, cell string) string {
 		return readableSize(float64(n))
 	}
 	return cell
+}
+
+func isMoment(column string) bool {
+	return column == "UNTIL_MS" || column == "EXPIRES_MS" || strings.HasPrefix(column, "LAST_")
+}
+
+// timestamp rewrites a moment in milliseconds as one word that flags take. Any other cell stays as it is.
+func timestamp(cell string) string {
+	ms, err := strconv.ParseInt(cell, 10, 64)
+	if err != nil {
+		return cell
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
 // readableMs is a duration in its largest unit, as a flag takes it.

@@ -9,7 +9,7 @@ import (
 )
 
 // table prints rows in columns; cells are separated by tabs. Only a terminal gets times and sizes in readable
-// units, because scripts compute with them.
+// units, because scripts compute with them. But a moment is a number only in a column whose name says _MS.
 func (s *session) table(head string, rows []string) error {
 	w := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
 	columns := strings.Split(head, "\t")
@@ -19,8 +19,12 @@ func (s *session) table(head string, rows []string) error {
 	fmt.Fprintln(w, head)
 	for _, r := range rows {
 		cells := strings.SplitN(r, "\t", len(columns))
-		for i := 0; s.OutTerminal && i < len(cells); i++ {
-			cells[i] = readable(columns[i], cells[i])
+		for i := range cells {
+			if s.OutTerminal {
+				cells[i] = readable(columns[i], cells[i])
+			} else if isMoment(columns[i]) && !strings.HasSuffix(columns[i], "_MS") {
+				cells[i] = timestamp(cells[i])
+			}
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
@@ -30,7 +34,7 @@ func (s *session) table(head string, rows []string) error {
 // view is one table in a response's output.
 type view struct {
 	list    string // the member that holds the rows, or the only one; empty: the answer is the only row
-	columns string // members of a row, separated by spaces
+	columns string // members of a row, separated by spaces; that of a moment may lack its _ms
 }
 
 type object map[string]json.RawMessage
@@ -86,7 +90,7 @@ func (v view) rows(answer object) (rows []string, err error) {
 	for _, o := range objects {
 		var cells []string
 		for column := range strings.FieldsSeq(v.columns) {
-			cells = append(cells, cmp.Or(printable(cell(o[column])), "-"))
+			cells = append(cells, cmp.Or(printable(cmp.Or(cell(o[column]), cell(o[column+"_ms"]))), "-"))
 		}
 		rows = append(rows, strings.Join(cells, "\t"))
 	}

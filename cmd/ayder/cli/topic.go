@@ -68,7 +68,8 @@ var topicList = listing{
 }.build
 
 func retainFlag(f *pflag.FlagSet) *string {
-	return f.String("retain", "", "`all|unfinished`; unfinished deletes what all queue groups have finished")
+	return f.String("retain", "", "`all|unfinished`; unfinished deletes what all queue groups have finished, "+
+		"and all links that push the topic have copied")
 }
 
 func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
