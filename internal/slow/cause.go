@@ -34,7 +34,7 @@ var causes = [CauseCount]struct{ name, meaning, advice string }{
 	},
 	CPU: {
 		"cpu", "The server was ready to run, but had no core or had used up its CPU quota.",
-		"Raise or remove the quota, or move other programs off its cores.",
+		"Move other programs off its cores, or give it more CPU.",
 	},
 	GC: {
 		"gc", "The garbage collector held up an event loop.",

@@ -347,3 +347,10 @@ func TestManualHasEveryCauseAndTask(t *testing.T) {
 		}
 	}
 }
+
+// Only the check of the host knows whether there is a quota, and it has its own advice.
+func TestTheAdviceOnCPUPresumesNoQuota(t *testing.T) {
+	if advice := causes[CPU].advice; strings.Contains(advice, "quota") {
+		t.Error(advice)
+	}
+}

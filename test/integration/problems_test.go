@@ -90,7 +90,7 @@ func TestProblemsOfASingleNode(t *testing.T) {
 		t.Helper()
 		clitest.Await(t, s.Addr, []string{"doctor", "--token", token}, code, parts...)
 	}
-	doctor("dev", 0, "Node single\n  Host\n", "The server may open", "nothing is wrong")
+	doctor("dev", 0, "Node single\n  Host\n", "The server may open", "no faults found")
 
 	c := s.Connect(t)
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"bank.in"}`)
@@ -102,7 +102,7 @@ func TestProblemsOfASingleNode(t *testing.T) {
 	awaitProblems(t, s.Addr, "runner single the schedule bank.tick is failing: ",
 		"pipeline single the pipeline bank.copy has failed: an input topic was deleted")
 	doctor("dev", 1, "bank.tick", "bank.copy", "faults found: 2")
-	doctor("shop", 0, "Could not see the host: ", "note: the token has a prefix", "nothing is wrong")
+	doctor("shop", 0, "Could not see the host: ", "note: the token has a prefix", "no faults found, but")
 	doctor("writer", 6, "cannot see problems", "lacks the read role")
 
 	testkit.Eventually(t, "a write fails", func() bool { // work in the background may use up a fault

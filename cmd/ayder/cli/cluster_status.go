@@ -53,7 +53,7 @@ func (s *session) showStatus(v *health.Survey, problems *health.List) error {
 	if err := s.table("NODE\tADDRESS\tROLE\tVOTE\tBEHIND\tDISK FREE\tCLOCK AHEAD\tVERSION", rows); err != nil {
 		return err
 	}
-	_, err := fmt.Fprint(s.Out, describeProblems(problems))
+	_, err := fmt.Fprint(s.Out, describeProblems(problems, "nothing is wrong"))
 	return err
 }
 

@@ -65,10 +65,34 @@ func doctor(f *pflag.FlagSet) func(*session, []string) error {
 			for _, e := range nodes {
 				e.describe(&text, *since)
 			}
-			_, err = fmt.Fprint(s.Out, text.String(), "Problems\n", describeProblems(problems))
+			last := faultless(problems, nodes)
+			_, err = fmt.Fprint(s.Out, text.String(), "Problems\n", describeProblems(problems, last))
 		}
 		return cmp.Or(err, verdict(problems))
 	}
+}
+
+// faultless is the last line if no problem is a fault. It names what deserves a look all the same.
+func faultless(problems *health.List, nodes []examination) string {
+	var hurts, slowRequests, unseen bool
+	for _, e := range nodes {
+		hurts = hurts || slices.ContainsFunc(e.Host, func(f health.Finding) bool { return f.State == health.Hurts })
+		slowRequests, unseen = slowRequests || len(e.Slow) > 0, unseen || len(e.Unseen) > 0
+	}
+	var above []string
+	name := func(there bool, what string) {
+		if there {
+			above = append(above, what)
+		}
+	}
+	name(hurts, "what hurts on the host")
+	name(slowRequests, "slow requests")
+	name(unseen, "what could not be seen")
+	name(len(problems.Problems) > 0, "notes")
+	if above == nil {
+		return "no faults found"
+	}
+	return "no faults found, but see above: " + strings.Join(above, ", ")
 }
 
 func (s *session) examine(n *health.Node, timeout, since time.Duration) examination {

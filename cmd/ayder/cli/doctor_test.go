@@ -79,16 +79,24 @@ func TestDoctorExplainsWithoutFailing(t *testing.T) {
 	mustShow(t, out, code, 0, "slower than 10ms in the last 1h\n    disk       30,",
 		"paused     12, the last 2s ago; the slowest took 503ms (GET /c)", "It did not run.", "Let it.",
 		"hurts      It swaps.", "Stop that.", "Could not see the host: the node's version is too old",
-		"note: n3: its version cannot report", "nothing is wrong\n")
+		"note: n3: its version cannot report",
+		"\nno faults found, but see above: what hurts on the host, slow requests, what could not be seen, notes\n")
 	if strings.Contains(out, "Garbage") {
 		t.Errorf("a cause of two hours ago is shown:\n%s", out)
+	}
+}
+
+func TestDoctorHasNoReservationsAboutASoundNode(t *testing.T) {
+	sound := examination{Host: []health.Finding{{State: health.Good}}, Slow: []slowCause{}}
+	if got := faultless(&health.List{}, []examination{sound}); got != "no faults found" {
+		t.Error(got)
 	}
 }
 
 func TestAReasonCannotSteerTheTerminal(t *testing.T) {
 	l := &health.List{}
 	l.Add(health.Problem{Kind: health.Runner, Reason: "the endpoint says \x1b[2J"})
-	if text := describeProblems(l); strings.Contains(text, "\x1b") {
+	if text := describeProblems(l, ""); strings.Contains(text, "\x1b") {
 		t.Errorf("%q", text)
 	}
 }

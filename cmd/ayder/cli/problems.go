@@ -46,7 +46,8 @@ func headline(p *health.Problem) string {
 }
 
 // describeProblems has a paragraph for each problem. A reason may quote another machine, so it is made printable.
-func describeProblems(problems *health.List) string {
+// faultless is the last line if none of them is a fault.
+func describeProblems(problems *health.List, faultless string) string {
 	var b strings.Builder
 	for _, p := range problems.Problems {
 		b.WriteString("\n")
@@ -59,7 +60,7 @@ func describeProblems(problems *health.List) string {
 		fmt.Fprintf(&b, "\nand %d more of these kinds\n", n)
 	}
 	if problems.Wrong() == 0 {
-		b.WriteString("\nnothing is wrong\n")
+		fmt.Fprintf(&b, "\n%s\n", faultless)
 	}
 	return b.String()
 }
