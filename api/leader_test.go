@@ -143,6 +143,27 @@ func TestWithoutALeader(t *testing.T) {
 	}
 }
 
+// A node that started empty would deny what the cluster has. Once it has had the log, it answers even when cut off.
+func TestANodeWithoutTheLogAnswersNoRead(t *testing.T) {
+	cluster := &fakeCluster{status: raftlog.Status{NodeID: "n1", Role: raftlog.RoleLearner}}
+	f := newFixture(t, "auto", func(o *settings) { o.Cluster = cluster })
+	refusesReads := func(code string) {
+		eachRoute(func(r *route, path, body string) {
+			if r.access == broker.Local || r.access == broker.Linearizable {
+				f.refused(r.method.String(), path, body).want(t, path, 503, code, "the cluster's log")
+			}
+		})
+		f.must("GET", "/health", "")
+	}
+	refusesReads("no_leader")
+	cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
+	refusesReads("starting")
+	cluster.set(func(c *fakeCluster) { c.status.CaughtUp = true })
+	f.must("GET", "/broker/topics", "")
+	cluster.set(func(c *fakeCluster) { c.status.Leader = "" })
+	f.refuses(404, "unknown_topic", "GET", "/broker/topics/t", "")
+}
+
 // TestRedirectKeepsTheScheme: a client that came over TLS is not sent to a plain port, not even where there is no
 // other; one that did not is sent to the plain one.
 func TestRedirectKeepsTheScheme(t *testing.T) {

@@ -55,6 +55,7 @@ type Broker struct {
 	changing       atomic.Int32          // changes of the cluster under way
 	retentionRests atomic.Bool           // on some loop
 	inRounds       atomic.Bool           // requests wait for a round or are in one, so no loop may exit
+	lacksLog       atomic.Bool           // see CheckHasLog; Status clears it for good
 	readersUntil   atomic.Int64          // see ReadersWait; by netpoll.Now
 	unapplied      int                   // bytes that ApplyCommitted has posted since it waited for the loops
 }
@@ -68,6 +69,7 @@ func New(o Options) *Broker {
 	shards := o.Engine.Config().Shards
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]
+	b.lacksLog.Store(o.Cluster != nil && b.Applied() == 0)
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.responseMemory, b.uploads = budget.NewSemaphore(ResponseMemoryBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))

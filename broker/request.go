@@ -95,7 +95,10 @@ func (l *Loop) CheckCanServe(r *Request) error {
 // clients here, but it must first apply everything that earlier leaders committed.
 func (l *Loop) notLeading(r *Request) error {
 	err := r.onFollower()
-	if err == nil || r.Confirmed || !elected(l.broker.options.Cluster) {
+	if err == nil {
+		return l.broker.CheckHasLog()
+	}
+	if r.Confirmed || !elected(l.broker.options.Cluster) {
 		return err
 	}
 	return &Wait{}

@@ -37,6 +37,9 @@ func (b *Broker) Status() *Status {
 		return b.singleNodeStatus()
 	}
 	st := &Status{Status: *c.Status()}
+	if st.CaughtUp && b.lacksLog.Load() {
+		b.lacksLog.Store(false)
+	}
 	if st.Role == raftlog.RoleLeader && !c.Leading() {
 		st.Role = raftlog.RoleCandidate
 	}
@@ -70,6 +73,26 @@ func (b *Broker) Leader(record.Stream) (raftlog.Peer, error) {
 	default:
 		return raftlog.Peer{ID: st.Leader, HTTPAddr: st.LeaderHTTP, HTTPSAddr: st.LeaderHTTPS}, nil
 	}
+}
+
+var (
+	errNoLog    = problem.NoLeader.With("This node lacks the cluster's log and knows no leader; use another node")
+	errFirstLog = problem.Starting.With("This node is still receiving the cluster's log; use another node")
+)
+
+// CheckHasLog refuses the reads of a node that started empty and has not caught up since, because it would deny what
+// the cluster has. A node that has had the log answers from it, however long it has been cut off.
+func (b *Broker) CheckHasLog() error {
+	if !b.lacksLog.Load() {
+		return nil
+	}
+	switch st := b.Status(); {
+	case st.CaughtUp:
+		return nil
+	case st.Leader == "" || st.Leader == st.NodeID:
+		return errNoLog
+	}
+	return errFirstLog
 }
 
 // Lag is how many entries the node has still to apply.

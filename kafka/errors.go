@@ -93,6 +93,7 @@ var codes = []struct {
 	{problem.NoLeader, notLeaderOrFollower},
 	{problem.LeadershipLost, notLeaderOrFollower},
 	{problem.NodeRemoved, notLeaderOrFollower},
+	{problem.Starting, notLeaderOrFollower},
 	{problem.CommitTimeout, requestTimedOut},
 	{problem.Overloaded, requestTimedOut},
 	{problem.NotUpgraded, notEnoughReplicas},

@@ -165,6 +165,9 @@ func (f *fetch) Try(*broker.Loop) error {
 }
 
 func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
+	if f.request.Follower {
+		f.noteLeader()
+	}
 	f.noLeader = f.noLeader || (f.rack != "" && err == problem.NodeRemoved)
 	for i := range f.reads {
 		f.reads[i].err = err

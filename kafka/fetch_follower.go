@@ -144,8 +144,7 @@ func (f *fetch) noteRedirects() {
 func (f *fetch) follow() error {
 	l := f.conn.loop
 	v, now := l.currentReplicas(), l.net.Now()
-	f.preferred = v.otherLeader()
-	f.noLeader = v.Leader == "" && time.Duration(now-v.epoch.Began) >= min(l.server.options.Election, electionWaitMax)
+	f.noteLeader()
 	if f.noLeader || !v.CaughtUp || v.AppliedIndex < v.requiredIndex || !inRack(l.server.options.Rack, f.rack) {
 		return broker.ErrNotLeader
 	}
@@ -168,6 +167,14 @@ func (f *fetch) follow() error {
 		f.read()
 	}
 	return nil
+}
+
+// noteLeader notes where a follower sends the consumer if it refuses.
+func (f *fetch) noteLeader() {
+	l := f.conn.loop
+	v, election := l.currentReplicas(), min(l.server.options.Election, electionWaitMax)
+	f.preferred = v.otherLeader()
+	f.noLeader = v.Leader == "" && time.Duration(l.net.Now()-v.epoch.Began) >= election
 }
 
 // knowsTopics reports whether the names mean the same here as they did on the leader, and not topics that were deleted

@@ -1,11 +1,13 @@
 package kafka
 
 import (
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/internal/slow"
 	"ayder/netpoll"
 )
@@ -34,6 +36,11 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 		}
 		if leave = epoch.Err() == nil; leave { // otherwise the next leader is asked
 			break
+		}
+	}
+	if describes := a.key == kmsg.Metadata || a.key == kmsg.DescribeCluster; leave && describes {
+		if errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader) {
+			return nil, true // these responses have no place for an error, and would show a cluster without topics
 		}
 	}
 	// A client that must leave gets its response too: it may know no other node yet.

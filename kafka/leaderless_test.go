@@ -87,6 +87,24 @@ func TestClientsLeaveANodeThatIsCutOff(t *testing.T) {
 	})
 }
 
+// Its metadata would show a cluster without topics. The founder's would also have an id that no other node may share.
+func TestANodeWithoutTheLogDescribesNoCluster(t *testing.T) {
+	t.Parallel()
+	c := servertest.NewCluster(t, 3, servertest.Options{ShortTimeouts: true})
+	founder := c.Nodes[0]
+	addr := listen(t, &founder.Options.Args, "--kafka-listen")
+	c.Begin(founder)
+	testkit.Eventually(t, "the node has started", func() bool {
+		_, err := c.Status(founder)
+		return err == nil
+	})
+	for _, req := range []kmsg.Request{&kmsg.MetadataRequest{}, &kmsg.DescribeClusterRequest{}} {
+		p := dial(t, addr)
+		p.send(req)
+		p.wantEnd(kmsg.Key(req.Key()).Name())
+	}
+}
+
 // A client that asks during an election hears of the winner, and stays.
 func TestAnElectionDisconnectsNobody(t *testing.T) {
 	t.Parallel()
