@@ -153,7 +153,8 @@ func (m *membership) add(p Peer) error {
 	member, err := m.status(p.ID)
 	switch {
 	case err == nil && member.Voter:
-		return fmt.Errorf("%w: node %q is already a voter", ErrConflict, p.ID)
+		return fmt.Errorf("%w: node %q is already a voter; if it has lost its directory, remove it first",
+			ErrConflict, p.ID)
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.Matches().Reset(raft.ServerID(p.ID))
 	}

@@ -35,6 +35,7 @@ type selfAndClock struct {
 type clusterAnswer struct {
 	OK            ok             `json:"ok"`
 	NodeID        string         `json:"node_id"`
+	ClusterID     string         `json:"cluster_id,omitempty"`
 	Role          string         `json:"role"`
 	RoleCode      int            `json:"role_code"`
 	Term          uint64         `json:"term"`
@@ -118,7 +119,7 @@ func ClusterMetrics(r *Request) (_ any, err error) {
 		NodeID: st.NodeID, Role: st.Role.String(), RoleCode: int(st.Role), Term: st.Term, FreshQuorum: st.FreshQuorum,
 		CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, Lag: st.Lag(),
 		CaughtUp: st.CaughtUp, LostIndex: st.Lost, WriteConcern: st.WriteDisks, Peers: nodesOf(st),
-		LeaderChanges: leaderChangesOf(st),
+		LeaderChanges: leaderChangesOf(st), ClusterID: st.Cluster,
 	}
 	if st.Leader != "" {
 		a.Leader = &leader{st.Leader, st.LeaderHTTP, st.LeaderHTTPS}

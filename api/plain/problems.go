@@ -235,6 +235,7 @@ func (s *Server) status(self Self) *health.Status {
 	st := s.Broker.Status()
 	status := &health.Status{
 		NodeID: st.NodeID, Role: st.Role.String(), Term: st.Term, Lag: st.Lag(), LostIndex: st.Lost,
+		ClusterID: st.Cluster, AppliedIndex: st.AppliedIndex,
 		Version: self.Version, AdvertiseAddr: self.AdvertiseAddr, Damaged: self.Damaged,
 		DiskFree: self.DiskFree, DiskSize: self.DiskSize, DiskFull: self.DiskFull, ClockMs: time.Now().UnixMilli(),
 	}

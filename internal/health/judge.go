@@ -29,6 +29,9 @@ func (v *Survey) Problems() *List {
 		case !n.Answered():
 			l.add(Unreachable, n.NodeID, fmt.Sprintf("its address %s is answered by %s", n.At.Host, n.Status.NodeID),
 				"correct that address in AYDER_HA_NODES and restart the node")
+		case v.foreign(n):
+			l.add(NotReady, n.NodeID, "it belongs to another cluster than "+v.reference().NodeID+
+				", so they refuse each other", v.foreignAdvice(n))
 		default:
 			v.judge(l, n)
 		}
@@ -149,25 +152,64 @@ func (v *Survey) hasLeader() bool {
 	return knows(&v.first) || slices.ContainsFunc(v.Nodes, knows)
 }
 
+// reference is the node whose cluster counts as the real one: the leader, or else the one that has applied most. It is
+// nil if no node has answered.
+func (v *Survey) reference() *Node {
+	if v.leader != nil {
+		return v.leader
+	}
+	var best *Node
+	for _, n := range v.Nodes {
+		if n.Answered() && (best == nil || n.Status.AppliedIndex > best.Status.AppliedIndex) {
+			best = n
+		}
+	}
+	return best
+}
+
+// foreign reports that a node which has answered belongs to another cluster.
+func (v *Survey) foreign(n *Node) bool {
+	ours, its := v.reference().Status.ClusterID, n.Status.ClusterID
+	return ours != "" && its != "" && its != ours
+}
+
+// foreignAdvice has a directory emptied only if it holds nothing, because the other cluster may be the real one.
+func (v *Survey) foreignAdvice(n *Node) string {
+	if n.Status.AppliedIndex > 0 {
+		return "check AYDER_HA_NODES; both clusters have a history, and those cannot be merged, " +
+			"so find out which has your data before you empty any directory"
+	}
+	return "it has founded its own, on an empty directory: stop it, empty that again, and start it without " +
+		"AYDER_HA_BOOTSTRAP_LEADER or AYDER_HA_FOUNDER; then " + replaceCommands(n)
+}
+
+// mayVote reports that a voter has answered, and could help to elect a leader. One without a log can do so only while
+// the cluster is being founded.
+func (v *Survey) mayVote(n *Node) bool {
+	return n.Answered() && !v.foreign(n) && (len(n.Status.Peers) > 0 || v.reference().Status.AppliedIndex == 0)
+}
+
 // judgeLeadership says why nobody leads, if that is so.
 func (v *Survey) judgeLeadership(l *List) {
-	voters, answer := 0, 0
+	voters, answer, responded := 0, 0, "responded"
 	for _, n := range v.Nodes {
 		if n.Voter {
 			voters++
-			if n.Answered() {
+			if v.mayVote(n) {
 				answer++
+			} else if n.Answered() {
+				responded = "responded with the cluster's log"
 			}
 		}
 	}
 	switch {
 	case v.hasLeader() || voters == 0:
 	case answer > voters/2:
-		l.add(NoLeader, "", fmt.Sprintf("no leader is known, although %d of %d voters responded", answer, voters),
+		l.add(NoLeader, "", fmt.Sprintf("no leader is known, although %d of %d voters %s", answer, voters, responded),
 			awaitVotes)
 	default:
-		l.add(NoLeader, "", fmt.Sprintf("no leader is known: only %d of %d voters responded, which is not a majority, "+
-			"so nothing can be written", answer, voters),
+		l.add(NoLeader, "", fmt.Sprintf("no leader is known: only %d of %d voters %s, which is not a majority, "+
+			"so nothing can be written", answer, voters, responded),
 			fmt.Sprintf("restart other nodes, each with its own data, until %d are running", voters/2+1))
 	}
 }
@@ -196,12 +238,42 @@ func (v *Survey) silence(n *Node) Problem {
 	return p
 }
 
+// raftAddr is where a node that has answered wants to be reached. An older version does not say.
+func (n *Node) raftAddr() string { return cmp.Or(n.Status.AdvertiseAddr, n.RaftAddr) }
+
+func addCommand(n *Node) string {
+	return fmt.Sprintf("ayder cluster add %s %s", n.NodeID, cmp.Or(n.raftAddr(), "RAFT_ADDR"))
+}
+
+// replaceCommands makes the cluster accept a member's new directory.
+func replaceCommands(n *Node) string {
+	commands := "ayder cluster remove " + n.NodeID + " && " + addCommand(n)
+	if n.Voter {
+		commands += " && ayder cluster promote " + n.NodeID + " --wait"
+	}
+	return commands
+}
+
+// emptyAdvice is for a node that has no log. It cannot tell whether it is a member; only the others can.
+func (v *Survey) emptyAdvice(n *Node) string {
+	add := "it is not in a cluster yet: " + addCommand(n) + ", with --server set to a member"
+	switch {
+	case v.first.Status == nil || len(v.first.Status.Peers) == 0:
+		return add + "; if it is a member that has lost its directory, ayder cluster remove " + n.NodeID +
+			" comes first"
+	case n.unlisted:
+		return add
+	case v.leader != nil && n.Connected:
+		return "wait: the leader has reached it, and is sending the log"
+	}
+	return "it is a member, but has no log; if it has lost its directory: " + replaceCommands(n) +
+		"; otherwise check that the others can reach " + n.RaftAddr
+}
+
 // unreadiness classifies a node that is not ready. The advice is "" if that for the cluster is enough. Every version
 // words its reasons alike.
 func (v *Survey) unreadiness(n *Node) (kind Kind, advice string) {
 	s := n.Status
-	address := cmp.Or(s.AdvertiseAddr, n.RaftAddr) // an older version does not say
-	add := fmt.Sprintf("ayder cluster add %s %s, with --server set to a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
 	switch {
 	case strings.HasPrefix(n.NotReady, "storage failed"):
 		return LogStopped, "check dmesg, fix or replace the disk, and restart the node; no acknowledged write is lost"
@@ -210,10 +282,10 @@ func (v *Survey) unreadiness(n *Node) (kind Kind, advice string) {
 	case s.LostIndex > 0:
 		return Damage, "wait: it fetches them automatically while a majority is running"
 	case len(s.Peers) == 0:
-		return NotReady, "it is not in a cluster yet: " + add
-	case n == &v.first && s.Leader == nil:
-		return NotReady, "stop it, or add it again: " + add
-	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
+		return NotReady, v.emptyAdvice(n)
+	case n.unlisted && s.Leader == nil:
+		return NotReady, "stop it, or add it again: " + addCommand(n) + ", with --server set to a member"
+	case n.raftAddr() != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
 		return NotReady, fmt.Sprintf("it is configured at %s, but the cluster has it at %s: "+
 			"the leader should correct this; if it persists, check AYDER_HA_NODES on all nodes",
 			s.AdvertiseAddr, n.RaftAddr)

@@ -15,9 +15,11 @@ import (
 // Status is /metrics_ha of a node.
 type Status struct {
 	NodeID          string   `json:"node_id"`
+	ClusterID       string   `json:"cluster_id"` // empty: it is in none, or too old to say
 	Role            string   `json:"role"`
 	Term            uint64   `json:"term"`
 	Leader          *Leader  `json:"leader"`
+	AppliedIndex    uint64   `json:"applied_index"`
 	Lag             uint64   `json:"lag"`
 	LostIndex       uint64   `json:"lost_index"`
 	Peers           []Member `json:"peers"`
@@ -71,6 +73,7 @@ type Node struct {
 	At      *url.URL // nil: nobody knows where
 	Failure error    // why there is no answer, or only a part
 
+	unlisted    bool          // it is not in the list of members, if anybody has given one
 	ahead       time.Duration // its clock's lead over this machine's
 	uncertainty time.Duration // by which that may be wrong
 }
@@ -115,17 +118,32 @@ type Survey struct {
 	leader *Node   // nil: no answer says that it leads
 }
 
-// FromOutside asks the given servers, one after the other, until one answers, and then all members.
-func (v *Survey) FromOutside(ctx context.Context, servers []*url.URL) error {
+// FromOutside asks the given servers, one after the other, until one lists the members, and then all of those. A server
+// that is in no cluster lists none.
+func (v *Survey) FromOutside(ctx context.Context, servers []*url.URL) (err error) {
+	var answered []*Node
 	for _, server := range servers {
-		v.first = Node{At: server}
-		v.ask(ctx, &v.first)
-		if v.first.Status != nil {
-			v.askMembers(ctx)
-			return nil
+		n := &Node{At: server}
+		v.ask(ctx, n)
+		if n.Status == nil {
+			err = n.Failure
+			continue
+		}
+		answered = append(answered, n)
+		if len(n.Status.Peers) > 0 {
+			break
 		}
 	}
-	return v.first.Failure
+	if len(answered) == 0 {
+		return err
+	}
+	last := len(answered) - 1
+	v.first = *answered[last]
+	v.askMembers(ctx)
+	for _, n := range answered[:last] {
+		v.include(n)
+	}
+	return nil
 }
 
 // FromInside is for the node that has made the report. It asks the other members, by the scheme http or https.
@@ -145,9 +163,14 @@ func (v *Survey) askMembers(ctx context.Context) {
 	if v.leader != nil {
 		v.askAll(ctx, v.leader.Status.Peers)
 	}
-	if !slices.ContainsFunc(v.Nodes, func(n *Node) bool { return n.NodeID == v.first.Status.NodeID }) {
-		v.first.NodeID = v.first.Status.NodeID
-		v.Nodes = append(v.Nodes, &v.first)
+	v.include(&v.first)
+}
+
+// include adds a server that has answered, unless it is in the list.
+func (v *Survey) include(server *Node) {
+	if !slices.ContainsFunc(v.Nodes, func(n *Node) bool { return n.NodeID == server.Status.NodeID }) {
+		server.NodeID, server.unlisted = server.Status.NodeID, true
+		v.Nodes = append(v.Nodes, server)
 	}
 }
 
@@ -265,7 +288,8 @@ func (v *Survey) ClockSkew(n *Node) (ahead time.Duration, known bool) {
 // Lag is how many entries a node is behind, according to the leader or else to the node itself.
 func (v *Survey) Lag(n *Node) (entries uint64, known bool) {
 	switch {
-	case v.leader != nil && n != &v.first:
+	case n.Answered() && len(n.Status.Peers) == 0: // the leader remembers how far its lost directory was
+	case v.leader != nil && !n.unlisted:
 		return n.Lag, true
 	case n.Status != nil:
 		return n.Status.Lag, true

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -58,10 +60,10 @@ func clusterPromote(f *pflag.FlagSet) func(*session, []string) error {
 		if !*wait {
 			return promote(s.ctx)
 		}
-		return retryUntil(s.ctx, *timeout, promote, func(err error) bool {
+		return retryUntil(s.ctx, *timeout, promote, s.waitingFor(args[0], func(err error) bool {
 			var answer *responseError
 			return errors.As(err, &answer) && answer.Status == http.StatusConflict && answer.Code == "node_conflict"
-		})
+		}))
 	}
 }
 
@@ -85,19 +87,39 @@ func clusterWaitReady(f *pflag.FlagSet) func(*session, []string) error {
 	timeout := f.Duration("timeout", readyWait, "how long to wait")
 	return func(s *session, _ []string) error {
 		for _, server := range s.client.servers {
-			c := s.client.of(server)
-			err := retryUntil(s.ctx, *timeout, func(ctx context.Context) error {
-				body, _, err := c.do(ctx, call{method: http.MethodGet, path: "/ready"})
-				if err != nil {
-					return err
-				}
-				return s.printJSON(body)
-			}, func(error) bool { return true })
-			if err != nil {
-				return err
+			if err := s.awaitReady(server, *timeout); err != nil {
+				return fmt.Errorf("%s: %w", server.Host, err)
 			}
 		}
 		return nil
+	}
+}
+
+func (s *session) awaitReady(server *url.URL, timeout time.Duration) error {
+	c := s.client.of(server)
+	return retryUntil(s.ctx, timeout, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, waitingEvery) // or a machine that is off would be awaited in silence
+		defer cancel()
+		body, _, err := c.do(ctx, call{method: http.MethodGet, path: "/ready"})
+		if err != nil {
+			return err
+		}
+		return s.printJSON(body)
+	}, s.waitingFor(server.Host, func(error) bool { return true }))
+}
+
+// waitingFor returns passes for retryUntil, which also tells the user now and then for whom the command waits, and why.
+func (s *session) waitingFor(whom string, passes func(error) bool) func(error) bool {
+	var told time.Time
+	return func(err error) bool {
+		if !passes(err) {
+			return false
+		}
+		if time.Since(told) >= waitingEvery {
+			told = time.Now()
+			s.notice("waiting for %s: %s", whom, printable(err.Error()))
+		}
+		return true
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -79,7 +80,7 @@ func stage(t *testing.T) []*staged {
 		n.says = map[string]any{
 			"node_id": id, "role": role, "term": 3, "leader": map[string]any{"node_id": "n1"}, "advertise_addr": raft,
 			"version":         "1.2.3",
-			"disk_free_bytes": 5 << 30, "ahead": time.Duration(0),
+			"disk_free_bytes": 5 << 30, "ahead": time.Duration(0), "cluster_id": "c1", "applied_index": 9,
 		}
 		members = append(members, n.self)
 		all = append(all, n)
@@ -93,10 +94,26 @@ func stage(t *testing.T) []*staged {
 // downgrade makes it a node of the first release, which says nothing of itself.
 func (n *staged) downgrade() {
 	clear(n.routes)
-	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes"} {
+	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes", "cluster_id"} {
 		delete(n.says, name)
 	}
 }
+
+// empty makes it a node that the others refuse, because it has started on an empty directory.
+func (n *staged) empty() {
+	n.says["role"], n.says["leader"], n.says["peers"] = "learner", nil, []any{}
+	n.says["cluster_id"], n.says["applied_index"] = "", 0
+	n.unready, n.self["connected"] = "no leader is known", false
+}
+
+// refound is empty for a founder that has found nobody.
+func (n *staged) refound() {
+	peers := n.says["peers"]
+	n.empty()
+	n.says["role"], n.says["peers"], n.says["cluster_id"] = "candidate", peers, "c2"
+}
+
+const replaceN3 = "ayder cluster remove n3 && ayder cluster add n3 n3:7000 && ayder cluster promote n3 --wait"
 
 // run runs a command against a server; out is both of its outputs.
 func run(t *testing.T, server string, args ...string) (out string, code int) {
@@ -205,6 +222,38 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		"not in a cluster": {func(a []*staged) {
 			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
 		}, []string{"n3: no leader is known\n", "not in a cluster yet: ayder cluster add n3 n3:7000"}, 2},
+		"emptied": {func(a []*staged) { a[2].empty() }, []string{"has lost its directory: " + replaceN3}, 0},
+		"an emptied standby": {
+			func(a []*staged) { a[2].empty(); a[2].self["voter"] = false },
+			[]string{"ayder cluster remove n3 && ayder cluster add n3 n3:7000;"},
+			0,
+		},
+		"emptied, and asked alone": {
+			func(a []*staged) { a[2].empty() }, []string{"ayder cluster remove n3 comes first"}, 2,
+		},
+		"just added": {
+			func(a []*staged) { a[2].empty(); a[2].self["connected"] = true }, []string{"is sending the log"}, 0,
+		},
+		"emptied, and needed for a majority": {
+			func(a []*staged) { deposed(a); a[0].Close(); a[2].empty() },
+			[]string{"only 1 of 3 voters responded with the cluster's log"},
+			1,
+		},
+		"an emptied founder": {
+			func(a []*staged) { a[2].refound() },
+			[]string{"n3: it belongs to another cluster than n1", "AYDER_HA_FOUNDER; then " + replaceN3, "found: 1"},
+			2,
+		},
+		"an emptied founder, and no leader": {
+			func(a []*staged) { deposed(a); a[0].refound(); a[1].Close() },
+			[]string{"n1: it belongs to another cluster than n3", "only 1 of 3 voters"},
+			0,
+		},
+		"another cluster with data": {
+			func(a []*staged) { a[2].refound(); a[2].says["applied_index"] = 1 },
+			[]string{"n3: it belongs to another cluster", "before you empty any directory"},
+			0,
+		},
 		"an address that only the leader knows": {change: func(a []*staged) {
 			unknown := maps.Clone(a[2].self)
 			unknown["http_addr"] = ""
@@ -249,6 +298,19 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestClusterStatusLooksPastANodeInNoCluster(t *testing.T) {
+	all := stage(t)
+	all[2].empty()
+	servers := all[2].URL + "," + all[1].URL
+	out, code := run(t, servers, "cluster", "status", "--timeout", "1m")
+	mustShow(t, out, code, 1, "\nn1 ", "\nn2 ", "\nn3 ", replaceN3, "found: 1", "learner   yes   ? ")
+
+	rest := []any{all[0].self, all[1].self}
+	all[0].says["peers"], all[1].says["peers"] = rest, rest
+	out, code = run(t, servers, "cluster", "status", "--timeout", "1m")
+	mustShow(t, out, code, 1, "\nn1 ", "\nn3 ", "add n3 n3:7000, with --server set to a member\n", "found: 1")
 }
 
 func TestClusterStatusShowsADiskWithNothingFree(t *testing.T) {
@@ -338,7 +400,7 @@ func TestPromoteWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 		t.Errorf("without waiting: exit status %d: %s", code, out)
 	}
 	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 ||
-		!strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
+		!strings.Contains(out, "waiting for n4: ") || !strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
 		t.Errorf("exit status %d after %d attempts: %s", code, asked.Load(), out)
 	}
 }
@@ -368,8 +430,29 @@ func TestWaitReady(t *testing.T) {
 			n.unready = ""
 		}
 	}
-	if out, code := run(t, n.URL, "cluster", "wait-ready"); code != 0 || out != "{\"ready\":true}\n" || asked != 3 {
+	out, code := run(t, n.URL, "cluster", "wait-ready", "--quiet")
+	if code != 0 || out != "{\"ready\":true}\n" || asked != 3 {
 		t.Errorf("exit status %d after %d attempts: %s", code, asked, out)
+	}
+}
+
+func TestWaitReadySaysWhomItWaitsFor(t *testing.T) {
+	for name, dead := range map[string]http.HandlerFunc{
+		"not ready": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"silent":    func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			out, err := handling(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Host == "127.0.0.1:2" {
+					dead(w, r)
+				}
+			}).run(t.Context(), "cluster", "wait-ready", "--server", "127.0.0.1:1,127.0.0.1:2", "--timeout", "35s")
+			if told := strings.Count(out, "waiting for 127.0.0.1:2: "); told < 3 || told > 4 ||
+				strings.Contains(out, "127.0.0.1:1") || err == nil || !strings.HasPrefix(err.Error(), "127.0.0.1:2: ") {
+				t.Errorf("%s: %v, after:\n%s", name, err, out)
+			}
+			time.Sleep(time.Minute) // for the last handler
+		})
 	}
 }
 

@@ -35,4 +35,5 @@ const (
 	doctorSince    = time.Hour // how far back doctor looks for slow requests
 	catchUpWait    = time.Hour // of a node that is to vote
 	readyWait      = 5 * time.Minute
+	waitingEvery   = 10 * time.Second // a command that waits for a node says so
 )
