@@ -37,7 +37,7 @@ info:
     or a waiting take gets 503 `leadership_lost`, and is never retried. A read is repeated at the next leader, except a long poll from
     `latest` or `now`, which gets 503 `no_leader`; poll from an offset to miss nothing. Without a leader, a request waits for up to
     three times the sum of `--raft-heartbeat-ms` and `--raft-election-ms`, or its `timeout_ms`. A write that gets `no_leader`,
-    `overloaded` or 307 was not stored.
+    `overloaded` or 307 was not stored. A node that started empty answers reads with 503 until it has caught up.
 
     With full memory, these get 507 `memory_full`: creating keys, topics, partitions, queue groups, schemas, pipelines or topic configs;
     writing to durable streams; producing with a delay or an idempotency key; and a group's first commit or reset in a partition that
@@ -4521,6 +4521,7 @@ components:
       properties:
         ok: {type: boolean, const: true}
         node_id: {type: string}
+        cluster_id: {type: string, description: absent until the node has founded or joined a cluster}
         role: {enum: [leader, follower, candidate, learner]}
         role_code: {type: integer, format: int64, minimum: 0, maximum: 3}
         term: {type: integer, format: int64}
