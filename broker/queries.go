@@ -45,7 +45,11 @@ func (c *Call) inputs(sources []*query.Source) (inputs []eval.Input, err error) 
 		inputs = append(inputs, in)
 	}
 	for i := range inputs {
-		if err := c.Visit(inputs[i].GroupPartitions(), inputs[i].SeekGroup); err != nil {
+		byGroup := inputs[i].GroupPartitions()
+		if err := CheckArrived(inputs[i].Topic()); err != nil && len(byGroup) > 0 {
+			return nil, err
+		}
+		if err := c.Visit(byGroup, inputs[i].SeekGroup); err != nil {
 			return nil, err
 		}
 	}

@@ -91,7 +91,7 @@ func (b *body) adjusted(stored []Position) []Position {
 // boundTo returns the link's body for a source that it sees for the first time.
 func (l *link) boundTo(pg *Page) body {
 	b := body{Spec: l.Spec, Source: pg.Source, Start: make([]Position, len(pg.Ranges))}
-	b.History = fmt.Sprint(pg.Source.Site, "-", pg.Source.Topic)
+	b.History = pg.Source.ID()
 	lag, lost := l.lagAndLost(l.known())
 	b.Start[0].Lost = lag + lost // what the old topic still had is gone
 	if l.Source.Site == "" {     // what was deleted before there was a link is no loss

@@ -66,6 +66,9 @@ type Source struct {
 	Topic uint32 `json:"topic"`
 }
 
+// ID is the source as one word. Histories and moves keep it, so its form must not change.
+func (s Source) ID() string { return fmt.Sprint(s.Site, "-", s.Topic) }
+
 // Query asks a source for a page. Unless it has the right Source and a position for each partition, the page only
 // describes the topic.
 type Query struct {

@@ -259,8 +259,8 @@ func (q *moveStep) close(r *Request, topic string) error {
 		return err
 	}
 	err = r.ConfigureTopic(topic, false, func(spec *engine.TopicSpec) (none engine.RetentionUpdate, _ error) {
-		move, id := broker.MoveOf(spec.Configs), fmt.Sprint(site, "-", r.Engine.Topic([]byte(topic)).ID())
-		if move.Arriving || spec.Mode == engine.Rocket || (q.From != "" && q.From != id) {
+		move, old := broker.MoveOf(spec.Configs), link.Source{Site: site, Topic: r.Engine.Topic([]byte(topic)).ID()}
+		if move.Arriving || spec.Mode == engine.Rocket || (q.From != "" && q.From != old.ID()) {
 			return none, problem.MoveConflict.With("topic %q is not the one that was copied", topic)
 		}
 		switch {
@@ -285,7 +285,7 @@ func (q *moveStep) create(r *Request, topic string) error {
 	if err := cmp.Or(q.Settings.check(), r.Server.Broker.RequireMoves()); err != nil {
 		return err
 	}
-	if r.Engine.Topic([]byte(topic)) == nil {
+	if q.Into == "" && r.Engine.Topic([]byte(topic)) == nil {
 		_, _, err := r.CreateTopic(engine.TopicSpec{
 			Name: topic, Partitions: q.Settings.Partitions, TTLMs: noLimit, MaxBytes: noLimit,
 			Configs: broker.TopicMove{From: q.From, Arriving: true}.In(""),
@@ -323,9 +323,16 @@ func (q *moveStep) destination(r *Request, topic string) (t *engine.Topic, arriv
 	if t, err = r.Topic(topic); err != nil {
 		return nil, false, err
 	}
-	move := broker.MoveOf(t.Configs())
-	if move.From != q.From {
+	site, err := r.Site()
+	if err != nil {
+		return nil, false, err
+	}
+	move, found := broker.MoveOf(t.Configs()), link.Source{Site: site, Topic: t.ID()}
+	switch {
+	case move.From != q.From:
 		return nil, false, problem.MoveConflict.With("topic %q exists, and this move has not made it", topic)
+	case q.Into != "" && q.Into != found.ID(): // The move was aborted, and another has begun.
+		return nil, false, problem.MoveConflict.With("topic %q was deleted and made anew meanwhile", topic)
 	}
 	return t, move.Arriving, nil
 }
@@ -366,6 +373,9 @@ func (q *moveStep) purge(r *Request, topic string) error {
 
 // discard deletes the copy, unless it has been opened: then it may have messages that are nowhere else.
 func (q *moveStep) discard(r *Request, topic string) error {
+	if _, _, err := q.destination(r, topic); err != nil {
+		return err
+	}
 	return r.DeleteTopicIf(topic, func(configs engine.Configs) error {
 		if move := broker.MoveOf(configs); move.From != q.From || !move.Arriving {
 			return problem.MoveConflict.With("topic %q stays: it is open, or this move has not made it", topic)
@@ -380,13 +390,6 @@ func (q *moveStep) finish(r *Request, topic string) error {
 	t, arriving, err := q.destination(r, topic)
 	if err = cmp.Or(q.Settings.check(), err); err != nil {
 		return err
-	}
-	site, err := r.Site()
-	if err != nil {
-		return err
-	}
-	if q.Into != "" && q.Into != fmt.Sprint(site, "-", t.ID()) { // The move was aborted, and another has begun.
-		return problem.MoveConflict.With("topic %q was deleted and made anew meanwhile", topic)
 	}
 	if n := t.Partitions(); arriving && (n != q.Settings.Partitions || int(n) != len(q.Shifts)) {
 		return problem.MoveConflict.With("topic %q has %d partitions, which each need settings and a shift",

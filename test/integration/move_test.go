@@ -508,6 +508,8 @@ func TestAGroupDoesNotReadATopicBeforeItsOffsetsHaveArrived(t *testing.T) {
 	s.beginMove()
 	s.expectRefusal("GET", "/consume/u/g/0", "", "still being moved")
 	s.must("GET", "/consume/u/g/0?offset=0", "")
+	s.expectRefusal("POST", "/query", `{"source":{"topic":"u","group":"g"}}`, "still being moved")
+	s.must("POST", "/query", `{"source":{"topic":"u"}}`)
 	s.must("POST", "/groups/h/join", `{"member":"m","topics":["u"],"session_ms":300000}`)
 	s.expectRefusal("GET", "/groups/h/poll?member=m", "", "still being moved")
 	s.move(0, "", "t", "u")
@@ -534,4 +536,19 @@ func TestAnAbortedMoveOpensNoLaterCopy(t *testing.T) {
 	}
 	s.move(0, "", "t", "u")
 	s.expectUnread("u", "g", 0, "a b")
+}
+
+func TestALateAbortLeavesALaterCopy(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a")
+	s.beginMove()
+	proxy := s.meanwhile(`"step":"discard"`, func() {
+		s.move(0, "", "t", "u", "--abort")
+		s.beginMove()
+	})
+	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u", "--abort"); code != 5 {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+	s.must("GET", "/topics/u", "")
 }

@@ -37,8 +37,6 @@ type moveState struct {
 
 func (e *moveEnd) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
 
-func (e *moveEnd) id() string { return fmt.Sprint(e.Source.Site, "-", e.Source.Topic) }
-
 // mover moves a topic. It keeps nothing itself: the two topics say how far it has come, and each step can be repeated.
 //
 // The new topic is closed until the last step, and the old one from the moment that the copy has caught up. So the
@@ -111,7 +109,10 @@ func (m *mover) send(e *moveEnd, method, path string, command, answer any) error
 }
 
 func (m *mover) step(e *moveEnd, name string, fields map[string]any) error {
-	fields["step"], fields["from"] = name, m.from.id()
+	fields["step"], fields["from"] = name, m.from.Source.ID()
+	if e == &m.to && e.Ranges != nil { // Once the copy has been seen, no step may act on a later one.
+		fields["into"] = e.Source.ID()
+	}
 	return m.send(e, http.MethodPost, e.path("/move"), fields, nil)
 }
 
@@ -139,12 +140,12 @@ func (m *mover) survey() error {
 	return nil
 }
 
-func (m *mover) begun() bool { return m.to.Move.From == m.from.id() }
+func (m *mover) begun() bool { return m.to.Move.From == m.from.Source.ID() }
 
 func (m *mover) finished() bool { return m.begun() && !m.to.Move.Arriving }
 
 // overtaken reports whether another move has closed the old topic.
-func (m *mover) overtaken() bool { return m.from.Move.WentElsewhere(m.place, m.to.id()) }
+func (m *mover) overtaken() bool { return m.from.Move.WentElsewhere(m.place, m.to.Source.ID()) }
 
 func (m *mover) abort() error {
 	switch {
@@ -163,7 +164,7 @@ func (m *mover) abort() error {
 		return nil
 	}
 	// Another command may have closed the topic since it was looked at, for a copy that is open by now.
-	if err := m.step(&m.from, "reopen", map[string]any{"into": cmp.Or(m.from.Move.Into, m.to.id())}); err != nil {
+	if err := m.step(&m.from, "reopen", map[string]any{"into": cmp.Or(m.from.Move.Into, m.to.Source.ID())}); err != nil {
 		return err
 	}
 	m.notice("%s is open, and has not moved", m.from.name)
@@ -213,7 +214,7 @@ func (m *mover) steps() error {
 		}
 		m.from.Move.To = m.place
 		// Even a topic that is closed may have writes in flight, and this step waits for them.
-		if err := m.step(&m.from, "close", map[string]any{"to": m.place, "into": m.to.id()}); err != nil {
+		if err := m.step(&m.from, "close", map[string]any{"to": m.place, "into": m.to.Source.ID()}); err != nil {
 			return err
 		}
 		for _, next := range []func() error{
@@ -257,10 +258,9 @@ func (m *mover) takeQueues() error {
 			m.note("queue group %s is paused, to keep its order: resume it once the old one has finished", q.Group)
 		}
 		q.Settings["start"] = "latest"
-		var answer struct{ Warning string }
 		path := "/broker/queues/" + segment(m.to.name) + "/" + segment(q.Group)
-		err := m.send(&m.to, http.MethodPut, path, q.Settings, &answer)
-		if err == nil && answer.Warning != "" { // A worker that came early has made it, with every job.
+		err := m.send(&m.to, http.MethodPut, path, q.Settings, nil)
+		if err == nil { // A worker that came early may have made the group, with every job.
 			err = m.step(&m.to, "purge", map[string]any{"queue": q.Group})
 		}
 		if err != nil {
@@ -296,9 +296,7 @@ func (m *mover) finish() error {
 	for i := 0; i < len(shifts) && !m.finished(); i++ {
 		shifts[i] += m.from.Ranges[i].Next - m.to.Ranges[i].Next
 	}
-	return m.step(&m.to, "finish", map[string]any{
-		"into": m.to.id(), "settings": m.from.Settings, "source": first, "shifts": shifts,
-	})
+	return m.step(&m.to, "finish", map[string]any{"settings": m.from.Settings, "source": first, "shifts": shifts})
 }
 
 // report names what was left even with --quiet, because it may be lost with the old topic.

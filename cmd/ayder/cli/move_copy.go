@@ -23,7 +23,7 @@ func (m *mover) catchUp() error {
 	if err := m.step(&m.to, "create", map[string]any{"settings": m.from.Settings}); err != nil {
 		return err
 	}
-	m.to.Move = broker.TopicMove{From: m.from.id(), Arriving: true}
+	m.to.Move = broker.TopicMove{From: m.from.Source.ID(), Arriving: true}
 	err := m.copyPages()
 	for refusal(err).Code == "position_mismatch" { // A page was stored although its answer was lost.
 		err = m.copyPages()
@@ -35,7 +35,7 @@ func (m *mover) catchUp() error {
 }
 
 func (m *mover) copyPages() error {
-	sender := link.Sender{Link: broker.MoveLink, History: m.from.id(), Partitions: uint32(len(m.from.Ranges))}
+	sender := link.Sender{Link: broker.MoveLink, History: m.from.Source.ID(), Partitions: uint32(len(m.from.Ranges))}
 	var stored link.Opened
 	if err := m.send(&m.to, http.MethodPost, m.to.path("/link-open"), sender, &stored); err != nil {
 		return err
