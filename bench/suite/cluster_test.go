@@ -17,6 +17,7 @@ import (
 	"ayder/bench/result"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // trio is a cluster of three in this process, which answers only for its status. The first node leads.
@@ -55,6 +56,21 @@ func (c *trio) metrics(w http.ResponseWriter, node int) {
 	}
 	fmt.Fprintf(w, `{"role":%q,"term":1,"fresh_quorum":true,"last_index":10,"applied_index":%d,"lag":%d}`,
 		role, 10-lag, lag)
+}
+
+func TestNodesDoNotShareABackup(t *testing.T) {
+	vault := t.TempDir()
+	c, err := cluster.New(clusterNodes, proc.Options{Args: []string{"--backup-to", vault, "--loops", "1"}})
+	testkit.Must(t, err)
+	testkit.Must(t, separateBackups(c))
+	for _, n := range c.Nodes {
+		own := filepath.Join(vault, n.ID)
+		if got := n.Settings().Args; !slices.Equal(got, []string{"--backup-to", own, "--loops", "1"}) {
+			t.Errorf("%s starts with %q", n.ID, got)
+		}
+		_, err := os.Stat(own) // the server does not make it
+		testkit.Must(t, err)
+	}
 }
 
 func TestAckGaps(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -87,6 +88,9 @@ func (l *lab) startAyders(name string, o proc.Options) error {
 	if err != nil {
 		return err
 	}
+	if err := separateBackups(c); err != nil {
+		return err
+	}
 	if name == threeTLS {
 		if err := l.issueCertificates(c, filepath.Join(o.Dir, "certs")); err != nil {
 			return err
@@ -98,6 +102,18 @@ func (l *lab) startAyders(name string, o proc.Options) error {
 	}
 	l.groups[name] = g
 	return nil
+}
+
+// separateBackups gives each node its own directory below the common one. In a shared one, all but the first would stop
+// backing up.
+func separateBackups(c *cluster.Cluster) (err error) {
+	for _, n := range c.Nodes {
+		if i := slices.Index(n.Options.Args, "--backup-to"); i >= 0 {
+			n.Options.Args[i+1] = filepath.Join(n.Options.Args[i+1], n.ID)
+			err = errors.Join(err, os.Mkdir(n.Options.Args[i+1], 0o755))
+		}
+	}
+	return err
 }
 
 // issueCertificates makes the certificates of a cluster's nodes, and has them use those.
