@@ -39,7 +39,7 @@
 #   WRK       wrk (the one in the PATH; empty: none)
 #   PEERS     those to look for or build (redis nats etcd kafka floor, and release or reference if a part needs it)
 #             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
-#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (100s)
+#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (200s)
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   RELEASE (0.2.0), REDIS, NATS, ETCD, KAFKA (its jars)  to use instead of those that are found or built
 #

@@ -112,7 +112,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
-	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 100*time.Second, "after so long Kafka is measured, warm or not")
+	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 200*time.Second, "after so long Kafka is measured, warm or not")
 	f.StringVar(&s.iggy, "iggy", "", "iggy-server `program`")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
