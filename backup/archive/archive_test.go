@@ -192,7 +192,9 @@ func TestAPointFromAWrongClockDoesNotEndExpiry(t *testing.T) {
 func (r *rig) clone() *rig {
 	s := servertest.New(r, servertest.Options{})
 	s.SetDisk(r.server.Disk().Clone())
-	return rigOn(r.T, s, r.store)
+	clone := rigOn(r.T, s, r.store)
+	clone.pass(time.Second) // Frames of one index and one millisecond pass for the same.
+	return clone
 }
 
 func TestACloneStops(t *testing.T) {
@@ -216,7 +218,6 @@ func TestACloneStops(t *testing.T) {
 		r.write(100)
 		r.round()
 		clone := r.clone()
-		clone.pass(time.Second) // Frames of one index and one millisecond pass for the same.
 		diverge(r, clone)
 		t.Log(name)
 		clone.refused("the backup has stopped")
