@@ -762,7 +762,7 @@ func elsewhere(what string) bool {
 var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
-	"BackupList.incomplete", "ClusterStatus.leader_changes", "Error.uncertain",
+	"BackupList.incomplete", "ClusterStatus.leader_changes", "ClusterStatus.cluster_id", "Error.uncertain",
 	".batching_us", ".own_disk_us", ".followers_us",
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 }
