@@ -164,7 +164,8 @@ func (m *mover) abort() error {
 		return nil
 	}
 	// Another command may have closed the topic since it was looked at, for a copy that is open by now.
-	if err := m.step(&m.from, "reopen", map[string]any{"into": cmp.Or(m.from.Move.Into, m.to.Source.ID())}); err != nil {
+	into := cmp.Or(m.from.Move.Into, m.to.Source.ID())
+	if err := m.step(&m.from, "reopen", map[string]any{"into": into}); err != nil {
 		return err
 	}
 	m.notice("%s is open, and has not moved", m.from.name)
