@@ -39,6 +39,7 @@ func (r record) render(w io.Writer) error {
 		"commit":    r.commit,
 		"version":   func(program string) string { return versionPattern.FindString(r.Host[program]) },
 		"programs":  r.programs,
+		"minutes":   r.minutes,
 		"current":   l.current,
 		"list":      func(items ...string) []string { return items },
 		"problems":  r.problems,
@@ -105,6 +106,14 @@ var commitPattern = regexp.MustCompile(`[0-9a-f]{40}`)
 func (r record) commit() string {
 	hash := commitPattern.FindString(r.Host["ayder"])
 	return hash[:min(len(hash), 8)]
+}
+
+// minutes is how long the parts of the page took.
+func (r record) minutes() (all float64) {
+	for _, name := range namesOf(pagePlan) {
+		all += r.Parts[name].ElapsedS / 60
+	}
+	return all
 }
 
 // programs names the other servers that were measured, with their versions.

@@ -79,12 +79,13 @@ func madeUpRun() *record {
 		l.fact(pauseFact("cut", client), 1205)
 	}
 	l.facts.Add("pauses lost", 0, 0, 0)
+	l.fact(comparison{part: "latency3"}.causesFact("ayder A ×3", latencyLoad)+"disk", 7)
 	for _, work := range []string{" task rewrite", " scans", " task compression", " task backup"} {
 		l.fact("latency"+work, mib)
 		l.fact("latency3"+work, mib)
 	}
 	for _, name := range namesOf(pagePlan) {
-		p := partRecord{Rounds: 1, Facts: result.Facts{}}
+		p := partRecord{Rounds: 1, ElapsedS: 120, Facts: result.Facts{}}
 		p.Runs = slices.DeleteFunc(slices.Clone(l.runs), func(s sample) bool { return s.Part != name })
 		r.Parts[name] = p
 	}
@@ -126,6 +127,7 @@ func TestPageOfAWholeRun(t *testing.T) {
 		"| Kafka | 1,000/s | 100 k | 0.92 | 3.0 | 6.0 | 12 | – | 48 | 0.4 % |",
 		"- On one node, latency is lower with the floor (p50, p99, p99.9, p99.99).",
 		"- On three nodes, throughput is higher with the floor (1, 64 and 400 connections, batches).",
+		"#causes): disk 7.", "took 26 minutes",
 		"| Redis | 50 % |", "- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
 	checkText(t, page, false, "Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
 	checkText(t, string(files["latency.svg"]), true, "Redis, 2,000/s", "99.999 %")
@@ -141,9 +143,11 @@ func TestPageWarnsOfDoubtfulLatency(t *testing.T) {
 	facts["kafka3 latency compiler percent"] = []float64{20}
 	delete(facts, "latency scans")
 	r.Parts["peers"].Runs[1].Result.RequestsPerS /= 2
+	r.Parts["peers"].Runs[2].Result.StolenPercent = 7
 	r.Parts["latency"].Runs[0].Result.Latency.Count = 999_999
 	checkText(t, pageOf(t, r), true, "Kafka's JVM was **not fully warm**", "Ayder's compaction **found no work**",
-		"**not kept** by NATS", "| Ayder | 2,000/s | 1,000 k | 0.31 | 1.0 | 2.0 | 4.0 | – |")
+		"**not kept** by NATS", "**often paused** for Redis",
+		"| Ayder | 2,000/s | 1,000 k | 0.31 | 1.0 | 2.0 | 4.0 | – |")
 }
 
 func TestPageShowsSlowerLibraries(t *testing.T) {

@@ -35,9 +35,8 @@ const (
 	// Writes a second. Above them, the host of the machine that the page is measured on begins to pause it.
 	oneNodeRate, threeNodesRate = 2000, 1000
 
-	// singleSyncRate is for NATS and Kafka, which sync each write on its own. At oneNodeRate they would be nearly
-	// saturated, and their figures would show a queue.
-	singleSyncRate = 1000
+	// pausedPercentMax is the share of time that the host may take before the page warns of a row.
+	pausedPercentMax = 2
 
 	// Warm-ups, in multiples of the usual one. Kafka has yet to compile the paths of a broker that is often idle, and
 	// gets some tries for that.
@@ -58,10 +57,14 @@ func latencyParts() []part {
 	}
 }
 
+// rateOf gives NATS and Kafka half the rate, because they sync each write on its own. At the whole, one node of theirs
+// is nearly saturated, and three use so much CPU that the host pauses the machine.
 func rateOf(server string) int {
 	switch {
-	case server == nats || server == natsR3 || server == kafka || server == kafkaThree:
-		return singleSyncRate
+	case server == nats || server == kafka:
+		return oneNodeRate / 2
+	case server == natsR3 || server == kafkaThree:
+		return threeNodesRate / 2
 	case strings.HasSuffix(server, timesThree):
 		return threeNodesRate
 	}
@@ -255,7 +258,12 @@ func measuredSetups(l *lab) (setups []latencySetup) {
 		if !s.add(l, "Ayder", l.current()+of.three) {
 			continue
 		}
-		if idle := idleTasks(l, "latency"+of.suffix); len(idle) > 0 {
+		ours := comparison{"latency" + of.suffix, of.three}
+		if causes := ours.causesText(l, l.current()+of.three, latencyLoad); causes != "" {
+			const intro = "Requests that spent over 10 ms in Ayder, by [cause](docs/guide/latency.md#causes): "
+			s.Notes = append(s.Notes, intro+causes+".")
+		}
+		if idle := idleTasks(l, ours.part); len(idle) > 0 {
 			s.Notes = append(s.Notes, "Ayder's "+inWords(idle)+" **found no work**.")
 		}
 		s.add(l, "the floor", floor+of.three)
@@ -294,6 +302,8 @@ func (s *latencySetup) noteRows() {
 	}
 	note("The rate is lower for %s, to stay clear of saturation.",
 		func(r latencyRow) bool { return r.RatePerS < s.Rows[0].RatePerS })
+	note("The machine was **often paused** for %s.",
+		func(r latencyRow) bool { return r.StolenPercent > pausedPercentMax })
 	note("The rate was **not kept** by %s.", func(r latencyRow) bool { return r.RequestsPerS < 0.99*r.RatePerS })
 	note("The leader of %s **changed**.", func(r latencyRow) bool { return r.LeaderMoved })
 }
