@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   bench/run.sh                                             BENCHMARKS.md, in under 55 minutes on two cores
+#   bench/run.sh                                             BENCHMARKS.md, in about 55 minutes on two cores
 #   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it

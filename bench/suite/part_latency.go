@@ -269,7 +269,9 @@ func measuredSetups(l *lab) (setups []latencySetup) {
 		s.add(l, "the floor", floor+of.three)
 		s.add(l, "NATS", of.nats)
 		if s.add(l, "Kafka", kafka+of.three) && !l.warm("kafka"+of.suffix+" latency") {
-			s.Notes = append(s.Notes, coldJVM)
+			share := l.median("kafka" + of.suffix + " latency compiler percent")
+			s.Notes = append(s.Notes, coldJVM,
+				fmt.Sprintf("Its compilers took %.1f %% of its CPU time; %d %% counts as warm.", share, warmPercent))
 		}
 		s.add(l, "Redis", redis+of.three)
 		s.noteRows()

@@ -43,7 +43,7 @@ type step struct {
 	rounds int
 }
 
-// pagePlan measures BENCHMARKS.md, in 50 to 54 minutes on two cores. Two thirds of that are the parts at a fixed rate.
+// pagePlan measures BENCHMARKS.md, in about 55 minutes on two cores. Two thirds of that are the parts at a fixed rate.
 var pagePlan = []step{
 	{"produce", 3},
 	{"cluster", 3},
