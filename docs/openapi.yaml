@@ -1074,10 +1074,12 @@ paths:
 
         `create` makes the new topic, closed, from the old one's `settings`. `close` has the old one refuse messages and commits
         with 409 `topic_closed`, which names `to`; `into` is `SITE-TOPIC` of the new one, and only one copy can close it.
-        `adopt` gives a `partition` of the new one `offsets` and `writers`, and `purge` cancels the jobs of its `queue`. `finish`
+        `adopt` gives a `partition` of the new one `offsets` and `writers`, and `trim` deletes its messages below `before_offset`.
+        `queue` gives it a `queue` group with `queue_settings` and no jobs. `finish`
         gives it its `settings` and opens it; links that pull see it as `source`, with offsets that are higher by `shifts`.
         `discard` deletes it, unless it is open. `reopen` undoes `close`, and needs no other field; with `into`, it undoes only
-        that copy's. A topic that is not of this move gets 409 `move_conflict`.
+        that copy's. A topic that is not of this move, or not the copy that `into` names, gets 409 `move_conflict`. With `into`,
+        `create` makes no topic.
 
         The command needs the roles `read`, `write` and `admin`. A closed topic also refuses resets, and gives Kafka's clients
         `POLICY_VIOLATION`. A group that reads the new topic before it is open gets the 409 too, or through Kafka waits. `--abort` opens the old
@@ -1090,7 +1092,7 @@ paths:
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, purge, finish, discard, reopen]}, from: {type: string}, to: {type: string}, into: {type: string}, queue: {type: string}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, trim, queue, finish, discard, reopen]}, from: {type: string}, to: {type: string}, into: {type: string}, before_offset: {type: integer, format: int64}, queue: {type: string}, queue_settings: {type: object, additionalProperties: true}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
       responses:
         '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}

@@ -222,7 +222,9 @@ type moveStep struct {
 	Partition uint32        `json:"partition"`
 	Offsets   []movedOffset `json:"offsets"`
 	Writers   []movedWriter `json:"writers"`
+	Floor     uint64        `json:"before_offset"`
 	Queue     string        `json:"queue"`
+	OfQueue   queueRequest  `json:"queue_settings"`
 	Source    link.Source   `json:"source"`
 	Shifts    []uint64      `json:"shifts"`
 }
@@ -234,12 +236,12 @@ func StepMove(r *Request) (any, error) {
 		return nil, err
 	}
 	step := map[string]func(*Request, string) error{
-		"close": q.close, "reopen": q.close, "create": q.create, "adopt": q.adopt, "purge": q.purge, "finish": q.finish,
-		"discard": q.discard,
+		"close": q.close, "reopen": q.close, "create": q.create, "adopt": q.adopt, "trim": q.trim, "queue": q.queue,
+		"finish": q.finish, "discard": q.discard,
 	}[q.Step]
 	switch {
 	case step == nil:
-		return nil, problem.BadJSON.With("step must be create, close, adopt, purge, finish, discard or reopen")
+		return nil, problem.BadJSON.With("step must be create, close, adopt, trim, queue, finish, discard or reopen")
 	case q.Step != "reopen" && q.From == "", (q.Step == "close") != (q.To != ""):
 		return nil, problem.BadJSON.With("every step but reopen needs from, and only close takes and needs to")
 	case max(len(q.From), len(q.To), len(q.Into), len(q.Source.Site)) > moveTextBytesMax:
@@ -364,8 +366,33 @@ func (q *moveStep) adopt(r *Request, topic string) error {
 	return r.Adopt(p, offsets, writers)
 }
 
-func (q *moveStep) purge(r *Request, topic string) error {
-	if _, _, err := q.destination(r, topic); err != nil {
+// checkArriving refuses a step that comes late: the topic is another move's copy by now, or in use.
+func (q *moveStep) checkArriving(r *Request, topic string) error {
+	_, arriving, err := q.destination(r, topic)
+	if err == nil && !arriving {
+		return problem.MoveConflict.With("topic %q is open already", topic)
+	}
+	return err
+}
+
+// trim deletes the messages that the old topic has deleted since they were copied.
+func (q *moveStep) trim(r *Request, topic string) error {
+	if err := q.checkArriving(r, topic); err != nil {
+		return err
+	}
+	_, _, err := r.Call.DeleteBefore(topic, q.Partition, q.Floor)
+	return err
+}
+
+// queue makes a queue group that has no jobs. A worker that came early may have made it already, with all of them.
+func (q *moveStep) queue(r *Request, topic string) error {
+	if !engine.ValidName(q.Queue) {
+		return problem.BadJSON.With("queue must be a valid name of a queue group")
+	}
+	if err := q.checkArriving(r, topic); err != nil {
+		return err
+	}
+	if _, _, err := r.Call.ConfigureQueue(topic, q.Queue, true, q.OfQueue.edit); err != nil {
 		return err
 	}
 	return r.PurgeArriving(topic, q.Queue)

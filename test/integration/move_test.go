@@ -437,7 +437,7 @@ func TestAnOvertakenMoveCancelsNoNewJobs(t *testing.T) {
 	s, _ := startMoveSite(t)
 	s.send("t", 0, "a")
 	s.must("PUT", "/queues/t/q", `{"start":"latest"}`)
-	proxy := s.meanwhile("PUT /broker/queues/u/q", func() {
+	proxy := s.meanwhile(`"queue":"q"`, func() {
 		s.must("PUT", "/queues/u/q", "") // as an early worker does, with the finished job
 		s.move(0, "", "t", "u")
 		s.send("u", 0, "b")
@@ -488,7 +488,7 @@ func (s moveSite) beginMove() {
 
 func TestAnAbortedMoveLeavesNoOpenTopic(t *testing.T) {
 	t.Parallel()
-	for _, before := range []string{"link-open", "PUT /broker/queues/u/q"} {
+	for _, before := range []string{"link-open", `"queue":"q"`} {
 		s, _ := startMoveSite(t)
 		s.send("t", 0, "a")
 		s.must("PUT", "/queues/t/q", `{"start":"latest"}`)
@@ -551,4 +551,20 @@ func TestALateAbortLeavesALaterCopy(t *testing.T) {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 	s.must("GET", "/topics/u", "")
+}
+
+func TestALateStepDeletesNothingOfALaterCopy(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a b c")
+	s.beginMove()
+	s.must("POST", "/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
+	proxy := s.meanwhile(`"before_offset"`, func() {
+		s.move(0, "", "t", "u", "--abort")
+		s.move(0, "", "t", "u")
+	})
+	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u"); code != 5 {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+	s.expectUnread("u", "g", 0, "b c")
 }

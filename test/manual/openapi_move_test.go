@@ -7,6 +7,7 @@ func (d *documentTest) moves() {
 		{200, "POST", move, `{"step":"create","from":"s-1",` + settings + `}`, ""},
 		{409, "POST", move, `{"step":"close","from":"s-1","to":"elsewhere"}`, ""},
 		{200, "POST", move, `{"step":"adopt","from":"s-1",` + positions + `}`, ""},
+		{400, "POST", move, `{"step":"queue","from":"s-1","queue":"no name"}`, ""},
 		{409, "POST", "/broker/topics/moved/produce", "early", ""},
 		{200, "GET", "/broker/topics/moved", "", ""},
 		{200, "GET", "/broker/topics", "", ""},

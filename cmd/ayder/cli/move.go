@@ -96,11 +96,12 @@ func (m *mover) look(e *moveEnd) error {
 	return nil
 }
 
-// send makes a call that can be repeated. answer may be nil.
-func (m *mover) send(e *moveEnd, method, path string, command, answer any) error {
+// post makes a call of a topic that can be repeated. answer may be nil.
+func (m *mover) post(e *moveEnd, name string, command, answer any) error {
 	body, err := json.Marshal(command)
 	if err == nil {
-		body, _, err = e.client.do(m.ctx, call{method: method, path: path, body: body, repeat: true})
+		request := call{method: http.MethodPost, path: e.path(name), body: body, repeat: true}
+		body, _, err = e.client.do(m.ctx, request)
 	}
 	if err != nil || answer == nil {
 		return err
@@ -113,7 +114,7 @@ func (m *mover) step(e *moveEnd, name string, fields map[string]any) error {
 	if e == &m.to && e.Ranges != nil { // Once the copy has been seen, no step may act on a later one.
 		fields["into"] = e.Source.ID()
 	}
-	return m.send(e, http.MethodPost, e.path("/move"), fields, nil)
+	return m.post(e, "/move", fields, nil)
 }
 
 // conflictf is a refusal of the command's own, with the exit code of the server's.
@@ -258,13 +259,7 @@ func (m *mover) takeQueues() error {
 			q.Settings["paused"] = true
 			m.note("queue group %s is paused, to keep its order: resume it once the old one has finished", q.Group)
 		}
-		q.Settings["start"] = "latest"
-		path := "/broker/queues/" + segment(m.to.name) + "/" + segment(q.Group)
-		err := m.send(&m.to, http.MethodPut, path, q.Settings, nil)
-		if err == nil { // A worker that came early may have made the group, with every job.
-			err = m.step(&m.to, "purge", map[string]any{"queue": q.Group})
-		}
-		if err != nil {
+		if err := m.step(&m.to, "queue", map[string]any{"queue": q.Group, "queue_settings": q.Settings}); err != nil {
 			return fmt.Errorf("queue group %s: %w", q.Group, err)
 		}
 	}

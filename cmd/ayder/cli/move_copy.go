@@ -37,7 +37,7 @@ func (m *mover) catchUp() error {
 func (m *mover) copyPages() error {
 	sender := link.Sender{Link: broker.MoveLink, History: m.from.Source.ID(), Partitions: uint32(len(m.from.Ranges))}
 	var stored link.Opened
-	if err := m.send(&m.to, http.MethodPost, m.to.path("/link-open"), sender, &stored); err != nil {
+	if err := m.post(&m.to, "/link-open", sender, &stored); err != nil {
 		return err
 	}
 	q := link.Query{Positions: stored.Positions, Bytes: min(stored.Bytes, movePageBytes)}
@@ -121,8 +121,7 @@ func (m *mover) takePositions() error {
 			err = adopt(m, n, "writers", has.Writers)
 		}
 		if err == nil && floor > m.to.Ranges[n].Earliest { // These were deleted after they had been copied.
-			command := map[string]any{"topic": m.to.name, "partition": n, "before_offset": floor}
-			err = m.send(&m.to, http.MethodPost, "/broker/delete-before", command, nil)
+			err = m.step(&m.to, "trim", map[string]any{"partition": n, "before_offset": floor})
 		}
 		if err != nil {
 			return err
