@@ -261,7 +261,7 @@ func measuredSetups(l *lab) (setups []latencySetup) {
 		ours := comparison{"latency" + of.suffix, of.three}
 		if causes := ours.causesText(l, l.current()+of.three, latencyLoad); causes != "" {
 			const intro = "Requests that spent over 10 ms in Ayder, by [cause](docs/guide/latency.md#causes): "
-			s.Notes = append(s.Notes, intro+causes+".")
+			s.Notes = append(s.Notes, intro+causes+".", "Others waited in the client behind them.")
 		}
 		if idle := idleTasks(l, ours.part); len(idle) > 0 {
 			s.Notes = append(s.Notes, "Ayder's "+inWords(idle)+" **found no work**.")
@@ -302,7 +302,7 @@ func (s *latencySetup) noteRows() {
 			s.Notes = append(s.Notes, fmt.Sprintf(format, inWords(names)))
 		}
 	}
-	note("The rate is lower for %s, to stay clear of saturation.",
+	note("The rate is lower for %s, to saturate neither them nor the machine.",
 		func(r latencyRow) bool { return r.RatePerS < s.Rows[0].RatePerS })
 	note("The machine was **often paused** for %s.",
 		func(r latencyRow) bool { return r.StolenPercent > pausedPercentMax })
