@@ -244,7 +244,7 @@ func TestAnIdleLinkCostsLittle(t *testing.T) {
 			centre.Pass(15 * time.Second)
 		}
 		requests, frames = r.line.requests.Load()-requests, edge.Broker().Applied()+centre.Broker().Applied()-frames
-		if requests > 8 || frames > 0 {
+		if requests > 8 || frames > 1 { // The centre stores a new edge once, and may not have done so yet.
 			t.Errorf("three minutes took %d requests and %d frames", requests, frames)
 		}
 	})
