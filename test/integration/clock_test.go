@@ -113,7 +113,8 @@ func TestDelaysThatBeginWhileTheClockIsWrong(t *testing.T) {
 		inAnHour := b.Now().Add(time.Hour).UnixMilli()
 		b.reboot(10*time.Minute, wrong)
 		b.produce("delay_ms=1800000", "delay")
-		b.must("POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1", `{"value":"line","delay_ms":1800000}`)
+		// Times are whole milliseconds, so with an equal delay this job could be due first.
+		b.must("POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1", `{"value":"line","delay_ms":1860000}`)
 		if wrong < 0 { // else it is due at once
 			b.produce(fmt.Sprint("deliver_at_ms=", inAnHour), "date")
 		}
