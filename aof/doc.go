@@ -29,6 +29,11 @@
 // allocator and the indexer, create, rename and retire files. Like the reserve, the checkpoints and the reclaimer, each
 // is a separate type that shares the segment list with the Log. Any goroutine may create a Reader.
 //
+// Many segments: the index has an entry for each stream in each segment, until a summary replaces those of 64 old
+// segments. A reader then finds its segment by a binary search of their sidecars, and a start reads only the summaries
+// and two headers per segment. At most 1,024 sidecars are mapped at a time, and a sealed segment is open only while it
+// has readers.
+//
 // Invariants: a failed sync is never retried. An acknowledged byte is never overwritten, except with the same value
 // (Truncate removes only frames that were never reported as committed). A frame is never acknowledged before every
 // frame with a lower index is durable.

@@ -14,5 +14,16 @@
 //
 // A request that needs the leader but reached a follower is forwarded (relay.go, package proxy) or redirected
 // (redirect.go), or waits for an election (wait_leader.go). One for another loop or cluster is forwarded there
-// (forward_loop.go, forward_cluster.go).
+// (forward_loop.go, forward_cluster.go). When a loop has its share of bytes in flight to other loops, its connections
+// forward one request at a time.
+//
+// # Rendering messages
+//
+// The owner of a partition only decides what a page holds. The connection's loop renders up to 64 KiB of a response,
+// and about 256 KiB in a turn, in which it sends about 4 MiB. Workers render the rest, and the event streams that are
+// far behind. Takes and lists of keys need the owner's state, so they cannot move to a worker and end early instead.
+//
+// A chunk of an event stream is rendered once for all subscribers at the same position, and nothing is rendered for a
+// connection that is full. The ids in a stream of a whole topic differ between clients, so such streams share only
+// large messages.
 package api

@@ -106,6 +106,7 @@ func table() []section {
 		}},
 		{"Reference", []*page{
 			guide("limits", "Limits and rare cases"),
+			{name: "behaviour", label: "Behaviour in detail", file: "docs/behaviour.md"},
 			{name: "reference", label: "Every call", body: reference},
 			{name: "errors", label: "Error codes"}, // served by package api, which has the table
 			{name: "deploy", label: "Deployment files", file: "deploy/README.md"},

@@ -8,4 +8,6 @@
 //
 // That goroutine sleeps until there is a slow request, so an idle server never wakes. All times are nanoseconds of
 // [Options.Now].
+//
+// New background work must call [Log.Begin], and a new kind of waiting must set the request's [Wait].
 package slow

@@ -54,4 +54,11 @@
 //
 // Sweep and Verify hold none of aof's locks above while they read frames. Like a consumer, they go on with the file
 // that they have open, and must expect a segment to be gone when they come to it.
+//
+// # Why compaction changes no state
+//
+// A scan takes only applied messages that are on this node's disk. Producers' sequences and idempotency keys are in the
+// checkpoints, and replay never meets a rewritten segment, so neither depends on what is removed. A response that was
+// rendered before a message was removed is no different from a slow reader: the tombstone's time begins only when the
+// older messages have left every node.
 package maintenance
