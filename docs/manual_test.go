@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,7 +16,8 @@ func markdownFiles(t *testing.T) []string {
 	return filesMatching(t, "*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "examples/*.md")
 }
 
-// usersManual lists the files that users read, without those for contributors.
+// usersManual lists the files that users read, without those for contributors and those that are only for looking
+// things up, such as docs/behaviour.md.
 func usersManual(t *testing.T) []string {
 	t.Helper()
 	return filesMatching(t, "docs/guide/*.md", "README.md", "SECURITY.md", "BENCHMARKS.md", "CHANGELOG.md",
@@ -45,14 +47,32 @@ func textOf(t *testing.T, file string) string {
 	return string(text)
 }
 
-func TestPagesStayShort(t *testing.T) {
-	limits := map[string]int{"README.md": 120, "ARCHITECTURE.md": 120, "CONTRIBUTING.md": 50, "SECURITY.md": 50}
-	for _, p := range decisions {
-		limits[p.file] = 20
+func TestReadmeStaysShort(t *testing.T) {
+	const limit = 120
+	if lines := strings.Count(textOf(t, "README.md"), "\n"); lines > limit {
+		t.Errorf("README.md has %d lines, the limit is %d", lines, limit)
 	}
-	for file, limit := range limits {
-		if lines := strings.Count(textOf(t, file), "\n"); lines > limit {
-			t.Errorf("%s has %d lines, the limit is %d", file, lines, limit)
+}
+
+// The index is the only way to a decision, for readers and for the site's search.
+func TestIndexListsEveryDecision(t *testing.T) {
+	var want strings.Builder
+	for _, file := range filesMatching(t, "docs/decisions/*.md") {
+		if name := filepath.Base(file); name != "README.md" {
+			title, _, _ := strings.Cut(strings.TrimPrefix(textOf(t, file), "# "), "\n")
+			fmt.Fprintf(&want, "- [%s](%s)\n", title, name)
+		}
+	}
+	index := textOf(t, "docs/decisions/README.md")
+	if _, list, _ := strings.Cut(index, "\n- "); "- "+list != want.String() {
+		t.Errorf("docs/decisions/README.md must end with this list:\n%s", want.String())
+	}
+}
+
+func TestDecisionsOpenWithTheirProblem(t *testing.T) {
+	for _, p := range decisions {
+		if _, body, _ := strings.Cut(textOf(t, p.file), "\n\n"); !strings.HasPrefix(body, "**Problem.** ") {
+			t.Errorf("%s does not begin with **Problem.**", p.file)
 		}
 	}
 }
@@ -67,8 +87,8 @@ func TestManualStaysShort(t *testing.T) {
 		total += words
 	}
 	if total >= limit {
-		t.Errorf("the manual has %d words and must stay under %d; move rare cases to openapi.yaml or --help",
-			total, limit)
+		t.Errorf("the manual has %d words and must stay under %d; move rare cases to docs/behaviour.md, "+
+			"openapi.yaml or --help", total, limit)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"embed"
 	"fmt"
-	"html"
 	"io/fs"
 	"path"
 	"slices"
@@ -121,7 +120,7 @@ func table() []section {
 			{name: "testing", label: "Testing", file: "docs/testing.md"},
 			{name: "results", label: "Every measurement", file: "BENCHMARKS.md"},
 			{name: "figures", label: "Figures of features", file: "bench/features.md"},
-			{name: "decisions", label: "Decisions", body: decisionList},
+			{name: "decisions", label: "Decisions", file: "docs/decisions/README.md"},
 		}},
 	})
 }
@@ -144,9 +143,9 @@ func withOthers(all []section) []section {
 	return all
 }
 
-// decisions are not in the list of pages, but have a list of their own.
+// decisions are not in the list of pages. Their index is, and the search in site.js follows its links.
 var decisions = func() (list []*page) {
-	files, err := fs.Glob(texts, "decisions/*.md")
+	files, err := fs.Glob(texts, "decisions/[0-9]*.md")
 	if err != nil {
 		panic(fmt.Sprintf("bug: %v", err))
 	}
@@ -215,21 +214,4 @@ func read(file string) ([]byte, error) {
 		return texts.ReadFile(name)
 	}
 	return ayder.Texts.ReadFile(file)
-}
-
-// decisionList is the page that leads to the decisions.
-func decisionList() *content {
-	var b strings.Builder
-	b.WriteString("<h1>Decisions</h1>\n<p>Why Ayder is built this way. Each page gives one choice, " +
-		"the reason for it, and what was rejected.</p>\n<ul>\n")
-	for _, p := range decisions {
-		text, err := read(p.file)
-		if err != nil {
-			panic(fmt.Sprintf("bug: %v", err))
-		}
-		title, _, _ := strings.Cut(strings.TrimPrefix(string(text), "# "), "\n")
-		fmt.Fprintf(&b, "<li><a href=\"%s\">%s</a></li>\n", p.url(), html.EscapeString(title))
-	}
-	b.WriteString("</ul>\n")
-	return &content{title: "Decisions", html: b.String()}
 }
