@@ -6,5 +6,6 @@
 // same Survey itself, so that it also works with nodes that are too old to make a list.
 //
 // To report something new, add a row to Kinds and to the table in docs/guide/problems.md, and call List.Add where the
-// node collects its problems: server/problems.go, or api/plain/problems.go if it depends on the token.
+// node collects its problems: server/problems.go, or api/plain/problems.go if it depends on the token. The row's
+// Scope decides whether ayder cluster status --nodes-only counts it.
 package health

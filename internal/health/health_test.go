@@ -82,6 +82,17 @@ func TestThousandsOfProblemsHideNoOther(t *testing.T) {
 	}
 }
 
+func TestNodesOnlyLeavesOutUnlistedAndUnknownProblemsToo(t *testing.T) {
+	l := &List{Problems: []Problem{{Kind: "later", Severity: Warning}}, Counts: map[Kind]int{"later": 1}}
+	for range ListedMax + 1 {
+		l.Add(Problem{Kind: Runner})
+	}
+	l.Add(Problem{Kind: Stalled})
+	if l.KeepNodesOnly(); l.Wrong() != 1 || l.Problems[0].Kind != Stalled {
+		t.Errorf("%+v", l)
+	}
+}
+
 func TestASurveyOfANodeThatAnswersInPart(t *testing.T) {
 	later := `{"problems":[{"kind":"later","severity":"warning","reason":"r"}],"counts":{"later":1}}`
 	for want, c := range map[Kind]struct {

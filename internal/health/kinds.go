@@ -41,10 +41,22 @@ const (
 	Unchecked     Kind = "unchecked"
 )
 
+// Scope says whether a kind of problem counts for those who ask only about the nodes.
+type Scope uint8
+
+// The scopes.
+const (
+	// ScopeNodes is for what can keep a node from doing its part in the cluster, so that a rolling restart must wait.
+	ScopeNodes Scope = iota
+	// ScopeOther is for all else, which is no reason to keep a node running.
+	ScopeOther
+)
+
 // KindInfo is a row of Kinds.
 type KindInfo struct {
 	Kind     Kind
 	Severity Severity
+	Scope    Scope
 	// Surveyed says that a Survey finds it in the nodes' status, which every version has. It then ignores what a node
 	// lists of this kind, since that is the same with less knowledge.
 	Surveyed bool
@@ -52,28 +64,28 @@ type KindInfo struct {
 
 // Kinds has every kind, in the order in which problems are listed.
 var Kinds = []KindInfo{
-	{NoLeader, Critical, true},
-	{Unreachable, Critical, true},
-	{LogStopped, Critical, true},
-	{Damage, Critical, true},
-	{DiskFull, Critical, true},
-	{Stalled, Critical, false},
-	{NotReady, Critical, true},
-	{Routes, Critical, false},
-	{Backup, Critical, false},
-	{BackupUpkeep, Warning, false},
-	{Lagging, Warning, true},
-	{DiskLow, Warning, true},
-	{MemoryFull, Warning, false},
-	{Certificate, Warning, false},
-	{Tokens, Warning, false},
-	{Clock, Warning, true},
-	{Runner, Warning, false},
-	{Pipeline, Warning, false},
-	{Edge, Notice, false}, // edges are built for lines that are often down
-	{Move, Notice, false}, // a large one takes hours
-	{MixedVersions, Notice, true},
-	{Unchecked, Notice, false},
+	{NoLeader, Critical, ScopeNodes, true},
+	{Unreachable, Critical, ScopeNodes, true},
+	{LogStopped, Critical, ScopeNodes, true},
+	{Damage, Critical, ScopeNodes, true},
+	{DiskFull, Critical, ScopeNodes, true},
+	{Stalled, Critical, ScopeNodes, false},
+	{NotReady, Critical, ScopeNodes, true},
+	{Routes, Critical, ScopeOther, false},
+	{Backup, Critical, ScopeOther, false},
+	{BackupUpkeep, Warning, ScopeOther, false},
+	{Lagging, Warning, ScopeNodes, true},
+	{DiskLow, Warning, ScopeNodes, true},
+	{MemoryFull, Warning, ScopeOther, false},
+	{Certificate, Warning, ScopeOther, false},
+	{Tokens, Warning, ScopeOther, false},
+	{Clock, Warning, ScopeNodes, true},
+	{Runner, Warning, ScopeOther, false},
+	{Pipeline, Warning, ScopeOther, false},
+	{Edge, Notice, ScopeOther, false}, // edges are built for lines that are often down
+	{Move, Notice, ScopeOther, false}, // a large one takes hours
+	{MixedVersions, Notice, ScopeNodes, true},
+	{Unchecked, Notice, ScopeOther, false},
 }
 
 // rank is the kind's place in Kinds. One that only a later version knows comes first.
@@ -82,3 +94,6 @@ func (k Kind) rank() int {
 }
 
 func (k Kind) surveyed() bool { return k.rank() >= 0 && Kinds[k.rank()].Surveyed }
+
+// concernsNodes is false for a kind that only a later version knows.
+func (k Kind) concernsNodes() bool { return k.rank() >= 0 && Kinds[k.rank()].Scope == ScopeNodes }

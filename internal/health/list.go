@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -67,6 +68,12 @@ func (l *List) sorted() *List {
 		l.Problems, l.Counts = []Problem{}, map[Kind]int{}
 	}
 	return l
+}
+
+// KeepNodesOnly removes the problems that do not have ScopeNodes.
+func (l *List) KeepNodesOnly() {
+	l.Problems = slices.DeleteFunc(l.Problems, func(p Problem) bool { return !p.Kind.concernsNodes() })
+	maps.DeleteFunc(l.Counts, func(k Kind, _ int) bool { return !k.concernsNodes() })
 }
 
 // Omitted is how many problems are counted but not listed.

@@ -13,7 +13,7 @@ import (
 
 var clusterCommands = []command{
 	{
-		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus, nodes: true,
+		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus, nodes: true, notes: statusNotes,
 		help: "Show a cluster's nodes, any problems and how to fix them; exit code 0 or 1",
 	},
 	{

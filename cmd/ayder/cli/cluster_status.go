@@ -12,21 +12,26 @@ import (
 
 func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
 	timeout := f.Duration("timeout", health.NodeTimeout, "how long to wait for each node")
+	nodesOnly := f.Bool("nodes-only", false, "show and count only problems of the nodes, as for a rolling restart")
 	return func(s *session, _ []string) error {
 		v, err := s.survey(*timeout)
 		if err != nil {
 			return err
 		}
-		problems, show := v.Problems(), s.showStatus
-		if s.json {
-			show = s.showStatusJSON
+		problems, allWell := v.Problems(), "nothing is wrong"
+		if *nodesOnly {
+			problems.KeepNodesOnly()
+			allWell += " with the nodes"
 		}
-		return cmp.Or(show(v, problems), verdict(problems))
+		if s.json {
+			return cmp.Or(s.showStatusJSON(v, problems), verdict(problems))
+		}
+		return cmp.Or(s.showStatus(v, problems, allWell), verdict(problems))
 	}
 }
 
 // showStatus prints a line for each node, and below what is wrong.
-func (s *session) showStatus(v *health.Survey, problems *health.List) error {
+func (s *session) showStatus(v *health.Survey, problems *health.List, allWell string) error {
 	var rows []string
 	for _, n := range v.Nodes {
 		address, role, vote, lag, disk, clock, version := "?", "?", "no", "?", "?", "?", "?"
@@ -53,7 +58,7 @@ func (s *session) showStatus(v *health.Survey, problems *health.List) error {
 	if err := s.table("NODE\tADDRESS\tROLE\tVOTE\tBEHIND\tDISK FREE\tCLOCK AHEAD\tVERSION", rows); err != nil {
 		return err
 	}
-	_, err := fmt.Fprint(s.Out, describeProblems(problems, "nothing is wrong"))
+	_, err := fmt.Fprint(s.Out, describeProblems(problems, allWell))
 	return err
 }
 

@@ -59,6 +59,12 @@ func TestStatusAndDoctorShowEveryKind(t *testing.T) {
 		}
 		out, code := run(t, all[1].URL, "cluster", "status", "--timeout", "1m", "-o", "json")
 		mustShow(t, out, code, wantCode, `"kind":"`+string(k.Kind)+`"`)
+		out, code = run(t, all[1].URL, "cluster", "status", "--timeout", "1m", "--nodes-only")
+		if k.Surveyed || k.Kind == health.Stalled {
+			mustShow(t, out, code, wantCode, got.Problems[0].Advice)
+		} else {
+			mustShow(t, out, code, 0, "nothing is wrong with the nodes")
+		}
 	}
 }
 

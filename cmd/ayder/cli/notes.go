@@ -43,3 +43,8 @@ cluster wait-ready, backup and erase concern single nodes: with --cluster they u
 cluster's own URLs, which must be reachable from here. To measure one cluster, give bench one
 of its prefixes.
 `
+
+const statusNotes = `With --nodes-only, it counts a missing leader, and nodes that are unreachable, not ready, stalled,
+behind, damaged, short of disk space or have a wrong clock. It leaves out all else, such as
+links, pipelines, the backup, memory and certificates.
+`
