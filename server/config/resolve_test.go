@@ -35,6 +35,7 @@ func TestAddresses(t *testing.T) {
 		{"--listen=0.0.0.0:80", []string{tokens}, "0.0.0.0:80", ""},
 		{"", []string{"AYDER_LISTEN=127.0.0.1:81"}, "127.0.0.1:81", ""},
 		{"--dev", []string{"AYDER_LISTEN_DEFAULT=:1109", "PORT=81"}, ":81", ""},
+		{"--dev", []string{"AYDER_LISTEN_DEFAULT=:1109", "PORT=81", "AYDER_LISTEN=:1109"}, ":1109", ""},
 		{"", []string{"RF_LISTEN=127.0.0.1:82"}, "127.0.0.1:82", ""},
 		{"--tls-cert=c --tls-key=k", nil, "127.0.0.1:1109", "127.0.0.1:1443"},
 		{"", []string{tokens, "RF_TLS_CERT=c", "RF_TLS_KEY=k"}, ":1109", ":1443"},
