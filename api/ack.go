@@ -186,6 +186,7 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 	case ackKV, ackKVDelete:
 		b = a.appendKV(b, o)
 	case ackAtomic:
+		a.loop.server.observeCommits(a.atomic)
 		b, o.Acked = a.appendAtomic(b, o), 0
 	default:
 		b = a.appendProduce(b, o)

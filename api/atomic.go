@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strconv"
 
 	"ayder/api/ops"
@@ -14,7 +15,8 @@ import (
 // readAtomic sets x.atomic. If it returns reply.later, that happens off the loop and x is rerun.
 func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
 	last := l.server.options.CommitIsLast
-	if bool(last) && x.optsOut() { // as the libraries do, which cannot know the setting
+	// The libraries opt out, because they cannot know the setting.
+	if bool(last) && !l.server.options.AtomicCommitIsLast && x.optsOut() {
 		last = false
 	}
 	switch {
@@ -74,6 +76,14 @@ func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
 	}
 	x.hasTurn = true
 	return nil
+}
+
+// observeCommits looks for repeated commits in a request that has succeeded, if it has opted out of --commit-is last.
+func (s *Server) observeCommits(a *broker.Atomic) {
+	optedOut := func(op broker.Op) bool { return op.Kind == broker.OpCommit && !op.OrEnd }
+	if bool(s.options.CommitIsLast) && a.First == 0 && slices.ContainsFunc(a.Ops, optedOut) {
+		s.plain.RepeatedCommits.Observe(a.Ops, s.broker.Options().Logger)
+	}
 }
 
 // appendAtomic renders the answer to an atomic request.

@@ -69,6 +69,10 @@ type OpResult struct {
 	Partition uint32
 	Offset    uint64
 	CAS       uint64 // 0: there was nothing to delete
+
+	// Of a commit.
+	SameOffset bool // the group was at Offset already
+	AtEnd      bool // the partition has no message at Offset yet
 }
 
 // roundChangesMax is more changes of keys than a round can hold.
@@ -264,6 +268,8 @@ func (op *Op) checkCommit(l *Loop) error {
 	if op.OrEnd && op.Offset == p.Assigned()+1 {
 		op.Result.Offset--
 	}
+	committed, _ := p.Committed(op.Group)
+	op.Result.SameOffset, op.Result.AtEnd = op.Result.Offset == committed, op.Result.Offset >= p.Next()
 	return offsetError(p.CheckCommit(op.Group, op.Result.Offset), p)
 }
 

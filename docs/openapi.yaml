@@ -2891,6 +2891,9 @@ paths:
         `disk_low` means less than a tenth and less than 16 GiB free. A `certificate` is listed with less than 30 days and less
         than a third of its life left. `tokens` means a placeholder, a path, or a word with all roles beside real secrets.
         `runner` includes a push that a 410 has paused, and a schedule that is sure to tick at the wrong times.
+        `repeated_commit` needs `AYDER_COMMIT_IS=last`, and ten atomic requests in a row with `Ayder-Compat: off` that produce or put,
+        and commit only offsets that the group already has. It ends when such a request moves the offset, or three minutes after
+        the last one. A group that then commits the partition's end is not reported there again.
       x-role: read
       parameters:
         - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
@@ -2915,11 +2918,11 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, edge, move, mixed_versions or
-                            unchecked. Later versions may add some.
+                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, repeated_commit,
+                            edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
-                        subject: {type: string, description: 'which runner, pipeline, certificate or cluster'}
+                        subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
                         reason: {type: string}
                         advice: {type: string}
                   counts: {type: object, description: 'by kind, with those that are omitted', additionalProperties: {type: integer, format: int64}}
@@ -4447,7 +4450,7 @@ components:
             topic: {$ref: '#/components/schemas/Name'}
             group: {$ref: '#/components/schemas/GroupName'}
             partition: {type: integer, format: int64, minimum: 0}
-            offset: {type: integer, format: int64, minimum: 0, description: 'the next one to read. With `AYDER_COMMIT_IS=last` the last one processed, unless the request has `Ayder-Compat: off`'}
+            offset: {type: integer, format: int64, minimum: 0, description: 'the next one to read. With `AYDER_COMMIT_IS=last` the last one processed, unless the request has `Ayder-Compat: off` and `AYDER_ATOMIC_COMMIT_IS_LAST` is off'}
             member: {$ref: '#/components/schemas/Name', description: must own the partition in `generation`}
             generation: {type: integer, format: int64, minimum: 0}
         ack:

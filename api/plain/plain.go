@@ -45,6 +45,8 @@ type Options struct {
 	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
+
+	AtomicCommitIsLast bool // CommitIsLast also holds for atomic requests with Ayder-Compat: off
 }
 
 // Server is what all requests share.
@@ -53,6 +55,8 @@ type Server struct {
 	Broker    *broker.Broker
 	Routes    []string           // names, by the numbers that timings are recorded under
 	Recorders []*timing.Recorder // by loop, which alone may use its own
+
+	RepeatedCommits RepeatedCommits
 
 	selfCalls atomic.Int32 // calls of Self under way
 	examiner  examiner

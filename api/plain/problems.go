@@ -183,6 +183,9 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 	r.addRunners(own)
 	r.addEdges(own)
 	r.addMoves(own)
+	for _, p := range s.RepeatedCommits.problems(r.CanAccess) {
+		own.Add(p)
+	}
 	if s.Problems != nil {
 		s.Problems(own, !r.HasPrefix())
 	}

@@ -17,28 +17,29 @@ type Kind string
 
 // The kinds.
 const (
-	NoLeader      Kind = "no_leader"
-	Unreachable   Kind = "unreachable"
-	LogStopped    Kind = "log_stopped"
-	Damage        Kind = "damage"
-	DiskFull      Kind = "disk_full"
-	Stalled       Kind = "stalled"
-	NotReady      Kind = "not_ready"
-	Routes        Kind = "routes"
-	Backup        Kind = "backup"
-	BackupUpkeep  Kind = "backup_upkeep"
-	Lagging       Kind = "lagging"
-	DiskLow       Kind = "disk_low"
-	MemoryFull    Kind = "memory_full"
-	Certificate   Kind = "certificate"
-	Tokens        Kind = "tokens"
-	Clock         Kind = "clock"
-	Runner        Kind = "runner"
-	Pipeline      Kind = "pipeline"
-	Edge          Kind = "edge"
-	Move          Kind = "move"
-	MixedVersions Kind = "mixed_versions"
-	Unchecked     Kind = "unchecked"
+	NoLeader       Kind = "no_leader"
+	Unreachable    Kind = "unreachable"
+	LogStopped     Kind = "log_stopped"
+	Damage         Kind = "damage"
+	DiskFull       Kind = "disk_full"
+	Stalled        Kind = "stalled"
+	NotReady       Kind = "not_ready"
+	Routes         Kind = "routes"
+	Backup         Kind = "backup"
+	BackupUpkeep   Kind = "backup_upkeep"
+	Lagging        Kind = "lagging"
+	DiskLow        Kind = "disk_low"
+	MemoryFull     Kind = "memory_full"
+	Certificate    Kind = "certificate"
+	Tokens         Kind = "tokens"
+	Clock          Kind = "clock"
+	Runner         Kind = "runner"
+	Pipeline       Kind = "pipeline"
+	RepeatedCommit Kind = "repeated_commit"
+	Edge           Kind = "edge"
+	Move           Kind = "move"
+	MixedVersions  Kind = "mixed_versions"
+	Unchecked      Kind = "unchecked"
 )
 
 // Scope says whether a kind of problem counts for those who ask only about the nodes.
@@ -82,6 +83,7 @@ var Kinds = []KindInfo{
 	{Clock, Warning, ScopeNodes, true},
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
+	{RepeatedCommit, Warning, ScopeOther, false},
 	{Edge, Notice, ScopeOther, false}, // edges are built for lines that are often down
 	{Move, Notice, ScopeOther, false}, // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},

@@ -12,7 +12,7 @@ type Problem struct {
 	Kind     Kind     `json:"kind"`
 	Severity Severity `json:"severity"`
 	Node     string   `json:"node_id,omitempty"` // empty: the cluster as a whole
-	Subject  string   `json:"subject,omitempty"` // which runner, pipeline, certificate or cluster
+	Subject  string   `json:"subject,omitempty"` // which runner, pipeline, group, certificate or cluster
 	Reason   string   `json:"reason"`            // it names the subject, but not the node
 	Advice   string   `json:"advice"`
 }

@@ -60,6 +60,8 @@ type Config struct {
 	CommitIs          string        // "next" or "last": what a client's commit offset means
 	Compat            string        // "off", or "c": answer as the C program does
 
+	AtomicCommitIsLast bool // "last" also holds for atomic requests with Ayder-Compat: off
+
 	// Cluster, as given. HA is what they mean together.
 
 	HAEnabled         bool          // this node is part of a cluster

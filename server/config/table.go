@@ -250,6 +250,10 @@ func topics(c *Config) []setting {
 			"whether a committed offset is the next to read or the last processed",
 		},
 		{
+			"atomic-commit-is-last", "AYDER_ATOMIC_COMMIT_IS_LAST", "false", boolean(&c.AtomicCommitIsLast),
+			"atomic commits ignore Ayder-Compat: off; those of the libraries then skip a message",
+		},
+		{
 			"compat", "AYDER_COMPAT", "off", choice(&c.Compat, "off", "c"),
 			"c: respond like the C program; metrics need no token, and --commit-is defaults to last",
 		},
