@@ -39,8 +39,8 @@ type Options struct {
 	NoRedirects bool
 	// OnRetry is told why a request is about to be retried. It may be called concurrently.
 	OnRetry func(error)
-	// OnWarning is told what a consumer or worker goes on from, such as a refused commit or a job that will run again.
-	// The default logs it with package slog. It may be called concurrently.
+	// OnWarning is told what a consumer or worker goes on from, such as a refused commit or a job that will run again,
+	// and of a path that is dropped. The default logs it with package slog. It may be called concurrently.
 	OnWarning func(error)
 }
 
@@ -68,7 +68,8 @@ type Client struct {
 }
 
 // New returns a client for servers, a comma-separated list of URLs or host:port pairs. A URL may have a path,
-// below which a proxy serves the API. New does not connect yet.
+// below which a proxy serves the API. If the server itself turns out to get that path and to have nothing below it, the
+// path is dropped with a warning. New does not connect yet.
 func New(servers string, o Options) (*Client, error) {
 	if strings.ContainsFunc(o.Token, unicode.IsControl) {
 		return nil, errors.New("the token contains a control character, such as a line break")

@@ -61,7 +61,7 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 
 // post writes a request. If that fails, so does reading the response.
 func (conn *directConn) post(uri, token string, body []byte) {
-	b := append(append(append(conn.out[:0], "POST "...), conn.server.EscapedPath()...), uri...)
+	b := append(append(append(conn.out[:0], "POST "...), conn.server.baseURL().EscapedPath()...), uri...)
 	b = append(append(b, " HTTP/1.1\r\nHost: "...), conn.server.Host...)
 	b = append(append(b, "\r\nAuthorization: Bearer "...), token...)
 	b = strconv.AppendInt(append(b, "\r\nAyder-Compat: off\r\nContent-Length: "...), int64(len(body)), 10)

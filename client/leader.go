@@ -19,6 +19,9 @@ type server struct {
 	rechecking atomic.Bool
 	unproven   atomic.Bool // it is a learned address that has not answered as its cluster, so it gets no calls
 
+	pathChecked atomic.Bool // it is known whether a proxy takes the URL's path off
+	pathDropped atomic.Bool // none does; set before pathChecked
+
 	probing  chan struct{} // a lock, held during a probe, so that the requests that wait for this server share it
 	probedAt time.Time
 	leader   *server
@@ -67,7 +70,7 @@ func (c *Client) recheck(s *server) {
 // prefer switches from s to the server of a URL, if that is listed.
 func (c *Client) prefer(s *server, target string) {
 	for _, other := range c.servers {
-		if strings.HasPrefix(target+"/", other.String()+"/") {
+		if strings.HasPrefix(target+"/", other.baseURL().String()+"/") {
 			c.current.CompareAndSwap(s, other)
 		}
 	}

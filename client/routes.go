@@ -129,7 +129,7 @@ func (c *Client) learn(s *server) {
 func (c *Client) newCluster(name string, listed []string, usable []*url.URL) *cluster {
 	var given []*url.URL
 	for s := c.current.Load(); len(given) < len(c.servers); s = s.next {
-		given = append(given, s.URL)
+		given = append(given, s.baseURL())
 	}
 	to := &cluster{name: name, urls: listed, own: newClient(usable, c.options), relayed: newClient(given, c.options)}
 	for _, part := range []*Client{to.own, to.relayed} {
@@ -190,7 +190,7 @@ func (to *cluster) failed(ctx context.Context) {
 func (s *server) askRoutes(limit time.Duration) (*routes, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	resp, err := s.client.send(ctx, &Request{}, s.String()+"/broker/routes")
+	resp, err := s.client.send(ctx, &Request{}, s.baseURL().String()+"/broker/routes")
 	if err != nil {
 		return nil, err
 	}

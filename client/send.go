@@ -24,7 +24,11 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 	if len(q.Query) > 0 {
 		uri += "?" + q.Query.Encode()
 	}
-	for target, redirects := s.String()+uri, 0; ; redirects++ {
+	base := s.baseURL()
+	if q.begun != nil { // It may have been sent before another call dropped the path.
+		base = s.URL
+	}
+	for target, redirects := base.String()+uri, 0; ; redirects++ {
 		if redirects == 0 && c.goesDirect(q) {
 			resp, err = c.sendDirect(w.ctx, s, q, uri)
 		} else {
@@ -44,6 +48,12 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 			return resp, nil
 		}
 		refusal := readError(resp)
+		if resp.StatusCode == http.StatusNotFound && redirects == 0 && base.Path != "" {
+			w.resume()
+			if s.dropUnusedPath(w.ctx) {
+				return c.follow(w, q, s)
+			}
+		}
 		to, err := resp.Location()
 		switch {
 		case resp.StatusCode != http.StatusTemporaryRedirect || err != nil || c.options.NoRedirects:
@@ -108,7 +118,7 @@ func isDown(err error) bool {
 
 // status asks s once, for only the status of the response.
 func (c *Client) status(ctx context.Context, s *server, path string) (int, error) {
-	resp, err := c.send(ctx, &Request{}, s.String()+path)
+	resp, err := c.send(ctx, &Request{}, s.baseURL().String()+path)
 	if err != nil {
 		return 0, err
 	}

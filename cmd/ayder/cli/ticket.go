@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 
@@ -26,11 +27,25 @@ func ticket(f *pflag.FlagSet) func(*session, []string) error {
 		if q.body, err = json.Marshal(command); err != nil {
 			return err
 		}
+		if s.json {
+			return s.printAnswer(q)
+		}
 		var signed struct{ URL string }
-		if done, err := s.ask(q, &signed); done || err != nil {
+		server := s.client.servers[0].String()
+		err = s.client.exchange(s.ctx, q, func(resp *http.Response) error {
+			if s.client.servers[0].Path != "" { // the library may have dropped it
+				server = strings.TrimSuffix(resp.Request.URL.String(), q.path)
+			}
+			body, err := io.ReadAll(resp.Body)
+			if err != nil {
+				return err
+			}
+			return decode(body, &signed)
+		})
+		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(s.Out, "%s%s\n", s.client.servers[0], signed.URL)
+		_, err = fmt.Fprintf(s.Out, "%s%s\n", server, signed.URL)
 		return err
 	}
 }
