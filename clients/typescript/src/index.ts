@@ -7,3 +7,4 @@ export type { Handler, WorkOptions } from "./queue.js";
 export type { Topic, TopicOptions } from "./topics.js";
 export type { ClientOptions } from "./transport.js";
 export type { Abortable, Change, Data, Entry, Job, Message, Outcome, Position, StoredRecord } from "./values.js";
+export { makeEntry, makeRecord } from "./values.js";

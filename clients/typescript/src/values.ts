@@ -22,7 +22,7 @@ export interface Position {
   offset: bigint;
 }
 
-/** A stored message. It can be printed, and given to JSON.stringify. */
+/** A stored message. It can be printed, and given to JSON.stringify. `makeRecord` makes one. */
 export interface StoredRecord extends Position {
   topic: string;
   tsMs: number;
@@ -62,7 +62,7 @@ export interface WireOutcome {
   results?: { partition?: number; offset?: Int64; cas?: Int64; deleted?: boolean }[];
 }
 
-/** A key's value, and the cas with which to change it. */
+/** A key's value, and the cas with which to change it. `makeEntry` makes one. */
 export interface Entry {
   value: Uint8Array;
   readonly text: string;
@@ -312,11 +312,28 @@ export function toRecord(topic: string, wire: WireRecord): StoredRecord {
   return new Received(topic, wire);
 }
 
+/** What a record is made of. Its other members follow from these. */
+type RecordFields = Pick<StoredRecord, "topic" | "partition" | "offset" | "tsMs" | "key" | "value" | "headers">;
+
+/**
+ * Makes a record like those that the client returns, for a test or as a changed copy. Further fields are kept, so with
+ * `attempt`, `group` and `receipt` it is a Job. `text` is decoded from `value`.
+ */
+export function makeRecord<T extends RecordFields>(fields: T): Omit<T, keyof StoredRecord> & StoredRecord {
+  const { text, keyText, headersText, json, toJSON, ...own } = fields as T & Partial<StoredRecord>;
+  return Object.assign(new Received(fields.topic, { partition: 0, offset: 0, ts_ms: 0 }), own) as T & StoredRecord;
+}
+
+/** Makes an entry like those that the client returns. Further fields are kept. `text` is decoded from `value`. */
+export function makeEntry<T extends Pick<Entry, "value" | "cas">>(fields: T): Omit<T, keyof Entry> & Entry {
+  const entry = serialisable({ ...fields, text: decoder.decode(fields.value) });
+  return Object.defineProperty(entry, "json", { value: () => JSON.parse(entry.text), enumerable: false }) as T & Entry;
+}
+
 /** `more` are the other fields of a change. */
 export function toEntry<T extends object>(wire: WireEntry, more?: T): T & Entry {
-  const value = fromBase64(wire.value);
-  const entry = serialisable({ ...more, value, text: decoder.decode(value), cas: BigInt(wire.cas) });
-  return Object.defineProperty(entry, "json", { value: () => JSON.parse(entry.text) }) as T & Entry;
+  // The empty text keeps its place among the fields.
+  return makeEntry({ ...more, value: fromBase64(wire.value), text: "", cas: BigInt(wire.cas) }) as T & Entry;
 }
 
 export function toChange(kind: Change["kind"], wire: WireKey & WireEntry): Change {

@@ -8,8 +8,12 @@ import {
   CasMismatchError,
   Client,
   type ClientOptions,
+  type Entry,
   type Handler,
+  type Job,
   type Message,
+  makeEntry,
+  makeRecord,
   op,
   Reject,
   type StoredRecord,
@@ -664,6 +668,17 @@ test("results can be read as text, printed and serialised", async () => {
   const entry = await client.get("shown", "k");
   assert.deepEqual([entry?.json(), JSON.stringify(entry)], [[1], '{"value":"[1]","text":"[1]","cas":1}']);
   assert.match(JSON.stringify(await client.get("huge", "k")), /"cas":"9007199254740993"/);
+});
+
+test("a program makes its own records, jobs and entries", () => {
+  const fields = { topic: "t", partition: 1, offset: 2n, tsMs: 3, key: utf8("k"), headers: { h: utf8("v") } };
+  const job: Job = makeRecord({ ...fields, value: utf8("[4]"), text: "", attempt: 1, group: "g", receipt: "r" });
+  assert.deepEqual([job.text, job.json(), job.keyText, job.headersText], ["[4]", [4], "k", { h: "v" }]);
+  assert.deepEqual([job.toJSON().offset, job.toJSON().receipt], [2, "r"]);
+  const masked: StoredRecord = makeRecord({ ...job, value: null, key: null, keyText: "old" });
+  assert.deepEqual([masked.text, masked.json(), masked.keyText, masked.offset], ["", null, null, 2n]);
+  const entry: Entry = makeEntry({ value: utf8("5"), cas: 6n });
+  assert.deepEqual([entry.json(), JSON.parse(JSON.stringify(entry))], [5, { value: "5", text: "5", cas: 6 }]);
 });
 
 test("topics are created and described", async () => {
