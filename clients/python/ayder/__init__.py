@@ -3,7 +3,7 @@
 from . import op
 from ._async import AsyncClient, AsyncConsumer
 from ._blocking import Client, Consumer
-from ._errors import AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError
+from ._errors import AyderError, CasMismatchError, ClosedError, Reject, ServerError, UnavailableError, UncertainError
 from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Topic
 
 __all__ = [
@@ -13,6 +13,7 @@ __all__ = [
     "CasMismatchError",
     "Change",
     "Client",
+    "ClosedError",
     "Consumer",
     "Entry",
     "Job",

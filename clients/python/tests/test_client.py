@@ -201,7 +201,7 @@ class ClientTest(unittest.TestCase):
             records = client.consume("half", "half", session=300)
             self.assertEqual([next(records).text, next(records).text], ["a", "b"])
         self.assertEqual(next(self.client.consume("half", "half")).text, "b")
-        self.assertRaisesRegex(ayder.AyderError, "closed", client.get, "a", "b")
+        self.assertRaisesRegex(ayder.ClosedError, "closed", client.get, "a", "b")
 
     def test_a_busy_member_sends_heartbeats_and_rejoins(self) -> None:
         self.fill("busy", "a", "b")
