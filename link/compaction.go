@@ -45,10 +45,11 @@ func (l Local) destination(c *Compaction, partitions uint32) (*engine.Topic, err
 
 func (l Local) missing() bool { return l.call.Engine.Topic([]byte(l.topic)) == nil }
 
-// adopt compacts the topic that a pull has created before it could see its source, unless others have written to it.
-func (r *runner) adopt(pg *Page) error {
+// applySourceCompaction compacts the topic that a pull has created before it could see its source, unless others have
+// written to it.
+func (r *runner) applySourceCompaction(pg *Page) error {
 	t := r.Engine.Topic([]byte(r.Into))
-	if pg.Compaction == nil || t == nil || t.ID() != r.Made ||
+	if pg.Compaction == nil || t == nil || t.ID() != r.CreatedTopic ||
 		slices.ContainsFunc(rangesOf(t), func(held Range) bool { return held.Next > 0 }) {
 		return nil
 	}
@@ -69,15 +70,15 @@ func (r *runner) adopt(pg *Page) error {
 
 // warnOfCompaction says so if a compacted topic is copied into one that is not.
 func (r *runner) warnOfCompaction(stored *Opened) {
-	const harm = "keeps replaced values, and retention can delete the only value of a key"
+	const risk = "keeps replaced values, and retention can delete the only value of a key"
 	warning := ""
 	switch {
 	case r.source.Compaction == nil:
 	case stored.Compacted == nil:
 		warning = fmt.Sprintf("the source is compacted, and %s is too old to say whether %q is. If not, it %s",
-			r.Remote, r.Into, harm)
+			r.Remote, r.Into, risk)
 	case !*stored.Compacted:
-		warning = fmt.Sprintf("the source is compacted, but %q is not: it %s. Turn its compaction on", r.Into, harm)
+		warning = fmt.Sprintf("the source is compacted, but %q is not: it %s. Turn its compaction on", r.Into, risk)
 	}
 	if warning != r.known().warning {
 		r.update(func(p *progress) { p.warning = warning })

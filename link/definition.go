@@ -51,7 +51,8 @@ func (s Spec) reverses(o Spec) bool {
 	return s.Remote == o.Remote && ((s.Push == o.Into && s.Into == o.Pull) || (s.Pull == o.Into && s.Into == o.Push))
 }
 
-// body is what a definition stores. It changes when somebody decides something, never as messages pass.
+// body is what a definition stores. It changes when somebody decides something, never as messages pass. The JSON names
+// are stored, so they stay when a field is renamed.
 type body struct {
 	Spec
 	Source  Source           `json:"source,omitzero"`   // unknown until the link has first seen it
@@ -60,14 +61,14 @@ type body struct {
 	Skip    map[uint32]Range `json:"skip,omitempty"`    // what an operator has given up; by partition
 	Resumes int              `json:"resumes,omitempty"` // so that resuming always restarts the runner
 
-	Made  uint32 `json:"made,omitempty"`  // the id of the topic that a pull has created without having seen its source
-	Doubt string `json:"doubt,omitempty"` // a warning that stays until the next resume
-	Older bool   `json:"older,omitempty"` // the source had messages before the link; see warnOfNamesake
+	CreatedTopic   uint32 `json:"made,omitempty"`  // by a pull that could not see its source yet; its id
+	LastingWarning string `json:"doubt,omitempty"` // stays until the next resume
+	HadMessages    bool   `json:"older,omitempty"` // the source, before the link existed
 
-	Diverged []uint32   `json:"diverged,omitempty"` // the partitions for which the link has stopped
+	Diverged []uint32   `json:"diverged,omitempty"` // the partitions that have stopped the link
 	Reached  []Position `json:"reached,omitempty"`  // what the destination had stored by then
 	Before   *body      `json:"before,omitempty"`   // the one that the link has left for other writers
-	Cut      bool       `json:"cut,omitempty"`      // one that came between the two, and had copied, is forgotten
+	Trimmed  bool       `json:"cut,omitempty"`      // one between the two, which had copied, is forgotten
 }
 
 func (b *body) define() *engine.Definition {
@@ -96,7 +97,7 @@ func (l *link) boundTo(pg *Page) body {
 	b.Start[0].Lost = lag + lost // what the old topic still had is gone
 	if l.Source.Site == "" {     // what was deleted before there was a link is no loss
 		for i, held := range pg.Ranges {
-			b.Start[i].Next, b.Older = held.Earliest, b.Older || held.Earliest < held.Next
+			b.Start[i].Next, b.HadMessages = held.Earliest, b.HadMessages || held.Earliest < held.Next
 		}
 	}
 	return b
@@ -166,7 +167,7 @@ func (s *Service) begin(c *broker.Call, name string, spec Spec) (b body, warning
 	}
 	seen := new(Page)
 	if missing && !spec.Paused {
-		ctx, cancel := context.WithTimeout(s.lifetime, glanceTime)
+		ctx, cancel := context.WithTimeout(s.lifetime, describeTimeout)
 		defer cancel()
 		if pg, err := source.Read(ctx, Query{}, 0); err == nil { // or else the runner will say why not
 			seen = pg
@@ -174,7 +175,7 @@ func (s *Service) begin(c *broker.Call, name string, spec Spec) (b body, warning
 	}
 	t, err := here.destination(seen.Compaction, uint32(len(seen.Ranges)))
 	if err == nil && missing && seen.Ranges == nil {
-		fresh.Made = t.ID()
+		fresh.CreatedTopic = t.ID()
 	}
 	return fresh.body, "", err
 }
@@ -254,7 +255,7 @@ type From struct {
 func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
 	l := s.linkOf(c.Engine, d)
 	b, known, given := l.body, l.known(), from != From{}
-	b.Paused, b.Doubt, b.Resumes = false, "", b.Resumes+1
+	b.Paused, b.LastingWarning, b.Resumes = false, "", b.Resumes+1
 	errRunning := problem.LinkConflict.With("link %q: the offset can be set only when the link is diverged or "+
 		"blocked, or is paused and has copied nothing", d.Name)
 	switch {
@@ -278,10 +279,10 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		offsets[i] = min(max(*cmp.Or(from.Offset, new(uint64)), held.Earliest), held.Next)
 	}
 	switch at := known.blocked; {
-	case !given && l.isOther(pg):
+	case !given && l.isFromOtherSite(pg):
 		return "", problem.LinkConflict.With("%v", errOtherSource)
 	case !given:
-	case l.isOther(pg) || l.Diverged != nil:
+	case l.isFromOtherSite(pg) || l.Diverged != nil:
 		b = l.resumedAt(pg, offsets)
 	case at == nil && l.Paused && l.Before == nil:
 		b = l.startedAt(pg, offsets)
@@ -289,7 +290,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		if err != nil {
 			return "", problem.LinkConflict.With("the destination must answer first: %v", err)
 		}
-		if stored.moved() {
+		if stored.hasProgress() {
 			return "", errRunning
 		}
 	case at == nil || pg.Source != l.Source || int(at.Partition) >= len(offsets):
@@ -306,7 +307,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	if err := l.redefine(c, b); err != nil {
 		return "", err
 	}
-	if from.TimeMs != nil && pg.Run == nil && l.Pull != "" {
+	if from.TimeMs != nil && pg.Incarnation == nil && l.Pull != "" {
 		warning = l.Remote + " runs an older version, which goes by the times that producers gave: a message that " +
 			"was stored later with an earlier ts_ms may be skipped, and is not counted as lost"
 	}
@@ -314,21 +315,21 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	return warning, nil
 }
 
-// chosen returns the position at an offset that an operator has given, in the history that the page describes.
-func (pg *Page) chosen(offset uint64) Position {
-	var t trail
-	if pg.Run != nil {
-		t.arrive(*pg.Run, offset, pg.LastMs)
+// chosenPosition returns the position at an offset that an operator has given, in the history that the page describes.
+func (pg *Page) chosenPosition(offset uint64) Position {
+	var l lineage
+	if pg.Incarnation != nil {
+		l.assignCurrent(*pg.Incarnation, offset, pg.LastMs)
 	}
-	return Position{Next: offset, Trail: t.String()}
+	return Position{Next: offset, Lineage: l.String()}
 }
 
 // startedAt returns the body of a new link whose destination has the earlier messages already, so they are not lost.
 func (l *link) startedAt(pg *Page, offsets []uint64) body {
 	b := l.boundTo(pg)
-	b.Paused, b.Older = false, false
+	b.Paused, b.HadMessages = false, false
 	for n, offset := range offsets {
-		b.Start[n] = pg.chosen(offset)
+		b.Start[n] = pg.chosenPosition(offset)
 	}
 	return b
 }
@@ -341,12 +342,12 @@ func (l *link) resumedAt(pg *Page, offsets []uint64) body {
 		clear(b.Start)
 		copy(b.Start, l.adjusted(l.Reached))
 	}
-	b.Paused, b.History, b.Before = false, rand.Text(), l.body.left()
+	b.Paused, b.History, b.Before = false, rand.Text(), l.body.asFormer()
 	for n, offset := range offsets {
 		if same && !slices.Contains(l.Diverged, uint32(n)) {
 			continue
 		}
-		at := pg.chosen(offset)
+		at := pg.chosenPosition(offset)
 		at.Lost = b.Start[n].Lost
 		if same { // nothing beyond the old position has been copied, in any history
 			at.Lost = b.Start[n].skipTo(offset).Lost

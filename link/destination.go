@@ -22,8 +22,9 @@ import (
 // The first link that a message crosses adds originHeader, and later ones count in hopsHeader.
 const originHeader, hopsHeader = "ayder-origin", "ayder-hops"
 
-// The writer that has a position's trail is named like the position's own, with trailSuffix.
-const writerPrefix, trailSuffix = "link.", "-trail"
+// The writer that has a position's lineage is named like the position's own, with lineageSuffix. Stored names say
+// "trail" for a lineage.
+const writerPrefix, lineageSuffix = "link.", "-trail"
 
 func (s Sender) check() error {
 	if s.Link == "" || s.Partitions == 0 || s.Partitions > engine.TopicPartitionsMax ||
@@ -73,21 +74,21 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			o.Into[n] = (broker.PartitionOfKey([]byte(from.Link), t.Partitions()) + n) % t.Partitions()
 		}
 	}
-	stored, prefix, claimed := make([]string, from.Partitions), writerPrefix+from.Link+".", Position{}.String()
-	trails := make([]string, from.Partitions)
+	stored, prefix, initial := make([]string, from.Partitions), writerPrefix+from.Link+".", Position{}.String()
+	lineages := make([]string, from.Partitions)
 	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
 		all := p.Writers()
 		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
 		for ; i < len(all) && strings.HasPrefix(all[i].Name, prefix); i++ {
 			history, number, _ := strings.Cut(all[i].Name[len(prefix):], ".")
-			if site := siteOf(history); site != "" && site != siteOf(from.History) && all[i].Position != claimed {
-				o.Namesake = true
+			if site := siteOf(history); site != "" && site != siteOf(from.History) && all[i].Position != initial {
+				o.NameReused = true
 			}
 			switch n, err := strconv.Atoi(number); {
 			case err != nil || n < 0 || n >= len(stored):
-			case history == from.History && (stored[n] == "" || stored[n] == claimed): // a late Open may claim it twice
+			case history == from.History && (stored[n] == "" || stored[n] == initial): // a late Open may store it twice
 				o.Into[n], stored[n] = p.Stream().Partition, all[i].Position
-				trails[n] = p.Writer(all[i].Name + trailSuffix).Position
+				lineages[n] = p.Writer(all[i].Name + lineageSuffix).Position
 			case stored[n] == "":
 				o.Into[n] = p.Stream().Partition
 			}
@@ -96,18 +97,18 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	var claims []broker.Copy
+	var newWriters []broker.Copy
 	for n := range from.Partitions {
 		if stored[n] == "" {
-			move := broker.Move{Writer: from.writer(n), To: claimed}
-			claims = append(claims, broker.Copy{Move: move, Into: t.Partition(o.Into[n])})
+			move := broker.Move{Writer: from.writer(n), To: initial}
+			newWriters = append(newWriters, broker.Copy{Move: move, Into: t.Partition(o.Into[n])})
 		} else if o.Positions[n], err = parsePosition(stored[n]); err != nil {
 			return nil, problem.PositionMismatch.With("a client has moved writer %q to %q", from.writer(n), stored[n])
-		} else if trail, sealed := strings.CutPrefix(trails[n], o.Positions[n].seal()); sealed {
-			o.Positions[n].Trail = trail
+		} else if text, matches := strings.CutPrefix(lineages[n], o.Positions[n].digest()); matches {
+			o.Positions[n].Lineage = text
 		}
 	}
-	return o, l.call.AppendCopies(t, claims)
+	return o, l.call.AppendCopies(t, newWriters)
 }
 
 var decoder = sync.OnceValue(func() *zstd.Decoder {
@@ -160,8 +161,8 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 // copies checks the page's records, and divides them among its parts.
 func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err error) {
 	it := (&record.Section{Type: record.SectionRecords, Body: records}).Records()
-	s := &stamper{origin: record.AppendHeader(nil, []byte(originHeader), []byte(pg.Sender.Link))}
-	s.off = pg.Sender.Link == broker.MoveLink
+	rewriter := &headerRewriter{origin: record.AppendHeader(nil, []byte(originHeader), []byte(pg.Sender.Link))}
+	rewriter.disabled = pg.Sender.Link == broker.MoveLink
 	seen, m := map[uint32]bool{}, new(record.Record)
 	var pace broker.Pacer
 	for _, part := range pg.Parts {
@@ -172,13 +173,13 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 		again := it
 		c := broker.Copy{Count: int(part.Count), Next: func(int) *record.Record {
 			again.Read(m)
-			s.stamp(m)
+			rewriter.rewrite(m)
 			return m
 		}}
 		c.Move = broker.Move{Writer: pg.Sender.writer(part.Partition), From: part.From.String(), To: part.To.String()}
-		if trail := part.To.Trail; trail != "" {
-			c.Note = broker.Move{Writer: c.Writer + trailSuffix, To: part.To.seal() + trail}
-			if len(trail) > trailBytesMax || !engine.ValidName(trail) || !engine.ValidName(c.Note.Writer) {
+		if text := part.To.Lineage; text != "" {
+			c.Note = broker.Move{Writer: c.Writer + lineageSuffix, To: part.To.digest() + text}
+			if len(text) > lineageBytesMax || !engine.ValidName(text) || !engine.ValidName(c.Note.Writer) {
 				return nil, problem.BadPage.With("the trail of partition %d is malformed", part.Partition)
 			}
 		}
@@ -189,7 +190,7 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 				return nil, problem.BadPage.With("a record of partition %d is missing or malformed", part.Partition)
 			case keyed && !m.HasKey:
 				return nil, problem.KeyRequired.With("the destination is compacted, so a message needs a key")
-			case s.stamp(m) > hopsMax:
+			case rewriter.rewrite(m) > hopsMax:
 				return nil, problem.LinkCycle.With("it has crossed %d links, which seem to form a cycle", hopsMax)
 			}
 			c.Bytes, c.Null, c.Delayed = c.Bytes+m.Size(), c.Null || m.Null, c.Delayed || m.DeliverAtMs != 0
@@ -217,18 +218,18 @@ func producible(m *record.Record) bool {
 		m.TimeMs <= math.MaxInt64 && m.DeliverAtMs <= wire.DeliverAtMsMax
 }
 
-// stamper gives messages the headers of a link. They are valid until its next call.
-type stamper struct {
+// headerRewriter gives messages the headers of a link. They are valid until its next call.
+type headerRewriter struct {
 	origin, headers []byte
-	off             bool // a move leaves messages as they are
+	disabled        bool // a move leaves messages as they are
 }
 
-// stamp returns how many links m has crossed, with this one.
-func (s *stamper) stamp(m *record.Record) (hops int) {
-	if s.off {
+// rewrite returns how many links m has crossed, with this one.
+func (h *headerRewriter) rewrite(m *record.Record) (hops int) {
+	if h.disabled {
 		return 0
 	}
-	s.headers = s.headers[:0]
+	h.headers = h.headers[:0]
 	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
 		switch string(name) {
 		case hopsHeader:
@@ -238,14 +239,14 @@ func (s *stamper) stamp(m *record.Record) (hops int) {
 		case originHeader:
 			hops = max(hops, 1)
 		}
-		s.headers = record.AppendHeader(s.headers, name, value)
+		h.headers = record.AppendHeader(h.headers, name, value)
 	}
 	hops++
 	if hops == 1 {
-		s.headers = append(s.headers, s.origin...)
+		h.headers = append(h.headers, h.origin...)
 	} else {
-		s.headers = record.AppendHeader(s.headers, []byte(hopsHeader), []byte(strconv.Itoa(hops)))
+		h.headers = record.AppendHeader(h.headers, []byte(hopsHeader), []byte(strconv.Itoa(hops)))
 	}
-	m.Headers = s.headers
+	m.Headers = h.headers
 	return hops
 }

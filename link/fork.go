@@ -19,49 +19,51 @@ func (b *body) divergence() string {
 		"it from the time of the restore or from an offset, and accept duplicates or a gap", b.Diverged)
 }
 
-// meet decides what a source means that is not the link's.
-func (r *runner) meet(pg *Page) error {
+// handleNewSource binds the link to its first source or to a topic that was made anew, or goes back to a former source.
+// It refuses another site.
+func (r *runner) handleNewSource(pg *Page) error {
 	for b := r.Before; b != nil; b = b.Before {
 		if b.Source == pg.Source {
-			back := r.backTo(b)
-			back.Before = r.body.left()
-			return r.takeUp(back)
+			back := r.reactivated(b)
+			back.Before = r.body.asFormer()
+			return r.switchBackTo(back)
 		}
 	}
-	if r.isOther(pg) {
+	if r.isFromOtherSite(pg) {
 		r.update(func(p *progress) { p.otherSource = true })
 		return errOtherSource
 	}
-	if err := r.adopt(pg); err != nil {
+	if err := r.applySourceCompaction(pg); err != nil {
 		return err
 	}
 	return r.redefine(r.Call, r.boundTo(pg))
 }
 
-// isOther reports that a page is from another site. That may be a backup from before the site had its id, whose
+// isFromOtherSite reports that a page is from another site. That may be a backup from before the site had its id, whose
 // messages have been copied, or an empty directory that is there by mistake.
-func (l *link) isOther(pg *Page) bool { return l.Source.Site != "" && l.Source.Site != pg.Source.Site }
-
-// warnOfNamesake says what cannot be proved: a backup from before the site had its id looks like a wiped server.
-func (r *runner) warnOfNamesake() error {
-	b := r.body
-	b.Older = false
-	return r.doubt(b, "the destination has messages that a link of this name has copied from another server. "+
-		"If the source is a backup of that one, what both have arrives a second time")
+func (l *link) isFromOtherSite(pg *Page) bool {
+	return l.Source.Site != "" && l.Source.Site != pg.Source.Site
 }
 
-// doubt goes on with b, and has the link show a warning.
-func (r *runner) doubt(b body, warning string) error {
-	b.Doubt = warning + ". A resume clears this"
+// warnOfReusedName says what cannot be proved: a backup from before the site had its id looks like a wiped server.
+func (r *runner) warnOfReusedName() error {
+	b := r.body
+	b.HadMessages = false
+	return r.redefineWithWarning(b, "the destination has messages that a link of this name has copied from "+
+		"another server. If the source is a backup of that one, what both have arrives a second time")
+}
+
+func (r *runner) redefineWithWarning(b body, warning string) error {
+	b.LastingWarning = warning + ". A resume clears this"
 	err := r.redefine(r.Call, b)
 	if err == nil {
-		logWarning(r.Call, r.name(), b.Doubt)
+		logWarning(r.Call, r.name(), b.LastingWarning)
 	}
 	return err
 }
 
-// left returns b as a later body keeps it. Of what its writers had reached, only the offsets still matter.
-func (b body) left() *body {
+// asFormer returns b as a later body keeps it. Of what its writers had reached, only the offsets still matter.
+func (b body) asFormer() *body {
 	reached := make([]Position, max(len(b.Reached), len(b.Start)))
 	for i, at := range b.Reached {
 		reached[i].Next = at.Next
@@ -78,10 +80,10 @@ func (b body) trimmed() *body {
 		all = append(all, *o)
 	}
 	for len(all) > formerMax {
-		i := 1 + slices.IndexFunc(all[1:len(all)-1], body.idle)
+		i := 1 + slices.IndexFunc(all[1:len(all)-1], body.copiedNothing)
 		if i == 0 {
 			i = len(all) - 2
-			all[i-1].Cut = true
+			all[i-1].Trimmed = true
 		}
 		all = slices.Delete(all, i, i+1)
 	}
@@ -91,19 +93,20 @@ func (b body) trimmed() *body {
 	return &all[0]
 }
 
-// idle reports that a body was left at a fork before its writers had moved.
-func (b body) idle() bool {
-	return b.Diverged != nil && !b.Cut && !slices.ContainsFunc(b.Reached, func(at Position) bool { return at.Next > 0 })
+// copiedNothing reports that a body was left at a fork before its writers had moved.
+func (b body) copiedNothing() bool {
+	return b.Diverged != nil && !b.Trimmed &&
+		!slices.ContainsFunc(b.Reached, func(at Position) bool { return at.Next > 0 })
 }
 
-// backTo returns an earlier body as one that runs.
-func (r *runner) backTo(b *body) body {
+// reactivated returns an earlier body with the present settings, and without what had stopped it.
+func (r *runner) reactivated(b *body) body {
 	back := *b
 	back.Spec, back.Diverged, back.Reached = r.Spec, nil, nil
 	return back
 }
 
-func (r *runner) takeUp(b body) error {
+func (r *runner) switchBackTo(b body) error {
 	r.update(func(p *progress) { p.otherSource = false })
 	err := r.redefine(r.Call, b)
 	if err == nil {
@@ -125,7 +128,7 @@ func (r *runner) openHistory(ctx context.Context, history string, partitions int
 	return r.to.Open(ctx, Sender{Link: r.name(), History: history, Partitions: uint32(partitions)})
 }
 
-func (o *Opened) moved() bool { return slices.Max(offsetsOf(o.Positions)) > 0 }
+func (o *Opened) hasProgress() bool { return slices.Max(offsetsOf(o.Positions)) > 0 }
 
 // undoFork goes back to former writers if the destination has been restored to before they stopped. The present ones
 // begin later, and would leave a gap.
@@ -136,20 +139,20 @@ func (r *runner) undoFork(ctx context.Context) error {
 			return err
 		}
 		if !slices.EqualFunc(now.Positions, b.Reached, func(is, was Position) bool { return is.Next >= was.Next }) {
-			return r.redefine(r.Call, r.backTo(b))
+			return r.redefine(r.Call, r.reactivated(b))
 		}
 	}
-	if !r.Cut {
+	if !r.Trimmed {
 		return nil
 	}
 	b := r.body
-	b.Cut = false
-	return r.doubt(b, "the destination is older than the restores of the source that the link remembers, so it may "+
-		"lack messages, which lost does not count. A link of another name copies everything")
+	b.Trimmed = false
+	return r.redefineWithWarning(b, "the destination is older than the restores of the source that the link "+
+		"remembers, so it may lack messages, which lost does not count. A link of another name copies everything")
 }
 
-// check asks the source what it makes of positions. It returns nil if the source has changed meanwhile.
-func (r *runner) check(ctx context.Context, at []Position) (*Page, error) {
+// checkPositions has the source compare positions with its log. It returns nil if the source has changed meanwhile.
+func (r *runner) checkPositions(ctx context.Context, at []Position) (*Page, error) {
 	q := r.query(at, 1)
 	pg, err := r.from.Read(ctx, q, 0)
 	if err != nil || ctx.Err() != nil || !pg.answers(q) {
@@ -158,50 +161,52 @@ func (r *runner) check(ctx context.Context, at []Position) (*Page, error) {
 	return pg, nil
 }
 
-// proves reports that the source has the message before a position, rather than just nothing against it.
-func (r *runner) proves(pg *Page, n uint32, at Position) bool {
+// sourceConfirms reports that the source has the message before a position, rather than just nothing against it.
+func (r *runner) sourceConfirms(pg *Page, n uint32, at Position) bool {
 	return !slices.Contains(pg.Diverged, n) && at.Sum != 0 && at.Next > pg.Ranges[n].Earliest &&
-		(r.source.Compaction == nil || (at.Trail != "" && r.source.Run != nil))
+		(r.source.Compaction == nil || (at.Lineage != "" && r.source.Incarnation != nil))
 }
 
-// lookAgain takes a link up that has stopped, if the source has what was copied after all, or can now tell where the
-// histories part.
-func (r *runner) lookAgain(ctx context.Context, stored *Opened) error {
+// recheckDivergence restarts a link that has stopped, if the source has what was copied after all, or can now tell
+// where the fork is.
+func (r *runner) recheckDivergence(ctx context.Context, stored *Opened) error {
 	at := r.adjusted(stored.Positions)
 	for n, held := range r.source.Ranges {
 		if !slices.Contains(r.Diverged, uint32(n)) {
 			at[n] = Position{Next: held.Next} // so that no message travels
 		}
 	}
-	pg, err := r.check(ctx, at)
+	pg, err := r.checkPositions(ctx, at)
 	if pg == nil {
 		return err
 	}
-	unknown := func(n uint32) bool { return int(n) >= len(at) || (!r.proves(pg, n, at[n]) && pg.Forks[n].Trail == "") }
+	unknown := func(n uint32) bool {
+		return int(n) >= len(at) || (!r.sourceConfirms(pg, n, at[n]) && pg.Forks[n].Lineage == "")
+	}
 	switch {
 	case slices.ContainsFunc(r.Diverged, unknown):
 		return errors.New(r.divergence())
 	case pg.Forks != nil: // the next session takes the fork, and says so
-		return r.redefine(r.Call, r.backTo(&r.body))
+		return r.redefine(r.Call, r.reactivated(&r.body))
 	}
-	return r.takeUp(r.backTo(&r.body))
+	return r.switchBackTo(r.reactivated(&r.body))
 }
 
-// branchOf names the history that follows a fork. A source that is restored once more, and has forgotten the fork,
-// comes to the same name, and so finds the writers. A clone has runs of its own, and comes to another.
-func (r *runner) branchOf(pg *Page) string {
+// historyAfterFork names the history that follows a fork. A source that is restored once more, and has forgotten the
+// fork, comes to the same name, and so finds the writers. A clone has incarnations of its own, and comes to another.
+func (r *runner) historyAfterFork(pg *Page) string {
 	sum := sha256.Sum256([]byte(r.History + " " + pg.Branch))
 	return fmt.Sprintf("%X", sum[:13])
 }
 
-// dueBeforeFork returns how far the present writers have to go in the partitions that have not diverged. What a clone
-// has too must pass those writers, or both would send it.
-func (r *runner) dueBeforeFork(ctx context.Context, pg *Page) ([]Range, error) {
+// rangesDueBeforeFork returns how far the present writers have to go in the partitions that have not diverged. What a
+// clone has too must pass those writers, or both would send it.
+func (r *runner) rangesDueBeforeFork(ctx context.Context, pg *Page) ([]Range, error) {
 	if pg.Branch == "" {
 		return pg.Ranges, nil
 	}
-	branch, err := r.openHistory(ctx, r.branchOf(pg), len(pg.Ranges))
-	if err == nil && branch.moved() { // that was done before
+	branch, err := r.openHistory(ctx, r.historyAfterFork(pg), len(pg.Ranges))
+	if err == nil && branch.hasProgress() { // that was done before
 		return make([]Range, len(pg.Ranges)), nil
 	}
 	return pg.Ranges, err
@@ -225,26 +230,26 @@ func (pg *Page) atForks(positions []Position) []Position {
 	return at
 }
 
-// fork goes on from where the histories part, or else stops the link. It takes new writers, because the old ones may
+// fork goes on from where the histories diverge, or else stops the link. It takes new writers, because the old ones may
 // be those of a clone, which goes on with them.
 func (r *runner) fork(ctx context.Context, stored *Opened, f fetched) error {
 	pg, stopped := f.page, r.body
 	stopped.Reached, stopped.Diverged = stored.Positions, slices.Sorted(slices.Values(pg.Diverged))
 	start := pg.atForks(f.Positions)
-	unknown := slices.DeleteFunc(slices.Clone(pg.Diverged), func(n uint32) bool { return pg.Forks[n].Trail != "" })
+	unknown := slices.DeleteFunc(slices.Clone(pg.Diverged), func(n uint32) bool { return pg.Forks[n].Lineage != "" })
 	for b := range r.formerBodies { // the source may be one that they have copied further
 		former, err := r.openHistory(ctx, b.History, len(start))
 		if err != nil {
 			return err
 		}
 		was := b.adjusted(former.Positions)
-		verdict, err := r.check(ctx, was)
-		if verdict == nil {
+		checked, err := r.checkPositions(ctx, was)
+		if checked == nil {
 			return err
 		}
 		for i, at := range was {
-			if n := uint32(i); !r.proves(verdict, n, at) {
-				at = verdict.Forks[n]
+			if n := uint32(i); !r.sourceConfirms(checked, n, at) {
+				at = checked.Forks[n]
 			} else if slices.Contains(b.Diverged, n) {
 				unknown = slices.DeleteFunc(unknown, func(m uint32) bool { return m == n })
 			}
@@ -257,8 +262,9 @@ func (r *runner) fork(ctx context.Context, stored *Opened, f fetched) error {
 	if len(unknown) > 0 {
 		return r.redefine(r.Call, stopped)
 	}
-	b := body{Spec: r.Spec, Source: r.Source, History: r.branchOf(pg), Start: start, Doubt: r.Doubt}
-	b.Before = stopped.left()
+	b := body{Spec: r.Spec, Source: r.Source, History: r.historyAfterFork(pg), Start: start}
+	b.LastingWarning = r.LastingWarning
+	b.Before = stopped.asFormer()
 	var offsets []uint64
 	var unsure []uint32
 	for _, n := range stopped.Diverged {
@@ -268,13 +274,14 @@ func (r *runner) fork(ctx context.Context, stored *Opened, f fetched) error {
 		}
 	}
 	if unsure != nil {
-		b.Doubt = fmt.Sprintf("the source was restored or cloned, and partitions %v no longer reach back to that. If "+
-			"they have deleted newer messages too, lost does not count all of those. A resume clears this", unsure)
+		b.LastingWarning = fmt.Sprintf("the source was restored or cloned, and partitions %v no longer reach back "+
+			"to that. If they have deleted newer messages too, lost does not count all of those. "+
+			"A resume clears this", unsure)
 	}
 	err := r.redefine(r.Call, b)
 	if err == nil {
 		logWarning(r.Call, r.name(), joinWarnings(fmt.Sprintf("its source was restored or cloned; partitions %v go "+
-			"on from offsets %v, where the histories part", stopped.Diverged, offsets), b.Doubt))
+			"on from offsets %v, where the histories part", stopped.Diverged, offsets), b.LastingWarning))
 	}
 	return err
 }

@@ -14,11 +14,11 @@ func TestALinkRemembersItsFirstAndItsLatestWriters(t *testing.T) {
 			if n%copies == 0 {
 				b.Reached[0].Next = n + 1
 			}
-			before = b.left()
+			before = b.asFormer()
 		}
 		var got []string
 		for b := before; b != nil; b = b.Before {
-			if b.Cut {
+			if b.Trimmed {
 				b.History += "!"
 			}
 			got = append(got, b.History)

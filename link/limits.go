@@ -13,8 +13,8 @@ const (
 
 	formerMax = 8 // bodies that a link keeps of those that it has left
 
-	trailBytesMax = broker.PositionBytesMax - sealBytes // which is enough for about five runs
-	sealBytes     = 6                                   // see Position.seal
+	lineageBytesMax = broker.PositionBytesMax - digestBytes // which is enough for about five incarnations
+	digestBytes     = 6                                     // see Position.digest
 
 	// Sizes of the records in a page, before compression.
 	pageBytesFirst      = 32 << 10
@@ -30,10 +30,10 @@ const (
 	pageTime           = 2 * time.Second       // pages grow while they take less, and shrink at twice this
 	pageTimeLowLatency = 10 * time.Millisecond // a page that takes less shows low latency
 	gatherTime         = 20 * time.Millisecond // between pages that are not full, to send few requests
-	idleCheck          = time.Minute           // after which a push looks whether its destination was restored
+	idleCheck          = time.Minute           // after which a push checks whether its destination was restored
 	pollMax            = 30 * time.Second      // that a remote lets a read wait
 	idleStep           = 2 * time.Second       // long waits end at a multiple of this
-	glanceTime         = 2 * time.Second       // that a new pull waits for its source, before it creates its topic
+	describeTimeout    = 2 * time.Second       // that a new pull waits for its source, before it creates its topic
 	timeoutMin         = 20 * time.Second      // of a request; that for a page doubles whenever it runs out
 	timeoutMax         = time.Hour
 	retryMin           = 100 * time.Millisecond

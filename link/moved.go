@@ -34,15 +34,15 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 	}
 	shifts := make([]uint64, max(len(q.Positions), len(move.Shifts)))
 	copy(shifts, move.Shifts)
-	var astray []uint32
-	mark := trailMark(own)
+	var unmappable []uint32
+	prefix := lineagePrefixOf(own)
 	if q.Source == former {
 		q.Source, q.Positions = own, slices.Clone(q.Positions)
 		for i, at := range q.Positions {
 			if at.Next > 0 && at.Next < shifts[i] && t.MayHaveHoles() { // the copy has closed holes after it
-				astray = append(astray, uint32(i))
+				unmappable = append(unmappable, uint32(i))
 			}
-			at.Trail = unmarked(mark, at.Trail)
+			at.Lineage = cutLineagePrefix(prefix, at.Lineage)
 			q.Positions[i] = at.skipTo(shifts[i])
 			q.Positions[i].Next -= shifts[i]
 		}
@@ -52,8 +52,8 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 		return pg, err
 	}
 	pg.Source = former
-	if astray != nil {
-		pg.Diverged = slices.Compact(slices.Sorted(slices.Values(append(astray, pg.Diverged...))))
+	if unmappable != nil {
+		pg.Diverged = slices.Compact(slices.Sorted(slices.Values(append(unmappable, pg.Diverged...))))
 	}
 	for i, shift := range shifts[:min(len(shifts), len(pg.Ranges))] {
 		pg.Ranges[i].Earliest += shift
@@ -63,33 +63,33 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 		part := &pg.Parts[i]
 		part.Offset += shifts[part.Partition]
 		part.To.Next += shifts[part.Partition]
-		part.To.Trail = marked(mark, part.To.Trail)
+		part.To.Lineage = addLineagePrefix(prefix, part.To.Lineage)
 	}
 	for n, at := range pg.Forks {
-		at.Next, at.Trail = at.Next+shifts[n], marked(mark, at.Trail)
+		at.Next, at.Lineage = at.Next+shifts[n], addLineagePrefix(prefix, at.Lineage)
 		pg.Forks[n] = at
 	}
 	return pg, nil
 }
 
-// trailMark begins the trails of a moved topic. They tell of its own runs and offsets, so those that a link has from
-// the former topic mean nothing here, and the sum alone has to vouch for such a position.
-func trailMark(own Source) string {
+// lineagePrefixOf begins the lineages of a moved topic. They tell of its own incarnations and offsets, so those that a
+// link has from the former topic mean nothing here, and the sum alone has to confirm such a position.
+func lineagePrefixOf(own Source) string {
 	return fmt.Sprintf("_%04x", uint16(checksumOf(marshal(own))))
 }
 
-func marked(mark, trail string) string {
-	if trail == "" {
+func addLineagePrefix(prefix, text string) string {
+	if text == "" {
 		return ""
 	}
-	if len(mark)+len(trail) > trailBytesMax { // a leg is longer than the mark
-		trail = trail[:strings.LastIndex(trail, ".")]
+	if len(prefix)+len(text) > lineageBytesMax { // an entry is longer than the prefix
+		text = text[:strings.LastIndex(text, ".")]
 	}
-	return mark + trail
+	return prefix + text
 }
 
-func unmarked(mark, trail string) string {
-	if own, ok := strings.CutPrefix(trail, mark); ok {
+func cutLineagePrefix(prefix, text string) string {
+	if own, ok := strings.CutPrefix(text, prefix); ok {
 		return own
 	}
 	return ""

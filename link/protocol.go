@@ -29,8 +29,9 @@ type Position struct {
 	Sum  uint32 `json:"sum,omitempty"`  // of the message before Next, which tells histories apart; 0: unknown
 	Lost uint64 `json:"lost,omitempty"` // messages before Next that were not copied, though they should have been
 
-	// Trail is a trail as text, or empty. A second writer keeps it, because 0.3.0 cannot move a position that has more.
-	Trail string `json:"trail,omitempty"`
+	// Lineage is a lineage as text, or empty. On the wire and in FORMAT.md it is called a trail. A second writer keeps
+	// it, because 0.3.0 cannot move a position that has more.
+	Lineage string `json:"trail,omitempty"`
 }
 
 const positionFormat = "%d.%x.%d"
@@ -43,9 +44,9 @@ func parsePosition(text string) (p Position, err error) {
 	return p, err
 }
 
-// seal begins the position of the writer that has the trail. It shows when the first writer has moved alone.
-func (p Position) seal() string {
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(p.String())))[:sealBytes]
+// digest begins the position of the writer that has the lineage. It shows when the first writer has moved alone.
+func (p Position) digest() string {
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(p.String())))[:digestBytes]
 }
 
 func (p Position) ends(r Range) bool { return p.Next == r.Next }
@@ -55,7 +56,7 @@ func (p Position) skipTo(offset uint64) Position {
 	if offset <= p.Next {
 		return p
 	}
-	return Position{Next: offset, Lost: p.Lost + offset - p.Next, Trail: p.Trail}
+	return Position{Next: offset, Lost: p.Lost + offset - p.Next, Lineage: p.Lineage}
 }
 
 func checksumOf(encoded []byte) uint32 { return max(crc32.ChecksumIEEE(encoded), 1) }
@@ -95,8 +96,8 @@ type Opened struct {
 	Positions []Position `json:"positions"`
 	Bytes     int        `json:"max_bytes"` // of the records in a page
 
-	Compacted *bool `json:"compacted,omitempty"` // only for a sender that has a compaction
-	Namesake  bool  `json:"namesake,omitempty"`  // a link of this name has copied from another site
+	Compacted  *bool `json:"compacted,omitempty"` // only for a sender that has a compaction
+	NameReused bool  `json:"namesake,omitempty"`  // a link of this name has copied from another site
 }
 
 // Range is the offsets that a partition holds.
@@ -114,12 +115,12 @@ type Page struct {
 	More     bool     `json:"more,omitempty"`     // the page is full
 
 	Forks  map[uint32]Position `json:"forks,omitempty"`  // where those that have diverged go on, if that is known
-	Branch string              `json:"branch,omitempty"` // the first run that has a message beyond a fork
+	Branch string              `json:"branch,omitempty"` // the first incarnation that has a message beyond a fork
 
 	// Only a page that describes the topic has these.
-	Run        *broker.Run `json:"run,omitempty"` // the present one; a source without it takes no trails
-	Compaction *Compaction `json:"compaction,omitempty"`
-	LastMs     uint64      `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
+	Incarnation *broker.Run `json:"run,omitempty"` // the current one; a source without it takes no lineages
+	Compaction  *Compaction `json:"compaction,omitempty"`
+	LastMs      uint64      `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
 
 	Sender Sender `json:"sender,omitzero"` // set by the link
 	Parts  []Part `json:"parts,omitempty"`

@@ -23,7 +23,7 @@ type remoteEnd struct {
 	remote, topic string
 	other         string        // the topic at the link's other end, on this server
 	puller        string        // the link's name, if it pulls
-	timeout       time.Duration // for a page, which may be one large message on a slow line
+	timeout       time.Duration // for a page, which may be one large message on a slow network
 }
 
 const serverField = "Ayder-Link-Server"
@@ -141,7 +141,11 @@ func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	d.introduce(request)
+	// A pull names itself, so that its remote can list it among its edges. A push is named by its Sender. This is a
+	// header, because release 0.3.0 refuses a query with a field that it does not know.
+	if d.puller != "" {
+		request.Header.Set("Ayder-Link", d.puller)
+	}
 	response, err := to.RoundTrip(request)
 	if err != nil {
 		return nil, err

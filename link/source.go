@@ -36,7 +36,7 @@ func rangesOf(t *engine.Topic) (ranges []Range) {
 }
 
 // Read implements end. Without a wait it checks the sum of every position, and else only where it reads, unless a
-// trail shows that the server was restored between two polls.
+// lineage shows that the server was restored between two polls.
 func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
 	t, err := l.call.SealedTopic(l.topic, false)
 	if err != nil {
@@ -47,7 +47,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		return nil, err
 	}
 	pg := &Page{Source: Source{site, t.ID()}, Ranges: rangesOf(t)}
-	all := runs(l.call.Runs())
+	all := incarnations(l.call.Runs())
 	if q.TimeMs != nil || !pg.answers(q) {
 		return pg, l.describe(pg, t, all, q.TimeMs)
 	}
@@ -57,15 +57,15 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, runs: all, page: pg}
-	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.disownPosition)
+	s := &scan{Query: q, call: l.call, topic: t, incarnations: all, page: pg}
+	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergeFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
 			if err := l.call.Offload(s.fill); err != nil {
 				return nil, err
 			}
-			if err := s.dateSkips(); err != nil {
+			if err := s.extendLineagesOverSkips(); err != nil {
 				return nil, err
 			}
 		}
@@ -83,10 +83,10 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 }
 
 // describe completes a page without messages. With sinceMs, its ranges leave out what was stored earlier.
-func (l Local) describe(pg *Page, t *engine.Topic, all runs, sinceMs *uint64) error {
+func (l Local) describe(pg *Page, t *engine.Topic, all incarnations, sinceMs *uint64) error {
 	pg.Compaction = compactionOf(t)
 	if len(all) > 0 {
-		pg.Run = &all[len(all)-1]
+		pg.Incarnation = &all[len(all)-1]
 	}
 	if sinceMs == nil {
 		return nil
@@ -103,7 +103,8 @@ func (l Local) describe(pg *Page, t *engine.Topic, all runs, sinceMs *uint64) er
 	}
 	return l.call.Offload(func(r broker.Reader) (err error) {
 		for n := 0; n < len(pg.Ranges) && err == nil; n++ {
-			pg.Ranges[n].Earliest, err = shelfOf(l.call, r, t.Partition(uint32(n)), pg.Ranges[n]).since(*sinceMs)
+			partition := newPartitionReader(l.call, r, t.Partition(uint32(n)), pg.Ranges[n])
+			pg.Ranges[n].Earliest, err = partition.offsetForTime(*sinceMs)
 		}
 		return err
 	})
@@ -139,15 +140,15 @@ var compressors = sync.Pool{New: func() any {
 type scan struct {
 	Query
 	*compressor
-	call     *broker.Call
-	topic    *engine.Topic
-	runs     runs
-	branch   int // the index of the page's Branch
-	page     *Page
-	at       []Position
-	checkAll bool
-	refuted  bool // the message before the position that is being read has another sum
-	scanned  int  // bytes
+	call         *broker.Call
+	topic        *engine.Topic
+	incarnations incarnations
+	branch       int // the index of the page's Branch among the incarnations
+	page         *Page
+	at           []Position
+	checkAll     bool
+	sumDiffers   bool // the message before the position that is being read has another sum
+	scanned      int  // bytes
 }
 
 func (s *scan) fill(r broker.Reader) (err error) {
@@ -170,21 +171,22 @@ func (s *scan) fill(r broker.Reader) (err error) {
 	return err
 }
 
-// dateSkips brings the trail up to the present where a part ends after messages that are gone. With the time of an
-// earlier message, a backup from before those would pass for this history, and its new ones would be skipped.
-func (s *scan) dateSkips() error {
+// extendLineagesOverSkips brings the lineage up to the present where a part ends after messages that are gone. With the
+// time of an earlier message, a backup from before those would pass for this history, and its new ones would be
+// skipped.
+func (s *scan) extendLineagesOverSkips() error {
 	for i := range s.page.Parts {
 		part := &s.page.Parts[i]
-		if part.To.Sum != 0 || len(s.runs) == 0 {
+		if part.To.Sum != 0 || len(s.incarnations) == 0 {
 			continue
 		}
 		lastMs, err := s.call.LastFrameMs(s.topic.Partition(part.Partition))
 		if err != nil {
 			return err
 		}
-		t := parseTrail(part.To.Trail)
-		t.arrive(s.runs[len(s.runs)-1], part.To.Next, lastMs)
-		part.To.Trail = t.String()
+		l := parseLineage(part.To.Lineage)
+		l.assignCurrent(s.incarnations[len(s.incarnations)-1], part.To.Next, lastMs)
+		part.To.Lineage = l.String()
 	}
 	return nil
 }
@@ -195,27 +197,28 @@ func (s *scan) flush() {
 	}
 }
 
-// diverge notes that a position is of another history, and where the two part. See runs.fork for refuted.
-func (s *scan) diverge(r broker.Reader, n uint32, refuted bool) error {
+// diverge notes that a position is of another history, and where the fork is. See findFork for lacksLastMessage.
+func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 	pg := s.page
 	pg.Diverged = append(pg.Diverged, n)
-	f, err := s.runs.fork(shelfOf(s.call, r, s.topic.Partition(n), pg.Ranges[n]), s.at[n], refuted)
+	partition := newPartitionReader(s.call, r, s.topic.Partition(n), pg.Ranges[n])
+	f, err := s.incarnations.findFork(partition, s.at[n], lacksLastMessage)
 	if f == nil {
 		return err
 	}
 	if pg.Forks == nil {
 		pg.Forks = map[uint32]Position{}
 	}
-	s.branch = min(s.branch, f.run)
-	pg.Forks[n], pg.Branch = f.Position, s.runs[s.branch].ID
+	s.branch = min(s.branch, f.incarnationIndex)
+	pg.Forks[n], pg.Branch = f.Position, s.incarnations[s.branch].ID
 	return nil
 }
 
 // read moves a partition's position on. It begins one message early, to see that the position is of this history.
 func (s *scan) read(r broker.Reader, part *Part) error {
 	p, held, at := s.topic.Partition(part.Partition), s.page.Ranges[part.Partition], &s.at[part.Partition]
-	t := parseTrail(at.Trail)
-	if s.runs.disown(t) {
+	l := parseLineage(at.Lineage)
+	if s.incarnations.divergeFrom(l) {
 		return s.diverge(r, part.Partition, false)
 	}
 	*at = at.skipTo(held.Earliest)
@@ -223,14 +226,14 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	if at.Sum != 0 && offset > held.Earliest {
 		offset--
 	}
-	noted := offset // the trail has the messages below this
+	lineageEnd := offset // the lineage has the messages below this
 	var m record.Record
 	_, err := r.Read(p.Stream(), offset, held.Next, true, func(sec record.Section) bool {
 		if eval.IsGap(&sec) {
 			if offset = min(sec.Base, held.Next); offset > at.Next {
 				at.Next, at.Sum = offset, 0
 			}
-			noted = max(noted, began) // a gap has no time, so it counts as part of the frame that follows
+			lineageEnd = max(lineageEnd, began) // a gap has no time, so it counts as part of the frame that follows
 			return true
 		}
 		if sec.Base > offset {
@@ -243,18 +246,18 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 		if at.Next > before {
 			at.Sum = checksumOf(s.last)
 		}
-		if at.Next > noted {
-			s.runs.extend(&t, noted, sec.FrameMs)
-			noted = at.Next
+		if at.Next > lineageEnd {
+			s.incarnations.extendLineage(&l, lineageEnd, sec.FrameMs)
+			lineageEnd = at.Next
 		}
 		return going
 	})
-	if s.refuted {
-		s.refuted = false
+	if s.sumDiffers {
+		s.sumDiffers = false
 		return s.diverge(r, part.Partition, true)
 	}
 	if at.Next > began {
-		at.Trail = t.String()
+		at.Lineage = l.String()
 	}
 	for _, g := range s.call.Engine.Gaps(p.Stream(), began) { // unlike compaction, a repair loses what it takes out
 		at.Lost += min(g.Next, at.Next) - min(max(g.First, began), at.Next)
@@ -276,7 +279,7 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	pg, at := s.page, &s.at[part.Partition]
 	if offset < at.Next {
 		if s.last = m.AppendTo(s.last[:0]); checksumOf(s.last) != at.Sum {
-			s.refuted = true
+			s.sumDiffers = true
 			return false
 		}
 		return true

@@ -24,7 +24,7 @@ func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
 	st := Status{State: string(runner.State), Reason: runner.Reason, LastContactMs: runner.LastSuccessMs}
 	st.Name, st.Spec = d.Name, l.Spec
 	st.Lag, st.Lost = l.lagAndLost(known)
-	st.Warning = joinWarnings(l.Doubt, known.warning)
+	st.Warning = joinWarnings(l.LastingWarning, known.warning)
 	switch {
 	case known.otherSource:
 		st.State, st.Reason = "diverged", errOtherSource.Error()

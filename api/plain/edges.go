@@ -17,7 +17,7 @@ const edgesPerPage = 1000
 
 func (r *Request) heardPush(from link.Sender) {
 	if r.Server.Edges != nil && from.Link != broker.MoveLink { // a move ends, and is no edge
-		r.Server.Edges.Heard(r.Call, r.Path["topic"], edges.Push, from.Link)
+		r.Server.Edges.NoteContact(r.Call, r.Path["topic"], edges.Push, from.Link)
 	}
 }
 
@@ -26,7 +26,7 @@ func (r *Request) heardPush(from link.Sender) {
 func (r *Request) heardPull(q link.Query) {
 	unnamed := len(q.Positions) > 0 && r.Query["wait_ms"] != ""
 	if r.Server.Edges != nil && (r.Puller != "" || unnamed) {
-		r.Server.Edges.HeardPull(r.Call, r.Path["topic"], r.Puller, q.KeyPrefix)
+		r.Server.Edges.NotePullContact(r.Call, r.Path["topic"], r.Puller, q.KeyPrefix)
 	}
 }
 
@@ -34,7 +34,7 @@ func (r *Request) knownEdges() (all []edges.Edge, full bool) {
 	if r.Server.Edges == nil {
 		return nil, false
 	}
-	return r.Server.Edges.Known(r.Call)
+	return r.Server.Edges.List(r.Call)
 }
 
 // namedEdge has the name by which edges are sorted and paged.

@@ -21,9 +21,9 @@ import (
 
 const (
 	silentAfter  = 5 * time.Minute // an idle link calls every minute, and a blocked one within this time
-	refreshAfter = time.Hour       // from which on the stored contact of a living edge is replaced
+	refreshAfter = time.Hour       // from which on the stored contact of a connected edge is replaced
 	sweepEvery   = time.Minute     // while there are edges
-	gatherFor    = 5 * time.Second // new edges, so that a crowd shares its commits
+	lingerTime   = 5 * time.Second // so that many new edges share one commit
 	perCommit    = 64              // edges
 	edgesMax     = 100_000         // on a large machine; tokens with a prefix may fill three quarters
 	edgesMin     = 16_000          // that a small one takes all the same
@@ -60,12 +60,12 @@ type contact struct {
 }
 
 type entry struct {
-	lastMs    uint64
-	heardAt   time.Duration // by the steady clock, if heard
-	stored    contact
-	partition uint32 // that has its writer
-	heard     bool   // under this leader
-	replaced  bool   // it has got a name, and is to be forgotten
+	lastMs      uint64
+	contactedAt time.Duration // by the steady clock, if contacted
+	stored      contact
+	partition   uint32 // that has its writer
+	contacted   bool   // under this leader
+	replaced    bool   // it has got a name, and is to be forgotten
 }
 
 // term is what one leader knows.
@@ -81,9 +81,9 @@ type term struct {
 
 func (t *term) state(e *entry, now time.Duration) string {
 	switch {
-	case e.heard && now-e.heardAt < silentAfter:
+	case e.contacted && now-e.contactedAt < silentAfter:
 		return Connected
-	case !e.heard && !e.stored.silent && now-t.began < silentAfter:
+	case !e.contacted && !e.stored.silent && now-t.began < silentAfter:
 		return Expected
 	}
 	return Silent
@@ -91,9 +91,9 @@ func (t *term) state(e *entry, now time.Duration) string {
 
 // Table is a node's list of edges. Any goroutine may use it.
 type Table struct {
-	clock clock.Clock
-	most  int
-	news  clock.Alarm
+	clock   clock.Clock
+	limit   int
+	changed clock.Alarm
 
 	storing sync.Mutex // is held while the log is read or written, so that a forgotten edge stays so
 
@@ -104,11 +104,11 @@ type Table struct {
 
 // New returns an empty table.
 func New(c clock.Clock, memory budget.Budget) *Table {
-	return &Table{clock: c, most: max(memory.Share(edgesMax), edgesMin), news: clock.NewAlarm()}
+	return &Table{clock: c, limit: max(memory.Share(edgesMax), edgesMin), changed: clock.NewAlarm()}
 }
 
-// with calls f under the lock. Another leader may have served between two epochs, so each begins with the log.
-func (tb *Table) with(b *broker.Broker, f func(t *term, now time.Duration)) {
+// withTerm calls f under the lock. Another leader may have served between two epochs, so each begins with the log.
+func (tb *Table) withTerm(b *broker.Broker, f func(t *term, now time.Duration)) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	_, now := tb.clock.Read()
@@ -118,43 +118,43 @@ func (tb *Table) with(b *broker.Broker, f func(t *term, now time.Duration)) {
 	f(tb.term, now)
 }
 
-// Heard notes a call of a link, whatever its outcome. The caller has checked that c may access the topic.
-func (tb *Table) Heard(c *broker.Call, topic, direction, name string) {
-	tb.heard(c, topic, direction, name, "")
+// NoteContact is for every call of a link, whatever its outcome. The caller has checked that c may access the topic.
+func (tb *Table) NoteContact(c *broker.Call, topic, direction, name string) {
+	tb.noteContact(c, topic, direction, name, "")
 }
 
-// HeardPull is Heard for a pull. One of release 0.3.0 has no name, and is known by its filter until it gets one.
-func (tb *Table) HeardPull(c *broker.Call, topic, name, keyPrefix string) {
+// NotePullContact is NoteContact for a pull. One of release 0.3.0 has no name, so its filter names it meanwhile.
+func (tb *Table) NotePullContact(c *broker.Call, topic, name, keyPrefix string) {
 	unnamed := "unnamed"
 	if keyPrefix != "" {
-		unnamed += "." + strings.Map(inName, keyPrefix[:min(len(keyPrefix), engine.NameBytesMax/2)])
+		unnamed += "." + strings.Map(toNameRune, keyPrefix[:min(len(keyPrefix), engine.NameBytesMax/2)])
 	}
 	if name == "" {
-		tb.heard(c, topic, Pull, unnamed, "")
+		tb.noteContact(c, topic, Pull, unnamed, "")
 	} else {
-		tb.heard(c, topic, Pull, name, unnamed)
+		tb.noteContact(c, topic, Pull, name, unnamed)
 	}
 }
 
-func inName(r rune) rune {
+func toNameRune(r rune) rune {
 	if engine.ValidName("a" + string(r)) {
 		return r
 	}
 	return '_'
 }
 
-func (tb *Table) heard(c *broker.Call, topic, direction, name, formerly string) {
+func (tb *Table) noteContact(c *broker.Call, topic, direction, name, formerly string) {
 	b, in := c.Broker(), c.Engine.Topic([]byte(topic))
 	if in == nil || in.Mode() == engine.Rocket || !engine.ValidName(name) {
 		return
 	}
-	most, k := tb.most, key{in.ID(), direction, name}
+	limit, k := tb.limit, key{in.ID(), direction, name}
 	if c.HasPrefix() {
-		most = most / 4 * 3
+		limit = limit / 4 * 3
 	}
-	tb.with(b, func(t *term, now time.Duration) {
+	tb.withTerm(b, func(t *term, now time.Duration) {
 		e := t.entries[k]
-		if e == nil && len(t.entries) >= most {
+		if e == nil && len(t.entries) >= limit {
 			t.refused, t.refusedAt = true, now
 			return
 		}
@@ -166,17 +166,17 @@ func (tb *Table) heard(c *broker.Call, topic, direction, name, formerly string) 
 			}
 		}
 		if e.stored.ms == 0 || e.stored.silent {
-			tb.news.Ring()
+			tb.changed.Ring()
 		}
-		e.lastMs, e.heardAt, e.heard, e.replaced = b.WallMs(), now, true, false
+		e.lastMs, e.contactedAt, e.contacted, e.replaced = b.WallMs(), now, true, false
 	})
 }
 
-// Known returns the edges in the topics that c may access, in no order, and whether others found no room. It never
+// List returns the edges in the topics that c may access, in no order, and whether others found no room. It never
 // waits for the log, so just after a change of leader it may lack some; see Load.
-func (tb *Table) Known(c *broker.Call) (all []Edge, full bool) {
+func (tb *Table) List(c *broker.Call) (all []Edge, full bool) {
 	var topics []uint32
-	tb.with(c.Broker(), func(t *term, now time.Duration) {
+	tb.withTerm(c.Broker(), func(t *term, now time.Duration) {
 		full = t.refused && now-t.refusedAt < silentAfter
 		for k, e := range t.entries {
 			if !e.replaced {
@@ -188,7 +188,7 @@ func (tb *Table) Known(c *broker.Call) (all []Edge, full bool) {
 	shown := all[:0]
 	for i, e := range all {
 		if in := c.Engine.TopicByID(topics[i]); in != nil && c.CanAccess(in.Name()) {
-			if e.State == Silent && broker.WhyClosed(in) != "" { // It is meant to call the topic's new place.
+			if e.State == Silent && broker.WhyClosed(in) != "" { // It is meant to call the topic's new server.
 				continue
 			}
 			e.Topic = in.Name()
@@ -204,9 +204,9 @@ func (tb *Table) Run(ctx context.Context, b *broker.Broker) {
 	tb.broker = b
 	tb.mu.Unlock()
 	due := clock.NewAlarm()
-	go tb.clock.Poll(ctx, gatherFor, tb.news, func(time.Time) (rest time.Duration) {
+	go tb.clock.Poll(ctx, lingerTime, tb.changed, func(time.Time) (rest time.Duration) {
 		rest = refreshAfter
-		tb.with(b, func(t *term, _ time.Duration) {
+		tb.withTerm(b, func(t *term, _ time.Duration) {
 			if len(t.entries) > 0 {
 				rest = sweepEvery
 				due.Ring()

@@ -32,10 +32,10 @@ func readWriter(topic uint32, w engine.Writer) (key, contact) {
 	return key{topic, direction, name}, contact{ms, silent}
 }
 
-// Load makes sure that Known has the edges of earlier leaders.
+// Load makes sure that List has the edges of earlier leaders.
 func (tb *Table) Load(c *broker.Call) error {
 	loaded := false
-	tb.with(c.Broker(), func(t *term, _ time.Duration) { loaded = t.loaded })
+	tb.withTerm(c.Broker(), func(t *term, _ time.Duration) { loaded = t.loaded })
 	if loaded {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (tb *Table) Load(c *broker.Call) error {
 // load returns the present term, which reads the log once. The caller holds storing.
 func (tb *Table) load(c *broker.Call) (t *term, err error) {
 	loaded := false
-	tb.with(c.Broker(), func(is *term, _ time.Duration) { t, loaded = is, is.loaded })
+	tb.withTerm(c.Broker(), func(is *term, _ time.Duration) { t, loaded = is, is.loaded })
 	if loaded {
 		return t, nil
 	}
@@ -72,7 +72,7 @@ func (tb *Table) load(c *broker.Call) (t *term, err error) {
 			e := cmp.Or(t.entries[k], &entry{lastMs: stored.ms})
 			e.stored, e.partition, t.entries[k] = stored, p.Stream().Partition, e
 		}
-		tb.news.Ring()
+		tb.changed.Ring()
 	}
 	t.loaded = true
 	return t, nil

@@ -199,7 +199,7 @@ func TestIdleEdgesCostFewCommits(t *testing.T) {
 	go table.Run(t.Context(), b)
 	for round := range 13 {
 		for i := range fleet {
-			table.Heard(c, "to", edges.Push, fmt.Sprint("plant-", i))
+			table.NoteContact(c, "to", edges.Push, fmt.Sprint("plant-", i))
 		}
 		swept.sweeps <- struct{}{}
 		if round == 0 {

@@ -49,7 +49,7 @@ func (m *mover) copyPages() error {
 		count := 0
 		for i := range page.Parts {
 			part := &page.Parts[i]
-			part.To.Trail = "" // or a second writer would keep it; a move never goes on from a fork
+			part.To.Lineage = "" // or a second writer would keep it; a move never goes on from a fork
 			part.Into, part.From = part.Partition, q.Positions[part.Partition]
 			q.Positions[part.Partition] = part.To
 			count += int(part.Count)

@@ -83,7 +83,7 @@ func (r *runner) session(ctx context.Context) error {
 		return err
 	}
 	if pg.Source != r.Source {
-		return r.meet(pg)
+		return r.handleNewSource(pg)
 	}
 	r.source = pg
 	r.update(func(p *progress) { p.otherSource = false })
@@ -95,11 +95,11 @@ func (r *runner) session(ctx context.Context) error {
 	r.Count(1, 0)
 	r.warnOfCompaction(stored)
 	if r.Diverged != nil {
-		return r.lookAgain(ctx, stored)
+		return r.recheckDivergence(ctx, stored)
 	}
-	if !stored.moved() {
-		if r.Older && stored.Namesake {
-			return r.warnOfNamesake()
+	if !stored.hasProgress() {
+		if r.HadMessages && stored.NameReused {
+			return r.warnOfReusedName()
 		}
 		if err := r.undoFork(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -109,10 +109,10 @@ func (r *runner) session(ctx context.Context) error {
 }
 
 func (r *runner) query(at []Position, bytes int) Query {
-	if r.source.Run == nil { // 0.3.0 refuses a field that it does not know
+	if r.source.Incarnation == nil { // 0.3.0 refuses a field that it does not know
 		at = slices.Clone(at)
 		for i := range at {
-			at[i].Trail = ""
+			at[i].Lineage = ""
 		}
 	}
 	return Query{r.Source, at, r.first, bytes, r.KeyPrefix, nil}
@@ -149,7 +149,7 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 	defer cancel()
 	next := r.fetch(ctx, stored, 0)
 	defer func() { <-next }() // an end serves one call at a time
-	var due []Range           // see dueBeforeFork
+	var due []Range           // see rangesDueBeforeFork
 	for waited := false; ; {
 		f := <-next
 		switch {
@@ -158,11 +158,11 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 			return f.err
 		case !f.page.answers(f.Query):
 			return nil
-		case f.page.Diverged != nil && waited: // the next session looks at every partition
+		case f.page.Diverged != nil && waited: // the next session checks every partition
 			return nil
 		case f.page.Diverged != nil:
 			if due == nil {
-				if due, f.err = r.dueBeforeFork(ctx, f.page); f.err != nil {
+				if due, f.err = r.rangesDueBeforeFork(ctx, f.page); f.err != nil {
 					return f.err
 				}
 			}
@@ -178,7 +178,7 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 		for i := range pg.Parts {
 			p := &pg.Parts[i]
 			p.Into, p.From = stored.Into[p.Partition], stored.Positions[p.Partition]
-			p.From.Trail, stored.Positions[p.Partition] = "", p.To
+			p.From.Lineage, stored.Positions[p.Partition] = "", p.To
 		}
 		r.first++
 		if pg.More {
@@ -215,7 +215,7 @@ func (r *runner) write(ctx context.Context, sender Sender, stored *Opened, pg *P
 	return err
 }
 
-// confirmed notes that a page has arrived, and fits the size of the next to the line.
+// confirmed notes that a page has arrived, and fits the size of the next to the network.
 func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
 	r.update(func(p *progress) { p.positions, p.blocked = pg.atForks(r.adjusted(stored.Positions)), nil })
 	r.failures = 0
@@ -231,7 +231,7 @@ func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
 	}
 }
 
-// shrink stops at the first size, because smaller pages do not help on a line whose round trips are long.
+// shrink stops at the first size, because smaller pages do not help on a network whose round trips are long.
 func (r *runner) shrink(bytes int) { r.bytes = min(r.bytes, max(bytes, pageBytesFirst)) }
 
 // refused makes pages smaller after a write has failed. If its messages are the reason, that finds the one to blame.
