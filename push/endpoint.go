@@ -26,7 +26,7 @@ type Settings struct {
 	Path        string  `json:"path,omitempty"`
 	URL         string  `json:"url,omitempty"`
 	ContentType string  `json:"content_type,omitempty"` // empty: it depends on the value
-	PassHeaders bool    `json:"pass_headers,omitempty"` // see ownName
+	PassHeaders bool    `json:"pass_headers,omitempty"` // see httpHeaderOf
 	Concurrency int     `json:"concurrency"`
 	TimeoutMs   int     `json:"timeout_ms"`
 	Rate        float64 `json:"rate"` // requests a second; 0: no limit
@@ -57,7 +57,7 @@ func (e *Settings) check() error {
 type endpoint struct {
 	Settings
 	signing
-	naming
+	idOrigin
 	Queue uint64 `json:"queue"`          // the group's id: a later group of the same name does not inherit the endpoint
 	Gone  bool   `json:"gone,omitempty"` // the group was paused for a 410, and has not been resumed
 }

@@ -7,22 +7,22 @@ import (
 )
 
 const (
-	breakerJobs   = 5    // different jobs that must fail in a row to open the breaker; one bad job must not
-	searchJobs    = 5000 // failures in a row that slow the search for a good job down, and different jobs that end it
-	probePauseMin = time.Second
-	probePauseMax = time.Minute
-	spareDelayMax = 5 * time.Minute       // that a spared job may still wait when the receiver works again
-	failingAfter  = 10 * time.Second      // of nothing but failures, even if requests are still open
-	retryShare    = 32                    // new jobs that may go first for each retry that fails
-	burst         = 50 * time.Millisecond // of the rate may be sent at once, because each take costs a commit
+	breakerJobs     = 5    // different jobs that must fail in a row to open the breaker; one bad job must not
+	failedJobsMax   = 5000 // failures in a row that slow the search for a good job, and different jobs that end it
+	probePauseMin   = time.Second
+	probePauseMax   = time.Minute
+	releaseDelayMax = 5 * time.Minute       // that a released job may still wait when the receiver works again
+	failingAfter    = 10 * time.Second      // of nothing but failures, even if requests are still open
+	newJobsPerRetry = 32                    // new jobs that may go first for each retry that fails
+	burst           = 50 * time.Millisecond // of the rate may be sent at once, because each take costs a commit
 )
 
 // gate decides how many jobs an endpoint may take, by its concurrency, its rate, Retry-After and the breaker, and what
 // a failure costs its job. Its times are those of a steady clock.
 //
-// A run of bad jobs looks just like a broken receiver, and only a job that succeeds tells them apart. So an open
-// breaker does two separate things. It spares the attempts of the jobs that fail, in case the receiver is at fault. And
-// it slows down to single probes, but only once there is a sign that no job would succeed.
+// A series of bad jobs looks just like a broken receiver, and only a job that succeeds tells them apart. So an open
+// breaker does two separate things. It releases the jobs that fail without using their attempts, in case the receiver
+// is at fault. And it slows down to single probes, but only once there is a sign that no job would succeed.
 type gate struct {
 	concurrency int
 	timeout     time.Duration
@@ -40,24 +40,24 @@ type gate struct {
 
 // streak is what has happened since the last success.
 type streak struct {
-	began    time.Duration
-	failures int
-	last     outcome
-	first    bool                         // the last failure is known to be its job's first
-	silent   bool                         // a request has timed out, and none has succeeded while it was open
-	jobs     map[engine.QueueRef]struct{} // the first searchJobs different ones that failed
-	probes   int                          // that have found the receiver unreachable or overloaded
-	probeAt  time.Duration
-	charges  int // failures that have used an attempt without any evidence against their job
-	chargeAt time.Duration
+	began         time.Duration
+	failures      int
+	last          outcome
+	lastWasNew    bool                         // the last failure is known to be its job's first
+	unresponsive  bool                         // a request has timed out, and none has succeeded while it was open
+	jobs          map[engine.QueueRef]struct{} // the first failedJobsMax different ones that failed
+	probes        int                          // that have found the receiver unreachable or overloaded
+	probeAt       time.Duration
+	attemptsUsed  int // failures that have used an attempt without any evidence against their job
+	nextAttemptAt time.Duration
 }
 
 func (g *gate) breakerOpen() bool { return len(g.jobs) >= breakerJobs }
 
-// single reports whether jobs go one at a time, as probes. The others stay in the log. Retries count towards
-// the end of the search, or a backlog of fewer than searchJobs would flood a broken receiver for good.
-func (g *gate) single() bool {
-	return g.breakerOpen() && (g.last.blameless || g.last.hung || (g.failures >= searchJobs && !g.first))
+// onlyProbes reports whether jobs go one at a time. The others stay in the log. Retries count towards
+// the end of the search, or a backlog of fewer than failedJobsMax would flood a broken receiver for good.
+func (g *gate) onlyProbes() bool {
+	return g.breakerOpen() && (g.last.notJobsFault || g.last.timedOut || (g.failures >= failedJobsMax && !g.lastWasNew))
 }
 
 // admit returns how many jobs may be taken. If none, ask again at the time returned, or when a request has ended.
@@ -67,9 +67,9 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 	}
 	jobs = g.concurrency - g.active
 	switch {
-	case g.single() && g.probing:
+	case g.onlyProbes() && g.probing:
 		jobs = 0
-	case g.single(): // a request from before the outage may hang for minutes, so a probe does not wait for it
+	case g.onlyProbes(): // a request from before the outage may hang for minutes, so a probe does not wait for it
 		jobs = min(jobs, 1)
 	}
 	if g.interval > 0 {
@@ -81,7 +81,7 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 // prefersNew reports whether new jobs go before retries, which usually go first. A pile of jobs that always fail must
 // neither slow the others down, nor keep the breaker open although the receiver works.
 func (g *gate) prefersNew() bool {
-	if g.breakerOpen() && g.last.blameless {
+	if g.breakerOpen() && g.last.notJobsFault {
 		return g.probes%2 == 0
 	}
 	return g.newFirst > 0
@@ -109,14 +109,14 @@ func (g *gate) end(job engine.Receipt, o outcome, probe bool, now time.Duration)
 	g.note(job, o, probe, now)
 	switch {
 	case !wasOpen:
-	case o.blameless:
+	case o.notJobsFault:
 		return release(0)
-	case g.first && job.Delivery > 1 && g.succeeded: // it fails again, though another job has succeeded meanwhile
-	case o.kind == failed && now >= g.chargeAt: // bad jobs must come to an end even if no good one follows
-		g.charges++
-		g.chargeAt = max(g.chargeAt, now-spareDelayMax) + probePause(g.charges)
+	case g.lastWasNew && job.Delivery > 1 && g.succeeded: // it fails again, though another job has succeeded meanwhile
+	case o.kind == failed && now >= g.nextAttemptAt: // bad jobs must come to an end even if no good one follows
+		g.attemptsUsed++
+		g.nextAttemptAt = max(g.nextAttemptAt, now-releaseDelayMax) + probePause(g.attemptsUsed)
 	default:
-		return release(min(max(now-g.began, probePauseMin), spareDelayMax))
+		return release(min(max(now-g.began, probePauseMin), releaseDelayMax))
 	}
 	return engine.Verdict{Kind: engine.Nack, Reason: o.reason}
 }
@@ -127,21 +127,21 @@ func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration
 		g.began, g.jobs = now, map[engine.QueueRef]struct{}{}
 	}
 	if !g.breakerOpen() || o.kind != failed {
-		g.chargeAt = max(g.chargeAt, now+probePauseMin)
+		g.nextAttemptAt = max(g.nextAttemptAt, now+probePauseMin)
 	}
 	g.failures++
 	g.last, g.heldUntil = o, max(g.heldUntil, now+o.retryAfter)
-	g.silent = g.silent || (o.hung && (!g.succeeded || now-g.succeededAt >= g.timeout))
+	g.unresponsive = g.unresponsive || (o.timedOut && (!g.succeeded || now-g.succeededAt >= g.timeout))
 	_, known := g.jobs[job.QueueRef]
-	if g.first = !known && len(g.jobs) < searchJobs; g.first {
+	if g.lastWasNew = !known && len(g.jobs) < failedJobsMax; g.lastWasNew {
 		g.jobs[job.QueueRef] = struct{}{}
 	}
-	if job.Delivery > 1 && !o.blameless {
-		g.newFirst = min(g.newFirst+retryShare, retryShare*g.concurrency)
+	if job.Delivery > 1 && !o.notJobsFault {
+		g.newFirst = min(g.newFirst+newJobsPerRetry, newJobsPerRetry*g.concurrency)
 	}
 	switch {
-	case !g.single():
-	case o.blameless:
+	case !g.onlyProbes():
+	case o.notJobsFault:
 		if probe {
 			g.probes++
 		}
@@ -164,11 +164,11 @@ func (g *gate) status(now time.Duration, wasFailing bool) (failing bool, reason 
 	switch {
 	case g.heldUntil > now:
 		return true, "the receiver has asked for a pause with Retry-After"
-	case g.single():
+	case g.onlyProbes():
 		reason += "; one job at a time is tried until one succeeds"
 	case g.breakerOpen():
 		reason += "; no job succeeds, so most failures use no attempt until one does"
 	}
 	settled := g.active == 0 || wasFailing || now-g.began >= failingAfter
-	return g.silent || (g.failures >= breakerJobs && settled), reason
+	return g.unresponsive || (g.failures >= breakerJobs && settled), reason
 }

@@ -15,7 +15,7 @@ var (
 	refused     = outcomeOf(400, "", time.Time{})
 	crashed     = outcomeOf(502, "", time.Time{})
 	overloaded  = outcomeOf(503, "", time.Time{})
-	notAnswered = outcome{kind: failed, hung: true}
+	notAnswered = outcome{kind: failed, timedOut: true}
 )
 
 func delivery(offset int) engine.Receipt {
@@ -58,7 +58,7 @@ func simulate(jobs, attempts int) *simulation {
 func (s *simulation) run(receive func(job int) outcome, done func() bool) {
 	for !done() && s.acked+s.dead < s.jobs {
 		limit, until := s.admit(s.now)
-		probe, jobs := s.single(), s.take(limit)
+		probe, jobs := s.onlyProbes(), s.take(limit)
 		if len(jobs) == 0 {
 			if until == 0 {
 				until = s.waiting[0].due
@@ -68,7 +68,7 @@ func (s *simulation) run(receive func(job int) outcome, done func() bool) {
 		}
 		s.begin(len(jobs), probe, s.now)
 		s.now += 10 * time.Millisecond
-		if receive(int(jobs[0].Offset)).hung {
+		if receive(int(jobs[0].Offset)).timedOut {
 			s.now += s.timeout
 		}
 		for _, job := range jobs {
@@ -140,7 +140,7 @@ func TestRefusedJobsHardlySlowTheOthers(t *testing.T) {
 func TestADaysOutageMakesNoDeadLetters(t *testing.T) {
 	const day = 24 * time.Hour
 	for outage, requestsMax := range map[outcome]int{
-		refused: searchJobs + 90_000, crashed: searchJobs + 90_000, notAnswered: 6000, overloaded: 1500,
+		refused: failedJobsMax + 90_000, crashed: failedJobsMax + 90_000, notAnswered: 6000, overloaded: 1500,
 	} {
 		s := simulate(100_000, 5)
 		s.run(always(outage), func() bool { return s.now > day })
@@ -157,9 +157,9 @@ func TestADaysOutageMakesNoDeadLetters(t *testing.T) {
 // The jobs are too few to end the search for a good one by their number.
 func TestASmallBacklogDoesNotFloodABrokenReceiver(t *testing.T) {
 	for _, outage := range []outcome{refused, crashed} {
-		s := simulate(searchJobs-1, 80)
+		s := simulate(failedJobsMax-1, 80)
 		s.run(always(outage), func() bool { return s.now > time.Hour })
-		if s.requests > 2*searchJobs {
+		if s.requests > 2*failedJobsMax {
 			t.Errorf("%s: %d requests in an hour", outage.reason, s.requests)
 		}
 		s.run(always(accepted), func() bool { return s.now > time.Hour+6*time.Minute })

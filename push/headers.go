@@ -23,8 +23,8 @@ const (
 	fieldBytesMax = 4096 // of a key or a header that is passed on; receivers refuse much longer ones
 )
 
-// naming is what a definition adds to the ids of its messages.
-type naming struct {
+// idOrigin is what a definition adds to the ids of its messages.
+type idOrigin struct {
 	// Origin is the site id, which tells servers apart. It is empty until every node of a cluster knows it.
 	Origin string `json:"origin,omitempty"`
 
@@ -35,11 +35,11 @@ type naming struct {
 
 // messageID is the same in every attempt, and after a redrive. It covers the content, because a restored server uses
 // offsets again, and the time is whatever the producer says.
-func (n *naming) messageID(endpoint string, d *broker.Delivery) string {
+func (o *idOrigin) messageID(endpoint string, d *broker.Delivery) string {
 	h, m := sha256.New(), d.Message
 	fmt.Fprintf(h, "%s/%d/%d/%d", endpoint, d.Partition, d.Offset, m.TimeMs)
-	if older := int(d.Partition) < len(n.OriginFrom) && d.Offset < n.OriginFrom[d.Partition]; n.Origin != "" && !older {
-		fmt.Fprintf(h, "/%s/%t/%t/%d/%d/", n.Origin, m.HasKey, m.Null, len(m.Key), len(m.Value))
+	if older := int(d.Partition) < len(o.OriginFrom) && d.Offset < o.OriginFrom[d.Partition]; o.Origin != "" && !older {
+		fmt.Fprintf(h, "/%s/%t/%t/%d/%d/", o.Origin, m.HasKey, m.Null, len(m.Key), len(m.Value))
 		h.Write(m.Key)
 		h.Write(m.Value)
 		for name, value := range d.OwnHeaders {
@@ -75,7 +75,7 @@ func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
 }
 
 // messageHeader has all that a producer can put into a request's head: names behind a prefix, and with pass those of
-// ownName. Neither can be credentials, or frame the request.
+// httpHeaderOf. Neither can be credentials, or frame the request.
 func messageHeader(m *record.Record, pass bool) http.Header {
 	h := make(http.Header, 12)
 	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
@@ -83,8 +83,8 @@ func messageHeader(m *record.Record, pass bool) http.Header {
 			continue
 		}
 		if pass {
-			if own, text := ownName(string(name), string(value)); own != "" && h.Values(own) == nil {
-				h.Set(own, text)
+			if field, text := httpHeaderOf(string(name), string(value)); field != "" && h.Values(field) == nil {
+				h.Set(field, text)
 				continue
 			}
 		}
@@ -100,9 +100,9 @@ var (
 	traceParent    = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-[!-~]*)?$`)
 )
 
-// ownName returns a message's header as HTTP has it, or no name if it must stay behind the prefix. A CloudEvent is
+// httpHeaderOf returns a message's header as HTTP has it, or no name if it must stay behind the prefix. A CloudEvent is
 // stored as Kafka's binding says, and is sent in the binary mode of HTTP's.
-func ownName(name, value string) (own, text string) {
+func httpHeaderOf(name, value string) (field, text string) {
 	switch name = strings.ToLower(name); {
 	case eventAttribute.MatchString(name) && name != "ce_datacontenttype":
 		return "ce-" + name[len("ce_"):], escapeAttribute(value)

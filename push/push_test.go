@@ -24,7 +24,7 @@ func TestATimeoutWhileConnectingIsNoFaultOfTheJob(t *testing.T) {
 	testkit.Must(t, err)
 	defer silent.Close()
 	to := target{new(http.Transport), &url.URL{Scheme: "https", Host: silent.Addr().String()}}
-	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable || !o.blameless {
+	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable || !o.notJobsFault {
 		t.Errorf("%+v", o)
 	}
 }
@@ -54,10 +54,10 @@ func headers(pairs ...string) (list []byte) {
 }
 
 func TestAnIDNamesOneMessage(t *testing.T) {
-	id := func(n naming, offset uint64, m record.Record) string {
+	id := func(n idOrigin, offset uint64, m record.Record) string {
 		return n.messageID("t/g", &broker.Delivery{Offset: offset, Message: &m})
 	}
-	here, seen := naming{Origin: "here"}, map[string]bool{}
+	here, seen := idOrigin{Origin: "here"}, map[string]bool{}
 	for i, m := range []record.Record{
 		{},
 		{Null: true},
@@ -70,7 +70,7 @@ func TestAnIDNamesOneMessage(t *testing.T) {
 		{Headers: headers("a", "b")},
 		{Headers: headers("ab", "")},
 	} {
-		for _, one := range []string{id(here, 0, m), id(here, 1, m), id(naming{Origin: "there"}, 0, m)} {
+		for _, one := range []string{id(here, 0, m), id(here, 1, m), id(idOrigin{Origin: "there"}, 0, m)} {
 			if seen[one] {
 				t.Errorf("message %d has the id of another", i)
 			}
@@ -80,8 +80,8 @@ func TestAnIDNamesOneMessage(t *testing.T) {
 	if id(here, 0, record.Record{Headers: headers("ayder-dead-id", "1")}) != id(here, 0, record.Record{}) {
 		t.Error("a redrive changes the id")
 	}
-	upgraded, m := naming{Origin: "here", OriginFrom: []uint64{5}}, record.Record{Value: []byte("a")}
-	if id(upgraded, 4, m) != id(naming{}, 4, m) || id(upgraded, 5, m) != id(here, 5, m) {
+	upgraded, m := idOrigin{Origin: "here", OriginFrom: []uint64{5}}, record.Record{Value: []byte("a")}
+	if id(upgraded, 4, m) != id(idOrigin{}, 4, m) || id(upgraded, 5, m) != id(here, 5, m) {
 		t.Error("an upgrade must change the ids of later messages only")
 	}
 }

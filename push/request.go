@@ -28,12 +28,12 @@ const (
 
 // outcome is what became of a request.
 type outcome struct {
-	kind       outcomeKind
-	reason     string // has no text of the receiver's, and no address
-	retryAfter time.Duration
-	blameless  bool          // no job can have caused it: nothing was sent, or the receiver has asked for a rest
-	hung       bool          // the receiver has got the request, and has not responded in time
-	busyFor    time.Duration // for which the receiver may still work on an abandoned request
+	kind         outcomeKind
+	reason       string // has no text of the receiver's, and no address
+	retryAfter   time.Duration
+	notJobsFault bool          // nothing was sent, or the receiver has asked for a pause
+	timedOut     bool          // the receiver has got the request, and has not responded in time
+	busyFor      time.Duration // for which the receiver may still work on an abandoned request
 }
 
 type outcomeKind int
@@ -63,10 +63,10 @@ func (t target) post(ctx context.Context, h http.Header, body []byte, timeout ti
 	case err != nil && ctx.Err() == context.Canceled:
 		return outcome{kind: abandoned}
 	case err != nil && ctx.Err() != nil && connected.Load():
-		return outcome{kind: failed, reason: "no response within timeout_ms", hung: true}
+		return outcome{kind: failed, reason: "no response within timeout_ms", timedOut: true}
 	case err != nil:
 		unsent := !connected.Load() || errors.As(err, new(remote.ProxyError))
-		return outcome{kind: unavailable, reason: explain(err), blameless: unsent}
+		return outcome{kind: unavailable, reason: explain(err), notJobsFault: unsent}
 	}
 	defer response.Body.Close()
 	// After 101 the body is the connection itself, which no context ends.
@@ -94,7 +94,7 @@ func outcomeOf(status int, retryAfter string, now time.Time) outcome {
 		if date, err := http.ParseTime(retryAfter); err == nil {
 			wait = max(date.Sub(now), 0)
 		}
-		o.kind, o.blameless, o.retryAfter = unavailable, true, min(wait, retryAfterMax)
+		o.kind, o.notJobsFault, o.retryAfter = unavailable, true, min(wait, retryAfterMax)
 	}
 	return o
 }

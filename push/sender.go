@@ -20,7 +20,7 @@ const (
 	stopGrace   = 5 * time.Second // for the requests that are open when a sender is told to stop
 	takeBytes   = 1 << 20
 
-	nameRetry = time.Minute // after which a sender tries again to give its endpoint an origin
+	adoptOriginRetry = time.Minute // after which a sender tries again to give its endpoint an origin
 
 	groupPaused = "the queue group is paused"
 )
@@ -36,9 +36,9 @@ type sender struct {
 	verdicts chan broker.JobVerdict
 	ended    chan struct{}
 
-	spare        atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
-	awaitsMemory atomic.Bool                  // cleared by whoever frees some
-	nameAt       time.Duration                // when adoptOrigin may be tried
+	spare         atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
+	awaitsMemory  atomic.Bool                  // cleared by whoever frees some
+	adoptOriginAt time.Duration                // when adoptOrigin may be tried
 
 	mu        sync.Mutex
 	gate      gate
@@ -102,7 +102,7 @@ func (s *sender) step(ctx context.Context) error {
 	s.mu.Lock()
 	now := s.now()
 	limit, until := s.gate.admit(now)
-	probe, newFirst := s.gate.single(), s.gate.prefersNew()
+	probe, newFirst := s.gate.onlyProbes(), s.gate.prefersNew()
 	mustPause, err := s.mustPause, s.err
 	s.mustPause = false
 	s.mu.Unlock()
@@ -114,8 +114,8 @@ func (s *sender) step(ctx context.Context) error {
 		return err
 	case s.worker.Gone():
 		return problem.UnknownQueue
-	case s.Origin == "" && now >= s.nameAt:
-		s.nameAt = now + nameRetry
+	case s.Origin == "" && now >= s.adoptOriginAt:
+		s.adoptOriginAt = now + adoptOriginRetry
 		s.adoptOrigin()
 		return nil
 	case s.runner.Definition.Paused:

@@ -62,19 +62,19 @@ func (f *File) Reload() error {
 	remotes := map[string]*Remote{}
 	var warnings []string
 	for number, words := range Lines(text) {
-		l, place := new(line), fmt.Sprintf("remotes-file: %s, line %d", f.path, number)
-		err := l.parse(words)
-		paths = append(paths, l.paths...)
-		if err == nil && remotes[l.Name] != nil {
-			err = fmt.Errorf("remote %q is listed twice", l.Name)
+		p, where := new(lineParser), fmt.Sprintf("remotes-file: %s, line %d", f.path, number)
+		err := p.parse(words)
+		paths = append(paths, p.paths...)
+		if err == nil && remotes[p.Name] != nil {
+			err = fmt.Errorf("remote %q is listed twice", p.Name)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", place, err)
+			return fmt.Errorf("%s: %w", where, err)
 		}
-		for _, warning := range l.warnings {
-			warnings = append(warnings, place+": "+warning)
+		for _, warning := range p.warnings {
+			warnings = append(warnings, where+": "+warning)
 		}
-		remotes[l.Name] = &l.Remote
+		remotes[p.Name] = &p.Remote
 	}
 	f.warnings.Store(&warnings)
 	for _, old := range *f.remotes.Swap(&remotes) {

@@ -77,7 +77,7 @@ func joinURL(base, path *url.URL) *url.URL {
 }
 
 // ParsePath reads a path below a remote's URL, which may have a query. It refuses whatever some server would resolve
-// to a place outside that URL: servers decode twice, take a backslash for a slash, or drop what follows a semicolon.
+// to a path outside that URL: servers decode twice, take a backslash for a slash, or drop what follows a semicolon.
 func ParsePath(text string) (*url.URL, error) {
 	u, err := url.ParseRequestURI("/" + strings.TrimPrefix(text, "/"))
 	if err != nil || strings.ContainsAny(text, "# ") || strings.Contains(u.Path, "//") {

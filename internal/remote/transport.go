@@ -26,7 +26,7 @@ const (
 	connectTimeout = 10 * time.Second // for TCP, and again for TLS; in net/http both can outlast their request
 	headBytesMax   = 32 << 10         // of a response
 
-	// A kept connection that ends later than this after a request was not stale: the other side had begun to work.
+	// A pooled connection that ends later than this after a request was not stale: the other side had begun to work.
 	staleWithin = 3 * time.Second
 )
 
@@ -44,19 +44,19 @@ func (e ProxyError) Error() string {
 // Transport makes requests that may be repeated. Any goroutine may use it.
 type Transport struct {
 	*http.Transport
-	fresh *http.Transport // makes a connection for each request
+	unpooled *http.Transport // makes a connection for each request
 }
 
 // newTransport connects through proxy, unless that is nil.
 func newTransport(dialer net.Dialer, roots *x509.CertPool, proxy *url.URL) *Transport {
 	dialer.Timeout = connectTimeout
-	kept := &http.Transport{
+	pooled := &http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := dialer.DialContext(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}
-			return patientConn{conn}, nil
+			return earlyResponseConn{conn}, nil
 		},
 		TLSHandshakeTimeout: connectTimeout,
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
@@ -64,20 +64,20 @@ func newTransport(dialer net.Dialer, roots *x509.CertPool, proxy *url.URL) *Tran
 		MaxConnsPerHost: ConnsMax, MaxResponseHeaderBytes: headBytesMax, DisableCompression: true,
 	}
 	if proxy != nil {
-		kept.Proxy = http.ProxyURL(proxy)
-		kept.OnProxyConnectResponse = func(_ context.Context, _ *url.URL, _ *http.Request, r *http.Response) error {
+		pooled.Proxy = http.ProxyURL(proxy)
+		pooled.OnProxyConnectResponse = func(_ context.Context, _ *url.URL, _ *http.Request, r *http.Response) error {
 			if r.StatusCode != http.StatusOK {
 				return ProxyError(r.StatusCode)
 			}
 			return nil
 		}
 	}
-	fresh := kept.Clone()
-	fresh.DisableKeepAlives = true
-	return &Transport{kept, fresh}
+	unpooled := pooled.Clone()
+	unpooled.DisableKeepAlives = true
+	return &Transport{pooled, unpooled}
 }
 
-// RoundTrip repeats a request once, on a new connection, if the other side was just closing the kept one. net/http
+// RoundTrip repeats a request once, on a new connection, if the other side was just closing the pooled one. net/http
 // could do that too, but would try a request that crashes its receiver on every idle connection.
 func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	var reusedAt atomic.Pointer[time.Time] // net/http may call a hook from any goroutine
@@ -119,14 +119,14 @@ func (t *Transport) repeat(request *http.Request, first *http.Response, err erro
 			return nil, err
 		}
 	}
-	return t.fresh.RoundTrip(&again)
+	return t.unpooled.RoundTrip(&again)
 }
 
-// patientConn leaves it to Read to report that the other side has closed the connection. A server may respond and close
-// without reading a large body, and at the failed write net/http would drop the response that has already arrived.
-type patientConn struct{ net.Conn }
+// earlyResponseConn leaves it to Read to report that the other side has closed the connection. A server may respond and
+// close without reading a large body, and at the failed write net/http would drop that response.
+type earlyResponseConn struct{ net.Conn }
 
-func (c patientConn) Write(b []byte) (int, error) {
+func (c earlyResponseConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		return len(b), nil
