@@ -12,7 +12,7 @@ import (
 )
 
 func TestFilesStayWhileABackupIsRead(t *testing.T) {
-	r := &run{dir: t.TempDir(), list: &List{}, result: &Result{}}
+	r := &copyJob{dir: t.TempDir(), list: &List{}, result: &Result{}}
 	if err := os.WriteFile(filepath.Join(r.dir, "00000000000000000001.aof@1"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

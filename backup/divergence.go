@@ -15,8 +15,8 @@ import (
 var errDiverged = fmt.Errorf(
 	"%w: it has the same id, but has since been rolled back: choose an empty directory", ErrForeign)
 
-// placedFrame is a frame of a copy.
-type placedFrame struct {
+// locatedFrame is a frame of a copy.
+type locatedFrame struct {
 	record.Header
 	extent
 }
@@ -25,15 +25,15 @@ type placedFrame struct {
 // checks keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in
 // the same file is compared. Because that file may have been rewritten, every fetched frame must also be consistent
 // with the newest point.
-func (r *run) checkDivergence(c *aof.Contents) error {
+func (r *copyJob) checkDivergence(c *aof.Contents) error {
 	for _, p := range slices.Backward(c.Pieces) {
 		if p.IsCheckpoint() || p.Rewritten {
 			continue
 		}
-		var last, shared placedFrame // of the copy, and of those indexes that the piece has too
+		var last, shared locatedFrame // of the copy, and of those indexes that the piece has too
 		path := r.pathOf(&p)
 		err := repair.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
-			last = placedFrame{f.Header, extent{pos, end}}
+			last = locatedFrame{f.Header, extent{pos, end}}
 			if f.Index <= p.Last {
 				shared = last
 			}
@@ -44,14 +44,14 @@ func (r *run) checkDivergence(c *aof.Contents) error {
 		if last.to == 0 {
 			continue
 		}
-		if same, err := r.inSamePlace(&p, path, last); same || err != nil {
+		if same, err := r.hasAtSamePosition(&p, path, last); same || err != nil {
 			return err
 		}
 		switch moved, err := r.hasElsewhere(c, path, last); {
 		case err != nil:
 			return err
 		case moved:
-			return r.setAside(&p)
+			return r.renameOldCopy(&p)
 		}
 		// The copy may go further than a piece that has lost its end, or whose end is not yet known to be committed.
 		if whole := p.Last < c.Index && !c.Incomplete; shared.to > p.Size || (whole && last.to > p.Size) {
@@ -60,7 +60,7 @@ func (r *run) checkDivergence(c *aof.Contents) error {
 		if shared.to == 0 {
 			continue
 		}
-		if same, err := r.inSamePlace(&p, path, shared); same || err != nil {
+		if same, err := r.hasAtSamePosition(&p, path, shared); same || err != nil {
 			return err
 		}
 		return r.compareWhole(&p, path)
@@ -80,8 +80,8 @@ func bytesOf(path string, e extent) ([]byte, error) {
 	return b, err
 }
 
-// inSamePlace reports whether the piece has a frame where its copy has it. The header has its checksum and time.
-func (r *run) inSamePlace(p *aof.Piece, path string, f placedFrame) (bool, error) {
+// hasAtSamePosition reports whether the piece has a frame where its copy has it. The header has its checksum and time.
+func (r *copyJob) hasAtSamePosition(p *aof.Piece, path string, f locatedFrame) (bool, error) {
 	if f.Index > p.Last || f.to > p.Size {
 		return false, nil
 	}
@@ -94,10 +94,10 @@ func (r *run) inSamePlace(p *aof.Piece, path string, f placedFrame) (bool, error
 	return bytes.Equal(ours, theirs), err
 }
 
-// hasElsewhere reports whether the log has a frame of a copy in any place. Histories that have diverged never share a
-// frame again, so the log then has all earlier ones too: it has lost them, and got them back from its cluster. The
+// hasElsewhere reports whether the log has a frame of a copy at any position. Histories that have diverged never share
+// a frame again, so the log then has all earlier ones too: it has lost them, and got them back from its cluster. The
 // error is errDiverged if the log has another frame instead.
-func (r *run) hasElsewhere(c *aof.Contents, path string, ours placedFrame) (bool, error) {
+func (r *copyJob) hasElsewhere(c *aof.Contents, path string, ours locatedFrame) (bool, error) {
 	theirs, in, err := repair.FindFrame(c, ours.Index, r.readFull)
 	if in == nil {
 		return false, err
@@ -114,7 +114,7 @@ func (r *run) hasElsewhere(c *aof.Contents, path string, ours placedFrame) (bool
 }
 
 // compareWhole is for a frame that may only have rotted at the source. The whole piece tells.
-func (r *run) compareWhole(p *aof.Piece, path string) error {
+func (r *copyJob) compareWhole(p *aof.Piece, path string) error {
 	other := path + tmpSuffix
 	defer os.Remove(other)
 	if err := r.fetch(p, other, []extent{{0, p.Size}}); err != nil {
@@ -127,9 +127,9 @@ func (r *run) compareWhole(p *aof.Piece, path string) error {
 	return err
 }
 
-// setAside frees the name of a piece whose copy it does not continue. Earlier points keep that copy under another id.
-// The old file goes last, so a run that is interrupted leaves a sound backup, and the next one comes here again.
-func (r *run) setAside(p *aof.Piece) error {
+// renameOldCopy frees the name of a piece whose copy it does not continue. Earlier points keep that copy under another
+// id. The old file goes last, so a run that is interrupted leaves a sound backup, and the next one comes here again.
+func (r *copyJob) renameOldCopy(p *aof.Piece) error {
 	if pinned(r.dir) {
 		return errors.New("a file has to be renamed while the backup is being read: try again afterwards")
 	}

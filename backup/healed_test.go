@@ -167,7 +167,7 @@ func TestALostHeaderCostsABackupNoCopy(t *testing.T) {
 		testkit.Must(t, err)
 		l, err := Load(f.backup)
 		testkit.Must(t, err)
-		r := &run{ctx: t.Context(), src: &Offline{log: log}, dir: f.backup, list: l, result: &Result{}}
+		r := &copyJob{ctx: t.Context(), src: &Offline{log: log}, dir: f.backup, list: l, result: &Result{}}
 		c.Pieces[0].Rewritten = true
 		_ = r.copyPieces(c) // The file is not what the list says, which is an error of its own.
 	})
@@ -189,7 +189,7 @@ func TestPointsSurviveSegmentsThatEndElsewhere(t *testing.T) {
 	// The node has lost its second segment, and has appended those frames to the first.
 	l = &List{Points: []Point{{Seq: 1, Index: 9}}, Files: []File{segment("a", 1, 5, 1, 1), segment("b", 6, 9, 1, 1)}}
 	grown := segment("a", 1, 10, 0, 0)
-	r := &run{dir: t.TempDir(), list: l, result: &Result{}, fetched: []File{grown}}
+	r := &copyJob{dir: t.TempDir(), list: l, result: &Result{}, fetched: []File{grown}}
 	testkit.Must(t, r.finish(&aof.Contents{Index: 10, WholeFrom: 10, Pieces: []aof.Piece{grown.Piece}}))
 	if got := l.Ranges(); !slices.Equal(got, []Range{{1, 10}}) {
 		t.Errorf("after a sealed segment has grown: %v", got)

@@ -54,15 +54,14 @@ func (f *Findings) Print(w io.Writer) error {
 // A repair keeps every frame that is readable there or in a backup. If nothing is lost, the result is the same log.
 // Otherwise it stays damaged until the operator discards the rest with a cut, which gives the log a new id.
 type Repair struct {
-	From    string  // a backup; empty: none
-	History History // of a continuous backup, instead of From
-	Cut     bool    // give up what cannot be read
-	Apply   bool    // else only say what would happen
-	FS      aof.FS  // nil: the operating system's
+	From      string    // a backup; empty: none
+	Snapshots Snapshots // of a continuous backup, instead of From
+	Cut       bool      // give up what cannot be read
+	Apply     bool      // else only say what would happen
+	FS        aof.FS    // nil: the operating system's
 }
 
-// repairRun is the state of one Repair.Run.
-type repairRun struct {
+type repairJob struct {
 	Repair
 	dir      string
 	out      io.Writer
@@ -82,7 +81,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 	if r.From != "" {
 		defer pin(r.From)()
 	}
-	w := &repairRun{Repair: r, dir: dir, out: out}
+	w := &repairJob{Repair: r, dir: dir, out: out}
 	if RestoreUnfinished(aof.OS(), dir) {
 		return false, w.printf("damage: a restore into %s was interrupted: restore again", dir)
 	}
@@ -94,7 +93,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		case err != nil:
 			return false, err
 		case finished:
-			w.From, w.History, w.Apply = "", nil, false // after a cut the backup is another log's
+			w.From, w.Snapshots, w.Apply = "", nil, false // after a cut the backup is another log's
 		}
 	}
 	if sound, err = w.run(); errors.Is(err, aof.ErrRepairing) {
@@ -103,17 +102,17 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 	return sound, err
 }
 
-func (w *repairRun) printf(format string, args ...any) error {
+func (w *repairJob) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(w.out, format+"\n", args...)
 	return err
 }
 
-func (w *repairRun) run() (sound bool, err error) {
+func (w *repairJob) run() (sound bool, err error) {
 	report, err := w.check()
 	if err != nil {
 		return false, err
 	}
-	if report.OK() && w.From == "" && w.History == nil {
+	if report.OK() && w.From == "" && w.Snapshots == nil {
 		return true, report.Print(w.out)
 	}
 	s, t, err := w.salvage()
@@ -135,8 +134,8 @@ func (w *repairRun) run() (sound bool, err error) {
 }
 
 // check reads the log once, and compares it with the state that it gives.
-func (w *repairRun) check() (*repair.Report, error) {
-	report, err := w.audit()
+func (w *repairJob) check() (*repair.Report, error) {
+	report, err := w.checkFilesAndReplay()
 	if isDamage(err) {
 		report, err = &repair.Report{Damage: []*aof.Damage{{File: w.dir, Reason: err.Error()}}}, nil
 	}
@@ -155,7 +154,7 @@ func isDamage(err error) bool {
 	return errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrForeign) || errors.Is(err, aof.ErrVersion)
 }
 
-func (w *repairRun) audit() (*repair.Report, error) {
+func (w *repairJob) checkFilesAndReplay() (*repair.Report, error) {
 	index, payload, err := aof.LoadCheckpoint(w.FS, w.dir, nil)
 	if err != nil {
 		return nil, err
@@ -187,15 +186,15 @@ func (w *repairRun) audit() (*repair.Report, error) {
 	return report, err
 }
 
-func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
+func (w *repairJob) salvage() (s *repair.Salvage, t *lossReport, err error) {
 	o := repair.SalvageOptions{FS: w.FS, Dir: w.dir}
 	if w.From != "" {
 		if o.Backup, err = backupFilesIn(w.From); err != nil {
 			return nil, nil, err
 		}
 	}
-	if w.History != nil {
-		s, t, err = salvageFrom(context.Background(), w.History, "", o)
+	if w.Snapshots != nil {
+		s, t, err = salvageFrom(context.Background(), w.Snapshots, "", o)
 	} else {
 		s, t, err = salvage(o)
 	}
@@ -206,7 +205,7 @@ func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
 	return s, t, err
 }
 
-func (w *repairRun) print(s *repair.Salvage, t *lossReport) (err error) {
+func (w *repairJob) print(s *repair.Salvage, t *lossReport) (err error) {
 	if s.Diverged {
 		err = w.printf("note: the directory was rolled back after the backup; only their common history is used")
 	}
@@ -223,7 +222,7 @@ func (w *repairRun) print(s *repair.Salvage, t *lossReport) (err error) {
 	return cmp.Or(err, (&Findings{Lost: t.lost}).Print(w.out))
 }
 
-func (w *repairRun) apply(s *repair.Salvage, t *lossReport, report *repair.Report) (sound bool, err error) {
+func (w *repairJob) apply(s *repair.Salvage, t *lossReport, report *repair.Report) (sound bool, err error) {
 	loses := len(t.lost) > 0
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {

@@ -119,7 +119,7 @@ func Verify(dir string) (*Findings, error) {
 
 // salvage builds the log from what find can read, in place of a copy that has met damage.
 func (r *Restored) salvage(dir string, find func() (*repair.Salvage, *lossReport, error)) error {
-	if err := removeIf(dir, isRestores); err != nil {
+	if err := removeIf(dir, isMadeByRestore); err != nil {
 		return err
 	}
 	if err := aof.WriteAtomically(aof.OS(), filepath.Join(dir, RestoreMarker), []byte(markerText)); err != nil {

@@ -121,7 +121,7 @@ func (d *destination) begin(w *plan) error {
 	for _, f := range w.files() {
 		keep[fileNameOf(&f.Piece)] = !d.adopted[f] || f.Last >= w.index
 	}
-	stale := func(name string) bool { return (isRestores(name) && !keep[name]) || name == cleanerFile }
+	stale := func(name string) bool { return (isMadeByRestore(name) && !keep[name]) || name == cleanerFile }
 	if err := removeIf(d.dir, stale); err != nil {
 		return err
 	}
@@ -146,8 +146,8 @@ func isFetched(name string) bool {
 	return (cut && aof.Owns(piece)) || name == fetchedDir
 }
 
-// isRestores reports whether a restore makes files of this name, apart from the marker and the lock.
-func isRestores(name string) bool {
+// isMadeByRestore reports whether a restore makes files of this name, apart from the marker and the lock.
+func isMadeByRestore(name string) bool {
 	return aof.Owns(name) || isFetched(name) || repair.IsJournal(name) || name == "log.reserve" || name == OriginName
 }
 

@@ -17,9 +17,10 @@ import (
 const OriginName = "restored.from"
 
 // RestoreFrom is Restore straight from a snapshot. It fetches one file at a time, so it needs little more disk than the
-// result. t has no time. Damage is an error, unless there is a history from which to save what is readable.
+// result. t has no time. Damage is an error, unless there are snapshots from which to save what is readable.
 func RestoreFrom(
-	ctx context.Context, src Snapshot, h History, dir string, t Target, origin string, progress func(done, total int64),
+	ctx context.Context, src Snapshot, snapshots Snapshots, dir string, t Target, origin string,
+	progress func(done, total int64),
 ) (*Restored, error) {
 	c, err := src.Contents(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func RestoreFrom(
 	if err != nil {
 		return nil, err
 	}
-	d := &download{run: run{ctx: ctx, src: src, dir: dir}, progress: progress}
+	d := &download{copyJob: copyJob{ctx: ctx, src: src, dir: dir}, progress: progress}
 	d.o.Progress = func(_ string, n int64) { d.advance(n) }
 	for _, f := range w.files() {
 		f.LastMs, _ = src.Version(&f.Piece)
@@ -57,12 +58,12 @@ func RestoreFrom(
 			}
 			return err
 		}
-		if h == nil || r.note(err) != nil {
+		if snapshots == nil || r.note(err) != nil {
 			return err
 		}
 		// The result has no origin: it keeps the ids of intact files, so it must not continue the same backup.
 		return r.salvage(dir, func() (*repair.Salvage, *lossReport, error) {
-			return salvageFrom(ctx, h, c.Log, repair.SalvageOptions{FS: aof.OS(), Dir: dir, End: w.index})
+			return salvageFrom(ctx, snapshots, c.Log, repair.SalvageOptions{FS: aof.OS(), Dir: dir, End: w.index})
 		})
 	})
 }
@@ -93,7 +94,7 @@ func planOf(c *aof.Contents, t Target) (*plan, error) {
 
 // download fetches the files of a restore into its directory.
 type download struct {
-	run
+	copyJob
 	done, total int64
 	progress    func(done, total int64)
 }

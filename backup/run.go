@@ -55,7 +55,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error
 		return nil, explainNoSpace(err)
 	}
 	defer lock.Close()
-	r := &run{ctx: ctx, src: src, dir: dir, o: o, result: &Result{}}
+	r := &copyJob{ctx: ctx, src: src, dir: dir, o: o, result: &Result{}}
 	if r.list, err = Load(dir); errors.Is(err, ErrNoBackup) {
 		r.list, err = &List{Format: 1}, mustBeBackupDir(dir)
 	}
@@ -92,8 +92,7 @@ func mustBeBackupDir(dir string) error {
 	return nil
 }
 
-// run is the state of one Run.
-type run struct {
+type copyJob struct {
 	ctx     context.Context
 	src     Source
 	dir     string
@@ -104,7 +103,7 @@ type run struct {
 }
 
 // copy brings everything of a list, and then makes it a point.
-func (r *run) copy() error {
+func (r *copyJob) copy() error {
 	for range listTries {
 		c, err := r.src.Contents(r.ctx)
 		if err != nil {
@@ -131,7 +130,7 @@ func (r *run) copy() error {
 }
 
 // checkSource refuses the list of another log, or of one that was rolled back.
-func (r *run) checkSource(c *aof.Contents) error {
+func (r *copyJob) checkSource(c *aof.Contents) error {
 	if r.list.Log != "" && c.Log != r.list.Log {
 		return fmt.Errorf("%w (%s, the server's is %s): choose an empty directory", ErrForeign, r.list.Log, c.Log)
 	}
@@ -148,7 +147,7 @@ func (r *run) checkSource(c *aof.Contents) error {
 }
 
 // copyPieces copies what is not there.
-func (r *run) copyPieces(c *aof.Contents) error {
+func (r *copyJob) copyPieces(c *aof.Contents) error {
 	for i := range c.Pieces {
 		p := &c.Pieces[i]
 		if f := r.findCopied(p); f != nil {
@@ -162,7 +161,7 @@ func (r *run) copyPieces(c *aof.Contents) error {
 }
 
 // findCopied returns the file of a piece that was fully copied, in this run or an earlier one.
-func (r *run) findCopied(p *aof.Piece) *File {
+func (r *copyJob) findCopied(p *aof.Piece) *File {
 	for i := range r.fetched {
 		if f := &r.fetched[i]; f.ID == p.ID && f.Name == p.Name && f.Size >= p.Size {
 			return f
@@ -179,7 +178,7 @@ func (r *run) findCopied(p *aof.Piece) *File {
 }
 
 // pathOf is the path at which a piece is, or is begun.
-func (r *run) pathOf(p *aof.Piece) string {
+func (r *copyJob) pathOf(p *aof.Piece) string {
 	path := filepath.Join(r.dir, fileNameOf(p))
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return path + partSuffix
@@ -188,12 +187,12 @@ func (r *run) pathOf(p *aof.Piece) string {
 }
 
 // copyPiece copies what is not there of one.
-func (r *run) copyPiece(c *aof.Contents, p *aof.Piece) error {
+func (r *copyJob) copyPiece(c *aof.Contents, p *aof.Piece) error {
 	if !p.IsCheckpoint() {
 		// A node that has lost a header makes one up, and that of a file from the leader says where it ended then.
 		i, err := repair.ScanPiece(aof.OS(), r.pathOf(p), aof.BlockBytes, nil)
 		if err == nil && (i.Rewritten != p.Rewritten || i.SizeMax < p.Size) {
-			if err := r.setAside(p); err != nil {
+			if err := r.renameOldCopy(p); err != nil {
 				return err
 			}
 		}
@@ -242,7 +241,7 @@ func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 type extent struct{ from, to int64 }
 
 // examine describes the copy of a piece, which need not exist, and lists where it is not good.
-func (r *run) examine(p *aof.Piece, path string) (f File, lacking []extent, err error) {
+func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, err error) {
 	f = File{Piece: *p}
 	at, next, fits := int64(aof.BlockBytes), p.First, true
 	if p.IsCheckpoint() {
@@ -283,8 +282,8 @@ func idOf(path string) string {
 	return id
 }
 
-// fetch copies extents of a piece into their places, and syncs.
-func (r *run) fetch(p *aof.Piece, path string, extents []extent) (err error) {
+// fetch copies extents of a piece to the same positions of the copy, and syncs.
+func (r *copyJob) fetch(p *aof.Piece, path string, extents []extent) (err error) {
 	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
@@ -309,7 +308,7 @@ func (r *run) fetch(p *aof.Piece, path string, extents []extent) (err error) {
 	return errors.Join(out.Truncate(p.Size), out.Sync())
 }
 
-func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
+func (r *copyJob) read(p *aof.Piece, b []byte, off int64) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -320,7 +319,7 @@ func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (r *run) readFull(p *aof.Piece, b []byte, off int64) error {
+func (r *copyJob) readFull(p *aof.Piece, b []byte, off int64) error {
 	for done := 0; done < len(b); {
 		n, err := r.read(p, b[done:min(len(b), done+readBytes)], off+int64(done))
 		if err != nil {
@@ -332,7 +331,7 @@ func (r *run) readFull(p *aof.Piece, b []byte, off int64) error {
 }
 
 // assessLoss finds out what the copy of a damaged log lacks.
-func (r *run) assessLoss(c *aof.Contents) (err error) {
+func (r *copyJob) assessLoss(c *aof.Contents) (err error) {
 	if o, ok := r.src.(*Offline); ok && !o.found.OK() { // it knows more: it has the sidecars and the log's end
 		r.result.Findings = o.found
 		return nil
@@ -353,7 +352,7 @@ func (r *run) assessLoss(c *aof.Contents) (err error) {
 }
 
 // finish makes the list that was copied the newest point.
-func (r *run) finish(c *aof.Contents) error {
+func (r *copyJob) finish(c *aof.Contents) error {
 	if err := aof.OS().SyncDir(r.dir); err != nil {
 		return err
 	}
@@ -406,7 +405,7 @@ func (l *List) regrown(f, now *File) bool {
 }
 
 // finishUnchanged is finish for a run that has found nothing new.
-func (r *run) finishUnchanged(c *aof.Contents, last *Point) error {
+func (r *copyJob) finishUnchanged(c *aof.Contents, last *Point) error {
 	r.result.Point = *last
 	for i := range c.Pieces {
 		r.result.Kept++
@@ -422,7 +421,7 @@ func (r *run) finishUnchanged(c *aof.Contents, last *Point) error {
 }
 
 // removeUnlisted removes pieces that the list does not name.
-func (r *run) removeUnlisted() error {
+func (r *copyJob) removeUnlisted() error {
 	if pinned(r.dir) {
 		return nil // the next run does it
 	}

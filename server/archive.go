@@ -43,11 +43,11 @@ func openArchive(o *Options) (*archive.Archive, error) {
 		return a, nil
 	}
 	var shown time.Time
-	patient := a.Patient(func(err error, left time.Duration) {
+	retrying := a.Retrying(func(err error, left time.Duration) {
 		o.Logger.Warn("cannot read the backup; trying again", "from", b.To, "error", err, "for", left)
 	})
 	compress := o.Config.CompressAfter != 0
-	r, err := patient.TakeOver(context.Background(), dir, compress, b.Every, o.Logger, func(done, total int64) {
+	r, err := retrying.TakeOver(context.Background(), dir, compress, b.Every, o.Logger, func(done, total int64) {
 		if time.Since(shown) >= restoreProgress {
 			shown = time.Now()
 			o.Logger.Info("restoring", "from", b.To, "bytes", done, "of", total)
@@ -71,7 +71,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 func (st *store) startArchiving(a *archive.Archive, ages clock.Ages, abort func()) (mayStart bool) {
 	c := &st.o.Config
 	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
-	st.archive = a.Through(st.backupFiles).NewWriter(archived{st}, archive.Options{
+	st.archive = a.WithFS(st.backupFiles).NewWriter(archived{st}, archive.Options{
 		Every: c.Backup.Every, Keep: c.Backup.Keep, Reread: c.Backup.Reread, Origin: string(origin),
 		Replica: st.cluster != nil, Now: st.o.Clock.Now, Ages: ages, Logger: st.o.Logger,
 	})

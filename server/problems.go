@@ -61,7 +61,7 @@ func (s *Server) problems(l *health.List, details bool) {
 }
 
 var backupAdvice = [...]string{
-	archive.WarnHistory: "ayder check lists the times that can be restored; remove any lifecycle rule from the bucket",
+	archive.WarnEarlier: "ayder check lists the times that can be restored; remove any lifecycle rule from the bucket",
 	archive.WarnAudit:   "let the server list, read and delete in its destination; it tries again by itself",
 	archive.WarnNoPoint: "repair the log; until then restores get slower, and what the log has deleted does not expire",
 }

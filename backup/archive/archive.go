@@ -4,6 +4,10 @@
 // or is a point, which lists a whole log. Each is written only if its number is free, and names the checksum of the one
 // before, so two writers never mix. What does not fit into a step goes into blobs first. docs/FORMAT.md has the
 // details, and docs/decisions/0028-continuous-backup.md the reasons.
+//
+// Step, point, marker and claim are the stored format's words. A point is what other systems call a snapshot or a full
+// backup, and any other step an incremental one. A marker is an object whose name says that a step is a point. A claim
+// is a step that fences the previous server off.
 package archive
 
 import (
@@ -39,12 +43,12 @@ const (
 	objectBytesMax = 1 << 30   // after decompression
 	keyBytesMin    = 32
 
-	roundsPerLook           = 10        // while there are new frames
-	idleLookInterval        = time.Hour // otherwise
+	roundsPerStoreCheck     = 10        // while there are new frames
+	idleStoreCheckInterval  = time.Hour // otherwise
 	auditRetriesPerInterval = 24        // after an audit has failed, and while uploads may be failing for lack of room
 	garbageMax              = 20_000    // names that an audit keeps in memory; it lists again for more
 	rereadsPerRound         = 16
-	remainsTried            = 8 // steps from the end of a broken archive, to find one that can be read
+	lastStepsTried          = 8 // steps from the end of a broken archive, to find one that can be read
 	probeTriesMax           = 8
 	sameTimeMs              = 10_000 // by which the wall's time and the log's may differ and still count as one
 
@@ -105,9 +109,9 @@ func Open(l objstore.Location, keyFile string) (*Archive, error) {
 // On is the archive with another store.
 func (a *Archive) On(store objstore.Store) *Archive { return &Archive{a.name, store, a.key} }
 
-// Through is the archive with objstore.Through for its store.
-func (a *Archive) Through(files func(dir string) aof.FS) *Archive {
-	return a.On(objstore.Through(a.store, files))
+// WithFS has a store that is a directory write through other file systems; see objstore.WithFS.
+func (a *Archive) WithFS(files func(dir string) aof.FS) *Archive {
+	return a.On(objstore.WithFS(a.store, files))
 }
 
 // The coders' options are constant and valid.
@@ -123,7 +127,7 @@ var (
 	})
 )
 
-// seal makes an object. Encryption binds it to its name, so nobody without the key can put it in another's place.
+// seal makes an object. Encryption binds it to its name, so nobody without the key can swap it for another.
 func (a *Archive) seal(name string, plain []byte) []byte {
 	if a.key == nil {
 		return encoder().EncodeAll(plain, append([]byte(magic), version, 0))

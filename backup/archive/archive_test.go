@@ -38,7 +38,7 @@ func TestRequestsFollowTheWrites(t *testing.T) {
 		r.pass(keep / 8 / 60)
 		r.w.Round(t.Context())
 	}
-	// Ten intervals, each with a look and an audit, and the two objects are read again once or twice.
+	// Ten intervals, each with a check of the store and an audit, and the two objects are read again once or twice.
 	if n := r.w.Stats.Requests.Load() - before; n > 10*7+4 || r.store.calls["put"] > 0 || r.w.Stats.Failing() ||
 		r.w.Stats.FreshMs.Load() < began.Add(keep).UnixMilli() {
 		t.Errorf("idle: %v, fresh at %d", r.store.calls, r.w.Stats.FreshMs.Load())

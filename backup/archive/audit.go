@@ -13,17 +13,17 @@ import (
 	"ayder/backup/objstore"
 )
 
-// audits is a Writer's upkeep of the store. An audit lists it, notices the objects that somebody has deleted or
-// archived, and only then deletes what no restore to a time within Keep needs.
+// audits is the schedule of a Writer's audits. An audit lists the store, notices the objects that somebody has deleted
+// or archived, and only then deletes what no restore to a time within Keep needs.
 type audits struct {
-	audited     time.Time // when the last one began
+	auditedAt   time.Time // when the last one began
 	auditFailed bool
-	rereading
+	rereadSchedule
 }
 
-// maintain does the audit and the reading that are due. It reports that it has found a loss, which a point must heal.
+// maintain does the audit and the reading that are due. It reports that it has found a loss, which a point must repair.
 // While uploads are failing, what can expire does so without delay.
-func (w *Writer) maintain(ctx context.Context, failing bool) (healing bool) {
+func (w *Writer) maintain(ctx context.Context, failing bool) (mustCatchUp bool) {
 	if !w.loaded || w.broken || len(w.lost) > 0 || len(w.points) == 0 {
 		return false
 	}
@@ -31,21 +31,21 @@ func (w *Writer) maintain(ctx context.Context, failing bool) (healing bool) {
 	if w.auditFailed || (failing && (w.expirable() > 0 || len(w.unused) > 0)) {
 		interval /= auditRetriesPerInterval
 	}
-	if now := w.o.Now(); now.Sub(w.audited).Abs() >= interval {
-		w.audited = now
+	if now := w.o.Now(); now.Sub(w.auditedAt).Abs() >= interval {
+		w.auditedAt = now
 		err := w.audit(ctx, failing)
 		w.auditFailed = err != nil
 		if outage := failing && errors.Is(err, objstore.ErrUnavailable); !outage && ctx.Err() == nil {
 			w.warn(WarnAudit, wrap("it cannot be checked, or nothing expires", err))
 		}
-		w.planRereading()
+		w.planRereads()
 	} else if !failing {
 		if err := w.reread(ctx); err != nil && ctx.Err() == nil {
 			w.auditFailed = true
 			w.warn(WarnAudit, wrap("it cannot be checked", err))
 		}
 	}
-	return !w.loaded || len(w.lost) > 0 || w.unanswered != nil || w.needsPoint
+	return !w.loaded || len(w.lost) > 0 || w.pendingStep != nil || w.needsPoint
 }
 
 func wrap(what string, err error) error {
@@ -56,14 +56,14 @@ func wrap(what string, err error) error {
 }
 
 func (w *Writer) audit(ctx context.Context, failing bool) error {
-	if err := w.look(ctx); err != nil || !w.loaded {
+	if err := w.checkStoreUnchanged(ctx); err != nil || !w.loaded {
 		return err
 	}
 	points, head, err := w.a.listPoints(ctx)
 	if err != nil {
 		return err
 	}
-	if head > w.Seq && (w.unanswered == nil || head != w.Seq+1) { // the survey finds out why it is lower
+	if head > w.Seq && (w.pendingStep == nil || head != w.Seq+1) { // auditObjects finds out why it is lower
 		w.loaded = false
 		return nil
 	}
@@ -118,7 +118,7 @@ func (w *Writer) expire(ctx context.Context, uploading bool) error {
 		return err
 	}
 	for more := true; more; old = 0 {
-		garbage, err := w.survey(ctx, &oldest, uploading)
+		garbage, err := w.auditObjects(ctx, &oldest, uploading)
 		if err != nil || len(w.lost) > 0 {
 			return err
 		}
@@ -148,9 +148,9 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 	return w.uploadIfDue(ctx)
 }
 
-// survey lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and returns
-// some of the objects that are garbage if oldest is the first point to keep.
-func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
+// auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and
+// returns some of the objects that are garbage if oldest is the first point to keep.
+func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
 	kept, unseen, head := oldest.objects(), w.objects(), w.Seq
 	unlisted := maps.Clone(unseen)
 	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
@@ -192,7 +192,7 @@ func (w *Writer) survey(ctx context.Context, oldest *state, uploading bool) (gar
 		}
 	}
 	if !w.broken {
-		w.warnOfHistory(earlier > 0 || oldest.Seq == 0)
+		w.warnOfEarlierStates(earlier > 0 || oldest.Seq == 0)
 	}
 	w.noteLost(unseen)
 	return garbage, nil
@@ -213,12 +213,12 @@ func (w *Writer) findUnlisted(ctx context.Context, sums map[string]string) (foun
 	return found, nil
 }
 
-func (w *Writer) warnOfHistory(harmed bool) {
-	if harmed = harmed || w.changedUpTo >= w.points[0].seq; !harmed {
-		w.warn(WarnHistory, nil)
+func (w *Writer) warnOfEarlierStates(damaged bool) {
+	if damaged = damaged || w.changedUpTo >= w.points[0].seq; !damaged {
+		w.warn(WarnEarlier, nil)
 		return
 	}
-	w.warn(WarnHistory, errors.New("objects of its earlier states have been deleted, archived or changed"))
+	w.warn(WarnEarlier, errors.New("objects of its earlier states have been deleted, archived or changed"))
 }
 
 // noteLost has the next point replace objects that the newest state needs.

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	findingsMax    = 100      // objects that a report names
-	checkTries     = 3        // if the newest point expires during the check
-	stepsKeptBytes = 16 << 20 // of steps that were fetched for their chunks, until their turn comes
+	findingsMax        = 100      // objects that a report names
+	checkTries         = 3        // if the newest point expires during the check
+	cachedStepBytesMax = 16 << 20 // of steps that were fetched for their chunks, until their turn comes
 )
 
 var (
@@ -40,7 +40,7 @@ type Report struct {
 	Bytes      int64 // as they are stored
 }
 
-// Period is a run of states of one log.
+// Period is a series of states of one log.
 type Period struct {
 	Log          string
 	FromMs, ToMs uint64
@@ -68,14 +68,15 @@ func (r *Report) Print(w io.Writer) error {
 
 // Check reads every object that a restore to any time needs, and replays the newest state. It uses no disk, and holds
 // the lists of two points and the log's state in memory. A server may add and expire objects meanwhile. An error means
-// that there is no verdict. progress is called after each object.
+// that there is no result. progress is called after each object.
 func (a *Archive) Check(ctx context.Context, progress func(point, points int, bytes int64)) (*Report, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends what reads ahead
 	var unmarked marker
 	for try := 1; ; try++ {
 		c := &checker{
-			a: a, ctx: ctx, progress: progress, unmarked: unmarked, named: map[string]bool{}, kept: map[uint64][]byte{},
+			a: a, ctx: ctx, progress: progress, unmarked: unmarked,
+			reported: map[string]bool{}, cachedSteps: map[uint64][]byte{},
 		}
 		if err := c.run(); err == nil {
 			return c.result, nil
@@ -86,8 +87,8 @@ func (a *Archive) Check(ctx context.Context, progress func(point, points int, by
 	}
 }
 
-// checker goes from the newest era to the oldest. A point takes its chunks from the era before it, so the verdicts on
-// the chunks of one era are all that the next needs to fetch nothing twice.
+// checker goes from the newest step range to the oldest. A point takes its chunks from the range before it, so the
+// results for the chunks of one step range are all that the next needs to fetch nothing twice.
 type checker struct {
 	Report
 	a        *Archive
@@ -95,48 +96,48 @@ type checker struct {
 	progress func(point, points int, bytes int64)
 	unmarked marker // the newest point, if it follows a loss and has no marker
 
-	result   *Report
-	eras     int
-	verdicts map[chunk]error // of the era that is being checked; nil: the chunk is sound
-	later    map[chunk]error // of the one after it
-	named    map[string]bool // findings
-	unnamed  bool            // there are more than findingsMax
+	result           *Report
+	ranges           int
+	chunkErrors      map[chunk]error // of the step range that is being checked; nil: the chunk is sound
+	laterChunkErrors map[chunk]error // of the one after it
+	reported         map[string]bool // findings
+	truncated        bool            // there are more than findingsMax
 
-	mu        sync.Mutex // guards what follows, and Objects and Bytes, against the goroutines that read ahead
-	opened    bool       // an object has been decoded, so the key and the version are right
-	kept      map[uint64][]byte
-	keptBytes int
+	mu          sync.Mutex // guards what follows, and Objects and Bytes, against the goroutines that read ahead
+	decoded     bool       // an object has been decoded, so the key and the version are right
+	cachedSteps map[uint64][]byte
+	cachedBytes int
 }
 
-// outcome is how far an era can be restored.
-type outcome struct {
-	era
+// rangeResult is how far a step range can be restored.
+type rangeResult struct {
+	stepRange
 	first, good step    // the first and the last state that restore; zero if there is none
 	faults      []error // why the states after good do not
-	broken      bool    // a step cannot be read, so the era's end is unknown
+	broken      bool    // a step cannot be read, so the end is unknown
 	lost        []string
 }
 
 func (c *checker) run() error {
-	points, head, err := c.a.awaitPoints(c.ctx)
+	points, head, err := c.a.listPointsWithRetries(c.ctx)
 	if err != nil || head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
 	if c.unmarked.seq > newestMarked(points) {
 		points = append(points, c.unmarked)
 	}
-	eras := erasOf(points, head)
-	c.eras = len(eras)
-	var all []*outcome // newest first
-	for _, e := range slices.Backward(eras) {
-		o := &outcome{era: e}
-		c.later, c.verdicts = c.verdicts, map[chunk]error{}
+	ranges := stepRangesOf(points, head)
+	c.ranges = len(ranges)
+	var all []*rangeResult // newest first
+	for _, e := range slices.Backward(ranges) {
+		o := &rangeResult{stepRange: e}
+		c.laterChunkErrors, c.chunkErrors = c.chunkErrors, map[chunk]error{}
 		c.Points++
-		if err := c.checkEra(o, len(all) == 0, e == eras[0]); err != nil {
+		if err := c.checkRange(o, len(all) == 0, e == ranges[0]); err != nil {
 			return err
 		}
 		if len(o.faults) > 0 && len(points) > 0 { // expiry deletes a marker before the objects
-			now, _, err := c.a.awaitPoints(c.ctx)
+			now, _, err := c.a.listPointsWithRetries(c.ctx)
 			if err != nil {
 				return err
 			}
@@ -155,11 +156,11 @@ func (c *checker) run() error {
 			}
 		}
 		all = append(all, o)
-		c.name(o, all)
+		c.reportFaults(o, all)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if faults := all[0].faults; !c.opened && errors.Is(faults[0], errKey) {
+	if faults := all[0].faults; !c.decoded && errors.Is(faults[0], errKey) {
 		return faults[0] // the key is more likely wrong than every point damaged
 	}
 	slices.Reverse(all)
@@ -192,22 +193,22 @@ func (c *checker) get(name string) ([]byte, error) {
 	c.Objects++
 	c.Bytes += int64(len(stored))
 	if err == nil {
-		c.opened = true
+		c.decoded = true
 		return b, nil
 	}
-	if err = fmt.Errorf("%s: %w", name, err); c.opened || errors.Is(err, errDamaged) {
+	if err = fmt.Errorf("%s: %w", name, err); c.decoded || errors.Is(err, errDamaged) {
 		return nil, fault{err}
 	}
 	return nil, err
 }
 
-// getStep fetches a step. One that a later point needs for its chunk is kept for its own era.
+// getStep fetches a step. One that a later point needs for its chunk is kept for its own step range.
 func (c *checker) getStep(seq uint64, keep bool) ([]byte, error) {
 	c.mu.Lock()
-	b, there := c.kept[seq]
+	b, there := c.cachedSteps[seq]
 	if there && !keep {
-		c.keptBytes -= len(b)
-		delete(c.kept, seq)
+		c.cachedBytes -= len(b)
+		delete(c.cachedSteps, seq)
 	}
 	c.mu.Unlock()
 	if there {
@@ -216,16 +217,16 @@ func (c *checker) getStep(seq uint64, keep bool) ([]byte, error) {
 	b, err := c.get(stepName(seq))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if keep && err == nil && c.keptBytes+len(b) <= stepsKeptBytes {
-		c.kept[seq] = b
-		c.keptBytes += len(b)
+	if keep && err == nil && c.cachedBytes+len(b) <= cachedStepBytesMax {
+		c.cachedSteps[seq] = b
+		c.cachedBytes += len(b)
 	}
 	return b, err
 }
 
-// checkEra reads the steps of an era and the chunks that each adds. That is the order of the log, so the newest era is
-// replayed on the way.
-func (c *checker) checkEra(o *outcome, newest, oldest bool) error {
+// checkRange reads a step range and the chunks that each adds. That is the order of the log, so the newest step range
+// is replayed on the way.
+func (c *checker) checkRange(o *rangeResult, newest, oldest bool) error {
 	var s state
 	var r *replay
 	// The point comes alone: until it has been decoded, a wrong key cannot be told from damage.
@@ -260,7 +261,7 @@ func (c *checker) checkEra(o *outcome, newest, oldest bool) error {
 			o.good = reached
 		}
 		if oldest && seq == o.seq && len(o.faults) == 0 && !s.Point.Incomplete {
-			if err := c.reachBack(&o.first, &s); err != nil {
+			if err := c.findEarliestState(&o.first, &s); err != nil {
 				return err
 			}
 		}
@@ -268,7 +269,7 @@ func (c *checker) checkEra(o *outcome, newest, oldest bool) error {
 	if r != nil && len(o.faults) == 0 {
 		contents, _ := (&Source{state: s}).Contents(c.ctx)
 		var err error
-		if o.lost, err = r.audit().Finish(contents); err != nil || len(o.lost) > 0 {
+		if o.lost, err = r.check().Finish(contents); err != nil || len(o.lost) > 0 {
 			err = cmp.Or(err, errors.New("some messages are in no segment"))
 			o.good, o.faults = step{}, []error{fmt.Errorf("the newest state does not replay: %w", err)}
 		}
@@ -276,9 +277,9 @@ func (c *checker) checkEra(o *outcome, newest, oldest bool) error {
 	return nil
 }
 
-// reachBack moves first to the earliest state that the files of a point restore. A restore looks that far back only in
-// the oldest point. No step has the time of that state, so its segment is fetched again, up to its frame.
-func (c *checker) reachBack(first *step, point *state) error {
+// findEarliestState moves first to the earliest state that the files of a point restore. A restore goes that far back
+// only in the oldest point. No step has the time of that state, so its segment is fetched again, up to its frame.
+func (c *checker) findEarliestState(first *step, point *state) error {
 	contents, _ := (&Source{state: *point}).Contents(c.ctx)
 	r, ok := backup.RangeOf(contents)
 	if !ok || r.First >= first.Index {
@@ -311,13 +312,13 @@ func (c *checker) reachBack(first *step, point *state) error {
 }
 
 // checkFiles verifies the chunks that a step lists. r is nil unless they are replayed.
-func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) error {
-	type place struct {
+func (c *checker) checkFiles(o *rangeResult, s *step, inline []byte, r *replay) error {
+	type fileChunk struct {
 		*file
 		chunk
 		pos int64
 	}
-	var unknown []place
+	var unknown []fileChunk
 	for i := range s.Files {
 		f := &s.Files[i]
 		pos := f.Size
@@ -328,11 +329,11 @@ func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) erro
 			o.faults = append(o.faults, fmt.Errorf("%s was damaged in the log when it was uploaded", keyOf(&f.Piece)))
 		}
 		for _, k := range f.Chunks {
-			verdict, known := c.later[k]
+			chunkErr, known := c.laterChunkErrors[k]
 			if known {
-				c.note(o, k, verdict)
+				c.noteChunk(o, k, chunkErr)
 			} else {
-				unknown = append(unknown, place{f, k, pos})
+				unknown = append(unknown, fileChunk{f, k, pos})
 			}
 			pos += k.Size
 		}
@@ -359,19 +360,19 @@ func (c *checker) checkFiles(o *outcome, s *step, inline []byte, r *replay) erro
 		if err == nil {
 			err = verify(p.file, &p.chunk, p.pos, b, r)
 		}
-		c.note(o, p.chunk, err)
+		c.noteChunk(o, p.chunk, err)
 		c.mu.Lock()
 		done := c.Bytes
 		c.mu.Unlock()
-		c.progress(c.Points, c.eras, done)
+		c.progress(c.Points, c.ranges, done)
 	}
 	return nil
 }
 
-func (c *checker) note(o *outcome, k chunk, verdict error) {
-	c.verdicts[k] = verdict
-	if verdict != nil {
-		o.faults = append(o.faults, verdict)
+func (c *checker) noteChunk(o *rangeResult, k chunk, chunkErr error) {
+	c.chunkErrors[k] = chunkErr
+	if chunkErr != nil {
+		o.faults = append(o.faults, chunkErr)
 	}
 }
 
@@ -398,9 +399,9 @@ func verify(f *file, k *chunk, pos int64, b []byte, r *replay) (err error) {
 	return nil
 }
 
-// replay feeds an audit with a state's chunks. A nil one ignores them.
+// replay feeds a backup.ReplayCheck with a state's chunks. A nil one ignores them.
 type replay struct {
-	begun   *backup.Audit
+	begun   *backup.ReplayCheck
 	pending []byte // of the checkpoint
 }
 
@@ -415,26 +416,26 @@ func (r *replay) checkpoint(p *aof.Piece, b []byte) error {
 	payload, err := repair.CheckpointPayload(r.pending, p.Last)
 	r.pending = nil
 	if err == nil {
-		r.begun = backup.NewAudit(p.Last, payload)
+		r.begun = backup.NewReplayCheck(p.Last, payload)
 	}
 	return err
 }
 
 func (r *replay) frame(p *aof.Piece, f *record.Frame) {
 	if r != nil {
-		r.audit().Frame(p, f)
+		r.check().Frame(p, f)
 	}
 }
 
-func (r *replay) audit() *backup.Audit {
+func (r *replay) check() *backup.ReplayCheck {
 	if r.begun == nil {
-		r.begun = backup.NewAudit(0, nil)
+		r.begun = backup.NewReplayCheck(0, nil)
 	}
 	return r.begun
 }
 
-// name reports the faults of an era, each once. newer ends with that era.
-func (c *checker) name(o *outcome, newer []*outcome) {
+// reportFaults names each fault only once. newer ends with o.
+func (c *checker) reportFaults(o *rangeResult, newer []*rangeResult) {
 	// Steps may be gone before a point that has no later frame. That costs nothing.
 	if n := len(newer); n > 1 && o.broken && len(o.faults) == 1 && o.good.Seq > 0 &&
 		newer[n-2].log == o.log && newer[n-2].index <= o.good.Index {
@@ -442,33 +443,34 @@ func (c *checker) name(o *outcome, newer []*outcome) {
 	}
 	for _, err := range o.faults {
 		switch text := err.Error(); {
-		case c.named[text]:
-		case len(c.named) < findingsMax:
-			c.named[text], c.Damage = true, append(c.Damage, text)
+		case c.reported[text]:
+		case len(c.reported) < findingsMax:
+			c.reported[text], c.Damage = true, append(c.Damage, text)
 		default:
-			c.unnamed = true
+			c.truncated = true
 		}
 	}
 	o.faults = slices.Clone(o.faults[:min(len(o.faults), 1)])
 }
 
-// summarize lists the times that the eras, oldest first, can and cannot restore.
-func (c *checker) summarize(all []*outcome) {
-	if c.unnamed {
+// summarize lists the times that the step ranges, oldest first, can and cannot restore.
+func (c *checker) summarize(all []*rangeResult) {
+	if c.truncated {
 		c.Damage = append(c.Damage, "and more, which are not listed")
 	}
-	losing := false // the era before has not reached its end
+	inLoss := false // the step range before has not reached its end
 	for i, o := range all {
 		if o.good.Seq > 0 {
 			p := Period{o.good.Point.Log, o.first.TimeMs, o.good.TimeMs, o.first.Index, o.good.Index}
-			if losing || (i > 0 && all[i-1].log != o.log) { // until this point was made, a time may mean the era before
+			// Until this point was made, a time may mean the step range before.
+			if inLoss || (i > 0 && all[i-1].log != o.log) {
 				p.FromMs = max(p.FromMs, uint64(o.timeMs()))
 				p.ToMs = max(p.ToMs, p.FromMs)
 			}
-			if losing {
+			if inLoss {
 				c.Lost = append(c.Lost, "the states "+c.sinceLastPeriod()+"before "+backup.ShowTime(p.FromMs))
 			}
-			if n := len(c.Restorable) - 1; n >= 0 && !losing && c.Restorable[n].Log == p.Log &&
+			if n := len(c.Restorable) - 1; n >= 0 && !inLoss && c.Restorable[n].Log == p.Log &&
 				c.Restorable[n].Last >= p.First {
 				c.Restorable[n].ToMs, c.Restorable[n].Last = p.ToMs, p.Last
 			} else {
@@ -479,9 +481,9 @@ func (c *checker) summarize(all []*outcome) {
 					o.seq, backup.ShowTime(uint64(o.madeMs))))
 			}
 		}
-		losing = len(o.faults) > 0
+		inLoss = len(o.faults) > 0
 	}
-	if losing {
+	if inLoss {
 		c.Lost = append(c.Lost, "the states "+c.sinceLastPeriod()+"up to and including the newest")
 	}
 	c.Lost = append(c.Lost, all[len(all)-1].lost...)

@@ -39,7 +39,7 @@ func (a *Archive) TakeOver(
 		}}
 		r, err := backup.RestoreFrom(ctx, src, nil, dir, t, src.sum, progress)
 		if !errors.Is(err, errChanged) {
-			return r, src.advise(err)
+			return r, src.withAdvice(err)
 		}
 		logger.Warn("another server still backs up to this destination; waiting until it has stopped", "to", a.name)
 		if err := a.awaitQuiet(ctx, min(3*every, quietMax)); err != nil {
@@ -55,12 +55,12 @@ func (a *Archive) claim(ctx context.Context, s *state) error {
 	claim := step{Writer: rand.Text(), Index: s.Index, TimeMs: s.TimeMs, Claim: true, Files: []file{last}}
 	object := a.nextStep(s, claim, nil)
 	// Even the first try reads first, because the store may have no conditional writes.
-	return a.patiently(ctx, func(a *Archive) error { return a.putStep(ctx, object, true) })
+	return a.withRetries(ctx, func(a *Archive) error { return a.putStep(ctx, object, true) })
 }
 
 func (a *Archive) awaitQuiet(ctx context.Context, quiet time.Duration) error {
 	for before := uint64(0); ; {
-		_, head, err := a.awaitPoints(ctx)
+		_, head, err := a.listPointsWithRetries(ctx)
 		if err != nil || head == before {
 			return err
 		}

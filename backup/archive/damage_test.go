@@ -209,11 +209,11 @@ func TestDamageBetweenFramesIsFound(t *testing.T) {
 		t.Fatal("the frames end at ", size())
 	}
 	r.write(256)
-	for _, harmed := range []int{0, 2 * aof.BlockBytes} {
+	for _, damagedAt := range []int{0, 2 * aof.BlockBytes} {
 		r.store = newStore(nil)
 		r.restart()
 		r.said.Reset()
-		r.zeroBlock = &harmed
+		r.zeroBlock = &damagedAt
 		r.failing("is damaged in the log")
 	}
 }

@@ -23,7 +23,7 @@ func (w *Writer) checkDivergence(c *aof.Contents) error {
 		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
 	case w.Claim:
 		return fmt.Errorf("%w: another server has restored it and taken over", errForeign)
-	case w.otherWriterSeen() && w.first.seq > 0: // before its own first step, it may be the last of a killed server
+	case w.otherWriterSeen() && w.firstWritten.seq > 0: // before that, it may be a killed server's last step
 		return errClone
 	case c.Index < w.Index && w.o.Replica:
 		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
@@ -36,16 +36,16 @@ func (w *Writer) checkDivergence(c *aof.Contents) error {
 }
 
 // otherWriterSeen reports that the newest step is neither this Writer's, nor can be from before its start. A disk that
-// returns, or the loss of the last steps, brings older ones to light.
+// returns, or the loss of the last steps, can make an older one the newest.
 func (w *Writer) otherWriterSeen() bool {
-	return w.inherited != nil && w.Writer != w.id && w.Writer != "" &&
-		(w.Index > w.inherited.Index || w.TimeMs > w.inherited.TimeMs)
+	return w.earlierWritersEnd != nil && w.Writer != w.id && w.Writer != "" &&
+		(w.Index > w.earlierWritersEnd.Index || w.TimeMs > w.earlierWritersEnd.TimeMs)
 }
 
 // compareFrames looks for a cloned or rolled back disk, which has the same ids. If its files differ from the archive's,
 // they may also have been damaged or repaired. Then the time of the archive's last frame decides.
 func (w *Writer) compareFrames(c *aof.Contents) error {
-	differing, rotten, err := w.findDiffering(c)
+	differing, damagedInLog, err := w.findDiffering(c)
 	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen()) {
 		return err
 	}
@@ -58,7 +58,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 		return fmt.Errorf("%w: its index %d differs, so this log is a clone or was rolled back", errForeign, w.Index)
 	case !known && w.otherWriterSeen():
 		return errClone
-	case differing == nil || rotten:
+	case differing == nil || damagedInLog:
 		return nil
 	case !known && !w.o.Replica:
 		return fmt.Errorf("%w: its copy of %s differs, so this log is a clone or was rolled back",
@@ -73,8 +73,8 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 }
 
 // findDiffering compares the end of the newest segment that both have, and returns the archive's file if they differ.
-// rotten says that the log's file is damaged.
-func (w *Writer) findDiffering(c *aof.Contents) (_ *file, rotten bool, err error) {
+// damagedInLog says that the log's file is damaged.
+func (w *Writer) findDiffering(c *aof.Contents) (_ *file, damagedInLog bool, err error) {
 	pieces := byKey(c)
 	for _, f := range slices.Backward(w.Files) {
 		p := pieces[keyOf(&f.Piece)]

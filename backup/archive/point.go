@@ -11,16 +11,17 @@ import (
 )
 
 // pointDue bounds what a restore has to read. Only a point uploads a checkpoint and rewritten segments, so a segment
-// that is rewritten again and again is not uploaded every time.
-func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
+// that is rewritten again and again is not uploaded every time. With compareFiles, a file that has left the log is a
+// reason, too.
+func (w *Writer) pointDue(c *aof.Contents, compareFiles bool) bool {
 	size := int64(0)
 	for i := range c.Pieces {
 		size += c.Pieces[i].Size
 	}
-	if int64(w.Seq-w.since.seq) >= max(size/listedPerStep, stepsMin) || w.grown >= max(size/4, pointBytesMin) {
+	if int64(w.Seq-w.base.seq) >= max(size/listedPerStep, stepsMin) || w.addedBytes >= max(size/4, pointBytesMin) {
 		return true
 	}
-	if !review && w.checkRestorable() == nil {
+	if !compareFiles && w.checkRestorable() == nil {
 		return false
 	}
 	// What the log has repaired is uploaded at once. What has left it can expire only after a point without it, and a
@@ -28,7 +29,7 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 	pieces := byKey(c)
 	return (w.Point.Incomplete && !c.Incomplete) || slices.ContainsFunc(w.Files, func(f file) bool {
 		p := pieces[keyOf(&f.Piece)]
-		return (p == nil && (review || f.Damaged)) || (review && f.Damaged && !w.knownDamaged(p))
+		return (p == nil && (compareFiles || f.Damaged)) || (compareFiles && f.Damaged && !w.knownDamaged(p))
 	})
 }
 
@@ -54,7 +55,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	if c.Incomplete && !withDamage && !w.Point.Incomplete {
 		return fmt.Errorf("the log lacks messages: %w", errLogDamaged)
 	}
-	began := w.extended
+	began := w.uploadBeganAt
 	s := step{Index: c.Index, TimeMs: c.TimeMs}
 	s.Point = &point{Log: c.Log, WholeFrom: c.WholeFrom, Incomplete: c.Incomplete}
 	if s.Files, err = w.uploadFiles(ctx, c, withDamage); err != nil {
@@ -78,15 +79,16 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 			return err
 		}
 	}
-	if err := w.look(ctx); err != nil || !w.loaded { // in a changed place, a point would hide what is there
+	// In a changed store, a point would hide what is there.
+	if err := w.checkStoreUnchanged(ctx); err != nil || !w.loaded {
 		return cmp.Or(err, errChanged)
 	}
 	s.Point.MadeMs = w.o.Now().UnixMilli()
 	if stamp := w.o.Ages.StampMs(); max(int64(stamp)-s.Point.MadeMs, s.Point.MadeMs-int64(stamp)) > sameTimeMs {
 		s.Point.StampMs = stamp
 	}
-	if err = w.commit(ctx, s, nil); err == nil && began.Equal(w.extended) {
-		w.noteFresh(began)
+	if err = w.writeStep(ctx, s, nil); err == nil && began.Equal(w.uploadBeganAt) {
+		w.noteCaughtUp(began)
 	}
 	return err
 }
@@ -151,34 +153,35 @@ func (w *Writer) choosePieces(c *aof.Contents, held map[string]file) ([]aof.Piec
 	return pieces, nil
 }
 
-// renewChunks uploads again the chunks of f that are lost. It also joins runs of inline chunks into blobs, or a quiet
-// month would take a quarter of a million requests to restore. A run stays as it is if the log no longer has it intact.
+// renewChunks uploads again the chunks of f that are lost. It also joins groups of inline chunks into blobs, or a quiet
+// month would take a quarter of a million requests to restore. A group stays as it is if the log no longer has it
+// intact.
 func (w *Writer) renewChunks(ctx context.Context, f *file) (err error) {
 	t := w.newTransfer(ctx, &f.Piece)
 	var chunks []chunk
 	for rest, pos := f.Chunks, int64(0); len(rest) > 0 && err == nil; {
-		run, size := firstRun(rest)
-		lost := slices.ContainsFunc(run, func(c chunk) bool { return w.lost[c.object()] })
-		renewed := run
-		if lost || len(run) > 1 {
+		group, size := firstGroup(rest)
+		lost := slices.ContainsFunc(group, func(c chunk) bool { return w.lost[c.object()] })
+		renewed := group
+		if lost || len(group) > 1 {
 			var b []byte
 			b, err = w.readLog(w.buffer, &f.Piece, pos, size)
-			intact := err == nil && matches(b, run)
+			intact := err == nil && matches(b, group)
 			if intact || (lost && err == nil) {
-				renewed = []chunk{t.add(b, run[len(run)-1].TimeMs, false)}
+				renewed = []chunk{t.add(b, group[len(group)-1].TimeMs, false)}
 				f.Damaged = f.Damaged || !intact
 			} else if !lost && (errors.Is(err, aof.ErrNotFound) || errors.Is(err, aof.ErrDamaged)) {
 				err = nil
 			}
 		}
-		chunks, rest, pos = append(chunks, renewed...), rest[len(run):], pos+size
+		chunks, rest, pos = append(chunks, renewed...), rest[len(group):], pos+size
 	}
 	f.Chunks = chunks
 	return cmp.Or(t.wait(), err)
 }
 
-// firstRun returns the first chunk or, if that is inline, as many inline ones as fit into a blob.
-func firstRun(chunks []chunk) (run []chunk, size int64) {
+// firstGroup returns the first chunk or, if that is inline, as many inline ones as fit into a blob.
+func firstGroup(chunks []chunk) (group []chunk, size int64) {
 	n := 1
 	size = chunks[0].Size
 	for ; chunks[0].Inline && n < len(chunks) && chunks[n].Inline && size+chunks[n].Size <= chunkBytes; n++ {
@@ -187,8 +190,8 @@ func firstRun(chunks []chunk) (run []chunk, size int64) {
 	return chunks[:n], size
 }
 
-func matches(b []byte, run []chunk) bool {
-	for _, c := range run {
+func matches(b []byte, group []chunk) bool {
+	for _, c := range group {
 		if sumOf(b[:c.Size]) != c.Sum {
 			return false
 		}

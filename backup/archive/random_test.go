@@ -13,7 +13,7 @@ import (
 	"ayder/test/testkit"
 )
 
-// Requests fail, objects are harmed, disks take turns, and the server restarts. No other server writes, so the writer
+// Requests fail, objects are damaged, disks take turns, and the server restarts. No other server writes, so the writer
 // must never stop, and must heal when the trouble is over.
 func TestAnySequenceOfTroublesHeals(t *testing.T) {
 	t.Parallel()
@@ -26,7 +26,7 @@ func TestAnySequenceOfTroublesHeals(t *testing.T) {
 func troubles(r *rig, random *rand.Rand) {
 	var done []string
 	var spare map[string][]byte
-	harm := func(do func(name string)) {
+	damageOne := func(do func(name string)) {
 		if names := slices.Sorted(maps.Keys(r.store.objects)); len(names) > 0 {
 			name := names[random.IntN(len(names))]
 			done = append(done, name)
@@ -56,8 +56,8 @@ func troubles(r *rig, random *rand.Rand) {
 		"hours":   func() { r.pass(keep / 2) },
 		"faults":  func() { setFault(fault) },
 		"calm":    func() { setFault(nil) },
-		"delete":  locked(func() { harm(func(name string) { delete(r.store.objects, name) }) }),
-		"change":  locked(func() { harm(func(name string) { r.store.objects[name] = []byte("rot") }) }),
+		"delete":  locked(func() { damageOne(func(name string) { delete(r.store.objects, name) }) }),
+		"change":  locked(func() { damageOne(func(name string) { r.store.objects[name] = []byte("rot") }) }),
 		"swap":    locked(func() { r.store.objects, spare = newStore(spare).objects, r.store.objects }),
 	}
 	names := append(slices.Sorted(maps.Keys(events)), "write", "write", "write")

@@ -52,19 +52,19 @@ func (a *Archive) Restore(
 	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
-	var h backup.History
+	var snapshots backup.Snapshots
 	if t.Salvage {
-		h = a.history(ctx, src.points, src.Seq)
+		snapshots = a.snapshots(ctx, src.points, src.Seq)
 	}
-	r, err := backup.RestoreFrom(ctx, src, h, dir, t, sumOf(head), progress)
+	r, err := backup.RestoreFrom(ctx, src, snapshots, dir, t, sumOf(head), progress)
 	if !t.Salvage {
-		err = src.advise(err)
+		err = src.withAdvice(err)
 	}
 	return r, err
 }
 
-// advise adds what to do if a restore has failed because of damage.
-func (s *Source) advise(err error) error {
+// withAdvice adds what to do if a restore has failed because of damage.
+func (s *Source) withAdvice(err error) error {
 	if errors.Is(err, aof.ErrDamaged) || (err != nil && s.Point.Incomplete) {
 		return fmt.Errorf("%w; ayder restore saves what is readable", err)
 	}
@@ -102,9 +102,9 @@ type Source struct {
 	spans  map[string][]span // by file
 	chunks readAhead
 
-	chunkCount int
-	fileEnd    int  // the number of the chunk after the file that was read last
-	sparing    bool // it reads ahead only within a file
+	chunkCount      int
+	fileEnd         int  // the number of the chunk after the file that was read last
+	readAheadInFile bool // and never into the next
 }
 
 // span is where a chunk begins in its file, and its number among those of all files.
@@ -149,40 +149,40 @@ func (s *Source) open(ctx context.Context) {
 
 // stepBack goes to the state one step earlier. It goes by the step's number, since another history may have its index.
 func (s *Source) stepBack(ctx context.Context) error {
-	from := s.since.seq
+	from := s.base.seq
 	s.state = state{}
 	err := s.a.applySteps(ctx, &s.state, from, s.before.Seq, never)
 	s.open(ctx)
 	return err
 }
 
-// era is a point and the steps that follow it, up to the next marker. No era needs the steps of another: there may be
-// a gap between them.
-type era struct {
+// stepRange is a point and the steps that follow it, up to the next marker. No range needs the steps of another: there
+// may be a gap between them.
+type stepRange struct {
 	marker
 	last uint64 // the number of its last step
 }
 
-// erasOf lists the eras up to a step, oldest first. The first point may lack its marker.
-func erasOf(points []marker, head uint64) (eras []era) {
+// stepRangesOf lists those up to the step head, oldest first. The first point may lack its marker.
+func stepRangesOf(points []marker, head uint64) (ranges []stepRange) {
 	if len(points) == 0 {
-		return []era{{marker{seq: 1}, head}}
+		return []stepRange{{marker{seq: 1}, head}}
 	}
 	for i, m := range points {
 		if m.seq > head {
 			break
 		}
 		if i > 0 {
-			eras[i-1].last = m.seq - 1
+			ranges[i-1].last = m.seq - 1
 		}
-		eras = append(eras, era{m, head})
+		ranges = append(ranges, stepRange{m, head})
 	}
-	return eras
+	return ranges
 }
 
 // load lists the points, and reads the state of a target.
 func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
-	if s.points, s.head, err = s.a.awaitPoints(ctx); err != nil || s.head == 0 {
+	if s.points, s.head, err = s.a.listPointsWithRetries(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
 	if err = s.seek(ctx, t); !unreadable(err) {
@@ -199,15 +199,15 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 // seek begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
 // the frames of a time may come with a later one of the same log.
 func (s *Source) seek(ctx context.Context, t backup.Target) (err error) {
-	eras := erasOf(s.points, s.head)
-	i := len(eras) - 1
-	for i > 0 && ((t.Index != nil && eras[i].index > *t.Index) ||
-		(t.Time != nil && eras[i].timeMs() > t.Time.UnixMilli())) {
+	ranges := stepRangesOf(s.points, s.head)
+	i := len(ranges) - 1
+	for i > 0 && ((t.Index != nil && ranges[i].index > *t.Index) ||
+		(t.Time != nil && ranges[i].timeMs() > t.Time.UnixMilli())) {
 		i--
 	}
 	late := func(s *state) bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
 	for ; ; i++ {
-		e, newest := eras[i], i == len(eras)-1
+		e, newest := ranges[i], i == len(ranges)-1
 		s.state, s.before = state{}, step{}
 		err = s.a.applySteps(ctx, &s.state, e.seq, e.last, func() bool {
 			if late(&s.state) || (t.Index != nil && s.Index >= *t.Index) {
@@ -217,17 +217,17 @@ func (s *Source) seek(ctx context.Context, t backup.Target) (err error) {
 			return false
 		})
 		switch {
-		case late(&s.state) && s.Seq > e.seq && s.Seq == s.since.seq: // the frames before this point have no steps
+		case late(&s.state) && s.Seq > e.seq && s.Seq == s.base.seq: // the frames before this point have no steps
 			return errBetween(&s.before, &s.step)
 		case late(&s.state), err != nil && !errors.Is(err, errDamaged):
 			return err
-		case newest || t.Time == nil || eras[i+1].log != e.log:
+		case newest || t.Time == nil || ranges[i+1].log != e.log:
 			if s.Seq > 0 && endsAt(&s.step, t) {
 				return nil
 			}
 			return err
-		case s.Seq > 0 && eras[i+1].index <= s.Index && (endsAt(&s.step, t) || e.timeMs() == t.Time.UnixMilli()):
-			return nil // Check lists these times, whatever is wrong with the next era
+		case s.Seq > 0 && ranges[i+1].index <= s.Index && (endsAt(&s.step, t) || e.timeMs() == t.Time.UnixMilli()):
+			return nil // Check lists these times, whatever is wrong with the next step range
 		}
 		var next state // that point or its steps may have the target
 		failed := s.a.applySteps(ctx, &next, e.last+1, e.last+1, never)
@@ -310,7 +310,7 @@ func (s *Source) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int
 	// Only a reader that has gone from one file to the next is likely to want the one after, too.
 	if end := spans[len(spans)-1].number + 1; end != s.fileEnd {
 		s.chunks.count = end
-		if !s.sparing && s.fileEnd > 0 && spans[0].number == s.fileEnd {
+		if !s.readAheadInFile && s.fileEnd > 0 && spans[0].number == s.fileEnd {
 			s.chunks.count = s.chunkCount
 		}
 		s.fileEnd = end

@@ -173,7 +173,7 @@ func TestCheck(t *testing.T) {
 		t.Error(text)
 	}
 	if _, err := r.archive(newStore(nil)).Check(t.Context(), nil); !errors.Is(err, archive.ErrEmpty) {
-		t.Errorf("an empty place: %v", err)
+		t.Errorf("an empty store: %v", err)
 	}
 }
 
@@ -232,10 +232,10 @@ func (r *rig) dataDir() string {
 
 func (r *rig) repair(a *archive.Archive, dir string) (sound bool, text string) {
 	r.Helper()
-	h, err := a.History(r.Context())
+	h, err := a.Snapshots(r.Context())
 	testkit.Must(r, err)
 	var out strings.Builder
-	sound, err = backup.Repair{History: h, Apply: true}.Run(dir, &out)
+	sound, err = backup.Repair{Snapshots: h, Apply: true}.Run(dir, &out)
 	testkit.Must(r, err)
 	if _, err := os.Stat(filepath.Join(dir, "repair.fetched")); err == nil {
 		r.Error("the copies are still there")

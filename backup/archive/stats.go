@@ -28,7 +28,7 @@ type Warning int
 
 // The warnings.
 const (
-	WarnHistory Warning = iota // earlier states are lost
+	WarnEarlier Warning = iota // earlier states are lost
 	WarnAudit                  // the store cannot be listed or read, or nothing can be deleted
 	WarnNoPoint                // the log is damaged
 	warnings

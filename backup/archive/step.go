@@ -63,7 +63,7 @@ type file struct {
 	Damaged bool    `json:"damaged,omitempty"` // it came so from the log
 }
 
-// chunk is a run of a file's bytes. In a sound segment it ends with a frame.
+// chunk is a range of a file's bytes. In a sound segment it ends with a frame.
 type chunk struct {
 	Seq    uint64 `json:"seq"`
 	Sum    string `json:"sum"`
@@ -107,10 +107,10 @@ func afterFirstLine(b []byte) []byte {
 // state is the log as the steps up to one have left it. The zero value is an empty archive.
 type state struct {
 	step
-	sum   string    // of that step's object
-	since marker    // the point that it builds on
-	sums  []stepSum // of that point and the steps since
-	grown int64     // bytes that were added since
+	sum        string    // of that step's object
+	base       marker    // the point that it builds on
+	sums       []stepSum // of that point and the steps after it
+	addedBytes int64     // since that point
 }
 
 // apply takes the next step, or any point if s is empty. If it fails, s is unchanged.
@@ -123,14 +123,14 @@ func (s *state) apply(seq uint64, object []byte) error {
 	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
 		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
-		s.since = next.marker()
-		s.grown, s.sums = 0, nil
+		s.base = next.marker()
+		s.addedBytes, s.sums = 0, nil
 	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
 		return fmt.Errorf("%w: %s follows no point", errDamaged, stepName(seq))
 	default:
 		f := next.Files[0]
 		for _, c := range f.Chunks {
-			s.grown += c.Size
+			s.addedBytes += c.Size
 		}
 		if last := s.last(); keyOf(&last.Piece) == keyOf(&f.Piece) {
 			f.Chunks, f.Damaged = append(last.Chunks, f.Chunks...), f.Damaged || last.Damaged
@@ -303,8 +303,8 @@ func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s s
 // findReusableBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there
 // is a step, nothing shows that they were written with this key, so then each is read.
 func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
-	spare := map[string]uint64{}
-	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(e objstore.Entry) error {
+	reusable := map[string]uint64{}
+	err := a.store.List(ctx, blobs, number(s.base.seq+1), func(e objstore.Entry) error {
 		name := e.Name
 		seq, ok := numberOf(name)
 		if ok = ok && !e.Archived; ok && s.Seq == 0 {
@@ -312,11 +312,11 @@ func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]u
 			ok = err == nil
 		}
 		if ok && len(name) > numberDigits {
-			spare[name[numberDigits+1:]] = seq
+			reusable[name[numberDigits+1:]] = seq
 		}
 		return ctx.Err()
 	})
-	return spare, err
+	return reusable, err
 }
 
 // readAhead fetches numbered things for a reader that mostly goes forward.

@@ -27,8 +27,8 @@ func (u *uploads) forgetUploads() {
 // uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets
 // needsPoint.
 func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
-	w.extended = w.o.Now()
-	c, err := w.contents()
+	w.uploadBeganAt = w.o.Now()
+	c, err := w.listLog()
 	if err != nil {
 		return nil, err
 	}
@@ -52,21 +52,21 @@ func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
 			for _, c := range f.Chunks {
 				timeMs = max(timeMs, c.TimeMs)
 			}
-			err = w.commit(ctx, step{Index: p.Last, TimeMs: timeMs, Files: []file{f}}, inline)
+			err = w.writeStep(ctx, step{Index: p.Last, TimeMs: timeMs, Files: []file{f}}, inline)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	if !w.needsPoint {
-		w.noteFresh(w.extended)
+		w.noteCaughtUp(w.uploadBeganAt)
 	}
 	return c, nil
 }
 
 // uploadIfDue uploads new frames, so that a long job does not delay the backup.
 func (w *Writer) uploadIfDue(ctx context.Context) (err error) {
-	if !w.needsPoint && w.o.Now().Sub(w.extended) >= w.o.Every {
+	if !w.needsPoint && w.o.Now().Sub(w.uploadBeganAt) >= w.o.Every {
 		_, err = w.uploadNewFrames(ctx)
 	}
 	return err
@@ -135,7 +135,7 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 	}
 	object := w.a.seal(c.object(), b)
 	t.puts.Go(func() error {
-		err := w.putSame(t.ctx, c.object(), object)
+		err := w.putIdempotent(t.ctx, c.object(), object)
 		if err == nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()

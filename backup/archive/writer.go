@@ -44,15 +44,18 @@ type Log interface {
 type Options struct {
 	Every, Keep time.Duration
 	Reread      time.Duration // within which all that the newest state needs is read again; 0: never
-	Origin      string        // the text of the directory's backup.OriginName, if it has one
+	Origin      string        // the checksum of the step that this log was restored from, or empty
 	Replica     bool          // the log is a cluster node's, whose files may be replaced by the leader's
 	Now         func() time.Time
 	Ages        clock.Ages
 	Logger      *slog.Logger
 }
 
-// Writer keeps an archive up with a log, so that its newest state can be restored. Stats has a failure whenever the
-// Writer knows that it cannot. A Writer belongs to one goroutine.
+// Writer copies a log into an archive as it grows, so that its newest state can be restored. Stats has a failure
+// whenever the Writer knows that it cannot. A Writer belongs to one goroutine, which calls Round at every interval.
+//
+// It writes numbered objects, the steps. Most add the log's new entries (frames) to the state before. A point is a step
+// that lists all of the log's files (pieces), like a snapshot, and its marker is an object by which a listing finds it.
 type Writer struct {
 	Stats Stats
 
@@ -62,20 +65,21 @@ type Writer struct {
 	id  string
 
 	state
-	points     []marker
-	unanswered *stepObject     // the next step, if the store may or may not have it
-	needsPoint bool            // frames or objects are missing, so only a point can follow
-	lost       map[string]bool // objects that the state needs, and that cannot be read
+	points      []marker
+	pendingStep *stepObject     // the next step, while it is unknown whether the store has it
+	needsPoint  bool            // frames or objects are missing, so only a point can follow
+	lost        map[string]bool // objects that the state needs, and that cannot be read
 
-	place
+	storeState
 	uploads
 	audits
 
-	lastFailure        string // that was logged last
-	extended, reviewed time.Time
+	lastFailure     string    // that was logged last
+	uploadBeganAt   time.Time // when the latest upload of new frames began
+	filesComparedAt time.Time // when the archive was last searched for files that have left the log
 }
 
-// NewWriter begins nothing: the owner calls Round.
+// NewWriter makes no request, and starts no goroutine.
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
 	w := &Writer{log: log, o: o, id: rand.Text(), lost: map[string]bool{}}
 	w.a = a.On(badBlockStore{countingStore{a.store, &w.Stats}})
@@ -83,16 +87,16 @@ func (a *Archive) NewWriter(log Log, o Options) *Writer {
 	return w
 }
 
-// Round uploads what is new, and does the upkeep that is due.
+// Round uploads what is new, and does the maintenance that is due.
 func (w *Writer) Round(ctx context.Context) {
 	if w.Stats.Stopped() {
 		return
 	}
-	err := w.keepUp(ctx, true)
+	err := w.catchUp(ctx, true)
 	// Expiry does not wait for an upload to succeed, which may need the room.
 	if w.verified && !errors.Is(err, errForeign) && ctx.Err() == nil {
-		if healing := w.maintain(ctx, err != nil); healing && err == nil {
-			err = w.keepUp(ctx, false)
+		if mustCatchUp := w.maintain(ctx, err != nil); mustCatchUp && err == nil {
+			err = w.catchUp(ctx, false)
 		}
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
@@ -104,22 +108,22 @@ func (w *Writer) Round(ctx context.Context) {
 // Other failures are left to Round.
 func (w *Writer) CheckOwner(ctx context.Context) {
 	if err := w.load(ctx); err == nil {
-		if _, err = w.contents(); errors.Is(err, errForeign) {
+		if _, err = w.listLog(); errors.Is(err, errForeign) {
 			w.report(err)
 		}
 	}
 }
 
-// Flush uploads what is new, for a log that takes no more writes. It tries again until ctx ends: after any failure if
-// it insists, and otherwise while the store is unavailable. Its error says what is not saved.
-func (w *Writer) Flush(ctx context.Context, insist bool) error {
+// Flush uploads what is new, for a log that takes no more writes. It tries again until ctx ends: after any failure with
+// retryAnyError, and otherwise while the store is unavailable. Its error says what is not saved.
+func (w *Writer) Flush(ctx context.Context, retryAnyError bool) error {
 	var failure error
-	if insist || !w.hasEverything() {
-		w.looked = time.Time{}
+	if retryAnyError || !w.isCaughtUp() {
+		w.checkedAt = time.Time{}
 	}
 	for pause := flushPauseMin; !w.Stats.Stopped(); pause = min(2*pause, flushPauseMax) {
-		err := cmp.Or(w.keepUp(ctx, false), w.checkRestorable())
-		if w.hasEverything() {
+		err := cmp.Or(w.catchUp(ctx, false), w.checkRestorable())
+		if w.isCaughtUp() {
 			return nil
 		}
 		if failure == nil || ctx.Err() == nil { // the last try is only cut short
@@ -127,14 +131,14 @@ func (w *Writer) Flush(ctx context.Context, insist bool) error {
 		}
 		if errors.Is(err, errForeign) {
 			w.report(err)
-		} else if (!insist && !errors.Is(err, objstore.ErrUnavailable)) || !sleep(ctx, pause) {
+		} else if (!retryAnyError && !errors.Is(err, objstore.ErrUnavailable)) || !sleep(ctx, pause) {
 			break
 		}
 	}
 	if f := w.Stats.Failure.Load(); failure == nil && f != nil {
 		failure = errors.New(f.Reason)
 	}
-	return w.unsaved(cmp.Or(failure, errors.New("the node has not caught up with its cluster")))
+	return w.unsavedError(cmp.Or(failure, errors.New("the node has not caught up with its cluster")))
 }
 
 func sleep(ctx context.Context, d time.Duration) (woke bool) {
@@ -146,12 +150,12 @@ func sleep(ctx context.Context, d time.Duration) (woke bool) {
 	}
 }
 
-func (w *Writer) hasEverything() bool {
-	end, own := w.log.Committed(), w.verified || (w.loaded && w.o.Replica) // a replica may be behind its backup
-	return end == 0 || (own && w.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
+func (w *Writer) isCaughtUp() bool {
+	end, isThisLog := w.log.Committed(), w.verified || (w.loaded && w.o.Replica) // a replica may be behind its backup
+	return end == 0 || (isThisLog && w.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
 }
 
-func (w *Writer) unsaved(cause error) error {
+func (w *Writer) unsavedError(cause error) error {
 	saved, end := w.Stats.Index.Load(), w.log.Committed()
 	switch {
 	case w.checkRestorable() != nil:
@@ -165,51 +169,51 @@ func (w *Writer) unsaved(cause error) error {
 		w.a.name, saved+1, end, backup.ShowTime(w.savedMs), cause)
 }
 
-// keepUp brings the archive up to the log. It makes a point that is merely due only with upkeep.
-func (w *Writer) keepUp(ctx context.Context, upkeep bool) error {
-	err := w.tryToKeepUp(ctx, upkeep)
+// catchUp uploads what the archive lacks. A point that is due but not needed is made only with optionalPoint.
+func (w *Writer) catchUp(ctx context.Context, optionalPoint bool) error {
+	err := w.tryToCatchUp(ctx, optionalPoint)
 	if errors.Is(err, errChanged) {
-		err = w.tryToKeepUp(ctx, upkeep)
+		err = w.tryToCatchUp(ctx, optionalPoint)
 	}
 	return err
 }
 
-func (w *Writer) tryToKeepUp(ctx context.Context, upkeep bool) error {
+func (w *Writer) tryToCatchUp(ctx context.Context, optionalPoint bool) error {
 	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.Index
-	if err := w.knowPlace(ctx, hasNewFrames); err != nil {
+	if err := w.syncStoreState(ctx, hasNewFrames); err != nil {
 		return err
 	}
 	if !w.verified && w.log.Committed() < w.Index && !w.log.Current() {
 		return nil // a node that has just started has yet to learn what is committed
 	}
-	pointWaits := w.Stats.Warnings[WarnNoPoint].Load() != nil
-	review := upkeep && (pointWaits || now.Sub(w.reviewed).Abs() >= w.maintenanceInterval())
-	if !hasNewFrames && w.verified && !w.needsPoint && !review && w.checkRestorable() == nil {
-		w.noteFresh(now)
-	} else if err := w.extend(ctx, upkeep, review); err != nil {
+	pointBlocked := w.Stats.Warnings[WarnNoPoint].Load() != nil
+	compareFiles := optionalPoint && (pointBlocked || now.Sub(w.filesComparedAt).Abs() >= w.maintenanceInterval())
+	if !hasNewFrames && w.verified && !w.needsPoint && !compareFiles && w.checkRestorable() == nil {
+		w.noteCaughtUp(now)
+	} else if err := w.uploadFramesAndPoint(ctx, optionalPoint, compareFiles); err != nil {
 		return err
 	}
-	if review {
-		w.reviewed = now
+	if compareFiles {
+		w.filesComparedAt = now
 	}
 	return w.writeMarker(ctx)
 }
 
-// extend uploads the new frames, and a point if one is needed or due.
-func (w *Writer) extend(ctx context.Context, upkeep, review bool) error {
+// uploadFramesAndPoint makes a point only if one is needed or due.
+func (w *Writer) uploadFramesAndPoint(ctx context.Context, optionalPoint, compareFiles bool) error {
 	if !w.verified { // before the probe: a full store must still expire, and a foreign one get no write
-		if _, err := w.contents(); err != nil {
+		if _, err := w.listLog(); err != nil {
 			return err
 		}
 	}
-	if err := w.probe(ctx); err != nil {
+	if err := w.probePermissions(ctx); err != nil {
 		return err
 	}
 	c, err := w.uploadNewFrames(ctx)
-	if err != nil || c.Index == 0 || !(upkeep || w.needsPoint) {
+	if err != nil || c.Index == 0 || !(optionalPoint || w.needsPoint) {
 		return err
 	}
-	if w.needsPoint || w.pointDue(c, review) {
+	if w.needsPoint || w.pointDue(c, compareFiles) {
 		err = w.makePoint(ctx, c)
 	}
 	if w.needsPoint || (err != nil && !errors.Is(err, errLogDamaged)) {
@@ -219,8 +223,8 @@ func (w *Writer) extend(ctx context.Context, upkeep, review bool) error {
 	return nil
 }
 
-// contents lists the log. The first list after a load is compared with the archive.
-func (w *Writer) contents() (*aof.Contents, error) {
+// listLog compares the first list after a load with the archive.
+func (w *Writer) listLog() (*aof.Contents, error) {
 	c, err := w.log.Contents()
 	if err == nil && !w.verified {
 		err = w.checkDivergence(c)
@@ -228,8 +232,8 @@ func (w *Writer) contents() (*aof.Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.inherited == nil || w.otherWriterSeen() {
-		w.inherited = &step{Index: max(c.Index, w.Index), TimeMs: max(c.TimeMs, w.TimeMs)}
+	if w.earlierWritersEnd == nil || w.otherWriterSeen() {
+		w.earlierWritersEnd = &step{Index: max(c.Index, w.Index), TimeMs: max(c.TimeMs, w.TimeMs)}
 	}
 	w.verified = true
 	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Point == nil || w.Point.Log != c.Log))
@@ -257,7 +261,7 @@ func damagedInBoth(name string) error {
 // maintenanceInterval is how often the writer checks what the log has deleted, and audits the store.
 func (w *Writer) maintenanceInterval() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
 
-func (w *Writer) noteFresh(at time.Time) {
+func (w *Writer) noteCaughtUp(at time.Time) {
 	w.Stats.Index.Store(w.Index)
 	w.savedMs = w.TimeMs
 	if w.log.Current() && w.checkRestorable() == nil {

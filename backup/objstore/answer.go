@@ -46,8 +46,8 @@ func (a *answer) isObject() bool {
 	return !a.isHTML() && (a.header.Get("ETag") != "" || a.header.Get("Last-Modified") != "")
 }
 
-// isReceipt tells whether a successful PUT or DELETE was answered by a store, which has little to say.
-func (a *answer) isReceipt() bool {
+// isWriteResult tells whether a successful PUT or DELETE was answered by a store, which has little to say.
+func (a *answer) isWriteResult() bool {
 	return len(bytes.TrimSpace(a.body)) == 0 ||
 		(!a.isHTML() && a.root() != "error" && (a.header.Get("ETag") != "" || a.root() != ""))
 }
@@ -77,20 +77,20 @@ func (r *refusal) keysExpired() bool {
 	return r.Code == "ExpiredToken" || r.Code == "ExpiredTokenException" || r.Code == "TokenRefreshRequired"
 }
 
-func (r *refusal) ofKeys() bool {
+func (r *refusal) concernsKeys() bool {
 	return r.keysExpired() || r.Code == "InvalidToken" || r.status == http.StatusForbidden ||
 		r.status == http.StatusUnauthorized
 }
 
-// passingCodes are the errors of S3 and STS that ask for another try, whatever their status.
-var passingCodes = map[string]bool{
+// transientCodes are the errors of S3 and STS that ask for another try, whatever their status.
+var transientCodes = map[string]bool{
 	"ConditionalRequestConflict": true, "OperationAborted": true, // another write to the name is under way
 	"RequestTimeout": true, "IncompleteBody": true, "BadDigest": true, // the request has suffered on its way
 	"SlowDown": true, "Throttling": true, "ThrottlingException": true, "RequestLimitExceeded": true,
 	"RequestThrottled": true, "InternalError": true, "ServiceUnavailable": true, "IDPCommunicationError": true,
 }
 
-func statusMayPass(status int) bool {
+func isTransientStatus(status int) bool {
 	switch status {
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, 499: // the last is nginx's, for a broken connection
 		return true
@@ -100,9 +100,9 @@ func statusMayPass(status int) bool {
 	return status >= 500
 }
 
-// connectionMayPass is false if TLS shows that a setting is wrong. A name that does not resolve may pass: in a
-// container, that is how a store looks while it restarts.
-func connectionMayPass(err error) bool {
+// isTransientConnectionError is false if TLS shows that a setting is wrong. A name that does not resolve is transient:
+// in a container, that is how a store looks while it restarts.
+func isTransientConnectionError(err error) bool {
 	op, _ := errors.AsType[*net.OpError](err)
 	return !errors.As(err, new(*tls.CertificateVerificationError)) && !errors.As(err, new(tls.RecordHeaderError)) &&
 		!errors.Is(err, http.ErrSchemeMismatch) && (op == nil || op.Op != "remote error")

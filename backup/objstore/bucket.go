@@ -39,7 +39,7 @@ func newTransport() *http.Transport {
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: stallMax / 2}).DialContext,
-		TLSClientConfig:     &tls.Config{RootCAs: authorities()},
+		TLSClientConfig:     &tls.Config{RootCAs: rootCAs()},
 		TLSHandshakeTimeout: stallMax / 2,
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
@@ -47,8 +47,8 @@ func newTransport() *http.Transport {
 	}
 }
 
-// authorities adds those in SSL_CERT_FILE to the system's, which Go does not do on macOS. nil means the system's.
-func authorities() *x509.CertPool {
+// rootCAs adds those in SSL_CERT_FILE to the system's, which Go does not do on macOS. nil means the system's.
+func rootCAs() *x509.CertPool {
 	text, err := os.ReadFile(os.Getenv("SSL_CERT_FILE"))
 	if err != nil {
 		return nil
@@ -95,7 +95,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 		header.Set("If-None-Match", "*")
 	}
 	_, err := b.do(ctx, request{
-		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: (*answer).isReceipt,
+		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: (*answer).isWriteResult,
 	})
 	switch status := refusalIn(err).status; {
 	case once && status == http.StatusPreconditionFailed:
@@ -117,7 +117,7 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: (*answer).isReceipt})
+	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: (*answer).isWriteResult})
 	if refusalIn(err).Code == noSuchKey { // some providers say so
 		return nil
 	}

@@ -26,12 +26,12 @@ import (
 	"ayder/test/testkit"
 )
 
-// wire stands for the whole network, so that these tests can name any host and reach none.
-type wire func(*http.Request) (*http.Response, error)
+// roundTripFunc stands for the whole network, so that these tests can name any host and reach none.
+type roundTripFunc func(*http.Request) (*http.Response, error)
 
-func (w wire) RoundTrip(r *http.Request) (*http.Response, error) { return w(r) }
+func (w roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return w(r) }
 
-func onWire(t *testing.T, l Location, w wire) *bucket {
+func bucketOn(t *testing.T, l Location, w roundTripFunc) *bucket {
 	t.Helper()
 	b, err := openBucket(l, w)
 	testkit.Must(t, err)
@@ -47,7 +47,7 @@ func reply(status int, body string, headers ...string) (*http.Response, error) {
 	return r, nil
 }
 
-func always(status int, body string, headers ...string) wire {
+func always(status int, body string, headers ...string) roundTripFunc {
 	return func(*http.Request) (*http.Response, error) { return reply(status, body, headers...) }
 }
 
@@ -80,13 +80,13 @@ func everyCall(ctx context.Context, s Store) map[string]error {
 	}
 }
 
-func TestWhichFailuresMayPass(t *testing.T) {
-	fails := func(err error) wire { return func(*http.Request) (*http.Response, error) { return nil, err } }
+func TestWhichFailuresAreTransient(t *testing.T) {
+	fails := func(err error) roundTripFunc { return func(*http.Request) (*http.Response, error) { return nil, err } }
 	const html = "<html><body><h1>Back in a minute</h1></body></html>"
 	for name, c := range map[string]struct {
-		wire    wire
-		mayPass bool
-		says    string
+		roundTripFunc roundTripFunc
+		transient     bool
+		says          string
 	}{
 		"slow down":       {always(503, s3Error("SlowDown")), true, "SlowDown"},
 		"too many":        {always(429, ""), true, "429"},
@@ -114,8 +114,8 @@ func TestWhichFailuresMayPass(t *testing.T) {
 		"no TLS":      {fails(tls.RecordHeaderError{RecordHeader: [5]byte([]byte("HTTP/"))}), false, "HTTPS"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			for call, err := range everyCall(t.Context(), onWire(t, at(somewhere), c.wire)) {
-				if errors.Is(err, ErrUnavailable) != c.mayPass || !strings.Contains(fmt.Sprint(err), c.says) {
+			for call, err := range everyCall(t.Context(), bucketOn(t, at(somewhere), c.roundTripFunc)) {
+				if errors.Is(err, ErrUnavailable) != c.transient || !strings.Contains(fmt.Sprint(err), c.says) {
 					t.Errorf("%s, %s: %v", name, call, err)
 				}
 			}
@@ -127,7 +127,7 @@ func TestWhichFailuresMayPass(t *testing.T) {
 func TestOnlyTheStoreSaysThatAnObjectIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := always(200, "")
-		b := onWire(t, at(somewhere), func(r *http.Request) (*http.Response, error) { return answer(r) })
+		b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) { return answer(r) })
 		testkit.Must(t, b.Put(t.Context(), "f/1", nil, false))
 		answer = always(404, "404 page not found")
 		for call, err := range everyCall(t.Context(), b) {
@@ -144,7 +144,7 @@ func TestOnlyTheStoreSaysThatAnObjectIsMissing(t *testing.T) {
 
 func TestAnObjectMayBeginLikeAPage(t *testing.T) {
 	const object = "<p>\xff\x00"
-	got, err := onWire(t, at(somewhere), always(200, object, "ETag", "1")).Get(t.Context(), "f/1")
+	got, err := bucketOn(t, at(somewhere), always(200, object, "ETag", "1")).Get(t.Context(), "f/1")
 	if err != nil || string(got) != object {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -165,7 +165,7 @@ func TestAListingIsWholeOrFails(t *testing.T) {
 		listing("<Contents><Key>other</Key></Contents>"): "check the endpoint",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := onWire(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
+			b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
 				if r.URL.Query().Get("continuation-token") == "n" {
 					return reply(200, second)
 				}
@@ -191,26 +191,26 @@ func TestArchivedObjects(t *testing.T) {
 		{"https://storage.googleapis.com", "ARCHIVE", false},
 	} {
 		page := listing("<Contents><Key>a/b/f/1</Key><StorageClass>" + c.class + "</StorageClass></Contents>")
-		got, err := entriesOf(t.Context(), onWire(t, at(c.endpoint), always(200, page)))
+		got, err := entriesOf(t.Context(), bucketOn(t, at(c.endpoint), always(200, page)))
 		if err != nil || !slices.Equal(got, []Entry{{"1", c.archived}}) {
 			t.Errorf("%v: %v, %v", c, got, err)
 		}
 	}
-	_, err := onWire(t, at(somewhere), always(403, s3Error("InvalidObjectState"))).Get(t.Context(), "f/1")
+	_, err := bucketOn(t, at(somewhere), always(403, s3Error("InvalidObjectState"))).Get(t.Context(), "f/1")
 	mustSay(t, err, "thaw it")
 	if !errors.Is(err, ErrArchived) || errors.Is(err, ErrUnavailable) {
 		t.Error(err)
 	}
 }
 
-// line delivers so many bytes in a second.
-type line struct {
+// slowBody delivers so many bytes in a second.
+type slowBody struct {
 	ctx   context.Context
 	from  io.Reader
 	speed int
 }
 
-func (l line) Read(p []byte) (int, error) {
+func (l slowBody) Read(p []byte) (int, error) {
 	select {
 	case <-time.After(time.Second):
 		return l.from.Read(p[:min(len(p), l.speed)])
@@ -219,15 +219,16 @@ func (l line) Read(p []byte) (int, error) {
 	}
 }
 
-// overLine is a store whose every answer is long, and takes as long as the line needs.
-func overLine(speed int) wire {
+// atSpeed is a store whose every answer is long, and takes as long as that speed needs.
+func atSpeed(speed int) roundTripFunc {
 	return func(r *http.Request) (*http.Response, error) {
 		response, _ := reply(200, "", "ETag", "1")
-		response.Body = io.NopCloser(line{r.Context(), strings.NewReader(listing(strings.Repeat(" ", 1<<20))), speed})
+		body := strings.NewReader(listing(strings.Repeat(" ", 1<<20)))
+		response.Body = io.NopCloser(slowBody{r.Context(), body, speed})
 		if r.Body == nil {
 			return response, nil
 		}
-		_, err := io.ReadAll(line{r.Context(), r.Body, speed})
+		_, err := io.ReadAll(slowBody{r.Context(), r.Body, speed})
 		return response, err
 	}
 }
@@ -237,9 +238,11 @@ func TestCallsAreLimitedByTheirProgress(t *testing.T) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
-	for name, w := range map[string]wire{"no answer": silent, "stalled body": overLine(0), "trickle": overLine(10)} {
+	for name, w := range map[string]roundTripFunc{
+		"no answer": silent, "stalled body": atSpeed(0), "trickle": atSpeed(10),
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, start := onWire(t, at(somewhere), w), time.Now()
+			b, start := bucketOn(t, at(somewhere), w), time.Now()
 			for call, err := range everyCall(t.Context(), b) {
 				if !errors.Is(err, ErrUnavailable) {
 					t.Errorf("%s, %s: %v", name, call, err)
@@ -258,7 +261,7 @@ func TestCallsAreLimitedByTheirProgress(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		b := onWire(t, at(somewhere), overLine(2<<10))
+		b := bucketOn(t, at(somewhere), atSpeed(2<<10))
 		for _, err := range everyCall(t.Context(), b) {
 			testkit.Must(t, err)
 		}
@@ -269,7 +272,7 @@ func TestCallsAreLimitedByTheirProgress(t *testing.T) {
 func TestAPutIsRepeatedWithTheSameBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent []string
-		b := onWire(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
+		b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
 			body, _ := io.ReadAll(r.Body)
 			if sent = append(sent, r.Header.Get("If-None-Match")+string(body)); len(sent) == 1 {
 				return nil, io.ErrUnexpectedEOF
@@ -285,7 +288,7 @@ func TestAPutIsRepeatedWithTheSameBytes(t *testing.T) {
 // Such a store then looks like one that ignores the condition, which the caller finds out.
 func TestAStoreThatRefusesConditionsGetsNone(t *testing.T) {
 	requests := 0
-	b := onWire(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
+	b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
 		requests++
 		if r.Header.Get("If-None-Match") != "" {
 			return reply(501, s3Error("NotImplemented"))
@@ -326,7 +329,7 @@ func TestRequestsGoWhereTheSettingsSay(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := at(c.endpoint)
 			l.Region, l.VirtualHost = c.region, c.virtual
-			b := onWire(t, l, func(r *http.Request) (*http.Response, error) {
+			b := bucketOn(t, l, func(r *http.Request) (*http.Response, error) {
 				// The store has only what has arrived to check the signature with.
 				arrived := httptest.NewRequest(r.Method, r.URL.String(), nil)
 				arrived.Header = r.Header.Clone()

@@ -22,13 +22,13 @@ import (
 // empty backup.
 type directory struct {
 	root    string
-	files   func(root string) aof.FS // see Through
+	files   func(root string) aof.FS // see WithFS
 	workers workers
 }
 
-// Through returns a store that writes and removes its files on the file system that files returns for its directory,
+// WithFS returns a store that writes and removes its files on the file system that files returns for its directory,
 // which is asked anew for each object. A bucket is returned as it is.
-func Through(s Store, files func(dir string) aof.FS) Store {
+func WithFS(s Store, files func(dir string) aof.FS) Store {
 	if d, ok := s.(directory); ok {
 		return directory{d.root, files, d.workers}
 	}
@@ -51,16 +51,16 @@ func (d directory) explainMissing(otherwise error) error {
 	return otherwise
 }
 
-// passingErrors are what a network mount reports while its server is away, and a machine that is short of something.
+// transientErrors are what a network mount reports while its server is away, and a machine that is short of something.
 // EIO is not among them, because it also stands for a bad block.
-var passingErrors = []syscall.Errno{
+var transientErrors = []syscall.Errno{
 	syscall.ETIMEDOUT, syscall.ESTALE, syscall.ENOTCONN, syscall.ECONNABORTED, syscall.ECONNREFUSED, syscall.ECONNRESET,
 	syscall.EHOSTDOWN, syscall.EHOSTUNREACH, syscall.ENETDOWN, syscall.ENETUNREACH, syscall.ENETRESET,
 	syscall.EAGAIN, syscall.EINTR, syscall.EBUSY, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 }
 
-func markPassing(err error) error {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok && slices.Contains(passingErrors, errno) {
+func markTransient(err error) error {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && slices.Contains(transientErrors, errno) {
 		return unavailable(err)
 	}
 	return err
@@ -71,7 +71,7 @@ func (d directory) call(ctx context.Context, sends int, work func(*watchdog) ([]
 	w := watch(ctx, sends)
 	defer w.stop()
 	data, err := await(d.workers, w, d.root, func() ([]byte, error) { return work(w) })
-	return data, markPassing(err)
+	return data, markTransient(err)
 }
 
 func (d directory) Put(ctx context.Context, name string, data []byte, once bool) error {
@@ -90,18 +90,18 @@ func (d directory) put(ctx context.Context, name string, data []byte, once bool)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return d.explainMissing(err)
 	}
-	return atomicfile.Write(publisher{aof.AtomicFS{FS: d.files(d.root)}, ctx, once}, path, tmp, data)
+	return atomicfile.Write(guardedRenameFS{aof.AtomicFS{FS: d.files(d.root)}, ctx, once}, path, tmp, data)
 }
 
-// publisher is a file system whose Rename does nothing for a call that has been given up. With once, it returns
+// guardedRenameFS is a file system whose Rename does nothing for a call that has been given up. With once, it returns
 // ErrExists instead of replacing a file.
-type publisher struct {
+type guardedRenameFS struct {
 	atomicfile.FS
 	call context.Context
 	once bool
 }
 
-func (p publisher) Rename(from, to string) error {
+func (p guardedRenameFS) Rename(from, to string) error {
 	if err := p.call.Err(); err != nil {
 		return err
 	} else if !p.once {
@@ -154,7 +154,7 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(En
 			}
 			w.progress()
 		case err := <-done:
-			return cmp.Or(w.ended(d.root), markPassing(err))
+			return cmp.Or(w.ended(d.root), markTransient(err))
 		case <-w.ctx.Done():
 			return w.ended(d.root)
 		}

@@ -33,7 +33,7 @@ func TestADirectoryThatHangsHoldsFewThreads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hanging atomic.Int32
 		back := make(chan struct{})
-		s := Through(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS {
+		s := WithFS(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS {
 			hanging.Add(1)
 			<-back
 			return aof.OS()
@@ -108,12 +108,12 @@ func (f failingFS) Remove(path string) error {
 	return &fs.PathError{Op: "remove", Path: path, Err: f.err}
 }
 
-func TestWhichFailuresOfADirectoryMayPass(t *testing.T) {
-	for errno, mayPass := range map[syscall.Errno]bool{
+func TestWhichFailuresOfADirectoryAreTransient(t *testing.T) {
+	for errno, transient := range map[syscall.Errno]bool{
 		syscall.ESTALE: true, syscall.ETIMEDOUT: true, syscall.EIO: false, syscall.EACCES: false, syscall.EROFS: false,
 	} {
-		s := Through(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS { return failingFS{err: errno} })
-		if err := s.Delete(t.Context(), "f/1"); !errors.Is(err, errno) || errors.Is(err, ErrUnavailable) != mayPass {
+		s := WithFS(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS { return failingFS{err: errno} })
+		if err := s.Delete(t.Context(), "f/1"); !errors.Is(err, errno) || errors.Is(err, ErrUnavailable) != transient {
 			t.Error(err)
 		}
 	}

@@ -109,7 +109,7 @@ func parseKeys(text []byte, profile string) (k keys, err error) {
 		line = strings.TrimSpace(line)
 		if header, ok := strings.CutPrefix(line, "["); ok {
 			header, _, _ = strings.Cut(header, "]")
-			section = bare(strings.TrimPrefix(strings.TrimSpace(header), "profile "))
+			section = unquote(strings.TrimPrefix(strings.TrimSpace(header), "profile "))
 			continue
 		}
 		end := strings.IndexAny(line, "=:")
@@ -117,7 +117,7 @@ func parseKeys(text []byte, profile string) (k keys, err error) {
 			continue
 		}
 		name := strings.ToLower(strings.TrimSpace(strings.TrimPrefix(line[:end], "export ")))
-		switch field, value := fields[name], bare(line[end+1:]); {
+		switch field, value := fields[name], unquote(line[end+1:]); {
 		case field == nil:
 		case strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }):
 			return keys{}, fmt.Errorf("has a character in line %d that cannot be part of %s", i+1, name)
@@ -134,8 +134,8 @@ func parseKeys(text []byte, profile string) (k keys, err error) {
 	return k, nil
 }
 
-// bare returns a value without the quotes around it and the comment behind it.
-func bare(value string) string {
+// unquote returns a value without the quotes around it and the comment behind it.
+func unquote(value string) string {
 	value = strings.TrimSpace(value)
 	for _, quote := range []string{`"`, "'"} {
 		if rest, ok := strings.CutPrefix(value, quote); ok {
@@ -178,7 +178,8 @@ func (r role) get(w *watchdog) (keys, error) {
 		r.cache.Expire()
 		err = fmt.Errorf("cannot get the role's credentials: %w", cmp.Or(err, errors.New("the answer has none")))
 		refusal, _ := errors.AsType[credentials.ErrorResponse](err)
-		if passingCodes[refusal.STSError.Code] || (errors.As(err, new(*url.Error)) && connectionMayPass(err)) {
+		if transientCodes[refusal.STSError.Code] ||
+			(errors.As(err, new(*url.Error)) && isTransientConnectionError(err)) {
 			err = unavailable(err)
 		}
 		return keys{}, err
@@ -193,12 +194,12 @@ func (r role) renewed(w *watchdog, _ keys, expired bool) bool {
 	return expired
 }
 
-// busyIsError turns a status that may pass into a failure to connect, because the library's errors have no status.
+// busyIsError turns a transient status into a failure to connect, because the library's errors have no status.
 type busyIsError struct{ http.RoundTripper }
 
 func (t busyIsError) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := t.RoundTripper.RoundTrip(r)
-	if err == nil && statusMayPass(response.StatusCode) {
+	if err == nil && isTransientStatus(response.StatusCode) {
 		response.Body.Close()
 		return nil, errors.New(response.Status)
 	}

@@ -69,7 +69,7 @@ func TestAFileOfKeysMayChange(t *testing.T) {
 		}
 		write("1")
 		valid, meanwhile := "1", func() {}
-		b := onWire(t, l, func(r *http.Request) (*http.Response, error) {
+		b := bucketOn(t, l, func(r *http.Request) (*http.Response, error) {
 			meanwhile()
 			if signerOf(r) != valid {
 				return reply(403, s3Error("InvalidAccessKeyId"))
@@ -118,7 +118,7 @@ func TestAWebIdentityGoesToTheProviderOfTheStore(t *testing.T) {
 		l.STSEndpoint = c.sts
 		synctest.Test(t, func(t *testing.T) {
 			var asked []string
-			b := onWire(t, l, func(r *http.Request) (*http.Response, error) {
+			b := bucketOn(t, l, func(r *http.Request) (*http.Response, error) {
 				if r.Method == http.MethodPost {
 					asked = append(asked, r.URL.String())
 					return temporaryKeys(len(asked))
@@ -135,20 +135,20 @@ func TestAWebIdentityGoesToTheProviderOfTheStore(t *testing.T) {
 	}
 }
 
-func TestWhichFailuresOfARoleMayPass(t *testing.T) {
+func TestWhichFailuresOfARoleAreTransient(t *testing.T) {
 	l := withWebIdentity(t, somewhere)
 	for name, c := range map[string]struct {
-		wire    wire
-		mayPass bool
+		roundTripFunc roundTripFunc
+		transient     bool
 	}{
 		"busy":    {always(503, ""), true},
-		"stalled": {overLine(0), true},
+		"stalled": {atSpeed(0), true},
 		"denied":  {always(403, s3Error("AccessDenied")), false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			err := onWire(t, l, c.wire).Delete(t.Context(), "f/1")
+			err := bucketOn(t, l, c.roundTripFunc).Delete(t.Context(), "f/1")
 			mustSay(t, err, "role's credentials")
-			if errors.Is(err, ErrUnavailable) != c.mayPass {
+			if errors.Is(err, ErrUnavailable) != c.transient {
 				t.Errorf("%s: %v", name, err)
 			}
 		})

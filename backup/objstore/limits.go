@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A call is limited by its progress, not by its total time, so that a slow line gets through and a dead one does not.
+// A call is limited by its progress, not by its total time, so that a slow connection gets through and a dead one does
+// not.
 const (
 	stallMax      = time.Minute
 	progressBytes = 16 << 10 // what must move in that time; a trickle would never end
@@ -22,33 +23,33 @@ var errStalled = fmt.Errorf("%w: no answer in time", ErrUnavailable)
 
 // watchdog ends its context with errStalled when a call makes no progress.
 type watchdog struct {
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	timer    *time.Timer
-	patience time.Duration
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	timer   *time.Timer
+	timeout time.Duration
 }
 
 // watch begins a call that sends so many bytes. The caller must stop it.
 func watch(ctx context.Context, sends int) *watchdog {
-	w := &watchdog{patience: stallMax + time.Duration(min(sends, buffersBytes))*time.Second/slowBytesPerSecond}
+	w := &watchdog{timeout: stallMax + time.Duration(min(sends, buffersBytes))*time.Second/slowBytesPerSecond}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
-	w.timer = time.AfterFunc(w.patience, func() { w.cancel(errStalled) })
+	w.timer = time.AfterFunc(w.timeout, func() { w.cancel(errStalled) })
 	return w
 }
 
-func (w *watchdog) progress() { w.timer.Reset(w.patience) }
+func (w *watchdog) progress() { w.timer.Reset(w.timeout) }
 
 func (w *watchdog) stop() {
 	w.timer.Stop()
 	w.cancel(nil)
 }
 
-// ended says why the call to a place has been given up, or returns nil.
-func (w *watchdog) ended(place string) error {
+// ended says why the call to a target has been given up, or returns nil.
+func (w *watchdog) ended(target string) error {
 	if context.Cause(w.ctx) == errStalled {
-		return fmt.Errorf("%w from %s", errStalled, place)
+		return fmt.Errorf("%w from %s", errStalled, target)
 	} else if err := w.ctx.Err(); err != nil {
-		return fmt.Errorf("waiting for %s: %w", place, err)
+		return fmt.Errorf("waiting for %s: %w", target, err)
 	}
 	return nil
 }
@@ -74,8 +75,8 @@ const (
 	// workersMax bounds the threads, and the copies of objects, that a file system which hangs can hold.
 	workersMax = 8
 
-	// lastChance lets a call end that is only busy, so that it does not touch files after it has returned.
-	lastChance = 500 * time.Millisecond
+	// cancelGrace lets a call end that is only busy, so that it does not touch files after it has returned.
+	cancelGrace = 500 * time.Millisecond
 )
 
 // workers runs what no context can interrupt, such as system calls, on goroutines that the caller can leave behind.
@@ -101,15 +102,15 @@ func (ws workers) start(w *watchdog, work func() error) (done <-chan error) {
 	return result
 }
 
-// await returns the result of some work at a place, unless the call ends first.
-func await[T any](ws workers, w *watchdog, place string, work func() (T, error)) (T, error) {
+// await returns the result of some work on a target, unless the call ends first.
+func await[T any](ws workers, w *watchdog, target string, work func() (T, error)) (T, error) {
 	var value, none T
 	done := ws.start(w, func() (err error) {
 		value, err = work()
 		return err
 	})
 	if done == nil {
-		return none, w.ended(place)
+		return none, w.ended(target)
 	}
 	var err error
 	select {
@@ -117,12 +118,12 @@ func await[T any](ws workers, w *watchdog, place string, work func() (T, error))
 	case <-w.ctx.Done():
 		select {
 		case err = <-done:
-		case <-time.After(lastChance):
-			return none, w.ended(place)
+		case <-time.After(cancelGrace):
+			return none, w.ended(target)
 		}
 	}
 	if err != nil {
-		return none, cmp.Or(w.ended(place), err)
+		return none, cmp.Or(w.ended(target), err)
 	}
 	return value, nil
 }

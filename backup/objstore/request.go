@@ -72,7 +72,7 @@ func (b *bucket) try(ctx context.Context, r request) ([]byte, error) {
 	}
 	refused := a.refusal()
 	err = b.explain(refused)
-	if b.mayPass(refused) || (refused.ofKeys() && !errors.Is(err, ErrArchived) &&
+	if b.isTransient(refused) || (refused.concernsKeys() && !errors.Is(err, ErrArchived) &&
 		b.keys.renewed(w, k, refused.keysExpired())) {
 		err = unavailable(err)
 	}
@@ -89,8 +89,8 @@ func (b *bucket) exchange(w *watchdog, r request, k keys) (*answer, error) {
 	}}).WithContext(w.ctx)
 	maps.Copy(out.Header, r.header)
 	if len(r.body) > 0 {
-		body := &loan{data: r.body}
-		defer body.end()
+		body := &detachableReader{data: r.body}
+		defer body.detach()
 		out.Body, out.ContentLength = io.NopCloser(&watchedReader{from: body, w: w}), int64(len(r.body))
 		out.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD") // the signature covers its MD5
 	}
@@ -101,7 +101,7 @@ func (b *bucket) exchange(w *watchdog, r request, k keys) (*answer, error) {
 	in, err := b.client.Do(sign(*out, k.id, k.secret, k.token, b.endpoint.region))
 	if err != nil {
 		err = fmt.Errorf("cannot reach the endpoint %s://%s: %w", u.Scheme, u.Host, errors.Unwrap(err))
-		if connectionMayPass(err) {
+		if isTransientConnectionError(err) {
 			err = unavailable(err)
 		}
 		return nil, err
@@ -128,27 +128,28 @@ func readAll(w *watchdog, from io.Reader, size int64) ([]byte, error) {
 	return all.Bytes(), err
 }
 
-// loan lends the caller's bytes to net/http, which may go on reading after it has returned an early answer.
-type loan struct {
+// detachableReader lets go of the caller's bytes when a request ends, because net/http may go on reading after it has
+// returned an early answer.
+type detachableReader struct {
 	mu   sync.Mutex
 	data []byte
 }
 
-func (l *loan) Read(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.data) == 0 {
+func (r *detachableReader) Read(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.data) == 0 {
 		return 0, io.EOF
 	}
-	n := copy(p, l.data)
-	l.data = l.data[n:]
+	n := copy(p, r.data)
+	r.data = r.data[n:]
 	return n, nil
 }
 
-func (l *loan) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.data = nil
+func (r *detachableReader) detach() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.data = nil
 }
 
 // refusalIn returns the answer behind an error. Without one, its fields are zero.
@@ -157,9 +158,9 @@ func refusalIn(err error) *refusal {
 	return cmp.Or(r, &refusal{})
 }
 
-// mayPass counts in what a proxy sends while the store behind it is away: a page, or a 404 where there was a store.
-func (b *bucket) mayPass(r *refusal) bool {
-	return statusMayPass(r.status) || passingCodes[r.Code] ||
+// isTransient includes what a proxy sends while the store behind it is away: a page, or a 404 where there was a store.
+func (b *bucket) isTransient(r *refusal) bool {
+	return isTransientStatus(r.status) || transientCodes[r.Code] ||
 		(r.Code == "" && (r.status/100 == 2 || (r.status == http.StatusNotFound && b.answered.Load())))
 }
 
@@ -177,7 +178,7 @@ func (b *bucket) explain(r *refusal) error {
 		return fmt.Errorf("the clocks of this machine and of %s differ: %w", b.endpoint, r)
 	case r.Code == "PathStyleDomainForbidden" || r.Code == "SecondLevelDomainForbidden":
 		return fmt.Errorf("%s needs --backup-virtual-host: %w", b.endpoint, r)
-	case r.ofKeys():
+	case r.concernsKeys():
 		return fmt.Errorf("%s refuses the credentials for bucket %s: %w", b.endpoint, b.name, r)
 	case r.status == http.StatusNotFound || (r.Code == "" && r.status/100 == 2):
 		return fmt.Errorf("%s does not answer like an S3 server with bucket %s: check the endpoint: %w",

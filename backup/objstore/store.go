@@ -16,7 +16,7 @@ var (
 	ErrExists   = errors.New("the object exists already")
 	ErrArchived = errors.New("the object has been moved to a storage class that cannot be read")
 
-	// ErrUnavailable marks a failure that may pass by itself: no connection, no answer in time, or a request to wait.
+	// ErrUnavailable marks a transient failure: no connection, no answer in time, or a request to wait.
 	ErrUnavailable = errors.New("the store is unavailable")
 )
 

@@ -54,7 +54,7 @@ func TestBucketOnRealS3(t *testing.T) {
 
 		// The same server, with pages of one object.
 		transport := newTransport()
-		b := onWire(t, l, func(r *http.Request) (*http.Response, error) {
+		b := bucketOn(t, l, func(r *http.Request) (*http.Response, error) {
 			r.URL.RawQuery += "&max-keys=1"
 			return transport.RoundTrip(signer.SignV4(*r, l.AccessKey, l.SecretKey, "", "us-east-1"))
 		})

@@ -141,7 +141,7 @@ func repairTool() *dirTool {
 			place, err := openArchive(*from, access)
 			if place != nil {
 				r.From = ""
-				r.History, err = place.History(context.Background())
+				r.Snapshots, err = place.Snapshots(context.Background())
 			}
 			if err != nil {
 				return 0, err

@@ -88,7 +88,7 @@ func OpenArchive(b *config.Backup, url string, stderr io.Writer) (*archive.Archi
 	if err != nil {
 		return nil, err
 	}
-	return place.Patient(func(err error, left time.Duration) {
+	return place.Retrying(func(err error, left time.Duration) {
 		fmt.Fprintf(stderr, "ayder: %v; trying again for up to %v\n", err, left)
 	}), nil
 }

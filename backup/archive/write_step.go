@@ -48,34 +48,33 @@ func (a *Archive) findStep(ctx context.Context, s *stepObject) error {
 	return err
 }
 
-// commit writes the next step.
-func (w *Writer) commit(ctx context.Context, s step, inline []byte) error {
+func (w *Writer) writeStep(ctx context.Context, s step, inline []byte) error {
 	s.Writer = w.id
-	w.unanswered = w.a.nextStep(&w.state, s, inline)
+	w.pendingStep = w.a.nextStep(&w.state, s, inline)
 	clear(w.unused)
 	if i := slices.IndexFunc(s.Files, func(f file) bool { return f.Damaged }); i >= 0 {
 		w.report(damagedInBoth(s.Files[i].Name)) // first, so that it is never healthy with this step
 	}
-	return w.settle(ctx, false)
+	return w.resolvePendingStep(ctx, false)
 }
 
-// settle finds the outcome of the unanswered step.
-func (w *Writer) settle(ctx context.Context, again bool) error {
-	s := w.unanswered
+// resolvePendingStep puts the pending step, and applies it once the store is known to have it.
+func (w *Writer) resolvePendingStep(ctx context.Context, again bool) error {
+	s := w.pendingStep
 	err := w.a.putStep(ctx, s, again)
 	if errors.Is(err, errChanged) {
-		w.unanswered, w.loaded = nil, false
+		w.pendingStep, w.loaded = nil, false
 	}
 	if err != nil {
 		return err
 	}
-	w.unanswered = nil
+	w.pendingStep = nil
 	if err := w.apply(w.Seq+1, s.plain); err != nil {
 		return err
 	}
 	w.noteStep()
-	if w.since.seq == w.Seq {
-		needed := w.objects() // a loss may have been found while the point was unanswered
+	if w.base.seq == w.Seq {
+		needed := w.objects() // a loss may have been found while the point was pending
 		maps.DeleteFunc(w.lost, func(object string, _ bool) bool { return needed[object] == "" })
 		w.needsPoint = len(w.lost) > 0
 		w.forgetUploads()
@@ -85,19 +84,19 @@ func (w *Writer) settle(ctx context.Context, again bool) error {
 
 // writeMarker writes the newest point's marker, if it is missing.
 func (w *Writer) writeMarker(ctx context.Context) error {
-	if n := len(w.points); w.since.seq > 0 && (n == 0 || w.points[n-1] != w.since) {
-		if err := w.putSame(ctx, w.since.object(), []byte("\n")); err != nil {
+	if n := len(w.points); w.base.seq > 0 && (n == 0 || w.points[n-1] != w.base) {
+		if err := w.putIdempotent(ctx, w.base.object(), []byte("\n")); err != nil {
 			return err
 		}
-		w.points = append(w.points, w.since)
+		w.points = append(w.points, w.base)
 	}
 	w.broken = w.broken && w.needsPoint
 	return nil
 }
 
-// putSame writes a blob or a marker, whose name decides its contents. A store that forbids overwriting refuses it if an
-// earlier try has arrived, which is as good.
-func (w *Writer) putSame(ctx context.Context, name string, object []byte) error {
+// putIdempotent writes a blob or a marker, whose name decides its contents. A store that forbids overwriting refuses it
+// if an earlier try has arrived, which is as good.
+func (w *Writer) putIdempotent(ctx context.Context, name string, object []byte) error {
 	err := w.a.store.Put(ctx, name, object, false)
 	if err == nil || errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
 		return err

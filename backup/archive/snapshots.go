@@ -11,9 +11,9 @@ import (
 	"ayder/backup"
 )
 
-// History is every state of the archive, for a repair. ctx also governs later reads.
-func (a *Archive) History(ctx context.Context) (backup.History, error) {
-	points, head, err := a.awaitPoints(ctx)
+// Snapshots yields every state of the archive, for a repair. ctx also governs later reads.
+func (a *Archive) Snapshots(ctx context.Context) (backup.Snapshots, error) {
+	points, head, err := a.listPointsWithRetries(ctx)
 	if err != nil || head == 0 {
 		return nil, fmt.Errorf("%s: %w", a.name, cmp.Or(err, ErrEmpty))
 	}
@@ -22,23 +22,23 @@ func (a *Archive) History(ctx context.Context) (backup.History, error) {
 	} else if m.seq > 0 {
 		points = append(points, m)
 	}
-	return a.history(ctx, points, head), nil
+	return a.snapshots(ctx, points, head), nil
 }
 
-// history yields each era up to the step head as its steps have left it. Steps only add to a point's files, so that
-// state has all that the era has.
-func (a *Archive) history(ctx context.Context, points []marker, head uint64) backup.History {
-	eras := erasOf(points, head)
+// snapshots yields the last state of each step range up to the step head. Steps only add to a point's
+// files, so that state has all that the range has.
+func (a *Archive) snapshots(ctx context.Context, points []marker, head uint64) backup.Snapshots {
+	ranges := stepRangesOf(points, head)
 	var newest *state // every search begins with it; older ones are not kept, since there may be thousands
 	return func(log string) iter.Seq2[backup.Snapshot, error] {
 		return func(yield func(backup.Snapshot, error) bool) {
 			var unusable error
 			found := false
-			for _, e := range slices.Backward(eras) {
+			for _, e := range slices.Backward(ranges) {
 				if log != "" && e.log != "" && e.log != log {
 					continue
 				}
-				s := &Source{Tolerant: true, sparing: true, a: a}
+				s := &Source{Tolerant: true, readAheadInFile: true, a: a}
 				if newest != nil && newest.Seq >= e.seq && newest.Seq <= e.last {
 					s.state = *newest
 				} else if err := a.applySteps(ctx, &s.state, e.seq, e.last, never); errors.Is(err, errDamaged) {

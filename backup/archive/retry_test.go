@@ -32,7 +32,7 @@ func (o *outage) List(context.Context, string, string, func(objstore.Entry) erro
 
 func (*outage) Get(context.Context, string) ([]byte, error) { return nil, objstore.ErrNotFound }
 
-func TestAReaderWaitsOnlyForWhatMayPass(t *testing.T) {
+func TestAReaderRetriesOnlyTransientFailures(t *testing.T) {
 	busy := fmt.Errorf("%w: slow down", objstore.ErrUnavailable)
 	refused := fmt.Errorf("%w: %w", objstore.ErrUnavailable, &net.OpError{Op: "dial", Err: errors.New("refused")})
 	for name, c := range map[string]struct {
@@ -56,7 +56,7 @@ func TestAReaderWaitsOnlyForWhatMayPass(t *testing.T) {
 			}
 			var told []time.Duration
 			tell := func(error, time.Duration) { told = append(told, time.Since(began)) }
-			a := new(archive.Archive).On(s).Patient(tell)
+			a := new(archive.Archive).On(s).Retrying(tell)
 			if c.reached {
 				_ = a.Describe(ctx, new(strings.Builder))
 			}

@@ -13,41 +13,41 @@ import (
 	"ayder/backup/objstore"
 )
 
-// place is what a Writer knows of its store.
+// storeState is what a Writer needs to notice that its store has changed, and what it has found out about the store.
 //
-// A write tells nothing about the objects before it, so the Writer also looks: it reads the step that was the newest at
-// its last look. If that is gone or differs, the disk was changed, the bucket was emptied, or another server has
+// A write tells nothing about the objects before it, so now and then the Writer reads the step that was the newest at
+// its last check. If that is gone or differs, the disk was changed, the bucket was emptied, or another server has
 // written there for long, and the Writer loads the archive again.
-type place struct {
+type storeState struct {
 	loaded   bool // the state is that of the store
 	verified bool // the state has been compared with the log
 	broken   bool // steps are lost, so nothing restores until a point and its marker follow
 
-	inherited *step // its Index and TimeMs are as far as earlier writers of this log can have come
+	earlierWritersEnd *step // its Index and TimeMs are as far as earlier writers of this log can have come
 
-	looked  time.Time
-	anchor  stepSum // for the next look
-	first   stepSum // that this Writer has written
-	savedMs uint64  // the time of the frame at Stats.Index
+	checkedAt    time.Time
+	stepToCheck  stepSum // was the newest at the last check
+	firstWritten stepSum // by this Writer
+	savedMs      uint64  // the time of the frame at Stats.Index
 
 	probed        bool
 	probeTries    int  // of the second write, that the store was unavailable for
 	unconditional bool // the store ignores conditional writes
 }
 
-// knowPlace makes sure that the next step can build on the state.
-func (w *Writer) knowPlace(ctx context.Context, hasNewFrames bool) error {
-	if w.unanswered != nil {
-		if err := w.settle(ctx, true); err != nil {
+// syncStoreState makes sure that the next step can build on the state.
+func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
+	if w.pendingStep != nil {
+		if err := w.resolvePendingStep(ctx, true); err != nil {
 			return err
 		}
 	}
-	interval := min(idleLookInterval, w.maintenanceInterval())
+	interval := min(idleStoreCheckInterval, w.maintenanceInterval())
 	if hasNewFrames {
-		interval = min(interval, roundsPerLook*w.o.Every)
+		interval = min(interval, roundsPerStoreCheck*w.o.Every)
 	}
-	if w.loaded && w.o.Now().Sub(w.looked).Abs() >= interval {
-		if err := w.look(ctx); err != nil {
+	if w.loaded && w.o.Now().Sub(w.checkedAt).Abs() >= interval {
+		if err := w.checkStoreUnchanged(ctx); err != nil {
 			return err
 		}
 	}
@@ -60,12 +60,12 @@ func (w *Writer) knowPlace(ctx context.Context, hasNewFrames bool) error {
 	return nil
 }
 
-// look clears loaded if the store has changed.
-func (w *Writer) look(ctx context.Context) error {
-	wanted := []stepSum{w.anchor}
+// checkStoreUnchanged clears loaded if the store has changed.
+func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
+	wanted := []stepSum{w.stepToCheck}
 	// Without conditional writes, the last request of a killed server may yet replace its successor's first step.
-	if w.unconditional && w.first.seq >= w.since.seq && w.first != w.anchor {
-		wanted = append(wanted, w.first)
+	if w.unconditional && w.firstWritten.seq >= w.base.seq && w.firstWritten != w.stepToCheck {
+		wanted = append(wanted, w.firstWritten)
 	}
 	for _, s := range wanted {
 		if s.seq == 0 {
@@ -73,23 +73,23 @@ func (w *Writer) look(ctx context.Context) error {
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
 		if unreadable(err) {
-			w.loaded, w.first = false, stepSum{}
+			w.loaded, w.firstWritten = false, stepSum{}
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	w.looked = w.o.Now()
+	w.checkedAt = w.o.Now()
 	if !w.broken {
-		w.anchor = stepSum{w.Seq, w.sum}
+		w.stepToCheck = stepSum{w.Seq, w.sum}
 	}
 	return nil
 }
 
 // noteStep is called after this Writer has written a step.
 func (w *Writer) noteStep() {
-	w.anchor = cmp.Or(w.anchor, stepSum{w.Seq, w.sum})
-	w.first = cmp.Or(w.first, stepSum{w.Seq, w.sum})
+	w.stepToCheck = cmp.Or(w.stepToCheck, stepSum{w.Seq, w.sum})
+	w.firstWritten = cmp.Or(w.firstWritten, stepSum{w.Seq, w.sum})
 }
 
 // load reads where the archive stands.
@@ -102,7 +102,7 @@ func (w *Writer) load(ctx context.Context) error {
 	s, err := w.a.newest(ctx, points, head)
 	broken := unreadable(err)
 	if broken {
-		err = w.readRemains(ctx, &s, points, head, err)
+		err = w.identifyBrokenArchive(ctx, &s, points, head, err)
 	}
 	if err != nil {
 		return err
@@ -120,22 +120,22 @@ func (w *Writer) load(ctx context.Context) error {
 	known := w.state
 	w.state, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
 	w.forgetUploads()
-	w.reusableBlobs, w.anchor, w.looked, w.audited = reusable, stepSum{}, w.o.Now(), time.Time{}
+	w.reusableBlobs, w.stepToCheck, w.checkedAt, w.auditedAt = reusable, stepSum{}, w.o.Now(), time.Time{}
 	if !broken {
-		w.anchor, w.loaded = stepSum{s.Seq, s.sum}, true
+		w.stepToCheck, w.loaded = stepSum{s.Seq, s.sum}, true
 		return nil
 	}
 	w.report(w.checkRestorable())
-	_, err = w.survey(ctx, &state{}, false) // the next point takes over only what is still there
+	_, err = w.auditObjects(ctx, &state{}, false) // the next point takes over only what is still there
 	if w.loaded = err == nil; !w.loaded {
 		w.state = known // or the next load would take these steps for this Writer's
 	}
 	return err
 }
 
-// readRemains completes s, which has the steps before the first one that is lost, with what tells whose archive this
-// is. It returns the loss as an error if nothing does, because a new point would have the rest expire.
-func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, head uint64, loss error) error {
+// identifyBrokenArchive completes s, which has the steps before the first one that is lost, with what tells whose
+// archive this is. It returns the loss as an error if nothing does, because a new point would have the rest expire.
+func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []marker, head uint64, loss error) error {
 	last, sum, err := w.a.lastReadable(ctx, s.Seq, head)
 	if err != nil {
 		return err
@@ -146,12 +146,12 @@ func (w *Writer) readRemains(ctx context.Context, s *state, points []marker, hea
 	}
 	knownKey := s.Seq > 0 || last != nil || w.Seq > 0 || !errors.Is(loss, errKey)
 	if s.Seq == 0 && len(points) > 0 {
-		s.since = points[len(points)-1]
-		s.Point, s.Index = &point{Log: s.since.log}, s.since.index
+		s.base = points[len(points)-1]
+		s.Point, s.Index = &point{Log: s.base.log}, s.base.index
 	}
 	if s.Point != nil && !w.mayContinue(s.Point.Log, c) && (last == nil || last.Point == nil) {
 		s.Seq = head
-		return w.withdraw(ctx, s.since.seq, head) // checkDivergence does the rest
+		return w.deleteStraySteps(ctx, s.base.seq, head) // checkDivergence does the rest
 	}
 	ours := last == nil && w.Seq >= head
 	if last != nil {
@@ -180,11 +180,11 @@ func (w *Writer) mayContinue(log string, c *aof.Contents) bool {
 	return log == c.Log || log == w.Point.Log || log == w.Point.Parent
 }
 
-// withdraw deletes the steps that this Writer has put into another log's archive before it noticed, since they hide
-// that log's newest state. Those before its newest point hide nothing, and may be what it was restored from.
-func (w *Writer) withdraw(ctx context.Context, point, head uint64) error {
+// deleteStraySteps deletes the steps that this Writer has put into another log's archive before it noticed, since they
+// hide that log's newest state. Those before its newest point hide nothing, and may be what it was restored from.
+func (w *Writer) deleteStraySteps(ctx context.Context, point, head uint64) error {
 	for _, s := range w.sums {
-		if s.seq > head || s.seq < max(w.anchor.seq, point) {
+		if s.seq > head || s.seq < max(w.stepToCheck.seq, point) {
 			continue
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
@@ -200,7 +200,7 @@ func (w *Writer) withdraw(ctx context.Context, point, head uint64) error {
 
 // lastReadable returns the newest of the last few steps after a number that can be read, or nil.
 func (a *Archive) lastReadable(ctx context.Context, after, head uint64) (_ *step, sum string, err error) {
-	for seq := head; seq > after && seq+remainsTried > head; seq-- {
+	for seq := head; seq > after && seq+lastStepsTried > head; seq-- {
 		b, err := a.get(ctx, stepName(seq))
 		if err != nil && !unreadable(err) {
 			return nil, "", err
@@ -215,13 +215,13 @@ func (a *Archive) lastReadable(ctx context.Context, after, head uint64) (_ *step
 
 func (w *Writer) probeName() string { return blobs + "/" + number(0) + "-" + w.id }
 
-// probe tries the kinds of request that a load does not, so that even an idle server names a missing right. If it is
-// cut short, expiry removes its object.
-func (w *Writer) probe(ctx context.Context) error {
+// probePermissions tries the kinds of request that a load does not, so that even an idle server names a missing right.
+// If it is cut short, expiry removes its object.
+func (w *Writer) probePermissions(ctx context.Context) error {
 	if w.probed {
 		return nil
 	}
-	if err := w.putSame(ctx, w.probeName(), []byte(w.id)); err != nil {
+	if err := w.putIdempotent(ctx, w.probeName(), []byte(w.id)); err != nil {
 		return err
 	}
 	if b, err := w.a.store.Get(ctx, w.probeName()); err != nil || string(b) != w.id {

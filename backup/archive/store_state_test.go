@@ -36,8 +36,8 @@ func (s *store) bytes() (n int) {
 
 func (r *rig) warning(kind archive.Warning) bool { return r.w.Stats.Warnings[kind].Load() != nil }
 
-// An idle server heals every kind of harm, also if it was stopped meanwhile.
-func TestHarmToTheStoreIsHealed(t *testing.T) {
+// An idle server heals every kind of damage, also if it was stopped meanwhile.
+func TestDamageToTheStoreIsHealed(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
@@ -46,7 +46,7 @@ func TestHarmToTheStoreIsHealed(t *testing.T) {
 		r.round()
 	}
 	sound := r.store.objects
-	for kind, harm := range map[string]func(string){
+	for kind, damage := range map[string]func(string){
 		"deleted":  func(name string) { delete(r.store.objects, name) },
 		"archived": func(name string) { r.store.archived[name] = true },
 		"changed":  func(name string) { r.store.objects[name] = r.store.objects[name][:len(r.store.objects[name])-1] },
@@ -56,7 +56,7 @@ func TestHarmToTheStoreIsHealed(t *testing.T) {
 				r.store = newStore(sound)
 				r.restart()
 				r.round()
-				r.store.each(prefix, harm)
+				r.store.each(prefix, damage)
 				if stopped {
 					r.restart()
 				}
@@ -73,7 +73,7 @@ func TestHarmToTheStoreIsHealed(t *testing.T) {
 	}
 }
 
-func TestLostHistoryIsAWarningUntilItHasExpired(t *testing.T) {
+func TestLostEarlierStatesAreAWarningUntilTheyHaveExpired(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.write(100)
@@ -82,8 +82,8 @@ func TestLostHistoryIsAWarningUntilItHasExpired(t *testing.T) {
 	for hours := range 11 {
 		r.pass(keep / 8)
 		r.round()
-		if harmed := r.warning(archive.WarnHistory); (hours < 8 && !harmed) || (hours == 10 && harmed) {
-			t.Fatalf("after %d hours the warning is %t:\n%s", hours, harmed, &r.said)
+		if warned := r.warning(archive.WarnEarlier); (hours < 8 && !warned) || (hours == 10 && warned) {
+			t.Fatalf("after %d hours the warning is %t:\n%s", hours, warned, &r.said)
 		}
 	}
 	if !strings.Contains(r.said.String(), "lifecycle rule") {
@@ -169,7 +169,7 @@ func TestALateStepHasTheSameBytes(t *testing.T) {
 			r.round()
 		}
 		maps.Copy(r.store.objects, late)
-		if killed { // its successor cannot have the same bytes, but looks
+		if killed { // its successor cannot have the same bytes, but checks the store
 			r.write(100)
 			r.pass(100 * time.Second)
 			r.round()
@@ -308,7 +308,7 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 	r := newRig(t)
 	r.write(100)
 	r.round()
-	for insist, refusal := range map[bool]error{false: objstore.ErrUnavailable, true: errFault} {
+	for retryAnyError, refusal := range map[bool]error{false: objstore.ErrUnavailable, true: errFault} {
 		r.write(100)
 		left := 1
 		r.store.refuse = func(string, []byte) error {
@@ -318,7 +318,7 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 			}
 			return nil
 		}
-		testkit.Must(t, r.w.Flush(t.Context(), insist))
+		testkit.Must(t, r.w.Flush(t.Context(), retryAnyError))
 		r.mustRestore(r.store, r.index())
 	}
 	saved := r.index()
@@ -333,7 +333,7 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 	mustSay(t, r.w.Flush(t.Context(), false), "a planted fault")
 }
 
-func TestALossIsNotForgottenWhileAPointIsUnanswered(t *testing.T) {
+func TestALossIsNotForgottenWhileAPointIsPending(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	for range 5 {
@@ -380,7 +380,7 @@ func TestADiskThatReturnsIsNoClone(t *testing.T) {
 }
 
 // The disk is changed for one with a shorter backup of another log, where the next number is free.
-func TestAStrayStepDoesNotWinAnotherLogsPlace(t *testing.T) {
+func TestAStrayStepDoesNotTakeOverAnotherLogsBackup(t *testing.T) {
 	t.Parallel()
 	for _, point := range []bool{false, true} {
 		r, other := newRig(t), newRig(t)
@@ -423,7 +423,7 @@ func TestRereadingMayBeMoreFrequentThanAudits(t *testing.T) {
 	idle()
 	r.store.each("blobs/", func(name string) { r.store.objects[name] = []byte("rot") })
 	idle()
-	if _, _, err := r.restore(r.store, backup.Target{}); err != nil || !r.warning(archive.WarnHistory) {
+	if _, _, err := r.restore(r.store, backup.Target{}); err != nil || !r.warning(archive.WarnEarlier) {
 		t.Error(err, &r.said)
 	}
 }
@@ -450,7 +450,7 @@ func TestAListingThatLagsIsNoLoss(t *testing.T) {
 }
 
 // The successor's backup has a loss just when the old server wakes up. The old steps are what still restores.
-func TestADisplacedWriterDeletesNoHistory(t *testing.T) {
+func TestADisplacedWriterDeletesNoEarlierState(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	for range 3 {
@@ -459,23 +459,23 @@ func TestADisplacedWriterDeletesNoHistory(t *testing.T) {
 	next, _ := r.restored(r.store, backup.Target{})
 	next.tick(100)
 	next.tick(100)
-	r.store.spoilNewestStep()
+	r.store.damageNewestStep()
 	r.write(100)
 	r.refused("different log")
 }
 
-func (s *store) spoilNewestStep() {
+func (s *store) damageNewestStep() {
 	var newest string
 	s.each("steps/", func(name string) { newest = name })
 	s.objects[newest] = []byte("rot")
 }
 
 // What a failed load has read must not count as the writer's own in the next.
-func TestAFailedLoadDoesNotWinAnotherLogsPlace(t *testing.T) {
+func TestAFailedLoadDoesNotTakeOverAnotherLogsBackup(t *testing.T) {
 	t.Parallel()
 	r, other := newRig(t), newRig(t)
 	other.tick(100)
-	other.store.spoilNewestStep()
+	other.store.damageNewestStep()
 	r.write(100)
 	r.write(100)
 	for failing := 1; failing <= 12; failing++ {
