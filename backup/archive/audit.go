@@ -16,9 +16,8 @@ import (
 // audits is the schedule of a Writer's audits. An audit lists the store, notices the objects that somebody has deleted
 // or archived, and only then deletes what no restore to a time within Keep needs.
 type audits struct {
-	auditedAt   time.Time // when the last one began
-	auditFailed bool
-	rereadSchedule
+	beganAt time.Time // of the last one
+	failed  bool
 }
 
 // maintain does the audit and the reading that are due. It reports that it has found a loss, which a point must repair.
@@ -28,20 +27,20 @@ func (w *Writer) maintain(ctx context.Context, failing bool) (mustCatchUp bool) 
 		return false
 	}
 	interval := w.maintenanceInterval()
-	if w.auditFailed || (failing && (w.expirable() > 0 || len(w.unused) > 0)) {
+	if w.audits.failed || (failing && (w.expirable() > 0 || len(w.uploads.unused) > 0)) {
 		interval /= auditRetriesPerInterval
 	}
-	if now := w.o.Now(); now.Sub(w.auditedAt).Abs() >= interval {
-		w.auditedAt = now
+	if now := w.o.Now(); now.Sub(w.audits.beganAt).Abs() >= interval {
+		w.audits.beganAt = now
 		err := w.audit(ctx, failing)
-		w.auditFailed = err != nil
+		w.audits.failed = err != nil
 		if outage := failing && errors.Is(err, objstore.ErrUnavailable); !outage && ctx.Err() == nil {
 			w.warn(WarnAudit, wrap("it cannot be checked, or nothing expires", err))
 		}
 		w.planRereads()
 	} else if !failing {
 		if err := w.reread(ctx); err != nil && ctx.Err() == nil {
-			w.auditFailed = true
+			w.audits.failed = true
 			w.warn(WarnAudit, wrap("it cannot be checked", err))
 		}
 	}
@@ -63,7 +62,8 @@ func (w *Writer) audit(ctx context.Context, failing bool) error {
 	if err != nil {
 		return err
 	}
-	if head > w.Seq && (w.pendingStep == nil || head != w.Seq+1) { // auditObjects finds out why it is lower
+	// If the head is lower instead, auditObjects finds out why.
+	if head > w.newest.Seq && (w.pendingStep == nil || head != w.newest.Seq+1) {
 		w.loaded = false
 		return nil
 	}
@@ -151,7 +151,7 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 // auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and
 // returns some of the objects that are garbage if oldest is the first point to keep.
 func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
-	kept, unseen, head := oldest.objects(), w.objects(), w.Seq
+	kept, unseen, head := oldest.objects(), w.newest.objects(), w.newest.Seq
 	unlisted := maps.Clone(unseen)
 	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
 	for _, folder := range []string{steps, blobs} {
@@ -166,7 +166,8 @@ func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool
 			switch {
 			case !ours || seq > head:
 			case !isKept && seq <= oldest.Seq:
-				if oldest.Seq > 0 && len(garbage) < garbageMax && (w.probeTries == 0 || object != w.probeName()) {
+				if oldest.Seq > 0 && len(garbage) < garbageMax &&
+					(w.storeState.probeTries == 0 || object != w.probeName()) {
 					garbage = append(garbage, object)
 				}
 			case (isKept || object == stepName(seq)) && !e.Archived:
@@ -214,7 +215,7 @@ func (w *Writer) findUnlisted(ctx context.Context, sums map[string]string) (foun
 }
 
 func (w *Writer) warnOfEarlierStates(damaged bool) {
-	if damaged = damaged || w.changedUpTo >= w.points[0].seq; !damaged {
+	if damaged = damaged || w.rereads.changedUpTo >= w.points[0].seq; !damaged {
 		w.warn(WarnEarlier, nil)
 		return
 	}
@@ -232,16 +233,16 @@ func (w *Writer) noteLost(objects map[string]string) {
 		w.lost[object] = true
 	}
 	// If a step is among them, the next point cannot be reached from the one before.
-	w.broken = w.broken || slices.ContainsFunc(w.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] })
+	w.broken = w.broken || slices.ContainsFunc(w.newest.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] })
 	w.needsPoint = true
-	clear(w.nextPointFiles)
+	clear(w.uploads.nextPointFiles)
 	w.report(w.checkRestorable())
 }
 
 // deleteUnused deletes the blobs that were uploaded for pieces which left the log before their step was written. They
 // would otherwise keep a full store full.
 func (w *Writer) deleteUnused(ctx context.Context) error {
-	if len(w.unused) == 0 {
+	if len(w.uploads.unused) == 0 {
 		return nil
 	}
 	c, err := w.log.Contents()
@@ -249,18 +250,18 @@ func (w *Writer) deleteUnused(ctx context.Context) error {
 		return err
 	}
 	pieces := byKey(c)
-	for blob, key := range w.unused {
+	for blob, key := range w.uploads.unused {
 		if pieces[key] != nil {
 			continue
 		}
-		delete(w.reusableBlobs, blob.Sum)
-		maps.DeleteFunc(w.nextPointFiles, func(_ string, f file) bool { // another piece may have the same bytes
+		delete(w.uploads.reusableBlobs, blob.Sum)
+		maps.DeleteFunc(w.uploads.nextPointFiles, func(_ string, f file) bool { // another piece may have the same bytes
 			return slices.ContainsFunc(f.Chunks, func(c chunk) bool { return c.Sum == blob.Sum })
 		})
 		if err := w.a.store.Delete(ctx, blob.object()); err != nil {
 			return err
 		}
-		delete(w.unused, blob)
+		delete(w.uploads.unused, blob)
 	}
 	return nil
 }

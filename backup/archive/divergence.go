@@ -12,24 +12,25 @@ var errClone = fmt.Errorf("%w: a clone of this server writes there", errForeign)
 
 // checkDivergence makes sure that the archive holds a prefix of the log, or is where the log was restored from.
 func (w *Writer) checkDivergence(c *aof.Contents) error {
-	restored := w.sum == w.o.Origin || (w.Claim && w.Prev == w.o.Origin)
+	restored := w.newest.sum == w.o.Origin || (w.newest.Claim && w.newest.Prev == w.o.Origin)
 	switch {
-	case w.Point == nil || (w.Point.Log != c.Log && w.o.Origin != "" && restored):
+	case w.newest.Point == nil || (w.newest.Point.Log != c.Log && w.o.Origin != "" && restored):
 		return nil
-	case w.Point.Log != c.Log && w.o.Origin != "":
+	case w.newest.Point.Log != c.Log && w.o.Origin != "":
 		return fmt.Errorf("%w: log %s has written there, and this log was not restored from its newest state",
-			errForeign, w.Point.Log)
-	case w.Point.Log != c.Log:
-		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
-	case w.Claim:
+			errForeign, w.newest.Point.Log)
+	case w.newest.Point.Log != c.Log:
+		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.newest.Point.Log, c.Log)
+	case w.newest.Claim:
 		return fmt.Errorf("%w: another server has restored it and taken over", errForeign)
-	case w.otherWriterSeen() && w.firstWritten.seq > 0: // before that, it may be a killed server's last step
+	case w.otherWriterSeen() && w.storeState.firstWritten.seq > 0: // before that, it may be a killed server's last step
 		return errClone
-	case c.Index < w.Index && w.o.Replica:
-		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
-	case c.Index < w.Index:
-		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back", errForeign, w.Index)
-	case w.Writer == w.id:
+	case c.Index < w.newest.Index && w.o.Replica:
+		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.newest.Index)
+	case c.Index < w.newest.Index:
+		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back",
+			errForeign, w.newest.Index)
+	case w.newest.Writer == w.id:
 		return nil
 	}
 	return w.compareFrames(c)
@@ -38,8 +39,9 @@ func (w *Writer) checkDivergence(c *aof.Contents) error {
 // otherWriterSeen reports that the newest step is neither this Writer's, nor can be from before its start. A disk that
 // returns, or the loss of the last steps, can make an older one the newest.
 func (w *Writer) otherWriterSeen() bool {
-	return w.earlierWritersEnd != nil && w.Writer != w.id && w.Writer != "" &&
-		(w.Index > w.earlierWritersEnd.Index || w.TimeMs > w.earlierWritersEnd.TimeMs)
+	end := w.storeState.earlierWritersEnd
+	return end != nil && w.newest.Writer != w.id && w.newest.Writer != "" &&
+		(w.newest.Index > end.Index || w.newest.TimeMs > end.TimeMs)
 }
 
 // compareFrames looks for a cloned or rolled back disk, which has the same ids. If its files differ from the archive's,
@@ -49,13 +51,14 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen()) {
 		return err
 	}
-	timeMs, err := w.timeOf(c, w.Index)
-	known := timeMs != 0 && w.TimeMs != 0
+	timeMs, err := w.timeOf(c, w.newest.Index)
+	known := timeMs != 0 && w.newest.TimeMs != 0
 	switch {
 	case err != nil:
 		return err
-	case known && timeMs != w.TimeMs:
-		return fmt.Errorf("%w: its index %d differs, so this log is a clone or was rolled back", errForeign, w.Index)
+	case known && timeMs != w.newest.TimeMs:
+		return fmt.Errorf("%w: its index %d differs, so this log is a clone or was rolled back",
+			errForeign, w.newest.Index)
 	case !known && w.otherWriterSeen():
 		return errClone
 	case differing == nil || damagedInLog:
@@ -66,7 +69,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 	}
 	key := keyOf(&differing.Piece)
 	if byKey(c)[key] != nil { // the node has fetched the same frames again, and placed them otherwise
-		w.Files = slices.DeleteFunc(w.Files, func(f file) bool { return keyOf(&f.Piece) == key })
+		w.newest.Files = slices.DeleteFunc(w.newest.Files, func(f file) bool { return keyOf(&f.Piece) == key })
 		w.needsPoint = true
 	}
 	return nil
@@ -76,7 +79,7 @@ func (w *Writer) compareFrames(c *aof.Contents) error {
 // damagedInLog says that the log's file is damaged.
 func (w *Writer) findDiffering(c *aof.Contents) (_ *file, damagedInLog bool, err error) {
 	pieces := byKey(c)
-	for _, f := range slices.Backward(w.Files) {
+	for _, f := range slices.Backward(w.newest.Files) {
 		p := pieces[keyOf(&f.Piece)]
 		switch {
 		case f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && !hasDiverged(&f, c)):

@@ -52,14 +52,14 @@ func (r *pieceReader) done() bool { return r.pos >= r.p.Size }
 
 // next returns a chunk, which is valid until the next call, and the time of its last frame. visit may be nil.
 func (r *pieceReader) next(visit func(*record.Frame)) (b []byte, timeMs uint64, err error) {
-	b = r.w.buffer
+	b = r.w.uploads.buffer
 	rest := r.p.Size - r.pos
 	for size := min(chunkBytes, rest); size > 0; {
 		if b, err = r.w.readLog(b, r.p, r.pos, size); err != nil {
 			return nil, 0, err
 		}
 		if cap(b) <= 2*chunkBytes { // that of a huge frame is not kept
-			r.w.buffer = b
+			r.w.uploads.buffer = b
 		}
 		if r.pos == 0 && !r.p.IsCheckpoint() {
 			r.readHeader(b)

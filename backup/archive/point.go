@@ -18,7 +18,8 @@ func (w *Writer) pointDue(c *aof.Contents, compareFiles bool) bool {
 	for i := range c.Pieces {
 		size += c.Pieces[i].Size
 	}
-	if int64(w.Seq-w.base.seq) >= max(size/listedPerStep, stepsMin) || w.addedBytes >= max(size/4, pointBytesMin) {
+	if int64(w.newest.Seq-w.newest.base.seq) >= max(size/listedPerStep, stepsMin) ||
+		w.newest.addedBytes >= max(size/4, pointBytesMin) {
 		return true
 	}
 	if !compareFiles && w.checkRestorable() == nil {
@@ -27,7 +28,7 @@ func (w *Writer) pointDue(c *aof.Contents, compareFiles bool) bool {
 	// What the log has repaired is uploaded at once. What has left it can expire only after a point without it, and a
 	// file that could not be read may be readable now.
 	pieces := byKey(c)
-	return (w.Point.Incomplete && !c.Incomplete) || slices.ContainsFunc(w.Files, func(f file) bool {
+	return (w.newest.Point.Incomplete && !c.Incomplete) || slices.ContainsFunc(w.newest.Files, func(f file) bool {
 		p := pieces[keyOf(&f.Piece)]
 		return (p == nil && (compareFiles || f.Damaged)) || (compareFiles && f.Damaged && !w.knownDamaged(p))
 	})
@@ -41,7 +42,7 @@ func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
 		return err
 	}
 	for try := 1; ; try++ {
-		err := w.tryPoint(ctx, c, w.needsPoint && (w.Point == nil || w.checkRestorable() != nil))
+		err := w.tryPoint(ctx, c, w.needsPoint && (w.newest.Point == nil || w.checkRestorable() != nil))
 		if !errors.Is(err, aof.ErrNotFound) || try == pointTries {
 			return err
 		}
@@ -52,7 +53,7 @@ func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
 }
 
 func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool) (err error) {
-	if c.Incomplete && !withDamage && !w.Point.Incomplete {
+	if c.Incomplete && !withDamage && !w.newest.Point.Incomplete {
 		return fmt.Errorf("the log lacks messages: %w", errLogDamaged)
 	}
 	began := w.uploadBeganAt
@@ -61,14 +62,15 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	if s.Files, err = w.uploadFiles(ctx, c, withDamage); err != nil {
 		return err
 	}
-	if w.Point != nil && w.Point.Log != c.Log {
-		s.Point.Parent = w.Point.Log
-	} else if w.Point != nil {
-		s.Point.Parent = w.Point.Parent
+	if w.newest.Point != nil && w.newest.Point.Log != c.Log {
+		s.Point.Parent = w.newest.Point.Log
+	} else if w.newest.Point != nil {
+		s.Point.Parent = w.newest.Point.Parent
 	}
-	if w.Point != nil && w.Point.Log == c.Log && w.Index > c.Index { // frames have passed meanwhile
-		s.Index, s.TimeMs = w.Index, w.TimeMs
-		for _, f := range w.Files {
+	// Frames may have been uploaded meanwhile.
+	if w.newest.Point != nil && w.newest.Point.Log == c.Log && w.newest.Index > c.Index {
+		s.Index, s.TimeMs = w.newest.Index, w.newest.TimeMs
+		for _, f := range w.newest.Files {
 			if !f.IsCheckpoint() && f.Last > c.Index {
 				s.Files = append(slices.DeleteFunc(s.Files, func(g file) bool { return g.Name == f.Name }), f)
 			}
@@ -96,8 +98,8 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 // uploadFiles returns the files of one checkpoint and of the segments. It uploads the newest first, because the oldest
 // may leave the log meanwhile.
 func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bool) (files []file, err error) {
-	held := make(map[string]file, len(w.Files))
-	for _, f := range w.Files {
+	held := make(map[string]file, len(w.newest.Files))
+	for _, f := range w.newest.Files {
 		held[keyOf(&f.Piece)] = f
 	}
 	for _, p := range c.Pieces { // before anything is read or sent in vain
@@ -113,14 +115,14 @@ func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bo
 		f, has := held[keyOf(&p)]
 		wasDamaged := f.Damaged
 		if has = has && f.Size == p.Size && (!f.Damaged || w.knownDamaged(&p)); !has { // it may be readable now
-			f, has = w.nextPointFiles[keyOf(&p)]
+			f, has = w.uploads.nextPointFiles[keyOf(&p)]
 		}
 		if !has || f.Size != p.Size {
 			if f, _, err = w.upload(ctx, w.newPieceReader(&p, 0, 0), false, withDamage || wasDamaged); err != nil {
 				return nil, err
 			}
 			if !f.Damaged {
-				w.nextPointFiles[keyOf(&p)] = f
+				w.uploads.nextPointFiles[keyOf(&p)] = f
 			}
 			if err := w.uploadIfDue(ctx); err != nil {
 				return nil, err
@@ -165,7 +167,7 @@ func (w *Writer) renewChunks(ctx context.Context, f *file) (err error) {
 		renewed := group
 		if lost || len(group) > 1 {
 			var b []byte
-			b, err = w.readLog(w.buffer, &f.Piece, pos, size)
+			b, err = w.readLog(w.uploads.buffer, &f.Piece, pos, size)
 			intact := err == nil && matches(b, group)
 			if intact || (lost && err == nil) {
 				renewed = []chunk{t.add(b, group[len(group)-1].TimeMs, false)}

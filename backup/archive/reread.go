@@ -24,39 +24,40 @@ type rereadSchedule struct {
 
 func (w *Writer) planRereads() {
 	now, period := w.o.Now(), min(w.maintenanceInterval(), w.o.Reread)
-	if period == 0 || len(w.unread) > 0 || now.Sub(w.plannedAt).Abs() < period {
+	if period == 0 || len(w.rereads.unread) > 0 || now.Sub(w.rereads.plannedAt).Abs() < period {
 		return
 	}
-	if w.nextRangeStart == nil {
-		w.nextRangeStart = new(rand.Uint32())
+	if w.rereads.nextRangeStart == nil {
+		w.rereads.nextRangeStart = new(rand.Uint32())
 	}
 	width := uint32(float64(period) / float64(w.o.Reread) * math.MaxUint32)
-	for object, sum := range w.objects() {
-		if at, _ := strconv.ParseUint(sum[:min(len(sum), 8)], 16, 32); uint32(at)-*w.nextRangeStart <= width {
-			w.unread = append(w.unread, [2]string{object, sum})
+	for object, sum := range w.newest.objects() {
+		if at, _ := strconv.ParseUint(sum[:min(len(sum), 8)], 16, 32); uint32(at)-*w.rereads.nextRangeStart <= width {
+			w.rereads.unread = append(w.rereads.unread, [2]string{object, sum})
 		}
 	}
-	*w.nextRangeStart += width + 1
-	w.readPause, w.readAt, w.plannedAt = period/time.Duration(2*len(w.unread)+1), now, now
+	*w.rereads.nextRangeStart += width + 1
+	w.rereads.readPause = period / time.Duration(2*len(w.rereads.unread)+1)
+	w.rereads.readAt, w.rereads.plannedAt = now, now
 }
 
 // reread reads the objects that are due.
 func (w *Writer) reread(ctx context.Context) error {
 	w.planRereads()
 	now := w.o.Now()
-	due := min(int(now.Sub(w.readAt).Abs()/max(w.readPause, 1)), len(w.unread), rereadsPerRound)
+	due := min(int(now.Sub(w.rereads.readAt).Abs()/max(w.rereads.readPause, 1)), len(w.rereads.unread), rereadsPerRound)
 	if due > 0 {
-		w.readAt = now
+		w.rereads.readAt = now
 	}
 	for ; due > 0 && w.o.Now().Sub(now).Abs() < w.o.Every; due-- { // on a slow connection, new writes go first
-		object, sum := w.unread[0][0], w.unread[0][1]
-		w.unread = w.unread[1:]
+		object, sum := w.rereads.unread[0][0], w.rereads.unread[0][1]
+		w.rereads.unread = w.rereads.unread[1:]
 		err := w.a.verify(ctx, object, sum)
 		if !unreadable(err) && err != nil {
 			return err
 		}
-		if err != nil && w.objects()[object] != "" {
-			w.changedUpTo = w.Seq
+		if err != nil && w.newest.objects()[object] != "" {
+			w.rereads.changedUpTo = w.newest.Seq
 			w.warnOfEarlierStates(true)
 			w.noteLost(map[string]string{object: sum})
 			return nil

@@ -19,16 +19,11 @@ import (
 // its last check. If that is gone or differs, the disk was changed, the bucket was emptied, or another server has
 // written there for long, and the Writer loads the archive again.
 type storeState struct {
-	loaded   bool // the state is that of the store
-	verified bool // the state has been compared with the log
-	broken   bool // steps are lost, so nothing restores until a point and its marker follow
-
 	earlierWritersEnd *step // its Index and TimeMs are as far as earlier writers of this log can have come
 
 	checkedAt    time.Time
 	stepToCheck  stepSum // was the newest at the last check
 	firstWritten stepSum // by this Writer
-	savedMs      uint64  // the time of the frame at Stats.Index
 
 	probed        bool
 	probeTries    int  // of the second write, that the store was unavailable for
@@ -46,7 +41,7 @@ func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
 	if hasNewFrames {
 		interval = min(interval, roundsPerStoreCheck*w.o.Every)
 	}
-	if w.loaded && w.o.Now().Sub(w.checkedAt).Abs() >= interval {
+	if w.loaded && w.o.Now().Sub(w.storeState.checkedAt).Abs() >= interval {
 		if err := w.checkStoreUnchanged(ctx); err != nil {
 			return err
 		}
@@ -54,7 +49,7 @@ func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
 	if !w.loaded {
 		return w.load(ctx)
 	}
-	if w.probeTries > 0 {
+	if w.storeState.probeTries > 0 {
 		w.probeConditions(ctx)
 	}
 	return nil
@@ -62,10 +57,11 @@ func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
 
 // checkStoreUnchanged clears loaded if the store has changed.
 func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
-	wanted := []stepSum{w.stepToCheck}
+	wanted := []stepSum{w.storeState.stepToCheck}
 	// Without conditional writes, the last request of a killed server may yet replace its successor's first step.
-	if w.unconditional && w.firstWritten.seq >= w.base.seq && w.firstWritten != w.stepToCheck {
-		wanted = append(wanted, w.firstWritten)
+	first := w.storeState.firstWritten
+	if w.storeState.unconditional && first.seq >= w.newest.base.seq && first != w.storeState.stepToCheck {
+		wanted = append(wanted, first)
 	}
 	for _, s := range wanted {
 		if s.seq == 0 {
@@ -73,23 +69,23 @@ func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
 		if unreadable(err) {
-			w.loaded, w.firstWritten = false, stepSum{}
+			w.loaded, w.storeState.firstWritten = false, stepSum{}
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	w.checkedAt = w.o.Now()
+	w.storeState.checkedAt = w.o.Now()
 	if !w.broken {
-		w.stepToCheck = stepSum{w.Seq, w.sum}
+		w.storeState.stepToCheck = stepSum{w.newest.Seq, w.newest.sum}
 	}
 	return nil
 }
 
 // noteStep is called after this Writer has written a step.
 func (w *Writer) noteStep() {
-	w.stepToCheck = cmp.Or(w.stepToCheck, stepSum{w.Seq, w.sum})
-	w.firstWritten = cmp.Or(w.firstWritten, stepSum{w.Seq, w.sum})
+	w.storeState.stepToCheck = cmp.Or(w.storeState.stepToCheck, stepSum{w.newest.Seq, w.newest.sum})
+	w.storeState.firstWritten = cmp.Or(w.storeState.firstWritten, stepSum{w.newest.Seq, w.newest.sum})
 }
 
 // load reads where the archive stands.
@@ -111,24 +107,27 @@ func (w *Writer) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if w.reusableBlobs == nil {
+	if w.uploads.reusableBlobs == nil {
 		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
 	}
-	if head < w.Seq { // numbers never go back, because a request of ours may still arrive
-		s.Seq, broken = w.Seq, true
+	if head < w.newest.Seq { // numbers never go back, because a request of ours may still arrive
+		s.Seq, broken = w.newest.Seq, true
 	}
-	known := w.state
-	w.state, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
-	w.forgetUploads()
-	w.reusableBlobs, w.stepToCheck, w.checkedAt, w.auditedAt = reusable, stepSum{}, w.o.Now(), time.Time{}
+	known := w.newest
+	w.newest, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
+	w.uploads.reset()
+	w.uploads.reusableBlobs = reusable
+	w.storeState.stepToCheck = stepSum{}
+	w.storeState.checkedAt = w.o.Now()
+	w.audits.beganAt = time.Time{}
 	if !broken {
-		w.stepToCheck, w.loaded = stepSum{s.Seq, s.sum}, true
+		w.storeState.stepToCheck, w.loaded = stepSum{s.Seq, s.sum}, true
 		return nil
 	}
 	w.report(w.checkRestorable())
 	_, err = w.auditObjects(ctx, &state{}, false) // the next point takes over only what is still there
 	if w.loaded = err == nil; !w.loaded {
-		w.state = known // or the next load would take these steps for this Writer's
+		w.newest = known // or the next load would take these steps for this Writer's
 	}
 	return err
 }
@@ -144,7 +143,7 @@ func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []m
 	if err != nil {
 		return err
 	}
-	knownKey := s.Seq > 0 || last != nil || w.Seq > 0 || !errors.Is(loss, errKey)
+	knownKey := s.Seq > 0 || last != nil || w.newest.Seq > 0 || !errors.Is(loss, errKey)
 	if s.Seq == 0 && len(points) > 0 {
 		s.base = points[len(points)-1]
 		s.Point, s.Index = &point{Log: s.base.log}, s.base.index
@@ -153,7 +152,7 @@ func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []m
 		s.Seq = head
 		return w.deleteStraySteps(ctx, s.base.seq, head) // checkDivergence does the rest
 	}
-	ours := last == nil && w.Seq >= head
+	ours := last == nil && w.newest.Seq >= head
 	if last != nil {
 		point, files := cmp.Or(last.Point, s.Point), s.Files
 		s.step, s.sum = *last, sum
@@ -174,17 +173,17 @@ func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []m
 
 // mayContinue is false for a log that is neither this one nor can be the one that this was restored from.
 func (w *Writer) mayContinue(log string, c *aof.Contents) bool {
-	if w.Point == nil {
+	if w.newest.Point == nil {
 		return log == c.Log || w.o.Origin != ""
 	}
-	return log == c.Log || log == w.Point.Log || log == w.Point.Parent
+	return log == c.Log || log == w.newest.Point.Log || log == w.newest.Point.Parent
 }
 
 // deleteStraySteps deletes the steps that this Writer has put into another log's archive before it noticed, since they
 // hide that log's newest state. Those before its newest point hide nothing, and may be what it was restored from.
 func (w *Writer) deleteStraySteps(ctx context.Context, point, head uint64) error {
-	for _, s := range w.sums {
-		if s.seq > head || s.seq < max(w.stepToCheck.seq, point) {
+	for _, s := range w.newest.sums {
+		if s.seq > head || s.seq < max(w.storeState.stepToCheck.seq, point) {
 			continue
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
@@ -218,7 +217,7 @@ func (w *Writer) probeName() string { return blobs + "/" + number(0) + "-" + w.i
 // probePermissions tries the kinds of request that a load does not, so that even an idle server names a missing right.
 // If it is cut short, expiry removes its object.
 func (w *Writer) probePermissions(ctx context.Context) error {
-	if w.probed {
+	if w.storeState.probed {
 		return nil
 	}
 	if err := w.putIdempotent(ctx, w.probeName(), []byte(w.id)); err != nil {
@@ -227,7 +226,7 @@ func (w *Writer) probePermissions(ctx context.Context) error {
 	if b, err := w.a.store.Get(ctx, w.probeName()); err != nil || string(b) != w.id {
 		return cmp.Or(err, errors.New("the store does not return what was written to it"))
 	}
-	w.probed = true
+	w.storeState.probed = true
 	w.probeConditions(ctx)
 	return nil
 }
@@ -236,11 +235,11 @@ func (w *Writer) probePermissions(ctx context.Context) error {
 // name in a second is asked again in the next rounds.
 func (w *Writer) probeConditions(ctx context.Context) {
 	err := w.a.store.Put(ctx, w.probeName(), []byte(w.id), true)
-	if errors.Is(err, objstore.ErrUnavailable) && w.probeTries < probeTriesMax {
-		w.probeTries++
+	if errors.Is(err, objstore.ErrUnavailable) && w.storeState.probeTries < probeTriesMax {
+		w.storeState.probeTries++
 		return
 	}
-	w.probeTries, w.unconditional = 0, err == nil || errors.Is(err, objstore.ErrUnavailable)
+	w.storeState.probeTries, w.storeState.unconditional = 0, err == nil || errors.Is(err, objstore.ErrUnavailable)
 	if err == nil {
 		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same destination "+
 			"would overwrite this backup", "to", w.a.name)

@@ -20,7 +20,7 @@ type uploads struct {
 	buffer         []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
 }
 
-func (u *uploads) forgetUploads() {
+func (u *uploads) reset() {
 	u.reusableBlobs, u.nextPointFiles, u.unused = map[string]uint64{}, map[string]file{}, map[chunk]string{}
 }
 
@@ -34,21 +34,22 @@ func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
 	}
 	for i := 0; i < len(c.Pieces) && !w.needsPoint; i++ {
 		p, from := &c.Pieces[i], int64(0)
-		if p.IsCheckpoint() || p.Last <= w.Index {
+		if p.IsCheckpoint() || p.Last <= w.newest.Index {
 			continue
 		}
-		if last := w.last(); keyOf(&last.Piece) == keyOf(p) && last.Size < p.Size {
+		if last := w.newest.last(); keyOf(&last.Piece) == keyOf(p) && last.Size < p.Size {
 			from = last.Size
-		} else if w.needsPoint = p.Rewritten || p.First != w.Index+1; w.needsPoint {
+		} else if w.needsPoint = p.Rewritten || p.First != w.newest.Index+1; w.needsPoint {
 			break
 		}
 		// A single node has no other copy of damaged frames, and a restore can save those around them.
-		f, inline, err := w.upload(ctx, w.newPieceReader(p, from, w.Index), p.Size-from <= inlineBytes, !w.o.Replica)
+		r := w.newPieceReader(p, from, w.newest.Index)
+		f, inline, err := w.upload(ctx, r, p.Size-from <= inlineBytes, !w.o.Replica)
 		if w.needsPoint = errors.Is(err, aof.ErrNotFound); w.needsPoint {
 			break
 		}
 		if err == nil {
-			timeMs := w.TimeMs
+			timeMs := w.newest.TimeMs
 			for _, c := range f.Chunks {
 				timeMs = max(timeMs, c.TimeMs)
 			}
@@ -126,10 +127,10 @@ func (w *Writer) newTransfer(ctx context.Context, p *aof.Piece) *transfer {
 func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 	w := t.w
 	c := chunk{Sum: sumOf(b), Size: int64(len(b)), TimeMs: timeMs}
-	if c.Seq = w.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost[c.object()] {
+	if c.Seq = w.uploads.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost[c.object()] {
 		return c
 	}
-	c.Seq, c.Inline = w.Seq+1, inline
+	c.Seq, c.Inline = w.newest.Seq+1, inline
 	if inline {
 		return c
 	}
@@ -150,7 +151,7 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 func (t *transfer) wait() error {
 	err := t.puts.Wait()
 	for _, c := range t.arrived {
-		t.w.reusableBlobs[c.Sum], t.w.unused[c] = c.Seq, t.key
+		t.w.uploads.reusableBlobs[c.Sum], t.w.uploads.unused[c] = c.Seq, t.key
 	}
 	return err
 }

@@ -32,12 +32,12 @@ func TestAnUnusedBlobMayBeShared(t *testing.T) {
 	testkit.Must(t, err)
 	log := new(zeroLog)
 	w := a.NewWriter(log, Options{Now: time.Now})
-	w.forgetUploads()
+	w.uploads.reset()
 	w.needsPoint = true
 	upload := func(id string) []file {
 		log.checkpoint = aof.Piece{Name: "checkpoint", ID: id, Size: 100, Reach: 1}
 		segment := aof.Piece{Name: "segment"}
-		w.nextPointFiles[keyOf(&segment)] = file{Piece: segment}
+		w.uploads.nextPointFiles[keyOf(&segment)] = file{Piece: segment}
 		files, err := w.uploadFiles(t.Context(), &aof.Contents{Pieces: []aof.Piece{log.checkpoint, segment}}, true)
 		testkit.Must(t, err)
 		return files

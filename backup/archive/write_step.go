@@ -50,8 +50,8 @@ func (a *Archive) findStep(ctx context.Context, s *stepObject) error {
 
 func (w *Writer) writeStep(ctx context.Context, s step, inline []byte) error {
 	s.Writer = w.id
-	w.pendingStep = w.a.nextStep(&w.state, s, inline)
-	clear(w.unused)
+	w.pendingStep = w.a.nextStep(&w.newest, s, inline)
+	clear(w.uploads.unused)
 	if i := slices.IndexFunc(s.Files, func(f file) bool { return f.Damaged }); i >= 0 {
 		w.report(damagedInBoth(s.Files[i].Name)) // first, so that it is never healthy with this step
 	}
@@ -69,26 +69,26 @@ func (w *Writer) resolvePendingStep(ctx context.Context, again bool) error {
 		return err
 	}
 	w.pendingStep = nil
-	if err := w.apply(w.Seq+1, s.plain); err != nil {
+	if err := w.newest.apply(w.newest.Seq+1, s.plain); err != nil {
 		return err
 	}
 	w.noteStep()
-	if w.base.seq == w.Seq {
-		needed := w.objects() // a loss may have been found while the point was pending
+	if w.newest.base.seq == w.newest.Seq {
+		needed := w.newest.objects() // a loss may have been found while the point was pending
 		maps.DeleteFunc(w.lost, func(object string, _ bool) bool { return needed[object] == "" })
 		w.needsPoint = len(w.lost) > 0
-		w.forgetUploads()
+		w.uploads.reset()
 	}
 	return nil
 }
 
 // writeMarker writes the newest point's marker, if it is missing.
 func (w *Writer) writeMarker(ctx context.Context) error {
-	if n := len(w.points); w.base.seq > 0 && (n == 0 || w.points[n-1] != w.base) {
-		if err := w.putIdempotent(ctx, w.base.object(), []byte("\n")); err != nil {
+	if n := len(w.points); w.newest.base.seq > 0 && (n == 0 || w.points[n-1] != w.newest.base) {
+		if err := w.putIdempotent(ctx, w.newest.base.object(), []byte("\n")); err != nil {
 			return err
 		}
-		w.points = append(w.points, w.base)
+		w.points = append(w.points, w.newest.base)
 	}
 	w.broken = w.broken && w.needsPoint
 	return nil

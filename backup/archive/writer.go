@@ -64,16 +64,22 @@ type Writer struct {
 	o   Options
 	id  string
 
-	state
+	loaded   bool // the state is that of the store
+	verified bool // the state has been compared with the log
+	broken   bool // steps are lost, so nothing restores until a point and its marker follow
+
+	newest      state // the log as the archive has it after its last step
 	points      []marker
 	pendingStep *stepObject     // the next step, while it is unknown whether the store has it
 	needsPoint  bool            // frames or objects are missing, so only a point can follow
 	lost        map[string]bool // objects that the state needs, and that cannot be read
 
-	storeState
-	uploads
-	audits
+	storeState storeState
+	uploads    uploads
+	audits     audits
+	rereads    rereadSchedule
 
+	savedMs         uint64    // the time of the frame at Stats.Index
 	lastFailure     string    // that was logged last
 	uploadBeganAt   time.Time // when the latest upload of new frames began
 	filesComparedAt time.Time // when the archive was last searched for files that have left the log
@@ -119,7 +125,7 @@ func (w *Writer) CheckOwner(ctx context.Context) {
 func (w *Writer) Flush(ctx context.Context, retryAnyError bool) error {
 	var failure error
 	if retryAnyError || !w.isCaughtUp() {
-		w.checkedAt = time.Time{}
+		w.storeState.checkedAt = time.Time{}
 	}
 	for pause := flushPauseMin; !w.Stats.Stopped(); pause = min(2*pause, flushPauseMax) {
 		err := cmp.Or(w.catchUp(ctx, false), w.checkRestorable())
@@ -152,7 +158,7 @@ func sleep(ctx context.Context, d time.Duration) (woke bool) {
 
 func (w *Writer) isCaughtUp() bool {
 	end, isThisLog := w.log.Committed(), w.verified || (w.loaded && w.o.Replica) // a replica may be behind its backup
-	return end == 0 || (isThisLog && w.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
+	return end == 0 || (isThisLog && w.newest.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
 }
 
 func (w *Writer) unsavedError(cause error) error {
@@ -179,11 +185,11 @@ func (w *Writer) catchUp(ctx context.Context, optionalPoint bool) error {
 }
 
 func (w *Writer) tryToCatchUp(ctx context.Context, optionalPoint bool) error {
-	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.Index
+	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.newest.Index
 	if err := w.syncStoreState(ctx, hasNewFrames); err != nil {
 		return err
 	}
-	if !w.verified && w.log.Committed() < w.Index && !w.log.Current() {
+	if !w.verified && w.log.Committed() < w.newest.Index && !w.log.Current() {
 		return nil // a node that has just started has yet to learn what is committed
 	}
 	pointBlocked := w.Stats.Warnings[WarnNoPoint].Load() != nil
@@ -232,23 +238,25 @@ func (w *Writer) listLog() (*aof.Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.earlierWritersEnd == nil || w.otherWriterSeen() {
-		w.earlierWritersEnd = &step{Index: max(c.Index, w.Index), TimeMs: max(c.TimeMs, w.TimeMs)}
+	if w.storeState.earlierWritersEnd == nil || w.otherWriterSeen() {
+		w.storeState.earlierWritersEnd = &step{
+			Index: max(c.Index, w.newest.Index), TimeMs: max(c.TimeMs, w.newest.TimeMs),
+		}
 	}
 	w.verified = true
-	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Point == nil || w.Point.Log != c.Log))
+	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.newest.Point == nil || w.newest.Point.Log != c.Log))
 	return c, nil
 }
 
 // checkRestorable returns the reason why the newest state cannot be restored, or nil if none is known.
 func (w *Writer) checkRestorable() error {
-	damaged := slices.IndexFunc(w.Files, func(f file) bool { return f.Damaged })
+	damaged := slices.IndexFunc(w.newest.Files, func(f file) bool { return f.Damaged })
 	switch {
 	case w.broken || len(w.lost) > 0:
 		return errors.New("objects of the backup are missing, archived or changed; uploading them again")
 	case damaged >= 0:
-		return damagedInBoth(w.Files[damaged].Name)
-	case w.Point != nil && w.Point.Incomplete:
+		return damagedInBoth(w.newest.Files[damaged].Name)
+	case w.newest.Point != nil && w.newest.Point.Incomplete:
 		return errors.New("the log lacks messages, and so does the backup; see ayder check")
 	}
 	return nil
@@ -262,8 +270,8 @@ func damagedInBoth(name string) error {
 func (w *Writer) maintenanceInterval() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
 
 func (w *Writer) noteCaughtUp(at time.Time) {
-	w.Stats.Index.Store(w.Index)
-	w.savedMs = w.TimeMs
+	w.Stats.Index.Store(w.newest.Index)
+	w.savedMs = w.newest.TimeMs
 	if w.log.Current() && w.checkRestorable() == nil {
 		w.Stats.FreshMs.Store(at.UnixMilli())
 	}
