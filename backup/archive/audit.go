@@ -23,7 +23,7 @@ type audits struct {
 // maintain does the audit and the reading that are due. It reports that it has found a loss, which a point must repair.
 // While uploads are failing, what can expire does so without delay.
 func (w *Writer) maintain(ctx context.Context, failing bool) (mustCatchUp bool) {
-	if !w.loaded || w.broken || len(w.lost) > 0 || len(w.points) == 0 {
+	if !w.phase.isLoaded() || w.phase.isBroken() || len(w.lost) > 0 || len(w.points) == 0 {
 		return false
 	}
 	interval := w.maintenanceInterval()
@@ -44,7 +44,7 @@ func (w *Writer) maintain(ctx context.Context, failing bool) (mustCatchUp bool) 
 			w.warn(WarnAudit, wrap("it cannot be checked", err))
 		}
 	}
-	return !w.loaded || len(w.lost) > 0 || w.pendingStep != nil || w.needsPoint
+	return !w.phase.isLoaded() || len(w.lost) > 0 || w.pendingStep != nil || w.needsPoint
 }
 
 func wrap(what string, err error) error {
@@ -55,7 +55,7 @@ func wrap(what string, err error) error {
 }
 
 func (w *Writer) audit(ctx context.Context, failing bool) error {
-	if err := w.checkStoreUnchanged(ctx); err != nil || !w.loaded {
+	if err := w.checkStoreUnchanged(ctx); err != nil || !w.phase.isLoaded() {
 		return err
 	}
 	points, head, err := w.a.listPoints(ctx)
@@ -64,7 +64,7 @@ func (w *Writer) audit(ctx context.Context, failing bool) error {
 	}
 	// If the head is lower instead, auditObjects finds out why.
 	if head > w.newest.Seq && (w.pendingStep == nil || head != w.newest.Seq+1) {
-		w.loaded = false
+		w.phase.storeChanged()
 		return nil
 	}
 	w.points = points
@@ -192,7 +192,7 @@ func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool
 			earlier--
 		}
 	}
-	if !w.broken {
+	if !w.phase.isBroken() {
 		w.warnOfEarlierStates(earlier > 0 || oldest.Seq == 0)
 	}
 	w.noteLost(unseen)
@@ -233,7 +233,9 @@ func (w *Writer) noteLost(objects map[string]string) {
 		w.lost[object] = true
 	}
 	// If a step is among them, the next point cannot be reached from the one before.
-	w.broken = w.broken || slices.ContainsFunc(w.newest.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] })
+	if slices.ContainsFunc(w.newest.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] }) {
+		w.phase.lostStep()
+	}
 	w.needsPoint = true
 	clear(w.uploads.nextPointFiles)
 	w.report(w.checkRestorable())

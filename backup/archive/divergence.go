@@ -48,7 +48,7 @@ func (w *Writer) otherWriterSeen() bool {
 // they may also have been damaged or repaired. Then the time of the archive's last frame decides.
 func (w *Writer) compareFrames(c *aof.Contents) error {
 	differing, damagedInLog, err := w.findDiffering(c)
-	if err != nil || (differing == nil && !w.broken && !w.otherWriterSeen()) {
+	if err != nil || (differing == nil && !w.phase.isBroken() && !w.otherWriterSeen()) {
 		return err
 	}
 	timeMs, err := w.timeOf(c, w.newest.Index)

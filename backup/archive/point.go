@@ -82,7 +82,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 		}
 	}
 	// In a changed store, a point would hide what is there.
-	if err := w.checkStoreUnchanged(ctx); err != nil || !w.loaded {
+	if err := w.checkStoreUnchanged(ctx); err != nil || !w.phase.isLoaded() {
 		return cmp.Or(err, errChanged)
 	}
 	s.Point.MadeMs = w.o.Now().UnixMilli()

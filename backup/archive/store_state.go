@@ -41,12 +41,12 @@ func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
 	if hasNewFrames {
 		interval = min(interval, roundsPerStoreCheck*w.o.Every)
 	}
-	if w.loaded && w.o.Now().Sub(w.storeState.checkedAt).Abs() >= interval {
+	if w.phase.isLoaded() && w.o.Now().Sub(w.storeState.checkedAt).Abs() >= interval {
 		if err := w.checkStoreUnchanged(ctx); err != nil {
 			return err
 		}
 	}
-	if !w.loaded {
+	if !w.phase.isLoaded() {
 		return w.load(ctx)
 	}
 	if w.storeState.probeTries > 0 {
@@ -55,7 +55,7 @@ func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
 	return nil
 }
 
-// checkStoreUnchanged clears loaded if the store has changed.
+// checkStoreUnchanged reads a step again. If that has changed, the Writer is no longer loaded.
 func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 	wanted := []stepSum{w.storeState.stepToCheck}
 	// Without conditional writes, the last request of a killed server may yet replace its successor's first step.
@@ -69,14 +69,15 @@ func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
 		if unreadable(err) {
-			w.loaded, w.storeState.firstWritten = false, stepSum{}
+			w.phase.storeChanged()
+			w.storeState.firstWritten = stepSum{}
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
 	w.storeState.checkedAt = w.o.Now()
-	if !w.broken {
+	if !w.phase.isBroken() {
 		w.storeState.stepToCheck = stepSum{w.newest.Seq, w.newest.sum}
 	}
 	return nil
@@ -90,7 +91,7 @@ func (w *Writer) noteStep() {
 
 // load reads where the archive stands.
 func (w *Writer) load(ctx context.Context) error {
-	w.verified = false
+	w.phase.loadBegan()
 	points, head, err := w.a.listPoints(ctx)
 	if err != nil {
 		return err
@@ -114,22 +115,26 @@ func (w *Writer) load(ctx context.Context) error {
 		s.Seq, broken = w.newest.Seq, true
 	}
 	known := w.newest
-	w.newest, w.points, w.broken, w.needsPoint = s, points, broken, w.needsPoint || broken
+	w.newest, w.points = s, points
+	w.needsPoint = w.needsPoint || broken
 	w.uploads.reset()
 	w.uploads.reusableBlobs = reusable
 	w.storeState.stepToCheck = stepSum{}
 	w.storeState.checkedAt = w.o.Now()
 	w.audits.beganAt = time.Time{}
 	if !broken {
-		w.storeState.stepToCheck, w.loaded = stepSum{s.Seq, s.sum}, true
+		w.storeState.stepToCheck = stepSum{s.Seq, s.sum}
+		w.phase.loadedWhole()
 		return nil
 	}
+	w.phase.loadMetLoss()
 	w.report(w.checkRestorable())
-	_, err = w.auditObjects(ctx, &state{}, false) // the next point takes over only what is still there
-	if w.loaded = err == nil; !w.loaded {
+	if _, err := w.auditObjects(ctx, &state{}, false); err != nil { // the next point takes over only what is left
 		w.newest = known // or the next load would take these steps for this Writer's
+		return err
 	}
-	return err
+	w.phase.loadedBroken()
+	return nil
 }
 
 // identifyBrokenArchive completes s, which has the steps before the first one that is lost, with what tells whose

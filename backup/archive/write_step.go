@@ -63,7 +63,8 @@ func (w *Writer) resolvePendingStep(ctx context.Context, again bool) error {
 	s := w.pendingStep
 	err := w.a.putStep(ctx, s, again)
 	if errors.Is(err, errChanged) {
-		w.pendingStep, w.loaded = nil, false
+		w.pendingStep = nil
+		w.phase.storeChanged()
 	}
 	if err != nil {
 		return err
@@ -90,7 +91,9 @@ func (w *Writer) writeMarker(ctx context.Context) error {
 		}
 		w.points = append(w.points, w.newest.base)
 	}
-	w.broken = w.broken && w.needsPoint
+	if !w.needsPoint {
+		w.phase.repaired()
+	}
 	return nil
 }
 

@@ -42,13 +42,14 @@ type Log interface {
 
 // Options of a Writer.
 type Options struct {
-	Every, Keep time.Duration
-	Reread      time.Duration // within which all that the newest state needs is read again; 0: never
-	Origin      string        // the checksum of the step that this log was restored from, or empty
-	Replica     bool          // the log is a cluster node's, whose files may be replaced by the leader's
-	Now         func() time.Time
-	Ages        clock.Ages
-	Logger      *slog.Logger
+	Every   time.Duration // between two calls of Round
+	Keep    time.Duration // how far back a restore must be able to go
+	Reread  time.Duration // within which all that the newest state needs is read again; 0: never
+	Origin  string        // the checksum of the step that this log was restored from, or empty
+	Replica bool          // the log is a cluster node's, whose files may be replaced by the leader's
+	Now     func() time.Time
+	Ages    clock.Ages // tells the age of a point, even if the wall clock has jumped
+	Logger  *slog.Logger
 }
 
 // Writer copies a log into an archive as it grows, so that its newest state can be restored. Stats has a failure
@@ -56,18 +57,31 @@ type Options struct {
 //
 // It writes numbered objects, the steps. Most add the log's new entries (frames) to the state before. A point is a step
 // that lists all of the log's files (pieces), like a snapshot, and its marker is an object by which a listing finds it.
+//
+// Before it adds a step, a Writer loads the newest state from the store and compares it with the log. Its phases are:
+//
+//	      +------------------------------ loadBegan ------------------------------+
+//	      v         loadedWhole             matchedLog            storeChanged    |
+//	   Unloaded -----------------> Loaded -------------> Verified ------------> Outdated
+//	      |                                               |    ^
+//	      | loadMetLoss                          lostStep |    | repaired
+//	      v         loadedBroken            matchedLog    v    |
+//	BrokenUnloaded ------------> BrokenLoaded --------> BrokenVerified
+//	      ^                                                 |
+//	      +----------------- storeChanged ------------------+
+//
+// storeChanged also leads from each Loaded phase back to its Unloaded one, and a load that finds the steps whole again
+// leads from BrokenUnloaded to Loaded. In a Broken phase the backup is never healthy; see checkRestorable. If the
+// comparison shows another log, the Writer stops for good.
 type Writer struct {
 	Stats Stats
 
 	a   *Archive
 	log Log
 	o   Options
-	id  string
+	id  string // random, and part of every step, so that it knows its own
 
-	loaded   bool // the state is that of the store
-	verified bool // the state has been compared with the log
-	broken   bool // steps are lost, so nothing restores until a point and its marker follow
-
+	phase       phase
 	newest      state // the log as the archive has it after its last step
 	points      []marker
 	pendingStep *stepObject     // the next step, while it is unknown whether the store has it
@@ -75,8 +89,8 @@ type Writer struct {
 	lost        map[string]bool // objects that the state needs, and that cannot be read
 
 	storeState storeState
-	uploads    uploads
-	audits     audits
+	uploads    uploads // since the newest point
+	audits     audits  // list the store, to notice lost objects and delete expired ones
 	rereads    rereadSchedule
 
 	savedMs         uint64    // the time of the frame at Stats.Index
@@ -100,7 +114,7 @@ func (w *Writer) Round(ctx context.Context) {
 	}
 	err := w.catchUp(ctx, true)
 	// Expiry does not wait for an upload to succeed, which may need the room.
-	if w.verified && !errors.Is(err, errForeign) && ctx.Err() == nil {
+	if w.phase.isVerified() && !errors.Is(err, errForeign) && ctx.Err() == nil {
 		if mustCatchUp := w.maintain(ctx, err != nil); mustCatchUp && err == nil {
 			err = w.catchUp(ctx, false)
 		}
@@ -157,7 +171,8 @@ func sleep(ctx context.Context, d time.Duration) (woke bool) {
 }
 
 func (w *Writer) isCaughtUp() bool {
-	end, isThisLog := w.log.Committed(), w.verified || (w.loaded && w.o.Replica) // a replica may be behind its backup
+	end := w.log.Committed()
+	isThisLog := w.phase.isVerified() || (w.phase.isLoaded() && w.o.Replica) // a replica may be behind its backup
 	return end == 0 || (isThisLog && w.newest.Index >= end && !w.needsPoint && w.checkRestorable() == nil)
 }
 
@@ -189,12 +204,12 @@ func (w *Writer) tryToCatchUp(ctx context.Context, optionalPoint bool) error {
 	if err := w.syncStoreState(ctx, hasNewFrames); err != nil {
 		return err
 	}
-	if !w.verified && w.log.Committed() < w.newest.Index && !w.log.Current() {
+	if !w.phase.isVerified() && w.log.Committed() < w.newest.Index && !w.log.Current() {
 		return nil // a node that has just started has yet to learn what is committed
 	}
 	pointBlocked := w.Stats.Warnings[WarnNoPoint].Load() != nil
 	compareFiles := optionalPoint && (pointBlocked || now.Sub(w.filesComparedAt).Abs() >= w.maintenanceInterval())
-	if !hasNewFrames && w.verified && !w.needsPoint && !compareFiles && w.checkRestorable() == nil {
+	if !hasNewFrames && w.phase.isVerified() && !w.needsPoint && !compareFiles && w.checkRestorable() == nil {
 		w.noteCaughtUp(now)
 	} else if err := w.uploadFramesAndPoint(ctx, optionalPoint, compareFiles); err != nil {
 		return err
@@ -207,7 +222,7 @@ func (w *Writer) tryToCatchUp(ctx context.Context, optionalPoint bool) error {
 
 // uploadFramesAndPoint makes a point only if one is needed or due.
 func (w *Writer) uploadFramesAndPoint(ctx context.Context, optionalPoint, compareFiles bool) error {
-	if !w.verified { // before the probe: a full store must still expire, and a foreign one get no write
+	if !w.phase.isVerified() { // before the probe: a full store must still expire, and a foreign one get no write
 		if _, err := w.listLog(); err != nil {
 			return err
 		}
@@ -232,7 +247,7 @@ func (w *Writer) uploadFramesAndPoint(ctx context.Context, optionalPoint, compar
 // listLog compares the first list after a load with the archive.
 func (w *Writer) listLog() (*aof.Contents, error) {
 	c, err := w.log.Contents()
-	if err == nil && !w.verified {
+	if err == nil && !w.phase.isVerified() {
 		err = w.checkDivergence(c)
 	}
 	if err != nil {
@@ -243,7 +258,7 @@ func (w *Writer) listLog() (*aof.Contents, error) {
 			Index: max(c.Index, w.newest.Index), TimeMs: max(c.TimeMs, w.newest.TimeMs),
 		}
 	}
-	w.verified = true
+	w.phase.matchedLog()
 	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.newest.Point == nil || w.newest.Point.Log != c.Log))
 	return c, nil
 }
@@ -252,7 +267,7 @@ func (w *Writer) listLog() (*aof.Contents, error) {
 func (w *Writer) checkRestorable() error {
 	damaged := slices.IndexFunc(w.newest.Files, func(f file) bool { return f.Damaged })
 	switch {
-	case w.broken || len(w.lost) > 0:
+	case w.phase.isBroken() || len(w.lost) > 0:
 		return errors.New("objects of the backup are missing, archived or changed; uploading them again")
 	case damaged >= 0:
 		return damagedInBoth(w.newest.Files[damaged].Name)
