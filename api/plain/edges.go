@@ -15,15 +15,15 @@ import (
 
 const edgesPerPage = 1000
 
-func (r *Request) heardPush(from link.Sender) {
+func (r *Request) recordPush(from link.Sender) {
 	if r.Server.Edges != nil && from.Link != broker.MoveLink { // a move ends, and is no edge
 		r.Server.Edges.NoteContact(r.Call, r.Path["topic"], edges.Push, from.Link)
 	}
 }
 
-// heardPull knows a link without a name by its positions, and by wait_ms, which it sends even as 0. A probe or a
+// recordPull knows a link without a name by its positions, and by wait_ms, which it sends even as 0. A probe or a
 // topic's move does not.
-func (r *Request) heardPull(q link.Query) {
+func (r *Request) recordPull(q link.Query) {
 	unnamed := len(q.Positions) > 0 && r.Query["wait_ms"] != ""
 	if r.Server.Edges != nil && (r.Puller != "" || unnamed) {
 		r.Server.Edges.NotePullContact(r.Call, r.Path["topic"], r.Puller, q.KeyPrefix)

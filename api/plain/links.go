@@ -94,7 +94,7 @@ func ReadForLink(r *Request) (any, error) {
 	if err := wire.DecodeJSON(r.Body, &q); err != nil {
 		return nil, err
 	}
-	r.heardPull(q)
+	r.recordPull(q)
 	wait := time.Duration(r.number("wait_ms", 0)) * time.Millisecond
 	pg, err := r.linkEnd().ReadAsMoved(context.Background(), q, wait)
 	if err != nil {
@@ -114,7 +114,7 @@ func OpenForLink(r *Request) (any, error) {
 		return nil, err
 	}
 	opened, err := r.linkEnd().Open(context.Background(), from)
-	r.heardPush(from)
+	r.recordPush(from)
 	return Response{Status: 200, Header: r.Server.Links.Header(), value: answer{Opened: opened}}, err
 }
 
@@ -128,6 +128,6 @@ func WriteForLink(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.heardPush(pg.Sender)
+	r.recordPush(pg.Sender)
 	return answer{Parts: len(pg.Parts)}, r.linkEnd().Write(context.Background(), pg)
 }

@@ -59,7 +59,7 @@ type Server struct {
 	RepeatedCommits RepeatedCommits
 
 	selfCalls atomic.Int32 // calls of Self under way
-	examiner  examiner
+	checks    problemChecks
 }
 
 // Request is one request, with its access to the broker. It owns its bytes.

@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	// examineTimeout is how long a node waits for its disk, its loops and other clusters. It is shorter than
+	// reportTimeout is how long a node waits for its disk, its loops and other clusters. It is shorter than
 	// health.NodeTimeout, so that whoever asks hears what hangs.
-	examineTimeout  = 2 * time.Second
+	reportTimeout   = 2 * time.Second
 	commitWaitMax   = 5 * time.Second  // from which on a commit is stalled
 	routesCheckAge  = 10 * time.Second // from which on a scrape has the other clusters checked again
 	surveysMax      = 32               // at a time; each has a connection to every other node
-	looksMax        = 256              // goroutines of look, which may each hold a thread
+	checksMax       = 256              // goroutines of startCheck, which may each hold a thread
 	peerAnswerBytes = 1 << 20
 )
 
-var errManyLooks = problem.Overloaded.With("too many requests are waiting for the state of a node")
+var errTooManyChecks = problem.Overloaded.With("too many requests are waiting for the state of a node")
 
-// examiner is what the requests for problems share. It does nothing between them.
-type examiner struct {
-	surveys, looks atomic.Int32 // under way
+// problemChecks is what the requests for problems share. It does nothing between them.
+type problemChecks struct {
+	surveys, running atomic.Int32 // under way
 
 	routes   atomic.Pointer[[]health.Problem] // what the last check of the other clusters has found
 	routesAt atomic.Pointer[time.Time]        // when that began, or else the first scrape
@@ -56,14 +56,14 @@ func Problems(r *Request) (any, error) {
 
 func (r *Request) problems() (list *health.List, err error) {
 	s := r.Server
-	self, err := r.examine(s.checkRoutes)
+	self, err := r.localReport(s.checkRoutes)
 	switch {
 	case err != nil:
 		return nil, err
 	case r.flag("local"):
-		return health.Alone(self), nil
+		return health.LocalProblems(self), nil
 	case len(self.Status.Peers) > 1 && (s.Peers == nil || r.Authorization == nil):
-		list = health.Alone(self)
+		list = health.LocalProblems(self)
 		list.Add(health.Problem{
 			Kind:   health.Unchecked,
 			Reason: "the other nodes were not asked, because this one does not forward requests, or got only a ticket",
@@ -71,9 +71,9 @@ func (r *Request) problems() (list *health.List, err error) {
 		})
 		return list, nil
 	}
-	defer s.examiner.surveys.Add(-1)
-	if s.examiner.surveys.Add(1) > surveysMax {
-		return nil, errManyLooks
+	defer s.checks.surveys.Add(-1)
+	if s.checks.surveys.Add(1) > surveysMax {
+		return nil, errTooManyChecks
 	}
 	v, scheme := &health.Survey{Get: r.getFromPeer, Timeout: health.NodeTimeout}, "http"
 	if r.Secure {
@@ -118,12 +118,12 @@ func (r *Request) getFromPeer(ctx context.Context, at *url.URL, path string, que
 	return nil, &health.Refusal{Status: a.Status, Reason: said.Reason, Err: err}
 }
 
-// look runs f, which may hang, on a goroutine. The function that it returns waits for the result until ctx ends.
-func look[T any](ctx context.Context, e *examiner, f func() T) func() (result T, done bool) {
+// startCheck runs f, which may hang, on a goroutine. The function that it returns waits for the result until ctx ends.
+func startCheck[T any](ctx context.Context, e *problemChecks, f func() T) func() (result T, done bool) {
 	results := make(chan T, 1)
-	e.looks.Add(1)
+	e.running.Add(1)
 	go func() {
-		defer e.looks.Add(-1)
+		defer e.running.Add(-1)
 		results <- f()
 	}()
 	return func() (result T, done bool) {
@@ -141,13 +141,13 @@ func look[T any](ctx context.Context, e *examiner, f func() T) func() (result T,
 	}
 }
 
-// examine has this node report on itself, as far as the token may know.
-func (r *Request) examine(routes func(context.Context) []health.Problem) (report health.Report, err error) {
+// localReport has this node report on itself, as far as the token may know.
+func (r *Request) localReport(routes func(context.Context) []health.Problem) (report health.Report, err error) {
 	s, b := r.Server, r.Server.Broker
-	if s.examiner.looks.Load() >= looksMax {
-		return report, errManyLooks
+	if s.checks.running.Load() >= checksMax {
+		return report, errTooManyChecks
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
 	own, self := &health.List{Prefixed: r.HasPrefix()}, Self{}
 	stalled := func(reason string) {
@@ -157,8 +157,8 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 		})
 	}
 	r.YieldTurn(func() {
-		awaitLoops := look(ctx, &s.examiner, b.LoopTrouble)
-		awaitSelf := look(ctx, &s.examiner, func() (self Self) {
+		awaitLoops := startCheck(ctx, &s.checks, b.LoopTrouble)
+		awaitSelf := startCheck(ctx, &s.checks, func() (self Self) {
 			if s.Self != nil {
 				self = s.Self()
 			}
@@ -170,11 +170,11 @@ func (r *Request) examine(routes func(context.Context) []health.Problem) (report
 		var done bool
 		self, done = awaitSelf()
 		if !done {
-			stalled(fmt.Sprintf("its file system has not answered within %v", examineTimeout))
+			stalled(fmt.Sprintf("its file system has not answered within %v", reportTimeout))
 		}
 		loops, done := awaitLoops()
 		if !done {
-			stalled(fmt.Sprintf("an event loop has not answered within %v", examineTimeout))
+			stalled(fmt.Sprintf("an event loop has not answered within %v", reportTimeout))
 		} else if loops.CommitWait >= commitWaitMax {
 			stalled(fmt.Sprintf("a write has been waiting for its commit for %v", loops.CommitWait.Round(time.Second)))
 		}
@@ -262,7 +262,7 @@ func (s *Server) checkRoutes(ctx context.Context) (found []health.Problem) {
 	if s.Router == nil {
 		return nil
 	}
-	s.examiner.routesAt.Store(new(time.Now()))
+	s.checks.routesAt.Store(new(time.Now()))
 	v := s.Router.View()
 	clusters := v.Sorted()
 	states, checks := make([]routing.Status, len(clusters)), sync.WaitGroup{}
@@ -279,20 +279,20 @@ func (s *Server) checkRoutes(ctx context.Context) (found []health.Problem) {
 			})
 		}
 	}
-	s.examiner.routes.Store(&found)
+	s.checks.routes.Store(&found)
 	return found
 }
 
 // lastRoutes is checkRoutes for a scrape, which must not wait for other clusters. It shows what an earlier one began.
 func (s *Server) lastRoutes(context.Context) []health.Problem {
-	e := &s.examiner
+	e := &s.checks
 	at := e.routesAt.Load()
 	if s.Router == nil || (at == nil && e.routesAt.CompareAndSwap(nil, new(time.Now()))) {
 		return nil
 	}
 	if at != nil && time.Since(*at) >= routesCheckAge && e.routesAt.CompareAndSwap(at, new(time.Now())) {
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 			defer cancel()
 			s.checkRoutes(ctx)
 		}()
@@ -303,10 +303,10 @@ func (s *Server) lastRoutes(context.Context) []health.Problem {
 	return nil
 }
 
-// observeProblems leaves the metric out if the node cannot be examined, because zeros would say that all is well.
+// observeProblems leaves the metric out if the node cannot report, because zeros would say that all is well.
 func observeProblems(r *Request, s *metrics.Sample) {
-	if self, err := r.examine(r.Server.lastRoutes); err == nil {
-		s.Problems = health.Alone(self)
+	if self, err := r.localReport(r.Server.lastRoutes); err == nil {
+		s.Problems = health.LocalProblems(self)
 	}
 }
 
@@ -320,15 +320,15 @@ func Host(r *Request) (any, error) {
 	if s.Host == nil {
 		return answer, nil
 	}
-	if s.examiner.looks.Load() >= looksMax {
-		return nil, errManyLooks
+	if s.checks.running.Load() >= checksMax {
+		return nil, errTooManyChecks
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), examineTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
 	var done bool
-	r.YieldTurn(func() { answer.Findings, done = look(ctx, &s.examiner, s.Host)() })
+	r.YieldTurn(func() { answer.Findings, done = startCheck(ctx, &s.checks, s.Host)() })
 	if !done {
-		return nil, problem.Overloaded.With("the file system has not answered within %v", examineTimeout)
+		return nil, problem.Overloaded.With("the file system has not answered within %v", reportTimeout)
 	}
 	return answer, nil
 }

@@ -24,7 +24,7 @@ func leading() Report {
 	return Report{Status: s, Own: &List{}}
 }
 
-// The metric is made by Alone, so a kind that it cannot find would always be 0 there.
+// The metric is made by LocalProblems, so a kind that it cannot find would always be 0 there.
 func TestANodeAloneFindsEveryKind(t *testing.T) {
 	plants := map[Kind]func(*Report){
 		NoLeader:    func(r *Report) { r.Status.Role, r.Status.Leader, r.NotReady = "follower", nil, "no leader" },
@@ -47,7 +47,7 @@ func TestANodeAloneFindsEveryKind(t *testing.T) {
 		case plants[k.Kind] != nil:
 			plants[k.Kind](&r)
 		}
-		if l := Alone(r); l.Wrong() != 1 || l.Counts[k.Kind] != 1 || l.Problems[0].Advice == "" {
+		if l := LocalProblems(r); l.Wrong() != 1 || l.Counts[k.Kind] != 1 || l.Problems[0].Advice == "" {
 			t.Errorf("%s: %+v", k.Kind, l)
 		}
 	}
@@ -56,7 +56,7 @@ func TestANodeAloneFindsEveryKind(t *testing.T) {
 func TestAHealthyNodeHasNoProblem(t *testing.T) {
 	r := leading()
 	r.Status.DiskFree, r.Status.DiskSize = 100<<30, 4<<40 // a small share of a large disk
-	if l := Alone(r); len(l.Problems) != 0 {
+	if l := LocalProblems(r); len(l.Problems) != 0 {
 		t.Errorf("%+v", l)
 	}
 }
@@ -64,7 +64,7 @@ func TestAHealthyNodeHasNoProblem(t *testing.T) {
 func TestALeaderWithAWrongClockBlamesItself(t *testing.T) {
 	r := leading()
 	r.Status.ClockCorrection, r.Status.Peers[1].ClockAhead = time.Hour.Milliseconds(), time.Hour
-	if l := Alone(r); len(l.Problems) != 1 || l.Problems[0].Node != "n1" {
+	if l := LocalProblems(r); len(l.Problems) != 1 || l.Problems[0].Node != "n1" {
 		t.Errorf("%+v", l)
 	}
 }
@@ -75,7 +75,7 @@ func TestThousandsOfProblemsHideNoOther(t *testing.T) {
 		r.Own.Add(Problem{Kind: Runner, Subject: fmt.Sprint(i), Reason: strings.Repeat("é", reasonBytesMax)})
 	}
 	r.Own.Add(Problem{Kind: Backup})
-	l := Alone(r)
+	l := LocalProblems(r)
 	if len(l.Problems) != ListedMax+1 || l.Problems[0].Kind != Backup || l.Wrong() != 5001 ||
 		len(l.Problems[1].Reason) > reasonBytesMax+len("…") {
 		t.Errorf("%d are listed, and %d counted", len(l.Problems), l.Wrong())

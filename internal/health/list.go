@@ -45,8 +45,8 @@ func (l *List) count(k Kind, n int) {
 	l.Counts[k] += n
 }
 
-// adopt adds what only a node itself can know. Each node has a share of its own, so that none hides another.
-func (l *List) adopt(node string, own *List) {
+// mergeNodeProblems adds what only a node itself can know. ListedMax holds for each node, so that none hides another.
+func (l *List) mergeNodeProblems(node string, own *List) {
 	l.Prefixed = l.Prefixed || own.Prefixed
 	for _, p := range own.Problems {
 		if !p.Kind.surveyed() {

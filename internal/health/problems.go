@@ -21,22 +21,22 @@ const (
 // node, and advice that needs a leader is then omitted.
 func (v *Survey) Problems() *List {
 	l := &List{}
-	v.judgeLeadership(l)
+	v.checkLeadership(l)
 	for _, n := range v.Nodes {
 		switch {
 		case n.Status == nil:
-			l.Add(v.silence(n))
+			l.Add(v.unreachableProblem(n))
 		case !n.Answered():
 			l.add(Unreachable, n.NodeID, fmt.Sprintf("its address %s is answered by %s", n.At.Host, n.Status.NodeID),
 				"correct that address in AYDER_HA_NODES and restart the node")
-		case v.foreign(n):
-			l.add(NotReady, n.NodeID, "it belongs to another cluster than "+v.reference().NodeID+
-				", so they refuse each other", v.foreignAdvice(n))
+		case v.inOtherCluster(n):
+			l.add(NotReady, n.NodeID, "it belongs to another cluster than "+v.referenceNode().NodeID+
+				", so they refuse each other", v.otherClusterAdvice(n))
 		default:
-			v.judge(l, n)
+			v.checkNode(l, n)
 		}
 	}
-	v.judgeVersions(l)
+	v.checkVersions(l)
 	if l.Prefixed {
 		l.add(Unchecked, "", "the token has a prefix, so only its own runners and pipelines were checked",
 			"ask with a token that has none to check them all")
@@ -44,15 +44,16 @@ func (v *Survey) Problems() *List {
 	return l.sorted()
 }
 
-// Alone lists what a node knows without asking: its own problems and, if it leads, what Raft shows of the others.
-func Alone(self Report) *List {
+// LocalProblems lists what a node knows without asking: its own problems and, if it leads, what Raft shows of the
+// others.
+func LocalProblems(self Report) *List {
 	l, s := &List{}, self.Status
 	n := &Node{Member: Member{NodeID: s.NodeID, RaftAddr: s.AdvertiseAddr}, Report: self}
 	v := &Survey{Nodes: []*Node{n}}
 	if s.Leader == nil {
 		l.add(NoLeader, s.NodeID, "it knows no leader", awaitVotes)
 	}
-	v.judge(l, n)
+	v.checkNode(l, n)
 	if s.Role != "leader" {
 		return l.sorted()
 	}
@@ -62,8 +63,8 @@ func Alone(self Report) *List {
 				"restart it, or check that "+m.RaftAddr+" is reachable from the leader")
 			continue
 		}
-		l.judgeLag(&m)
-		l.judgeClock(m.NodeID, m.ClockAhead-s.correction())
+		l.checkLag(&m)
+		l.checkClock(m.NodeID, m.ClockAhead-s.correction())
 	}
 	return l.sorted()
 }
@@ -72,10 +73,10 @@ func (l *List) add(kind Kind, node, reason, advice string) {
 	l.Add(Problem{Kind: kind, Node: node, Reason: reason, Advice: advice})
 }
 
-// judge adds the problems of a node that has answered.
-func (v *Survey) judge(l *List, n *Node) {
+// checkNode adds the problems of a node that has answered.
+func (v *Survey) checkNode(l *List, n *Node) {
 	s := n.Status
-	if kind, advice := v.unreadiness(n); n.NotReady != "" && advice != "" {
+	if kind, advice := v.classifyNotReady(n); n.NotReady != "" && advice != "" {
 		l.add(kind, n.NodeID, n.NotReady, advice)
 	}
 	switch {
@@ -94,10 +95,10 @@ func (v *Survey) judge(l *List, n *Node) {
 		l.add(Damage, n.NodeID, fmt.Sprintf("its log has damaged segments: %d", s.Damaged), advice)
 	}
 	if v.leader != nil && v.leader != n && n.NotReady == "" {
-		l.judgeLag(&n.Member)
+		l.checkLag(&n.Member)
 	}
 	ahead, _ := v.ClockSkew(n)
-	l.judgeClock(n.NodeID, ahead)
+	l.checkClock(n.NodeID, ahead)
 	switch {
 	case n.Failure != nil:
 		l.add(Unreachable, n.NodeID, fmt.Sprintf("it does not list its problems: %v", n.Failure),
@@ -107,18 +108,18 @@ func (v *Survey) judge(l *List, n *Node) {
 			"its version cannot report on memory, certificates, routes, the backup, runners or pipelines",
 			"upgrade it; until then, see its metrics and its log")
 	default:
-		l.adopt(n.NodeID, n.Own)
+		l.mergeNodeProblems(n.NodeID, n.Own)
 	}
 }
 
-func (l *List) judgeLag(m *Member) {
+func (l *List) checkLag(m *Member) {
 	if m.Lag > LagMax {
 		l.add(Lagging, m.NodeID, fmt.Sprintf("it is %d entries behind the leader", m.Lag),
 			"wait if it has just started; otherwise check its disk and its network")
 	}
 }
 
-func (l *List) judgeClock(node string, ahead time.Duration) {
+func (l *List) checkClock(node string, ahead time.Duration) {
 	if ahead.Abs() < clockTolerance {
 		return
 	}
@@ -130,8 +131,8 @@ func (l *List) judgeClock(node string, ahead time.Duration) {
 		"correct the clock and keep it in sync (NTP): expiry follows the leader's clock")
 }
 
-// judgeVersions gives only a notice, because scripts that upgrade node by node wait for the status to be clean.
-func (v *Survey) judgeVersions(l *List) {
+// checkVersions gives only a notice, because scripts that upgrade node by node wait for the status to be clean.
+func (v *Survey) checkVersions(l *List) {
 	var each []string
 	versions := map[string]bool{}
 	for _, n := range v.Nodes {
@@ -152,9 +153,9 @@ func (v *Survey) hasLeader() bool {
 	return knows(&v.first) || slices.ContainsFunc(v.Nodes, knows)
 }
 
-// reference is the node whose cluster counts as the real one: the leader, or else the one that has applied most. It is
-// nil if no node has answered.
-func (v *Survey) reference() *Node {
+// referenceNode is the node whose cluster counts as the real one: the leader, or else the one that has applied most.
+// It is nil if no node has answered.
+func (v *Survey) referenceNode() *Node {
 	if v.leader != nil {
 		return v.leader
 	}
@@ -167,14 +168,14 @@ func (v *Survey) reference() *Node {
 	return best
 }
 
-// foreign reports that a node which has answered belongs to another cluster.
-func (v *Survey) foreign(n *Node) bool {
-	ours, its := v.reference().Status.ClusterID, n.Status.ClusterID
+// inOtherCluster must be called only for a node that has answered.
+func (v *Survey) inOtherCluster(n *Node) bool {
+	ours, its := v.referenceNode().Status.ClusterID, n.Status.ClusterID
 	return ours != "" && its != "" && its != ours
 }
 
-// foreignAdvice has a directory emptied only if it holds nothing, because the other cluster may be the real one.
-func (v *Survey) foreignAdvice(n *Node) string {
+// otherClusterAdvice says to empty a directory only if it holds nothing, because its cluster may be the real one.
+func (v *Survey) otherClusterAdvice(n *Node) string {
 	if n.Status.AppliedIndex > 0 {
 		return "check AYDER_HA_NODES; both clusters have a history, and those cannot be merged, " +
 			"so find out which has your data before you empty any directory"
@@ -186,11 +187,12 @@ func (v *Survey) foreignAdvice(n *Node) string {
 // mayVote reports that a voter has answered, and could help to elect a leader. One without a log can do so only while
 // the cluster is being founded.
 func (v *Survey) mayVote(n *Node) bool {
-	return n.Answered() && !v.foreign(n) && (len(n.Status.Peers) > 0 || v.reference().Status.AppliedIndex == 0)
+	return n.Answered() && !v.inOtherCluster(n) &&
+		(len(n.Status.Peers) > 0 || v.referenceNode().Status.AppliedIndex == 0)
 }
 
-// judgeLeadership says why nobody leads, if that is so.
-func (v *Survey) judgeLeadership(l *List) {
+// checkLeadership says why nobody leads, if that is so.
+func (v *Survey) checkLeadership(l *List) {
 	voters, answer, responded := 0, 0, "responded"
 	for _, n := range v.Nodes {
 		if n.Voter {
@@ -214,8 +216,8 @@ func (v *Survey) judgeLeadership(l *List) {
 	}
 }
 
-// silence is the problem of a node that did not say how it is.
-func (v *Survey) silence(n *Node) Problem {
+// unreachableProblem is the problem of a node that did not say how it is.
+func (v *Survey) unreachableProblem(n *Node) Problem {
 	p := Problem{Kind: Unreachable, Node: n.NodeID}
 	switch status := refusal(n.Failure).Status; {
 	case errors.Is(n.Failure, ErrNoAddress) && v.first.At.Scheme == "https":
@@ -270,9 +272,9 @@ func (v *Survey) emptyAdvice(n *Node) string {
 		"; otherwise check that the others can reach " + n.RaftAddr
 }
 
-// unreadiness classifies a node that is not ready. The advice is "" if that for the cluster is enough. Every version
-// words its reasons alike.
-func (v *Survey) unreadiness(n *Node) (kind Kind, advice string) {
+// classifyNotReady goes by the node's reason, which every version words alike. The advice is "" if that for the cluster
+// is enough.
+func (v *Survey) classifyNotReady(n *Node) (kind Kind, advice string) {
 	s := n.Status
 	switch {
 	case strings.HasPrefix(n.NotReady, "storage failed"):
