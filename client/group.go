@@ -18,19 +18,19 @@ import (
 // member is one loop of a [Consumer]. All but its heartbeats runs on the caller's goroutine.
 type member struct {
 	Group
-	client   *Client
-	path     string
-	header   http.Header // It keeps the group in its topics' cluster, whatever its name.
-	budget   Budget
-	pageSize *pageSize
-	pulse    pulse
+	client     *Client
+	path       string
+	header     http.Header // It keeps the group in its topics' cluster, whatever its name.
+	budget     Budget
+	pageSize   *pageSize
+	heartbeats heartbeatState
 
-	joined     bool   // and has not left
-	generation uint64 // A poll with it hands over the partitions that it has revoked.
-	progress   map[topicPartition]*progress
-	anchored   []string // the topics in which the group is known to have an offset
-	lost       error    // why it has to join again, if the caller's commit has shown that
-	forgotten  bool     // messages were yielded that the caller's next commit can no longer cover
+	joined           bool   // and has not left
+	generation       uint64 // A poll with it hands over the partitions that it has revoked.
+	progress         map[topicPartition]*progress
+	topicsWithOffset []string // the topics in which the group is known to have an offset
+	lost             error    // why it has to join again, if the caller's commit has shown that
+	forgotten        bool     // messages were yielded that the caller's next commit can no longer cover
 
 	batching
 	open     []Record    // the batch that is filling
@@ -55,8 +55,7 @@ type topicPartition struct {
 	Partition int
 }
 
-// polled is the response to a poll.
-type polled struct {
+type pollResponse struct {
 	Messages   []envelope
 	Partitions []struct {
 		topicPartition
@@ -91,7 +90,7 @@ func (m *member) run(ctx context.Context, b batching) (err error) {
 		if err = m.page(ctx); lostPartitions(err) {
 			m.client.warn("group %s: joining again, and what was not committed will be repeated: %w", m.Name, err)
 			m.forget(slices.Collect(maps.Keys(m.progress)))
-			m.open, m.inOpen, m.lost, m.anchored = nil, nil, nil, nil
+			m.open, m.inOpen, m.lost, m.topicsWithOffset = nil, nil, nil, nil
 			err = m.join(ctx)
 		}
 	}
@@ -128,7 +127,7 @@ func (m *member) join(ctx context.Context) error {
 		return err
 	}
 	m.joined, m.generation = true, joined.Generation
-	m.pulse.confirm(sentAt)
+	m.heartbeats.setRenewedAt(sentAt)
 	return nil
 }
 
@@ -154,19 +153,19 @@ func (m *member) page(ctx context.Context) error {
 	if p.Generation != m.generation { // A partition may now be another of the same name.
 		m.generation = p.Generation
 		maps.DeleteFunc(m.progress, func(_ topicPartition, at *progress) bool { return at.read <= at.committed })
-		m.anchored = nil
-		for held := range m.progress { // An anchor there would commit what it holds.
-			m.anchored = append(m.anchored, held.Topic)
+		m.topicsWithOffset = nil
+		for held := range m.progress { // commitFirstOffsets would commit what it holds.
+			m.topicsWithOffset = append(m.topicsWithOffset, held.Topic)
 		}
 	}
 	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
-		return m.handOver(ctx, p.Revoked)
+		return m.releaseRevoked(ctx, p.Revoked)
 	}
-	if err := m.anchor(ctx, p); err != nil {
+	if err := m.commitFirstOffsets(ctx, p); err != nil {
 		return err
 	}
 	taken := 0
-	for taken < len(p.Messages) && (taken == 0 || !m.pulse.heardAfter(m.generation)) {
+	for taken < len(p.Messages) && (taken == 0 || !m.heartbeats.hasGenerationAfter(m.generation)) {
 		m.take(&p.Messages[taken])
 		taken++
 		if len(m.open) == m.size {
@@ -182,7 +181,7 @@ func (m *member) page(ctx context.Context) error {
 		}
 	}
 	if taken == len(p.Messages) {
-		m.passGaps(p)
+		m.skipGaps(p)
 	}
 	if err := m.commitHandled(ctx); err != nil || !atEnd {
 		return err
@@ -192,7 +191,7 @@ func (m *member) page(ctx context.Context) error {
 
 // poll reads on after all that the member has. An old server cannot do that, so then it yields the open batch instead,
 // and returns no page.
-func (m *member) poll(ctx context.Context) (*polled, error) {
+func (m *member) poll(ctx context.Context) (*pollResponse, error) {
 	q := pollRequest(m.path + "/poll")
 	q.Header, q.Budget = m.header, &m.budget
 	switch {
@@ -212,8 +211,8 @@ func (m *member) poll(ctx context.Context) (*polled, error) {
 		q.Method, q.ReadOnly = http.MethodPost, true
 		q.Body, _ = json.Marshal(object{"offsets": ahead}) // These types cannot fail.
 	}
-	m.pulse.hear(0)
-	p := new(polled)
+	m.heartbeats.setGeneration(0)
+	p := new(pollResponse)
 	switch err := m.client.DoJSON(ctx, q, p); {
 	case !errors.Is(err, Code("method_not_allowed")):
 		return p, err
@@ -265,8 +264,8 @@ func (m *member) deliver(ctx context.Context) error {
 	return m.commitHandled(ctx)
 }
 
-// handOver finishes with the partitions that the next poll gives up.
-func (m *member) handOver(ctx context.Context, revoked []topicPartition) error {
+// releaseRevoked finishes with the partitions that the next poll gives up.
+func (m *member) releaseRevoked(ctx context.Context, revoked []topicPartition) error {
 	if err := m.deliver(ctx); err != nil || m.stopped {
 		return err
 	}

@@ -53,8 +53,8 @@ func (m *member) forget(partitions []topicPartition) (repeats bool) {
 	return repeats
 }
 
-// passGaps counts deleted messages after the last one of a page as handled, or the group would seem to lag for ever.
-func (m *member) passGaps(p *polled) {
+// skipGaps counts deleted messages after the last one of a page as handled, or the group would seem to lag for ever.
+func (m *member) skipGaps(p *pollResponse) {
 	for _, end := range p.Partitions {
 		at := m.progressIn(end.topicPartition)
 		at.committed = max(at.committed, end.Committed)
@@ -64,18 +64,18 @@ func (m *member) passGaps(p *polled) {
 	}
 }
 
-// anchor commits the place of the first message of each topic. In one that has appeared since the join, the group has
-// no offset, so if the caller failed at that message, the Start of its next run would skip it.
-func (m *member) anchor(ctx context.Context, p *polled) error {
+// commitFirstOffsets commits the offset of the first message of each topic. In one that has appeared since the join,
+// the group has no offset, so if the caller failed at that message, the Start of its next run would skip it.
+func (m *member) commitFirstOffsets(ctx context.Context, p *pollResponse) error {
 	if m.Start == (Start{}) {
 		return nil
 	}
 	for i := range p.Messages {
-		if e := &p.Messages[i]; !slices.Contains(m.anchored, e.Topic) {
+		if e := &p.Messages[i]; !slices.Contains(m.topicsWithOffset, e.Topic) {
 			if err := m.commit(ctx, []partitionOffset{{e.Topic, e.Partition, e.Offset}}); err != nil {
 				return err
 			}
-			m.anchored = append(m.anchored, e.Topic)
+			m.topicsWithOffset = append(m.topicsWithOffset, e.Topic)
 		}
 	}
 	return nil

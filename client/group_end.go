@@ -47,7 +47,7 @@ func (m *member) findEnds(ctx context.Context) (map[topicPartition]uint64, error
 }
 
 // atOwnEnds reports whether a page reaches the end in each of the member's partitions.
-func (m *member) atOwnEnds(p *polled) bool {
+func (m *member) atOwnEnds(p *pollResponse) bool {
 	for _, at := range p.Partitions {
 		if p.Truncated && at.Next < m.ends[at.topicPartition] {
 			return false
@@ -58,7 +58,7 @@ func (m *member) atOwnEnds(p *polled) bool {
 
 // stopWithOthers ends the loop once the partitions that p does not cover are at their ends too. Their owner may have
 // died, and they would then come to this member. One that has yet to commit does not wait, or two might wait for ever.
-func (m *member) stopWithOthers(ctx context.Context, p *polled) error {
+func (m *member) stopWithOthers(ctx context.Context, p *pollResponse) error {
 	others := maps.Clone(m.ends)
 	for _, own := range p.Partitions {
 		delete(others, own.topicPartition)
@@ -82,7 +82,7 @@ func (m *member) stopWithOthers(ctx context.Context, p *polled) error {
 
 // gapsLeft lists where p ends beyond the group's offsets. With all its messages committed, only deleted ones are there.
 // No manual commit covers those, and the other members would wait for them.
-func gapsLeft(p *polled, partitions []groupPartition) (list []partitionOffset) {
+func gapsLeft(p *pollResponse, partitions []groupPartition) (list []partitionOffset) {
 	committed := map[topicPartition]uint64{}
 	for _, at := range partitions {
 		committed[at.topicPartition] = at.Next - at.Lag

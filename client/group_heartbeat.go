@@ -8,18 +8,20 @@ import (
 	"time"
 )
 
-// pulse is what a member's heartbeats have found out. They overlap, so an old one may have the last word. That costs
-// only another heartbeat, or a page that ends late.
-type pulse struct {
+// heartbeatState is what a member's heartbeats have found out. They overlap, so an old one may overwrite a newer one.
+// That costs only another heartbeat, or a page that ends late.
+type heartbeatState struct {
 	sentAt     atomic.Pointer[time.Time] // of a request that has renewed the session; nil: it has ended
-	generation atomic.Uint64             // 0: none was heard since the last poll
+	generation atomic.Uint64             // 0: no heartbeat was answered since the last poll
 }
 
-func (p *pulse) confirm(sentAt time.Time) { p.sentAt.Store(&sentAt) }
+func (p *heartbeatState) setRenewedAt(sentAt time.Time) { p.sentAt.Store(&sentAt) }
 
-func (p *pulse) hear(generation uint64) { p.generation.Store(generation) }
+func (p *heartbeatState) setGeneration(generation uint64) { p.generation.Store(generation) }
 
-func (p *pulse) heardAfter(generation uint64) bool { return p.generation.Load() > generation }
+func (p *heartbeatState) hasGenerationAfter(generation uint64) bool {
+	return p.generation.Load() > generation
+}
 
 // keepAlive sends heartbeats until stop is called, even after ctx has ended. None waits for the one before it, whose
 // response may be stuck behind a page or on a dead connection.
@@ -47,17 +49,17 @@ func (m *member) heartbeat(ctx context.Context) error {
 	sentAt := time.Now()
 	err := m.client.post(ctx, m.request("/heartbeat"), object{"member": m.Member}, &now)
 	if err == nil {
-		m.pulse.confirm(sentAt)
-		m.pulse.hear(now.Generation)
+		m.heartbeats.setRenewedAt(sentAt)
+		m.heartbeats.setGeneration(now.Generation)
 	} else if errors.Is(err, Code("unknown_member")) {
-		m.pulse.sentAt.Store(nil)
+		m.heartbeats.sentAt.Store(nil)
 	}
 	return err
 }
 
 // confirmSession asks the server if the session may be about to end, so that no partition has two readers.
 func (m *member) confirmSession(ctx context.Context) error {
-	if at := m.pulse.sentAt.Load(); at != nil && time.Since(*at) < m.Session-m.Session/renewals {
+	if at := m.heartbeats.sentAt.Load(); at != nil && time.Since(*at) < m.Session-m.Session/renewals {
 		return ctx.Err()
 	}
 	return m.heartbeat(ctx)

@@ -85,15 +85,15 @@ func (p *Producer) Flush(ctx context.Context) error {
 	for i, before := range slices.Clone(p.lanes) {
 		for p.lanes[i].stored < before.accepted && p.err == nil {
 			if err := p.wait(ctx); err != nil {
-				return p.withDoubt(err)
+				return p.withUncertainty(err)
 			}
 		}
 	}
-	return p.withDoubt(p.err)
+	return p.withUncertainty(p.err)
 }
 
-// withDoubt adds ErrUncertain to an error if a batch may be stored, although the error is not that batch's.
-func (p *Producer) withDoubt(err error) error {
+// withUncertainty adds ErrUncertain to an error if a batch may be stored, although the error is not that batch's.
+func (p *Producer) withUncertainty(err error) error {
 	doubt := p.doubt || slices.ContainsFunc(p.lanes, func(l lane) bool { return l.sending })
 	if err != nil && doubt && !errors.Is(err, ErrUncertain) {
 		return fmt.Errorf("%w; %w", err, ErrUncertain)

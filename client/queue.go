@@ -222,7 +222,9 @@ type jobState struct {
 	done  atomic.Bool // in one that was no duplicate
 }
 
-func (s *jobState) explains(err error) bool { return s.acked.Load() && errors.Is(err, ErrStaleReceipt) }
+func (s *jobState) isStaleByOwnAck(err error) bool {
+	return s.acked.Load() && errors.Is(err, ErrStaleReceipt)
+}
 
 // noteAcks tells the running jobs that a successful atomic request has acknowledged.
 func (c *Client) noteAcks(ops []Op, duplicate bool) {
@@ -273,7 +275,7 @@ func (w *worker) handle(job *Job) {
 	case "nack", "reject":
 		w.warn(job, verdict, err)
 	}
-	if err := w.send(ctx, verdict, job, query); err != nil && !state.explains(err) {
+	if err := w.send(ctx, verdict, job, query); err != nil && !state.isStaleByOwnAck(err) {
 		w.failed(verdict, job, err)
 	}
 }
@@ -297,7 +299,7 @@ func (w *worker) verdict(err error) (call string, query url.Values) {
 func (w *worker) renew(ctx context.Context, job *Job, state *jobState, lose context.CancelCauseFunc) {
 	for sleep(ctx, w.Lease/renewals) {
 		switch err := w.send(ctx, "extend", job, url.Values{"lease_ms": {millis(w.Lease)}}); {
-		case state.done.Load() || state.explains(err):
+		case state.done.Load() || state.isStaleByOwnAck(err):
 			return
 		case err == nil || state.ran.Load():
 		case w.OnError != nil:

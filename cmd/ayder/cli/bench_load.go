@@ -16,10 +16,10 @@ const (
 	benchCatchUp    = 3 * time.Second  // after the last request was due, for sending those that still wait
 )
 
-// openLoad sends requests by the clock. Request i is due at i/rate, whatever has become of those before it, and its
+// openLoopLoad sends requests by the clock. Request i is due at i/rate, whatever has become of those before it, and its
 // latency counts from then. So a stall shows in every request that it held up, and not just in one for each writer.
 // A backlog is only a schedule that is behind, and takes no memory.
-type openLoad struct {
+type openLoopLoad struct {
 	rate    int
 	total   int64
 	writers int
@@ -50,14 +50,14 @@ type loadCounts struct {
 	LateMaxUs int64 `json:"late_max_us"`
 }
 
-func (l *openLoad) dueAt(i int64) time.Duration {
+func (l *openLoopLoad) dueAt(i int64) time.Duration {
 	return time.Duration(float64(i) * float64(time.Second) / float64(l.rate))
 }
 
-func (l *openLoad) now() time.Duration { return time.Since(l.began) }
+func (l *openLoopLoad) now() time.Duration { return time.Since(l.began) }
 
 // run returns when every request that was sent has ended. If ctx ends early, later requests were never due.
-func (l *openLoad) run(ctx context.Context) {
+func (l *openLoopLoad) run(ctx context.Context) {
 	l.latency = hdrhistogram.New(1, benchLatencyMax.Microseconds(), 3)
 	l.began = time.Now()
 	ctx, stop := context.WithTimeout(ctx, l.dueAt(l.total)+benchCatchUp)
@@ -68,7 +68,7 @@ func (l *openLoad) run(ctx context.Context) {
 		writers.Go(func() { l.write(requests) })
 	}
 	next := int64(0)
-	for next < l.total && l.handOver(ctx, l.dueAt(next), requests) {
+	for next < l.total && l.dispatch(ctx, l.dueAt(next), requests) {
 		next++
 	}
 	ended := l.now()
@@ -82,8 +82,8 @@ func (l *openLoad) run(ctx context.Context) {
 	l.counts.Due = next
 }
 
-// handOver waits until a request is due and a writer is free, and reports whether that came before the end of ctx.
-func (l *openLoad) handOver(ctx context.Context, due time.Duration, requests chan<- time.Duration) bool {
+// dispatch waits until a request is due and a writer is free, and reports whether that came before the end of ctx.
+func (l *openLoopLoad) dispatch(ctx context.Context, due time.Duration, requests chan<- time.Duration) bool {
 	if wait := due - l.now(); wait > 0 {
 		l.sleep(wait)
 	}
@@ -98,7 +98,7 @@ func (l *openLoad) handOver(ctx context.Context, due time.Duration, requests cha
 	}
 }
 
-func (l *openLoad) write(requests <-chan time.Duration) {
+func (l *openLoopLoad) write(requests <-chan time.Duration) {
 	var freeSince time.Duration
 	for due := range requests {
 		l.sending(due, freeSince, l.now())
@@ -110,7 +110,7 @@ func (l *openLoad) write(requests <-chan time.Duration) {
 
 // sending notes whose fault it is if a request leaves late. The writer that has been free the longest gets it, so if
 // that one was busy when it was due, all were.
-func (l *openLoad) sending(due, freeSince, now time.Duration) {
+func (l *openLoopLoad) sending(due, freeSince, now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastSent = max(l.lastSent, now)
@@ -127,7 +127,7 @@ func (l *openLoad) sending(due, freeSince, now time.Duration) {
 }
 
 // sent keeps failures out of the latencies, because a server that refuses at once would look fast.
-func (l *openLoad) sent(took time.Duration, err error) {
+func (l *openLoopLoad) sent(took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
@@ -139,14 +139,14 @@ func (l *openLoad) sent(took time.Duration, err error) {
 	l.record(took)
 }
 
-func (l *openLoad) retrying(why error) {
+func (l *openLoopLoad) retrying(why error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.counts.Retries++
 	l.retry = cmp.Or(l.retry, why)
 }
 
-func (l *openLoad) record(took time.Duration) {
+func (l *openLoopLoad) record(took time.Duration) {
 	l.longest = max(l.longest, took)
 	if err := l.latency.RecordValue(min(max(took, 0), benchLatencyMax).Microseconds()); err != nil {
 		panic("bug: a clamped latency is out of the histogram's range: " + err.Error())
@@ -155,7 +155,7 @@ func (l *openLoad) record(took time.Duration) {
 
 // reached is the rate of the requests that succeeded. It ends with the last send, so that a distant server does not
 // seem to fall behind.
-func (l *openLoad) reached() float64 {
+func (l *openLoopLoad) reached() float64 {
 	span := max(l.dueAt(l.counts.Due), l.lastSent, 1)
 	return float64(l.counts.Answered) / span.Seconds()
 }

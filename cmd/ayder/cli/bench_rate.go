@@ -39,7 +39,7 @@ func (b *benchmark) runAtRate(rate, writers int, fileName string) (err error) {
 	ctx, stop := context.WithCancel(b.s.ctx)
 	defer stop()
 	wanted := max(1, math.Round(float64(rate)*b.duration.Seconds()))
-	l := &openLoad{rate: rate, writers: writers, total: int64(min(wanted, float64(b.most)))}
+	l := &openLoopLoad{rate: rate, writers: writers, total: int64(min(wanted, float64(b.most)))}
 	if l.sleep, err = exactSleep(ctx); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (b *benchmark) runAtRate(rate, writers int, fileName string) (err error) {
 
 // connect gives l a client that counts its retries instead of printing each. One write from every writer opens the
 // connections and finds the leader, which is not what is to be measured.
-func (b *benchmark) connect(l *openLoad) error {
+func (b *benchmark) connect(l *openLoopLoad) error {
 	c := &client{servers: b.s.client.servers, options: b.s.client.options, retry: b.s.client.retry}
 	c.options.OnRetry = l.retrying
 	api, err := c.library()
@@ -96,7 +96,7 @@ func (b *benchmark) connect(l *openLoad) error {
 }
 
 // outcome is an error unless every request was answered.
-func (l *openLoad) outcome() error {
+func (l *openLoopLoad) outcome() error {
 	switch c := l.counts; {
 	case c.Failed > 0:
 		return fmt.Errorf("%d of %d requests failed: %w", c.Failed, c.Due, l.failure)
@@ -106,7 +106,7 @@ func (l *openLoad) outcome() error {
 	return nil
 }
 
-func newRateReport(l *openLoad) *rateReport {
+func newRateReport(l *openLoopLoad) *rateReport {
 	r := &rateReport{
 		Rate: l.rate, MessagesPerS: int64(math.Round(l.reached())), loadCounts: l.counts,
 		RateReached: l.reached() >= benchRateShare*float64(l.rate), Latency: map[string]int64{}, Notes: []string{},
@@ -136,7 +136,7 @@ func (r *rateReport) note(format string, args ...any) {
 }
 
 // explain says what the percentiles do not.
-func (r *rateReport) explain(l *openLoad) {
+func (r *rateReport) explain(l *openLoopLoad) {
 	if !r.RateReached {
 		r.note("The rate was not reached: %d a second instead of %d.", r.MessagesPerS, r.Rate)
 	}

@@ -21,15 +21,15 @@ import (
 )
 
 // simulatedLoad is two seconds at 1,000 a second, to a server that takes 200 µs.
-func simulatedLoad() *openLoad {
-	return &openLoad{rate: 1000, total: 2000, writers: 4, sleep: time.Sleep, send: func() error {
+func simulatedLoad() *openLoopLoad {
+	return &openLoopLoad{rate: 1000, total: 2000, writers: 4, sleep: time.Sleep, send: func() error {
 		time.Sleep(200 * time.Microsecond)
 		return nil
 	}}
 }
 
 // pastStall sleeps until 1.5 s, if it is between 1 s and then.
-func (l *openLoad) pastStall() {
+func (l *openLoopLoad) pastStall() {
 	if now := l.now(); now >= time.Second {
 		time.Sleep(1500*time.Millisecond - now)
 	}

@@ -24,9 +24,9 @@ func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
 			allWell += " with the nodes"
 		}
 		if s.json {
-			return cmp.Or(s.showStatusJSON(v, problems), verdict(problems))
+			return cmp.Or(s.showStatusJSON(v, problems), faultsError(problems))
 		}
-		return cmp.Or(s.showStatus(v, problems, allWell), verdict(problems))
+		return cmp.Or(s.showStatus(v, problems, allWell), faultsError(problems))
 	}
 }
 

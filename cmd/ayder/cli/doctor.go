@@ -17,8 +17,8 @@ import (
 	"ayder/internal/units"
 )
 
-// examination is what doctor has learnt of one node besides its problems. What it could not see is null.
-type examination struct {
+// nodeDiagnostics is what doctor has learnt of one node besides its problems. What it could not see is null.
+type nodeDiagnostics struct {
 	NodeID string           `json:"node_id"`
 	Slow   []slowCause      `json:"slow"`
 	Host   []health.Finding `json:"host"`
@@ -46,10 +46,10 @@ func doctor(f *pflag.FlagSet) func(*session, []string) error {
 		} else if err != nil {
 			return err
 		}
-		nodes := make([]examination, len(v.Nodes))
+		nodes := make([]nodeDiagnostics, len(v.Nodes))
 		var asked sync.WaitGroup
 		for i, n := range v.Nodes {
-			asked.Go(func() { nodes[i] = s.examine(n, *timeout, *since) })
+			asked.Go(func() { nodes[i] = s.fetchDiagnostics(n, *timeout, *since) })
 		}
 		asked.Wait()
 		problems := v.Problems()
@@ -57,23 +57,23 @@ func doctor(f *pflag.FlagSet) func(*session, []string) error {
 			err = s.printValue(struct {
 				OK bool `json:"ok"`
 				*health.List
-				Omitted int           `json:"omitted"`
-				Nodes   []examination `json:"nodes"`
+				Omitted int               `json:"omitted"`
+				Nodes   []nodeDiagnostics `json:"nodes"`
 			}{problems.Wrong() == 0, problems, problems.Omitted(), nodes})
 		} else {
 			var text strings.Builder
 			for _, e := range nodes {
 				e.describe(&text, *since)
 			}
-			last := faultless(problems, nodes)
+			last := noFaultsLine(problems, nodes)
 			_, err = fmt.Fprint(s.Out, text.String(), "Problems\n", describeProblems(problems, last))
 		}
-		return cmp.Or(err, verdict(problems))
+		return cmp.Or(err, faultsError(problems))
 	}
 }
 
-// faultless is the last line if no problem is a fault. It names what deserves a look all the same.
-func faultless(problems *health.List, nodes []examination) string {
+// noFaultsLine is the last line if no problem is a fault. It names what deserves a look all the same.
+func noFaultsLine(problems *health.List, nodes []nodeDiagnostics) string {
 	var hurts, slowRequests, unseen bool
 	for _, e := range nodes {
 		hurts = hurts || slices.ContainsFunc(e.Host, func(f health.Finding) bool { return f.State == health.Hurts })
@@ -95,8 +95,8 @@ func faultless(problems *health.List, nodes []examination) string {
 	return "no faults found, but see above: " + strings.Join(above, ", ")
 }
 
-func (s *session) examine(n *health.Node, timeout, since time.Duration) examination {
-	e := examination{NodeID: n.NodeID, Unseen: []string{}}
+func (s *session) fetchDiagnostics(n *health.Node, timeout, since time.Duration) nodeDiagnostics {
+	e := nodeDiagnostics{NodeID: n.NodeID, Unseen: []string{}}
 	if !n.Answered() {
 		e.Unseen = append(e.Unseen, "slow requests and the host: the node has not answered")
 		return e
@@ -146,7 +146,7 @@ func recentCauses(l *slow.Report, since time.Duration) []slowCause {
 	return causes
 }
 
-func (e *examination) describe(w *strings.Builder, since time.Duration) {
+func (e *nodeDiagnostics) describe(w *strings.Builder, since time.Duration) {
 	line := func(label, text string) {
 		if text != "" {
 			fmt.Fprintf(w, "    %-10s %s\n", printable(label), printable(text))

@@ -93,8 +93,8 @@ func TestDoctorExplainsWithoutFailing(t *testing.T) {
 }
 
 func TestDoctorHasNoReservationsAboutASoundNode(t *testing.T) {
-	sound := examination{Host: []health.Finding{{State: health.Good}}, Slow: []slowCause{}}
-	if got := faultless(&health.List{}, []examination{sound}); got != "no faults found" {
+	sound := nodeDiagnostics{Host: []health.Finding{{State: health.Good}}, Slow: []slowCause{}}
+	if got := noFaultsLine(&health.List{}, []nodeDiagnostics{sound}); got != "no faults found" {
 		t.Error(got)
 	}
 }

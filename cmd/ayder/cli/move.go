@@ -14,8 +14,8 @@ import (
 	"ayder/link"
 )
 
-// moveEnd is the old or the new topic of a move.
-type moveEnd struct {
+// moveTopic is the old or the new topic of a move.
+type moveTopic struct {
 	client *client
 	name   string
 	moveState
@@ -35,7 +35,7 @@ type moveState struct {
 	}
 }
 
-func (e *moveEnd) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
+func (e *moveTopic) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
 
 // mover moves a topic. It keeps nothing itself: the two topics say how far it has come, and each step can be repeated.
 //
@@ -43,10 +43,10 @@ func (e *moveEnd) path(call string) string { return "/broker/topics/" + segment(
 // messages, offsets and writers that it takes along are final, and nobody else adds to the copy.
 type mover struct {
 	*session
-	from, to moveEnd
-	place    string // the new topic, as the old one's refusals name it
-	progress *progress
-	notes    []string
+	from, to    moveTopic
+	destination string // the new topic, as the old one's refusals name it
+	progress    *progress
+	notes       []string
 }
 
 func topicMove(f *pflag.FlagSet) func(*session, []string) error {
@@ -56,11 +56,11 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 	leave := f.Bool("leave-behind", false, "move although jobs, runners, pipelines, subjects or members stay behind")
 	abort := f.Bool("abort", false, "give up an unfinished move: delete the copy, and open the old topic again")
 	return func(s *session, args []string) (err error) {
-		m := &mover{session: s, place: args[len(args)-1], progress: s.progress("copied", false)}
-		m.from, m.to = moveEnd{client: s.client, name: args[0]}, moveEnd{client: s.client, name: m.place}
+		m := &mover{session: s, destination: args[len(args)-1], progress: s.progress("copied", false)}
+		m.from, m.to = moveTopic{client: s.client, name: args[0]}, moveTopic{client: s.client, name: m.destination}
 		switch {
 		case *server != "":
-			m.place += " at " + *server
+			m.destination += " at " + *server
 			toToken := cmp.Or(*token, s.env("AYDER_TO_TOKEN", s.token))
 			if m.to.client, err = newClient(*server, toToken, cmp.Or(*ca, s.caFile), s.retry, s.notice); err != nil {
 				return fmt.Errorf("the new topic's server: %w", err)
@@ -71,7 +71,7 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 		case m.from.name == m.to.name:
 			return usagef("give the topic a new name, or --to-server; with routes, its name decides on its cluster")
 		}
-		if err := m.survey(); err != nil {
+		if err := m.loadTopics(); err != nil {
 			return err
 		}
 		if *abort {
@@ -81,7 +81,7 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-func (m *mover) look(e *moveEnd) error {
+func (m *mover) refresh(e *moveTopic) error {
 	var now moveState
 	err := e.client.fetch(m.ctx, getCall(e.path("/move"), nil), &now)
 	switch {
@@ -97,7 +97,7 @@ func (m *mover) look(e *moveEnd) error {
 }
 
 // post makes a call of a topic that can be repeated. answer may be nil.
-func (m *mover) post(e *moveEnd, name string, command, answer any) error {
+func (m *mover) post(e *moveTopic, name string, command, answer any) error {
 	body, err := json.Marshal(command)
 	if err == nil {
 		request := call{method: http.MethodPost, path: e.path(name), body: body, repeat: true}
@@ -109,7 +109,7 @@ func (m *mover) post(e *moveEnd, name string, command, answer any) error {
 	return decode(body, answer)
 }
 
-func (m *mover) step(e *moveEnd, name string, fields map[string]any) error {
+func (m *mover) step(e *moveTopic, name string, fields map[string]any) error {
 	fields["step"], fields["from"] = name, m.from.Source.ID()
 	if e == &m.to && e.Ranges != nil { // Once the copy has been seen, no step may act on a later one.
 		fields["into"] = e.Source.ID()
@@ -122,12 +122,12 @@ func conflictf(format string, args ...any) error { return conflictError{fmt.Erro
 
 type conflictError struct{ error }
 
-// survey looks at both topics. The new one need not exist.
-func (m *mover) survey() error {
-	if err := m.look(&m.from); err != nil {
+// loadTopics fetches the state of both topics. The new one need not exist.
+func (m *mover) loadTopics() error {
+	if err := m.refresh(&m.from); err != nil {
 		return err
 	}
-	if err := m.look(&m.to); err != nil && refusal(err).Code != "unknown_topic" {
+	if err := m.refresh(&m.to); err != nil && refusal(err).Code != "unknown_topic" {
 		return err
 	}
 	switch {
@@ -135,7 +135,7 @@ func (m *mover) survey() error {
 		return conflictf("both addresses lead to the same topic")
 	case m.from.Move.Arriving:
 		return conflictf("topic %s is itself still arriving: finish that move first", m.from.name)
-	case !m.begun() && m.overtaken():
+	case !m.begun() && m.closedByOtherMove():
 		return conflictf("topic %s has moved to %s already", m.from.name, m.from.Move.To)
 	}
 	return nil
@@ -145,22 +145,24 @@ func (m *mover) begun() bool { return m.to.Move.From == m.from.Source.ID() }
 
 func (m *mover) finished() bool { return m.begun() && !m.to.Move.Arriving }
 
-// overtaken reports whether another move has closed the old topic.
-func (m *mover) overtaken() bool { return m.from.Move.WentElsewhere(m.place, m.to.Source.ID()) }
+// closedByOtherMove reports whether another move has closed the old topic.
+func (m *mover) closedByOtherMove() bool {
+	return m.from.Move.WentElsewhere(m.destination, m.to.Source.ID())
+}
 
 func (m *mover) abort() error {
 	switch {
 	case m.finished():
-		return conflictf("the move has finished, and %s may have new messages: move that instead", m.place)
+		return conflictf("the move has finished, and %s may have new messages: move that instead", m.destination)
 	case m.begun():
 		err := m.step(&m.to, "discard", map[string]any{})
 		if err != nil && refusal(err).Code != "unknown_topic" {
 			return err
 		}
 	case m.to.Move.Arriving:
-		m.notice("%s stays: it is the unfinished copy of another topic", m.place)
+		m.notice("%s stays: it is the unfinished copy of another topic", m.destination)
 	}
-	if m.overtaken() {
+	if m.closedByOtherMove() {
 		m.notice("the copy is deleted, and %s stays closed: it has moved to %s", m.from.name, m.from.Move.To)
 		return nil
 	}
@@ -177,13 +179,13 @@ func (m *mover) run(leave bool) error {
 	closed := m.from.Move.To != ""
 	switch {
 	case m.to.Ranges != nil && !m.begun():
-		return conflictf("topic %s exists already: delete it, or choose another name", m.place)
-	case m.overtaken():
+		return conflictf("topic %s exists already: delete it, or choose another name", m.destination)
+	case m.closedByOtherMove():
 		return conflictf("topic %s has moved to %s already: --abort deletes an unfinished copy in %s",
-			m.from.name, m.from.Move.To, m.place)
+			m.from.name, m.from.Move.To, m.destination)
 	case m.finished() && !closed:
 		return conflictf("%s has moved to %s, but was restored or opened since, and what it has taken after that is "+
-			"only there", m.from.name, m.place)
+			"only there", m.from.name, m.destination)
 	case !m.begun() && !closed && !leave && len(m.from.Stays) > 0:
 		return conflictf("nothing was changed, because a move cannot take this along:\n  %s\nSee to that first, or "+
 			"add --leave-behind", strings.Join(m.from.Stays, "\n  "))
@@ -214,13 +216,13 @@ func (m *mover) steps() error {
 		if err := m.catchUp(); err != nil {
 			return err
 		}
-		m.from.Move.To = m.place
+		m.from.Move.To = m.destination
 		// Even a topic that is closed may have writes in flight, and this step waits for them.
-		if err := m.step(&m.from, "close", map[string]any{"to": m.place, "into": m.to.Source.ID()}); err != nil {
+		if err := m.step(&m.from, "close", map[string]any{"to": m.destination, "into": m.to.Source.ID()}); err != nil {
 			return err
 		}
 		for _, next := range []func() error{
-			func() error { return m.look(&m.from) }, m.catchUp, m.takePositions, m.takeQueues, m.checkFinal,
+			func() error { return m.refresh(&m.from) }, m.catchUp, m.copyPositions, m.copyQueues, m.checkFinal,
 		} {
 			if err := next(); err != nil {
 				return err
@@ -233,18 +235,18 @@ func (m *mover) steps() error {
 // checkFinal makes sure that nobody has opened the old topic, or restored it, since its positions were read.
 func (m *mover) checkFinal() error {
 	before := m.from.Ranges
-	if err := m.look(&m.from); err != nil {
+	if err := m.refresh(&m.from); err != nil {
 		return err
 	}
 	sameEnd := func(a, b link.Range) bool { return a.Next == b.Next }
-	if m.from.Move.To == "" || m.overtaken() || !slices.EqualFunc(before, m.from.Ranges, sameEnd) {
+	if m.from.Move.To == "" || m.closedByOtherMove() || !slices.EqualFunc(before, m.from.Ranges, sameEnd) {
 		return fmt.Errorf("topic %s has changed although it was closed", m.from.name)
 	}
 	return nil
 }
 
-// takeQueues makes each queue group anew, behind all that was copied. Its unfinished jobs remain the old group's.
-func (m *mover) takeQueues() error {
+// copyQueues makes each queue group anew, behind all that was copied. Its unfinished jobs remain the old group's.
+func (m *mover) copyQueues() error {
 	for _, q := range m.from.Queues {
 		dead, _ := q.Settings["dead_letter_topic"].(string)
 		if shared, err := m.sharesCluster(dead); err != nil {
@@ -298,7 +300,7 @@ func (m *mover) finish() error {
 // report names what was left even with --quiet, because it may be lost with the old topic.
 func (m *mover) report() error {
 	m.notice("%s has moved to %s. The old topic refuses messages and commits; delete it once all clients and links "+
-		"have the new address.", m.from.name, m.place)
+		"have the new address.", m.from.name, m.destination)
 	left := slices.Concat(m.from.Stays, m.notes)
 	for _, text := range left {
 		fmt.Fprintln(m.Err, "ayder:", text)

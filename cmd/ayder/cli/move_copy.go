@@ -31,7 +31,7 @@ func (m *mover) catchUp() error {
 	if err != nil {
 		return err
 	}
-	return m.look(&m.to)
+	return m.refresh(&m.to)
 }
 
 func (m *mover) copyPages() error {
@@ -64,7 +64,7 @@ func (m *mover) copyPages() error {
 	return nil
 }
 
-func (m *mover) read(e *moveEnd, q link.Query) (*link.Page, error) {
+func (m *mover) read(e *moveTopic, q link.Query) (*link.Page, error) {
 	q.Source = e.Source
 	body, _ := json.Marshal(q) // It has only texts and numbers.
 	ask := call{method: http.MethodPost, path: e.path("/link-read"), body: body, repeat: true, asks: true}
@@ -84,8 +84,8 @@ func (m *mover) read(e *moveEnd, q link.Query) (*link.Page, error) {
 	return page, nil
 }
 
-// takePositions gives each partition its groups' offsets, its writers and its floor.
-func (m *mover) takePositions() error {
+// copyPositions gives each partition its groups' offsets, its writers and its floor.
+func (m *mover) copyPositions() error {
 	for n, held := range m.from.Ranges {
 		var has struct {
 			Offsets []struct {
@@ -163,7 +163,7 @@ func (m *mover) translate(partition int, offset uint64) (uint64, error) {
 
 // find returns the offset of the first message from an offset on whose checksum fits, or the partition's end. Beyond
 // the first message the partition must have no holes.
-func (m *mover) find(e *moveEnd, partition int, offset uint64, fits func(sum uint32) bool) (uint64, error) {
+func (m *mover) find(e *moveTopic, partition int, offset uint64, fits func(sum uint32) bool) (uint64, error) {
 	q := link.Query{Positions: make([]link.Position, len(e.Ranges)), First: uint32(partition), Bytes: 1}
 	for i, held := range e.Ranges {
 		q.Positions[i].Next = held.Next

@@ -29,8 +29,8 @@ func (s *session) survey(timeout time.Duration) (*health.Survey, error) {
 	return v, v.FromOutside(s.ctx, s.client.servers)
 }
 
-// verdict is the error that sets the exit status.
-func verdict(problems *health.List) error {
+// faultsError is the error that sets the exit status.
+func faultsError(problems *health.List) error {
 	if n := problems.Wrong(); n > 0 {
 		return fmt.Errorf("faults found: %d", n)
 	}
@@ -46,8 +46,8 @@ func headline(p *health.Problem) string {
 }
 
 // describeProblems has a paragraph for each problem. A reason may quote another machine, so it is made printable.
-// faultless is the last line if none of them is a fault.
-func describeProblems(problems *health.List, faultless string) string {
+// noFaults is the last line if none of them is a fault.
+func describeProblems(problems *health.List, noFaults string) string {
 	var b strings.Builder
 	for _, p := range problems.Problems {
 		b.WriteString("\n")
@@ -60,7 +60,7 @@ func describeProblems(problems *health.List, faultless string) string {
 		fmt.Fprintf(&b, "\nand %d more of these kinds\n", n)
 	}
 	if problems.Wrong() == 0 {
-		fmt.Fprintf(&b, "\n%s\n", faultless)
+		fmt.Fprintf(&b, "\n%s\n", noFaults)
 	}
 	return b.String()
 }
