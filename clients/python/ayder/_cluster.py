@@ -7,7 +7,7 @@ from time import monotonic
 from typing import TypeVar
 
 from ._http import OVERDUE_SECONDS, Server
-from ._io import IO, Chore, Signal
+from ._io import IO, BackgroundTask, Signal
 
 PROBE_SECONDS = 1.0  # A server has this long to say that it is alive.
 ASK_SECONDS_MAX = 2 * PROBE_SECONDS  # Nobody waits longer for probes, which a name's resolution can hold up.
@@ -26,8 +26,8 @@ class Cluster:
         self._leader: Server | None = None  # The last search has found it.
         self._trusted = False
         self._searched_at = -math.inf
-        self._search = Chore(io)
-        self._checks = {server: Chore(io) for server in servers}
+        self._search = BackgroundTask(io)
+        self._checks = {server: BackgroundTask(io) for server in servers}
 
     async def choose(self, stop: Signal) -> Server:
         """Returns the leader, or else the servers in turn."""
@@ -99,6 +99,6 @@ async def ask_all(
     answers: dict[Server, T] = {}
     done = Signal()
     for server in servers:
-        Chore(io).start(0, partial(ask_one, server))
+        BackgroundTask(io).start(0, partial(ask_one, server))
     await io.wait(done, io.closed, seconds=ASK_SECONDS_MAX)
     return answers.copy()

@@ -57,28 +57,28 @@ class Page:
 class Member(Generic[T]):
     """One caller at a time asks for `next`. Any other may commit or close meanwhile."""
 
-    def __init__(self, transport: Transport, asked: Subscription, convert: Callable[[list[Record]], T]) -> None:
-        if not isinstance(asked.size, int) or asked.size < 1 or asked.wait < 0:
+    def __init__(self, transport: Transport, subscription: Subscription, convert: Callable[[list[Record]], T]) -> None:
+        if not isinstance(subscription.size, int) or subscription.size < 1 or subscription.wait < 0:
             raise ValueError("size must be a whole number of at least 1, and wait must not be negative")
-        self._transport, self._asked, self._convert, self._budget = transport, asked, convert, Budget()
-        self._topics = [asked.topics] if isinstance(asked.topics, str) else list(asked.topics)
-        self._path = path_of("broker", "groups", asked.group)
+        self._transport, self._subscription, self._convert, self._budget = transport, subscription, convert, Budget()
+        self._topics = [subscription.topics] if isinstance(subscription.topics, str) else list(subscription.topics)
+        self._path = path_of("broker", "groups", subscription.group)
         # The group lives in its topics' cluster.
         self._headers = {"Ayder-Topic": quote(self._topics[0])} if self._topics else {}
-        self._id = asked.member or os.urandom(16).hex()  # An id of its own makes a join safe to repeat.
-        self._start = _start_field(asked.start)
-        self._unanchored = set[str]()  # The group may have no offset in these topics.
+        self._id = subscription.member or os.urandom(16).hex()  # An id of its own makes a join safe to repeat.
+        self._start = _start_field(subscription.start)
+        self._topics_without_offset = set[str]()  # The group may have no offset in these topics.
 
         self._joined = False
         self._generation = self._newest_generation = 0  # It acts on the first, and has heard of the second.
-        self._heard_at = -math.inf  # The server has answered a request that was sent then, and counts from later.
+        self._renewed_at = -math.inf  # The server has answered a request that was sent then, and counts from later.
         self._heartbeats: Task | None = None
         self._page, self._page_bytes = Page(), PAGE_BYTES_FIRST
         self._current: Offsets = {}  # This is what was yielded last, unless it is committed.
         self._handled: Offsets = {}  # This is what was yielded before that, unless it is committed.
         self._committed_ends: Offsets = {}
         self._refusal: ServerError | None = None  # The next commit() owes the program this.
-        self._goal: Offsets | None = None  # until_end reads up to here.
+        self._end_offsets: Offsets | None = None  # until_end reads up to here.
 
         self._stop, self._left = Signal(), Signal()
         self._leaving = threading.Lock()  # Whoever gets it first leaves, and it is never released.
@@ -98,7 +98,7 @@ class Member(Generic[T]):
                 if error.code not in PARTITIONS_LOST:
                     raise
                 self._forget(list(self._handled), error)
-                log(logging.INFO, "joining the group %s again: %s", self._asked.group, error)
+                log(logging.INFO, "joining the group %s again: %s", self._subscription.group, error)
                 self._joined = False
             else:
                 return self._convert(records) if records else None
@@ -140,22 +140,27 @@ class Member(Generic[T]):
         reached: Offsets = {}
         due = math.inf
         while True:
-            while self._page.messages and len(records) < self._asked.size:
+            while self._page.messages and len(records) < self._subscription.size:
                 fields = self._page.messages.popleft()
                 records.append(Record(**record_fields(fields["topic"], fields)))
                 reached[fields["topic"], fields["partition"]] = fields["offset"] + 1
             if records:
-                due = min(due, monotonic() + self._asked.wait)
-                if len(records) == self._asked.size or monotonic() >= due or self._page.revoked or self._has_read_own():
+                due = min(due, monotonic() + self._subscription.wait)
+                if (
+                    len(records) == self._subscription.size
+                    or monotonic() >= due
+                    or self._page.revoked
+                    or self._has_read_own()
+                ):
                     break
             else:
                 await self._commit_page()
                 if await self._is_at_end():
                     return []
-            if not await self._poll(reached, self._asked.size - len(records), due):
+            if not await self._poll(reached, self._subscription.size - len(records), due):
                 break
         # The heartbeats are late if the caller computes without letting them run, or if they fail.
-        if monotonic() - self._heard_at > self._asked.session / 3:
+        if monotonic() - self._renewed_at > self._subscription.session / 3:
             await self._heartbeat()
         self._current = reached
         return records
@@ -166,8 +171,9 @@ class Member(Generic[T]):
             self._transport.loops.add(self)
             self._transport.closing.listen(self._stop.set)
         self._page, self._committed_ends = Page(), {}
-        self._doubt_anchors(self._handled)
-        fields, sent_at = {"topics": self._topics, "session_ms": to_ms(self._asked.session), **self._start}, monotonic()
+        self._mark_topics_without_offset(self._handled)
+        fields = {"topics": self._topics, "session_ms": to_ms(self._subscription.session), **self._start}
+        sent_at = monotonic()
         try:
             joined = await self._transport.do(self._call("join", fields))
         except ServerError as error:
@@ -175,28 +181,28 @@ class Member(Generic[T]):
                 raise AyderError("start needs a server of version 0.4.0 or newer") from error
             raise
         self._generation = self._newest_generation = joined["generation"]
-        self._start, self._heard_at = {}, sent_at
+        self._start, self._renewed_at = {}, sent_at
         self._joined = True
-        if self._asked.until_end and self._goal is None:
+        if self._subscription.until_end and self._end_offsets is None:
             partitions = await self._describe()
             await self._heartbeat()  # They are whole only if it was a member then.
-            self._goal = {_place(p): p["next_offset"] for p in partitions if p["lag"]}
+            self._end_offsets = {_topic_partition(p): p["next_offset"] for p in partitions if p["lag"]}
 
     async def _poll(self, reached: Offsets, lacking: int, due: float) -> bool:
         """Fetches a page that goes on behind all that is not committed. Returns False if the server cannot."""
         message = "the partition has gone to another member"
         self._forget(self._page.revoked, ServerError(409, {"error": "fenced", "message": message}))
-        sent_at, longest = monotonic(), END_POLL_SECONDS if self._asked.until_end else POLL_SECONDS
-        wait = max(0, min(longest, self._asked.session / 3, due - sent_at))
+        sent_at, longest = monotonic(), END_POLL_SECONDS if self._subscription.until_end else POLL_SECONDS
+        wait = max(0, min(longest, self._subscription.session / 3, due - sent_at))
         query = {
             "member": self._id,
             "generation": self._generation,
             "wait_ms": to_ms(wait),
-            "limit": self._asked.page_size or min(lacking, PAGE_MESSAGES_MAX),
+            "limit": self._subscription.page_size or min(lacking, PAGE_MESSAGES_MAX),
             "max_bytes": self._page_bytes,
         }
         held = self._handled | reached
-        method, body = ("POST", json.dumps({"offsets": _listed(held)}).encode()) if held else ("GET", b"")
+        method, body = ("POST", json.dumps({"offsets": _offset_list(held)}).encode()) if held else ("GET", b"")
         call = replace(self._call("poll"), method=method, query=query, body=body, wait=wait, fetches=True)
         try:
             page = await self._transport.do(call)
@@ -208,49 +214,50 @@ class Member(Generic[T]):
             raise AyderError("reading on without a commit needs a server of version 0.4.0 or newer") from error
         self._fit_pages(call.received_bytes, call.received_seconds)
         if page["generation"] != self._generation:
-            self._doubt_anchors(held)
-        self._generation, self._heard_at = page["generation"], max(self._heard_at, sent_at)
-        ends, revoked = {_place(p): p["next_offset"] for p in page["partitions"]}, list(map(_place, page["revoked"]))
+            self._mark_topics_without_offset(held)
+        self._generation, self._renewed_at = page["generation"], max(self._renewed_at, sent_at)
+        ends = {_topic_partition(p): p["next_offset"] for p in page["partitions"]}
+        revoked = list(map(_topic_partition, page["revoked"]))
         self._page = Page(revoked=revoked)  # If the commit fails, the messages are fetched again.
-        await self._anchor(page["messages"])
+        await self._commit_first_offsets(page["messages"])
         self._page = Page(deque(page["messages"]), ends, revoked, page["truncated"], polled=True)
         return True
 
-    def _doubt_anchors(self, held: Offsets) -> None:
-        """A topic may have been made anew, unless it has read on there. An anchor would then commit what it holds."""
-        if self._asked.start != "earliest":
-            self._unanchored |= set(self._topics) - {topic for topic, _ in held}
+    def _mark_topics_without_offset(self, held: Offsets) -> None:
+        """A topic may have been made anew, unless it has read on there. A commit there would cover what it holds."""
+        if self._subscription.start != "earliest":
+            self._topics_without_offset |= set(self._topics) - {topic for topic, _ in held}
 
-    async def _anchor(self, messages: list[Any]) -> None:
+    async def _commit_first_offsets(self, messages: list[Any]) -> None:
         """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""
         for fields in messages:
-            if fields["topic"] in self._unanchored:
-                await self._commit({_place(fields): fields["offset"]})
-                self._unanchored.remove(fields["topic"])
+            if fields["topic"] in self._topics_without_offset:
+                await self._commit({_topic_partition(fields): fields["offset"]})
+                self._topics_without_offset.remove(fields["topic"])
 
     def _fit_pages(self, size: int, seconds: float) -> None:
         """Heartbeats share the line with the pages, so one page may only take a part of the session."""
         if size >= self._page_bytes / 2:
-            fitting = size / max(seconds, 1e-6) * min(self._asked.session / 4, 1)
+            fitting = size / max(seconds, 1e-6) * min(self._subscription.session / 4, 1)
             self._page_bytes = int(max(PAGE_BYTES_MIN, min(fitting, 4 * self._page_bytes, PAGE_BYTES_MAX)))
 
     def _has_read_own(self) -> bool:
-        """Tells whether the page, once it is yielded, reaches the goal in all of this member's partitions."""
-        page, goal = self._page, self._goal
+        """Tells whether the page, once it is yielded, reaches the end offsets in all of this member's partitions."""
+        page, goal = self._page, self._end_offsets
         if goal is None or not page.polled or page.revoked:
             return False
         return not page.truncated or all(end >= goal.get(place, 0) for place, end in page.ends.items())
 
     async def _is_at_end(self) -> bool:
-        if not self._goal:
-            return self._goal is not None
+        if not self._end_offsets:
+            return self._end_offsets is not None
         if not self._has_read_own():
             return False
-        others = {place: end for place, end in self._goal.items() if place not in self._page.ends}
+        others = {place: end for place, end in self._end_offsets.items() if place not in self._page.ends}
         # Members that commit only after their loops would wait for each other.
         if not others or self._handled:
             return True
-        committed = {_place(p): p["next_offset"] - p["lag"] for p in await self._describe()}
+        committed = {_topic_partition(p): p["next_offset"] - p["lag"] for p in await self._describe()}
         if all(offset >= others.get(place, 0) for place, offset in committed.items()):
             return True
         # All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
@@ -261,11 +268,11 @@ class Member(Generic[T]):
         query = {"whole_topics": 1, "consistency": "leader"}
         group = await self._transport.do(replace(self._call(""), method="GET", path=self._path, query=query, body=b""))
         if group["truncated"]:
-            raise AyderError(f"the group {self._asked.group} has too many partitions for until_end")
+            raise AyderError(f"the group {self._subscription.group} has too many partitions for until_end")
         return [p for p in group["partitions"] if p["topic"] in self._topics]
 
     async def _keep_alive(self) -> None:
-        session = self._asked.session
+        session = self._subscription.session
         pause = session / 4
         while not await self._transport.io.wait(self._left, seconds=pause):
             try:
@@ -274,18 +281,18 @@ class Member(Generic[T]):
                     beat = await self._heartbeat(stop=self._left, deadline=monotonic() + session / 2, budget=None)
                     pause, self._budget.failing_since = min(beat, session / 4), None
             except (AyderError, ValueError, TypeError, KeyError):  # A proxy's page may be anything, or empty.
-                self._heard_at = -math.inf  # So the caller finds out what is wrong, before it gets another message.
+                self._renewed_at = -math.inf  # So the caller finds out what is wrong, before it gets another message.
 
     async def _heartbeat(self, **how: Any) -> float:
         """Returns the time until the next. It names no generation, so it hands over no partition that is in use."""
         sent_at = monotonic()
         state = await self._transport.do(replace(self._call("heartbeat"), **how))
-        self._heard_at, self._newest_generation = max(self._heard_at, sent_at), state["generation"]
+        self._renewed_at, self._newest_generation = max(self._renewed_at, sent_at), state["generation"]
         return float(state["heartbeat_ms"]) / 1000
 
     async def _commit_page(self) -> None:
         """A page can end beyond its last message, as in a compacted topic."""
-        if self._asked.auto_commit:
+        if self._subscription.auto_commit:
             ends = self._page.ends
             moved = {place: end for place, end in ends.items() if end != self._committed_ends.get(place, 0)}
             await self._commit(self._handled | moved)
@@ -294,9 +301,9 @@ class Member(Generic[T]):
     async def _commit(self, offsets: Offsets, **how: Any) -> None:
         if not offsets:
             return
-        call = self._call("commit", {"generation": self._generation, "offsets": _listed(offsets)})
+        call = self._call("commit", {"generation": self._generation, "offsets": _offset_list(offsets)})
         if self._left.is_set:  # The loop has ended. No commit moves a group back, so this harms no other member.
-            call.body = json.dumps({"offsets": _listed(offsets)}).encode()
+            call.body = json.dumps({"offsets": _offset_list(offsets)}).encode()
         await self._transport.do(replace(call, **how))
         for held in (self._handled, self._current):
             for place, offset in offsets.items():
@@ -306,18 +313,18 @@ class Member(Generic[T]):
     def _forget(self, places: list[tuple[str, int]], why: ServerError) -> None:
         if lost := [f"{topic}/{number}" for topic, number in places if self._handled.pop((topic, number), None)]:
             message = "group %s: handled messages of %s were not committed, and will come again: %s"
-            log(logging.WARNING, message, self._asked.group, ", ".join(lost), why)
-            self._refusal = None if self._asked.auto_commit else why
+            log(logging.WARNING, message, self._subscription.group, ", ".join(lost), why)
+            self._refusal = None if self._subscription.auto_commit else why
 
     async def _leave(self) -> None:
         """If this fails, the session runs out and the uncommitted messages come again."""
         deadline = monotonic() + CLEANUP_SECONDS
         try:
-            if self._asked.auto_commit:
+            if self._subscription.auto_commit:
                 await self._commit(self._handled.copy(), stop=self._left, deadline=deadline)
         except AyderError as error:
             message = "group %s: the last commit was not confirmed, so handled messages may come again: %s"
-            log(logging.WARNING, message, self._asked.group, error)
+            log(logging.WARNING, message, self._subscription.group, error)
         with suppress(AyderError):
             await self._transport.do(replace(self._call("leave"), stop=self._left, deadline=deadline))
 
@@ -335,9 +342,9 @@ def _start_field(start: Start) -> dict[str, object]:
     return {"start": start} if start == "latest" else {}
 
 
-def _place(fields: Any) -> tuple[str, int]:
+def _topic_partition(fields: Any) -> tuple[str, int]:
     return fields["topic"], fields["partition"]
 
 
-def _listed(offsets: Offsets) -> list[dict[str, object]]:
+def _offset_list(offsets: Offsets) -> list[dict[str, object]]:
     return [{"topic": topic, "partition": number, "offset": offset} for (topic, number), offset in offsets.items()]

@@ -26,7 +26,7 @@ HEADER_NAME, HEADER_VALUE = re.compile(TOKEN), re.compile(r"[\t -~]*")
 STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)\b")
 
 
-class Patience(NamedTuple):
+class WaitLimits(NamedTuple):
     """How long an exchange waits for its server."""
 
     stop: Signal  # This ends it at once.
@@ -43,7 +43,7 @@ class Tls:
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._session = context.wrap_bio(self.incoming, self.outgoing, server_hostname=host)
 
-    def shake_hands(self) -> bool:
+    def handshake(self) -> bool:
         """Returns False if it needs more input."""
         try:
             self._session.do_handshake()
@@ -68,8 +68,8 @@ class Tls:
 class Connection:
     """It belongs to one exchange at a time. Others may only abort it."""
 
-    def __init__(self, io: IO, sock: socket.socket, patience: Patience) -> None:
-        self.patience = patience
+    def __init__(self, io: IO, sock: socket.socket, limits: WaitLimits) -> None:
+        self.limits = limits
         self.usable_until = 0.0
         self.sent = False  # The whole request has left. A server acts on no less.
         self.finished = False  # The whole response has been read.
@@ -93,7 +93,7 @@ class Connection:
         await self._wait(writing=True)
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
-        while tls and not tls.shake_hands():
+        while tls and not tls.handshake():
             self._write(tls.outgoing.read())
             if not (data := await self._receive_raw()):
                 raise ConnectionError("the connection was lost")
@@ -206,7 +206,7 @@ class Connection:
             self.sent = not self._unsent
 
     async def _wait(self, writing: bool) -> None:
-        _, deadline, timeout, expected, overdue = self.patience
+        _, deadline, timeout, expected, overdue = self.limits
         end, seconds = min(monotonic() + expected + timeout, deadline), expected + OVERDUE_SECONDS
         while not self._aborted:
             if (left := end - monotonic()) <= 0:
@@ -241,35 +241,35 @@ class Server:
         lines.append(f"Host: {self.url.netloc}\r\nContent-Length: {len(body)}\r\n\r\n")
         return "\r\n".join(lines).encode() + body
 
-    async def connect(self, patience: Patience) -> Connection:
+    async def connect(self, limits: WaitLimits) -> Connection:
         """Lends a connection, which must be given to take_back."""
         while conn := self._pop_idle():
             if conn.is_usable():
-                return self._lend(conn, patience)
+                return self._check_out(conn, limits)
             conn.close()
-        *others, last = await self._io.resolve(self._host, self._port, patience.timeout)
+        *others, last = await self._io.resolve(self._host, self._port, limits.timeout)
         for family, *_, address in others:
             try:
-                return await self._open(family, address, patience)
+                return await self._open(family, address, limits)
             except ssl.SSLError:
                 raise  # The next address would hide what is wrong.
             except OSError:
                 continue
-        return await self._open(last[0], last[-1], patience)
+        return await self._open(last[0], last[-1], limits)
 
     def take_back(self, conn: Connection) -> None:
-        conn.patience.stop.forget(conn.abort)
+        conn.limits.stop.forget(conn.abort)
         self._lent.discard(conn)
         if conn.is_reusable() and len(self._idle) < IDLE_CONNECTIONS_MAX and not self._io.closed.is_set:
-            # Its patience refers to this server, and such a cycle would keep a dropped client's sockets open.
-            conn.patience, conn.usable_until = NO_PATIENCE, monotonic() + IDLE_SECONDS_MAX
+            # Its limits refer to this server, and such a cycle would keep a dropped client's sockets open.
+            conn.limits, conn.usable_until = NO_WAIT, monotonic() + IDLE_SECONDS_MAX
             self._idle.append(conn)
         else:
             conn.close()
 
     async def get(self, path: str, headers: Mapping[str, str], seconds: float) -> tuple[int, bytes]:
         """Returns the status and the body of a small response."""
-        conn = await self.connect(Patience(self._io.closed, monotonic() + seconds, seconds))
+        conn = await self.connect(WaitLimits(self._io.closed, monotonic() + seconds, seconds))
         try:
             status, _ = await conn.send(self.encode("GET", path, headers, b""))
             return status, await conn.read_all()
@@ -291,14 +291,14 @@ class Server:
         except IndexError:
             return None
 
-    def _lend(self, conn: Connection, patience: Patience) -> Connection:
-        conn.patience = patience
+    def _check_out(self, conn: Connection, limits: WaitLimits) -> Connection:
+        conn.limits = limits
         self._lent.add(conn)
-        patience.stop.listen(conn.abort)
+        limits.stop.listen(conn.abort)
         return conn
 
-    async def _open(self, family: int, address: tuple[object, ...], patience: Patience) -> Connection:
-        conn = self._lend(Connection(self._io, socket.socket(family), patience), patience)
+    async def _open(self, family: int, address: tuple[object, ...], limits: WaitLimits) -> Connection:
+        conn = self._check_out(Connection(self._io, socket.socket(family), limits), limits)
         try:
             await conn.open(address, Tls(self._tls, self._host) if self._tls else None)
         except BaseException:
@@ -307,7 +307,7 @@ class Server:
         return conn
 
 
-NO_PATIENCE = Patience(Signal(), 0, 0)
+NO_WAIT = WaitLimits(Signal(), 0, 0)
 
 
 def _length(text: str, base: int) -> int:

@@ -165,7 +165,7 @@ class Asyncio(IO):
 
     async def wait(self, *signals: Signal, seconds: float = math.inf) -> bool:
         def wake() -> None:
-            _call_from_any_thread(loop, _settle, woken)
+            _call_from_any_thread(loop, _set_result, woken)
 
         loop = asyncio.get_running_loop()
         woken = loop.create_future()
@@ -182,12 +182,12 @@ class Asyncio(IO):
         loop, fd = asyncio.get_running_loop(), sock.fileno()
         woken = loop.create_future()
         try:
-            loop.add_reader(fd, _settle, woken)
+            loop.add_reader(fd, _set_result, woken)
         except NotImplementedError:
             return await _ready_on_a_thread(sock, writing, seconds)
         try:
             if writing:
-                loop.add_writer(fd, _settle, woken)
+                loop.add_writer(fd, _set_result, woken)
             # A loop that was held up may run the timer before it looks at the socket.
             return await _until(woken, seconds) or is_ready(sock, writing, 0)
         finally:
@@ -222,7 +222,7 @@ class Asyncio(IO):
             interrupt.forget(cancel)
 
 
-class Chore:
+class BackgroundTask:
     """Work in the background that many calls may ask for, and that they can do without."""
 
     def __init__(self, io: IO, started_at: float = -math.inf) -> None:
@@ -268,7 +268,7 @@ async def _ready_on_a_thread(sock: socket.socket, writing: bool, seconds: float)
     def watch() -> None:
         with suppress(OSError, ValueError):  # The socket is closed if the call was cancelled.
             is_ready(sock, writing, seconds)
-        _call_from_any_thread(woken.get_loop(), _settle, woken)
+        _call_from_any_thread(woken.get_loop(), _set_result, woken)
 
     woken = asyncio.get_running_loop().create_future()
     threading.Thread(target=watch, name="ayder", daemon=True).start()
@@ -277,7 +277,7 @@ async def _ready_on_a_thread(sock: socket.socket, writing: bool, seconds: float)
 
 
 async def _until(woken: asyncio.Future[bool], seconds: float) -> bool:
-    timer = woken.get_loop().call_later(seconds, _settle, woken, False) if seconds < math.inf else None
+    timer = woken.get_loop().call_later(seconds, _set_result, woken, False) if seconds < math.inf else None
     try:
         return await woken
     finally:
@@ -285,7 +285,7 @@ async def _until(woken: asyncio.Future[bool], seconds: float) -> bool:
             timer.cancel()
 
 
-def _settle(future: asyncio.Future[bool], result: bool = True) -> None:
+def _set_result(future: asyncio.Future[bool], result: bool = True) -> None:
     if not future.done():
         future.set_result(result)
 

@@ -11,7 +11,7 @@ from time import monotonic
 from typing import Any
 
 from ._errors import AyderError, ClosedError, Reject, ServerError, log
-from ._io import CancelledHandlerError, Chore, Signal, Task, WrongHandlerError
+from ._io import BackgroundTask, CancelledHandlerError, Signal, Task, WrongHandlerError
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
 from ._values import Job, record_fields, to_ms
 
@@ -24,7 +24,7 @@ _handler_of: ContextVar[Transport | None] = ContextVar("the client whose job run
 @dataclass(eq=False)
 class Lease:
     job: Job
-    renewal: Chore
+    renewal: BackgroundTask
     until: float  # It may have run out after this.
     over: Signal = field(default_factory=Signal)  # It is lost, or its verdict has been told.
     handled: bool = False  # Only its verdict is left, which a rate limit can delay for longer than the lease.
@@ -94,9 +94,9 @@ class Worker:
             self._errors.append(error)
         finally:
             self._stopping.set()
-            await self._wind_down(slots)
+            await self._shut_down(slots)
 
-    async def _wind_down(self, slots: list[Task]) -> None:
+    async def _shut_down(self, slots: list[Task]) -> None:
         if self._takes:  # A job in a response that is lost would use up its lease and an attempt.
             await self._io.wait(self._takes_over, seconds=TAKE_GRACE_SECONDS)
         self._takes_over.set()
@@ -104,12 +104,12 @@ class Worker:
         for slot in slots:
             while slot.running:
                 if any(not lease.handled for lease in self._running.copy()):
-                    busy_at = monotonic() + self._tick()
+                    busy_at = monotonic() + self._check_interval()
                 elif monotonic() - busy_at > CLEANUP_SECONDS:
                     self._verdicts_over.set()
                 await self._renew_and_wait(slot.ended)
 
-    def _tick(self) -> float:
+    def _check_interval(self) -> float:
         return min(self._lease / 10, 1)
 
     async def _renew_and_wait(self, signal: Signal) -> None:
@@ -117,7 +117,7 @@ class Worker:
             if not (lease.over.is_set or lease.renewal.start(self._lease / 3, partial(self._renew, lease))):
                 # Python 3.12 starts no thread while it exits, which is when jobs are left to finish.
                 await self._renew(lease)
-        await self._io.wait(signal, seconds=self._tick())
+        await self._io.wait(signal, seconds=self._check_interval())
 
     async def _renew(self, lease: Lease) -> None:
         sent_at = monotonic()
@@ -137,7 +137,7 @@ class Worker:
                 for fields in await self._take():
                     record = record_fields(self._topic, fields)
                     job = Job(attempt=fields["attempt"], group=self._group, receipt=fields["receipt"], **record)
-                    await self._handle(Lease(job, Chore(self._io, monotonic()), monotonic() + self._lease))
+                    await self._handle(Lease(job, BackgroundTask(self._io, monotonic()), monotonic() + self._lease))
         except Exception as error:
             if not (self._stopping.is_set and isinstance(error, AyderError)):
                 self._errors.append(error)
@@ -180,12 +180,12 @@ class Worker:
             lease.handled = True
             self._transport.on_ack.pop((self._topic, self._group, lease.job.receipt), None)
             try:
-                await self._settle(lease, verdict, reason)
+                await self._send_verdict(lease, verdict, reason)
             finally:
                 self._running.discard(lease)
                 lease.over.set()
 
-    async def _settle(self, lease: Lease, verdict: str, reason: str) -> None:
+    async def _send_verdict(self, lease: Lease, verdict: str, reason: str) -> None:
         if verdict == "release":  # A take that is still waiting could get the job again.
             self._stopping.set()
             await self._io.wait(self._takes_over)

@@ -11,11 +11,11 @@ from urllib.parse import unquote
 
 from ._cluster import ASK_SECONDS_MAX, PROBE_SECONDS, Cluster, ask_all
 from ._http import Server
-from ._io import IO, Chore, Signal
+from ._io import IO, BackgroundTask, Signal
 
 ROUTES_EVERY_SECONDS = 5.0  # Routes are fetched, and a cluster in use is checked, at most this often.
 RECHECK_SECONDS = 0.1  # Calls that fail have it checked this often.
-STRANGERS_ERRORS = ("unauthorized", "not_found")
+FOREIGN_ERRORS = ("unauthorized", "not_found")
 NAMED_PATH = re.compile(r"/(?:kv|broker/(?:topics|consume|queues))/([^/?]+)|/v1/stream/([^?]+)")
 
 
@@ -28,7 +28,7 @@ class Destination:
         self._known: set[Server] = set()  # These have answered with the cluster's name. No other gets a call.
         self._own = Cluster(io, own)
         self._reachable = False
-        self._checking = Chore(io)
+        self._checking = BackgroundTask(io)
         self._checking.start(0, self._check)  # The given servers may be gone by the time of its first call.
 
     def way(self) -> Cluster:
@@ -47,15 +47,17 @@ class Destination:
             server.close_idle()
 
     async def _check(self) -> None:
-        """Behind NAT, a URL leads nowhere, or to another server. So every one is heard before any is used."""
-        heard = await ask_all(self._io, self._listed, self._hear, lambda says: self._reachable and self._is_own(says))
+        """Behind NAT, a URL leads nowhere, or to another server. So every one is answers before any is used."""
+        answers = await ask_all(
+            self._io, self._listed, self._probe, lambda says: self._reachable and self._is_own(says)
+        )
         if (known := [server for server in self._listed if server in self._known]) and known != self._own.servers:
             self._own = Cluster(self._io, known)
-        self._reachable = any(map(self._is_own, heard.values())) and not any(map(self._is_stranger, heard.values()))
+        self._reachable = any(map(self._is_own, answers.values())) and not any(map(self._is_foreign, answers.values()))
 
-    async def _hear(self, server: Server) -> dict[str, Any]:
+    async def _probe(self, server: Server) -> dict[str, Any]:
         says = await _ask(server, self._headers, PROBE_SECONDS)
-        if self._is_stranger(says):
+        if self._is_foreign(says):
             self._known.discard(server)
         elif says.get("cluster") == self._name:
             self._known.add(server)
@@ -64,8 +66,8 @@ class Destination:
     def _is_own(self, says: dict[str, Any]) -> bool:
         return says.get("cluster") == self._name or (self._reachable and says.get("error") == "rate_limited")
 
-    def _is_stranger(self, says: dict[str, Any]) -> bool:
-        return says.get("cluster", self._name) != self._name or says.get("error") in STRANGERS_ERRORS
+    def _is_foreign(self, says: dict[str, Any]) -> bool:
+        return says.get("cluster", self._name) != self._name or says.get("error") in FOREIGN_ERRORS
 
 
 class Routes:
@@ -75,7 +77,7 @@ class Routes:
         self._prefixes: list[tuple[str, str]] = []  # Each comes before its own prefixes.
         self._by_name: dict[str, Destination] = {}
         self._all: dict[tuple[str, ...], Destination] = {}  # Calls may still use a cluster's former URLs.
-        self._learning = Chore(io)
+        self._learning = BackgroundTask(io)
 
     def find(self, path: str, headers: Mapping[str, str], name: str) -> Destination | None:
         if not self._by_name:

@@ -60,7 +60,7 @@ class Stream(Generic[T]):
 
     async def close(self) -> None:
         self._conn, self._whole, self._rest = None, deque(), b""
-        self._attempts.hang_up()
+        self._attempts.disconnect()
 
     async def _receive(self) -> dict[str, str]:
         """Returns the fields of an event, as Ayder writes them: every field once, and no carriage returns."""

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from urllib.parse import quote
 
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
-from ._http import Connection, Patience, Server
+from ._http import Connection, Server, WaitLimits
 from ._io import IO, Signal
 from ._routes import Destination, Routes
 
@@ -106,7 +106,7 @@ class Transport:
                     conn = await attempts.send()
                     began, body = monotonic(), await conn.read_all()
                 finally:
-                    attempts.hang_up()
+                    attempts.disconnect()
             except (OSError, ServerError) as error:
                 await attempts.failed(error)
             else:
@@ -134,7 +134,7 @@ class Attempts:
     async def send(self) -> Connection:
         """Sends the call once, and returns the connection that has the body of a successful response.
 
-        Whatever happens, hang_up must follow.
+        Whatever happens, disconnect must follow.
         """
         transport, call = self._transport, self._call
         while call.fetches and (left := self._budget.reserved_until - monotonic()) > 0 and not self._stop.is_set:
@@ -146,9 +146,9 @@ class Attempts:
         self._server = server = await self._cluster.choose(self._stop)
         request = server.encode(call.method, _target(call), {**transport.headers, **call.headers}, call.body)
         overdue = partial(self._cluster.overdue, server)
-        self._conn = conn = await server.connect(Patience(self._stop, call.deadline, transport.timeout, 0, overdue))
+        self._conn = conn = await server.connect(WaitLimits(self._stop, call.deadline, transport.timeout, 0, overdue))
         timeout = transport.timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
-        conn.patience = Patience(self._stop, call.deadline, timeout, call.wait, overdue)
+        conn.limits = WaitLimits(self._stop, call.deadline, timeout, call.wait, overdue)
         status, headers = await conn.send(request)
         if "ayder-cluster" in headers:
             transport.routes.learn_from(server, transport.headers)
@@ -159,7 +159,7 @@ class Attempts:
             self._retry_after = int(after)
         raise refusal(status, await conn.read_all())
 
-    def hang_up(self) -> None:
+    def disconnect(self) -> None:
         conn, self._conn = self._conn, None
         if conn:
             self._sent = conn.sent
@@ -174,7 +174,7 @@ class Attempts:
         """Waits until the next attempt is due, or raises the call's error."""
         call, budget = self._call, self._budget
         self._failures[self._server] = f"{self._server.url.geturl()}: {str(error) or 'no response in time'}"
-        again = self._judge(error)
+        again = self._classify(error)
         if self._stop.is_set and not isinstance(error, ServerError):
             raise self._give_up(ClosedError("the client is closed")) from error
         if again and not self._retry_after:
@@ -201,7 +201,7 @@ class Attempts:
             raise error
         raise self._give_up(UnavailableError(f"no server is available: {self._describe()}")) from error
 
-    def _judge(self, error: OSError | ServerError) -> bool:
+    def _classify(self, error: OSError | ServerError) -> bool:
         """Notes whether the attempt may have taken effect, and tells whether another could succeed."""
         if isinstance(error, ServerError):
             self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { onAbort, outlast } from "./abort.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
-import { Member, type Page, type Terms } from "./member.js";
+import { type JoinRequest, Member, type Page } from "./member.js";
 import { nameOf, type Offset, Progress } from "./progress.js";
 import { cleanupMs, type Transport } from "./transport.js";
 import { type Abortable, randomID, type StoredRecord, wrongType } from "./values.js";
@@ -13,7 +13,7 @@ const checksPerSession = 10;
 /** A consumer that is to end looks this often whether the other members are done. */
 const endCheckMs = 200;
 /** With these codes the server says that partitions have gone to another member, or with their topic. */
-const losses = [
+const partitionsLost = [
   "fenced",
   "unknown_member",
   "unknown_group",
@@ -52,7 +52,7 @@ export interface Consumer<T = StoredRecord> extends AsyncGenerator<T, void>, Asy
 }
 
 /** How records are put together before they are yielded. */
-interface Shape<T> {
+interface Batching<T> {
   size: number;
   waitMs: number;
   /** It fetches up to this many at once. */
@@ -60,15 +60,15 @@ interface Shape<T> {
   of(records: StoredRecord[]): T;
 }
 
-export const singly: Shape<StoredRecord> = { size: 1, waitMs: 0, ahead: pageLimit, of: (r) => r[0] as StoredRecord };
+export const singly: Batching<StoredRecord> = { size: 1, waitMs: 0, ahead: pageLimit, of: (r) => r[0] as StoredRecord };
 
-export function inBatches({ size = 100, waitMs = 1000 }: BatchOptions): Shape<StoredRecord[]> {
+export function inBatches({ size = 100, waitMs = 1000 }: BatchOptions): Batching<StoredRecord[]> {
   if (!Number.isInteger(size) || size < 1) throw new RangeError("size must be a whole number of at least 1");
   if (typeof waitMs !== "number" || !(waitMs >= 0)) throw new RangeError("waitMs must be a number of at least 0");
   return { size, waitMs, ahead: size, of: (records) => records };
 }
 
-function toStart(start: ConsumeOptions["start"] = "earliest"): Terms["start"] {
+function toStart(start: ConsumeOptions["start"] = "earliest"): JoinRequest["start"] {
   if (start === "earliest") return undefined;
   if (start === "latest") return start;
   if (start instanceof Date && !Number.isNaN(start.getTime())) return { ts_ms: Math.max(0, start.getTime()) };
@@ -80,12 +80,12 @@ export function consumer<T>(
   topics: string | string[],
   group: string,
   options: ConsumeOptions,
-  shape: Shape<T>,
+  batching: Batching<T>,
 ): Consumer<T> {
   if (typeof options !== "object") throw wrongType("the options", "an object", options);
   const { member = randomID(), sessionMs = 10_000, start } = options; // An id of its own makes a join safe to repeat.
-  const terms = { member, topics: [topics].flat(), session_ms: sessionMs, start: toStart(start) };
-  const reader = new Reader(new Member(transport, group, terms), options, shape);
+  const joinRequest = { member, topics: [topics].flat(), session_ms: sessionMs, start: toStart(start) };
+  const reader = new Reader(new Member(transport, group, joinRequest), options, batching);
   const items = reader.items();
   const finish = items.return.bind(items);
   const close: typeof finish = (value) => {
@@ -118,12 +118,12 @@ class Reader<T> {
   /** The next commit() throws this, because some of what it stands for can no longer be committed. */
   #missed?: Error;
   /** The group has a start, and may have no offset in these topics. */
-  readonly #unanchored = new Set<string>();
+  readonly #topicsWithoutOffset = new Set<string>();
 
   constructor(
     readonly member: Member,
     readonly options: ConsumeOptions,
-    readonly shape: Shape<T>,
+    readonly batching: Batching<T>,
   ) {}
 
   async *items(): AsyncGenerator<T, void> {
@@ -132,7 +132,7 @@ class Reader<T> {
     try {
       while (!signal.aborted && (this.#mayYield() || (await this.#prepare()))) {
         this.#begun = true;
-        yield this.shape.of(this.#progress.take(this.shape.size));
+        yield this.batching.of(this.#progress.take(this.batching.size));
         this.#noteHandled();
       }
     } catch (error) {
@@ -157,7 +157,7 @@ class Reader<T> {
         await outlast(this.stop.signal, cleanupMs, (signal) => this.member.commit(offsets, { signal, write: true }));
       }
     } catch (error) {
-      if (hasCode(error, ...losses)) this.#refusal = error;
+      if (hasCode(error, ...partitionsLost)) this.#refusal = error;
       else this.#missed ??= missed;
       throw error;
     }
@@ -171,12 +171,12 @@ class Reader<T> {
 
   #isDue(): boolean {
     const { held } = this.#progress;
-    return held >= this.shape.size || (held > 0 && performance.now() >= this.#dueAt);
+    return held >= this.batching.size || (held > 0 && performance.now() >= this.#dueAt);
   }
 
   /** A caller that computes lets no timer run, so time has to be looked at between any two messages. */
   #mayYield(): boolean {
-    const checked = performance.now() - this.#checkedAt < this.member.terms.session_ms / checksPerSession;
+    const checked = performance.now() - this.#checkedAt < this.member.joinRequest.session_ms / checksPerSession;
     return checked && this.member.sessionUsed < 0.5 && !this.#refusal && this.#isDue();
   }
 
@@ -190,7 +190,7 @@ class Reader<T> {
         } else if (await this.#isAtEnd()) return false;
         else await this.#fetch();
       } catch (error) {
-        if (!hasCode(error, ...losses)) throw error;
+        if (!hasCode(error, ...partitionsLost)) throw error;
         this.#lose(this.#progress.forget(), "it has lost its partitions", error);
         this.member.generation = this.#page = this.#refusal = undefined;
         this.#atEnd = false;
@@ -215,7 +215,7 @@ class Reader<T> {
     const { signal } = this.stop;
     if (this.member.generation === undefined) {
       await this.member.join(signal);
-      this.#doubtAnchors();
+      this.#markTopicsWithoutOffset();
     }
     const ends = this.options.untilEnd ? (this.#ends ?? (await this.#findEnds())) : undefined;
     this.#noteHandled(); // A page may have been nothing but gaps.
@@ -227,9 +227,9 @@ class Reader<T> {
     this.#ends = ends; // They are whole only if it was a member then, which the poll has shown.
     if (page.generation !== this.member.generation) {
       this.#progress.prune();
-      this.#doubtAnchors(ahead);
+      this.#markTopicsWithoutOffset(ahead);
     }
-    if (this.#progress.held === 0) this.#dueAt = performance.now() + this.shape.waitMs;
+    if (this.#progress.held === 0) this.#dueAt = performance.now() + this.batching.waitMs;
     this.#progress.add(page, this.options.autoCommit !== false);
     this.#page = page;
     this.member.generation = page.generation;
@@ -238,26 +238,26 @@ class Reader<T> {
     this.#atEnd = this.#reachesEnds(page);
     // The next poll hands over what is revoked, and other members wait at their ends for this one's commit.
     if (this.#atEnd || page.revoked?.length) this.#dueAt = 0;
-    await this.#anchor(page);
+    await this.#commitFirstOffsets(page);
   }
 
-  /** A topic may have been made anew, unless it has read on there. An anchor would then commit what it holds. */
-  #doubtAnchors(ahead: Offset[] = []): void {
+  /** A topic may have been made anew, unless it has read on there. A commit there would cover what it holds. */
+  #markTopicsWithoutOffset(ahead: Offset[] = []): void {
     if (!toStart(this.options.start)) return;
-    for (const topic of this.member.terms.topics) {
-      if (!ahead.some((at) => at.topic === topic)) this.#unanchored.add(topic);
+    for (const topic of this.member.joinRequest.topics) {
+      if (!ahead.some((at) => at.topic === topic)) this.#topicsWithoutOffset.add(topic);
     }
   }
 
   /**
-   * Commits the place of the first message of each topic. In one that has appeared since the join, the group has no
+   * Commits the offset of the first message of each topic. In one that has appeared since the join, the group has no
    * offset, so if the caller failed at that message, the start of its next run would skip it.
    */
-  async #anchor({ messages }: Page): Promise<void> {
+  async #commitFirstOffsets({ messages }: Page): Promise<void> {
     for (const { topic, partition, offset } of messages) {
-      if (!this.#unanchored.has(topic)) continue;
+      if (!this.#topicsWithoutOffset.has(topic)) continue;
       await this.member.commit([{ topic, partition, offset: BigInt(offset) }], { signal: this.stop.signal });
-      this.#unanchored.delete(topic);
+      this.#topicsWithoutOffset.delete(topic);
     }
   }
 
@@ -272,7 +272,7 @@ class Reader<T> {
 
   async #poll(ahead: Offset[]): Promise<Page | undefined> {
     const { held } = this.#progress;
-    const limit = Math.min(pageLimit, this.shape.ahead - held);
+    const limit = Math.min(pageLimit, this.batching.ahead - held);
     let waitMs = held > 0 ? this.#dueAt - performance.now() : Infinity;
     if (this.options.untilEnd) waitMs = Math.min(waitMs, this.#page ? endCheckMs : 0);
     try {
@@ -286,7 +286,7 @@ class Reader<T> {
   }
 
   async #findEnds(): Promise<Map<string, bigint>> {
-    return new Map((await this.member.standing(this.stop.signal)).map((p) => [nameOf(p), p.end]));
+    return new Map((await this.member.groupOffsets(this.stop.signal)).map((p) => [nameOf(p), p.end]));
   }
 
   #reachesEnds({ partitions, truncated }: Page): boolean {
@@ -299,10 +299,10 @@ class Reader<T> {
     const ends = new Map(this.#ends);
     for (const own of partitions) ends.delete(nameOf(own));
     if (ends.size === 0) return true;
-    const standing = await this.member.standing(this.stop.signal);
-    if (standing.every((p) => p.committed === p.end || p.committed >= (ends.get(nameOf(p)) ?? 0n))) return true;
+    const groupOffsets = await this.member.groupOffsets(this.stop.signal);
+    if (groupOffsets.every((p) => p.committed === p.end || p.committed >= (ends.get(nameOf(p)) ?? 0n))) return true;
     // All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
-    const committed = new Map(standing.map((p) => [nameOf(p), p.committed]));
+    const committed = new Map(groupOffsets.map((p) => [nameOf(p), p.committed]));
     const gaps = partitions
       .map(({ topic, partition, next_offset }) => ({ topic, partition, offset: BigInt(next_offset) }))
       .filter((end) => end.offset > (committed.get(nameOf(end)) ?? 0n));

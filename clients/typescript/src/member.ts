@@ -1,10 +1,10 @@
 import { AyderError, hasCode } from "./errors.js";
-import type { Messages, Offset, Place } from "./progress.js";
+import type { Messages, Offset, TopicPartition } from "./progress.js";
 import { type Budget, type Call, pathOf, pollMs, type Query, type Transport } from "./transport.js";
 import { type Int64, toBody } from "./values.js";
 
 /** A session has this many heartbeats. */
-const beatsPerSession = 3;
+const heartbeatsPerSession = 3;
 const pageBytesFirst = 32 << 10;
 const pageBytesMin = 8 << 10;
 const pageBytesMax = 1 << 20;
@@ -13,7 +13,7 @@ const pageMsMax = 1000;
 
 export interface Assignment {
   generation: Int64;
-  revoked?: Place[];
+  revoked?: TopicPartition[];
 }
 
 export interface Page extends Assignment, Messages {
@@ -21,12 +21,11 @@ export interface Page extends Assignment, Messages {
 }
 
 interface Description {
-  partitions: (Place & { next_offset: Int64; lag: Int64 })[];
+  partitions: (TopicPartition & { next_offset: Int64; lag: Int64 })[];
   truncated: boolean;
 }
 
-/** What a member joins with. */
-export interface Terms {
+export interface JoinRequest {
   member: string;
   topics: string[];
   session_ms: number;
@@ -39,38 +38,41 @@ export class Member {
   generation?: Int64;
   readonly #budget: Budget = {};
   /** The server has had a request that was sent at this time. */
-  #heardAt = -Infinity;
-  #beating?: ReturnType<typeof setInterval>;
-  readonly #beats: AbortController[] = [];
+  #renewedAt = -Infinity;
+  #heartbeatTimer?: ReturnType<typeof setInterval>;
+  readonly #heartbeats: AbortController[] = [];
   #pageBytes = pageBytesFirst;
 
   constructor(
     readonly transport: Transport,
     readonly group: string,
-    readonly terms: Terms,
+    readonly joinRequest: JoinRequest,
   ) {}
 
   /** From 1 on, the partitions may be another member's. */
   get sessionUsed(): number {
-    return (performance.now() - this.#heardAt) / this.terms.session_ms;
+    return (performance.now() - this.#renewedAt) / this.joinRequest.session_ms;
   }
 
   async join(signal: AbortSignal): Promise<void> {
     try {
-      this.generation = (await this.#post("join", this.terms, { signal })).generation;
+      this.generation = (await this.#post("join", this.joinRequest, { signal })).generation;
     } catch (cause) {
-      if (!this.terms.start || !hasCode(cause, "unknown_field")) throw cause;
+      if (!this.joinRequest.start || !hasCode(cause, "unknown_field")) throw cause;
       throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
     }
-    this.terms.start = undefined; // A topic that has appeared since must be read from its beginning.
-    this.#beating ??= setInterval(() => this.#beat(), this.terms.session_ms / beatsPerSession);
-    Object(this.#beating).unref?.(); // A consumer that nobody reads must not keep Node from exiting.
+    this.joinRequest.start = undefined; // A topic that has appeared since must be read from its beginning.
+    this.#heartbeatTimer ??= setInterval(
+      () => this.#startHeartbeat(),
+      this.joinRequest.session_ms / heartbeatsPerSession,
+    );
+    Object(this.#heartbeatTimer).unref?.(); // A consumer that nobody reads must not keep Node from exiting.
   }
 
   /** A heartbeat does not wait for the one before, which may be on a dead connection. The reader hears of failures. */
-  #beat(): void {
+  #startHeartbeat(): void {
     const beat = new AbortController();
-    if (this.#beats.push(beat) > beatsPerSession) this.#beats.shift()?.abort();
+    if (this.#heartbeats.push(beat) > heartbeatsPerSession) this.#heartbeats.shift()?.abort();
     this.heartbeat(beat.signal).catch(() => {});
   }
 
@@ -80,9 +82,11 @@ export class Member {
   }
 
   /** Reads from the given offsets, and elsewhere from the committed ones. */
-  async poll(offsets: Offset[], limit: number, patienceMs: number, signal: AbortSignal): Promise<Page> {
-    const waitMs = Math.ceil(Math.max(0, Math.min(patienceMs, pollMs, this.terms.session_ms / beatsPerSession)));
-    const query = { member: this.terms.member, generation: this.generation, limit, wait_ms: waitMs };
+  async poll(offsets: Offset[], limit: number, waitMaxMs: number, signal: AbortSignal): Promise<Page> {
+    const waitMs = Math.ceil(
+      Math.max(0, Math.min(waitMaxMs, pollMs, this.joinRequest.session_ms / heartbeatsPerSession)),
+    );
+    const query = { member: this.joinRequest.member, generation: this.generation, limit, wait_ms: waitMs };
     const path = () => this.#path(["poll"], { ...query, max_bytes: this.#pageBytes });
     const sentAt = performance.now();
     const page = await this.transport.do<Page>({
@@ -95,13 +99,13 @@ export class Member {
       signal,
       onBody: (bytes, ms, whole) => this.#fitPages(bytes, ms, whole),
     });
-    this.#heardAt = Math.max(this.#heardAt, sentAt);
+    this.#renewedAt = Math.max(this.#renewedAt, sentAt);
     return page;
   }
 
   #fitPages(bytes: number, ms: number, whole: boolean): void {
     if (whole && bytes < this.#pageBytes / 2) return; // A short page says little about the line.
-    const inTime = (bytes * Math.min(pageMsMax, this.terms.session_ms / 4)) / Math.max(ms, 1);
+    const inTime = (bytes * Math.min(pageMsMax, this.joinRequest.session_ms / 4)) / Math.max(ms, 1);
     const wanted = whole ? Math.min(inTime, 4 * this.#pageBytes) : this.#pageBytes / 2;
     this.#pageBytes = Math.floor(Math.max(pageBytesMin, Math.min(wanted, pageBytesMax)));
   }
@@ -113,30 +117,30 @@ export class Member {
   }
 
   /** Returns the end of each partition of its topics, and how far the group has committed there. */
-  async standing(signal: AbortSignal): Promise<(Place & { end: bigint; committed: bigint })[]> {
+  async groupOffsets(signal: AbortSignal): Promise<(TopicPartition & { end: bigint; committed: bigint })[]> {
     const path = this.#path([], { whole_topics: 1, consistency: "leader" });
     const call = { ...this.#common, method: "GET", path, signal };
     const { partitions, truncated } = await this.transport.do<Description>(call);
     if (truncated) throw new AyderError(`the group ${this.group} has too many partitions for untilEnd`);
     return partitions
-      .filter((p) => this.terms.topics.includes(p.topic))
+      .filter((p) => this.joinRequest.topics.includes(p.topic))
       .map((p) => ({ ...p, end: BigInt(p.next_offset), committed: BigInt(p.next_offset) - BigInt(p.lag) }));
   }
 
   /** Hands the partitions over at once. If it fails, the end of the session does the same. */
   async leave(signal: AbortSignal): Promise<void> {
     this.generation = undefined;
-    clearInterval(this.#beating);
-    for (const beat of this.#beats) beat.abort();
+    clearInterval(this.#heartbeatTimer);
+    for (const beat of this.#heartbeats) beat.abort();
     await this.#post("leave", {}, { signal }).catch(() => {});
   }
 
   async #post(verb: string, fields: object, call: Pick<Call, "signal" | "write">): Promise<Assignment> {
-    const body = toBody({ member: this.terms.member, ...fields });
+    const body = toBody({ member: this.joinRequest.member, ...fields });
     const sentAt = performance.now();
     const path = this.#path([verb]);
     const response = await this.transport.do<Assignment>({ ...this.#common, ...call, method: "POST", path, body });
-    this.#heardAt = Math.max(this.#heardAt, sentAt);
+    this.#renewedAt = Math.max(this.#renewedAt, sentAt);
     return response;
   }
 
@@ -146,6 +150,6 @@ export class Member {
 
   /** The group lives in its topics' cluster, whatever its name. */
   get #common(): Pick<Call, "headers" | "budget"> {
-    return { headers: { "Ayder-Topic": encodeURIComponent(this.terms.topics[0] ?? "") }, budget: this.#budget };
+    return { headers: { "Ayder-Topic": encodeURIComponent(this.joinRequest.topics[0] ?? "") }, budget: this.#budget };
   }
 }

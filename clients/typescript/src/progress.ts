@@ -1,36 +1,36 @@
 import { type Int64, type StoredRecord, toRecord, type WireRecord } from "./values.js";
 
-export interface Place {
+export interface TopicPartition {
   topic: string;
   partition: number;
 }
 
-export interface Offset extends Place {
+export interface Offset extends TopicPartition {
   offset: bigint;
 }
 
 /** What a poll has brought. Its committed_offset is only a lower bound, because --commit-is last takes 1 off. */
 export interface Messages {
-  messages: (WireRecord & Place)[];
-  partitions: (Place & { next_offset: Int64; committed_offset: Int64 | null })[];
+  messages: (WireRecord & TopicPartition)[];
+  partitions: (TopicPartition & { next_offset: Int64; committed_offset: Int64 | null })[];
 }
 
 type Stage = "fetched" | "yielded" | "handled";
 
 /** Each is the offset after the last message that has got so far. */
-type Marks = Place & Record<Stage | "committed", bigint>;
+type PartitionOffsets = TopicPartition & Record<Stage | "committed", bigint>;
 
-export function nameOf({ topic, partition }: Place): string {
+export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
 /** Knows how far a member's messages have got, from fetched to committed. It does no I/O. */
 export class Progress {
-  readonly #marks = new Map<string, Marks>();
+  readonly #partitions = new Map<string, PartitionOffsets>();
   /** These are fetched and not yielded yet. The next is the last. */
-  #held: { record: StoredRecord; marks: Marks }[] = [];
+  #held: { record: StoredRecord; offsets: PartitionOffsets }[] = [];
   /** Here more may be yielded than is handled. */
-  readonly #inHand = new Set<Marks>();
+  readonly #unhandled = new Set<PartitionOffsets>();
 
   get held(): number {
     return this.#held.length;
@@ -40,90 +40,92 @@ export class Progress {
   add(page: Messages, allGaps: boolean): void {
     const added = page.messages.map((wire) => {
       const record = toRecord(wire.topic, wire);
-      const marks = this.#marksOf(record);
-      marks.fetched = record.offset + 1n;
-      return { record, marks };
+      const offsets = this.#offsetsOf(record);
+      offsets.fetched = record.offset + 1n;
+      return { record, offsets };
     });
     this.#held = added.reverse().concat(this.#held);
     // A page can end beyond its last message, as in a compacted topic.
     for (const p of page.partitions) {
-      let marks = this.#marks.get(nameOf(p));
-      if (allGaps) marks ??= this.#marksOf({ ...p, offset: BigInt(p.committed_offset ?? 0) });
-      if (marks && BigInt(p.next_offset) > marks.fetched) marks.fetched = BigInt(p.next_offset);
+      let offsets = this.#partitions.get(nameOf(p));
+      if (allGaps) offsets ??= this.#offsetsOf({ ...p, offset: BigInt(p.committed_offset ?? 0) });
+      if (offsets && BigInt(p.next_offset) > offsets.fetched) offsets.fetched = BigInt(p.next_offset);
     }
-    this.#passGaps();
+    this.#skipGaps();
   }
 
   /** The gaps at the end of a page count as yielded once all its records are. */
-  #passGaps(): void {
+  #skipGaps(): void {
     if (this.#held.length > 0) return;
-    for (const marks of this.#marks.values()) {
-      marks.yielded = marks.fetched;
-      this.#inHand.add(marks);
+    for (const offsets of this.#partitions.values()) {
+      offsets.yielded = offsets.fetched;
+      this.#unhandled.add(offsets);
     }
   }
 
-  #marksOf({ topic, partition, offset }: Offset): Marks {
+  #offsetsOf({ topic, partition, offset }: Offset): PartitionOffsets {
     const name = nameOf({ topic, partition });
-    let marks = this.#marks.get(name);
-    if (!marks || offset < marks.committed) {
-      marks = { topic, partition, fetched: offset, yielded: offset, handled: offset, committed: offset };
-      this.#marks.set(name, marks);
+    let offsets = this.#partitions.get(name);
+    if (!offsets || offset < offsets.committed) {
+      offsets = { topic, partition, fetched: offset, yielded: offset, handled: offset, committed: offset };
+      this.#partitions.set(name, offsets);
     }
-    return marks;
+    return offsets;
   }
 
   /** Removes the records that are to be yielded next. */
   take(count: number): StoredRecord[] {
     const taken = this.#held.splice(-count).reverse();
-    for (const { record, marks } of taken) {
-      marks.yielded = record.offset + 1n;
-      this.#inHand.add(marks);
+    for (const { record, offsets } of taken) {
+      offsets.yielded = record.offset + 1n;
+      this.#unhandled.add(offsets);
     }
-    this.#passGaps();
+    this.#skipGaps();
     return taken.map(({ record }) => record);
   }
 
   /** Notes that the caller has asked for more. */
   handled(): void {
-    for (const marks of this.#inHand) marks.handled = marks.yielded;
-    this.#inHand.clear();
+    for (const offsets of this.#unhandled) offsets.handled = offsets.yielded;
+    this.#unhandled.clear();
   }
 
   /** Returns the offsets of a stage that are not committed. */
   uncommitted(stage: Stage): Offset[] {
-    const ahead = [...this.#marks.values()].filter((marks) => marks[stage] > marks.committed);
-    return ahead.map((marks) => ({ topic: marks.topic, partition: marks.partition, offset: marks[stage] }));
+    const ahead = [...this.#partitions.values()].filter((offsets) => offsets[stage] > offsets.committed);
+    return ahead.map((offsets) => ({ topic: offsets.topic, partition: offsets.partition, offset: offsets[stage] }));
   }
 
-  committed(offsets: Offset[]): void {
-    for (const at of offsets) {
-      const marks = this.#marks.get(nameOf(at));
-      if (marks && at.offset > marks.committed) marks.committed = at.offset;
+  committed(commits: Offset[]): void {
+    for (const at of commits) {
+      const offsets = this.#partitions.get(nameOf(at));
+      if (offsets && at.offset > offsets.committed) offsets.committed = at.offset;
     }
   }
 
   /** Drops the records that are held, so that they are fetched again. */
   rewind(): void {
     this.#held = [];
-    for (const marks of this.#marks.values()) marks.fetched = marks.yielded;
+    for (const offsets of this.#partitions.values()) offsets.fetched = offsets.yielded;
   }
 
   /** Forgets the partitions in which all is committed. Their names may come to mean another topic's. */
   prune(): void {
-    for (const [name, marks] of this.#marks) if (marks.fetched <= marks.committed) this.#marks.delete(name);
+    for (const [name, offsets] of this.#partitions) {
+      if (offsets.fetched <= offsets.committed) this.#partitions.delete(name);
+    }
   }
 
   /** Forgets some partitions or all, and names the yielded messages that will therefore come again. */
-  forget(places: Place[] = [...this.#marks.values()]): string[] {
+  forget(partitions: TopicPartition[] = [...this.#partitions.values()]): string[] {
     const repeated: string[] = [];
-    if (places.length > 0) this.rewind();
-    for (const name of places.map(nameOf)) {
-      const marks = this.#marks.get(name);
-      if (!marks) continue;
-      if (marks.yielded > marks.committed) repeated.push(`${name} from offset ${marks.committed}`);
-      this.#marks.delete(name);
-      this.#inHand.delete(marks);
+    if (partitions.length > 0) this.rewind();
+    for (const name of partitions.map(nameOf)) {
+      const offsets = this.#partitions.get(name);
+      if (!offsets) continue;
+      if (offsets.yielded > offsets.committed) repeated.push(`${name} from offset ${offsets.committed}`);
+      this.#partitions.delete(name);
+      this.#unhandled.delete(offsets);
     }
     return repeated;
   }

@@ -91,14 +91,14 @@ export class Worker {
     const renewal = new AbortController();
     void this.#renew(lease, renewal.signal); // It goes on while the verdict waits, as for a rate limit.
     try {
-      const [verdict, reason] = await this.#judge(lease);
+      const [verdict, reason] = await this.#runHandler(lease);
       await this.#settle(lease, verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
     } finally {
       renewal.abort(null);
     }
   }
 
-  async #judge({ job, running }: Lease): Promise<[verdict: string, reason?: string]> {
+  async #runHandler({ job, running }: Lease): Promise<[verdict: string, reason?: string]> {
     const forget = onAbort(this.#stop.signal, () => running.abort(this.#stop.signal.reason));
     try {
       running.signal.throwIfAborted();

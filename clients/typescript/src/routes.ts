@@ -14,7 +14,7 @@ interface Listing {
 }
 
 /** Work in the background that many calls may ask for. After a failure, a later call starts it again. */
-class Chore {
+class BackgroundTask {
   #running?: Promise<void>;
   #endedAt = -Infinity;
 
@@ -35,7 +35,7 @@ class Destination {
   readonly #proven = new Set<string>();
   #own: Cluster;
   readonly #relayed: Cluster;
-  readonly #checking = new Chore();
+  readonly #checking = new BackgroundTask();
   #reachable = false;
 
   constructor(
@@ -49,7 +49,7 @@ class Destination {
     void this.#check(0); // The given servers may be gone by the time of its first call.
   }
 
-  way(): Cluster {
+  currentCluster(): Cluster {
     void this.#check(routesEveryMs);
     return this.#reachable ? this.#own : this.#relayed;
   }
@@ -89,7 +89,7 @@ class Destination {
 
 /** Knows which cluster has which names. That only saves a hop, since any server passes a call on. */
 export class Routes {
-  readonly #learning = new Chore();
+  readonly #learning = new BackgroundTask();
   /** The longest comes first. */
   #prefixes: Listing["routes"] = [];
   #destinations: Destination[] = [];

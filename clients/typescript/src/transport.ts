@@ -124,7 +124,7 @@ class Attempts {
   }
 
   choose(): Promise<Server> {
-    this.cluster = this.routes.find(this.call)?.way() ?? this.routes.given;
+    this.cluster = this.routes.find(this.call)?.currentCluster() ?? this.routes.given;
     return this.cluster.choose(this.call.signal);
   }
 

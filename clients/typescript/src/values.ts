@@ -244,7 +244,7 @@ const lazyText = {
   },
 };
 
-class Received implements StoredRecord {
+class ReceivedRecord implements StoredRecord {
   topic: string;
   partition: number;
   offset: bigint;
@@ -309,7 +309,7 @@ function toHeaders(wire: WireRecord): Record<string, Uint8Array> {
 }
 
 export function toRecord(topic: string, wire: WireRecord): StoredRecord {
-  return new Received(topic, wire);
+  return new ReceivedRecord(topic, wire);
 }
 
 /** What a record is made of. Its other members follow from these. */
@@ -321,7 +321,8 @@ type RecordFields = Pick<StoredRecord, "topic" | "partition" | "offset" | "tsMs"
  */
 export function makeRecord<T extends RecordFields>(fields: T): Omit<T, keyof StoredRecord> & StoredRecord {
   const { text, keyText, headersText, json, toJSON, ...own } = fields as T & Partial<StoredRecord>;
-  return Object.assign(new Received(fields.topic, { partition: 0, offset: 0, ts_ms: 0 }), own) as T & StoredRecord;
+  const empty = new ReceivedRecord(fields.topic, { partition: 0, offset: 0, ts_ms: 0 });
+  return Object.assign(empty, own) as T & StoredRecord;
 }
 
 /** Makes an entry like those that the client returns. Further fields are kept. `text` is decoded from `value`. */
