@@ -88,7 +88,8 @@ func TestNodesOnlyLeavesOutUnlistedAndUnknownProblemsToo(t *testing.T) {
 		l.Add(Problem{Kind: Runner})
 	}
 	l.Add(Problem{Kind: Stalled})
-	if l.KeepNodesOnly(); l.Wrong() != 1 || l.Problems[0].Kind != Stalled {
+	l.KeepNodesOnly()
+	if l.Wrong() != 1 || l.Problems[0].Kind != Stalled {
 		t.Errorf("%+v", l)
 	}
 }
