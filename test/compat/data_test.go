@@ -98,7 +98,7 @@ func TestDataGivesItsAnswersInTenYears(t *testing.T) {
 func TestJobsComeWhenTheyAreDue(t *testing.T) {
 	testkit.Slow(t)
 	eachSet(t, "set.json", func(t *testing.T, s *set) {
-		data, moments := s.archive(t, "data.tar.zst"), map[time.Time]bool{}
+		moments := map[time.Time]bool{}
 		takes := only(s.questions(t, "answers.json.zst"), func(q question) bool { return q.DueMs != nil })
 		for _, q := range takes {
 			for _, ms := range q.DueMs {
@@ -107,6 +107,10 @@ func TestJobsComeWhenTheyAreDue(t *testing.T) {
 				}
 			}
 		}
+		if len(moments) == 0 {
+			return
+		}
+		data := s.archive(t, "data.tar.zst")
 		for now := range moments {
 			t.Run(now.UTC().Format(time.RFC3339), func(t *testing.T) {
 				_, n := s.open(t, data, now)

@@ -24,14 +24,22 @@
 //	restored            an encrypted continuous backup with two histories, and a directory restored from it
 //	long                over 64 cold segments, and their summary
 //
+// The main set and the programs of 0.4.0 have only what that release added. Its further sets are:
+//
+//	markers  the only node of a cluster, without its oldest segments, and with the markers begin and committed
+//	claimed  a continuous backup that lacks its first steps and ends with a claim, and the directory that continues it
+//	stamped  a continuous backup whose point has stamp_ms
+//	silent   a centre's edges: silent, new and forgotten
+//	last     what a commit means under --commit-is last, with "Ayder-Compat: off" and without
+//
 // No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore.
 //
 // A plain go test compiles the exports and opens the newest release's main set. The other tests are slow. Those that
 // build a release have OldRelease in their names, and those that need Python or Node have Libraries.
 //
-// To add a release, add it to proc.Releases and make its set with its own program. Write some of every kind of state,
-// both before and after a checkpoint, take the backups, and kill the server. Then record the answers on a copy of the
-// directory. On the release's commit, this command writes the names:
+// To add a release, add it to proc.Releases and make its set with its own program. Write some of every kind of state
+// that it has added, both before and after a checkpoint, take the backups, and kill the server. Then record the answers
+// on a copy of the directory. On the release's commit, this command writes the names:
 //
 //	AYDER_TEST_ALL=1 go test ./test/compat -run TestNames -record VERSION
 package compat

@@ -18,13 +18,18 @@ type kafkaArgs struct {
 	Offset       int64
 	TimeMs       int64 `json:"ts_ms"`
 	Producer     int64
-	Epoch        int16
+	Epoch        int32 // of a producer or a member
 	Sequence     int32
 	Records      []kafkaRecord
 	Names        []string // of configs
 	Generation   int32
 	Member       string
 	Instance     *string
+
+	ID                      topicID
+	Topics                  []string
+	Pattern, Assignor, Rack *string
+	Owned                   []ownedPartitions
 }
 
 // kafkaRecord is [key, value, headers] in a file, and each header [name, value].
@@ -57,7 +62,7 @@ func askKafka[R kmsg.Response](n node, req kmsg.Request) R {
 	return resp
 }
 
-// kafkaCall makes a call about one partition, topic or group, in a fixed and old version of its request.
+// kafkaCall makes a call about one partition, topic or group, in a fixed version of its request.
 func (n node) kafkaCall(call string, args []byte) map[string]any {
 	a := kafkaArgs{Producer: -1, Epoch: -1, Sequence: -1, Generation: -1}
 	testkit.Must(n.t, unmarshalStrictly(args, &a))
@@ -104,6 +109,16 @@ func (n node) kafkaCall(call string, args []byte) map[string]any {
 		return n.describeGroup(a)
 	case "configs":
 		return n.topicConfigs(a)
+	case "topic_id":
+		return n.topicID(a)
+	case "end_by_id":
+		return n.endByID(a)
+	case "beat":
+		return n.consumerHeartbeat(a)
+	case "consumers":
+		return n.describeConsumers(a)
+	case "commit_in_epoch":
+		return n.commitInEpoch(a)
 	}
 	n.t.Fatalf("unknown call %q", call)
 	return nil
@@ -114,6 +129,11 @@ func orEmpty(text *string) string {
 		return ""
 	}
 	return *text
+}
+
+// sortByFirst orders lists by the text that each begins with.
+func sortByFirst(lists []any) {
+	sortBy(lists, func(l any) string { return list(l)[0].(string) })
 }
 
 // describeGroup lists each member as [id, instance, client, metadata, assignment].
@@ -127,7 +147,7 @@ func (n node) describeGroup(a kafkaArgs) map[string]any {
 			append(latin1{}, m.ProtocolMetadata...), append(latin1{}, m.MemberAssignment...),
 		})
 	}
-	sortBy(members, func(m any) string { return list(m)[0].(string) })
+	sortByFirst(members)
 	return map[string]any{
 		"error": g.ErrorCode, "state": g.State, "kind": g.ProtocolType, "protocol": g.Protocol, "members": members,
 	}
@@ -153,7 +173,7 @@ func (n node) produce(a kafkaArgs) map[string]any {
 	}
 	batch := kafkawire.EncodeBatch(kmsg.RecordBatch{
 		FirstTimestamp: a.TimeMs, MaxTimestamp: a.TimeMs,
-		ProducerID: a.Producer, ProducerEpoch: a.Epoch, FirstSequence: a.Sequence,
+		ProducerID: a.Producer, ProducerEpoch: int16(a.Epoch), FirstSequence: a.Sequence,
 	}, records...)
 	r := askKafka[*kmsg.ProduceResponse](n, &kmsg.ProduceRequest{
 		Version: 3, Acks: -1, TimeoutMillis: int32(testkit.HangGuard.Milliseconds()),

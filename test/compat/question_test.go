@@ -153,7 +153,9 @@ func (q *question) compareResponse(r testkit.Response) error {
 		}
 	}
 	was, is := parse(q.answer), parse(r.Body)
-	dropTrails(is)
+	if !bytes.Contains(q.answer, []byte("-trail")) {
+		dropTrails(is)
+	}
 	if q.Unordered {
 		sortRows(was)
 		sortRows(is)
@@ -161,7 +163,7 @@ func (q *question) compareResponse(r testkit.Response) error {
 	return q.compare("answer", was, is)
 }
 
-// dropTrails takes out of a list of writers the second ones of links, which no release had.
+// dropTrails takes out of a list of writers the second ones of links, which links have had only since 0.4.0.
 func dropTrails(answer any) {
 	all := list(member(answer, "writers"))
 	kept := slices.DeleteFunc(all, func(writer any) bool {
