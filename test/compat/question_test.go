@@ -154,7 +154,7 @@ func (q *question) compareResponse(r testkit.Response) error {
 	}
 	was, is := parse(q.answer), parse(r.Body)
 	if !bytes.Contains(q.answer, []byte("-trail")) {
-		dropTrails(is)
+		dropLineageWriters(is)
 	}
 	if q.Unordered {
 		sortRows(was)
@@ -163,8 +163,8 @@ func (q *question) compareResponse(r testkit.Response) error {
 	return q.compare("answer", was, is)
 }
 
-// dropTrails takes out of a list of writers the second ones of links, which links have had only since 0.4.0.
-func dropTrails(answer any) {
+// dropLineageWriters takes the writers of links' lineages out of a list, because releases before 0.4.0 had none.
+func dropLineageWriters(answer any) {
 	all := list(member(answer, "writers"))
 	kept := slices.DeleteFunc(all, func(writer any) bool {
 		name, _ := member(writer, "name").(string)
