@@ -16,7 +16,7 @@ import (
 type call struct {
 	*broker.Call
 	server   *Server
-	life     slow.Request
+	timings  slow.Request
 	role     auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
 	client   string    // the id that the client gives itself
 	host     string
@@ -48,7 +48,9 @@ func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, life: h.life(), role: a.role, client: client, listener: c.listener, release: release}
+	k := &call{
+		server: l.server, timings: h.timings(), role: a.role, client: client, listener: c.listener, release: release,
+	}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	c.net.Watch(!waitsForGroup(h.key))
@@ -82,9 +84,9 @@ func (c *call) endTiming(on *conn, key kmsg.Key) {
 		return
 	}
 	if c.CommitNs > 0 {
-		c.life.Appended, c.life.Committed = c.life.Started, c.life.Started+c.CommitNs
+		c.timings.Appended, c.timings.Committed = c.timings.Started, c.timings.Started+c.CommitNs
 	}
-	on.recordIfSlow(key, &c.life)
+	on.recordIfSlow(key, &c.timings)
 }
 
 // answer serves req, and encodes the response within the memory for answers.

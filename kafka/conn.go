@@ -20,7 +20,7 @@ type conn struct {
 	listener listener
 	login
 
-	arrival      arrival       // of the request coming in; zero until it is looked at
+	arrival      arrivalTimes  // of the request coming in; zero until it is looked at
 	arriving     bool          // the beginning of a request has come, and the deadline is that for its rest
 	upload       *upload       // a large request on its way
 	uploadMemory *budget.Claim // for the next one, while it waits for that
@@ -69,8 +69,8 @@ func (c *conn) data(buf []byte) (used int) {
 
 // next begins the request at the start of buf. It returns 0 if that has to wait.
 func (c *conn) next(buf []byte) (used int) {
-	if c.arrival == (arrival{}) {
-		c.arrival = arrival{arrived: c.net.ArrivedAt(), read: c.loop.net.Now()}
+	if c.arrival == (arrivalTimes{}) {
+		c.arrival = arrivalTimes{arrived: c.net.ArrivedAt(), read: c.loop.net.Now()}
 	}
 	switch {
 	case c.busy || len(c.pending) == pendingMax:
@@ -122,7 +122,7 @@ func (c *conn) next(buf []byte) (used int) {
 // leaveUnread pauses the connection before the request coming in.
 func (c *conn) leaveUnread() {
 	c.net.Pause()
-	c.arrival = arrival{}
+	c.arrival = arrivalTimes{}
 }
 
 // await waits until n bytes are there.
@@ -219,7 +219,7 @@ func (c *conn) continueUpload(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
-	h.arrival, h.began, c.arrival = c.arrival, c.loop.net.Now(), arrival{}
+	h.arrivalTimes, h.began, c.arrival = c.arrival, c.loop.net.Now(), arrivalTimes{}
 	if h.key == kmsg.Produce {
 		c.beginProduce(h, request, u)
 		return

@@ -24,8 +24,8 @@ func consuming(id string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest 
 	}
 }
 
-// pulse sends a heartbeat, and makes it the next one: that of a member which has done as it was told.
-func (p peer) pulse(m *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
+// consumerHeartbeat sends m, and turns it into the next heartbeat: that of a member which has done as it was told.
+func (p peer) consumerHeartbeat(m *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	p.t.Helper()
 	got := ask[*kmsg.ConsumerGroupHeartbeatResponse](p, m)
 	if got.ErrorCode != 0 {
@@ -49,7 +49,7 @@ func (p peer) consumers(members ...*kmsg.ConsumerGroupHeartbeatRequest) string {
 	p.t.Helper()
 	for range 3 {
 		for _, m := range members {
-			want(p.t, "a heartbeat", p.pulse(m).ErrorCode, 0)
+			want(p.t, "a heartbeat", p.consumerHeartbeat(m).ErrorCode, 0)
 		}
 	}
 	req := &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}
@@ -87,13 +87,13 @@ func TestConsumersOutlastARestart(t *testing.T) {
 			p = dial(t, s.kafka)
 			for _, m := range []*kmsg.ConsumerGroupHeartbeatRequest{a, b} {
 				epoch := m.MemberEpoch
-				got := p.pulse(m)
+				got := p.consumerHeartbeat(m)
 				want(t, "error, epoch, news", [3]any{got.ErrorCode, got.MemberEpoch, got.Assignment != nil},
 					[3]any{int16(0), epoch, false})
 			}
 		}
 		b.MemberEpoch = -1
-		p.pulse(b)
+		p.consumerHeartbeat(b)
 		testkit.Must(t, s.PowerCut())
 		s.Start()
 		want(t, "after a leave", dial(t, s.kafka).consumers(a), "0 Stable a:t[0 1 2]")
@@ -109,14 +109,14 @@ func TestAPatternFollowsTheTopicsOfItsToken(t *testing.T) {
 	for _, topic := range []string{"shop.b", "shop.bb", "bank.b"} {
 		root.create(topic, 3)
 	}
-	p.pulse(a)
+	p.consumerHeartbeat(a)
 	want(t, "after one has found a new topic", p.consumers(), "0 Reconciling a:shop.a[0]shop.b[1] b:")
 	want(t, "and the other", p.consumers(a, b), "0 Stable a:shop.a[0]shop.b[1] b:shop.b[0 2]")
 	s.joinHTTP("shop", 409, "w", "shop.b")
 	s.http("root", 200, "DELETE", "/topics/shop.b", "")
 	want(t, "without it", p.consumers(a, b), "0 Stable a:shop.a[0] b:")
 	want(t, "for another tenant", s.as("bank").consumers(), "69 ")
-	want(t, "a foreign topic", p.pulse(consuming("c", "bank.a")).ErrorCode, topicAuthorizationFailed)
+	want(t, "a foreign topic", p.consumerHeartbeat(consuming("c", "bank.a")).ErrorCode, topicAuthorizationFailed)
 }
 
 func TestAConsumersOffsetsStayOutOfATopicThatIsMadeAnew(t *testing.T) {
@@ -138,7 +138,7 @@ func TestAGroupChangesItsProtocolOnlyWhileEmpty(t *testing.T) {
 	p, a := s.as("root"), consuming("a", "shop.a")
 	refused := func(what, reason string) {
 		t.Helper()
-		got := p.pulse(a)
+		got := p.consumerHeartbeat(a)
 		want(t, what, got.ErrorCode, inconsistentGroupProtocol)
 		want(t, "its message names "+reason, strings.Contains(*got.ErrorMessage, reason), true)
 	}
@@ -203,7 +203,7 @@ func TestBadConsumerHeartbeatsAreRefused(t *testing.T) {
 	} {
 		m := consuming("a", "t")
 		bad.spoil(m)
-		want(t, fmt.Sprint("case ", i), p.pulse(m).ErrorCode, bad.code)
+		want(t, fmt.Sprint("case ", i), p.consumerHeartbeat(m).ErrorCode, bad.code)
 	}
 	nameless := consuming("", "t") // in version 0
 	_, err := p.Write(kafkawire.Encode(nameless))
@@ -223,9 +223,9 @@ func TestEveryNodeKnowsConsumers(t *testing.T) {
 	c.Start(c.Nodes...)
 	c.Produce("t", 0, []byte("v"))
 	a, b := consuming("a", "t"), consuming("b", "t")
-	pulse := func(m *kmsg.ConsumerGroupHeartbeatRequest) {
+	heartbeat := func(m *kmsg.ConsumerGroupHeartbeatRequest) {
 		withLeader(c, func(leader *cluster.Node) error {
-			return differs("a heartbeat", dial(t, addrs[leader]).pulse(m).ErrorCode, 0)
+			return differs("a heartbeat", dial(t, addrs[leader]).consumerHeartbeat(m).ErrorCode, 0)
 		})
 	}
 	shows := func(path string, texts ...string) {
@@ -237,9 +237,9 @@ func TestEveryNodeKnowsConsumers(t *testing.T) {
 			return err
 		})
 	}
-	pulse(a)
-	pulse(b)
-	pulse(a)
+	heartbeat(a)
+	heartbeat(b)
+	heartbeat(a)
 	shows("/broker/groups/g", `"state":"rebalancing"`, `"member":"b"`, `"revoked":[{"topic":"t","partition":`)
 	shows("/metrics", `ayder_group_members{group="g"} 2`)
 
@@ -247,10 +247,10 @@ func TestEveryNodeKnowsConsumers(t *testing.T) {
 	both := c.Others(c.Leader())
 	c.Crash(c.Nodes...)
 	c.Start(both...)
-	pulse(b)
+	heartbeat(b)
 	want(t, "partitions before their owner has let go", len(b.Topics), 0)
-	pulse(a)
-	pulse(b)
+	heartbeat(a)
+	heartbeat(b)
 	want(t, "and after", len(b.Topics), 1)
-	pulse(consuming("c", "u"))
+	heartbeat(consuming("c", "u"))
 }

@@ -106,24 +106,24 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		answer <- joined{err: broker.ErrNotLeader, member: m.id}
 		return answer
 	}
-	home, isNew := co.groupOf(req.Group, m.identity, false), m.id == ""
-	if home != nil && home.removePending(m.id) { // others may have come to read its topics meanwhile
-		co.updateGroup(home)
-		home, isNew = nil, true
+	current, isNew := co.groupOf(req.Group, m.identity, false), m.id == ""
+	if current != nil && current.removePending(m.id) { // others may have come to read its topics meanwhile
+		co.updateGroup(current)
+		current, isNew = nil, true
 	}
-	linked := co.linked(req.Group, prefix, home, from.topics)
-	g, err := linked[0], co.checkJoin(home, m, isNew)
+	overlapping := co.overlappingGroups(req.Group, prefix, current, from.topics)
+	g, err := overlapping[0], co.checkJoin(current, m, isNew)
 	if err == nil {
-		err = checkLinked(linked, m, req.ProtocolType)
+		err = checkMerge(overlapping, m, req.ProtocolType)
 	}
 	if err == nil {
-		err = co.admit(g, m, home.former(m), req.Version)
+		err = co.admit(g, m, current.former(m), req.Version)
 	}
 	if err != nil {
 		from.claim.Release()
 		answer <- joined{err: err, member: m.id}
 	} else {
-		for _, other := range linked[1:] {
+		for _, other := range overlapping[1:] {
 			co.mergeGroups(g, other, time.Now())
 		}
 		g.join(m, req.ProtocolType, answer, time.Now())
@@ -132,12 +132,12 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 	return answer
 }
 
-func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error) {
+func (co *coordinator) checkJoin(current *group, m *member, isNew bool) (err error) {
 	switch {
-	case m.session < sessionMin || m.session > sessionMax:
+	case m.sessionTimeout < sessionMin || m.sessionTimeout > sessionMax:
 		return refuse(invalidSessionTimeout, "the session timeout must be from %v to %v", sessionMin, sessionMax)
 	case !isNew:
-		_, err = home.find(m.identity)
+		_, err = current.find(m.identity)
 	}
 	return err
 }
@@ -166,7 +166,7 @@ func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 		return nil
 	}
 	// A client that gives up on this request would otherwise leave a member behind with each try.
-	g.pendingMembers[m.id] = time.Now().Add(m.session)
+	g.pendingMembers[m.id] = time.Now().Add(m.sessionTimeout)
 	return refuse(memberIDRequired, "join again with this id")
 }
 
@@ -225,7 +225,7 @@ func (co *coordinator) member(name string, who identity, generation int32) (*gro
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case g.dealer != nil:
+	case !g.isClassic():
 		return nil, nil, errUnknownMember
 	case generation != g.generation:
 		return nil, nil, errGeneration
@@ -298,15 +298,15 @@ func (co *coordinator) checkCommit(name string, who identity, generation int32, 
 	if !co.leading {
 		return broker.ErrNotLeader
 	}
-	linked := co.linked(name, who.prefix, co.groupOf(name, who, false), topics)
+	overlapping := co.overlappingGroups(name, who.prefix, co.groupOf(name, who, false), topics)
 	formed := func(g *group) bool { return g.generation > 0 }
 	switch {
-	case generation < 0 && len(linked) == 1 && len(linked[0].members) == 0:
+	case generation < 0 && len(overlapping) == 1 && len(overlapping[0].members) == 0:
 		return nil
 	case generation > 0 && time.Now().Before(co.graceUntil) && !strings.Contains(who.id, co.termTag) &&
-		!slices.ContainsFunc(linked, formed):
+		!slices.ContainsFunc(overlapping, formed):
 		return nil
-	case len(linked) > 1:
+	case len(overlapping) > 1:
 		return errUnknownMember
 	}
 	g, _, err := co.member(name, who, generation)
@@ -336,11 +336,11 @@ func (co *coordinator) EndTerm() {
 			m.refuse(broker.ErrNotLeader)
 			m.client.claim.Release()
 		}
-		g.dealer.releaseClaims()
+		g.assignments.releaseClaims()
 	}
 	for _, list := range co.unsaved {
 		for _, g := range list {
-			g.dealer.releaseClaims()
+			g.assignments.releaseClaims()
 		}
 	}
 	co.groups, co.unsaved, co.count, co.bytes, co.leading = nil, nil, 0, 0, false
@@ -362,11 +362,11 @@ func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGro
 	defer co.mu.Unlock()
 	all := map[string]kmsg.ListGroupsResponseGroup{}
 	for g := range co.each {
-		if _, has := all[g.name]; g.openTo(prefix) && (!has || g.rebalancing()) {
+		if _, has := all[g.name]; g.accessibleTo(prefix) && (!has || g.rebalancing()) {
 			listed := kmsg.ListGroupsResponseGroup{
 				Group: g.name, ProtocolType: g.protocolType, GroupState: g.state, GroupType: typeClassic,
 			}
-			if g.dealer != nil {
+			if !g.isClassic() {
 				listed.ProtocolType, listed.GroupType = consumerProtocol, typeConsumer
 			}
 			all[g.name] = listed
@@ -382,8 +382,8 @@ func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsRespo
 	defer co.mu.Unlock()
 	hasConsumers := false
 	for _, g := range co.groups[name] {
-		hasConsumers = hasConsumers || (g.dealer != nil && g.openTo(prefix))
-		if g.dealer != nil || !g.openTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
+		hasConsumers = hasConsumers || (!g.isClassic() && g.accessibleTo(prefix))
+		if !g.isClassic() || !g.accessibleTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
 			continue // a client decodes all members by one type
 		}
 		if len(d.Members) == 0 || g.rebalancing() {

@@ -9,264 +9,279 @@ import (
 	"ayder/engine"
 )
 
-// The assignors decide which consumer should have which partition. Both leave a partition where it is unless the
-// balance demands a move, so a group that has settled is its own target, and the log needs no targets.
+// The server-side assignors of KIP-848 compute a group's target assignment. Both are sticky: they leave a partition
+// where it is unless the balance demands a move. So a reconciled group is its own target, and the log needs no targets.
 //
 // With uniform, no member has a partition that a subscriber of its topic with two fewer could take. With range, that
-// holds within each topic, and topics of one size with the same subscribers are dealt alike, so that a member can join
-// them by key.
+// holds within each topic, and topics of one size with the same subscribers are co-partitioned, so that a member can
+// join them by key.
 const assignorUniform, assignorRange = "uniform", "range"
 
-// share is a partition of one life of a topic.
-type share struct {
+// In this file a member is its index in group.members, and its load is the number of its partitionSets.
+const noMember = -1
+
+// assignedPartition has its topic's id, so that it differs from the same partition of a recreated topic.
+type assignedPartition struct {
 	topicPartition
 	id [16]byte
 }
 
-func compareShares(a, b share) int {
+func comparePartitions(a, b assignedPartition) int {
 	if c := cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index)); c != 0 {
 		return c
 	}
 	return slices.Compare(a.id[:], b.id[:])
 }
 
-// shape is what an assignor needs to know of a topic. It is zero for one that does not exist.
-type shape struct {
+// topicMetadata is zero for a topic that does not exist.
+type topicMetadata struct {
 	id         [16]byte
 	partitions int32
 }
 
-// board is a topic while its partitions are dealt. Members are named by their places in the group, and -1 is nobody.
-type board struct {
+// topicAssignment exists only while an assignor is at work.
+type topicAssignment struct {
 	name string
-	shape
-	circles []int // that subscribe to it. A circle is the members with one subscription
-	seats   []seat
+	topicMetadata
+	subscriptions []int            // the distinct subscriptions that include it, as indexes of membersBySubscription
+	owners        []partitionOwner // by partition
 }
 
-// seat says who reads a partition, and who should.
-type seat struct{ owner, target int }
+// partitionOwner has the member that reads a partition now, and the one that should. Either may be noMember.
+type partitionOwner struct{ current, target int }
 
-// pool is the topics that have the same subscribers.
-type pool struct {
-	members []int // ascending
-	boards  []*board
-	lots    map[int][]lot // by the member that should have them; those that it need not give up come first
+// topicSet is the topics that have the same subscribers and, for the range assignor, the same number of partitions.
+type topicSet struct {
+	members  []int // ascending
+	topics   []*topicAssignment
+	assigned map[int][]partitionSet // by target member; those that it owns already come first
 }
 
-// lot is partitions that move together.
-type lot struct {
-	seats []*seat
-	owner int
+// partitionSet is partitions that move together: a single one for the uniform assignor, and for the range assignor
+// those with the same number in all topics of a topicSet.
+type partitionSet struct {
+	partitions []*partitionOwner
+	owner      int
 }
 
-// setTargets gives every consumer of g its target, and returns the shapes of their topics. It runs under the lock at
-// each join, so it takes time by the number of partitions, and not by that times the number of members.
-func (g *group) setTargets(e *engine.Engine) map[string]shape {
-	boards, circles := g.boards(e)
-	pools, load := g.pools(boards, circles), make([]int, len(g.members))
+// computeTargetAssignment sets every member's target, and returns the metadata that it has used. It runs under the lock
+// at each join, so it takes time by the number of partitions, and not by that times the number of members.
+func (g *group) computeTargetAssignment(e *engine.Engine) map[string]topicMetadata {
+	topics, membersBySubscription := g.topicAssignments(e)
+	topicSets, load := g.topicSets(topics, membersBySubscription), make([]int, len(g.members))
 	if g.protocol == assignorRange {
-		for _, p := range pools {
-			clear(load)
-			p.fill(p.keep(len(p.boards), load), load)
-			p.balance(load)
-		}
+		assignRange(topicSets, load)
 	} else {
-		balanceTogether(pools, load)
+		assignUniform(topicSets, load)
 	}
-	for _, p := range pools {
-		for i, lots := range p.lots {
-			for _, l := range lots {
-				for _, s := range l.seats {
-					s.target = i
+	for _, ts := range topicSets {
+		for member, sets := range ts.assigned {
+			for _, set := range sets {
+				for _, p := range set.partitions {
+					p.target = member
 				}
 			}
 		}
 	}
 	for _, m := range g.members {
-		m.target = make([]share, 0, len(m.target))
+		m.target = make([]assignedPartition, 0, len(m.target))
 	}
-	shapes := make(map[string]shape, len(boards))
-	for _, b := range boards {
-		shapes[b.name] = b.shape
-		for index, s := range b.seats {
-			m := g.members[s.target]
-			m.target = append(m.target, share{topicPartition{b.name, int32(index)}, b.id})
+	metadata := make(map[string]topicMetadata, len(topics))
+	for _, t := range topics {
+		metadata[t.name] = t.topicMetadata
+		for index, owner := range t.owners {
+			m := g.members[owner.target]
+			m.target = append(m.target, assignedPartition{topicPartition{t.name, int32(index)}, t.id})
 		}
 	}
-	return shapes
+	return metadata
 }
 
-func balanceTogether(pools []*pool, load []int) {
-	var free [][]lot
-	for _, p := range pools {
-		free = append(free, p.keep(1, load))
+// assignRange balances each topicSet by itself.
+func assignRange(topicSets []*topicSet, load []int) {
+	for _, ts := range topicSets {
+		clear(load)
+		ts.assignToLeastLoaded(ts.keepPrevious(len(ts.topics), load), load)
+		ts.balance(load)
 	}
-	for i, p := range pools {
-		p.fill(free[i], load)
+}
+
+// assignUniform balances the members' loads over all topics.
+func assignUniform(topicSets []*topicSet, load []int) {
+	var unassigned [][]partitionSet
+	for _, ts := range topicSets {
+		unassigned = append(unassigned, ts.keepPrevious(1, load))
+	}
+	for i, ts := range topicSets {
+		ts.assignToLeastLoaded(unassigned[i], load)
 	}
 	for moved := true; moved; { // This ends, because each move lowers the sum of the loads' squares.
 		moved = false
-		for _, p := range pools {
-			moved = p.balance(load) || moved
+		for _, ts := range topicSets {
+			moved = ts.balance(load) || moved
 		}
 	}
 }
 
-// boards returns the topics that members want, by name, and the members of each circle.
-func (g *group) boards(e *engine.Engine) (boards []*board, circles [][]int) {
-	byName, circleOf := map[string]*board{}, map[string]int{}
+// topicAssignments returns the subscribed topics, sorted by name, with their current owners and previous targets.
+// Members that subscribe to the same topics are taken together, since most groups have only one subscription.
+func (g *group) topicAssignments(e *engine.Engine) (topics []*topicAssignment, membersBySubscription [][]int) {
+	byName, subscriptionIndex := map[string]*topicAssignment{}, map[string]int{}
 	var key []byte
 	for i, m := range g.members {
-		key = appendTexts(key[:0], m.wanted...)
-		if c, has := circleOf[string(key)]; has {
-			circles[c] = append(circles[c], i)
+		key = appendTexts(key[:0], m.resolvedTopics...)
+		if s, has := subscriptionIndex[string(key)]; has {
+			membersBySubscription[s] = append(membersBySubscription[s], i)
 			continue
 		}
-		for _, topic := range m.wanted {
-			b := byName[topic]
-			if b == nil {
-				b = &board{name: topic, shape: shapeOf(e, topic)}
-				b.seats = slices.Repeat([]seat{{-1, -1}}, int(b.partitions))
-				byName[topic], boards = b, append(boards, b)
+		for _, name := range m.resolvedTopics {
+			t := byName[name]
+			if t == nil {
+				t = &topicAssignment{name: name, topicMetadata: topicMetadataOf(e, name)}
+				t.owners = slices.Repeat([]partitionOwner{{noMember, noMember}}, int(t.partitions))
+				byName[name], topics = t, append(topics, t)
 			}
-			b.circles = append(b.circles, len(circles))
+			t.subscriptions = append(t.subscriptions, len(membersBySubscription))
 		}
-		circleOf[string(key)], circles = len(circles), append(circles, []int{i})
+		subscriptionIndex[string(key)] = len(membersBySubscription)
+		membersBySubscription = append(membersBySubscription, []int{i})
 	}
-	var unwanted seat
-	seatOf := func(s share) *seat {
-		if b := byName[s.topic]; b != nil && b.id == s.id && s.index < b.partitions {
-			return &b.seats[s.index]
+	var ignored partitionOwner // stands for partitions that are gone, or that nobody subscribes to any more
+	ownerOf := func(p assignedPartition) *partitionOwner {
+		if t := byName[p.topic]; t != nil && t.id == p.id && p.index < t.partitions {
+			return &t.owners[p.index]
 		}
-		return &unwanted
+		return &ignored
 	}
 	for i, m := range g.members {
-		for _, h := range m.held {
-			if !h.revoking {
-				seatOf(h.share).owner = i
+		for _, o := range m.owned {
+			if !o.revoking {
+				ownerOf(o.assignedPartition).current = i
 			}
 		}
-		for _, s := range m.target {
-			seatOf(s).target = i
+		for _, p := range m.target {
+			ownerOf(p).target = i
 		}
 	}
-	slices.SortFunc(boards, func(a, b *board) int { return strings.Compare(a.name, b.name) })
-	return boards, circles
+	slices.SortFunc(topics, func(a, b *topicAssignment) int { return strings.Compare(a.name, b.name) })
+	return topics, membersBySubscription
 }
 
-// pools begins with those that have the fewest members to choose from.
-func (g *group) pools(boards []*board, circles [][]int) (all []*pool) {
-	byKey := map[string]*pool{}
+// topicSets begins with those that have the fewest members to choose from.
+func (g *group) topicSets(topics []*topicAssignment, membersBySubscription [][]int) (all []*topicSet) {
+	byKey := map[string]*topicSet{}
 	var key []byte
-	for _, b := range boards {
-		if b.partitions == 0 {
+	for _, t := range topics {
+		if t.partitions == 0 {
 			continue
 		}
 		key = key[:0]
 		if g.protocol == assignorRange {
-			key = binary.AppendUvarint(key, uint64(b.partitions))
+			key = binary.AppendUvarint(key, uint64(t.partitions))
 		}
-		for _, c := range b.circles {
-			key = binary.AppendUvarint(key, uint64(c))
+		for _, s := range t.subscriptions {
+			key = binary.AppendUvarint(key, uint64(s))
 		}
-		p := byKey[string(key)]
-		if p == nil {
-			p = &pool{lots: map[int][]lot{}}
-			for _, c := range b.circles {
-				p.members = append(p.members, circles[c]...)
+		ts := byKey[string(key)]
+		if ts == nil {
+			ts = &topicSet{assigned: map[int][]partitionSet{}}
+			for _, s := range t.subscriptions {
+				ts.members = append(ts.members, membersBySubscription[s]...)
 			}
-			slices.Sort(p.members)
-			byKey[string(key)], all = p, append(all, p)
+			slices.Sort(ts.members)
+			byKey[string(key)], all = ts, append(all, ts)
 		}
-		p.boards = append(p.boards, b)
+		ts.topics = append(ts.topics, t)
 	}
-	slices.SortStableFunc(all, func(a, b *pool) int { return len(a.members) - len(b.members) })
+	slices.SortStableFunc(all, func(a, b *topicSet) int { return len(a.members) - len(b.members) })
 	return all
 }
 
-// seats are ordered by partition first, so that each topic is spread over the members.
-func (p *pool) seats() (all []*seat) {
-	for index, left := 0, slices.Clone(p.boards); len(left) > 0; index++ {
-		for _, b := range left {
-			all = append(all, &b.seats[index])
+// partitions are ordered by number first and by topic second, so that each topic is spread over the members.
+func (ts *topicSet) partitions() (all []*partitionOwner) {
+	for index, left := 0, slices.Clone(ts.topics); len(left) > 0; index++ {
+		for _, t := range left {
+			all = append(all, &t.owners[index])
 		}
-		left = slices.DeleteFunc(left, func(b *board) bool { return len(b.seats) == index+1 })
+		left = slices.DeleteFunc(left, func(t *topicAssignment) bool { return len(t.owners) == index+1 })
 	}
 	return all
 }
 
-// keep cuts the pool into lots of a size, and leaves each with its last target, or else with its owner. It returns
-// those that have neither.
-func (p *pool) keep(size int, load []int) (free []lot) {
+// keepPrevious cuts the partitions into sets of a size, and leaves each with its previous target, or else with its
+// current owner. It returns those that have neither.
+func (ts *topicSet) keepPrevious(size int, load []int) (unassigned []partitionSet) {
 	subscribes := func(member int) bool {
-		_, has := slices.BinarySearch(p.members, member)
+		_, has := slices.BinarySearch(ts.members, member)
 		return has
 	}
-	underWay := map[int][]lot{}
-	for seats := range slices.Chunk(p.seats(), size) {
-		l, target := lot{seats, -1}, -1
-		for _, s := range seats {
-			if l.owner < 0 && subscribes(s.owner) {
-				l.owner = s.owner
+	moving := map[int][]partitionSet{}
+	for partitions := range slices.Chunk(ts.partitions(), size) {
+		set, target := partitionSet{partitions, noMember}, noMember
+		for _, p := range partitions {
+			if set.owner == noMember && subscribes(p.current) {
+				set.owner = p.current
 			}
-			if target < 0 && subscribes(s.target) {
-				target = s.target
+			if target == noMember && subscribes(p.target) {
+				target = p.target
 			}
 		}
 		switch {
-		case target >= 0 && target != l.owner:
-			underWay[target] = append(underWay[target], l)
-		case l.owner >= 0:
-			p.give(l, l.owner, load)
+		case target != noMember && target != set.owner:
+			moving[target] = append(moving[target], set)
+		case set.owner != noMember:
+			ts.assign(set, set.owner, load)
 		default:
-			free = append(free, l)
+			unassigned = append(unassigned, set)
 		}
 	}
-	for target, lots := range underWay {
-		for _, l := range lots {
-			p.give(l, target, load)
+	for target, sets := range moving {
+		for _, set := range sets {
+			ts.assign(set, target, load)
 		}
 	}
-	return free
+	return unassigned
 }
 
-func (p *pool) give(l lot, to int, load []int) {
-	p.lots[to] = append(p.lots[to], l)
+func (ts *topicSet) assign(set partitionSet, to int, load []int) {
+	ts.assigned[to] = append(ts.assigned[to], set)
 	load[to]++
 }
 
-func (p *pool) lightest(load []int) int {
-	return slices.MinFunc(p.members, func(a, b int) int { return load[a] - load[b] })
+func (ts *topicSet) leastLoaded(load []int) int {
+	return slices.MinFunc(ts.members, func(a, b int) int { return load[a] - load[b] })
 }
 
-func (p *pool) fill(free []lot, load []int) {
-	for _, l := range free {
-		p.give(l, p.lightest(load), load)
+func (ts *topicSet) assignToLeastLoaded(sets []partitionSet, load []int) {
+	for _, set := range sets {
+		ts.assign(set, ts.leastLoaded(load), load)
 	}
 }
 
-// balance moves lots from the heaviest members to the lightest, and reports whether it has moved any.
-func (p *pool) balance(load []int) (moved bool) {
+// balance moves partitions from the most loaded members to the least loaded, and reports whether it has moved any.
+func (ts *topicSet) balance(load []int) (moved bool) {
 	for {
-		to, from := p.lightest(load), -1
-		for _, i := range p.members {
-			if load[i] < load[to]+2 || (from >= 0 && load[i] < load[from]) || len(p.lots[i]) == 0 {
+		to, from := ts.leastLoaded(load), noMember
+		for _, i := range ts.members {
+			if load[i] < load[to]+2 || (from != noMember && load[i] < load[from]) || len(ts.assigned[i]) == 0 {
 				continue
 			}
-			if from < 0 || load[i] > load[from] || p.last(i).owner != i {
+			if from == noMember || load[i] > load[from] || ts.cheapestToMove(i).owner != i {
 				from = i
 			}
 		}
-		if from < 0 {
+		if from == noMember {
 			return moved
 		}
-		p.give(p.last(from), to, load)
-		p.lots[from] = p.lots[from][:len(p.lots[from])-1]
+		ts.assign(ts.cheapestToMove(from), to, load)
+		ts.assigned[from] = ts.assigned[from][:len(ts.assigned[from])-1]
 		load[from]--
 		moved = true
 	}
 }
 
-// last is the lot of a member whose move costs least.
-func (p *pool) last(member int) lot { return p.lots[member][len(p.lots[member])-1] }
+// cheapestToMove is a set that the member does not own yet, if it has one: moving that revokes nothing more.
+func (ts *topicSet) cheapestToMove(member int) partitionSet {
+	sets := ts.assigned[member]
+	return sets[len(sets)-1]
+}

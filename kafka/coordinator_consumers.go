@@ -13,22 +13,24 @@ import (
 	"ayder/broker/problem"
 )
 
-// A consumer is a member that speaks Kafka's newer protocol (KIP-848). It has one request, the heartbeat, with which it
-// joins, subscribes, learns its partitions, gives them up and leaves. Its group is a group like the classic ones, in
-// the log too, but has a dealer in place of a leader. This file has who is in the group, and coordinator_handover.go
-// has who reads what.
+// A consumer is a member that speaks the consumer group protocol of KIP-848. Its one request is ConsumerGroupHeartbeat,
+// with which it joins, subscribes, learns its assignment, acknowledges revocations and leaves. Consumer groups and
+// classic groups share the type group and the commands in the log; group.generation is the group epoch.
+//
+// This file has membership and subscriptions. coordinator_assign.go computes the target assignment, and
+// coordinator_reconcile.go takes each member there.
 
-// The epochs with which a consumer joins, leaves, and leaves for a restart that keeps its partitions.
-const epochJoin, epochLeave, epochAway = 0, -1, -2
+// The member epochs that KIP-848 reserves. With the last, a static member keeps its partitions while it restarts.
+const epochJoin, epochLeave, epochStaticLeave = 0, -1, -2
 
 var (
-	errEpoch      = refuse(fencedMemberEpoch, "the member has missed a change: it must give up all and join again")
-	errStaleEpoch = refuse(staleMemberEpoch, "the member has another epoch now")
-	errUnreleased = refuse(unreleasedInstanceID, "another member has this instance id, and has not left")
-	errNotLogged  = refuse(coordinatorNotAvailable, "the group cannot be stored until every node has been heard from")
-	errLogBehind  = refuse(coordinatorNotAvailable, "the log has not taken the group's earlier changes")
-	errOldCommit  = refuse(unsupportedVersion, "a member with group.protocol=consumer must commit in version 9")
-	errOldNode    = refuse(unsupportedVersion,
+	errFencedEpoch = refuse(fencedMemberEpoch, "the member has missed a change: it must give up all and join again")
+	errStaleEpoch  = refuse(staleMemberEpoch, "the member has another epoch now")
+	errUnreleased  = refuse(unreleasedInstanceID, "another member has this instance id, and has not left")
+	errNotLogged   = refuse(coordinatorNotAvailable, "the group cannot be stored until every node has been heard from")
+	errLogBehind   = refuse(coordinatorNotAvailable, "the log has not taken the group's earlier changes")
+	errOldCommit   = refuse(unsupportedVersion, "a member with group.protocol=consumer must commit in version 9")
+	errOldNode     = refuse(unsupportedVersion,
 		"group.protocol=consumer needs every node upgraded: until then, use group.protocol=classic")
 	errSilentNode = refuse(unsupportedVersion, "group.protocol=consumer needs to know every node's release, "+
 		"and one is silent: start or remove it, or use group.protocol=classic")
@@ -38,66 +40,66 @@ var (
 		"the group has members with group.protocol=consumer: stop them all before you change the protocol")
 )
 
-// consumer is what such a member has besides.
+// consumer is the part of a member that only KIP-848 needs.
 type consumer struct {
-	key string // its id in the log. Clients choose theirs, so two tenants may have the same
-	interest
-	wanted   []string // the topics that its interest comes to, sorted; see subscribed if there are none
-	resolved resolution
+	logID string // Clients choose their member ids, so two tenants may have the same one.
+	subscription
+	resolvedTopics []string // by name and by pattern, sorted; if there are none, the token's prefix and noTopic
+	lastMatch      patternMatch
 
-	epoch, previous int32
-	away            bool      // it is static, and has left for a restart
-	held            []holding // sorted
-	target          []share   // sorted
-	settled         bool      // it holds its target, and nothing else
-	revokeBy        time.Time // while it is to give up partitions
+	epoch              int32               // the member epoch
+	previousEpoch      int32               // accepted too, since the response that raised the epoch may have been lost
+	leftTemporarily    bool                // with epochStaticLeave
+	owned              []ownedPartition    // sorted
+	target             []assignedPartition // sorted
+	reconciled         bool                // it owns its target, and nothing else
+	revocationDeadline time.Time           // counts only while it has partitions to revoke
 }
 
-// interest is what a consumer has asked for.
-type interest struct {
-	names                   []string // sorted
+type subscription struct {
+	topicNames              []string // sorted
 	pattern, assignor, rack string
 }
 
-// with returns i as a heartbeat leaves it. Clients send only what has changed.
-func (i interest) with(req *kmsg.ConsumerGroupHeartbeatRequest) interest {
+// with returns s as a heartbeat leaves it. Clients send only what has changed.
+func (s subscription) with(req *kmsg.ConsumerGroupHeartbeatRequest) subscription {
 	if req.SubscribedTopicNames != nil {
-		i.names = slices.Clone(slices.Compact(slices.Sorted(slices.Values(req.SubscribedTopicNames))))
+		s.topicNames = slices.Clone(slices.Compact(slices.Sorted(slices.Values(req.SubscribedTopicNames))))
 	}
-	i.pattern = *cmp.Or(req.SubscribedTopicRegex, &i.pattern)
-	i.assignor, i.rack = *cmp.Or(req.ServerAssignor, &i.assignor), *cmp.Or(req.RackID, &i.rack)
-	return i
+	s.pattern = *cmp.Or(req.SubscribedTopicRegex, &s.pattern)
+	s.assignor, s.rack = *cmp.Or(req.ServerAssignor, &s.assignor), *cmp.Or(req.RackID, &s.rack)
+	return s
 }
 
-func (i interest) sameTopics(other interest) bool {
-	return i.pattern == other.pattern && slices.Equal(i.names, other.names)
+func (s subscription) sameTopics(other subscription) bool {
+	return s.pattern == other.pattern && slices.Equal(s.topicNames, other.topicNames)
 }
 
-func (i interest) equal(other interest) bool {
-	return i.sameTopics(other) && i.assignor == other.assignor && i.rack == other.rack
+func (s subscription) equal(other subscription) bool {
+	return s.sameTopics(other) && s.assignor == other.assignor && s.rack == other.rack
 }
 
-// resolution says when a pattern was last matched against the topics.
-type resolution struct {
-	topicChanges uint64    // Engine.TopicChanges before that
-	notBefore    time.Time // for the next time
+// patternMatch says when a pattern was last matched against the topics.
+type patternMatch struct {
+	topicChanges uint64    // Engine.TopicChanges just before the match
+	notBefore    time.Time // for the next match, because matching many topics is costly
 }
 
-// renewal is a subscription that may have changed. It is completed outside the lock, since that can take long.
-type renewal struct {
-	interest
-	resolved resolution
-	wanted   []string
-	claim    claim // of wanted; nil if the member has these topics already
+// subscriptionUpdate is a subscription that may have changed. Resolving it can take long, so call.resolveSubscription
+// does that outside the lock.
+type subscriptionUpdate struct {
+	subscription
+	lastMatch      patternMatch
+	resolvedTopics []string
+	claim          claim // keeps HTTP members off resolvedTopics; nil if the member has these topics already
 }
 
-// beaten is the answer to a consumer's heartbeat.
-type beaten struct {
+type heartbeatResult struct {
 	err      error
 	epoch    int32
 	interval time.Duration
-	assigned []share // nil: the member knows them
-	mustSave bool    // the answer tells of something that may not be committed yet
+	assigned []assignedPartition // nil: the member knows them
+	mustSave bool                // the answer tells of something that may not be committed yet
 }
 
 // consumerOf finds a consumer by its instance id, or if there is none by its id.
@@ -109,7 +111,7 @@ func (co *coordinator) consumerOf(name string, who identity) (*group, *member) {
 		return m.id == who.id && m.prefix == who.prefix
 	}
 	for _, g := range co.groups[name] {
-		if g.dealer == nil {
+		if g.isClassic() {
 			continue
 		}
 		if i := slices.IndexFunc(g.members, matches); i >= 0 {
@@ -119,10 +121,12 @@ func (co *coordinator) consumerOf(name string, who identity) (*group, *member) {
 	return nil, nil
 }
 
-// renewalFor returns what the caller must complete for a heartbeat, or nil if the subscription stays as it is.
-func (co *coordinator) renewalFor(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) *renewal {
+// subscriptionUpdateFor returns what the caller must resolve for a heartbeat, or nil if the subscription is unchanged.
+func (co *coordinator) subscriptionUpdateFor(
+	req *kmsg.ConsumerGroupHeartbeatRequest, who identity,
+) *subscriptionUpdate {
 	if req.MemberEpoch == epochJoin {
-		return &renewal{interest: interest{}.with(req)}
+		return &subscriptionUpdate{subscription: subscription{}.with(req)}
 	}
 	co.mu.Lock()
 	defer co.mu.Unlock()
@@ -130,31 +134,31 @@ func (co *coordinator) renewalFor(req *kmsg.ConsumerGroupHeartbeatRequest, who i
 	if m == nil || req.MemberEpoch < 0 {
 		return nil
 	}
-	next := m.interest.with(req)
-	outdated := m.pattern != "" && m.resolved.topicChanges != co.engine.TopicChanges() &&
-		!time.Now().Before(m.resolved.notBefore)
-	if next.equal(m.interest) && !outdated && rebalanceTimeout(req, m) == m.rebalance {
+	next := m.subscription.with(req)
+	outdated := m.pattern != "" && m.lastMatch.topicChanges != co.engine.TopicChanges() &&
+		!time.Now().Before(m.lastMatch.notBefore)
+	if next.equal(m.subscription) && !outdated && rebalanceTimeout(req, m) == m.rebalanceTimeout {
 		return nil
 	}
-	return &renewal{interest: next, wanted: m.wanted}
+	return &subscriptionUpdate{subscription: next, resolvedTopics: m.resolvedTopics}
 }
 
 func rebalanceTimeout(req *kmsg.ConsumerGroupHeartbeatRequest, m *member) time.Duration {
 	if req.RebalanceTimeoutMillis <= 0 {
-		return cmp.Or(m.rebalance, m.session)
+		return cmp.Or(m.rebalanceTimeout, m.sessionTimeout)
 	}
 	return time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond
 }
 
-// consumerBeat serves a heartbeat, and takes over the renewal's claim.
-func (co *coordinator) consumerBeat(
-	req *kmsg.ConsumerGroupHeartbeatRequest, who identity, from client, r *renewal,
-) beaten {
+// consumerHeartbeat takes over the update's claim, even if it fails.
+func (co *coordinator) consumerHeartbeat(
+	req *kmsg.ConsumerGroupHeartbeatRequest, who identity, from client, update *subscriptionUpdate,
+) heartbeatResult {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	defer func() {
-		if r != nil && r.claim != nil {
-			r.claim.Release()
+		if update != nil && update.claim != nil {
+			update.claim.Release()
 		}
 	}()
 	now, joins := time.Now(), req.MemberEpoch == epochJoin
@@ -162,47 +166,46 @@ func (co *coordinator) consumerBeat(
 	if err == nil && m != nil {
 		m.lastHeard = now
 	}
-	if err == nil && r != nil {
-		g, m, err = co.subscribe(g, m, req, who, from, r, now)
+	if err == nil && update != nil {
+		g, m, err = co.subscribe(g, m, req, who, from, update, now)
 	}
 	if err != nil {
-		return beaten{err: err, mustSave: true}
+		return heartbeatResult{err: err, mustSave: true}
 	}
 	if req.MemberEpoch < 0 {
-		co.depart(g, m, req.MemberEpoch, now)
-		return beaten{epoch: req.MemberEpoch, mustSave: true}
+		co.consumerLeave(g, m, req.MemberEpoch, now)
+		return heartbeatResult{epoch: req.MemberEpoch, mustSave: true}
 	}
-	changed, missed := g.refresh(co.engine, now) || r != nil, req.MemberEpoch != m.epoch
-	if joins || !missed { // Otherwise what it says that it owns is from before an answer that was lost.
-		var moved bool
-		moved, err = co.handOver(g, m, req, now)
-		changed, missed = changed || moved, missed || moved
+	changed := g.updateTargetAssignment(co.engine, now) || update != nil
+	missedResponse, progressed := req.MemberEpoch != m.epoch, false
+	if joins || !missedResponse { // Otherwise the partitions that it reports are out of date.
+		progressed, err = co.reconcile(g, m, req, now)
 	}
-	if err != nil && (joins || len(m.held) == 0) { // Its target would keep memory that the groups do not have.
+	if err != nil && (joins || len(m.owned) == 0) { // Its target would keep memory that the groups do not have.
 		g.remove(func(other *member) bool { return other == m }, now)
 	}
-	if changed || err != nil {
-		g.review()
+	if changed || progressed || err != nil {
+		g.updateState()
 		co.updateGroup(g)
 	}
-	got := beaten{err: err, epoch: m.epoch, interval: heartbeatEvery}
-	if !m.settled && now.Sub(g.dealer.changedAt) < heartbeatsQuickFor {
-		got.interval = heartbeatQuickEvery
+	result := heartbeatResult{err: err, epoch: m.epoch, interval: heartbeatInterval}
+	if !m.reconciled && now.Sub(g.assignments.changedAt) < fastHeartbeatsFor {
+		result.interval = fastHeartbeatInterval
 	}
-	if missed || m.revoking() || saysAll(req) {
-		got.assigned = m.assigned()
+	if missedResponse || progressed || m.revoking() || isFullRequest(req) {
+		result.assigned = m.assigned()
 	}
-	got.mustSave = err != nil || r != nil || got.assigned != nil
-	return got
+	result.mustSave = err != nil || update != nil || result.assigned != nil
+	return result
 }
 
-// saysAll reports whether a heartbeat has every field, as it does after an error.
-func saysAll(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
+// isFullRequest reports whether a heartbeat has every field, as it must when it joins and after an error.
+func isFullRequest(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 	return req.RebalanceTimeoutMillis != none && req.Topics != nil &&
 		(req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil)
 }
 
-// checkConsumer returns the member that a heartbeat is from. For one that joins, that is its former self, if any.
+// checkConsumer returns the member that a heartbeat is from. For a join, that is the member it replaces, if any.
 func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) (*group, *member, error) {
 	co.startLogging()
 	g, m := co.consumerOf(req.Group, who)
@@ -215,14 +218,14 @@ func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, wh
 		return nil, nil, errUnknownMember
 	case m.id != who.id:
 		return nil, nil, errFenced
-	case epoch > 0 && (m.away || (epoch != m.epoch && (epoch != m.previous || !m.holdsAll(req.Topics)))):
-		return nil, nil, errEpoch
+	case epoch > 0 && (m.leftTemporarily || (epoch != m.epoch && (epoch != m.previousEpoch || !m.ownsAll(req.Topics)))):
+		return nil, nil, errFencedEpoch
 	}
 	return g, m, nil
 }
 
 func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m *member) (*group, *member, error) {
-	home, namesake := co.consumerOf(name, identity{who.id, nil, who.prefix})
+	current, withSameID := co.consumerOf(name, identity{who.id, nil, who.prefix})
 	switch {
 	case !co.persistent && co.hasOldNode():
 		return nil, nil, errOldNode
@@ -231,126 +234,132 @@ func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m 
 	case !co.persistent: // Clients would retry that for ever, and without a word.
 		return nil, nil, errSilentNode
 	case m == nil:
-		return home, namesake, nil
-	case m != namesake && (!m.away || namesake != nil):
+		return current, withSameID, nil
+	case m != withSameID && (!m.leftTemporarily || withSameID != nil):
 		return nil, nil, errUnreleased
 	}
 	return g, m, nil
 }
 
-// subscribe adds a member if m is nil, and else renews m. It changes nothing if it fails.
+// subscribe adds a member if m is nil, and else updates m, whose group is current. It changes nothing if it fails.
 func (co *coordinator) subscribe(
-	home *group, m *member, req *kmsg.ConsumerGroupHeartbeatRequest, who identity, from client, r *renewal,
-	now time.Time,
+	current *group, m *member, req *kmsg.ConsumerGroupHeartbeatRequest, who identity, from client,
+	update *subscriptionUpdate, now time.Time,
 ) (*group, *member, error) {
-	next, before := newConsumer(rand.Text()), 0
+	next, oldSize := newConsumer(rand.Text()), 0
 	if m != nil {
-		*next, before = *m, m.size()
+		*next, oldSize = *m, m.size()
 		next.consumer = new(*m.consumer)
 	}
 	if req.MemberEpoch == epochJoin {
 		next.identity, next.client.id, next.client.host = who, shortClientID(from.id), from.host
-		next.session, next.lastHeard = co.session, now
+		next.sessionTimeout, next.lastHeard = co.session, now
 	}
-	next.interest, next.rebalance = r.interest, rebalanceTimeout(req, next)
-	linked := []*group{home}
-	if r.claim != nil {
-		next.wanted, linked = r.wanted, co.linked(req.Group, who.prefix, home, r.wanted)
+	next.subscription, next.rebalanceTimeout = update.subscription, rebalanceTimeout(req, next)
+	overlapping := []*group{current}
+	if update.claim != nil {
+		next.resolvedTopics = update.resolvedTopics
+		overlapping = co.overlappingGroups(req.Group, who.prefix, current, update.resolvedTopics)
 	}
-	if slices.Equal(next.wanted, r.wanted) {
-		next.resolved = r.resolved
+	if slices.Equal(next.resolvedTopics, update.resolvedTopics) {
+		next.lastMatch = update.lastMatch
 	}
-	next.pack(co.engine)
-	g, alike := linked[0], home.alike(m, next)
-	if err := co.admitConsumer(linked, home, next, m == nil, (next.size()-before)*(1+len(alike))); err != nil {
+	next.encode(co.engine)
+	g, samePattern := overlapping[0], current.membersWithOlderMatch(m, next)
+	addedBytes := (next.size() - oldSize) * (1 + len(samePattern))
+	if err := co.admitConsumer(overlapping, current, next, m == nil, addedBytes); err != nil {
 		return nil, nil, err
 	}
-	if g.dealer == nil {
-		g.dealer, g.protocolType = newDealer(), ""
+	if g.isClassic() {
+		g.assignments, g.protocolType = newAssignmentState(), ""
 		clear(g.pendingMembers)
 		co.graceUntil = time.Time{} // A consumer's id does not show its term, so one that is expelled could commit.
 	}
-	for _, other := range linked[1:] {
+	for _, other := range overlapping[1:] {
 		co.mergeGroups(g, other, now)
 	}
-	moves := m == nil || m.assignor != next.assignor || !slices.Equal(m.wanted, next.wanted)
+	needsRebalance := m == nil || m.assignor != next.assignor || !slices.Equal(m.resolvedTopics, next.resolvedTopics)
 	if m == nil {
 		m, g.members = next, append(g.members, next)
 		g.generation = max(g.generation, *g.generations.Of(g.name, who.prefix))
 	}
-	next.dirty = next.dirty || m == next || !next.equal(m.interest) || next.rebalance != m.rebalance || moves
+	next.dirty = next.dirty || m == next || !next.equal(m.subscription) ||
+		next.rebalanceTimeout != m.rebalanceTimeout || needsRebalance
 	*m = *next
-	for _, other := range alike {
-		other.resolved = m.resolved
-		if !slices.Equal(other.wanted, m.wanted) {
-			other.wanted, other.dirty, moves = m.wanted, true, true
-			other.pack(co.engine)
+	for _, other := range samePattern {
+		other.lastMatch = m.lastMatch
+		if !slices.Equal(other.resolvedTopics, m.resolvedTopics) {
+			other.resolvedTopics, other.dirty, needsRebalance = m.resolvedTopics, true, true
+			other.encode(co.engine)
 		}
 	}
-	if moves {
+	if needsRebalance {
 		g.rebalance(now)
 	}
-	if r.claim != nil {
-		g.dealer.claims, r.claim = append(g.dealer.claims, r.claim), nil
+	if update.claim != nil {
+		g.assignments.claims, update.claim = append(g.assignments.claims, update.claim), nil
 	}
 	return g, m, nil
 }
 
-func newConsumer(key string) *member {
-	return &member{consumer: &consumer{key: key}, client: client{claim: noClaim{}}, inGeneration: true}
+func newConsumer(logID string) *member {
+	return &member{consumer: &consumer{logID: logID}, client: client{claim: noClaim{}}, inGeneration: true}
 }
 
-// alike returns the others for which the pattern of m, as it is in next, has been matched too. If each found a new
-// topic by itself, the first would get all of it, and then have to give it up bit by bit.
-func (g *group) alike(m, next *member) (found []*member) {
+// membersWithOlderMatch returns the other members that can take over the match in next, which is the new state of m.
+// If each found a new topic by itself, the first would be assigned all of it, and then have to revoke it bit by bit.
+func (g *group) membersWithOlderMatch(m, next *member) (found []*member) {
 	if m == nil || next.pattern == "" {
 		return nil
 	}
 	for _, other := range g.members {
-		if other != m && other.resolved.topicChanges < next.resolved.topicChanges && other.prefix == next.prefix &&
-			other.sameTopics(next.interest) {
+		if other != m && other.lastMatch.topicChanges < next.lastMatch.topicChanges && other.prefix == next.prefix &&
+			other.sameTopics(next.subscription) {
 			found = append(found, other)
 		}
 	}
 	return found
 }
 
-// admitConsumer checks that m may be in one group with the members of all that it links, and checks the limits.
-func (co *coordinator) admitConsumer(linked []*group, home *group, m *member, isNew bool, grown int) error {
-	members, added := 0, 0
-	for _, g := range linked {
+// admitConsumer checks that m may merge the groups that its topics overlap, and checks the limits.
+func (co *coordinator) admitConsumer(
+	overlapping []*group, current *group, m *member, isNew bool, addedBytes int,
+) error {
+	members, addedGroups := 0, 0
+	for _, g := range overlapping {
 		members += len(g.members)
 		switch {
-		case g != home && !g.openTo(m.prefix):
-			return errGroupReach
-		case g.dealer == nil && len(g.members) > 0:
+		case g != current && !g.accessibleTo(m.prefix):
+			return errGroupAccess
+		case g.isClassic() && len(g.members) > 0:
 			return errClassicGroup
-		case g.dealer != nil && len(g.dealer.claims) > 2*groupMembersMax:
+		case !g.isClassic() && len(g.assignments.claims) > 2*groupMembersMax:
 			return errLogBehind
 		case g.countedBytes == 0:
-			added = 1
+			addedGroups = 1
 		}
 	}
 	if isNew {
 		members++
 	}
 	switch {
-	case linked[0].dealer == nil && co.hasOldNode():
+	case overlapping[0].isClassic() && co.hasOldNode():
 		return errOldNode
 	case m.loggedBytes(m.assignment) > co.memberBytesMax:
 		return errMemberSize
-	case members > groupMembersMax || !co.withinLimits(m.prefix, added, grown):
+	case members > groupMembersMax || !co.withinLimits(m.prefix, addedGroups, addedBytes):
 		return errGroupsFull
 	}
 	return nil
 }
 
-// depart removes a member, or keeps its partitions for its instance's next start.
-func (co *coordinator) depart(g *group, m *member, epoch int32, now time.Time) {
-	if epoch == epochAway {
-		m.away = true
-		g.hold(co.engine, m, slices.DeleteFunc(slices.Clone(m.held), func(h holding) bool { return h.revoking }))
-		g.review()
+// consumerLeave removes a member, or keeps a static member's partitions for its next start.
+func (co *coordinator) consumerLeave(g *group, m *member, epoch int32, now time.Time) {
+	if epoch == epochStaticLeave {
+		m.leftTemporarily = true
+		kept := slices.DeleteFunc(slices.Clone(m.owned), func(o ownedPartition) bool { return o.revoking })
+		g.setOwned(co.engine, m, kept)
+		g.updateState()
 	} else {
 		g.remove(func(other *member) bool { return other == m }, now)
 	}
@@ -361,67 +370,65 @@ func (co *coordinator) depart(g *group, m *member, epoch int32, now time.Time) {
 func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	return co.judgeOffsets(req, prefix, topics)
+	return co.checkOffsetsLocked(req, prefix, topics)
 }
 
 // commitCheck repeats checkOffsets for a commit that is under way, if a group has changed. A refusal is final.
 type commitCheck struct {
-	co      *coordinator
-	req     *kmsg.OffsetCommitRequest
-	prefix  string
-	topics  []string
-	checked uint64 // coordinator.changes before the last check
-	verdict error
+	co             *coordinator
+	req            *kmsg.OffsetCommitRequest
+	prefix         string
+	topics         []string
+	checkedChanges uint64 // coordinator.changes before the last check
+	err            error
 }
 
 var errLocked = errors.New("the coordinator is busy")
 
 // try is for an event loop. After errLocked, the request's goroutine must call await and try again.
 func (k *commitCheck) try() error {
-	if k.verdict != nil || k.checked == k.co.changes.Load() {
-		return k.verdict
+	if k.err != nil || k.checkedChanges == k.co.changes.Load() {
+		return k.err
 	}
 	if !k.co.mu.TryLock() {
 		return errLocked
 	}
 	defer k.co.mu.Unlock()
-	k.repeat()
-	return k.verdict
+	k.recheckLocked()
+	return k.err
 }
 
 func (k *commitCheck) await() {
 	k.co.mu.Lock()
 	defer k.co.mu.Unlock()
-	k.repeat()
+	k.recheckLocked()
 }
 
-func (k *commitCheck) repeat() {
-	k.checked, k.verdict = k.co.changes.Load(), cmp.Or(k.verdict, k.co.judgeOffsets(k.req, k.prefix, k.topics))
+func (k *commitCheck) recheckLocked() {
+	k.checkedChanges, k.err = k.co.changes.Load(), cmp.Or(k.err, k.co.checkOffsetsLocked(k.req, k.prefix, k.topics))
 }
 
-// judgeOffsets is checkOffsets under the lock.
-//
-// A commit may cross the heartbeat that raises its member's epoch. It then still counts if the member has had all of
-// its partitions without a break since that epoch.
-func (co *coordinator) judgeOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
-	const epochsFrom = 9 // the version
+// checkOffsetsLocked allows for a commit that crosses the heartbeat which raises its member's epoch. It still counts if
+// the member has owned all of its partitions without a break since the epoch that it names.
+func (co *coordinator) checkOffsetsLocked(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
+	const memberEpochVersionMin = 9
 	g, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
 	if m == nil {
 		return co.checkCommit(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation, topics)
 	}
 	switch {
-	case len(co.linked(req.Group, prefix, g, topics)) > 1:
+	case len(co.overlappingGroups(req.Group, prefix, g, topics)) > 1:
 		return errUnknownMember
-	case req.Version < epochsFrom:
+	case req.Version < memberEpochVersionMin:
 		return errOldCommit
-	case m.away || req.Generation > m.epoch:
+	case m.leftTemporarily || req.Generation > m.epoch:
 		return errStaleEpoch
 	case req.Generation == m.epoch:
 		return nil
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if h := m.holding(topicPartition{t.Topic, p.Partition}); h == nil || h.since > req.Generation {
+			if o := m.findOwned(topicPartition{t.Topic, p.Partition}); o == nil || o.sinceEpoch > req.Generation {
 				return errStaleEpoch
 			}
 		}
@@ -429,9 +436,9 @@ func (co *coordinator) judgeOffsets(req *kmsg.OffsetCommitRequest, prefix string
 	return nil
 }
 
-// outlived refuses the topics of a commit that were made anew since the consumer got them. Its offsets are of the old
-// topic, and would skip messages of the new one.
-func (co *coordinator) outlived(req *kmsg.OffsetCommitRequest, prefix string) map[string]error {
+// recreatedTopics returns an error for each topic of a commit that was deleted and created again since it was assigned.
+// The offsets are of the old topic, and would skip messages of the new one.
+func (co *coordinator) recreatedTopics(req *kmsg.OffsetCommitRequest, prefix string) map[string]error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	_, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
@@ -440,9 +447,9 @@ func (co *coordinator) outlived(req *kmsg.OffsetCommitRequest, prefix string) ma
 	}
 	refused := map[string]error{}
 	for _, t := range req.Topics {
-		id := shapeOf(co.engine, t.Topic).id
+		id := topicMetadataOf(co.engine, t.Topic).id
 		for _, p := range t.Partitions {
-			if h := m.holding(topicPartition{t.Topic, p.Partition}); h != nil && h.id != id {
+			if o := m.findOwned(topicPartition{t.Topic, p.Partition}); o != nil && o.id != id {
 				refused[t.Topic] = problem.UnknownTopic
 			}
 		}
@@ -450,31 +457,31 @@ func (co *coordinator) outlived(req *kmsg.OffsetCommitRequest, prefix string) ma
 	return refused
 }
 
-// checkFetch checks who asks for a group's offsets, if it says that it is a consumer.
-func (co *coordinator) checkFetch(name string, who identity, epoch int32) error {
+// checkOffsetFetch is for an OffsetFetch that names a member id and epoch.
+func (co *coordinator) checkOffsetFetch(name string, who identity, epoch int32) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	ofConsumers := func(g *group) bool { return g.dealer != nil && g.openTo(who.prefix) }
+	accessible := func(g *group) bool { return !g.isClassic() && g.accessibleTo(who.prefix) }
 	switch _, m := co.consumerOf(name, who); {
-	case m != nil && (m.away || epoch != m.epoch):
+	case m != nil && (m.leftTemporarily || epoch != m.epoch):
 		return errStaleEpoch
-	case m == nil && slices.ContainsFunc(co.groups[name], ofConsumers) && co.groupOf(name, who, false) == nil:
+	case m == nil && slices.ContainsFunc(co.groups[name], accessible) && co.groupOf(name, who, false) == nil:
 		return errUnknownMember
 	}
 	return nil
 }
 
-// describeConsumers fills in d with the groups of a name that have a dealer and are open to a prefix, and reports
-// whether there are any.
+// describeConsumers fills in d with the consumer groups of a name that a token with this prefix can access, and
+// reports whether there are any.
 func (co *coordinator) describeConsumers(name, prefix string, d *kmsg.ConsumerGroupDescribeResponseGroup) bool {
-	const speaksNewProtocol = 1
+	const memberTypeConsumer = 1
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	for _, g := range co.groups[name] {
-		if g.dealer == nil || !g.openTo(prefix) {
+		if g.isClassic() || !g.accessibleTo(prefix) {
 			continue
 		}
-		if g.refresh(co.engine, time.Now()) {
+		if g.updateTargetAssignment(co.engine, time.Now()) {
 			co.updateGroup(g)
 		}
 		if len(d.Members) == 0 || g.rebalancing() {
@@ -483,32 +490,32 @@ func (co *coordinator) describeConsumers(name, prefix string, d *kmsg.ConsumerGr
 		d.Epoch = max(d.Epoch, g.generation)
 		d.AssignmentEpoch = d.Epoch
 		for _, m := range g.members {
-			about := kmsg.ConsumerGroupDescribeResponseGroupMember{
-				MemberID: m.id, InstanceID: m.instance, MemberEpoch: m.epoch, MemberType: speaksNewProtocol,
+			described := kmsg.ConsumerGroupDescribeResponseGroupMember{
+				MemberID: m.id, InstanceID: m.instance, MemberEpoch: m.epoch, MemberType: memberTypeConsumer,
 				ClientID: m.client.id, ClientHost: "/" + m.client.host,
-				SubscribedTopics: m.names, SubscribedTopicRegex: new(m.pattern),
+				SubscribedTopics: m.topicNames, SubscribedTopicRegex: new(m.pattern),
 				Assignment: byTopic(m.assigned()), TargetAssignment: byTopic(m.target),
 			}
 			if m.rack != "" {
-				about.RackID = new(m.rack)
+				described.RackID = new(m.rack)
 			}
-			if m.away {
-				about.MemberEpoch = epochAway
+			if m.leftTemporarily {
+				described.MemberEpoch = epochStaticLeave
 			}
-			d.Members = append(d.Members, about)
+			d.Members = append(d.Members, described)
 		}
 	}
 	return len(d.Members) > 0
 }
 
-// byTopic groups shares that are sorted.
-func byTopic(shares []share) (a kmsg.Assignment) {
-	for i, s := range shares {
-		if i == 0 || s.id != shares[i-1].id {
-			a.TopicPartitions = append(a.TopicPartitions, kmsg.AssignmentTopicPartition{TopicID: s.id, Topic: s.topic})
+// byTopic needs the partitions sorted.
+func byTopic(partitions []assignedPartition) (a kmsg.Assignment) {
+	for i, p := range partitions {
+		if i == 0 || p.id != partitions[i-1].id {
+			a.TopicPartitions = append(a.TopicPartitions, kmsg.AssignmentTopicPartition{TopicID: p.id, Topic: p.topic})
 		}
 		last := &a.TopicPartitions[len(a.TopicPartitions)-1]
-		last.Partitions = append(last.Partitions, s.index)
+		last.Partitions = append(last.Partitions, p.index)
 	}
 	return a
 }

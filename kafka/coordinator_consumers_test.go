@@ -18,27 +18,26 @@ import (
 	"ayder/test/testkit"
 )
 
-// table is a scene with topics and consumers.
-type table struct {
+type consumerScene struct {
 	*lastingScene
-	players []*player // those that are running
+	consumers []*testConsumer // those that are running
 }
 
-// player is a client. It reads what it owns, and gives up partitions only when it is told to by work.
-type player struct {
+// testConsumer models a client. It reads what it owns, and gives up partitions only when the test calls revoke.
+type testConsumer struct {
 	who      identity
 	topics   []string
 	assignor string
 	epoch    int32
-	owned    []share
-	told     []share // the last assignment
-	unsure   bool    // its next heartbeat says everything
-	reported []share // what it last said that it owns
-	mustAck  bool    // it was told an assignment since
+	owned    []assignedPartition
+	assigned []assignedPartition // the last assignment
+	sendFull bool                // its next heartbeat is a full request
+	reported []assignedPartition // what it last said that it owns
+	mustAck  bool                // it was told an assignment since
 }
 
-func newTable(t *testing.T, topics map[string]uint32) *table {
-	s := &table{lastingScene: newLastingScene(t)}
+func newConsumerScene(t *testing.T, topics map[string]uint32) *consumerScene {
+	s := &consumerScene{lastingScene: newLastingScene(t)}
 	s.session, s.hasOldNode = time.Hour, func() bool { return false }
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		s.resize(name, topics[name])
@@ -47,7 +46,7 @@ func newTable(t *testing.T, topics map[string]uint32) *table {
 }
 
 // resize creates or grows a topic, or deletes it if it is to have no partitions.
-func (s *table) resize(name string, partitions uint32) {
+func (s *consumerScene) resize(name string, partitions uint32) {
 	s.t.Helper()
 	var err error
 	b := record.NewBatch()
@@ -66,17 +65,17 @@ func (s *table) resize(name string, partitions uint32) {
 	testkit.Must(s.t, s.engine.Shard(engine.CatalogueShard).Apply(b.Frame()))
 }
 
-func (s *table) seat(id string, topics ...string) *player {
-	p := &player{who: identity{id: id}, topics: topics, assignor: assignorUniform}
-	s.players = append(s.players, p)
+func (s *consumerScene) addConsumer(id string, topics ...string) *testConsumer {
+	p := &testConsumer{who: identity{id: id}, topics: topics, assignor: assignorUniform}
+	s.consumers = append(s.consumers, p)
 	return p
 }
 
-func (p *player) request() *kmsg.ConsumerGroupHeartbeatRequest {
+func (p *testConsumer) request() *kmsg.ConsumerGroupHeartbeatRequest {
 	req := &kmsg.ConsumerGroupHeartbeatRequest{
 		Group: "g", MemberID: p.who.id, InstanceID: p.who.instance, MemberEpoch: p.epoch, RebalanceTimeoutMillis: none,
 	}
-	all := p.epoch == epochJoin || p.unsure
+	all := p.epoch == epochJoin || p.sendFull
 	if all {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = 600_000, p.topics, &p.assignor
 	}
@@ -91,13 +90,13 @@ func (p *player) request() *kmsg.ConsumerGroupHeartbeatRequest {
 }
 
 // serve is consumerHeartbeat without a broker.
-func (s *table) serve(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) beaten {
-	r := s.renewalFor(req, who)
-	if r != nil && !slices.Equal(r.wanted, r.names) {
+func (s *consumerScene) serve(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) heartbeatResult {
+	r := s.subscriptionUpdateFor(req, who)
+	if r != nil && !slices.Equal(r.resolvedTopics, r.topicNames) {
 		s.claims++
-		r.wanted, r.claim = r.names, s.scene
+		r.resolvedTopics, r.claim = r.topicNames, s.scene
 	}
-	got := s.consumerBeat(req, who, client{id: "c"}, r)
+	got := s.consumerHeartbeat(req, who, client{id: "c"}, r)
 	if got.mustSave {
 		if err := s.save(s, "g", s.term); err != nil {
 			got.err = err
@@ -106,43 +105,44 @@ func (s *table) serve(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) bea
 	return got
 }
 
-// send sends a heartbeat. The player starts to read what it is given at once.
-func (s *table) send(p *player) int16 {
+// send sends a heartbeat. The consumer starts to read what it is given at once.
+func (s *consumerScene) send(p *testConsumer) int16 {
 	got := s.serve(p.request(), p.who)
-	p.unsure, p.reported, p.mustAck = got.err != nil, p.owned, got.assigned != nil
+	p.sendFull, p.reported, p.mustAck = got.err != nil, p.owned, got.assigned != nil
 	switch groupCode(got.err) {
 	case 0:
 		p.epoch = got.epoch
 		if got.assigned != nil {
-			p.told = got.assigned
-			p.owned = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(p.owned, p.told)), compareShares))
+			p.assigned = got.assigned
+			both := slices.Concat(p.owned, p.assigned)
+			p.owned = slices.Compact(slices.SortedFunc(slices.Values(both), comparePartitions))
 		}
 	case fencedMemberEpoch, unknownMemberID:
-		p.epoch, p.owned, p.told = epochJoin, nil, nil
+		p.epoch, p.owned, p.assigned = epochJoin, nil, nil
 	}
 	return groupCode(got.err)
 }
 
-// work gives up what the player is not to keep, and returns how much that is.
-func (p *player) work() (stopped int) {
-	stopped, p.owned = len(p.owned)-len(p.told), p.told
+// revoke gives up what the consumer is not to keep, and returns how much that is.
+func (p *testConsumer) revoke() (stopped int) {
+	stopped, p.owned = len(p.owned)-len(p.assigned), p.assigned
 	return stopped
 }
 
-func (s *table) quit(p *player, epoch int32) int16 {
-	s.players = slices.DeleteFunc(s.players, func(other *player) bool { return other == p })
+func (s *consumerScene) quit(p *testConsumer, epoch int32) int16 {
+	s.consumers = slices.DeleteFunc(s.consumers, func(other *testConsumer) bool { return other == p })
 	p.epoch, p.owned = epoch, nil
 	return s.send(p)
 }
 
-// settle goes on until the group is stable, and returns how many partitions were stopped for that.
-func (s *table) settle() (stopped int) {
+// stabilize goes on until the group is stable, and returns how many partitions were stopped for that.
+func (s *consumerScene) stabilize() (stopped int) {
 	s.t.Helper()
 	for range 5 {
-		for _, p := range s.players {
+		for _, p := range s.consumers {
 			s.send(p)
 			s.checkOwners()
-			stopped += p.work()
+			stopped += p.revoke()
 		}
 	}
 	for g := range s.each {
@@ -152,10 +152,10 @@ func (s *table) settle() (stopped int) {
 	return stopped
 }
 
-func (s *table) checkOwners() map[topicPartition]*player {
+func (s *consumerScene) checkOwners() map[topicPartition]*testConsumer {
 	s.t.Helper()
-	owners := map[topicPartition]*player{}
-	for _, p := range s.players {
+	owners := map[topicPartition]*testConsumer{}
+	for _, p := range s.consumers {
 		for _, o := range p.owned {
 			if other := owners[o.topicPartition]; other != nil && other != p {
 				s.t.Fatalf("%v is read by %s and %s", o.topicPartition, other.who.id, p.who.id)
@@ -167,22 +167,22 @@ func (s *table) checkOwners() map[topicPartition]*player {
 }
 
 // checkBalance wants every partition read by a subscriber, and no subscriber to have two fewer than that one.
-func (s *table) checkBalance() {
+func (s *consumerScene) checkBalance() {
 	s.t.Helper()
 	owners := s.checkOwners()
-	load := func(p *player, topic string) int {
+	load := func(p *testConsumer, topic string) int {
 		if p.assignor == assignorUniform {
 			return len(p.owned)
 		}
-		return len(slices.DeleteFunc(slices.Clone(p.owned), func(o share) bool { return o.topic != topic }))
+		return len(slices.DeleteFunc(slices.Clone(p.owned), func(o assignedPartition) bool { return o.topic != topic }))
 	}
-	for _, p := range s.players {
+	for _, p := range s.consumers {
 		for _, o := range p.owned {
 			want(s.t, "a partition of a subscribed topic that exists",
-				slices.Contains(p.topics, o.topic) && o.id == shapeOf(s.engine, o.topic).id, true)
+				slices.Contains(p.topics, o.topic) && o.id == topicMetadataOf(s.engine, o.topic).id, true)
 		}
 		for _, topic := range p.topics {
-			for index := range shapeOf(s.engine, topic).partitions {
+			for index := range topicMetadataOf(s.engine, topic).partitions {
 				owner := owners[topicPartition{topic, index}]
 				if owner == nil || load(owner, topic) > load(p, topic)+1 {
 					s.t.Fatalf("%s %d is read by %+v, and not by %+v", topic, index, owner, p)
@@ -192,7 +192,7 @@ func (s *table) checkBalance() {
 	}
 }
 
-func (s *table) commitAt(p *player, epoch int32, at share) int16 {
+func (s *consumerScene) commitAt(p *testConsumer, epoch int32, at assignedPartition) int16 {
 	return groupCode(s.checkOffsets(&kmsg.OffsetCommitRequest{
 		Version: 9, Group: "g", MemberID: p.who.id, Generation: epoch, Topics: []kmsg.OffsetCommitRequestTopic{
 			{Topic: at.topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: at.index}}},
@@ -200,7 +200,7 @@ func (s *table) commitAt(p *player, epoch int32, at share) int16 {
 	}, p.who.prefix, []string{at.topic}))
 }
 
-func (p *player) String() string {
+func (p *testConsumer) String() string {
 	var all []string
 	for _, o := range p.owned {
 		all = append(all, fmt.Sprint(o.topic, o.index))
@@ -212,67 +212,67 @@ func (p *player) String() string {
 func TestConsumersAgainstAModel(t *testing.T) {
 	random := testkit.Random(t)
 	for range testkit.BriefOrLong(60, 3000) {
-		s := newTable(t, map[string]uint32{"a": 6, "b": 6, "c": 1})
+		s := newConsumerScene(t, map[string]uint32{"a": 6, "b": 6, "c": 1})
 		assignor := []string{assignorUniform, assignorRange}[random.IntN(2)]
 		for step := range 200 {
 			s.step(random, fmt.Sprint("m", step), assignor)
 			s.checkOwners()
 		}
-		s.settle()
+		s.stabilize()
 		s.checkBalance()
 		want(t, "claims that are left", s.claims, 0)
 
 		frames := s.frames
 		s.failOver()
-		want(t, "partitions that a failover stops", s.settle(), 0)
+		want(t, "partitions that a failover stops", s.stabilize(), 0)
 		want(t, "commands for it", s.frames, frames)
-		for len(s.players) > 0 {
-			s.quit(s.players[0], epochLeave)
+		for len(s.consumers) > 0 {
+			s.quit(s.consumers[0], epochLeave)
 		}
 		want(t, "what is left", s.bytes+s.count+len(s.unsaved)+len(s.engine.KafkaGroups().All()), 0)
 	}
 }
 
-func (s *table) step(random *rand.Rand, newID, assignor string) {
-	subscribe := func(p *player) {
+func (s *consumerScene) step(random *rand.Rand, newID, assignor string) {
+	subscribe := func(p *testConsumer) {
 		p.topics = [][]string{{"a", "b"}, {"a", "b", "c"}, {"a"}, {"b"}, {"c", "d"}}[random.IntN(5)]
-		p.unsure = true
+		p.sendFull = true
 	}
-	if len(s.players) == 0 || random.IntN(len(s.players)*8) == 0 {
-		p := s.seat(newID)
+	if len(s.consumers) == 0 || random.IntN(len(s.consumers)*8) == 0 {
+		p := s.addConsumer(newID)
 		p.assignor = assignor
 		if random.IntN(2) == 0 {
 			p.who.instance = new(newID)
 		}
 		subscribe(p)
 	}
-	switch p, dice := s.players[random.IntN(len(s.players))], random.IntN(100); {
-	case dice < 50:
+	switch p, chance := s.consumers[random.IntN(len(s.consumers))], random.IntN(100); {
+	case chance < 50:
 		if code := s.send(p); code != 0 {
 			s.t.Fatalf("a member that has followed the rules got %d", code)
 		}
-	case dice < 70:
-		p.work()
-	case dice < 78: // The answer is lost, and only some clients notice.
+	case chance < 70:
+		p.revoke()
+	case chance < 78: // The answer is lost, and only some clients notice.
 		s.serve(p.request(), p.who)
-		p.unsure = p.unsure || random.IntN(2) == 0
-	case dice < 84:
+		p.sendFull = p.sendFull || random.IntN(2) == 0
+	case chance < 84:
 		s.lostAt = s.frames + 1 + uint64(random.IntN(3))
 		s.send(p)
 		s.failOver()
 		s.mayLog = func() bool { return true }
-	case dice < 87:
+	case chance < 87:
 		s.quit(p, epochLeave)
-	case dice < 90 && p.who.instance != nil:
-		s.quit(p, epochAway)
-		back := s.seat(newID+"-back", p.topics...)
+	case chance < 90 && p.who.instance != nil:
+		s.quit(p, epochStaticLeave)
+		back := s.addConsumer(newID+"-back", p.topics...)
 		back.who.instance, back.assignor = p.who.instance, assignor
 		want(s.t, "a static member's return", s.send(back), 0)
-	case dice < 93:
+	case chance < 93:
 		subscribe(p)
-	case dice < 96:
+	case chance < 96:
 		name := []string{"a", "c", "d"}[random.IntN(3)]
-		size := uint32(shapeOf(s.engine, name).partitions) + 1 + uint32(random.IntN(3))
+		size := uint32(topicMetadataOf(s.engine, name).partitions) + 1 + uint32(random.IntN(3))
 		if s.engine.Topic([]byte(name)) != nil && random.IntN(2) == 0 {
 			size = 0
 		}
@@ -286,18 +286,18 @@ func (s *table) step(random *rand.Rand, newID, assignor string) {
 
 func TestOnlyThePartitionsThatMoveStop(t *testing.T) {
 	for _, assignor := range []string{assignorUniform, assignorRange} {
-		s := newTable(t, map[string]uint32{"a": 30, "b": 30})
+		s := newConsumerScene(t, map[string]uint32{"a": 30, "b": 30})
 		for i := range 10 {
-			p := s.seat(fmt.Sprint(i), "a", "b")
+			p := s.addConsumer(fmt.Sprint(i), "a", "b")
 			p.assignor = assignor
-			stopped := s.settle()
+			stopped := s.stabilize()
 			if i > 0 {
 				want(t, assignor+": partitions stopped for a newcomer", stopped, len(p.owned))
 			}
 			s.checkBalance()
 		}
-		s.quit(s.players[3], epochLeave)
-		want(t, assignor+": partitions stopped when one leaves", s.settle(), 0)
+		s.quit(s.consumers[3], epochLeave)
+		want(t, assignor+": partitions stopped when one leaves", s.stabilize(), 0)
 		s.checkBalance()
 		owners := s.checkOwners()
 		for index := int32(0); index < 30 && assignor == assignorRange; index++ {
@@ -307,54 +307,55 @@ func TestOnlyThePartitionsThatMoveStop(t *testing.T) {
 }
 
 func TestAChangeWritesOnlyTheConsumersThatItConcerns(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 202})
+	s := newConsumerScene(t, map[string]uint32{"t": 202})
 	for i := range 100 {
-		s.seat(fmt.Sprint(i), "t")
+		s.addConsumer(fmt.Sprint(i), "t")
 	}
-	s.settle()
+	s.stabilize()
 	frames := s.frames
-	s.settle()
+	s.stabilize()
 	want(t, "commands while nothing changes", s.frames, frames)
-	s.seat("new", "t")
-	want(t, "partitions stopped", s.settle(), 2)
+	s.addConsumer("new", "t")
+	want(t, "partitions stopped", s.stabilize(), 2)
 	want(t, "a join, and twice a revocation and a release, and up to two grants", s.frames-frames <= 7, true)
 }
 
 func TestAConsumerCommitsOnlyWhileItOwns(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a := s.seat("a", "t")
-	s.settle()
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a := s.addConsumer("a", "t")
+	s.stabilize()
 	first, kept, moved := a.epoch, a.owned[0], a.owned[1]
-	b := s.seat("b", "t")
+	b := s.addConsumer("b", "t")
 	s.send(b)
 	s.send(a)
 	s.failOver()
 	s.send(b)
 	want(t, "before the owner has let go", a.String()+"|"+b.String(), "t0 t1|")
 	want(t, "its last commit", s.commitAt(a, first, moved), 0)
-	s.settle()
+	s.stabilize()
 	want(t, "afterwards", a.String()+"|"+b.String(), "t0|t1")
 	want(t, "commits that have crossed a heartbeat",
 		[3]int16{s.commitAt(a, first, kept), s.commitAt(a, first, moved), s.commitAt(b, b.epoch-1, moved)},
 		[3]int16{0, staleMemberEpoch, staleMemberEpoch})
 	want(t, "an epoch to come", s.commitAt(a, a.epoch+1, kept), staleMemberEpoch)
-	want(t, "a stranger", s.commitAt(new(player), -1, kept), unknownMemberID)
+	want(t, "a stranger", s.commitAt(new(testConsumer), -1, kept), unknownMemberID)
 	want(t, "fetches of offsets", [3]error{
-		s.checkFetch("g", a.who, a.epoch), s.checkFetch("g", a.who, first), s.checkFetch("g", identity{id: "x"}, first),
+		s.checkOffsetFetch("g", a.who, a.epoch), s.checkOffsetFetch("g", a.who, first),
+		s.checkOffsetFetch("g", identity{id: "x"}, first),
 	}, [3]error{nil, errStaleEpoch, errUnknownMember})
 
 	before := a.epoch
-	a.epoch, a.owned, a.unsure = first, []share{kept, moved}, true
+	a.epoch, a.owned, a.sendFull = first, []assignedPartition{kept, moved}, true
 	want(t, "a heartbeat from the past", s.send(a), fencedMemberEpoch)
-	want(t, "partitions stopped by its new join", s.settle(), 0)
+	want(t, "partitions stopped by its new join", s.stabilize(), 0)
 	want(t, "its former self", s.commitAt(a, before, kept), staleMemberEpoch)
 }
 
 func TestConsumersThatAreSilentOrSlowAreExpelled(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a := s.seat("a", "t")
-	s.settle()
-	b := s.seat("b", "t")
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a := s.addConsumer("a", "t")
+	s.stabilize()
+	b := s.addConsumer("b", "t")
 	s.send(b)
 	s.send(a)
 	s.after(9 * time.Minute)
@@ -371,20 +372,20 @@ func TestConsumersThatAreSilentOrSlowAreExpelled(t *testing.T) {
 }
 
 func TestAStaticConsumerKeepsItsPartitions(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 4})
-	a, b := s.seat("a", "t"), s.seat("b", "t")
+	s := newConsumerScene(t, map[string]uint32{"t": 4})
+	a, b := s.addConsumer("a", "t"), s.addConsumer("b", "t")
 	a.who.instance = new("host")
-	s.settle()
+	s.stabilize()
 	had, epoch, first := a.String(), a.epoch, a.owned[0]
-	back := &player{who: identity{id: "back", instance: a.who.instance}, topics: a.topics, assignor: a.assignor}
+	back := &testConsumer{who: identity{id: "back", instance: a.who.instance}, topics: a.topics, assignor: a.assignor}
 	want(t, "a second of its instance", s.send(back), unreleasedInstanceID)
-	want(t, "its leave", s.quit(a, epochAway), 0)
+	want(t, "its leave", s.quit(a, epochStaticLeave), 0)
 	s.failOver()
 	want(t, "its commit while it is away", s.commitAt(a, epoch, first), staleMemberEpoch)
-	s.settle()
+	s.stabilize()
 	want(t, "the other's partitions meanwhile", len(b.owned), 2)
-	s.players = append(s.players, back)
-	want(t, "partitions stopped by its return", s.settle(), 0)
+	s.consumers = append(s.consumers, back)
+	want(t, "partitions stopped by its return", s.stabilize(), 0)
 	want(t, "its partitions", back.String(), had)
 	a.epoch = epoch
 	want(t, "its former self", s.send(a), fencedInstanceID)
@@ -394,64 +395,66 @@ func TestAStaticConsumerKeepsItsPartitions(t *testing.T) {
 	want(t, "the other's partitions then", len(b.owned), 4)
 }
 
-func TestTenantsConsumersShareNamesAndCanBeLinked(t *testing.T) {
+func TestTenantsConsumerGroupsShareNamesAndCanBeMerged(t *testing.T) {
 	for lostAfter := range uint64(4) {
-		s := newTable(t, map[string]uint32{"shop.a": 2, "bank.a": 2})
+		s := newConsumerScene(t, map[string]uint32{"shop.a": 2, "bank.a": 2})
 		for _, prefix := range []string{"shop.", "bank."} {
-			s.seat("same", prefix+"a").who.prefix = prefix
-			s.seat("second", prefix+"a").who.prefix = prefix
+			s.addConsumer("same", prefix+"a").who.prefix = prefix
+			s.addConsumer("second", prefix+"a").who.prefix = prefix
 		}
-		root := s.seat("root", "other")
-		s.settle()
+		root := s.addConsumer("root", "other")
+		s.stabilize()
 		s.failOver()
 		want(t, "groups", s.count, 3)
-		root.topics, root.unsure, s.lostAt = []string{"bank.a", "shop.a"}, true, s.frames+1+lostAfter
+		root.topics, root.sendFull, s.lostAt = []string{"bank.a", "shop.a"}, true, s.frames+1+lostAfter
 		s.send(root)
 		s.failOver()
-		s.settle()
+		s.stabilize()
 		s.checkBalance()
-		want(t, "groups once they are linked", s.count, 1)
-		late := &player{who: identity{id: "late", prefix: "shop."}, topics: []string{"shop.a"}, assignor: assignorRange}
+		want(t, "groups once they are merged", s.count, 1)
+		late := &testConsumer{
+			who: identity{id: "late", prefix: "shop."}, topics: []string{"shop.a"}, assignor: assignorRange,
+		}
 		want(t, "a tenant that joins beside foreign topics", s.send(late), groupAuthorizationFailed)
 	}
 }
 
 func TestATopicStaysInItsGroupUntilItIsGivenUp(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 1})
-	a := s.seat("a", "t")
-	s.settle()
-	a.topics, a.unsure = []string{"tt"}, true
+	s := newConsumerScene(t, map[string]uint32{"t": 1})
+	a := s.addConsumer("a", "t")
+	s.stabilize()
+	a.topics, a.sendFull = []string{"tt"}, true
 	s.send(a)
 	s.failOver()
-	b := s.seat("b", "t")
+	b := s.addConsumer("b", "t")
 	b.who.prefix = "t"
 	s.send(b)
 	want(t, "before it is given up", b.String(), "")
-	s.settle()
+	s.stabilize()
 	want(t, "afterwards", b.String(), "t0")
 }
 
 func TestARepairFencesConsumers(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a := s.seat("a", "t")
-	s.seat("b", "t")
-	s.settle()
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a := s.addConsumer("a", "t")
+	s.addConsumer("b", "t")
+	s.stabilize()
 	_, err := engine.NewSalvager(s.engine).Finish(engine.Damage{End: s.frames, EndUnknown: true})
 	testkit.Must(t, err)
 	s.failOver()
 	s.lostAt = s.frames + 2
 	s.failOver()
-	for _, p := range s.players {
+	for _, p := range s.consumers {
 		want(t, "a commit, whose member may have left", s.commitAt(p, p.epoch, p.owned[0]), staleMemberEpoch)
 	}
 	want(t, "a heartbeat", s.send(a), fencedMemberEpoch)
-	s.settle()
+	s.stabilize()
 	s.checkBalance()
 }
 
 func TestConsumersThatCannotBeKeptAreRefused(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 1000})
-	a := s.seat("a", "t")
+	s := newConsumerScene(t, map[string]uint32{"t": 1000})
+	a := s.addConsumer("a", "t")
 	s.mayLog = func() bool { return false }
 	want(t, "before the log may have groups", s.send(a), coordinatorNotAvailable)
 	s.termBegan = s.termBegan.Add(-silentNodeFor)
@@ -470,11 +473,11 @@ func TestConsumersThatCannotBeKeptAreRefused(t *testing.T) {
 
 // The log refuses a full disk, for one.
 func TestConsumersThatDoNotChangeGoOnWhileTheLogRefuses(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a, b := s.seat("a", "t"), s.seat("b", "t")
-	s.settle()
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a, b := s.addConsumer("a", "t"), s.addConsumer("b", "t")
+	s.stabilize()
 	s.lostAt = s.frames
-	want(t, "a join, and the others", [3]int16{s.send(s.seat("c", "t")), s.send(a), s.send(b)},
+	want(t, "a join, and the others", [3]int16{s.send(s.addConsumer("c", "t")), s.send(a), s.send(b)},
 		[3]int16{notCoordinator, 0, 0})
 }
 
@@ -491,10 +494,10 @@ func TestPatternsMatchWholeNamesAndAreBounded(t *testing.T) {
 }
 
 func TestAConsumerThatCannotBeToldIsNotExpelledAsSlow(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a := s.seat("a", "t")
-	s.settle()
-	b := s.seat("b", "t")
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a := s.addConsumer("a", "t")
+	s.stabilize()
+	b := s.addConsumer("b", "t")
 	s.send(b)
 	s.lostAt = s.frames
 	want(t, "a heartbeat while the log refuses", s.send(a), notCoordinator)
@@ -508,27 +511,27 @@ func TestAConsumerThatCannotBeToldIsNotExpelledAsSlow(t *testing.T) {
 
 func TestPartitionsThatMoveNeedNoMoreMemory(t *testing.T) {
 	for _, prefix := range []string{"", "t"} {
-		s := newTable(t, map[string]uint32{"t": 300, "tt": 1000})
-		s.bytesMax = (len(prefix) + 1) * 360 * shareBytes // A tenant gets half.
+		s := newConsumerScene(t, map[string]uint32{"t": 300, "tt": 1000})
+		s.bytesMax = (len(prefix) + 1) * 360 * partitionBytes // A tenant gets half.
 		for i := range 3 {
-			s.seat(fmt.Sprint(i), "t").who.prefix = prefix
-			s.settle()
+			s.addConsumer(fmt.Sprint(i), "t").who.prefix = prefix
+			s.stabilize()
 		}
-		s.quit(s.players[0], epochLeave)
+		s.quit(s.consumers[0], epochLeave)
 		s.failOver()
-		s.settle()
+		s.stabilize()
 		s.checkBalance()
-		before, greedy := s.bytes, &player{who: identity{"greedy", nil, prefix}, topics: []string{"t", "tt"}}
+		before, greedy := s.bytes, &testConsumer{who: identity{"greedy", nil, prefix}, topics: []string{"t", "tt"}}
 		want(t, "a join with more than fits, and what it leaves", [2]int{int(s.send(greedy)), max(s.bytes, before)},
 			[2]int{int(groupMaxSizeReached), before})
 		s.resize("t", 1000)
-		want(t, "more partitions than fit", s.send(s.players[0]), groupMaxSizeReached)
+		want(t, "more partitions than fit", s.send(s.consumers[0]), groupMaxSizeReached)
 	}
 }
 
 // busyLog runs its first step while somebody else has the coordinator's lock.
 type busyLog struct {
-	*table
+	*consumerScene
 	steps int
 }
 
@@ -549,16 +552,16 @@ func (l *busyLog) onLoop(f func()) {
 }
 
 func (l *busyLog) WriteKafkaGroup(step broker.KafkaStep) (err error) {
-	l.onLoop(func() { err = l.table.WriteKafkaGroup(step) })
+	l.onLoop(func() { err = l.consumerScene.WriteKafkaGroup(step) })
 	return err
 }
 
 func TestNoLoopWaitsForTheCoordinator(t *testing.T) {
-	s := newTable(t, map[string]uint32{"t": 2})
-	a := s.seat("a", "t")
-	s.settle()
+	s := newConsumerScene(t, map[string]uint32{"t": 2})
+	a := s.addConsumer("a", "t")
+	s.stabilize()
 	commit := func() (written int, refused map[*engine.Partition]error) {
-		log, topic := &busyLog{table: s}, s.engine.Topic([]byte("t"))
+		log, topic := &busyLog{consumerScene: s}, s.engine.Topic([]byte("t"))
 		set := func(_ []byte, offsets map[*engine.Partition]broker.Committed, may func() error) (
 			map[*engine.Partition]error, error,
 		) {
@@ -584,7 +587,7 @@ func TestNoLoopWaitsForTheCoordinator(t *testing.T) {
 	want(t, "a member's offsets, written and refused", [2]int{written, len(refused)}, [2]int{2, 0})
 
 	s.after(2 * time.Hour)
-	testkit.Must(t, s.save(&busyLog{table: s}, "g", s.term))
+	testkit.Must(t, s.save(&busyLog{consumerScene: s}, "g", s.term))
 	want(t, "groups in the log and unsaved", len(s.engine.KafkaGroups().All())+len(s.unsaved), 0)
 	written, refused = commit()
 	want(t, "offsets of one that is expelled", written, 0)
@@ -592,20 +595,20 @@ func TestNoLoopWaitsForTheCoordinator(t *testing.T) {
 }
 
 func TestConsumersThatWaitForTooLargeATopicLeaveNothing(t *testing.T) {
-	s := newTable(t, nil)
-	s.bytesMax = 100 * shareBytes
-	a, b := s.seat("a", "late"), s.seat("b", "late")
-	s.settle()
+	s := newConsumerScene(t, nil)
+	s.bytesMax = 100 * partitionBytes
+	a, b := s.addConsumer("a", "late"), s.addConsumer("b", "late")
+	s.stabilize()
 	s.resize("late", 1000)
 	want(t, "their heartbeats", [2]int16{s.send(a), s.send(b)}, [2]int16{groupMaxSizeReached, groupMaxSizeReached})
 	want(t, "the memory that they keep from other groups", s.bytes, 0)
 }
 
 func TestAFailoverLeavesNoTopicToBothProtocols(t *testing.T) {
-	s := newTable(t, map[string]uint32{"ta": 1, "tb": 1})
-	a := s.seat("a", "tb")
+	s := newConsumerScene(t, map[string]uint32{"ta": 1, "tb": 1})
+	a := s.addConsumer("a", "tb")
 	a.who.prefix = "t"
-	s.settle()
+	s.stabilize()
 	classic, other := s.pair(joining("", "ta"))
 	testkit.Must(t, s.save(s, "g", s.term))
 	s.mu.Lock()
@@ -615,13 +618,13 @@ func TestAFailoverLeavesNoTopicToBothProtocols(t *testing.T) {
 	expelled.remove(func(*member) bool { return true }, time.Now())
 	s.updateGroup(expelled)
 	s.mu.Unlock()
-	a.topics, a.unsure = []string{"ta", "tb"}, true
+	a.topics, a.sendFull = []string{"ta", "tb"}, true
 	s.lostAt = s.frames + 2
 	s.send(a)
 	s.failOver()
 	want(t, "a classic member that was expelled", s.beat(classic), unknownMemberID)
 	want(t, "the leave of one that reads another topic", s.leave("g", identity{id: other.member}), nil)
-	s.settle()
+	s.stabilize()
 	want(t, "the consumer", a.String(), "ta0 tb0")
 	want(t, "its commit", s.commitAt(a, a.epoch, a.owned[0]), 0)
 }

@@ -17,7 +17,7 @@ import (
 // change before it is committed: every answer waits for save, except that a member of the present generation goes on.
 //
 // A change that is too large for one command takes several. All but the last say that the group is rebalancing, so a
-// leader that finds only some of them has the members join again. Consumers need not: see mendConsumers.
+// leader that finds only some of them has the members join again. Consumers need not: see recoverConsumers.
 
 // groupLog is the coordinator's part of a broker.Call.
 type groupLog interface {
@@ -59,13 +59,13 @@ func (co *coordinator) BeginTerm() {
 	for _, from := range all.All() {
 		co.updateGroup(co.load(from, now))
 	}
-	co.mendConsumers(now)
+	co.recoverConsumers(now)
 }
 
 func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 	g := co.newGroup(from.Name, from.Members[0].Prefix)
 	g.id, g.generation, g.protocolType, g.protocol = from.ID, from.Generation, from.ProtocolType, from.Protocol
-	if ofConsumers(&from.KafkaHead) {
+	if isConsumerGroup(&from.KafkaHead) {
 		co.loadConsumers(g, from, now)
 		return g
 	}
@@ -76,7 +76,7 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		}
 		m := newMember(req, saved.Prefix,
 			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
-		m.offer(saved.Protocols...)
+		m.addProtocols(saved.Protocols...)
 		m.assignment, m.lastHeard, m.inGeneration, m.written = saved.Assignment, now, true, true
 		g.members = append(g.members, m)
 	}
@@ -97,7 +97,7 @@ func (noClaim) Release()                {}
 
 // Show implements broker.Coordinator.
 func (*coordinator) Show(g *engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
-	if ofConsumers(g) {
+	if isConsumerGroup(g) {
 		return showConsumer(g, m)
 	}
 	return describeMember(*g, m)
@@ -122,7 +122,7 @@ func (g *group) head() engine.KafkaHead {
 		ProtocolType: g.protocolType, Protocol: g.protocol,
 	}
 	switch {
-	case g.dealer != nil: // It has no leader, and goes on after a failover in any state.
+	case !g.isClassic(): // It has no leader, and goes on after a failover in any state.
 		h.Moving, h.Leader = false, g.state
 	case !h.Moving:
 		h.Leader = g.members[0].id
@@ -133,14 +133,14 @@ func (g *group) head() engine.KafkaHead {
 func (m *member) record() *engine.KafkaMember {
 	return &engine.KafkaMember{
 		ID: m.loggedID(), Prefix: m.prefix, ClientID: m.client.id, Host: m.client.host, Instance: m.instance,
-		SessionMs: uint32(m.session.Milliseconds()), RebalanceMs: uint32(m.rebalance.Milliseconds()),
+		SessionMs: uint32(m.sessionTimeout.Milliseconds()), RebalanceMs: uint32(m.rebalanceTimeout.Milliseconds()),
 		Topics: m.client.topics, Protocols: m.protocols, Assignment: m.assignment,
 	}
 }
 
 func (m *member) loggedID() string {
 	if m.consumer != nil {
-		return m.key
+		return m.logID
 	}
 	return m.id
 }
@@ -163,9 +163,9 @@ func (g *group) drop(m *member) {
 	if m.written {
 		g.logged.gone = append(g.logged.gone, m.loggedID())
 	}
-	if g.dealer != nil {
-		g.dealer.free(m)
-		g.dealer.dealt -= len(m.target)
+	if !g.isClassic() {
+		g.assignments.releasePartitions(m)
+		g.assignments.targetCount -= len(m.target)
 	}
 }
 
@@ -197,7 +197,7 @@ func (g *group) write(open engine.Opener, bytes int) error {
 			c.Members, written = append(c.Members, m.record()), append(written, m)
 		}
 	}
-	c.Moving = c.Moving || (!complete && (g.dealer == nil || g.logged.head.Moving))
+	c.Moving = c.Moving || (!complete && (g.isClassic() || g.logged.head.Moving))
 	if err := c.Write(open); err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (co *coordinator) noteChanges(g *group) {
 		if g.changed() {
 			co.unsaved[g.name] = append(co.unsaved[g.name], g)
 		} else {
-			g.dealer.releaseClaims()
+			g.assignments.releaseClaims()
 		}
 	case g.logged.writes == 0 && !g.changed():
 		co.noteSaved(g)
@@ -225,7 +225,7 @@ func (co *coordinator) noteChanges(g *group) {
 }
 
 func (co *coordinator) noteSaved(g *group) {
-	g.dealer.releaseClaims()
+	g.assignments.releaseClaims()
 	co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
 	if len(co.unsaved[g.name]) == 0 {
 		delete(co.unsaved, g.name)
@@ -266,17 +266,17 @@ func (co *coordinator) save(log groupLog, name string, term uint64) error {
 		err = co.saveGroup(log, groups[0], term)
 	}
 	if err != nil {
-		co.noteRefused(name)
+		co.noteSaveFailed(name)
 	}
 	return err
 }
 
-func (co *coordinator) noteRefused(name string) {
+func (co *coordinator) noteSaveFailed(name string) {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	for _, g := range co.groups[name] {
-		if g.dealer != nil {
-			g.dealer.mute = true
+		if !g.isClassic() {
+			g.assignments.saveFailed = true
 		}
 	}
 }

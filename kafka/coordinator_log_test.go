@@ -145,7 +145,7 @@ func TestStaticMembersOutlastTheLeader(t *testing.T) {
 func TestWhatCannotBeLoggedIsRefused(t *testing.T) {
 	s := newLastingScene(t)
 	large := joining("", "t")
-	large.Protocols[0].Metadata = append(subscription("t"), make([]byte, s.memberBytesMax)...)
+	large.Protocols[0].Metadata = append(encodeSubscription("t"), make([]byte, s.memberBytesMax)...)
 	want(t, "a large join", ready(t, s.enter(large)).err, errMemberSize)
 	one, two := s.enter(joining("", "t")), s.enter(joining("", "t"))
 	s.after(firstJoinDelay)

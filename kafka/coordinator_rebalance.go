@@ -37,7 +37,7 @@ type group struct {
 	protocolType, protocol string
 	members                []*member            // the first is the leader
 	pendingMembers         map[string]time.Time // ids that were given and have not joined yet, until when they may
-	dealer                 *dealer              // nil in the classic protocol
+	assignments            *assignmentState     // nil in the classic protocol
 
 	joinDelay           time.Duration
 	generations         *engine.Generations // the coordinator's
@@ -46,12 +46,15 @@ type group struct {
 	countedBytes        int       // in coordinator.bytes
 }
 
+func (g *group) isClassic() bool { return g.assignments == nil }
+
 type member struct {
 	identity
 	*consumer           // nil in the classic protocol
 	client              client
 	protocols           []engine.KafkaProtocol // best first
-	session, rebalance  time.Duration
+	sessionTimeout      time.Duration
+	rebalanceTimeout    time.Duration
 	joinBytes           int // bytes
 	lastHeard           time.Time
 	assignment          []byte
@@ -87,16 +90,16 @@ func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 	from.id = shortClientID(from.id)
 	m := &member{
 		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
-		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
-		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
-		joinBytes: memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + textBytes*len(from.topics),
+		sessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
+		rebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+		joinBytes:        memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + textBytes*len(from.topics),
 	}
 	m.canSkipAssignment = req.Version >= skipsFrom
-	if m.rebalance <= 0 {
-		m.rebalance = m.session
+	if m.rebalanceTimeout <= 0 {
+		m.rebalanceTimeout = m.sessionTimeout
 	}
 	for _, p := range req.Protocols {
-		m.offer(engine.KafkaProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
+		m.addProtocols(engine.KafkaProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
 	return m
 }
@@ -105,7 +108,7 @@ func shortClientID(id string) string {
 	return strings.Clone(strings.ToValidUTF8(id[:min(len(id), clientIDMax)], ""))
 }
 
-func (m *member) offer(protocols ...engine.KafkaProtocol) {
+func (m *member) addProtocols(protocols ...engine.KafkaProtocol) {
 	for _, p := range protocols {
 		m.protocols = append(m.protocols, p)
 		m.joinBytes += memberBytes + len(p.Name) + 2*len(p.Metadata)
@@ -139,8 +142,8 @@ func (g *group) size() int {
 	for _, m := range g.members {
 		size += m.size()
 	}
-	if d := g.dealer; d != nil && len(g.members) > 0 {
-		size += shareBytes * max(d.dealt, len(d.owners))
+	if a := g.assignments; a != nil && len(g.members) > 0 {
+		size += partitionBytes * max(a.targetCount, len(a.owners))
 	}
 	return size
 }
@@ -211,7 +214,7 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	g.protocolType, m.lastHeard = protocolType, now
 	for _, other := range g.members {
 		if !m.client.within(other.prefix) { // it could become the leader, and be told of m
-			other.refuse(errGroupReach)
+			other.refuse(errGroupAccess)
 		}
 	}
 	i := g.index(m.identity)
@@ -234,7 +237,7 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
 	m.inGeneration, m.written = old.inGeneration, old.written && !restarted
-	m.dirty = old.dirty || restarted || !same || m.session != old.session
+	m.dirty = old.dirty || restarted || !same || m.sessionTimeout != old.sessionTimeout
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
 		got := g.joined(m)
@@ -251,10 +254,10 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	}
 }
 
-// rebalance has all members join again, unless they are at it. Consumers only get new targets.
+// rebalance has all members join again, unless they are at it. A consumer group only gets a new target assignment.
 func (g *group) rebalance(now time.Time) {
-	if g.dealer != nil {
-		g.unsettle(now)
+	if !g.isClassic() {
+		g.bumpGroupEpoch(now)
 		return
 	}
 	if g.state != statePreparing {
@@ -286,7 +289,7 @@ func (g *group) restart(err error, now time.Time) {
 func (g *group) enter(state string, now time.Time) {
 	longest := time.Duration(0)
 	for _, m := range g.members {
-		longest = max(longest, m.rebalance)
+		longest = max(longest, m.rebalanceTimeout)
 	}
 	g.state, g.deadline = state, now.Add(longest)
 }
@@ -440,7 +443,7 @@ func (g *group) postpone(by time.Duration) {
 	for _, m := range g.members {
 		m.lastHeard = m.lastHeard.Add(by)
 		if m.consumer != nil {
-			m.revokeBy = m.revokeBy.Add(by)
+			m.revocationDeadline = m.revocationDeadline.Add(by)
 		}
 	}
 }
@@ -449,17 +452,17 @@ func (g *group) postpone(by time.Duration) {
 // member that does not join stays until its session is over. It returns how many sessions have ended.
 func (g *group) check(now time.Time) (expired int) {
 	maps.DeleteFunc(g.pendingMembers, func(_ string, until time.Time) bool { return now.After(until) })
-	g.excuse(now)
+	g.extendRevocationDeadlines(now)
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
 		switch {
 		case m.joining != nil || m.syncing != nil:
 			return false
-		case now.Sub(m.lastHeard) > m.session:
+		case now.Sub(m.lastHeard) > m.sessionTimeout:
 			expired++
 			return true
 		case m.consumer != nil:
-			return now.After(m.revokeBy) && m.revoking()
+			return now.After(m.revocationDeadline) && m.revoking()
 		}
 		return late && (m.instance == nil || g.state == stateCompleting)
 	}, now)

@@ -9,8 +9,8 @@ import (
 // Tenants may use the same name, and a group's leader sees and decides what all its members read. So a name stands for
 // several groups here, no two of which read the same topic. A token may use those all of whose topics it reaches.
 
-// openTo reports whether a token with a prefix may use g.
-func (g *group) openTo(prefix string) bool {
+// accessibleTo reports whether a token with a prefix may use g.
+func (g *group) accessibleTo(prefix string) bool {
 	if len(g.members) == 0 {
 		return g.creatorPrefix == prefix
 	}
@@ -22,7 +22,7 @@ func (c *client) within(prefix string) bool { return strings.HasPrefix(c.jointNa
 
 // belongsTo reports whether only tokens with this prefix use g.
 func (g *group) belongsTo(prefix string) bool {
-	return g.openTo(prefix) && !slices.ContainsFunc(g.members, func(m *member) bool { return m.prefix != prefix })
+	return g.accessibleTo(prefix) && !slices.ContainsFunc(g.members, func(m *member) bool { return m.prefix != prefix })
 }
 
 // reads reports whether a member reads one of the topics, which are sorted.
@@ -41,7 +41,7 @@ func (co *coordinator) groupOf(name string, who identity, byOperator bool) (foun
 	for _, g := range co.groups[name] {
 		_, promised := g.pendingMembers[who.id]
 		switch i := g.index(who); {
-		case i < 0 && !promised, !g.openTo(who.prefix):
+		case i < 0 && !promised, !g.accessibleTo(who.prefix):
 		case promised || g.members[i].id == who.id || g.members[i].prefix == who.prefix:
 			return g
 		case byOperator:
@@ -51,11 +51,11 @@ func (co *coordinator) groupOf(name string, who identity, byOperator bool) (foun
 	return found
 }
 
-// linked returns home, if any, and the other groups that read one of the topics. If there are none, it returns the
-// prefix's own group, or a new one.
-func (co *coordinator) linked(name, prefix string, home *group, topics []string) []*group {
+// overlappingGroups returns a member's current group, if any, and the others of that name that read one of the topics.
+// If there are none, it returns the prefix's own group, or a new one.
+func (co *coordinator) overlappingGroups(name, prefix string, current *group, topics []string) []*group {
 	all := co.groups[name]
-	found := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return g != home && !g.reads(topics) })
+	found := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return g != current && !g.reads(topics) })
 	if len(found) > 0 {
 		return found
 	}
@@ -65,15 +65,15 @@ func (co *coordinator) linked(name, prefix string, home *group, topics []string)
 	return []*group{co.newGroup(name, prefix)}
 }
 
-// checkLinked checks that m may be in one group with the members of all that it links.
-func checkLinked(linked []*group, m *member, protocolType string) error {
+// checkMerge checks that m may be in one group with the members of all groups that its topics overlap.
+func checkMerge(overlapping []*group, m *member, protocolType string) error {
 	var all group
-	for _, part := range linked {
+	for _, part := range overlapping {
 		all.members = append(all.members, part.members...)
 		switch {
-		case !part.openTo(m.prefix):
-			return errGroupReach
-		case part.dealer != nil:
+		case !part.accessibleTo(m.prefix):
+			return errGroupAccess
+		case !part.isClassic():
 			return errConsumerGroup
 		case len(part.members) > 0 && part.protocolType != protocolType:
 			return errProtocol
@@ -96,9 +96,9 @@ func (co *coordinator) mergeGroups(g, other *group, now time.Time) {
 	}
 	g.members, g.generation = append(g.members, other.members...), max(g.generation, other.generation)
 	other.members, other.state = nil, stateEmpty
-	if g.dealer != nil {
-		g.dealer.absorb(other.dealer)
-		g.unsettle(now)
+	if !g.isClassic() {
+		g.assignments.merge(other.assignments)
+		g.bumpGroupEpoch(now)
 	} else {
 		g.restart(errRebalance, now)
 	}

@@ -21,7 +21,7 @@ func want[T comparable](t *testing.T, what string, got, wanted T) {
 	}
 }
 
-func subscription(topics ...string) []byte {
+func encodeSubscription(topics ...string) []byte {
 	return (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)
 }
 
@@ -29,7 +29,7 @@ func joining(id string, topics ...string) *kmsg.JoinGroupRequest {
 	return &kmsg.JoinGroupRequest{
 		Group: "g", MemberID: id, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 300_000,
 		ProtocolType: consumerProtocol,
-		Protocols:    []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription(topics...)}},
+		Protocols:    []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: encodeSubscription(topics...)}},
 	}
 }
 

@@ -79,7 +79,7 @@
 // With group.protocol=consumer (KIP-848), a member learns of a change within a second. It loses its partitions if it
 // keeps one beyond its max.poll.interval.ms after it was told to give it up. Its epoch rises only when its own
 // partitions change, so it can be below the group's. A pattern matches only names within the token's prefix. The
-// assignor uniform balances all of the group's partitions. The assignor range balances each topic, and deals topics
+// assignor uniform balances all of the group's partitions. The assignor range balances each topic, and assigns topics
 // with the same size and subscribers alike, but a member's partitions need not be adjacent. A log's first group needs
 // the leader to have heard from every node: its members wait during the leader's first minute, and then get
 // UNSUPPORTED_VERSION.

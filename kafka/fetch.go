@@ -30,7 +30,7 @@ const fetchByIDVersionMin = 13
 type fetch struct {
 	conn     *conn
 	header   header
-	life     slow.Request
+	timings  slow.Request
 	request  broker.Request
 	reads    []read
 	minBytes int
@@ -65,7 +65,7 @@ type fetch struct {
 
 // read is what a fetch wants of one partition.
 type read struct {
-	wantedPartition
+	requestedPartition
 	maxBytes int32
 	offset   uint64
 
@@ -80,14 +80,14 @@ type read struct {
 	subscription broker.Subscription
 }
 
-// wantedTopic is a topic as a fetch names it: only one of the two is set.
-type wantedTopic struct {
+// requestedTopic is a topic as a fetch names it: only one of the two is set.
+type requestedTopic struct {
 	topic string
 	id    [16]byte
 }
 
-type wantedPartition struct {
-	wantedTopic
+type requestedPartition struct {
+	requestedTopic
 	index int32
 }
 
@@ -103,7 +103,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	}
 	b := c.loop.server.broker
 	f := &fetch{
-		conn: c, header: h, life: h.life(), request: broker.Request{Access: broker.Coordinated},
+		conn: c, header: h, timings: h.timings(), request: broker.Request{Access: broker.Coordinated},
 		minBytes: int(req.MinBytes), memory: b.ClaimMemory(c.scope),
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
@@ -114,13 +114,13 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			f.reads = append(f.reads, read{
-				wantedPartition: wantedPartition{wantedTopic{t.Topic, t.TopicID}, p.Partition},
-				maxBytes:        p.PartitionMaxBytes, offset: uint64(p.FetchOffset), name: t.Topic,
+				requestedPartition: requestedPartition{requestedTopic{t.Topic, t.TopicID}, p.Partition},
+				maxBytes:           p.PartitionMaxBytes, offset: uint64(p.FetchOffset), name: t.Topic,
 			})
 		}
 	}
 	if len(f.reads) > 1 { // so what a fetch keeps while it waits is bounded by the partitions that there are
-		f.reads = distinct(f.reads, func(r read) wantedPartition { return r.wantedPartition })
+		f.reads = distinct(f.reads, func(r read) requestedPartition { return r.requestedPartition })
 	}
 	c.begin()
 	c.fetch = f
@@ -136,12 +136,12 @@ func (f *fetch) run() {
 
 // Begin, Try, Refuse, Keep and Abandon implement broker.Task.
 func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) {
-	f.life.Started = f.conn.loop.net.Now()
+	f.timings.Started = f.conn.loop.net.Now()
 	return &f.request, nil
 }
 
 func (f *fetch) Keep(*broker.Loop) broker.ParkedTask {
-	f.life.Queued = slow.ForLog
+	f.timings.Queued = slow.ForLog
 	return broker.ParkedTask{Task: f}
 }
 
@@ -294,7 +294,7 @@ func (f *fetch) measure() (backlog, first, most int) {
 	for i := range f.reads {
 		r := &f.reads[i]
 		f.frame += fetchEntryBytes
-		if i == 0 || r.wantedTopic != f.reads[i-1].wantedTopic {
+		if i == 0 || r.requestedTopic != f.reads[i-1].requestedTopic {
 			f.frame += max(len(r.topic), len(r.id))
 		}
 		r.from = 0
@@ -487,7 +487,7 @@ func (f *fetch) wait(missing int, until int64) {
 	f.waiting = true
 	f.missing = missing
 	f.out = nil
-	f.idle, f.life.Queued = missing > 0, slow.ForMemory
+	f.idle, f.timings.Queued = missing > 0, slow.ForMemory
 	if f.idle {
 		f.memory.Release()
 		f.conn.net.Watch(false)
@@ -529,7 +529,7 @@ func (f *fetch) wake() {
 	}
 	if f.idle {
 		c := f.conn
-		f.life.Arrived = c.loop.net.Now()
+		f.timings.Arrived = c.loop.net.Now()
 		c.net.RestartClock()
 		c.net.Watch(true)
 	}
@@ -555,7 +555,7 @@ func (f *fetch) response() *kmsg.FetchResponse {
 	resp := &kmsg.FetchResponse{Version: f.header.version}
 	for i := range f.reads {
 		r := &f.reads[i]
-		if i == 0 || r.wantedTopic != f.reads[i-1].wantedTopic {
+		if i == 0 || r.requestedTopic != f.reads[i-1].requestedTopic {
 			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic, TopicID: r.id})
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
@@ -583,7 +583,7 @@ func (f *fetch) conclude(answer []byte) {
 		_, failed = f.verdict(f.reads[i].err)
 	}
 	c.count(f.header, codeOf(failed))
-	c.recordIfSlow(kmsg.Fetch, &f.life)
+	c.recordIfSlow(kmsg.Fetch, &f.timings)
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))

@@ -70,15 +70,15 @@ func (v *replicas) otherLeader() int32 {
 
 // expiringSet is a set of partitions that is emptied expiringSetTTL after it got its first.
 type expiringSet struct {
-	set   map[wantedPartition]bool
+	set   map[requestedPartition]bool
 	until int64
 }
 
-func (s *expiringSet) has(p wantedPartition, now int64) bool { return now < s.until && s.set[p] }
+func (s *expiringSet) has(p requestedPartition, now int64) bool { return now < s.until && s.set[p] }
 
-func (s *expiringSet) add(p wantedPartition, now int64) {
+func (s *expiringSet) add(p requestedPartition, now int64) {
 	if now >= s.until {
-		s.set, s.until = map[wantedPartition]bool{}, now+int64(expiringSetTTL)
+		s.set, s.until = map[requestedPartition]bool{}, now+int64(expiringSetTTL)
 	}
 	s.set[p] = true
 }
@@ -115,7 +115,7 @@ func (f *fetch) redirect() {
 	f.preferred = v.ids[to]
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.err != nil || r.partition.Rocket() || c.redirected.has(r.wantedPartition, now) {
+		if r.err != nil || r.partition.Rocket() || c.redirected.has(r.requestedPartition, now) {
 			continue
 		}
 		if t := f.request.Engine.Topic([]byte(r.name)); t != nil && t.Created() <= v.Members[to].Match {
@@ -130,12 +130,12 @@ func (f *fetch) noteRedirects() {
 	for i := range f.reads {
 		switch r := &f.reads[i]; {
 		case r.err == errRedirected:
-			c.redirected.add(r.wantedPartition, c.loop.net.Now())
+			c.redirected.add(r.requestedPartition, c.loop.net.Now())
 			c.loop.stats.Redirects.Add(1)
 		case r.err != nil:
-			delete(c.followed.set, r.wantedPartition)
+			delete(c.followed.set, r.requestedPartition)
 		case f.request.Follower:
-			c.followed.add(r.wantedPartition, c.loop.net.Now())
+			c.followed.add(r.requestedPartition, c.loop.net.Now())
 		}
 	}
 }
@@ -162,7 +162,7 @@ func (f *fetch) follow() error {
 	if behind && !l.draining && now-f.header.began < int64(followerLagMax) {
 		f.memory.Release()
 		f.wait(0, now+int64(followerPollEvery))
-		f.life.Queued = slow.ForCatchUp
+		f.timings.Queued = slow.ForCatchUp
 	} else {
 		f.read()
 	}
@@ -183,7 +183,7 @@ func (f *fetch) noteLeader() {
 func (f *fetch) knowsTopics() bool {
 	c, b := f.conn, f.conn.loop.server.broker
 	for i := 0; i < len(f.reads) && f.logged == 0; i++ {
-		if !c.followed.has(f.reads[i].wantedPartition, f.header.began) {
+		if !c.followed.has(f.reads[i].requestedPartition, f.header.began) {
 			f.logged = b.Status().LastIndex
 		}
 	}

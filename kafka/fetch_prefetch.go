@@ -21,80 +21,80 @@ type prefetch struct {
 // more recent ends of the partitions if f was made ahead.
 func (f *fetch) prefetchNext(asked *fetch) {
 	c := f.conn
-	a := &prefetch{fetch: &fetch{
+	p := &prefetch{fetch: &fetch{
 		conn: c, header: asked.header, request: asked.request, reads: asked.reads, minBytes: asked.minBytes,
 		maxBytes: asked.maxBytes, memory: c.loop.server.broker.ClaimMemory(c.scope), rack: asked.rack,
 	}}
-	for i := range a.reads {
-		a.reads[i].offset = f.reads[i].next
+	for i := range p.reads {
+		p.reads[i].offset = f.reads[i].next
 	}
-	backlog, least, most := a.measure()
+	backlog, least, most := p.measure()
 	if backlog < most || least > most || most <= fetchBytesInline || f.failed() || c.net.Closed() {
 		return
 	}
-	c.prefetch = a
-	if a.working = asked.expected && a.memory.Reserve(a.frame+most, nil); a.working {
-		a.render(most, true, func(answer []byte, _ bool, _ error) { a.ready(answer) })
+	c.prefetch = p
+	if p.working = asked.expected && p.memory.Reserve(p.frame+most, nil); p.working {
+		p.render(most, true, func(answer []byte, _ bool, _ error) { p.ready(answer) })
 	} else {
-		a.ready(nil)
+		p.ready(nil)
 	}
 }
 
-func (a *prefetch) ready(answer []byte) {
-	l := a.conn.loop
-	a.working = false
-	a.answer = answer
-	if a.conn.prefetch != a {
-		a.drop()
+func (p *prefetch) ready(answer []byte) {
+	l := p.conn.loop
+	p.working = false
+	p.answer = answer
+	if p.conn.prefetch != p {
+		p.drop()
 		return
 	}
-	a.memory.Resize(cap(answer))
-	l.broker.SetTimer(&a.expiry, l.net.Now()+int64(prefetchKept), func(int64) { a.drop() })
-	if a.waiter != nil {
-		a.waiter.run() // what it may read is checked again
+	p.memory.Resize(cap(answer))
+	l.broker.SetTimer(&p.expiry, l.net.Now()+int64(prefetchTTL), func(int64) { p.drop() })
+	if p.waiter != nil {
+		p.waiter.run() // what it may read is checked again
 	}
 }
 
 // matches reports whether f is the expected fetch, and may be served. It reads nothing that the worker writes.
-func (a *prefetch) matches(f *fetch) bool {
-	same := f.header.version == a.header.version && f.maxBytes == a.maxBytes && f.minBytes == a.minBytes &&
-		len(f.reads) == len(a.reads)
+func (p *prefetch) matches(f *fetch) bool {
+	same := f.header.version == p.header.version && f.maxBytes == p.maxBytes && f.minBytes == p.minBytes &&
+		len(f.reads) == len(p.reads)
 	for i := 0; same && i < len(f.reads); i++ {
-		r, s := &f.reads[i], &a.reads[i]
+		r, s := &f.reads[i], &p.reads[i]
 		same = r.err == nil && r.partition == s.partition && r.offset == s.offset && r.maxBytes == s.maxBytes
 	}
 	return same
 }
 
 // tryServe reports whether f, whose partitions have just been checked, gets the answer that is made ahead.
-func (a *prefetch) tryServe(f *fetch) bool {
-	switch f.expected = a.matches(f); {
-	case f.expected && a.working:
-		a.waiter = f
-	case f.expected && a.answer != nil && !a.failed():
-		a.conn.prefetch = nil
-		a.conn.loop.broker.StopTimer(&a.expiry)
-		binary.BigEndian.PutUint32(a.answer[sizeBytes:], uint32(f.header.correlation))
+func (p *prefetch) tryServe(f *fetch) bool {
+	switch f.expected = p.matches(f); {
+	case f.expected && p.working:
+		p.waiter = f
+	case f.expected && p.answer != nil && !p.failed():
+		p.conn.prefetch = nil
+		p.conn.loop.broker.StopTimer(&p.expiry)
+		binary.BigEndian.PutUint32(p.answer[sizeBytes:], uint32(f.header.correlation))
 		f.memory.Release()
-		a.life = f.life
-		a.conclude(a.answer)
-		a.prefetchNext(f)
+		p.timings = f.timings
+		p.conclude(p.answer)
+		p.prefetchNext(f)
 	default:
-		a.drop()
+		p.drop()
 		return false
 	}
 	return true
 }
 
 // drop frees the answer, at once or when it is ready.
-func (a *prefetch) drop() {
-	c := a.conn
-	if c.prefetch == a {
+func (p *prefetch) drop() {
+	c := p.conn
+	if c.prefetch == p {
 		c.prefetch = nil
 	}
-	if !a.working {
-		c.loop.broker.StopTimer(&a.expiry)
-		c.loop.server.broker.Buffers().Put(a.answer)
-		a.memory.Release()
+	if !p.working {
+		c.loop.broker.StopTimer(&p.expiry)
+		c.loop.server.broker.Buffers().Put(p.answer)
+		p.memory.Release()
 	}
 }

@@ -25,9 +25,9 @@ const typeClassic, typeConsumer = "classic", "consumer"
 const noTopic = "\x00"
 
 var (
-	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
-	errNoGroup    = refuse(groupIDNotFound, "there is no such group")
-	errGroupReach = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
+	errGroupRole   = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
+	errNoGroup     = refuse(groupIDNotFound, "there is no such group")
+	errGroupAccess = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
 // checkCoordinator reports whether this node coordinates a group, and whether the token has the role for it.
@@ -46,8 +46,8 @@ func (c *call) checkCoordinator(name string) error {
 }
 
 // afterSave returns the coordinator's verdict about a group once it would outlast this leader.
-func (c *call) afterSave(name string, verdict error) error {
-	return cmp.Or(c.server.groups.save(c.Call, name, c.term), verdict)
+func (c *call) afterSave(name string, result error) error {
+	return cmp.Or(c.server.groups.save(c.Call, name, c.term), result)
 }
 
 // checkCommit checks whether a request may commit offsets in topics, which are sorted.
@@ -110,7 +110,7 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	err, topics, protocolType := c.checkCoordinator(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
 	if err == nil && !c.CanAccessAll(topics) {
-		err = errGroupReach
+		err = errGroupAccess
 	}
 	name, from := req.Group, client{id: c.client, host: c.host, topics: topics}
 	if err == nil {

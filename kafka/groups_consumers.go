@@ -14,39 +14,39 @@ import (
 
 var (
 	errNoConsumers = refuse(groupIDNotFound, "no member of such a group has group.protocol=consumer")
-	errTopicReach  = refuse(topicAuthorizationFailed, "the token has no access to some of the subscribed topics")
+	errTopicAccess = refuse(topicAuthorizationFailed, "the token has no access to some of the subscribed topics")
 	errHTTPMembers = refuse(inconsistentGroupProtocol, "HTTP members read one of these topics in this group")
 )
 
 func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.Prefix()}
-	got := beaten{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
-	var r *renewal
-	if got.err == nil {
-		if r = co.renewalFor(req, who); r != nil {
-			got.err = c.complete(req.Group, r)
+	result := heartbeatResult{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
+	var update *subscriptionUpdate
+	if result.err == nil {
+		if update = co.subscriptionUpdateFor(req, who); update != nil {
+			result.err = c.resolveSubscription(req.Group, update)
 		}
 	}
-	if got.err == nil {
-		got = co.consumerBeat(req, who, client{id: c.client, host: c.host}, r)
+	if result.err == nil {
+		result = co.consumerHeartbeat(req, who, client{id: c.client, host: c.host}, update)
 	}
-	if got.mustSave {
-		got.err = c.afterSave(req.Group, got.err)
+	if result.mustSave {
+		result.err = c.afterSave(req.Group, result.err)
 	}
-	if got.err != nil {
-		if req.MemberID == "" && got.epoch > 0 { // It will not learn its id, and will try again with another.
-			co.consumerBeat(&kmsg.ConsumerGroupHeartbeatRequest{Group: req.Group, MemberEpoch: epochLeave}, who,
+	if result.err != nil {
+		if req.MemberID == "" && result.epoch > 0 { // It will not learn its id, and will try again with another.
+			co.consumerHeartbeat(&kmsg.ConsumerGroupHeartbeatRequest{Group: req.Group, MemberEpoch: epochLeave}, who,
 				client{}, nil)
 		}
-		resp.ErrorCode, resp.ErrorMessage = groupCode(got.err), messageOf(got.err)
-		c.warnOfRefusal(req.Group, got.err)
+		resp.ErrorCode, resp.ErrorMessage = groupCode(result.err), messageOf(result.err)
+		c.warnOfRefusal(req.Group, result.err)
 		return
 	}
-	resp.MemberID, resp.MemberEpoch = &who.id, got.epoch
-	resp.HeartbeatIntervalMillis = int32(got.interval.Milliseconds())
-	if got.assigned != nil {
+	resp.MemberID, resp.MemberEpoch = &who.id, result.epoch
+	resp.HeartbeatIntervalMillis = int32(result.interval.Milliseconds())
+	if result.assigned != nil {
 		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
-		for _, t := range byTopic(got.assigned).TopicPartitions {
+		for _, t := range byTopic(result.assigned).TopicPartitions {
 			resp.Assignment.Topics = append(resp.Assignment.Topics,
 				kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: t.TopicID, Partitions: t.Partitions})
 		}
@@ -55,18 +55,18 @@ func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *k
 
 // checkHeartbeat refuses what no state of the group could make valid.
 func checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
-	const ownIDFrom = 1 // the version from which on a member chooses its id
+	const ownIDVersionMin = 1 // from which on the client generates its member id (KIP-1082)
 	joins, assignor := req.MemberEpoch == epochJoin, *cmp.Or(req.ServerAssignor, new(assignorUniform))
 	switch {
-	case req.MemberID == "" && (req.Version >= ownIDFrom || !joins):
+	case req.MemberID == "" && (req.Version >= ownIDVersionMin || !joins):
 		return refuse(invalidRequest, "the member id is missing")
 	case req.InstanceID != nil && *req.InstanceID == "":
 		return refuse(invalidRequest, "the instance id is empty")
 	case max(len(req.MemberID), len(text(req.InstanceID)), len(text(req.RackID))) > clientIDMax:
 		return refuse(invalidRequest, "a member's id, instance id and rack may have %d bytes each", clientIDMax)
-	case req.MemberEpoch < epochAway, req.MemberEpoch == epochAway && req.InstanceID == nil:
+	case req.MemberEpoch < epochStaticLeave, req.MemberEpoch == epochStaticLeave && req.InstanceID == nil:
 		return refuse(invalidRequest, "the member epoch is below -2, or is -2 without an instance id")
-	case joins && (!saysAll(req) || len(req.Topics) > 0):
+	case joins && (!isFullRequest(req) || len(req.Topics) > 0):
 		return refuse(invalidRequest, "a join needs a rebalance timeout, topics and an empty list of partitions")
 	case assignor != assignorUniform && assignor != assignorRange:
 		return refuse(unsupportedAssignor, "group.remote.assignor must be %s or %s", assignorUniform, assignorRange)
@@ -74,18 +74,19 @@ func checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	return nil
 }
 
-// complete finds the topics of a renewal, and claims them if they are not those that the member has.
-func (c *call) complete(group string, r *renewal) error {
-	if !c.CanAccessAll(r.names) {
-		return errTopicReach
+// resolveSubscription finds the topics of an update by name and by pattern. If they are new to the member, it claims
+// them against HTTP members of the group.
+func (c *call) resolveSubscription(group string, update *subscriptionUpdate) error {
+	if !c.CanAccessAll(update.topicNames) {
+		return errTopicAccess
 	}
-	e, topics := c.server.broker.Engine(), r.names
-	if r.pattern != "" {
-		pattern, err := compilePattern(r.pattern)
+	e, topics := c.server.broker.Engine(), update.topicNames
+	if update.pattern != "" {
+		pattern, err := compilePattern(update.pattern)
 		if err != nil {
 			return err
 		}
-		r.resolved.topicChanges, topics = e.TopicChanges(), slices.Clone(topics)
+		update.lastMatch.topicChanges, topics = e.TopicChanges(), slices.Clone(topics)
 		tried := 0
 		for t := range e.AllTopics() {
 			tried++
@@ -93,19 +94,19 @@ func (c *call) complete(group string, r *renewal) error {
 				topics = append(topics, t.Name())
 			}
 		}
-		r.resolved.notBefore = time.Now().Add(time.Duration(tried/1000) * patternPausePerThousand)
+		update.lastMatch.notBefore = time.Now().Add(time.Duration(tried/1000) * patternPausePerThousand)
 		slices.Sort(topics)
 		topics = slices.Compact(topics)
 	}
 	if len(topics) == 0 {
 		topics = []string{c.Prefix() + noTopic}
 	}
-	if slices.Equal(topics, r.wanted) {
+	if slices.Equal(topics, update.resolvedTopics) {
 		return nil
 	}
 	claim, err := c.claim(group, topics, true, errHTTPMembers)
 	if err == nil {
-		r.wanted, r.claim = topics, claim
+		update.resolvedTopics, update.claim = topics, claim
 	}
 	return err
 }
@@ -151,7 +152,7 @@ func (c *call) warnOfRefusal(group string, err error) {
 	case 0, notCoordinator, unknownMemberID, fencedMemberEpoch, memberIDRequired, rebalanceInProgress:
 	default:
 		s, reason := c.server, "group "+strconv.Quote(group)+": "+*messageOf(err)
-		s.refusals.Log(s.options.Logger, turnedAway, c.host, "group "+strconv.Itoa(int(code)), reason)
+		s.refusals.Log(s.options.Logger, refusalLogMessage, c.host, "group "+strconv.Itoa(int(code)), reason)
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			break
 		}
 		var err error
-		c.life.Forwarded = true
+		c.timings.Forwarded = true
 		c.YieldTurn(func() { resp, err = c.forward(epoch, req) })
 		if err == nil {
 			return resp, false
@@ -65,7 +65,7 @@ func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
 			case <-time.After(left):
 			}
 		})
-		c.life.Queued, c.life.Started = slow.ForLeader, netpoll.Now()
+		c.timings.Queued, c.timings.Started = slow.ForLeader, netpoll.Now()
 	}
 }
 

@@ -36,7 +36,7 @@ const (
 	fetchWaitMax       = time.Minute
 	fetchMemoryWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
 
-	prefetchKept = 500 * time.Millisecond // for a client that is decoding the answer before it
+	prefetchTTL = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
 // Limits of fetches from followers.
@@ -54,7 +54,7 @@ const (
 	groupBytesMax   = 256 << 20 // what the members of all groups have said, and been assigned
 	memberBytes     = 512       // what a member counts for besides
 	textBytes       = 24        // a string, besides its text
-	shareBytes      = 192       // and a consumer's partition
+	partitionBytes  = 192       // and a consumer's partition
 	patternSizeMax  = 16 << 10  // bytes of a pattern, also with its counted repeats written out
 	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
@@ -70,10 +70,10 @@ const (
 
 // The pace of consumers. A change reaches a member with its next heartbeat, which costs no write.
 const (
-	heartbeatEvery      = time.Second
-	heartbeatQuickEvery = 50 * time.Millisecond // for one that waits for a partition, or is to give one up
-	heartbeatsQuickFor  = 3 * time.Second       // after the last step of any hand-over in its group
-	silentNodeFor       = time.Minute           // of a term, for which the log's first group waits for every node
+	heartbeatInterval     = time.Second
+	fastHeartbeatInterval = 50 * time.Millisecond // for one that waits for a partition, or is to revoke one
+	fastHeartbeatsFor     = 3 * time.Second       // after the last step of any reconciliation in its group
+	silentNodeFor         = time.Minute           // of a term, for which the log's first group waits for every node
 
 	patternPausePerThousand = 10 * time.Millisecond // of topics, before a pattern is matched again
 )

@@ -110,7 +110,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	}
 	slices.Sort(topics)
 	co := &c.server.groups
-	recheck = &commitCheck{co: co, req: req, prefix: c.Prefix(), topics: topics, checked: co.changes.Load()}
+	recheck = &commitCheck{co: co, req: req, prefix: c.Prefix(), topics: topics, checkedChanges: co.changes.Load()}
 	if err = c.checkCoordinator(req.Group); err == nil {
 		err = c.checkCommit(req, topics)
 	}
@@ -122,7 +122,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 
 // offsetSetter is Call.SetOffsets.
 type offsetSetter func(
-	group []byte, offsets map[*engine.Partition]broker.Committed, may func() error,
+	group []byte, offsets map[*engine.Partition]broker.Committed, recheck func() error,
 ) (map[*engine.Partition]error, error)
 
 // commit calls set until every offset is set or refused. It empties offsets.
@@ -149,11 +149,12 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	if failed == nil {
 		defer claim.Release()
 	}
-	storesMetadata, outlived := c.server.broker.RequireConfigs() == nil, c.server.groups.outlived(req, c.Prefix())
+	storesMetadata := c.server.broker.RequireConfigs() == nil
+	recreated := c.server.groups.recreatedTopics(req, c.Prefix())
 	offsets, codes := map[*engine.Partition]broker.Committed{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
-		find := c.partitions(t.Topic, cmp.Or(failed, outlived[t.Topic]))
+		find := c.partitions(t.Topic, cmp.Or(failed, recreated[t.Topic]))
 		for i, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			metadata := text(asked.Metadata)
@@ -218,7 +219,8 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 	var committed commits
 	err := c.checkCoordinator(asked.Group)
 	if id := text(asked.MemberID); err == nil && id != "" && asked.MemberEpoch >= 0 {
-		if err = c.server.groups.checkFetch(asked.Group, identity{id, nil, c.Prefix()}, asked.MemberEpoch); err != nil {
+		who := identity{id, nil, c.Prefix()}
+		if err = c.server.groups.checkOffsetFetch(asked.Group, who, asked.MemberEpoch); err != nil {
 			err = c.afterSave(asked.Group, err)
 			return kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: groupCode(err)}
 		}

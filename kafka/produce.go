@@ -33,7 +33,7 @@ const (
 type produce struct {
 	conn           *conn
 	header         header
-	life           slow.Request
+	timings        slow.Request
 	unchargedBytes int // the bytes that were decompressed, less those that were sent and charged
 	req            kmsg.ProduceRequest
 	writes         []write // one for each partition of req, in order
@@ -68,7 +68,7 @@ type write struct {
 	concern   broker.Concern
 	offset    uint64
 	err       error
-	kept      bool  // it has had to wait before it was placed,
+	parked    bool  // it has had to wait before it was placed,
 	placedAt  int64 // until then
 }
 
@@ -92,7 +92,7 @@ func (b *buffer) free() {
 
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
-	p.conn, p.header, p.life = c, h, h.life()
+	p.conn, p.header, p.timings = c, h, h.timings()
 	switch {
 	case u != nil:
 		p.large, p.memory = u.buffer, u.memory
@@ -255,7 +255,7 @@ func (p *produce) place(wellFormed bool) {
 		p.conn.disconnect(abandonedReason, "Produce")
 		p.dropped, p.writes = true, p.writes[:0]
 	}
-	p.life.Appended = home.net.Now()
+	p.timings.Appended = home.net.Now()
 	p.conn.scope.Limit().Charge(home.net.Now(), p.unchargedBytes)
 	p.unplaced.Store(int32(len(p.writes)) + 2)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
@@ -324,7 +324,7 @@ func (w *write) Begin(*broker.Loop) (*broker.Request, error) { return &w.request
 func (w *write) Abandon(*broker.Loop, bool) bool             { return false }
 
 func (w *write) Keep(*broker.Loop) broker.ParkedTask {
-	w.kept = true
+	w.parked = true
 	return broker.ParkedTask{Task: w}
 }
 
@@ -466,7 +466,7 @@ func (p *produce) finish() {
 	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
 		c.pending[n].answer()
-		c.recordIfSlow(kmsg.Produce, c.pending[n].lifeAtEnd())
+		c.recordIfSlow(kmsg.Produce, c.pending[n].finalTimings())
 		c.pending[n].recycle()
 		c.net.Hold(-1)
 	}

@@ -19,17 +19,17 @@ var (
 	errStreamsGroup = refuse(unsupportedVersion, "Ayder does not support streams groups: set group.protocol=classic")
 )
 
-const turnedAway = "Kafka client turned away"
+const refusalLogMessage = "Kafka client turned away"
 
 // warn logs why the client is turned away or held back.
 func (c *conn) warn(kind, reason string) {
 	s := c.loop.server
-	s.refusals.Log(s.options.Logger, turnedAway, c.net.RemoteAddr(), kind, reason)
+	s.refusals.Log(s.options.Logger, refusalLogMessage, c.net.RemoteAddr(), kind, reason)
 }
 
 // unsupported logs err, which is one of the few above, and returns it.
 func (c *call) unsupported(err error) error {
-	c.server.refusals.Log(c.server.options.Logger, turnedAway, c.host, err.Error(), err.Error())
+	c.server.refusals.Log(c.server.options.Logger, refusalLogMessage, c.host, err.Error(), err.Error())
 	return err
 }
 

@@ -108,7 +108,7 @@ func (c *conn) bareToken(buf []byte, size int) (used int) {
 	if !c.logIn(buf[sizeBytes:used]) {
 		return c.disconnect("its password is not a valid token")
 	}
-	c.arrival = arrival{}
+	c.arrival = arrivalTimes{}
 	c.net.Write(make([]byte, sizeBytes))
 	return used
 }

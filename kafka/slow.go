@@ -7,8 +7,8 @@ import (
 	"ayder/netpoll"
 )
 
-// arrival is when the first byte of a request reached the machine, and when the loop read it.
-type arrival struct{ arrived, read int64 }
+// arrivalTimes are when the first byte of a request reached the machine, and when the loop read it.
+type arrivalTimes struct{ arrived, read int64 }
 
 // routes name the requests in the slow log.
 var routes = map[kmsg.Key]string{}
@@ -19,19 +19,19 @@ func init() {
 	}
 }
 
-// life is the request as the slow log sees it, so far.
-func (h *header) life() slow.Request {
+// timings has only the times that are known when a request begins.
+func (h *header) timings() slow.Request {
 	return slow.Request{Arrived: h.arrived, Read: h.read, Complete: h.began, Started: h.began}
 }
 
-// lifeAtEnd is for a request that is answered. The time for which a write has waited to be placed is not its commit's.
-func (p *produce) lifeAtEnd() *slow.Request {
+// finalTimings is for a request that is answered. The time for which a write was parked does not count as its commit.
+func (p *produce) finalTimings() *slow.Request {
 	for i := range p.writes {
-		if w := &p.writes[i]; w.kept && w.placedAt > p.life.Started {
-			p.life.Queued, p.life.Started, p.life.Appended = slow.ForLog, w.placedAt, w.placedAt
+		if w := &p.writes[i]; w.parked && w.placedAt > p.timings.Started {
+			p.timings.Queued, p.timings.Started, p.timings.Appended = slow.ForLog, w.placedAt, w.placedAt
 		}
 	}
-	return &p.life
+	return &p.timings
 }
 
 // recordIfSlow is called when a request is answered. A commit that r has begun and not ended ends now.

@@ -22,7 +22,7 @@ type header struct {
 	key         kmsg.Key
 	version     int16
 	correlation int32
-	arrival
+	arrivalTimes
 	began int64 // the loop's time when the whole request was there
 }
 
