@@ -12,11 +12,11 @@ import (
 	"ayder/internal/fileformat"
 )
 
-// start says where a consumer begins.
-type start uint8
+// startPosition is the kind of offset that a read has asked for.
+type startPosition uint8
 
 const (
-	startCommitted start = iota // no offset given
+	startCommitted startPosition = iota // no offset given
 	startOffset
 	startEarliest
 	startLatest
@@ -42,7 +42,7 @@ type args struct {
 	move                         *broker.Move // it owns its bytes
 
 	// Of reads.
-	start                       start
+	start                       startPosition
 	b64, raw, watch             bool
 	offset, sinceMs, generation uint64
 	limit, maxBytes             int

@@ -56,14 +56,14 @@ func compileLikeC(routes []route) []cRoute {
 
 // routeLikeC chooses the C program's form of r, unless the client opts out.
 func (x *exchange) routeLikeC(r *route) *route {
-	if x.optsOut() {
+	if x.optsOutOfCompat() {
 		return r
 	}
 	x.flags |= likeC
 	return &cRoutes[r.id].route
 }
 
-func (x *exchange) optsOut() bool { return string(x.req.Lookup("ayder-compat")) == "off" }
+func (x *exchange) optsOutOfCompat() bool { return string(x.req.Lookup("ayder-compat")) == "off" }
 
 func errorLikeC(e *wire.Error, m *meta) *wire.Error {
 	code, soft := cRoutes[m.route].softErrors[e.Code]

@@ -143,7 +143,7 @@ func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 
 func (l *loop) makePageOffLoop(x *exchange, pg *page.Page) (reply, error) {
 	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, k.conn.memory.offload(l, k.conn.memory.pageRendering(pg), func(err error) {
+	return reply{later: true}, k.conn.memory.offload(l, k.conn.memory.pageRenderJob(pg), func(err error) {
 		if err = k.conn.memory.check(pg.Count, err); err == nil && pg.Missing() {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
@@ -185,8 +185,8 @@ func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block boo
 	}
 }
 
-func (r *responseMemory) pageRendering(pg *page.Page) rendering {
-	return rendering{&pg.Out, pg.Bytes, func(in broker.Reader, block bool) error { return r.readPage(pg, in, block) }}
+func (r *responseMemory) pageRenderJob(pg *page.Page) renderJob {
+	return renderJob{&pg.Out, pg.Bytes, func(in broker.Reader, block bool) error { return r.readPage(pg, in, block) }}
 }
 
 // pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304

@@ -27,20 +27,20 @@ type durableSubscriber struct {
 	timer   broker.Timer
 	next    engine.StreamOffset // what the client has
 	greeted bool                // it has had a control event
-	carry   durable.Carry       // at next
+	pending durable.PendingText // at next
 
 	// Of the owner.
 	wait         durableWait
 	subscription broker.Subscription
 	waiting      bool // for data, to make the chunk that was asked for
-	lookBack     bool // the carry at the start is not known yet
+	lookBack     bool // the pending text at the start is not known yet
 }
 
 // durableChunk is a data event, if there was data, and a control event.
 type durableChunk struct {
 	events         []byte // nil: there are none, and will be none
 	end            engine.StreamOffset
-	carry          durable.Carry
+	pending        durable.PendingText
 	err            error
 	appends, bytes int
 	last           bool
@@ -52,7 +52,7 @@ func (l *loop) followStream(x *exchange, contentType string) reply {
 	sub := &durableSubscriber{
 		connLoop: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
 	}
-	sub.next, sub.lookBack = sub.wait.at, durable.HasCarry(contentType) && sub.wait.at.Position > 0
+	sub.next, sub.lookBack = sub.wait.at, durable.HasPendingText(contentType) && sub.wait.at.Position > 0
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
 	k := l.detach(x)
@@ -108,25 +108,25 @@ func (sub *durableSubscriber) read() {
 		return
 	}
 	if sub.lookBack {
-		sub.findCarry(w.streams.PageBefore(s, w.at.Position, durable.CarryBytesMax))
+		sub.findPendingText(w.streams.PageBefore(s, w.at.Position, durable.PendingTextBytesMax))
 		return
 	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
 	sub.owner.at(sub.connLoop, func() { sub.make(p) })
 }
 
-// findCarry reads the appends before the client's offset, and then the first chunk. If they are damaged, that costs one
-// character at most, which is no reason to withhold the rest.
-func (sub *durableSubscriber) findCarry(before *broker.StreamPage) {
-	var carry durable.Carry
+// findPendingText reads the appends before the client's offset, and then the first chunk. If they are damaged, that
+// costs one character at most, which is no reason to withhold the rest.
+func (sub *durableSubscriber) findPendingText(before *broker.StreamPage) {
+	var pending durable.PendingText
 	sub.owner.broker.OffloadAnyway(func(r broker.Reader) error {
 		return before.Read(r, true, func(m *record.Record, cut uint64) bool {
 			data, _ := durable.Cut(m.Value, false, cut)
-			carry = carry.After(data)
+			pending = pending.After(data)
 			return true
 		})
 	}, func(error) {
-		sub.owner.at(sub.connLoop, func() { sub.carry = carry })
+		sub.owner.at(sub.connLoop, func() { sub.pending = pending })
 		sub.lookBack = false
 		sub.read()
 	})
@@ -136,7 +136,7 @@ func (sub *durableSubscriber) findCarry(before *broker.StreamPage) {
 func (sub *durableSubscriber) make(p *broker.StreamPage) {
 	l := sub.connLoop
 	memory := sub.stream.conn.memory.beginChunk()
-	body := sub.carry.NewBody(l.body, p.Stream.ContentType(), streamChunkBytes)
+	body := sub.pending.NewBody(l.body, p.Stream.ContentType(), streamChunkBytes)
 	p.Fits = func(size int) bool { return memory.Fits(page.Estimate(len(body.Out) + size)) }
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
 		sub.take(sub.render(p, body))
@@ -173,18 +173,18 @@ func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) d
 	}
 	const controlBytes = 192
 	data := body.Finish()
-	events, carry := make([]byte, 0, len(data)+controlBytes), sub.carry
+	events, pending := make([]byte, 0, len(data)+controlBytes), sub.pending
 	if body.Appends > 0 {
-		events, carry = carry.AppendEvent(events, data, p.Stream.ContentType())
+		events, pending = pending.AppendEvent(events, data, p.Stream.ContentType())
 	}
-	return sub.control(p, durableChunk{events: events, carry: carry, appends: body.Appends, bytes: len(data)})
+	return sub.control(p, durableChunk{events: events, pending: pending, appends: body.Appends, bytes: len(data)})
 }
 
 // control ends a chunk where p stands.
 func (sub *durableSubscriber) control(p *broker.StreamPage, chunk durableChunk) durableChunk {
 	chunk.end, chunk.last = p.End, durable.Ended(p)
 	if chunk.last {
-		chunk.events = chunk.carry.AppendRest(chunk.events, p.Stream.ContentType())
+		chunk.events = chunk.pending.AppendRest(chunk.events, p.Stream.ContentType())
 	}
 	chunk.events = durable.AppendControlEvent(chunk.events, p, sub.cursor)
 	return chunk
@@ -215,25 +215,25 @@ func (sub *durableSubscriber) write(chunk durableChunk) {
 	} else if chunk.events == nil || chunk.last {
 		s.end()
 	}
-	sub.greeted, sub.next, sub.carry = true, chunk.end, chunk.carry
+	sub.greeted, sub.next, sub.pending = true, chunk.end, chunk.pending
 }
 
 // sendLarge sends the next append of p as a shared chunk.
 func (sub *durableSubscriber) sendLarge(p *broker.StreamPage) {
-	after, contentType, carry := *p, p.Stream.ContentType(), sub.carry
+	after, contentType, pending := *p, p.Stream.ContentType(), sub.pending
 	after.Skip()
 	key := sharedChunkKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
 	sub.stream.share(key, func(shared *sharedChunk, r broker.Reader) error {
-		body := carry.NewBody(nil, contentType, 0)
+		body := pending.NewBody(nil, contentType, 0)
 		p.Fits = nil
 		err := p.Read(r, true, body.Add)
 		data := body.Finish()
-		shared.text, shared.carry = carry.AppendEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
+		shared.text, shared.pending = pending.AppendEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
 		shared.payload = len(data)
 		return err
 	}, func(shared *sharedChunk) {
 		if shared.err == nil {
-			sub.write(sub.control(&after, durableChunk{carry: shared.carry, appends: 1, bytes: shared.payload}))
+			sub.write(sub.control(&after, durableChunk{pending: shared.pending, appends: 1, bytes: shared.payload}))
 			return
 		}
 		sub.stream.busy = true

@@ -123,7 +123,7 @@ func (l *loop) makeStreamPage(
 		return reply{later: true}, nil
 	}
 	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, memory.offload(l, rendering{&body.Out, wire.PageBytes, read}, func(err error) {
+	return reply{later: true}, memory.offload(l, renderJob{&body.Out, wire.PageBytes, read}, func(err error) {
 		if err = cmp.Or(err, memory.check(body.Appends, nil)); err != nil {
 			failed(k, err)
 		} else {

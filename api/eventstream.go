@@ -170,7 +170,7 @@ const chunkBytesMax = len("ffffffff\r\n\r\n")
 
 // offload is responseMemory.offload for a chunk, which is never refused. done is not called if the stream is over by
 // then.
-func (s *eventStream) offload(text rendering, done func(error)) {
+func (s *eventStream) offload(text renderJob, done func(error)) {
 	s.busy = true
 	_ = s.conn.memory.offload(s.conn.loop, text, func(err error) {
 		s.busy = false

@@ -89,8 +89,8 @@ func (g *gate) checkRoutes() {
 	}
 }
 
-// name is something that a request names.
-type name struct {
+// resourceName is a topic, namespace, group or the like that a request names.
+type resourceName struct {
 	kind string
 	text []byte
 }
@@ -100,26 +100,26 @@ type clusterResolver struct {
 	router      *routing.Router
 	view        *routing.View
 	cluster     *routing.Cluster // nil while nothing has decided
-	first       name             // that has decided; none if the client has
+	first       resourceName     // that has decided; none if the client has
 	err         error
 	handoverErr error // this cluster does not serve one of the names yet
 }
 
 func (h *clusterResolver) addNamesOf(x *exchange) {
-	h.add(name{"topic", x.routingHeader("ayder-topic")}, "")
+	h.add(resourceName{"topic", x.routingHeader("ayder-topic")}, "")
 	told := h.cluster != nil
-	h.addStored(name{"topic", x.args.topic})
-	h.addStored(name{"namespace", x.args.namespace})
-	h.addStored(name{"stream", x.args.stream})
+	h.addStored(resourceName{"topic", x.args.topic})
+	h.addStored(resourceName{"namespace", x.args.namespace})
+	h.addStored(resourceName{"stream", x.args.stream})
 	if x.args.has(pTopic) && !x.args.has(pClusters) {
-		h.add(name{"topic", []byte(x.args.query["topic"])}, "")
+		h.add(resourceName{"topic", []byte(x.args.query["topic"])}, "")
 	}
 	for i := 0; x.named != nil && i < len(x.named.topics); i++ {
-		h.addStored(name{"topic", []byte(x.named.topics[i])})
+		h.addStored(resourceName{"topic", []byte(x.named.topics[i])})
 	}
 	for i := 0; x.atomic != nil && i < len(x.atomic.Ops); i++ {
-		h.addStored(name{"topic", x.atomic.Ops[i].Topic})
-		h.addStored(name{"namespace", x.atomic.Ops[i].Namespace})
+		h.addStored(resourceName{"topic", x.atomic.Ops[i].Topic})
+		h.addStored(resourceName{"namespace", x.atomic.Ops[i].Namespace})
 	}
 	if !told {
 		h.add(x.ownName(), "; give it a name with the same prefix, or send Ayder-Cluster with each of its calls")
@@ -127,14 +127,14 @@ func (h *clusterResolver) addNamesOf(x *exchange) {
 }
 
 // addStored is add for a name that has data.
-func (h *clusterResolver) addStored(n name) {
+func (h *clusterResolver) addStored(n resourceName) {
 	if h.add(n, "") == h.view.Self && h.handoverErr == nil {
 		h.handoverErr = h.router.CheckHome(n.kind, n.text)
 	}
 }
 
 // add returns the cluster of n, unless n is empty.
-func (h *clusterResolver) add(n name, advice string) (owner string) {
+func (h *clusterResolver) add(n resourceName, advice string) (owner string) {
 	if len(n.text) == 0 || h.err != nil {
 		return ""
 	}
@@ -154,16 +154,16 @@ func (h *clusterResolver) add(n name, advice string) (owner string) {
 
 // ownName is that of the group, pipeline, schedule or link that x is about. These live with their topics, but most of
 // their calls name no topic, so the name must lead there too.
-func (x *exchange) ownName() name {
+func (x *exchange) ownName() resourceName {
 	switch vars := x.route.vars; {
 	case x.named != nil && x.named.pipeline != "":
-		return name{"pipeline", []byte(x.named.pipeline)}
+		return resourceName{"pipeline", []byte(x.named.pipeline)}
 	case len(vars) == 0 || !routing.FoundByName(vars[0]) || x.route.is(anyGroup):
-		return name{}
+		return resourceName{}
 	case vars[0] == "group":
-		return name{"group", x.args.group}
+		return resourceName{"group", x.args.group}
 	default:
-		return name{vars[0], []byte(x.args.path[vars[0]])}
+		return resourceName{vars[0], []byte(x.args.path[vars[0]])}
 	}
 }
 

@@ -15,13 +15,13 @@ import (
 // it. Any other request is decoded again by the owner.
 type forwardedRequest struct {
 	// These belong to the connection's loop throughout.
-	connLoop     *loop
-	next         *forwardedRequest // in its connection's forwardQueue
-	size         int               // its share of loopForwarder.inFlightBytes
-	queued       bool
-	inOrder      bool // no response that was due before the queue's is pending
-	returned     bool
-	arrive, back func() // open and receive, bound once
+	connLoop            *loop
+	next                *forwardedRequest // in its connection's forwardQueue
+	size                int               // its share of loopForwarder.inFlightBytes
+	queued              bool
+	inOrder             bool // no response that was due before the queue's is pending
+	returned            bool
+	onArrival, onReturn func() // serve and receive, bound once
 
 	// The rest belongs to the loop that has the request.
 	there    *loop // where it is sent, and then where it was answered
@@ -72,11 +72,11 @@ func (r *forwardedRequest) memory() int { return int(unsafe.Sizeof(*r)) + cap(r.
 // send takes x, which is being run on its connection's loop, to another loop.
 func (fw *loopForwarder) send(x *exchange, there *loop) {
 	c, r := x.conn, fw.take()
-	r.pack(x)
+	r.copyFrom(x)
 	r.queued = x.route.is(pipelined)
 	if !r.queued {
 		c.exclusive, r.there = true, there
-		fw.loop.net.Send(there.net, r.arrive)
+		fw.loop.net.Send(there.net, r.onArrival)
 		return
 	}
 	q := &c.forwardQueue
@@ -97,7 +97,7 @@ func (fw *loopForwarder) send(x *exchange, there *loop) {
 func (q *forwardQueue) send(r *forwardedRequest) {
 	q.out++
 	r.there, r.returned = q.to, false
-	r.connLoop.net.Send(q.to.net, r.arrive)
+	r.connLoop.net.Send(q.to.net, r.onArrival)
 }
 
 // count changes the bytes that c has in flight. A closed connection counts for nothing: its requests may never come
@@ -108,8 +108,8 @@ func (fw *loopForwarder) count(c *conn, bytes int) {
 	}
 }
 
-// pack makes r.x a copy of x that owns its bytes.
-func (r *forwardedRequest) pack(x *exchange) {
+// copyFrom makes r.x a copy of x that owns its bytes.
+func (r *forwardedRequest) copyFrom(x *exchange) {
 	a, headers := &x.args, r.connLoop.headers
 	if !x.route.is(checkedOnConnLoop) {
 		a, headers = &args{}, nil
@@ -128,25 +128,28 @@ func (r *forwardedRequest) pack(x *exchange) {
 	k := &r.x
 	*k = *x
 	k.forwarded, k.owned, k.checked, k.req = r, true, x.route.is(checkedOnConnLoop), nil
-	k.args.topic, k.args.key, k.args.idem, r.headers = r.own(a.topic), r.own(a.key), r.own(a.idem), r.own(headers)
+	k.args.topic = r.copyBytes(a.topic)
+	k.args.key = r.copyBytes(a.key)
+	k.args.idem = r.copyBytes(a.idem)
+	r.headers = r.copyBytes(headers)
 	if copied {
-		k.body = r.own(x.body)
+		k.body = r.copyBytes(x.body)
 	}
-	k.head = r.own(x.head) // last, because the owner seldom reads it
+	k.head = r.copyBytes(x.head) // last, because the owner seldom reads it
 }
 
-func (r *forwardedRequest) own(b []byte) []byte {
+func (r *forwardedRequest) copyBytes(b []byte) []byte {
 	from := len(r.bytes)
 	r.bytes = append(r.bytes, b...)
 	return r.bytes[from:len(r.bytes):len(r.bytes)]
 }
 
-// open runs the request on the loop that it was sent to.
-func (r *forwardedRequest) open() {
+// serve runs the request on the loop that it was sent to.
+func (r *forwardedRequest) serve() {
 	l := r.there
 	if r.queued && r.x.conn.forwardQueue.halted {
 		r.x.checked = false // its token may be gone by the time that it comes again
-		l.net.Send(r.connLoop.net, r.back)
+		l.net.Send(r.connLoop.net, r.onReturn)
 		return
 	}
 	l.forwarder.running = r
@@ -172,7 +175,7 @@ func (r *forwardedRequest) answer(l *loop, m *meta, durable int64, response *rep
 		r.body = append(r.body[:0], response.body...)
 		r.reply.body = r.body
 	}
-	l.net.Send(r.connLoop.net, r.back)
+	l.net.Send(r.connLoop.net, r.onReturn)
 }
 
 // receive takes r back on its connection's loop.
@@ -215,7 +218,9 @@ func (fw *loopForwarder) respond(r *forwardedRequest) {
 	}
 	invariant.Spoil(r.bytes)
 	invariant.Spoil(r.body)
-	*r = forwardedRequest{connLoop: r.connLoop, arrive: r.arrive, back: r.back, bytes: r.bytes, body: r.body}
+	*r = forwardedRequest{
+		connLoop: r.connLoop, onArrival: r.onArrival, onReturn: r.onReturn, bytes: r.bytes, body: r.body,
+	}
 	fw.idle, fw.idleBytes = append(fw.idle, r), fw.idleBytes+r.memory()
 	if !fw.watched {
 		fw.watch(0)
@@ -230,7 +235,7 @@ func (fw *loopForwarder) take() *forwardedRequest {
 		return r
 	}
 	r := &forwardedRequest{connLoop: fw.loop}
-	r.arrive, r.back = r.open, r.receive
+	r.onArrival, r.onReturn = r.serve, r.receive
 	return r
 }
 

@@ -151,7 +151,7 @@ func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (rep
 	k, v := l.detach(x), new(kvValue)
 	key.Full = bytes.Clone(key.Full)
 	v.begin(&key, e, x.args.raw)
-	text := rendering{&v.out, page.Estimate(int(e.Size)), v.find}
+	text := renderJob{&v.out, page.Estimate(int(e.Size)), v.find}
 	return reply{later: true}, k.conn.memory.offload(l, text, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:

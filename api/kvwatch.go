@@ -110,7 +110,7 @@ func (w *kvWatcher) sendChunk(l *loop, end uint64) {
 		}
 		read = p.read
 	}
-	w.stream.offload(rendering{&p.out, streamChunkBytes, read}, func(err error) {
+	w.stream.offload(renderJob{&p.out, streamChunkBytes, read}, func(err error) {
 		w.take(l, p, err, w.stream.writePooled)
 	})
 }

@@ -144,13 +144,13 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 // wait, so it is answered after a half-close too. A take is not, because a client that has left would cost its jobs an
 // attempt.
 func (ps *longPolls) awaitMemory(x *exchange) {
-	l, lp, patience := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
+	l, lp, waitMax := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
 	if x.poll != nil {
-		patience = min(patience, x.poll.patienceMs*1e6)
+		waitMax = min(waitMax, x.poll.waitMaxMs*1e6)
 	}
 	lp.meta.queued = slow.ForMemory
 	wake := func() { lp.wake(lp.waited.finished) }
-	l.broker.SetTimer(&lp.timer, now()+patience, func(int64) {
+	l.broker.SetTimer(&lp.timer, now()+waitMax, func(int64) {
 		lp.waited.memoryTimedOut = true
 		wake()
 	})

@@ -202,7 +202,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		return l.mergeReply(mp), nil
 	}
 	k := l.detach(x)
-	return reply{later: true}, memory.offload(l, rendering{&pg.Out, pg.Bytes, read}, func(err error) {
+	return reply{later: true}, memory.offload(l, renderJob{&pg.Out, pg.Bytes, read}, func(err error) {
 		if err = memory.check(pg.Count, err); err == nil && mp.Lost != nil {
 			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 		}

@@ -126,13 +126,13 @@ var paramTable = [paramCount]struct {
 	pFormat:   {"format", as(fileformat.Names, (*args).putFormat)},
 	pTextColumns: {
 		"text_columns",
-		asText(1, anyLength, func(a *args, v []byte) { a.textColumns = v }).wanting("a list of column names, or *"),
+		asText(1, anyLength, func(a *args, v []byte) { a.textColumns = v }).describedAs("a list of column names, or *"),
 	},
 	pDates:  {"dates", as(fileformat.DateOrders, (*args).putDates)},
-	pWriter: {"writer", asName(func(a *args, v []byte) { a.ownMove().Writer = string(v) })},
-	pName:   {"name", asName(func(a *args, v []byte) { a.ownMove().Writer = string(v) })},
-	pFrom:   {"from", asPosition(0, func(a *args, v []byte) { a.ownMove().From = string(v) })},
-	pTo:     {"to", asPosition(1, func(a *args, v []byte) { a.ownMove().To = string(v) })},
+	pWriter: {"writer", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
+	pName:   {"name", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
+	pFrom:   {"from", asPosition(0, func(a *args, v []byte) { a.ensureMove().From = string(v) })},
+	pTo:     {"to", asPosition(1, func(a *args, v []byte) { a.ensureMove().To = string(v) })},
 
 	// Of reads.
 	pOffset:      {"offset", as("a whole number, earliest or latest", (*args).putOffset)},
@@ -146,7 +146,7 @@ var paramTable = [paramCount]struct {
 		"linearizable_timeout_ms",
 		asDuration(0, wire.TimeoutMsMax, func(a *args, ms uint64) { a.readTimeoutMs = int64(ms) }),
 	},
-	pMember:     {"member", asName(func(a *args, v []byte) { a.member = v }).wanting(seeReference)},
+	pMember:     {"member", asName(func(a *args, v []byte) { a.member = v }).describedAs(seeReference)},
 	pGeneration: {"generation", asNumber(1<<63-1, func(a *args, n uint64) { a.generation = n })},
 	pHeader:     {"header", as("name:value", (*args).putHeader)},
 	// An empty prefix is a variable left unset, and its ticket would show everybody's messages.
@@ -191,7 +191,7 @@ var paramTable = [paramCount]struct {
 	pLocal:       {"local", asBool(nil)},
 	pClusters:    {"clusters", asWord("all", nil)},
 	pSeconds:     {"seconds", as(fmt.Sprint("a number above 0, at most ", plain.ProfileSecondsMax), isSeconds)},
-	pDebug:       {"debug", asNumber(2, func(*args, uint64) {}).wanting("0, 1 or 2")},
+	pDebug:       {"debug", asNumber(2, func(*args, uint64) {}).describedAs("0, 1 or 2")},
 	pGC:          {"gc", asBool(nil)},
 }
 

@@ -31,8 +31,8 @@ const (
 	anyLength    = math.MaxInt
 )
 
-// wanting returns f with another description.
-func (f paramForm) wanting(want string) paramForm {
+// describedAs returns f with another text for want.
+func (f paramForm) describedAs(want string) paramForm {
 	f.want = want
 	return f
 }
@@ -76,7 +76,7 @@ func wantText(least, most int) string { return fmt.Sprintf("a text of %d to %d b
 
 // asBytes is asText for a value of which the length is not all that there is to say.
 func asBytes(least, most int, store func(*args, []byte)) paramForm {
-	return asText(least, most, store).wanting(seeReference)
+	return asText(least, most, store).describedAs(seeReference)
 }
 
 func asWord(word string, store func(*args, []byte)) paramForm {
@@ -232,8 +232,8 @@ func (a *args) putDelay(v []byte) (ok bool) {
 	return ok
 }
 
-// ownMove returns a.move, which the first of a writer's parameters allocates.
-func (a *args) ownMove() *broker.Move {
+// ensureMove returns a.move, which the first of a writer's parameters allocates.
+func (a *args) ensureMove() *broker.Move {
 	if a.move == nil {
 		a.move = new(broker.Move)
 	}

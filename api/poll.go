@@ -21,12 +21,12 @@ const pollBytesMax = 512 << 10
 
 // memberPoll is the state that a member's poll keeps across reruns.
 type memberPoll struct {
-	known      uint64             // the generation that it acknowledges
-	woken      bool               // it has waited for messages
-	charged    bool               // to its token
-	patienceMs int64              // how long it may wait
-	group      *engine.Membership // that positions are of
-	positions  []position
+	known     uint64             // the generation that it acknowledges
+	woken     bool               // it has waited for messages
+	charged   bool               // to its token
+	waitMaxMs int64              // a third of its session, which must not end while it waits
+	group     *engine.Membership // that positions are of
+	positions []position
 
 	from []broker.PartitionOffset // where the member continues, although it has not committed that
 	body []byte                   // of a poll that waits, and may have to be passed on to the next leader
@@ -88,8 +88,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 			return reply{later: err == nil}, err
 		}
 	}
-	x.poll.patienceMs = int64(mine.Member.SessionMs) / 3
-	a.waitMs = min(a.waitMs, x.poll.patienceMs)
+	x.poll.waitMaxMs = int64(mine.Member.SessionMs) / 3
+	a.waitMs = min(a.waitMs, x.poll.waitMaxMs)
 	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
@@ -243,7 +243,7 @@ func (pp *pollPage) make() {
 	err := pp.read(l.broker.Reader(), false)
 	l.body, err = pp.page.Out, memory.check(pp.page.Count, err)
 	if err == broker.ErrCold {
-		err = memory.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
+		err = memory.offload(l, renderJob{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
 			if err = cmp.Or(memory.check(pp.page.Count, err), pp.damage(l)); err != nil {
 				l.refuseDetached(pp.x, err)
 			} else {

@@ -140,7 +140,7 @@ func (r *relay) begin(l *loop) {
 	go func() {
 		defer cancel()
 		a, err := r.send(ctx, l.server, func(chunk *proxy.Answer) {
-			l.net.Post(func() { r.show(l, chunk) })
+			l.net.Post(func() { r.writeChunk(l, chunk) })
 			<-r.chunkTaken
 		})
 		l.net.Post(func() { r.finish(l, a, err) })
@@ -280,8 +280,8 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	})
 }
 
-// show writes a chunk of a stream. The next is not read before the client has taken it, so a slow one slows the leader.
-func (r *relay) show(l *loop, chunk *proxy.Answer) {
+// writeChunk lets the next chunk be read only once the client has taken this one, so a slow client slows the leader.
+func (r *relay) writeChunk(l *loop, chunk *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
 		if r.cluster == nil {

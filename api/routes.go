@@ -181,13 +181,13 @@ func runnerRoutes() []route {
 // registryRoutes are all served by the leader, because a client uses at once what it or another has just registered.
 func registryRoutes() []route {
 	const read, write, admin, subject = auth.Read, auth.Write, auth.Admin, "/subjects/{subject}"
-	call := func(method, path string, h plain.Handler, role auth.Role, traits ...trait) route {
+	call := func(method, path string, h plain.Handler, role auth.Role, flags ...routeFlag) route {
 		access := broker.LeaderOnly
 		if role == read {
 			access = broker.Coordinated
 		}
-		traits = append(traits, registry, anyTopic)
-		return offLoop(method+" /registry"+path, plain.Registry(h), role, access, noParams, traits...)
+		flags = append(flags, registry, anyTopic)
+		return offLoop(method+" /registry"+path, plain.Registry(h), role, access, noParams, flags...)
 	}
 	return []route{
 		call("GET", "/schemas/types", plain.SchemaTypes, read),
@@ -264,55 +264,57 @@ type route struct {
 	role    auth.Role // 0: no token is needed
 	access  broker.Access
 	params  paramSet // the query parameters that it takes
-	traits  trait
+	flags   routeFlag
 
 	id   int      // its index in the table, under which timings are recorded
 	vars []string // the names of the path's variables
 }
 
-type trait uint64
+type routeFlag uint64
 
 const (
-	global            trait = 1 << iota // a token that reaches only names with a prefix does not suffice
-	anyTopic                            // nor does one that reaches no topic
-	gzipped                             // the body may be compressed
-	safe                                // a POST that changes nothing, so the method QUERY works too
-	pipelined                           // it may run while its connection has responses pending; every hot write is
-	anyToken                            // it needs a token, though no role
-	durableStreams                      // of the Durable Streams protocol, which has its own rules for the query
-	keepsAlive                          // it keeps a membership or a lease alive, whatever else the token has used
-	decodes                             // its handler decodes the body, which takes memory, before it is forwarded
-	checkedOnConnLoop                   // of the head it needs only args and message headers (forward_loop.go)
-	registry                            // of Confluent's Schema Registry, with its own rules for query and errors
-	linkPage                            // its body may hold the largest message
-	webPage                             // it ignores its query, to which mail programs and login proxies add
-	namesInBody                         // its body names topics, which decide its cluster (forward_cluster.go)
-	anyGroup                            // the name of its group has no say in that
+	global            routeFlag = 1 << iota // a token that reaches only names with a prefix does not suffice
+	anyTopic                                // nor does one that reaches no topic
+	gzipped                                 // the body may be compressed
+	safe                                    // a POST that changes nothing, so the method QUERY works too
+	pipelined                               // it may run while its connection has responses pending; every hot write is
+	anyToken                                // it needs a token, though no role
+	durableStreams                          // of the Durable Streams protocol, which has its own rules for the query
+	keepsAlive                              // it keeps a membership or a lease alive, whatever else the token has used
+	decodes                                 // its handler decodes the body, which takes memory, before it is forwarded
+	checkedOnConnLoop                       // of the head it needs only args and message headers (forward_loop.go)
+	registry                                // of Confluent's Schema Registry, with its own rules for query and errors
+	linkPage                                // its body may hold the largest message
+	webPage                                 // it ignores its query, to which mail programs and login proxies add
+	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
+	anyGroup                                // the name of its group has no say in that
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedOnConnLoop
 )
 
-func (r *route) is(t trait) bool { return r.traits&t != 0 }
+func (r *route) is(f routeFlag) bool { return r.flags&f != 0 }
 
 var methods = map[string]httpparse.Method{
 	"GET": httpparse.GET, "POST": httpparse.POST, "PUT": httpparse.PUT, "DELETE": httpparse.DELETE,
 }
 
 // hot is a route that is served on the loop.
-func hot(pattern string, h handler, role auth.Role, a broker.Access, params paramSet, traits ...trait) route {
+func hot(pattern string, h handler, role auth.Role, a broker.Access, params paramSet, flags ...routeFlag) route {
 	method, path, _ := strings.Cut(pattern, " ")
 	r := route{method: methods[method], path: path, handler: h, role: role, access: a, params: params}
-	for _, t := range traits {
-		r.traits |= t
+	for _, f := range flags {
+		r.flags |= f
 	}
 	return r
 }
 
 // offLoop is a route that is served on a goroutine.
-func offLoop(pattern string, h plain.Handler, role auth.Role, a broker.Access, params paramSet, traits ...trait) route {
+func offLoop(
+	pattern string, h plain.Handler, role auth.Role, a broker.Access, params paramSet, flags ...routeFlag,
+) route {
 	begin := func(l *loop, x *exchange) (reply, error) { return l.beginCall(x, h) }
-	return hot(pattern, begin, role, a, params, append(traits, plainLane)...)
+	return hot(pattern, begin, role, a, params, append(flags, plainLane)...)
 }
 
 // spanning is offLoop for a list that can span all clusters. keys are the fields that name an item.

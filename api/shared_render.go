@@ -36,14 +36,14 @@ type sharedChunk struct {
 	// Under registry.mu.
 	members     map[*eventStream]func() // what is to be called on the member's loop to send it; nil once posted
 	admitted    map[*auth.Scope]bool    // the tokens that have had memory
-	payer       *eventStream            // in whose token's name the claim is
+	claimOwner  *eventStream            // in whose token's name the claim is
 	claim       *budget.Claim
 	begun, made bool
 
 	// Constant once it is made.
-	text    []byte        // empty: the message is gone
-	payload int           // as in page.Page
-	carry   durable.Carry // after it, in a durable stream
+	text    []byte              // empty: the message is gone
+	payload int                 // as in page.Page
+	pending durable.PendingText // after it, in a durable stream
 	err     error
 }
 
@@ -88,26 +88,26 @@ func (p *sharedChunk) admit(s *eventStream, render func(*sharedChunk, broker.Rea
 	if !p.admitted[r.token] {
 		p.admitted[r.token] = true
 		if p.made {
-			p.announce()
+			p.sendToAdmitted()
 		}
 	}
 }
 
 // make has the chunk rendered in the memory that s has got.
 func (p *sharedChunk) make(s *eventStream, render func(*sharedChunk, broker.Reader) error) {
-	p.begun, p.payer, p.claim = true, s, s.conn.memory.claim.Swap(nil)
+	p.begun, p.claimOwner, p.claim = true, s, s.conn.memory.claim.Swap(nil)
 	s.conn.loop.broker.OffloadAnyway(func(r broker.Reader) error { return render(p, r) }, func(err error) {
 		p.registry.mu.Lock()
 		defer p.registry.mu.Unlock()
 		p.made, p.err = true, err
 		p.claim.Resize(len(p.text))
-		p.announce()
+		p.sendToAdmitted()
 		p.reassignClaim()
 	})
 }
 
-// announce has the chunk sent to the members that are admitted and have yet to hear of it.
-func (p *sharedChunk) announce() {
+// sendToAdmitted has the chunk sent to the members that are admitted and have yet to hear of it.
+func (p *sharedChunk) sendToAdmitted() {
 	for s, send := range p.members {
 		if send != nil && p.admitted[s.conn.memory.token] {
 			p.members[s] = nil
@@ -140,29 +140,29 @@ func (p *sharedChunk) leave(s *eventStream) {
 	p.reassignClaim()
 }
 
-// reassignClaim passes the charge on when the payer has left, or drops the chunk if nobody is there to take it.
+// reassignClaim passes the claim on when its owner has left, or drops the chunk if nobody is there to take it.
 func (p *sharedChunk) reassignClaim() {
-	_, paid := p.members[p.payer]
-	if paid || p.begun != p.made || (!p.begun && len(p.members) > 0) || p.registry.all[p.key] != p {
+	_, hasOwner := p.members[p.claimOwner]
+	if hasOwner || p.begun != p.made || (!p.begun && len(p.members) > 0) || p.registry.all[p.key] != p {
 		return
 	}
 	defer p.claim.Release()
 	for s := range p.members {
 		if token := s.conn.memory.token; p.admitted[token] {
-			p.payer, p.claim = s, s.conn.loop.server.broker.ClaimMemory(token)
+			p.claimOwner, p.claim = s, s.conn.loop.server.broker.ClaimMemory(token)
 			p.claim.Resize(len(p.text))
 			return
 		}
 	}
 	delete(p.registry.all, p.key)
 	for s := range p.members {
-		s.conn.loop.net.Post(func() { p.miss(s) })
+		s.conn.loop.net.Post(func() { p.retry(s) })
 	}
 	clear(p.members)
 }
 
-// miss lets a member begin again whose token has had no memory for as long as the chunk lasted.
-func (p *sharedChunk) miss(s *eventStream) {
+// retry lets a member begin again whose token has had no memory for as long as the chunk lasted.
+func (p *sharedChunk) retry(s *eventStream) {
 	if s.awaited == p {
 		s.awaited, s.busy = nil, false
 		s.conn.memory.release()

@@ -166,7 +166,7 @@ func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
 	memory := sub.stream.conn.memory.beginChunk()
 	pg.Limiter, pg.Bytes = memory, min(max(sub.behind, pg.Bytes), wire.PageBytes)
 	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	sub.stream.offload(memory.pageRendering(pg), func(err error) { sub.send(l, pg, err, sub.stream.writePooled) })
+	sub.stream.offload(memory.pageRenderJob(pg), func(err error) { sub.send(l, pg, err, sub.stream.writePooled) })
 }
 
 // send writes a chunk whose read ended with err.

@@ -162,7 +162,7 @@ func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	}
 	pg.Bytes = min(max(sub.behind, pg.Bytes), wire.PageBytes)
 	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	s.offload(rendering{&pg.Out, pg.Bytes, read}, func(err error) { sub.send(l, mp, err, s.writePooled) })
+	s.offload(renderJob{&pg.Out, pg.Bytes, read}, func(err error) { sub.send(l, mp, err, s.writePooled) })
 }
 
 // send writes a chunk whose read ended with err.

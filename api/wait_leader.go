@@ -85,13 +85,13 @@ func (h *heldRequest) end(l *loop) {
 // holds nothing. One that hears from nobody gives up after one round: it may be cut off, and its client could be using
 // the next leader by then.
 func (hs *heldRequests) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
-	s, heard := hs.loop.server, since
+	s, lastContact := hs.loop.server, since
 	for _, m := range s.broker.Status().Members {
 		if !m.LastContact.IsZero() {
-			heard = max(heard, now()-int64(time.Since(m.LastContact)))
+			lastContact = max(lastContact, now()-int64(time.Since(m.LastContact)))
 		}
 	}
-	until := min(heard+s.options.ElectionNs, min(since, x.complete)+ElectionRounds*s.options.ElectionNs)
+	until := min(lastContact+s.options.ElectionNs, min(since, x.complete)+ElectionRounds*s.options.ElectionNs)
 	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
 		until = min(until, x.complete+ms*1e6)
 	}

@@ -120,8 +120,8 @@ func (r *responseMemory) check(count int, err error) error {
 	return nil
 }
 
-// rendering is a text that can be made on any goroutine.
-type rendering struct {
+// renderJob makes the text of a response or a chunk, on any goroutine.
+type renderJob struct {
 	out  *[]byte
 	size int // that it may well have
 	// read begins the text again, in *out. Without block it may fail with broker.ErrCold.
@@ -130,7 +130,7 @@ type rendering struct {
 
 // offload makes another attempt off the loop, in a buffer of the pool, and calls done on l. It waits for the disk
 // unless the last attempt only had to leave the loop. Jobs that hold memory are bounded by it, and not refused.
-func (r *responseMemory) offload(l *loop, text rendering, done func(error)) error {
+func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) error {
 	buffers, block, chunk := l.server.broker.Buffers(), !r.offLoop, r.chunkBytes
 	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + memoryStepBytes
 	r.begin(nil).chunkBytes = chunk
