@@ -77,11 +77,11 @@ func (n *Node) restartIfDeposed() {
 
 // leaderlessFollower restarts a follower that has lost its leader while raft's goroutine waits for disk space. It could
 // never vote, and the others may need that vote to elect the leader which would free its disk.
-type leaderlessFollower struct{ heard, since time.Time }
+type leaderlessFollower struct{ lastContact, since time.Time }
 
 func (f *leaderlessFollower) check(n *Node) {
-	if heard := n.raft.LastContact(); f.since.IsZero() || !heard.Equal(f.heard) {
-		*f = leaderlessFollower{heard, n.runningTime()}
+	if lastContact := n.raft.LastContact(); f.since.IsZero() || !lastContact.Equal(f.lastContact) {
+		*f = leaderlessFollower{lastContact, n.runningTime()}
 	}
 	if n.o.Restart == nil || n.runningTime().Sub(f.since) < n.o.Heartbeat+leaderlessRestart ||
 		n.raft.State() == raft.Leader || !n.thread.AppendBlocked() || !n.o.Log.Full() || n.failed.Load() {

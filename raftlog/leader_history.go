@@ -33,8 +33,8 @@ func (n *Node) observeLeader(o *raft.Observation) bool {
 
 // leaderHistory remembers who has led since this process began. Only the monitor writes it.
 type leaderHistory struct {
-	changes atomic.Pointer[[]LeaderChange] // newest first; a list never changes once it is stored
-	heard   time.Time                      // from the newest leader
+	changes     atomic.Pointer[[]LeaderChange] // newest first; a list never changes once it is stored
+	lastContact time.Time                      // from the newest leader
 }
 
 func (h *leaderHistory) list() []LeaderChange {
@@ -47,19 +47,19 @@ func (h *leaderHistory) list() []LeaderChange {
 func (h *leaderHistory) check(n *Node) {
 	term := n.raft.CurrentTerm()
 	_, id := n.raft.LeaderWithID()
-	heard := n.raft.LastContact()
+	lastContact := n.raft.LastContact()
 	if n.raft.State() == raft.Leader {
-		heard = time.Now()
+		lastContact = time.Now()
 	}
 	if id != "" && n.raft.CurrentTerm() == term {
-		h.note(LeaderChange{At: time.Now(), Term: term, Leader: string(id)}, heard)
+		h.note(LeaderChange{At: time.Now(), Term: term, Leader: string(id)}, lastContact)
 	}
 }
 
 // note takes who leads now, and when that node was last heard from.
-func (h *leaderHistory) note(now LeaderChange, heard time.Time) {
-	past, before := h.list(), h.heard
-	h.heard = heard
+func (h *leaderHistory) note(now LeaderChange, lastContact time.Time) {
+	past, before := h.list(), h.lastContact
+	h.lastContact = lastContact
 	if len(past) > 0 {
 		if past[0].Term == now.Term && past[0].Leader == now.Leader {
 			return

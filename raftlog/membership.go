@@ -17,15 +17,15 @@ import (
 type membership struct {
 	node              *Node
 	latest            *atomic.Value // holds raft's latest raft.Configuration; set before the node runs
-	lastVoters        atomic.Pointer[votersOf]
+	lastVoters        atomic.Pointer[voterCache]
 	changeLock        chan struct{} // held while the members are changed
 	correcting        atomic.Bool   // a member's address is being changed
 	askedByShorterLog atomic.Bool   // a candidate with a shorter log has asked for this node's vote
 	preVoting         atomic.Bool   // finishRemoval is asking the voters
 }
 
-// votersOf is who votes among some members.
-type votersOf struct {
+// voterCache saves finding the voters again while the members stay the same.
+type voterCache struct {
 	members []raft.Server
 	voters  []raft.ServerID
 }
@@ -64,7 +64,7 @@ func (m *membership) voters() []raft.ServerID {
 			ids = append(ids, s.ID)
 		}
 	}
-	m.lastVoters.Store(&votersOf{members, ids})
+	m.lastVoters.Store(&voterCache{members, ids})
 	return ids
 }
 

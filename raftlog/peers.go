@@ -60,10 +60,10 @@ func (r *knownPeers) add(p Peer) {
 }
 
 // minor returns the minor version of a node's last hello; heard is false if there was none.
-func (r *knownPeers) minor(id string) (minor int, heard bool) {
-	said, heard := r.minors.Load(id)
-	minor, _ = said.(int)
-	return minor, heard
+func (r *knownPeers) minor(id string) (minor int, known bool) {
+	stored, known := r.minors.Load(id)
+	minor, _ = stored.(int)
+	return minor, known
 }
 
 // addressesOf returns where this node's settings have another node, and where that one says that it is.

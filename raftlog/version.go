@@ -57,7 +57,7 @@ func (n *Node) AllSupport(f Feature) bool {
 // AnyUnsupported reports whether the last hello of a member said that it does not know f. A silent one does not count.
 func (n *Node) AnyUnsupported(f Feature) bool {
 	return n.running() && n.members.any(func(s raft.Server) bool {
-		minor, heard := n.peers.minor(string(s.ID))
-		return heard && minor < int(f)
+		minor, known := n.peers.minor(string(s.ID))
+		return known && minor < int(f)
 	})
 }

@@ -21,7 +21,7 @@ import (
 //
 // That timer fires every few milliseconds, whether there is news or not. What a follower knows already is not sent, and
 // brings no answer; raft misses none, because it does not count them, and heartbeats keep the contact. When a follower
-// knows everything, raft's goroutine is held until there is a new entry, so that its timer rests, too.
+// knows everything, raft's goroutine is held until there is a new entry, so that its timer does not fire.
 type announcer struct {
 	p     *pipeline
 	wake  chan struct{} // an entry was stored, or committed while awaitsCommit is set
@@ -30,10 +30,10 @@ type announcer struct {
 	awaitsCommit atomic.Bool
 	noReaders    atomic.Bool // by the follower's last answer
 
-	said      announcement
-	saidAt    time.Time
-	commitAt  time.Time // when the commit index in it last changed
-	entriesAt time.Time // when entries were last sent
+	lastSent   announcement
+	lastSentAt time.Time
+	commitAt   time.Time // when the commit index in it last changed
+	entriesAt  time.Time // when entries were last sent
 }
 
 // announcement is what a request says besides its entries.
@@ -43,23 +43,23 @@ type announcement struct{ term, previous, commit uint64 }
 func (a *announcer) sendEntries(call appendCall) error {
 	t, args := a.p.t, call.request
 	commit, pause := t.commitToSend(args), quietPause
-	alone, lazy := commit == args.PrevLogEntry, a.noReaders.Load()
-	if lazy {
+	earlierCommitted, noReaders := commit == args.PrevLogEntry, a.noReaders.Load()
+	if noReaders {
 		pause = t.o.CommitDelay
 		if call.start.Sub(a.commitAt) < t.o.CommitDelay {
-			commit = min(commit, a.said.commit)
+			commit = min(commit, a.lastSent.commit)
 		}
 	}
-	quiet := alone && call.start.Sub(a.entriesAt) >= pause
+	afterPause := earlierCommitted && call.start.Sub(a.entriesAt) >= pause
 	a.entriesAt = call.start
-	if err := a.send(call, args, commit); err != nil || !quiet {
+	if err := a.send(call, args, commit); err != nil || !afterPause {
 		return err
 	}
 	last := args.Entries[len(args.Entries)-1]
 	if last.Type != raft.LogCommand || t.o.Committed == nil { // NoteCommitted does not hear of raft's own entries
 		return nil
 	}
-	if lazy {
+	if noReaders {
 		a.waitWhileLast(last.Index, call.start.Add(t.o.CommitDelay))
 	}
 	// Once there is a later term, what is committed at that index may be another entry.
@@ -71,25 +71,26 @@ func (a *announcer) sendEntries(call appendCall) error {
 		RPCHeader: args.RPCHeader, Term: args.Term,
 		PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: last.Index,
 	})
-	a.rest()
+	a.waitIfCaughtUp()
 	return nil
 }
 
 // announce sends a request without entries, unless the follower knows what it says.
 func (a *announcer) announce(call appendCall, args *raft.AppendEntriesRequest) error {
 	commit := a.p.t.commitToSend(args)
-	if (announcement{args.Term, args.PrevLogEntry, commit}) == a.said && call.start.Sub(a.saidAt) < announceEvery {
-		a.rest()
+	known := announcement{args.Term, args.PrevLogEntry, commit} == a.lastSent
+	if known && call.start.Sub(a.lastSentAt) < announceEvery {
+		a.waitIfCaughtUp()
 		return nil
 	}
 	return a.send(call, args, commit)
 }
 
 func (a *announcer) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
-	if commit != a.said.commit {
+	if commit != a.lastSent.commit {
 		a.commitAt = call.start
 	}
-	a.said, a.saidAt = announcement{args.Term, args.PrevLogEntry, commit}, call.start
+	a.lastSent, a.lastSentAt = announcement{args.Term, args.PrevLogEntry, commit}, call.start
 	return a.p.send(call, args, commit)
 }
 
@@ -98,17 +99,17 @@ func (a *announcer) awaitCommit(index uint64) bool {
 	a.awaitsCommit.Store(true)
 	defer a.awaitsCommit.Store(false)
 	for a.p.t.committed() < index {
-		if index != a.p.t.stored.Load() || !a.wait(a.saidAt.Add(announceEvery)) {
+		if index != a.p.t.stored.Load() || !a.wait(a.lastSentAt.Add(announceEvery)) {
 			return false
 		}
 	}
 	return true
 }
 
-// rest waits for the next entry, if the follower knows that the whole log is committed.
-func (a *announcer) rest() {
-	if a.said.commit != 0 {
-		a.waitWhileLast(a.said.commit, a.saidAt.Add(announceEvery))
+// waitIfCaughtUp waits for the next entry, if the follower knows that the whole log is committed.
+func (a *announcer) waitIfCaughtUp() {
+	if a.lastSent.commit != 0 {
+		a.waitWhileLast(a.lastSent.commit, a.lastSentAt.Add(announceEvery))
 	}
 }
 

@@ -20,25 +20,25 @@ import (
 // on AppendEntries fails instead of waiting, and raft falls back to single calls. done has a place for everything under
 // way, so that the receiver hardly ever waits for the decoder; if it does, Close ends the wait.
 type pipeline struct {
-	t      *Transport
-	id     raft.ServerID
-	c      *outbound
-	places chan struct{} // has a token for each call that is in sent or with the receiver
-	sent   chan appendCall
-	done   chan raft.AppendFuture
-	broken chan struct{} // closed when there will be no more answers
-	closed chan struct{} // closed when nobody wants any
-	breaks sync.Once
-	closes sync.Once
+	t        *Transport
+	id       raft.ServerID
+	c        *outbound
+	inFlight chan struct{} // has a token for each call that is in sent or with the receiver
+	sent     chan appendCall
+	done     chan raft.AppendFuture
+	broken   chan struct{} // closed when there will be no more answers
+	closed   chan struct{} // closed when nobody wants any
+	breaks   sync.Once
+	closes   sync.Once
 
 	announcer announcer
 
 	// The receiver's own.
-	fields   codec.Reader
-	withheld appendCall   // the newest answer that raft has not been given; no request: there is none
-	given    []appendCall // a ring: those in done, the one that the decoder has, and the next
-	gives    int
-	givenAt  time.Time // when the request of the last one was sent
+	fields      codec.Reader
+	withheld    appendCall   // the newest answer that raft has not been given; no request: there is none
+	futures     []appendCall // a ring: those in done, the one that the decoder has, and the next
+	deliveries  int
+	deliveredAt time.Time // when the request of the last delivered answer was sent
 }
 
 // appendCall is a request that was sent. Once it is answered, it implements raft.AppendFuture.
@@ -63,8 +63,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		}
 	}
 	p := &pipeline{
-		t: t, id: id, c: c, places: make(chan struct{}, t.o.InFlight), sent: make(chan appendCall, t.o.InFlight),
-		done: make(chan raft.AppendFuture, t.o.InFlight), given: make([]appendCall, t.o.InFlight+2),
+		t: t, id: id, c: c, inFlight: make(chan struct{}, t.o.InFlight), sent: make(chan appendCall, t.o.InFlight),
+		done: make(chan raft.AppendFuture, t.o.InFlight), futures: make([]appendCall, t.o.InFlight+2),
 		broken: make(chan struct{}), closed: make(chan struct{}),
 	}
 	p.announcer = announcer{p: p, wake: make(chan struct{}, 1), timer: time.NewTimer(announceEvery)}
@@ -136,7 +136,7 @@ func (p *pipeline) AppendEntries(
 // send sends args with that commit index, and leaves call to the receiver.
 func (p *pipeline) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
 	select {
-	case p.places <- struct{}{}:
+	case p.inFlight <- struct{}{}:
 		p.sent <- call
 	case <-p.broken:
 		return raft.ErrPipelineShutdown
@@ -174,24 +174,24 @@ func (p *pipeline) fail() {
 // receive hands answers to raft's decoder until one that makes it leave.
 func (p *pipeline) receive() {
 	defer p.fail()
-	var unasked raft.AppendEntriesResponse
+	var discarded raft.AppendEntriesResponse
 	for {
 		call, deadline, ok := p.oldestCall()
 		if !ok {
 			return
 		}
 		if call.request == nil {
-			call.response = &unasked
+			call.response = &discarded
 		}
 		if !p.finish(&call, deadline) {
 			p.fail() // before the decoder can leave
-			p.give(call)
+			p.deliver(call)
 			return
 		}
-		if !p.pass(call) {
+		if !p.deliverOrWithhold(call) {
 			return
 		}
-		<-p.places
+		<-p.inFlight
 	}
 }
 
@@ -236,33 +236,33 @@ func (p *pipeline) finish(call *appendCall, deadline time.Time) bool {
 	return call.response.Success
 }
 
-// pass gives raft's decoder an answer that agrees, unless that would wake it for nothing: for entries that are
-// committed already, the next answer will do as well. But if the pipeline breaks, raft goes on from the last answer
+// deliverOrWithhold gives raft's decoder a successful answer, unless that would wake it for nothing: for entries that
+// are committed already, the next answer will do as well. But if the pipeline breaks, raft goes on from the last answer
 // that it has, so it gets one now and then, and the last before a pause. false: nobody wants any more.
-func (p *pipeline) pass(call appendCall) bool {
+func (p *pipeline) deliverOrWithhold(call appendCall) bool {
 	entries := call.entries()
 	if len(entries) == 0 {
-		return p.give(p.withheld) && p.give(call)
+		return p.deliver(p.withheld) && p.deliver(call)
 	}
 	for _, l := range entries { // raft needs only their indexes now, and the call is kept for a while
 		l.Data = nil
 	}
-	if call.start.Sub(p.givenAt) < withholdMax && lastIndex(entries) <= p.t.committed() {
+	if call.start.Sub(p.deliveredAt) < withholdMax && lastIndex(entries) <= p.t.committed() {
 		p.withheld = call
 		return true
 	}
-	return p.give(call)
+	return p.deliver(call)
 }
 
-// give hands an answer to raft's decoder, if raft has made its request.
-func (p *pipeline) give(call appendCall) bool {
+// deliver hands an answer to raft's decoder, if raft has made its request.
+func (p *pipeline) deliver(call appendCall) bool {
 	if call.request == nil {
 		return true
 	}
-	future := &p.given[p.gives%len(p.given)]
+	future := &p.futures[p.deliveries%len(p.futures)]
 	*future = call
-	p.gives++
-	p.givenAt, p.withheld = call.start, appendCall{}
+	p.deliveries++
+	p.deliveredAt, p.withheld = call.start, appendCall{}
 	select {
 	case p.done <- future:
 		return true

@@ -40,19 +40,19 @@ type inbound struct {
 	left   atomic.Bool
 
 	// read's own
-	name         []byte                // the peer's id
-	leads        bool                  // AppendEntries came
-	leasePromise time.Duration         // that each of them gets
-	heard        time.Duration         // when the last request came, since the peer table's epoch
-	deadline     *time.Timer           // of the request that waits for raft
-	response     chan raft.RPCResponse // of call
-	fields       codec.Reader
-	request      raft.AppendEntriesRequest // the last one; raft keeps only its entries' data
-	idleSince    time.Duration             // when it was dealt with, like heard
+	name          []byte                // the peer's id
+	leads         bool                  // AppendEntries came
+	leasePromise  time.Duration         // that each of them gets
+	lastRequestAt time.Duration         // when the last request came, since the peer table's epoch
+	deadline      *time.Timer           // of the request that waits for raft
+	response      chan raft.RPCResponse // of call
+	fields        codec.Reader
+	request       raft.AppendEntriesRequest // the last one; raft keeps only its entries' data
+	idleSince     time.Duration             // when it was dealt with, like lastRequestAt
 
 	pending chan pending
-	owed    atomic.Int32 // answers that respond has been given and not sent
-	out     []byte       // respond's, and read's while none is owed
+	unsent  atomic.Int32 // answers that respond has been given and not sent
+	out     []byte       // respond's, and read's while none is unsent
 }
 
 // pending is an answer to come.
@@ -171,7 +171,7 @@ func (c *inbound) read() error {
 		if err != nil {
 			return err
 		}
-		c.heard = c.record.touch()
+		c.lastRequestAt = c.record.touch()
 		c.fields = codec.NewReader(body)
 		if err := c.handle(k, &c.fields); err != nil {
 			return err
@@ -219,7 +219,8 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 		return fmt.Errorf("%w: kind %d with %d entries", errMalformed, k, len(a.Entries))
 	}
 	c.leads = true
-	raiseTo(&c.t.leasePromises.own, c.heard+c.leasePromise) // before raft agrees, so that no later vote can miss it
+	// This comes before raft agrees, so that no later vote can miss it.
+	raiseTo(&c.t.leasePromises.own, c.lastRequestAt+c.leasePromise)
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
@@ -243,10 +244,10 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 // acknowledge has the entries of a request written, and answers it.
 func (c *inbound) acknowledge(p pending) error {
 	defer func() { c.idleSince = c.t.peerTable.now() }()
-	alone := c.owed.Load() == 0
+	alone := c.unsent.Load() == 0
 	if p.last > 0 && c.t.o.Write != nil {
 		// When much comes, the next entries are received during a write, and share the one after it.
-		c.t.o.Write(alone && c.heard-c.idleSince > inlineWriteGap && c.wire.r.Buffered() == 0)
+		c.t.o.Write(alone && c.lastRequestAt-c.idleSince > inlineWriteGap && c.wire.r.Buffered() == 0)
 	}
 	if !alone || p.last > c.t.o.LocalDurable() {
 		return c.enqueue(p)
@@ -348,7 +349,7 @@ func (t *Transport) mayElect(candidate string, lastIndex, lastTerm uint64) error
 }
 
 func (c *inbound) enqueue(p pending) error {
-	c.owed.Add(1)
+	c.unsent.Add(1)
 	select {
 	case c.pending <- p:
 		return nil
@@ -392,8 +393,8 @@ func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *bulkTransfe
 	if err := data.drain(); err != nil {
 		return err
 	}
-	agreed := &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}
-	return c.enqueue(pending{kind: kindInstalled, said: raft.RPCResponse{Response: agreed}})
+	success := &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}
+	return c.enqueue(pending{kind: kindInstalled, said: raft.RPCResponse{Response: success}})
 }
 
 // pull queues a bulk pull: respond serves it, in its turn.
@@ -414,7 +415,7 @@ func (c *inbound) respond() {
 			if err := c.answer(p); err != nil {
 				return
 			}
-			c.owed.Add(-1)
+			c.unsent.Add(-1)
 		case <-c.gone:
 			return
 		case <-c.t.ctx.Done():
