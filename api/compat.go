@@ -118,7 +118,7 @@ func withoutQuotes(line []byte) []byte {
 // linearizableLikeC takes a limit on the time for making a read linearizable as a request to make it so.
 func linearizableLikeC(h handler) handler {
 	return func(l *loop, x *exchange) (reply, error) {
-		if x.args.hasAny(pReadTimeout, pTimeout) && !x.Consistent && !x.waited.answerLocally {
+		if x.args.hasAny(pReadTimeout, pTimeout) && !x.Consistent && !x.wait.routing.answerLocally {
 			x.Consistent = true
 			x.flags |= hasBatch
 			if err := l.broker.CheckCanServe(&x.Request); err != nil {

@@ -79,8 +79,8 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	case a.start == startCommitted && !a.has(pSince):
 		pg.First = max(pg.First, committed)
 	}
-	pg.First = x.waited.resumeAt(p, pg.First, a.start == startLatest)
-	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.waited.at == cursor{}
+	pg.First = x.wait.read.resumeAt(p, pg.First, a.start == startLatest)
+	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.wait.read.at == cursor{}
 
 	switch mayCatchUp := x.Follower && (streams || l.longPolls.mayWait(x)); {
 	case pg.First < p.Floor():
@@ -162,7 +162,7 @@ func (l *loop) makePageOffLoop(x *exchange, pg *page.Page) (reply, error) {
 
 // searchOn continues a long poll after a page whose messages were all too old or filtered out.
 func (l *loop) searchOn(k detachedRequest, pg *page.Page) {
-	k.waited.at = cursor{pg.Stream, pg.Next}
+	k.wait.read.at = cursor{pg.Stream, pg.Next}
 	l.rerun(k)
 }
 

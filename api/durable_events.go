@@ -47,10 +47,10 @@ type durableChunk struct {
 	awaitsMemory   *broker.StreamPage // instead of all that: its next append has no memory
 }
 
-// followStream starts the events for x at the position in x.waited. It runs on the loop that owns the streams.
+// followStream starts the events for x at the position in x.wait.read. It runs on the loop that owns the streams.
 func (l *loop) followStream(x *exchange, contentType string) reply {
 	sub := &durableSubscriber{
-		connLoop: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
+		connLoop: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.wait.read.durable,
 	}
 	sub.next, sub.lookBack = sub.wait.at, durable.HasPendingText(contentType) && sub.wait.at.Position > 0
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader

@@ -63,7 +63,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	q, waited := &x.args.read, x.waited.durable
+	q, waited := &x.args.read, x.wait.read.durable
 	from := q.Offset
 	switch {
 	case x.flags&isHead != 0:
@@ -80,11 +80,11 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if q.Live == durable.Events || (p.AtTail() && !s.Closed && l.longPolls.mayWait(x)) {
-		x.waited.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
+		x.wait.read.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
 		if q.Live == durable.Events {
 			return l.followStream(x, s.ContentType()), nil
 		}
-		x.waited.durable.keepAlive(l.broker)
+		x.wait.read.durable.keepAlive(l.broker)
 		return l.longPolls.begin(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
 	path, query := bytes.Clone(x.args.stream), *q

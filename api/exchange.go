@@ -47,7 +47,7 @@ type progress struct {
 	atomic   *broker.Atomic // its body, once that was read
 	hasTurn  bool           // atomic has one
 	named    *bodyNames     // what any other body names, once that was read
-	waited   waited         // for messages
+	wait     waitState
 	poll     *memberPoll
 	durable  durableProgress
 }
@@ -146,8 +146,8 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 			return nil, err
 		}
 	}
-	x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly
-	if x.waited.answerLocally {
+	x.Consistent = x.args.has(pConsistency) || x.wait.routing.leaderOnly
+	if x.wait.routing.answerLocally {
 		x.Access, x.Consistent = broker.Local, false
 	}
 	return &x.Request, l.routeToCluster(x)
@@ -217,14 +217,14 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 func (l *loop) refuse(x *exchange, err error) {
 	switch {
 	case err != broker.ErrNotLeader && !errors.Is(err, problem.NoLeader):
-	case x.waited.acked && err != broker.ErrNotLeader: // the batch with its acknowledgement was never proposed
-	case x.waited.acked: // the next leader would call its receipt stale
+	case x.wait.take.acked && err != broker.ErrNotLeader: // the batch with its acknowledgement was never proposed
+	case x.wait.take.acked: // the next leader would call its receipt stale
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
 		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
-	case x.beganAtEnd() && !x.waited.answerLocally:
-		x.waited.answerLocally, x.waited.finished = true, true
+	case x.beganAtEnd() && !x.wait.routing.answerLocally:
+		x.wait.routing.answerLocally, x.wait.finished = true, true
 		l.rerun(l.detach(x))
 		return
 	default:
@@ -237,7 +237,7 @@ func (l *loop) refuse(x *exchange, err error) {
 
 // fail answers x with an error.
 func (l *loop) fail(x *exchange, err error) {
-	if err == errNoMemory && !x.waited.memoryTimedOut && !l.draining {
+	if err == errNoMemory && !x.wait.memoryTimedOut && !l.draining {
 		l.longPolls.awaitMemory(x)
 	} else if !l.outlastElection(x, err) {
 		l.responder.finishError(x.conn, &x.meta, err)

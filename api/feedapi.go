@@ -84,8 +84,8 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	}
 	pg := newFeedPage(a)
 	first, err := feedOffset(a.cursor, p)
-	pg.Stream, pg.First, pg.End = p.Stream(), x.waited.resumeAt(p, first, string(a.cursor) == lastCursor), p.Next()
-	pg.FromFloor = string(a.cursor) == firstCursor && x.waited.at == cursor{}
+	pg.Stream, pg.First, pg.End = p.Stream(), x.wait.read.resumeAt(p, first, string(a.cursor) == lastCursor), p.Next()
+	pg.FromFloor = string(a.cursor) == firstCursor && x.wait.read.at == cursor{}
 	switch {
 	case err != nil:
 		return reply{}, err
@@ -103,17 +103,17 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 
 // feedOfSeveral answers a request of version 1 that has cursors for several partitions.
 func (l *loop) feedOfSeveral(x *exchange, t *engine.Topic) (reply, error) {
-	if !x.waited.merge.isOf(t) {
+	if !x.wait.read.merge.isOf(t) {
 		list, err := feedPositions(x, t)
 		if err != nil {
 			return reply{}, err
 		}
-		x.waited.merge = &merge{topic: t.ID(), partitions: x.args.count, positions: list}
+		x.wait.read.merge = &merge{topic: t.ID(), partitions: x.args.count, positions: list}
 		if l.askOwners(x, nil, list) {
 			return reply{later: true}, nil
 		}
 	}
-	m := x.waited.merge
+	m := x.wait.read.merge
 	if lost, err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
 	} else if lost != nil {
@@ -128,7 +128,7 @@ func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
 			return nil, problem.UnknownPartition.With("the feed has no partition %d", n)
 		}
 		text, p := x.args.cursors[n], t.Partition(n)
-		if string(text) == lastCursor && x.waited.merge != nil { // the topic was made anew, and all of it is new
+		if string(text) == lastCursor && x.wait.read.merge != nil { // the topic was made anew, and all of it is new
 			text = []byte(firstCursor)
 		}
 		first, err := feedOffset(text, p)

@@ -28,7 +28,7 @@ type longPoll struct {
 	loop          *loop
 	conn          *conn
 	head          []byte
-	waited        waited
+	wait          waitState
 	poll          *memberPoll // of a member of a group, which waits for several partitions
 	timer         broker.Timer
 	subscriptions []broker.Subscription
@@ -41,36 +41,52 @@ type longPolls struct {
 	waiting map[*longPoll]struct{}
 }
 
-// waited is what a request remembers of waiting for messages.
-type waited struct {
-	since          int64        // when it came to the first node
-	until          int64        // when it is answered anyhow; 0: it has not asked to wait
-	at             cursor       // where it stood; zero: it has not waited yet
-	merge          *merge       // where it stands, if it reads several partitions
-	durable        *durableWait // where it stands, if it reads a durable stream
-	finished       bool         // it must not wait again
-	memoryTimedOut bool         // nor for memory
-	acked          bool         // it is a take, and runs again only once its acknowledgement is committed
-	created        bool         // it is a take, and has created its group
-	unconfirmed    bool         // it is a take, and this node has yet to prove that it leads
+// waitState is what a request keeps while it waits for messages, for memory or for the leader, and is run again.
+type waitState struct {
+	since int64 // when it came to the first node
+	until int64 // when it is answered anyhow; 0: it has not asked to wait
+	read  readState
 
+	// These hold only booleans. Side by side they take one word, in every exchange and every longPoll.
+	take           takeState
+	routing        routingState
+	finished       bool // it must not wait for messages again
+	memoryTimedOut bool // it must not wait for memory again
+}
+
+// readState is the position of a read. The next run goes on from there, and not from what the request has named.
+type readState struct {
+	at      cursor       // in one partition; zero: it has not waited yet
+	merge   *merge       // in several partitions
+	durable *durableWait // in a durable stream
+}
+
+// takeState is what the earlier runs of a take have done, or have left to do.
+type takeState struct {
+	acked        bool // it has written its acknowledgement, and runs again only once that is committed
+	createdGroup bool // its response must say so, whichever run makes it
+	unconfirmed  bool // this node has yet to prove that it leads
+}
+
+// routingState decides which node may answer a request, above all when the leader changes while it waits.
+type routingState struct {
 	leaderOnly    bool // a follower has passed it on, or was too far behind for it
-	fromEnd       bool // it has named no position, and asks for whatever comes next
+	fromEnd       bool // it asks for whatever comes next, so another node would start it at another position
 	answerLocally bool // it is answered here, although this node does not lead any more: see beganAtEnd
 }
 
 // mayWait reports whether x has time left to wait for messages.
 func (ps *longPolls) mayWait(x *exchange) bool {
-	if x.waited.until == 0 && x.args.waitMs > 0 {
-		x.waited.until = x.waited.since + x.args.waitMs*1e6
+	if x.wait.until == 0 && x.args.waitMs > 0 {
+		x.wait.until = x.wait.since + x.args.waitMs*1e6
 	}
-	return x.waited.until != 0 && !x.waited.finished && !ps.loop.draining && x.waited.until > now()
+	return x.wait.until != 0 && !x.wait.finished && !ps.loop.draining && x.wait.until > now()
 }
 
 // beganAtEnd reports that x has waited here for whatever comes next. The next leader would start at its own end and
 // skip the messages in between, so the client must be told its position instead.
 func (x *exchange) beganAtEnd() bool {
-	return x.waited.fromEnd && (x.waited.at != cursor{} || x.waited.merge != nil)
+	return x.wait.routing.fromEnd && (x.wait.read.at != cursor{} || x.wait.read.merge != nil)
 }
 
 // startsAtEnd reports that a read asks for whatever comes next, in any of its partitions.
@@ -84,12 +100,12 @@ func (a *args) startsAtEnd() bool {
 
 // resumeAt returns the offset in p at which a request continues. If the topic was deleted and recreated while it
 // waited, it starts like a new request, at first; or with everything in p, if it asked for the latest.
-func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64 {
+func (r *readState) resumeAt(p *engine.Partition, first uint64, latest bool) uint64 {
 	switch {
-	case w.at == cursor{}:
+	case r.at == cursor{}:
 		return first
-	case w.at.stream == p.Stream():
-		return w.at.offset
+	case r.at.stream == p.Stream():
+		return r.at.offset
 	case latest:
 		return p.Floor()
 	}
@@ -102,15 +118,16 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	l.exclude(x.conn)
 	x.conn.memory.release()
 	lp := &longPoll{
-		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
+		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), wait: x.wait, poll: x.poll,
 	}
 	if x.poll != nil && x.route.is(safe) {
 		x.poll.body = bytes.Clone(x.body)
 	}
 	lp.meta.queued = slow.ForTurn
-	lp.waited.at, lp.waited.unconfirmed = at, x.Access == broker.LeaderOnly && !x.Confirmed
-	if x.waited.until != 0 {
-		l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
+	lp.wait.read.at = at
+	lp.wait.take.unconfirmed = x.Access == broker.LeaderOnly && !x.Confirmed
+	if x.wait.until != 0 {
+		l.broker.SetTimer(&lp.timer, x.wait.until, func(int64) { lp.wake(true) })
 	}
 	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
@@ -124,8 +141,8 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	var positions []position
 	if x.poll != nil {
 		positions = x.poll.positions
-	} else if x.waited.merge != nil {
-		positions = x.waited.merge.positions
+	} else if x.wait.read.merge != nil {
+		positions = x.wait.read.merge.positions
 	}
 	streams := []record.Stream{at.stream}
 	for _, p := range positions {
@@ -144,14 +161,14 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 // wait, so it is answered after a half-close too. A take is not, because a client that has left would cost its jobs an
 // attempt.
 func (ps *longPolls) awaitMemory(x *exchange) {
-	l, lp, waitMax := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
+	l, lp, waitMax := ps.loop, ps.add(x, x.wait.read.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
 	if x.poll != nil {
 		waitMax = min(waitMax, x.poll.waitMaxMs*1e6)
 	}
 	lp.meta.queued = slow.ForMemory
-	wake := func() { lp.wake(lp.waited.finished) }
+	wake := func() { lp.wake(lp.wait.finished) }
 	l.broker.SetTimer(&lp.timer, now()+waitMax, func(int64) {
-		lp.waited.memoryTimedOut = true
+		lp.wait.memoryTimedOut = true
 		wake()
 	})
 	x.conn.memory.await(l, wake)
@@ -180,13 +197,13 @@ func (lp *longPoll) ready() bool {
 	if lp.poll != nil {
 		return lp.poll.ready(lp.loop)
 	}
-	if m := lp.waited.merge; m != nil {
+	if m := lp.wait.read.merge; m != nil {
 		return m.ready(lp.loop.engine)
 	}
-	if w := lp.waited.durable; w != nil {
+	if w := lp.wait.read.durable; w != nil {
 		return w.ready()
 	}
-	at := lp.waited.at
+	at := lp.wait.read.at
 	p := lp.loop.engine.Partition(at.stream)
 	return p == nil || p.Next() > at.offset || p.Floor() > at.offset
 }
@@ -198,7 +215,7 @@ func (lp *longPoll) end() bool {
 		return false
 	}
 	delete(l.longPolls.waiting, lp)
-	if w := lp.waited.durable; w != nil {
+	if w := lp.wait.read.durable; w != nil {
 		w.leave(l.broker)
 	}
 	l.broker.StopTimer(&lp.timer)
@@ -216,8 +233,8 @@ func (lp *longPoll) wake(finished bool) {
 		return
 	}
 	x := detachedRequest{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
-	x.Confirmed, x.waited = !lp.waited.unconfirmed, lp.waited
-	x.waited.finished = finished
+	x.Confirmed, x.wait = !lp.wait.take.unconfirmed, lp.wait
+	x.wait.finished = finished
 	if lp.poll != nil {
 		x.poll, x.body = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true}, lp.poll.body
 	}

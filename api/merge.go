@@ -39,7 +39,7 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	l.server.broker.UseGroup(a.group)
-	if !x.waited.merge.isOf(t) {
+	if !x.wait.read.merge.isOf(t) {
 		m := &merge{topic: t.ID()}
 		m.positions, err = topicPositions(x, t)
 		if _, foreign := err.(*problem.Absent); foreign && resets {
@@ -52,12 +52,12 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		if a.hasAny(pCursor, pOffset, pSince) {
 			group = nil
 		}
-		x.waited.merge = m
+		x.wait.read.merge = m
 		if l.askOwners(x, group, m.positions) {
 			return reply{later: true}, nil
 		}
 	}
-	m := x.waited.merge
+	m := x.wait.read.merge
 	m.partitions = t.Partitions()
 	for n := uint32(len(m.positions)); n < m.partitions; n++ { // the topic has grown
 		m.positions = append(m.positions, position{stream: t.Partition(n).Stream(), exact: a.has(pCursor)})
@@ -103,7 +103,7 @@ func topicPositions(x *exchange, t *engine.Topic) (list []position, err error) {
 	}
 	for n := range t.Partitions() {
 		p := position{stream: t.Partition(n).Stream()}
-		if a.start == startLatest && x.waited.merge == nil { // else the topic was made anew, and all of it is new
+		if a.start == startLatest && x.wait.read.merge == nil { // else the topic was made anew, and all of it is new
 			p.first = t.Partition(n).Next()
 		}
 		list = append(list, p)

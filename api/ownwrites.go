@@ -28,14 +28,14 @@ type freshness struct {
 
 // readClusterFields reads the header fields that say where and when x may be served, on its first run.
 func (x *exchange) readClusterFields() error {
-	x.waited.since = x.complete
+	x.wait.since = x.complete
 	if x.Access == broker.Anywhere || (x.Access == broker.LeaderOnly && x.args.waitMs == 0) {
 		return nil
 	}
-	x.waited.fromEnd = x.args.startsAtEnd()
+	x.wait.routing.fromEnd = x.args.startsAtEnd()
 	client, forwarded := proxy.Forwarded(x.req)
 	if forwarded {
-		x.waited.since -= int64(client.Waited)
+		x.wait.since -= int64(client.Waited)
 	} else { // a follower's connection carries many clients' requests
 		client.Wrote = x.conn.wrote.Load()
 	}
@@ -48,18 +48,18 @@ func (x *exchange) readClusterFields() error {
 			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q: want a batch_id", v)
 		}
 	}
-	x.fresh.wrote, x.waited.leaderOnly = client.Wrote, forwarded || client.Wrote == unknownBatch
+	x.fresh.wrote, x.wait.routing.leaderOnly = client.Wrote, forwarded || client.Wrote == unknownBatch
 	return nil
 }
 
 // awaitWrites returns true if x is run again later, because this node lacks a write that it must see.
 func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
-	if x.waited.leaderOnly { // so this is the leader
+	if x.wait.routing.leaderOnly { // so this is the leader
 		later, err = x.awaitCommit(l)
 	} else if reached, epoch := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
 		if !l.held.add(x, epoch, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
 			k := l.detach(x)
-			k.waited.leaderOnly = true
+			k.wait.routing.leaderOnly = true
 			l.rerun(k)
 		}
 		later = true
@@ -95,7 +95,8 @@ func (r *relay) noteBatch(a *proxy.Answer) {
 	wrote := &r.x.conn.wrote
 	switch before := wrote.Load(); {
 	case !r.request.Write:
-		if a.BatchID != 0 && before != 0 && r.x.waited.leaderOnly { // if that is lower, a failover has lost the write
+		// If the batch is lower than before, a failover has lost the write.
+		if a.BatchID != 0 && before != 0 && r.x.wait.routing.leaderOnly {
 			wrote.Store(a.BatchID)
 		}
 	case a.BatchID != 0 && (before == unknownBatch || a.BatchID > before):

@@ -45,11 +45,11 @@ func take(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return awaitTopic(l, x, err)
 	}
-	x.waited.created = x.waited.created || x.MadeQueue
+	x.wait.take.createdGroup = x.wait.take.createdGroup || x.MadeQueue
 	if c := x.conn; c.closed.Load() || (c.loop == l && c.gone()) { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
-	if x.args.has(pAck) && !x.waited.acked {
+	if x.args.has(pAck) && !x.wait.take.acked {
 		return w.ackAndTake()
 	}
 	got, err := w.lease()
@@ -57,7 +57,7 @@ func take(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		return w.handOut(got.Batch, x.waited.acked)
+		return w.handOut(got.Batch, x.wait.take.acked)
 	case x.conn.memory.need > 0:
 		return reply{}, errNoMemory
 	case l.longPolls.mayWait(x):
@@ -71,7 +71,7 @@ func take(l *loop, x *exchange) (reply, error) {
 // awaitTopic lets a take that has asked to wait do so for a missing topic too, as workers may start before the first
 // job is produced. It returns any other error.
 func awaitTopic(l *loop, x *exchange, err error) (reply, error) {
-	if x.args.waitMs == 0 || (x.args.has(pAck) && !x.waited.acked) || !errors.Is(err, problem.UnknownTopic) {
+	if x.args.waitMs == 0 || (x.args.has(pAck) && !x.wait.take.acked) || !errors.Is(err, problem.UnknownTopic) {
 		return reply{}, err
 	}
 	if !l.longPolls.mayWait(x) {
@@ -116,7 +116,7 @@ func (w *worker) lease() (broker.Taken, error) {
 	if got.Limit != "" {
 		b = jsonscan.AppendString(append(b, `,"limited":`...), []byte(got.Limit))
 	}
-	if w.x.waited.created {
+	if w.x.wait.take.createdGroup {
 		b = append(b, `,"created":true`...)
 	}
 	l.body = append(b, '}')
@@ -159,7 +159,7 @@ func (w worker) ackAndTake() (reply, error) {
 	if got, _ := w.lease(); got.Count > 0 { // the plain take meets an error again
 		return w.handOut(got.Batch, got.Batch != batch)
 	}
-	x.waited.acked, x.Confirmed = true, true // it goes on only after that commit
+	x.wait.take.acked, x.Confirmed = true, true // it goes on only after that commit
 	return reply{}, w.queue.AfterCommit(batch)
 }
 

@@ -91,7 +91,7 @@ func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	x.conn.memory.release() // nothing is held while the leader works
 	r.x, r.waits, r.chunkTaken = l.detach(x), x.args.waitMs > 0, make(chan struct{}, 1)
 	r.x.flags |= relayed
-	client.Waited = time.Duration(now() - x.waited.since)
+	client.Waited = time.Duration(now() - x.wait.since)
 	if r.noWait = l.server.stopping.Load() || l.net.Draining(); r.noWait {
 		client.Waited = proxy.WaitedMax
 	}
@@ -228,7 +228,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 // has waited at a position that only the leader knew: a second run would silently skip what has come since.
 func (r *relay) retry(l *loop, err error) bool {
 	unsent := errors.Is(err, proxy.ErrNotSent)
-	once := r.request.Write || (r.waits && r.x.waited.fromEnd && !l.draining)
+	once := r.request.Write || (r.waits && r.x.wait.routing.fromEnd && !l.draining)
 	switch {
 	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && once:
 		return false

@@ -38,7 +38,7 @@ func (r *relay) send(ctx context.Context, s *Server, stream func(*proxy.Answer))
 	if r.cluster == nil {
 		return s.options.Proxy.Do(ctx, r.to, r.request, stream)
 	}
-	return r.cluster.Do(ctx, r.request, r.x.Scope, r.waits && r.x.waited.fromEnd, stream)
+	return r.cluster.Do(ctx, r.request, r.x.Scope, r.waits && r.x.wait.routing.fromEnd, stream)
 }
 
 // header returns the further header lines of the response.

@@ -32,7 +32,7 @@ func (f *fixture) remake(partitions int, values ...string) {
 	f.createTopic("t", partitions)
 	f.put(partitions-1, values...)
 	f.eachLongPoll(func(lp *longPoll) {
-		lp.loop.broker.Subscribe(&lp.subscriptions[0], lp.waited.at.stream, lp.notify)
+		lp.loop.broker.Subscribe(&lp.subscriptions[0], lp.wait.read.at.stream, lp.notify)
 	})
 	f.eachLongPoll((*longPoll).notify) // as the broker would within a second
 }
@@ -42,7 +42,7 @@ func (f *fixture) awaitOneTopic() {
 	f.t.Helper()
 	waitFor(f.t, "long polls that wait for what is there", func() bool {
 		gone := false
-		f.eachLongPoll(func(lp *longPoll) { gone = gone || lp.loop.engine.Partition(lp.waited.at.stream) == nil })
+		f.eachLongPoll(func(lp *longPoll) { gone = gone || lp.loop.engine.Partition(lp.wait.read.at.stream) == nil })
 		return !gone
 	})
 }
