@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +18,7 @@ import (
 
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // Each client's own tests run over TLS, through a faultyProxy. The server responds like the C program, which must make
@@ -72,8 +72,8 @@ const hugeResponse = `{"value":"","cas":9007199254740993,"partition":0,"first_of
 "messages":[{"topic":"huge","partition":0,"offset":9007199254740994,"ts_ms":1}]}`
 
 func newFaultyProxy(addr string) *faultyProxy {
-	p := &faultyProxy{ReverseProxy: httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})}
-	p.ModifyResponse, p.ErrorLog = p.spoil, log.New(io.Discard, "", 0)
+	p := &faultyProxy{ReverseProxy: reverseproxy.New(addr)}
+	p.ModifyResponse = p.spoil
 	p.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 	return p
 }

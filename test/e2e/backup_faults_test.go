@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +20,7 @@ import (
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/proc"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // What goes wrong with backups: clients and servers that are killed, files that change, disks that are damaged or full,
@@ -56,19 +54,13 @@ func (b *backupTest) stopped() []byte {
 // faultyProxy stands before a server and calls at when the n-th file is asked for.
 func faultyProxy(t *testing.T, addr string, n int64, at func()) string {
 	t.Helper()
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
-	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}
 	var asked atomic.Int64
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return reverseproxy.Start(t, addr, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if strings.HasPrefix(r.URL.Path, "/admin/backup/") && asked.Add(1) == n {
 			at()
 		}
-		forward.ServeHTTP(w, r)
-	}))
-	t.Cleanup(s.Close)
-	return s.URL
+		server.ServeHTTP(w, r)
+	})
 }
 
 // A client that is killed has made no point, and the next run goes on where it was.

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +19,7 @@ import (
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/proc"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // The client when things go wrong: lost responses, interrupts, a lost leader. Every line must come out exactly once.
@@ -73,9 +72,7 @@ func TestClientWithOldReleases(t *testing.T) {
 // losingAnswers is a way to a server on which the first answer to each request breaks off.
 func losingAnswers(t *testing.T, addr string) string {
 	var seen sync.Map
-	server := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
-	server.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
-	way := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return reverseproxy.Start(t, addr, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		if _, again := seen.LoadOrStore(r.RequestURI+string(body), true); again {
@@ -85,9 +82,7 @@ func losingAnswers(t *testing.T, addr string) string {
 		server.ServeHTTP(httptest.NewRecorder(), r)
 		w.Header().Set("Content-Length", "100")
 		fmt.Fprint(w, "{")
-	}))
-	t.Cleanup(way.Close)
-	return way.URL
+	})
 }
 
 func countedLines(from, to int) string {

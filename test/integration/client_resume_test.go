@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +15,7 @@ import (
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // mustSay runs a command, and checks its exit status and standard error.
@@ -35,7 +34,7 @@ func mustSay(t *testing.T, addr, input, command string, code int, parts ...strin
 // endingRuns is a way to a server on which every third append is stored, but ends its run with an error.
 func endingRuns(t *testing.T, addr string) string {
 	var appends atomic.Int32
-	server := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
+	server := reverseproxy.New(addr)
 	server.ModifyResponse = func(r *http.Response) error {
 		if r.Request.URL.Query().Has("writer") && r.StatusCode == http.StatusOK && appends.Add(1)%3 == 0 {
 			r.StatusCode = http.StatusForbidden

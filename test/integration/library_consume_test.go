@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	ayder "ayder/client"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // consuming is a topic "t" on a server that counts commits like the C program, which must make no difference.
@@ -192,8 +191,8 @@ func TestLibraryStartsANewGroupWhereItIsTold(t *testing.T) {
 
 func TestLibraryAndClientKeepThePathOfAURL(t *testing.T) {
 	t.Parallel()
-	to := &url.URL{Scheme: "http", Host: servertest.Start(t, servertest.Options{}).Addr}
-	front := httptest.NewServer(http.StripPrefix("/my logs", httputil.NewSingleHostReverseProxy(to)))
+	s := servertest.Start(t, servertest.Options{})
+	front := httptest.NewServer(http.StripPrefix("/my logs", reverseproxy.New(s.Addr)))
 	defer front.Close()
 	ctx, c := library(t, nil, front.URL+"/my%20logs/")
 	settings := ayder.TopicOptions{Partitions: 2, TTL: time.Hour, MaxBytes: 1 << 30, Compact: true, Mode: "sealed"}

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -25,6 +23,7 @@ import (
 	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // moveSite is a server that a test of moves talks to. It outlasts the server's restarts.
@@ -107,18 +106,9 @@ func (s moveSite) move(code int, part string, args ...string) {
 	}
 }
 
-// watched returns the address of a proxy of the site. It calls around for each request, which passes that on or not.
-func (s moveSite) watched(around func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter)) string {
-	proxy := &httputil.ReverseProxy{
-		Rewrite:      func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: s.addr()}) },
-		Transport:    &http.Transport{DisableKeepAlives: true},
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
-	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		around(r, func(w http.ResponseWriter) { proxy.ServeHTTP(w, r) }, w)
-	}))
-	s.t.Cleanup(server.Close)
-	return server.URL
+// watched returns the URL of a proxy of the site.
+func (s moveSite) watched(handle reverseproxy.Handler) string {
+	return reverseproxy.Start(s.t, s.addr(), handle)
 }
 
 // The command is killed before each of its requests, and after it. After it, both servers also lose power.
@@ -130,16 +120,16 @@ func TestAMoveIsInterruptedAtEveryRequest(t *testing.T) {
 	var mu sync.Mutex
 	var left int // halves of requests until the kill
 	var kill func()
-	around := func(_ *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	around := func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		mu.Lock()
 		defer mu.Unlock()
 		left -= 2
 		if left >= 0 {
-			pass(w)
+			server.ServeHTTP(w, r)
 			return
 		}
 		if left == -1 {
-			pass(httptest.NewRecorder())
+			server.ServeHTTP(httptest.NewRecorder(), r)
 		}
 		kill()
 		w.WriteHeader(http.StatusBadGateway)
@@ -267,11 +257,11 @@ func TestAMoveFindsAGroupsPlaceAmongHoles(t *testing.T) {
 	compact("a1 b1 c1 x3 d1 e1")
 	var refuse atomic.Bool
 	refuse.Store(true)
-	proxy := from.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	proxy := from.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if r.Method == "POST" && strings.HasSuffix(r.URL.Path, "/move") && refuse.Load() {
 			w.WriteHeader(http.StatusForbidden)
 		} else {
-			pass(w)
+			server.ServeHTTP(w, r)
 		}
 	})
 	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "--to-server", to.addr()); code == 0 {
@@ -364,11 +354,11 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 	t.Parallel()
 	s, _ := startMoveSite(t, "--loops=4")
 	s.send("t", 0, "a")
-	proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	proxy := s.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if r.URL.Query().Has("partition") {
 			w.WriteHeader(http.StatusForbidden)
 		} else {
-			pass(w)
+			server.ServeHTTP(w, r)
 		}
 	})
 	if out, _ := clitest.Run(t, proxy, "", "topic", "move", "t", "u"); !strings.Contains(out, "t may be closed") {
@@ -404,13 +394,13 @@ func TestBothTopicsOfAMoveAreClosedUntilItIsAborted(t *testing.T) {
 // method, path and body.
 func (s moveSite) meanwhile(part string, f func()) string {
 	var once sync.Once
-	return s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	return s.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(strings.NewReader(string(body)))
 		if strings.Contains(r.Method+" "+r.URL.Path+" "+string(body), part) {
 			once.Do(f)
 		}
-		pass(w)
+		server.ServeHTTP(w, r)
 	})
 }
 
@@ -457,14 +447,14 @@ func TestAnAbortLeavesAMoveThatHasFinishedMeanwhile(t *testing.T) {
 			s.beginMove()
 		}
 		var once sync.Once
-		proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+		proxy := s.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 			if r.Method != "GET" {
 				once.Do(func() {
 					s.move(0, "", "t", "u")
 					s.send("u", 0, "b")
 				})
 			}
-			pass(w)
+			server.ServeHTTP(w, r)
 		})
 		if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u", "--abort"); code != 5 {
 			t.Fatalf("exit status %d: %s", code, out)
@@ -476,11 +466,11 @@ func TestAnAbortLeavesAMoveThatHasFinishedMeanwhile(t *testing.T) {
 
 // beginMove copies t to u, and leaves t open.
 func (s moveSite) beginMove() {
-	proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	proxy := s.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if r.Method == "POST" && r.URL.Path == "/broker/topics/t/move" {
 			w.WriteHeader(http.StatusForbidden)
 		} else {
-			pass(w)
+			server.ServeHTTP(w, r)
 		}
 	})
 	clitest.Run(s.t, proxy, "", "topic", "move", "t", "u")
@@ -521,7 +511,7 @@ func TestAnAbortedMoveOpensNoLaterCopy(t *testing.T) {
 	t.Parallel()
 	s, _ := startMoveSite(t)
 	s.send("t", 0, "a")
-	proxy := s.watched(func(r *http.Request, pass func(http.ResponseWriter), w http.ResponseWriter) {
+	proxy := s.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(strings.NewReader(string(body)))
 		if strings.Contains(string(body), `"step":"finish"`) {
@@ -529,7 +519,7 @@ func TestAnAbortedMoveOpensNoLaterCopy(t *testing.T) {
 			s.beginMove()
 			s.send("t", 0, "b")
 		}
-		pass(w)
+		server.ServeHTTP(w, r)
 	})
 	if out, code := clitest.Run(t, proxy, "", "topic", "move", "t", "u"); code != 5 {
 		t.Fatalf("exit status %d: %s", code, out)

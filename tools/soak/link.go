@@ -3,13 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"net/http"
-	"net/http/httputil"
 	"strconv"
 
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // linkClient has the server push numbered messages into another of its own topics, and pull them from there into a
@@ -19,15 +17,12 @@ type linkClient struct {
 	sent, next uint64
 }
 
-// newLinkClient has the trial's receiver lead back to the server, and keep no connection that would disturb its rest.
+// newLinkClient has the trial's receiver lead back to the server.
 func newLinkClient(c *client) workload {
-	addr := c.server.Addr
-	c.receivers.Handle("/broker/topics/"+c.name+"-far/", &httputil.ReverseProxy{
-		Transport: &http.Transport{DisableKeepAlives: true}, ErrorLog: log.New(io.Discard, "", 0),
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host = "http", addr
-			r.Out.SetBasicAuth("", "dev")
-		},
+	server := reverseproxy.New(c.server.Addr)
+	c.receivers.HandleFunc("/broker/topics/"+c.name+"-far/", func(w http.ResponseWriter, r *http.Request) {
+		r.SetBasicAuth("", "dev")
+		server.ServeHTTP(w, r)
 	})
 	return &linkClient{client: c}
 }

@@ -2,9 +2,6 @@ package console_test
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +9,7 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // How the console gets to its server, and what it does when it cannot.
@@ -52,17 +50,13 @@ func TestReadsNameTheLastWrite(t *testing.T) {
 func TestUnderAPrefix(t *testing.T) {
 	p, s := newTab(t), server(t)
 	furnish(t, s)
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Addr})
-	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(502) }
-	upstream := http.StripPrefix("/tools/ayder", forward)
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	proxy := reverseproxy.Start(t, s.Addr, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if !strings.HasPrefix(r.URL.Path, "/tools/ayder/") {
 			t.Errorf("%s was asked for", r.URL)
 		}
-		upstream.ServeHTTP(w, r)
-	}))
-	defer proxy.Close()
-	root := proxy.URL + "/tools/ayder/"
+		http.StripPrefix("/tools/ayder", server).ServeHTTP(w, r)
+	})
+	root := proxy + "/tools/ayder/"
 	p.do(navigate(root))
 	p.fill("Token", "dev")
 	p.press("Sign in")
