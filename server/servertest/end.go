@@ -67,8 +67,10 @@ func (s *Server) end(cut func(*simnet.Host), lose func(*aoftest.MemFS)) error {
 		cut(n.host)
 	}
 	n.Abort()
-	s.disk = disk.Clone()
-	lose(s.disk)
+	if !s.over { // after the test, nobody looks at the copy either
+		s.disk = disk.Clone()
+		lose(s.disk)
+	}
 	close(n.isolated)
 	return n.wait()
 }
