@@ -93,7 +93,8 @@ func TestLeaderIsMeasured(t *testing.T) {
 	for i := range int32(3) {
 		g.leader.Store(i)
 		g.unsure.Store(i)
-		r := bench(t, 0, "-addr", strings.Join(g.addrs, ","), "-pid", g.pids(), "-c", "3", "-n", "50", "-warmup", "0s")
+		r := bench(t, "auto", 0, "-addr", strings.Join(g.addrs, ","), "-pid", g.pids(),
+			"-c", "3", "-n", "50", "-warmup", "0s")
 		if r.Leader != g.addrs[i] || r.LeaderMoved || r.Requests != 50 || r.ErrorCount() != 0 {
 			t.Errorf("leader %d: %+v", i, r)
 		}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -81,25 +82,26 @@ func startBroker(t *testing.T) (*broker, string) {
 	return b, strings.TrimPrefix(s.URL, "http://")
 }
 
-// engine is what bench adds to every command line; eachEngine sets it.
-var engine = "auto"
+func TestMain(m *testing.M) {
+	testkit.RunAtOnce(8)
+	os.Exit(m.Run())
+}
 
 // eachEngine runs a test over io_uring, where there is one, and over epoll.
-func eachEngine(t *testing.T, test func(t *testing.T)) {
-	for _, engine = range []string{"uring", "epoll"} {
+func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
+	for _, engine := range []string{"uring", "epoll"} {
 		if r, err := newRing(); engine == "uring" && err != nil {
 			t.Logf("without io_uring: %v", err)
 			continue
 		} else if err == nil {
 			r.close()
 		}
-		t.Run(engine, test)
+		t.Run(engine, func(t *testing.T) { test(t, engine) })
 	}
-	engine = "auto"
 }
 
 // bench runs the whole program and decodes its JSON.
-func bench(t *testing.T, wantCode int, args ...string) *result.Result {
+func bench(t *testing.T, engine string, wantCode int, args ...string) *result.Result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	if code := run(append(args, "-engine", engine, "-json", "-"), &stdout, &stderr); code != wantCode {
@@ -117,10 +119,10 @@ func bench(t *testing.T, wantCode int, args ...string) *result.Result {
 
 func TestClosedLoop(t *testing.T) { eachEngine(t, closedLoop) }
 
-func closedLoop(t *testing.T) {
+func closedLoop(t *testing.T, engine string) {
 	b, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-c", "8", "-n", "2000", "-warmup", "0s", "-partitions", "3")
-	if engine != "auto" && r.Engine != engine {
+	r := bench(t, engine, 0, "-addr", addr, "-c", "8", "-n", "2000", "-warmup", "0s", "-partitions", "3")
+	if r.Engine != engine {
 		t.Errorf("engine %s, want %s", r.Engine, engine)
 	}
 	if r.Requests != 2000 || r.Latency.Count != 2000 || b.produced.Load() != 2000 || r.ErrorCount() != 0 {
@@ -133,9 +135,9 @@ func closedLoop(t *testing.T) {
 
 func TestClosedLoopForATime(t *testing.T) { eachEngine(t, closedLoopForATime) }
 
-func closedLoopForATime(t *testing.T) {
+func closedLoopForATime(t *testing.T, engine string) {
 	_, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-c", "2", "-d", "200ms", "-warmup", "50ms")
+	r := bench(t, engine, 0, "-addr", addr, "-c", "2", "-d", "200ms", "-warmup", "50ms")
 	if r.Requests == 0 || r.ElapsedS < 0.1 {
 		t.Errorf("%+v", r)
 	}
@@ -143,19 +145,23 @@ func closedLoopForATime(t *testing.T) {
 
 func TestPipelining(t *testing.T) { eachEngine(t, pipelining) }
 
-func pipelining(t *testing.T) {
+func pipelining(t *testing.T, engine string) {
 	b, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-c", "2", "-pipeline", "16", "-n", "1000", "-warmup", "0s")
+	r := bench(t, engine, 0, "-addr", addr, "-c", "2", "-pipeline", "16", "-n", "1000", "-warmup", "0s")
 	if r.Requests != 1000 || b.produced.Load() != 1000 {
 		t.Errorf("%d answers, the server counted %d", r.Requests, b.produced.Load())
 	}
 }
 
-func TestOpenLoop(t *testing.T) { eachEngine(t, openLoop) }
+func TestOpenLoop(t *testing.T) {
+	t.Parallel()
+	eachEngine(t, openLoop)
+}
 
-func openLoop(t *testing.T) {
+func openLoop(t *testing.T, engine string) {
+	t.Parallel()
 	b, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-c", "4", "-rate", "2000", "-d", "250ms", "-warmup", "100ms")
+	r := bench(t, engine, 0, "-addr", addr, "-c", "4", "-rate", "2000", "-d", "250ms", "-warmup", "100ms")
 	if r.Requests != 500 || r.SendLag == nil || r.SendLag.Count != 500 || b.produced.Load() != 700 {
 		t.Errorf("%+v; the server counted %d", r, b.produced.Load())
 	}
@@ -163,9 +169,9 @@ func openLoop(t *testing.T) {
 
 func TestWorkloads(t *testing.T) { eachEngine(t, workloads) }
 
-func workloads(t *testing.T) {
+func workloads(t *testing.T, engine string) {
 	b, addr := startBroker(t)
-	consume := bench(t, 0, "-addr", addr, "-workload", "consume", "-prefill", "5000", "-c", "3",
+	consume := bench(t, engine, 0, "-addr", addr, "-workload", "consume", "-prefill", "5000", "-c", "3",
 		"-n", "50", "-warmup", "0s")
 	if b.produced.Load() != 5000 || b.pages.Load() != 50 || consume.Messages != 5000 {
 		t.Errorf("prefilled %d, served %d pages, %d messages", b.produced.Load(), b.pages.Load(), consume.Messages)
@@ -173,11 +179,13 @@ func workloads(t *testing.T) {
 	if consume.BytesRecv < 50*300_000 {
 		t.Errorf("received %d bytes", consume.BytesRecv)
 	}
-	ndjson := bench(t, 0, "-addr", addr, "-workload", "ndjson", "-lines", "7", "-n", "10", "-c", "2", "-warmup", "0s")
+	ndjson := bench(t, engine, 0, "-addr", addr, "-workload", "ndjson", "-lines", "7",
+		"-n", "10", "-c", "2", "-warmup", "0s")
 	if ndjson.Messages != 70 || b.produced.Load() != 5070 {
 		t.Errorf("%d messages, the server has %d", ndjson.Messages, b.produced.Load())
 	}
-	if health := bench(t, 0, "-addr", addr, "-workload", "health", "-n", "10", "-warmup", "0s"); health.Requests != 10 {
+	health := bench(t, engine, 0, "-addr", addr, "-workload", "health", "-n", "10", "-warmup", "0s")
+	if health.Requests != 10 {
 		t.Errorf("%+v", health)
 	}
 }
@@ -185,9 +193,9 @@ func workloads(t *testing.T) {
 // TestLargeRequests does not fit into the socket's buffer, so writes are cut.
 func TestLargeRequests(t *testing.T) { eachEngine(t, largeRequests) }
 
-func largeRequests(t *testing.T) {
+func largeRequests(t *testing.T, engine string) {
 	b, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-size", "6000000", "-n", "5", "-c", "2", "-warmup", "0s")
+	r := bench(t, engine, 0, "-addr", addr, "-size", "6000000", "-n", "5", "-c", "2", "-warmup", "0s")
 	if r.Requests != 5 || r.BytesSent < 30_000_000 || b.produced.Load() != 5 {
 		t.Errorf("%d answers, %d bytes", r.Requests, r.BytesSent)
 	}
@@ -197,7 +205,7 @@ func largeRequests(t *testing.T) {
 // the ring has buffers for.
 func TestMoreAnswersThanBuffers(t *testing.T) { eachEngine(t, moreAnswersThanBuffers) }
 
-func moreAnswersThanBuffers(t *testing.T) {
+func moreAnswersThanBuffers(t *testing.T, engine string) {
 	b, addr := startBroker(t)
 	const connections = ringBuffers + 200
 	b.stall.Lock()
@@ -205,7 +213,8 @@ func moreAnswersThanBuffers(t *testing.T) {
 		defer b.stall.Unlock()
 		testkit.Within(20*time.Second, func() bool { return b.produced.Load() >= connections })
 	}()
-	r := bench(t, 0, "-addr", addr, "-c", strconv.Itoa(connections), "-n", strconv.Itoa(3*connections), "-warmup", "0s")
+	r := bench(t, engine, 0, "-addr", addr, "-c", strconv.Itoa(connections),
+		"-n", strconv.Itoa(3*connections), "-warmup", "0s")
 	if r.Requests != 3*connections || r.ErrorCount() != 0 {
 		t.Errorf("%d answers, errors %v", r.Requests, r.Errors)
 	}
@@ -214,10 +223,12 @@ func moreAnswersThanBuffers(t *testing.T) {
 // TestStallIsSeenByEveryScheduledRequest is the point of the open loop. The server
 // stops for a while; a closed loop would report one slow request per connection.
 func TestStallIsSeenByEveryScheduledRequest(t *testing.T) {
+	t.Parallel()
 	eachEngine(t, stallIsSeenByEveryScheduledRequest)
 }
 
-func stallIsSeenByEveryScheduledRequest(t *testing.T) {
+func stallIsSeenByEveryScheduledRequest(t *testing.T, engine string) {
+	t.Parallel()
 	b, addr := startBroker(t)
 	b.stallAt = 50
 	c, err := parseConfig([]string{
@@ -245,18 +256,18 @@ func stallIsSeenByEveryScheduledRequest(t *testing.T) {
 
 func TestErrorsFailTheRun(t *testing.T) { eachEngine(t, errorsFailTheRun) }
 
-func errorsFailTheRun(t *testing.T) {
+func errorsFailTheRun(t *testing.T, engine string) {
 	b, addr := startBroker(t)
 	b.refuse.Store(true)
 	args := []string{"-addr", addr, "-workload", "health", "-n", "20", "-warmup", "0s", "-c", "2"}
-	if r := bench(t, 1, args...); r.Errors["503"] != 20 || r.Requests != 0 || r.Latency.Count != 0 {
+	if r := bench(t, engine, 1, args...); r.Errors["503"] != 20 || r.Requests != 0 || r.Latency.Count != 0 {
 		t.Errorf("%+v", r)
 	}
-	if r := bench(t, 0, append(args, "-allow-errors")...); r.ErrorCount() != 20 {
+	if r := bench(t, engine, 0, append(args, "-allow-errors")...); r.ErrorCount() != 20 {
 		t.Errorf("%+v", r)
 	}
 	b.refuse.Store(false)
-	if r := bench(t, 1, append(args, "-expect", "no such text")...); r.Errors["unexpected body"] != 20 {
+	if r := bench(t, engine, 1, append(args, "-expect", "no such text")...); r.Errors["unexpected body"] != 20 {
 		t.Errorf("%+v", r)
 	}
 }
@@ -264,7 +275,7 @@ func errorsFailTheRun(t *testing.T) {
 // TestClosingServer answers three requests per connection and goes.
 func TestClosingServer(t *testing.T) { eachEngine(t, closingServer) }
 
-func closingServer(t *testing.T) {
+func closingServer(t *testing.T, engine string) {
 	addr := serve(t, func(s net.Conn) {
 		defer s.Close()
 		buf := make([]byte, 4096)
@@ -275,7 +286,7 @@ func closingServer(t *testing.T) {
 			fmt.Fprint(s, "HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"ok\":true}")
 		}
 	})
-	r := bench(t, 1, "-addr", addr, "-workload", "health", "-c", "2", "-n", "40", "-warmup", "0s")
+	r := bench(t, engine, 1, "-addr", addr, "-workload", "health", "-c", "2", "-n", "40", "-warmup", "0s")
 	if r.Errors["connection closed"] == 0 || r.Requests+r.ErrorCount() != 40 {
 		t.Errorf("%+v", r)
 	}
@@ -283,34 +294,38 @@ func closingServer(t *testing.T) {
 
 func TestServerThatIsNotThere(t *testing.T) { eachEngine(t, serverThatIsNotThere) }
 
-func serverThatIsNotThere(t *testing.T) {
+func serverThatIsNotThere(t *testing.T, engine string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	addr := l.Addr().String()
 	l.Close()
-	bench(t, 2, "-addr", addr, "-workload", "health", "-n", "1")
-	bench(t, 2, "-addr", addr, "-n", "1")
-	bench(t, 2, "-addr", "127.0.0.1:notaport", "-workload", "health", "-n", "1")
+	bench(t, engine, 2, "-addr", addr, "-workload", "health", "-n", "1")
+	bench(t, engine, 2, "-addr", addr, "-n", "1")
+	bench(t, engine, 2, "-addr", "127.0.0.1:notaport", "-workload", "health", "-n", "1")
 }
 
-func TestServerThatKeepsClosing(t *testing.T) { eachEngine(t, serverThatKeepsClosing) }
+func TestServerThatKeepsClosing(t *testing.T) {
+	t.Parallel()
+	eachEngine(t, serverThatKeepsClosing)
+}
 
-func serverThatKeepsClosing(t *testing.T) {
+func serverThatKeepsClosing(t *testing.T, engine string) {
+	t.Parallel()
 	addr := serve(t, func(s net.Conn) { s.Close() })
-	bench(t, 2, "-addr", addr, "-workload", "health", "-n", "100000", "-c", "1", "-warmup", "0s")
+	bench(t, engine, 2, "-addr", addr, "-workload", "health", "-n", "100000", "-c", "1", "-warmup", "0s")
 }
 
 func TestGarbageIsAnError(t *testing.T) { eachEngine(t, garbageIsAnError) }
 
-func garbageIsAnError(t *testing.T) {
+func garbageIsAnError(t *testing.T, engine string) {
 	addr := serve(t, func(s net.Conn) {
 		defer s.Close()
 		_, _ = s.Read(make([]byte, 4096))
 		fmt.Fprint(s, "SSH-2.0-OpenSSH_9.2\r\n\r\n")
 	})
-	r := bench(t, 1, "-addr", addr, "-workload", "health", "-n", "3", "-c", "1", "-warmup", "0s")
+	r := bench(t, engine, 1, "-addr", addr, "-workload", "health", "-n", "3", "-c", "1", "-warmup", "0s")
 	if r.Errors[errNotHTTP.Error()] != 3 {
 		t.Errorf("%+v", r.Errors)
 	}
@@ -362,9 +377,13 @@ func TestResolve(t *testing.T) {
 
 // TestSilentServer never answers: the phase ends all the same, and everything that
 // was scheduled is counted with the time it waited.
-func TestSilentServer(t *testing.T) { eachEngine(t, silentServer) }
+func TestSilentServer(t *testing.T) {
+	t.Parallel()
+	eachEngine(t, silentServer)
+}
 
-func silentServer(t *testing.T) {
+func silentServer(t *testing.T, engine string) {
+	t.Parallel()
 	addr := serve(t, func(s net.Conn) { _, _ = io.Copy(io.Discard, s) })
 	c := testConfig("health")
 	c.addr, c.connections, c.engine = addr, 2, engine
@@ -391,7 +410,7 @@ func silentServer(t *testing.T) {
 
 func TestNATSEndToEnd(t *testing.T) { eachEngine(t, nATSEndToEnd) }
 
-func nATSEndToEnd(t *testing.T) {
+func nATSEndToEnd(t *testing.T, engine string) {
 	var published atomic.Int64
 	addr := serve(t, func(s net.Conn) {
 		fakeNATS(s, func(subject string) string {
@@ -401,7 +420,7 @@ func nATSEndToEnd(t *testing.T) {
 			return fmt.Sprintf(`{"stream":"bench", "seq":%d}`, published.Add(1))
 		})
 	})
-	r := bench(t, 0, "-target", "nats", "-addr", addr, "-c", "4", "-n", "500", "-warmup", "0s")
+	r := bench(t, engine, 0, "-target", "nats", "-addr", addr, "-c", "4", "-n", "500", "-warmup", "0s")
 	if r.Requests != 500 || published.Load() != 500 {
 		t.Errorf("%d acks of %d", r.Requests, published.Load())
 	}
@@ -409,7 +428,7 @@ func nATSEndToEnd(t *testing.T) {
 
 func TestRESPEndToEnd(t *testing.T) { eachEngine(t, rESPEndToEnd) }
 
-func rESPEndToEnd(t *testing.T) {
+func rESPEndToEnd(t *testing.T, engine string) {
 	addr := serve(t, func(s net.Conn) {
 		defer s.Close()
 		for buf := make([]byte, 4096); ; {
@@ -419,7 +438,7 @@ func rESPEndToEnd(t *testing.T) {
 			fmt.Fprint(s, "$15\r\n1700000000000-0\r\n")
 		}
 	})
-	r := bench(t, 0, "-target", "redis", "-addr", addr, "-c", "4", "-n", "500", "-warmup", "0s")
+	r := bench(t, engine, 0, "-target", "redis", "-addr", addr, "-c", "4", "-n", "500", "-warmup", "0s")
 	if r.Requests != 500 || r.ErrorCount() != 0 {
 		t.Errorf("%+v", r)
 	}
@@ -427,14 +446,14 @@ func rESPEndToEnd(t *testing.T) {
 
 func TestDisk(t *testing.T) {
 	dir := t.TempDir()
-	r := bench(t, 0, "-target", "disk", "-dir", dir, "-n", "20", "-warmup", "1ms")
+	r := bench(t, "auto", 0, "-target", "disk", "-dir", dir, "-n", "20", "-warmup", "1ms")
 	if r.Requests != 20 || r.BytesSent != 20*diskBlockBytes || r.Latency.P50 <= 0 {
 		t.Errorf("%+v", r)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	bench(t, 2, "-target", "disk", "-dir", filepath.Join(dir, "missing"), "-n", "1")
+	bench(t, "auto", 2, "-target", "disk", "-dir", filepath.Join(dir, "missing"), "-n", "1")
 }
 
 // TestLoopAllocates: a run of many requests allocates no more than one of few.
@@ -445,7 +464,7 @@ func TestLoopAllocates(t *testing.T) {
 	eachEngine(t, loopAllocates)
 }
 
-func loopAllocates(t *testing.T) {
+func loopAllocates(t *testing.T, engine string) {
 	addr := serve(t, func(s net.Conn) {
 		defer s.Close()
 		answer := []byte("HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"ok\":true}")

@@ -116,6 +116,7 @@ func TestCaughtUp(t *testing.T) {
 }
 
 func TestAwaitIdleFiles(t *testing.T) {
+	t.Parallel()
 	l := testLab(t, settings{bench: "x", calm: 50 * time.Millisecond})
 	dir := t.TempDir()
 	spare := filepath.Join(dir, "spare-1.tmp")
@@ -150,6 +151,7 @@ func TestAwaitIdleFiles(t *testing.T) {
 
 // TestClusterRounds plays the part with everything faked but the orchestration.
 func TestClusterRounds(t *testing.T) {
+	t.Parallel()
 	l := testLab(t, settings{
 		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 2,
 		duration: time.Second,
@@ -186,6 +188,7 @@ func TestClusterRounds(t *testing.T) {
 
 // TestClusterGoesOnWithoutOne: a cluster that fails is told and does not cost the others.
 func TestClusterGoesOnWithoutOne(t *testing.T) {
+	t.Parallel()
 	l := testLab(t, settings{
 		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), floor: "/no/such/program", rounds: 1,
 		duration: time.Second,

@@ -179,6 +179,7 @@ func TestPartFailureIsReported(t *testing.T) {
 
 // TestWholeRun plays a run with everything faked but the orchestration. One part fails and is repeated.
 func TestWholeRun(t *testing.T) {
+	t.Parallel()
 	out, tools := filepath.Join(t.TempDir(), "out"), filepath.Dir(role(t, "queues"))
 	start := func(more ...string) error {
 		return run(context.Background(), append([]string{

@@ -19,6 +19,11 @@ import (
 
 // These tests show that the harness has teeth. What the product does in it is tested in test/integration.
 
+func TestMain(m *testing.M) {
+	testkit.RunAtOnce(8)
+	os.Exit(m.Run())
+}
+
 func TestOnlyAPowerCutLosesWhatWasNotSynced(t *testing.T) {
 	t.Parallel()
 	s, unsynced := New(t, Options{}), bytes.Repeat([]byte("x"), 64<<10)

@@ -101,6 +101,7 @@ func TestLargeDataDirectory(t *testing.T) {
 
 // Go's own variable is a soft limit. The buffers alone may exceed it, since they are sized for the budget.
 func TestGOMEMLIMITRefusesNothing(t *testing.T) {
+	t.Parallel()
 	s := proc.Run(t, proc.Options{Env: []string{"GOMEMLIMIT=1MiB"}})
 	c := s.Connect(t)
 	for i := range 20 {

@@ -10,7 +10,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.RunAtOnce(8)
+	atOnce := 16
+	if testkit.All() || testkit.Race {
+		atOnce = 8 // these runs work more than they wait, so more tests would only starve each other's clusters
+	}
+	testkit.RunAtOnce(atOnce)
 	os.Exit(proc.Main(m))
 }
 

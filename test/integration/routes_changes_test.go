@@ -72,7 +72,10 @@ func TestRoutesSettleAfterAChangeIsUndoneOnAStalledDisk(t *testing.T) {
 func TestRoutesGiveOneHomeThroughRandomChanges(t *testing.T) {
 	t.Parallel()
 	for seed := range testkit.BriefOrLong[uint64](2, 60) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { changeRoutesAtRandom(t, rand.New(rand.NewPCG(seed, 0))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			changeRoutesAtRandom(t, rand.New(rand.NewPCG(seed, 0)))
+		})
 	}
 }
 

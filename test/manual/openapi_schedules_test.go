@@ -2,15 +2,18 @@ package manual
 
 import (
 	"strings"
+	"time"
 
+	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
-func (d *documentTest) schedules() {
+func (d *documentTest) schedules(server *servertest.Server) {
 	const s = "/broker/schedules/pulse"
 	const spec = `{"cron":"@every 1s","zone":"UTC","topic":"beat","partition":0,"key":"k","headers":{"a":"b"},"value":1`
 	d.call(documentCall{201, "PUT", s, spec + "}", ""})
 	testkit.Eventually(d.T, "a tick", func() bool {
+		server.Pass(time.Second)
 		return strings.Contains(string(d.send("GET", s, "", "").Body), "last_success_ms")
 	})
 	for _, call := range []documentCall{
@@ -26,6 +29,7 @@ func (d *documentTest) schedules() {
 		d.call(call)
 	}
 	testkit.Eventually(d.T, "a skipped tick", func() bool {
+		server.Pass(time.Second)
 		return strings.Contains(string(d.send("GET", s, "", "").Body), `"skipped":`)
 	})
 	for _, call := range []documentCall{

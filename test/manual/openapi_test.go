@@ -367,7 +367,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		d.call(call)
 	}
 	d.skips()
-	d.schedules()
+	d.schedules(s)
 	d.links()
 	d.moves()
 	d.queues()

@@ -82,8 +82,13 @@ func MustPanic(tb testing.TB, what string, f func()) {
 
 // Counted is a message of at least size bytes, which follow from its number.
 func Counted(number, size int) []byte {
-	b := fmt.Appendf(nil, "message %d ", number)
-	return append(b, strings.Repeat(string(rune('a'+number%26)), max(0, size-len(b)))...)
+	head := fmt.Appendf(nil, "message %d ", number)
+	if len(head) >= size {
+		return head
+	}
+	b := bytes.Repeat([]byte{byte('a' + number%26)}, size)
+	copy(b, head)
+	return b
 }
 
 // MustDo is Do for a request that must succeed.

@@ -19,10 +19,13 @@ func BriefOrLong[T any](brief, long T) T {
 	return brief
 }
 
+// All reports whether the tests marked Slow run too.
+func All() bool { return os.Getenv("AYDER_TEST_ALL") == "1" || Long() }
+
 // Slow marks a test that a plain go test skips, and that .ci/run runs. It finds them by the message of the skip.
 func Slow(tb testing.TB) {
 	tb.Helper()
-	if os.Getenv("AYDER_TEST_ALL") != "1" && !Long() {
+	if !All() {
 		tb.Skip("slow: AYDER_TEST_ALL=1 runs it")
 	}
 }

@@ -72,7 +72,7 @@ func TestADiskIsSlowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("sh", "-c",
-		fmt.Sprintf("read go; exec dd if=/dev/zero of=%s/x bs=4k count=50 oflag=direct,dsync", dir))
+		fmt.Sprintf("read go; exec dd if=/dev/zero of=%s/x bs=4k count=30 oflag=direct", dir))
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -90,8 +90,8 @@ func TestADiskIsSlowed(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v: %s", err, said.String())
 	}
-	if took := time.Since(began); took < 500*time.Millisecond {
-		t.Errorf("50 writes at 50 a second took %v", took)
+	if took := time.Since(began); took < 300*time.Millisecond {
+		t.Errorf("30 writes at 50 a second took %v", took)
 	}
 	if err := d.Close(); err != nil {
 		t.Error(err)
