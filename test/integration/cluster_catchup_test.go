@@ -112,6 +112,7 @@ func TestCatchingUpCostsWhatWasMissed(t *testing.T) {
 
 // The third node is gone for good, and the leader has just started: it can commit nothing until the follower is back.
 func TestEveryWayBackWithTwoOfThree(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, leave := range map[string]func(a *archive, n *cluster.Node){
 		"far behind": func(a *archive, n *cluster.Node) { a.powerCut(n) },
@@ -141,9 +142,6 @@ func TestEveryWayBackWithTwoOfThree(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "far behind" {
-				testkit.Slow(t)
-			}
 			testkit.Bulky(t)
 			t.Parallel()
 			a := &archive{testCluster: startThree(t, keepingTheLeader)}

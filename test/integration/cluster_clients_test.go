@@ -169,6 +169,7 @@ func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
 // The writes are pipelined, so a batch is often open when the transfer begins. On a loaded machine a commit may take
 // too long for it, or an election may come in between, and those may fail writes.
 func TestATransferFailsNoWrite(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, slowToElect)
 	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)

@@ -35,6 +35,7 @@ func (c *slabCluster) mustRefill(nodes ...*cluster.Node) {
 
 // Each node is damaged in another way, one of them in the segment that it was writing.
 func TestEveryNodeIsDamaged(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	c := startWithSlabs(t, 2)
 	c.Stop(c.Nodes...)

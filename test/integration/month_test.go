@@ -144,6 +144,7 @@ func TestAMonthOfASensor(t *testing.T) {
 
 // Every hour a job takes a lock, overwrites its keys, and leaves a report that expires after a day.
 func TestAMonthOfACronJob(t *testing.T) {
+	testkit.Slow(t)
 	const keys, size = 8, 48 << 10
 	runMonth(t, func(m *month) {
 		count := m.live(4, time.Hour, func(i int) {
@@ -162,6 +163,7 @@ func TestAMonthOfACronJob(t *testing.T) {
 
 // Keys, or streams, that all expire after a day cost no more than a topic with retention.
 func TestAMonthOfACache(t *testing.T) {
+	testkit.Slow(t)
 	const hourly, size = 4, 64 << 10
 	for what, target := range map[string]string{"keys": "/kv/cache/%d?ttl_ms=86400000", "streams": "/v1/stream/%d"} {
 		t.Run(what, func(t *testing.T) {
@@ -180,6 +182,7 @@ func TestAMonthOfACache(t *testing.T) {
 
 // Every half hour a worker finishes the jobs that have come. The topic keeps them for a day.
 func TestAMonthOfAQueue(t *testing.T) {
+	testkit.Slow(t)
 	const jobs, size = 100, 2 << 10
 	runMonth(t, func(m *month) {
 		m.post("/broker/topics", []byte(`{"name":"jobs","partitions":2,"ttl_ms":86400000}`))

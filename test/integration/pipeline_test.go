@@ -76,6 +76,7 @@ func TestPipelinesSurviveLeaders(t *testing.T) {
 // What a pipeline needs is in checkpoints: the log gives all the space of its input and of its steps back, and it
 // continues after a crash.
 func TestSpaceOfPipelinesComesBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--loops=1"}})
 	p := &pipetest.Driver{TB: t, Do: s.do}

@@ -95,6 +95,7 @@ func mustHaveFrom(t *testing.T, s *servertest.Server, topic string, floor, end i
 
 // Keys are written again and again, so their earlier values are dead.
 func TestSpaceOfKeysComesBack(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	const keys, rounds = 40, 10
@@ -339,6 +340,7 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 
 // The segment that a floor is in waits for the rest of it to go, but needs no further write to come back.
 func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	for what, c := range map[string]struct {

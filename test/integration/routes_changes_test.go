@@ -70,6 +70,7 @@ func TestRoutesSettleAfterAChangeIsUndoneOnAStalledDisk(t *testing.T) {
 }
 
 func TestRoutesGiveOneHomeThroughRandomChanges(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for seed := range testkit.BriefOrLong[uint64](2, 60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

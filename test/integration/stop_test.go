@@ -159,6 +159,7 @@ func produceOverTLS(addr string, partition int, begun func()) error {
 
 // Nodes are restarted one after the other, the leader included.
 func TestRollingRestartBreaksNoRequest(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		if o.Backend == "evio" { // a former leader either forwards the last requests or redirects them
