@@ -2,12 +2,14 @@ package manual
 
 import (
 	"strings"
+	"time"
 
+	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
 // queues makes the calls of queue groups, whose receipts only the server knows.
-func (d *documentTest) queues() {
+func (d *documentTest) queues(server *servertest.Server) {
 	const q = "/broker/queues/jobs/g"
 	const twoKeys = `{"key":"ann","value":1}` + "\n" + `{"key":"bob","value":2}`
 	for _, call := range []documentCall{
@@ -62,6 +64,7 @@ func (d *documentTest) queues() {
 		d.call(call)
 	}
 	testkit.Eventually(d.T, "the dead letter", func() bool {
+		server.Pass(time.Second) // the pause after a failed attempt
 		return strings.Contains(string(d.send("GET", q, "", "").Body), `"dead_letters":1`)
 	})
 	for _, call := range []documentCall{

@@ -370,7 +370,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.schedules(s)
 	d.links()
 	d.moves()
-	d.queues()
+	d.queues(s)
 	d.push()
 	d.backup()
 	d.profiles()
