@@ -21,6 +21,7 @@ import (
 // One suite for both backends: every test below runs on uring and on evio over real sockets.
 
 func TestByteByByte(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
@@ -34,6 +35,7 @@ func TestByteByByte(t *testing.T) {
 }
 
 func TestSplitAtEveryBoundary(t *testing.T) {
+	t.Parallel()
 	const request = "first\necho 10\n0123456789last\n"
 	backends(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
@@ -50,6 +52,7 @@ func TestSplitAtEveryBoundary(t *testing.T) {
 }
 
 func TestPipelining(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
@@ -65,6 +68,7 @@ func TestPipelining(t *testing.T) {
 }
 
 func TestRepliesFromOtherGoroutines(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		var w sync.WaitGroup
@@ -83,6 +87,7 @@ func TestRepliesFromOtherGoroutines(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
@@ -101,6 +106,7 @@ func TestPauseAndResume(t *testing.T) {
 
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
+	t.Parallel()
 	const size = 32 << 20
 	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
@@ -130,6 +136,7 @@ func TestPauseBoundsInput(t *testing.T) {
 
 // TestSlowReader: output is bounded when the peer does not read, and complete when it does.
 func TestSlowReader(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const piece, pieces, limit = 100_000, 400, 1 << 20
 		h := &script{}
@@ -160,6 +167,7 @@ func TestSlowReader(t *testing.T) {
 
 // TestLargeAnswerIsSentInTurns: other connections are served in between, however quick its reader is.
 func TestLargeAnswerIsSentInTurns(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		var sent, most atomic.Int64
@@ -178,6 +186,7 @@ func TestLargeAnswerIsSentInTurns(t *testing.T) {
 // TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
 // when the peer does not read for a while.
 func TestWritable(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		h := &script{}
@@ -204,6 +213,7 @@ func TestWritable(t *testing.T) {
 
 // TestHalfClose: answers that are owed when the peer ends its stream are sent.
 func TestHalfClose(t *testing.T) {
+	t.Parallel()
 	const size = 6 << 20
 	for _, tc := range []struct {
 		name, send string
@@ -227,6 +237,7 @@ func TestHalfClose(t *testing.T) {
 		{"close when sent", fmt.Sprintf("bye %d\n", size), func(c *client) { c.wantPattern(size) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
 			transports(t, func(t *testing.T, backend string) {
 				h := &script{}
 				s := start(t, Options{Backend: backend}, h)
@@ -248,6 +259,7 @@ func TestHalfClose(t *testing.T) {
 
 // TestResetInTheMiddle: a peer that resets while much is queued or an answer is owed ends its connection alone.
 func TestResetInTheMiddle(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend, OutputMax: 64 << 20}, h)
@@ -269,6 +281,7 @@ func TestResetInTheMiddle(t *testing.T) {
 
 // TestManyShortConnections: 2,000 connections from 50 clients, ended in every way there is.
 func TestManyShortConnections(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
@@ -383,6 +396,7 @@ func TestWakeAt(t *testing.T) {
 
 // TestCloseWhenSent: the peer gets the whole answer and an orderly end even if it goes on sending.
 func TestCloseWhenSent(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
@@ -514,6 +528,7 @@ func TestPortIsFreeAfterShutdown(t *testing.T) {
 }
 
 func TestShutdownAborts(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -22,8 +21,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The parallel tests mostly wait for timeouts, so more of them run at once than there may be cores.
-	_ = flag.Set("test.parallel", "8")
+	testkit.RunAtOnce(8)
 	patternPeriod() // not in the middle of a test that counts allocations or has a deadline
 	m.Run()
 }
@@ -176,7 +174,17 @@ func (c *client) want(text string) {
 
 func (c *client) wantPattern(n int) {
 	c.t.Helper()
-	c.want(string(pattern(n)))
+	piece := make([]byte, min(n, 64<<10)) // so that megabytes need no memory of their own
+	period := patternPeriod()
+	for at := 0; at < n; at += len(piece) {
+		piece = piece[:min(len(piece), n-at)]
+		if k, err := io.ReadFull(c.r, piece); err != nil {
+			c.t.Fatalf("%v after %d bytes of %d", err, at+k, n)
+		}
+		if want := period[at%len(period):][:len(piece)]; !bytes.Equal(piece, want) {
+			c.t.Fatalf("from byte %d of %d: got %.200q, want %.200q", at, n, piece, want)
+		}
+	}
 }
 
 func (c *client) wantEOF() {
@@ -206,6 +214,7 @@ func TestEcho(t *testing.T) {
 }
 
 func TestLargeBodiesBothWays(t *testing.T) {
+	t.Parallel()
 	const size = 8<<20 - 16
 	body := string(pattern(size))
 	for _, verb := range []string{"echo", "part"} {
@@ -223,6 +232,7 @@ func TestLargeBodiesBothWays(t *testing.T) {
 
 // TestNeedShowsBodyOnce: a body that Need announced is not shown for every segment.
 func TestNeedShowsBodyOnce(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const size = 4 << 20
 		var calls atomic.Int64

@@ -81,6 +81,7 @@ func TestSecure(t *testing.T) {
 }
 
 func TestTLSHalfClose(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		_, connect := startTLS(t, Options{Backend: backend}, h)
@@ -122,6 +123,7 @@ func TestTLSServerCloses(t *testing.T) {
 
 // TestTLSPeerVanishes: a TLS connection that is cut without close_notify ends on the loop too.
 func TestTLSPeerVanishes(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s, connect := startTLS(t, Options{Backend: backend}, h)
@@ -159,7 +161,7 @@ func TestTLSConnsMax(t *testing.T) {
 
 // TestTLSBadHandshake: what is not TLS is told so, is not reset, and leaves nothing behind.
 func TestTLSBadHandshake(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		h := &script{}
 		var log testkit.Output
 		o := Options{Backend: backend, Logger: slog.New(slog.NewTextHandler(&log, nil)), NotTLS: "use TLS\n"}
