@@ -43,6 +43,7 @@ func runSteps(l *aof.Log) {
 }
 
 func TestZerosFollowTheSizeOfCommits(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byCommitSize)
 	mustEqual(t, zerosDuring(r, func() { r.fill(5, largeFrame) }), 0)
 	mustEqual(t, zerosDuring(r, func() { r.put(smallFrame); runSteps(r.log) }), 0)

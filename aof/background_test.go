@@ -50,6 +50,7 @@ func TestTheReserveIsFreedAtOnce(t *testing.T) {
 }
 
 func TestSpaceThatIsBeingFreedIsNoFullDisk(t *testing.T) {
+	t.Parallel()
 	r := atItsQuota(t)
 	mustEqual(t, r.log.Roll(), true)
 	testkit.Must(t, r.log.Background(slow.Delete).Remove(rigDir+"/old"))

@@ -59,6 +59,7 @@ func copyPiece(t *testing.T, l *aof.Log, p *aof.Piece, limit uint64) string {
 // What is listed and read of the golden logs, one of them rewritten in part, is a log with the same frames; of a whole
 // one it can end after any of them.
 func TestCopiesAreLogs(t *testing.T) {
+	t.Parallel()
 	for _, version := range []string{"v1", "v2"} {
 		dir := filepath.Join(t.TempDir(), "log")
 		if err := os.CopyFS(dir, os.DirFS(filepath.Join("testdata", version))); err != nil {

@@ -136,6 +136,7 @@ func TestFailedCheckpointLeavesTheOldOne(t *testing.T) {
 }
 
 func TestLargeCheckpoint(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.put(300)
 	big := bytes.Repeat([]byte("0123456789abcdef"), 300_000)

@@ -98,6 +98,7 @@ func TestSparesDoNotDependOnTheLoops(t *testing.T) {
 
 // Whatever was claimed fits, in any order, although no spare can be made any more.
 func TestClaimedBatchesAlwaysFit(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(200) {
 		r, rng := rigOfLoops(t, 16, 2), rand.New(rand.NewPCG(seed, 0))
 		r.put(200)

@@ -36,9 +36,11 @@ func (r *rig) coldBytes() int64 {
 
 // events appends a frame with a command, and a record of JSON for each of the streams. Its time is its index.
 func (r *rig) events(streams ...record.Stream) {
-	l, b := r.loops[0], record.NewBatch()
+	l := r.loops[0]
+	b := l.batch()
 	testkit.Must(r.t, l.w.Admit())
-	b.TimeMs, b.Done = r.log.LastIndex()+1, func(*record.Batch, error) {}
+	b.TimeMs = r.log.LastIndex() + 1
+	b.Done = func(b *record.Batch, _ error) { l.spare = append(l.spare, b) }
 	b.AppendCommand(record.SectionGroupCommit, one, 0, []byte("group"))
 	random := rand.New(rand.NewPCG(b.TimeMs, 0))
 	for _, s := range streams {
@@ -99,6 +101,7 @@ func (r *rig) exported() []byte {
 }
 
 func TestCompressionShowsOnlyOnTheDisk(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 3)
 	exported, disk, before := r.exported(), r.log.DiskBytes(), r.fs.Clone()
 	r.compress()
@@ -128,6 +131,7 @@ func TestCompressionShowsOnlyOnTheDisk(t *testing.T) {
 }
 
 func TestDecompressSurvivesAPowerCut(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 1)
 	r.compress()
 	r.mustClose()
@@ -185,6 +189,7 @@ func TestColdPartitionsAreSmallAndReadAlone(t *testing.T) {
 }
 
 func TestColdSearchByTime(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 3)
 	r.compress()
 	reader := r.log.NewReader()
@@ -218,6 +223,7 @@ func TestWhatIsYoungOrWillNotLastStaysPlain(t *testing.T) {
 }
 
 func TestErasingAndReclaimingColdSegments(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 3)
 	r.compress()
 	before, dead := r.coldBytes(), floors{two: 3}
@@ -239,6 +245,7 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 }
 
 func TestCompressionGivesWay(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 1)
 	r.events(one)
 	var during []any
@@ -309,6 +316,7 @@ var coldDamage = map[string]struct {
 }
 
 func TestRefillOfAColdSegment(t *testing.T) {
+	t.Parallel()
 	other := eventLog(t, 1)
 	other.compress()
 	for name, damage := range coldDamage {
@@ -344,6 +352,7 @@ func TestRefillOfAColdSegment(t *testing.T) {
 
 // Although every frame has a section in the damaged block, a repair keeps all other sections.
 func TestRepairOfAColdSegment(t *testing.T) {
+	t.Parallel()
 	for name, damage := range coldDamage {
 		for _, backup := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", backup ", backup), func(t *testing.T) {
@@ -382,6 +391,7 @@ func TestRepairOfAColdSegment(t *testing.T) {
 }
 
 func TestSpliceCompressesWhatArrives(t *testing.T) {
+	t.Parallel()
 	x := &replicas{t: t, leader: eventLog(t, 3), follower: newRig(t, small, (*aof.Options).Compressing)}
 	x.leader.compress()
 	names, err := x.splice(math.MaxUint64)
@@ -392,6 +402,7 @@ func TestSpliceCompressesWhatArrives(t *testing.T) {
 
 // Without a cut, a backup that has only some of the damaged frames must not cost the other sections of the rest.
 func TestAPatchKeepsWhatOnlyTheColdFileHas(t *testing.T) {
+	t.Parallel()
 	r := eventLog(t, 2)
 	b, _ := r.fs.Get(r.segment(1))
 	r.fs.Put("/copy", b[:len(b)/2])

@@ -135,6 +135,7 @@ func TestDropBeforeKeepsTheCheckpointsFrame(t *testing.T) {
 
 // A power cut at any step leaves a log that begins a little earlier, at most.
 func TestDropBeforePowerLoss(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(4) {
 		for step := 1; ; step++ {
 			s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: 1 << 30}
@@ -178,6 +179,7 @@ func TestDropBeforeFails(t *testing.T) {
 
 // Readers that are in the segments that go look again.
 func TestDropBeforeBesideReaders(t *testing.T) {
+	t.Parallel()
 	for _, tail := range []int64{rigSegment, 40 * rigSegment} { // from files, from memory
 		x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.TailBytes = tail })
 		const frames = 300

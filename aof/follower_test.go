@@ -47,7 +47,10 @@ func newFollower(t *testing.T, tune ...func(*aof.Options)) *follower {
 		fn(&x.o)
 	}
 	x.mustOpen()
-	t.Cleanup(func() { x.log.Abandon() })
+	t.Cleanup(func() {
+		x.log.Abandon()
+		x = nil // package testing keeps this function until the last parallel test has ended
+	})
 	return x
 }
 

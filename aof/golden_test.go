@@ -61,6 +61,7 @@ func goldenOffset(n uint64) (offset uint64) {
 func goldenState() []byte { return bytes.Repeat([]byte("golden state "), 20) }
 
 func TestGoldenFilesOpen(t *testing.T) {
+	t.Parallel()
 	if *golden != "" {
 		writeGolden(t, filepath.Join("testdata", *golden))
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,6 +37,18 @@ type rigLoop struct {
 	sub   *aoftest.Submitter
 	wakes int
 	done  []outcome
+	spare []*record.Batch // those that are done: a new batch costs more than most of what a test does with it
+}
+
+// batch returns an empty batch.
+func (l *rigLoop) batch() *record.Batch {
+	if len(l.spare) == 0 {
+		return record.NewBatch()
+	}
+	b := l.spare[len(l.spare)-1]
+	l.spare = l.spare[:len(l.spare)-1]
+	b.Reset(math.MaxInt)
+	return b
 }
 
 // outcome is one Done.
@@ -70,7 +83,10 @@ func newRig(t *testing.T, tune ...func(*aof.Options)) *rig {
 		fn(&r.o)
 	}
 	r.mustOpen()
-	t.Cleanup(func() { r.log.Abandon() })
+	t.Cleanup(func() {
+		r.log.Abandon()
+		r = nil // package testing keeps this function until the last parallel test has ended
+	})
 	return r
 }
 
@@ -157,12 +173,17 @@ func (r *rig) add(n int, s record.Stream, size int) (index uint64) {
 	if err := l.w.Admit(); err != nil && !r.unasked {
 		r.t.Fatal(err)
 	}
-	b := record.NewBatch()
+	b := l.batch()
 	value := bytes.Repeat([]byte{'.'}, size-record.FrameHeaderBytes-record.SectionHeaderBytes-record.RecordHeaderBytes)
 	copy(value, fmt.Sprintf("%v %d", s, r.next[s]))
 	b.AppendRecord(s, r.next[s], &record.Record{Value: value})
 	r.next[s]++
-	b.Done = func(b *record.Batch, err error) { l.done = append(l.done, outcome{b.Index, err}) }
+	b.Done = func(b *record.Batch, err error) {
+		l.done = append(l.done, outcome{b.Index, err})
+		if err == nil {
+			l.spare = append(l.spare, b)
+		}
+	}
 	l.w.Append(b)
 	r.values[b.Index] = value
 	return b.Index

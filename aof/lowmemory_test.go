@@ -103,6 +103,7 @@ func TestLowMemoryFreesImageAfterQuickSpare(t *testing.T) {
 }
 
 func TestLowMemoryReaderGivesLargeFrameUp(t *testing.T) {
+	t.Parallel()
 	const size = 3 << 20
 	l, put := openRunning(t, aof.Options{LowMemory: true, SegmentBytes: 4 << 20, TailBytes: 1})
 	put(size)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestPagesAreReadyAheadOfTheWriters(t *testing.T) {
+	t.Parallel()
 	const segment, value, ahead = 4 << 20, 60 << 10, 1 << 20
 	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax, o.LowMemory = segment, 2*value, true })
 	wakes := 0

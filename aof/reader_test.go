@@ -129,6 +129,7 @@ func TestReadInsideASection(t *testing.T) {
 
 // Sections of several streams share frames, and offsets of a stream may have gaps.
 func TestReadAmongOtherStreams(t *testing.T) {
+	t.Parallel()
 	r := cooled(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	var offsets [3][]uint64

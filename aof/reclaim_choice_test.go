@@ -22,6 +22,7 @@ func (r *rig) reclaimAt(now time.Duration, f floors, budget int64) aof.Reclaimed
 
 // One stream's floor runs ahead of the other's, as those of a topic's partitions do.
 func TestReclaimCopiesNothingThatIsAboutToExpire(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, small)
 	r.mixed(60, 2000)
 	r.cover()
@@ -79,6 +80,7 @@ func TestReclaimDoesNotWaitForDistantExpiry(t *testing.T) {
 
 // Segments die one after the other, but for a few messages in each.
 func TestReclaimSeldomCopiesSurvivorsAgain(t *testing.T) {
+	t.Parallel()
 	const segmentBytes, survivorBytes, segments = 1 << 20, 8000, 64
 	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = segmentBytes, segmentBytes/4 })
 	written := int64(0)

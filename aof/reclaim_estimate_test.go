@@ -52,6 +52,7 @@ func unevenRig(t *testing.T, together bool) *rig {
 }
 
 func TestFewLargeDeadRecordsAreFreed(t *testing.T) {
+	t.Parallel()
 	for _, together := range []bool{false, true} {
 		r := unevenRig(t, together)
 		done := r.reclaim(set(func(offset uint64) bool { return !isLarge(offset) }))
@@ -64,6 +65,7 @@ func TestFewLargeDeadRecordsAreFreed(t *testing.T) {
 
 // However often some die, a segment is read once.
 func TestManySmallDeadRecordsCauseNoRewrite(t *testing.T) {
+	t.Parallel()
 	for _, together := range []bool{false, true} {
 		r := unevenRig(t, together)
 		before := r.fs.Traffic()
@@ -100,6 +102,7 @@ func TestOneMessageDoesNotKeepASegmentOfCommands(t *testing.T) {
 }
 
 func TestSamplingIsSpreadOverPasses(t *testing.T) {
+	t.Parallel()
 	r := unevenRig(t, true)
 	for range 4 {
 		done, err := r.log.Reclaim(set(func(offset uint64) bool { return !isLarge(offset) }),
@@ -111,6 +114,7 @@ func TestSamplingIsSpreadOverPasses(t *testing.T) {
 }
 
 func TestDryPassFreesNothing(t *testing.T) {
+	t.Parallel()
 	r := unevenRig(t, true)
 	done, err := r.log.Reclaim(floors{one: aof.AllDead}.live(), aof.ReclaimOptions{Dry: true})
 	mustBe(t, err, nil)
@@ -119,6 +123,7 @@ func TestDryPassFreesNothing(t *testing.T) {
 
 // The reserve pays for a new segment only if what is alive in the active one can be copied afterwards.
 func TestRollingIntoTheReserveEstimatesTheActiveSegment(t *testing.T) {
+	t.Parallel()
 	for _, largeAlive := range []bool{false, true} {
 		r := fullRig(t, 1)
 		first := r.next[one]

@@ -229,6 +229,7 @@ func (r *rig) many(s record.Stream, n, size int) {
 
 // Of a section only what is alive is kept: its front, its end, single records.
 func TestReclaimCutsSections(t *testing.T) {
+	t.Parallel()
 	for what, alive := range map[string]set{
 		"every third":      func(n uint64) bool { return n%3 == 0 },
 		"runs":             func(n uint64) bool { return n%50 < 20 },

@@ -1,6 +1,7 @@
 package aof_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -68,7 +69,9 @@ func (r *rig) mustBeWhole() {
 	for index := uint64(1); index <= r.log.LastIndex(); index++ {
 		f, err := r.log.ReadFrame(index, nil)
 		testkit.Must(r.t, err)
-		mustEqual(r.t, valueOf(f), r.values[index])
+		if got := valueOf(f); !bytes.Equal(got, r.values[index]) {
+			r.t.Fatalf("index %d holds %.20q, appended was %.20q", index, got, r.values[index])
+		}
 	}
 	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
 }
@@ -94,6 +97,7 @@ func (r *rig) mustNotSkip() (unreadable int) {
 // Whatever happens to a segment before the checkpoint, and whether or not the log is open meanwhile: no message is
 // skipped, and the frames come back as they were from a replica whose segments end elsewhere.
 func TestRefill(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(r *rig){
 		"a frame":           func(r *rig) { r.edit(r.segment(11), flip(inFrame(2))) },
 		"the first frame":   func(r *rig) { r.edit(r.segment(1), flip(aof.BlockBytes)) },
@@ -147,6 +151,7 @@ func TestRefillOfTheOldestFile(t *testing.T) {
 }
 
 func TestRefillOfUnreadableBlocks(t *testing.T) {
+	t.Parallel()
 	for _, at := range []int64{0, 3 * aof.BlockBytes} {
 		r := replica(t, rigSegment)
 		r.mustClose()
@@ -162,6 +167,7 @@ func TestRefillOfUnreadableBlocks(t *testing.T) {
 
 // A frame needs one good copy, wherever that is. While it has none, an attempt writes nothing.
 func TestRefillFromReplicasThatAreDamagedToo(t *testing.T) {
+	t.Parallel()
 	r, second, third := replica(t, rigSegment), replica(t, rigSegment), replica(t, rigSegment)
 	for x, frames := range map[*rig][]int{r: {1, 3}, second: {0, 2, 3}, third: {0, 1, 2, 4}} {
 		for _, n := range frames {
@@ -187,6 +193,7 @@ func TestRefillFromReplicasThatAreDamagedToo(t *testing.T) {
 
 // Frames as they were written are preferred. Others make a rewritten segment, if there is a checkpoint after it.
 func TestRefillFromAReplicaThatHasReclaimed(t *testing.T) {
+	t.Parallel()
 	for name, dead := range map[string]floors{
 		"rewritten": {two: aof.AllDead}, "dropped": {one: 15, two: aof.AllDead},
 	} {
@@ -226,6 +233,7 @@ func TestNoRefillFromAReplicaThatHasLostItsOldestFiles(t *testing.T) {
 
 // The frames behind a damaged header are sound, but only another replica knows that they are as they were written.
 func TestRefillWaitsALittleForAReplica(t *testing.T) {
+	t.Parallel()
 	r := replica(t, rigSegment)
 	r.mustClose()
 	r.edit(r.segment(11), flip(30))
@@ -242,6 +250,7 @@ func TestRefillWaitsALittleForAReplica(t *testing.T) {
 
 // A rewritten segment skips indexes, so damage in it must not pass for frames that were dead.
 func TestRefillOfARewrittenSegment(t *testing.T) {
+	t.Parallel()
 	for n := range 5 {
 		for _, reclaimedToo := range []bool{false, true} {
 			r, other := replica(t, rigSegment), replica(t, 48<<10)
@@ -285,6 +294,7 @@ func TestRefillRefusesAWrongExcerpt(t *testing.T) {
 
 // The power fails at every sync of a refill.
 func TestRefillInterrupted(t *testing.T) {
+	t.Parallel()
 	r, other := replica(t, rigSegment), replica(t, 48<<10)
 	r.edit(r.segment(11), flip(inFrame(2)))
 	r.verifyAll()
@@ -309,6 +319,7 @@ func TestRefillInterrupted(t *testing.T) {
 
 // The damaged file is kept where there is disk space, and the refill works where there is not.
 func TestRefillKeepsTheDamagedFile(t *testing.T) {
+	t.Parallel()
 	for space, want := range map[int64]int{-1: 1, 2 * rigSegment: 0} {
 		r := replica(t, rigSegment)
 		r.edit(r.segment(11), flip(inFrame(2)))
@@ -323,6 +334,7 @@ func TestRefillKeepsTheDamagedFile(t *testing.T) {
 
 // After a clean stop the checkpoint lies within the last segment.
 func TestDamageOnEitherSideOfACheckpointInOneSegment(t *testing.T) {
+	t.Parallel()
 	prepare := func(frame int) *rig {
 		r := replica(t, 64<<10) // twelve frames each, and the checkpoints at 41 and 42
 		r.put(5000)
@@ -423,6 +435,7 @@ func (a aliveBut) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 
 // The damaged file still claims the frames that were copied from it, until it is refilled.
 func TestAStartBetweenASplitAndItsRefill(t *testing.T) {
+	t.Parallel()
 	for name, meanwhile := range map[string]func(r *rig){
 		"a later checkpoint":    (*rig).cover,
 		"the damage has passed": func(r *rig) { r.edit(r.segment(37), flip(inFrame(1))) },
@@ -444,6 +457,7 @@ func TestAStartBetweenASplitAndItsRefill(t *testing.T) {
 
 // Without a sidecar, damage costs only the frames that it hits.
 func TestSoundFramesOfABlindStandInCanBeRead(t *testing.T) {
+	t.Parallel()
 	for n := range 5 {
 		r := replica(t, rigSegment)
 		r.mustClose()
@@ -465,6 +479,7 @@ func TestSoundFramesOfABlindStandInCanBeRead(t *testing.T) {
 
 // A follower may become the last node to have what is sound in a segment that it has fetched.
 func TestSpliceKeepsWhatIsSoundInADamagedSegment(t *testing.T) {
+	t.Parallel()
 	for _, shared := range []int{0, 3} { // with 3, the follower has the beginning of that segment
 		l, f := replica(t, 48<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
 		x := &replicas{t: t, leader: l, follower: f}

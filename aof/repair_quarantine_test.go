@@ -40,6 +40,7 @@ func (r *rig) diagnosed(everything bool) *repair.Loss {
 }
 
 func TestQuarantine(t *testing.T) {
+	t.Parallel()
 	const frame = aof.BlockBytes + 2*5000 + 3000 // in the third frame of a segment
 	for _, c := range []struct {
 		name   string
@@ -318,6 +319,7 @@ func (f *faultyNames) Rename(from, to string) error {
 // However often it is interrupted, by a crash too: what was there is there, the log opens with what is before the
 // damage at most, and no index in it is wrong.
 func TestQuarantineInterrupted(t *testing.T) {
+	t.Parallel()
 	for moves := range 12 {
 		r := damageRig(t)
 		if err := r.log.WriteCheckpoint(12, []byte("state")); err != nil {

@@ -69,6 +69,7 @@ func TestHeadersInADamagedMessageHideNoFrames(t *testing.T) {
 
 // A block that the disk wrote to the wrong place holds frames with good checksums.
 func TestAMisplacedBlockCostsOnlyWhatItOverwrote(t *testing.T) {
+	t.Parallel()
 	const frames, block = 50, aof.BlockBytes
 	for _, size := range []int{504, 512} { // across the ends of blocks, and not
 		for n := range 42 {

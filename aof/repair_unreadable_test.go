@@ -111,6 +111,7 @@ func TestUnreadableBlocks(t *testing.T) {
 
 // What cannot be read is taken from a copy, wherever in a file it is.
 func TestUnreadableBlocksAreRepaired(t *testing.T) {
+	t.Parallel()
 	const block = aof.BlockBytes
 	for _, c := range []struct {
 		segment  int

@@ -59,6 +59,7 @@ func (r *rig) command(l *rigLoop, size int) {
 }
 
 func TestReserveLetsSpaceComeBack(t *testing.T) {
+	t.Parallel()
 	r := fullRig(t, 1)
 	r.cover()
 	r.log.Step()
@@ -88,6 +89,7 @@ func TestShortageRisesByLevels(t *testing.T) {
 }
 
 func TestRenewKeepsCommandsFlowing(t *testing.T) {
+	t.Parallel()
 	r := fullRig(t, 1)
 	for range 5 {
 		for r.log.Shortage() == aof.NoData {
@@ -105,6 +107,7 @@ func TestRenewKeepsCommandsFlowing(t *testing.T) {
 
 // What stays of a renewed segment is missing from the reserve. The rest must be held all the same.
 func TestIncompleteReserveIsHeld(t *testing.T) {
+	t.Parallel()
 	r := fullRig(t, 1)
 	for r.log.Shortage() == aof.NoData {
 		r.command(r.loops[0], 4000)
@@ -122,6 +125,7 @@ func TestIncompleteReserveIsHeld(t *testing.T) {
 
 // Compression runs all the time, and what it borrows may not come back.
 func TestCompressionLeavesSpaceForCheckpoints(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, (*aof.Options).Compressing, func(o *aof.Options) {
 		o.SegmentBytes, o.CheckpointBytes = 128<<10, func() int64 { return 100 }
 	})
@@ -175,6 +179,7 @@ func TestReserveFollowsSegmentsOfEarlierStarts(t *testing.T) {
 
 // The disk has its spares, so it does not count as full, but a copy does not fit. Every pass would write one in vain.
 func TestReserveServesADiskThatIsNearlyFull(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(o *aof.Options) {
 		o.SegmentBytes, o.CheckpointBytes = 1<<20, func() int64 { return 100 }
 	})

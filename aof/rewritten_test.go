@@ -37,6 +37,7 @@ func TestRewrittenSegmentsNeedTheirCheckpoint(t *testing.T) {
 
 // What is wrong with a rewritten file is damage: it was durable as a whole before it had its name.
 func TestRewrittenSegmentDamaged(t *testing.T) {
+	t.Parallel()
 	reseal := func(b []byte) { binary.LittleEndian.PutUint32(b[4092:], castagnoli(b[:4092])) }
 	le := binary.LittleEndian
 	for what, edit := range map[string]func(b []byte) []byte{

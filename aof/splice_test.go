@@ -113,6 +113,7 @@ func (x *replicas) install(names []string) {
 
 // Wherever the follower's segments end among the leader's, it fetches no more than it has missed and two segments.
 func TestSplice(t *testing.T) {
+	t.Parallel()
 	const missed = 40
 	for shared := 0; shared < 200; shared += 6 {
 		x := newReplicas(t, shared, missed)
@@ -143,6 +144,7 @@ func TestFilesEndWithWhatIsCommitted(t *testing.T) {
 
 // What was fetched stays, even across a power cut.
 func TestSpliceContinues(t *testing.T) {
+	t.Parallel()
 	x := newReplicas(t, 40, 300)
 	broken := errors.New("broken")
 	x.change = func(aof.FileInfo, []byte) error {
@@ -169,6 +171,7 @@ func TestSpliceContinues(t *testing.T) {
 
 // A file that is damaged, or that could not be synced, never becomes part of the log.
 func TestSpliceVerifies(t *testing.T) {
+	t.Parallel()
 	for name, harm := range map[string]func(x *replicas, b []byte){
 		"flipped bit": func(_ *replicas, b []byte) { b[len(bytes.TrimRight(b, "\x00"))-1] ^= 1 },
 		"failed sync": func(x *replicas, _ []byte) { x.follower.fs.FailSync(1) },
@@ -197,6 +200,7 @@ func TestSpliceVerifies(t *testing.T) {
 // The follower goes on reclaiming while it fetches. It may merge a segment that the leader has dropped with one that
 // the leader still has, and the file then has the name of the first.
 func TestSpliceWhileTheFollowerReclaims(t *testing.T) {
+	t.Parallel()
 	x := &replicas{t: t, leader: newRig(t, small), follower: newRig(t, small)}
 	old := record.Stream{Topic: 9}
 	for _, r := range []*rig{x.leader, x.follower} {
@@ -220,6 +224,7 @@ func TestSpliceWhileTheFollowerReclaims(t *testing.T) {
 
 // A leader that has lost its oldest segment looks like one that has dropped it. The follower's copy must survive.
 func TestSpliceKeepsWhatTheLeaderHasLost(t *testing.T) {
+	t.Parallel()
 	x := newReplicas(t, 200, 40)
 	x.leader.mustClose()
 	for range 2 {
@@ -234,6 +239,7 @@ func TestSpliceKeepsWhatTheLeaderHasLost(t *testing.T) {
 
 // The follower may have the only good copy of a frame in its active segment.
 func TestSpliceKeepsTheOwnNewestFrames(t *testing.T) {
+	t.Parallel()
 	const shared = 48
 	x := newReplicas(t, shared, 100)
 	own := []byte(fmt.Sprintf("%v %d", two, x.follower.next[two]-2))
@@ -265,6 +271,7 @@ func TestSpliceSkipsNothingInARewrittenSegment(t *testing.T) {
 
 // A leader that needs this follower for its majority cannot move its checkpoint out of a damaged segment.
 func TestSpliceOfDamageBeforeTheCheckpointInItsSegment(t *testing.T) {
+	t.Parallel()
 	for _, after := range []int{0, 2, 9} { // frames after the checkpoint
 		l, f := replica(t, 64<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
 		x := &replicas{t: t, leader: l, follower: f}
@@ -319,6 +326,7 @@ func TestSplicePrefersOwnFramesToDamagedOnes(t *testing.T) {
 
 // What is left of the leader's log may begin within the follower's active segment, or right after it.
 func TestSpliceKeepsWhatTheLeaderHasLostUpToTheActiveSegment(t *testing.T) {
+	t.Parallel()
 	for _, shared := range []int{10, 12, 14} {
 		l, f := replica(t, rigSegment), newRig(t, func(o *aof.Options) { o.SegmentBytes = 48 << 10 })
 		x := &replicas{t: t, leader: l, follower: f}
@@ -342,6 +350,7 @@ func TestSpliceKeepsWhatTheLeaderHasLostUpToTheActiveSegment(t *testing.T) {
 // An install never skips a live message, whatever was reclaimed, damaged or fetched before. After a refill from the
 // leader, only a message without any good copy is unreadable.
 func TestSpliceAtRandom(t *testing.T) {
+	t.Parallel()
 	for seed := range testkit.BriefOrLong[uint64](50, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { newRandomSplice(t, seed).run() })
 	}

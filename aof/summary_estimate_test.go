@@ -27,6 +27,7 @@ func unevenSummaries(t *testing.T) (*rig, aof.Liveness) {
 
 // A cluster node makes both kinds of pass in turn, for as long as its newest list of keys awaits a checkpoint.
 func TestDryAndRealPassesInTurnComeToRest(t *testing.T) {
+	t.Parallel()
 	r, newer := unevenSummaries(t)
 	for range 4 {
 		r.usualPass(floors{}.live(), false)
@@ -41,6 +42,7 @@ func TestDryAndRealPassesInTurnComeToRest(t *testing.T) {
 }
 
 func TestSummariesTakeNoTurnsOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	r, live := unevenSummaries(t)
 	r.fs.SetSpace(0)
 	for !r.log.Full() {
@@ -54,6 +56,7 @@ func TestSummariesTakeNoTurnsOnAFullDisk(t *testing.T) {
 }
 
 func TestGapsInASummaryDoNotDelayReclaiming(t *testing.T) {
+	t.Parallel()
 	r, _ := unevenSummaries(t)
 	_, _, err := r.log.Erase(aof.Erasure{Live: set(isLarge)}, r.log.Verifiable()[3])
 	testkit.Must(t, err)

@@ -45,6 +45,7 @@ func TestSummariesChangeNothingForReaders(t *testing.T) {
 }
 
 func TestSeekingByTimeThroughSummaries(t *testing.T) {
+	t.Parallel()
 	t.Run("plain", func(t *testing.T) { seekThroughSummaries(t, func(*rig) {}) })
 	t.Run("cold", func(t *testing.T) { seekThroughSummaries(t, (*rig).compress) })
 }
@@ -128,6 +129,7 @@ func TestASummaryOfOtherFilesIsNotUsed(t *testing.T) {
 }
 
 func TestDamageUnderASummaryHidesNoMessage(t *testing.T) {
+	t.Parallel()
 	for _, lost := range [][]int{{1}, {6}, {11}, {1, 6}, {1, 11, 16}} {
 		r, other := summarized(t), replica(t, 48<<10)
 		for _, first := range lost {
@@ -146,6 +148,7 @@ func TestDamageUnderASummaryHidesNoMessage(t *testing.T) {
 // The blocks of the first segment could still be read, but nothing says where the second one begins, until both
 // are found to be sound.
 func TestDamageOfColdSegmentsUnderASummaryHidesNoMessage(t *testing.T) {
+	t.Parallel()
 	r := summarized(t)
 	r.o.Compressing()
 	r.reopen()
@@ -183,6 +186,7 @@ func TestWhatAnEarlierPassTookForDeadIsNotDropped(t *testing.T) {
 }
 
 func TestReadersMissNothingWhileSummariesComeAndGo(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
 	r.mixed(30, 3000)
 	r.cover()

@@ -110,6 +110,7 @@ func (oddStreams) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 }
 
 func TestColdReadTakesOnlyItsSections(t *testing.T) {
+	t.Parallel()
 	for name, prepare := range map[string]func(*shared){
 		"as sealed": func(*shared) {},
 		"restarted": func(r *shared) { r.reopen() },
@@ -153,6 +154,7 @@ func TestSidecarWithoutSumsIsReadByFrames(t *testing.T) {
 }
 
 func TestDamageInASectionIsNeverServed(t *testing.T) {
+	t.Parallel()
 	const frameBytes = record.FrameHeaderBytes + sharedStreams*sharedSection
 	for _, at := range []int{0, 5, 16, 24, 28, 40, sharedSection - 1} {
 		var told *aof.Damage
@@ -215,6 +217,7 @@ func (f observedFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func TestDenseStreamIsReadInLargePieces(t *testing.T) {
+	t.Parallel()
 	fsys := &observedFS{}
 	r := newRig(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes, o.TailBytes = o.FS, fsys, 1<<20, 1 })
 	r.fill(2, 1000)
@@ -229,6 +232,7 @@ func TestDenseStreamIsReadInLargePieces(t *testing.T) {
 }
 
 func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
+	t.Parallel()
 	fsys := &observedFS{}
 	r := newShared(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes = o.FS, fsys, 4<<20 })
 	for n := range sharedStreams {
@@ -266,6 +270,7 @@ func TestSingleRecordsFetchNothingAhead(t *testing.T) {
 // A release that does not know a sidecar's version takes the last segment for open, appends to it, and leaves the
 // sidecar where it is.
 func TestSidecarHidesNothingThatAnOlderReleaseAppended(t *testing.T) {
+	t.Parallel()
 	for _, covered := range []bool{false, true} {
 		r := newShared(t)
 		if !r.log.Roll() {

@@ -164,6 +164,7 @@ func TestSystemSecondOpener(t *testing.T) {
 }
 
 func TestSystemDamageOnRealFiles(t *testing.T) {
+	t.Parallel()
 	o := sysOptions(t.TempDir())
 	l := mustOpen(t, o)
 	loop := newPoolLoop(t, l)

@@ -330,6 +330,7 @@ func TestThreadManyWait(t *testing.T) {
 // Segments that hold nothing but Raft's own frames are segments like all others: sealed with a sidecar that names no
 // stream, attached, read when cold, checked and dumped.
 func TestRaftsOwnFramesAlone(t *testing.T) {
+	t.Parallel()
 	x := newFollower(t, small)
 	x.fill(5, 0, true)
 	x.verify()

@@ -372,6 +372,7 @@ func TestTruncateBehindWriters(t *testing.T) {
 // Readers by offset and by index go on while the end is cut and grows again, over and over; Truncate itself waits for
 // the thread's writes.
 func TestTruncateBesideReaders(t *testing.T) {
+	t.Parallel()
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.TailBytes = rigSegment })
 	const kept = 40
 	for range kept {
