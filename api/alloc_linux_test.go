@@ -118,7 +118,10 @@ func TestProduceAllocatesNothing(t *testing.T) { allocatesNothing(t, func(*setti
 
 // Three connections in four are on loops that own nothing, and few of them may move. With several threads, Go's
 // runtime fills its own caches for a long time.
-func TestForwardedProduceAllocatesNothing(t *testing.T) { allocatesNothing(t, oneOwner, 0.1) }
+func TestForwardedProduceAllocatesNothing(t *testing.T) {
+	testkit.Slow(t)
+	allocatesNothing(t, oneOwner, 0.1)
+}
 
 func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	testkit.Bulky(t)

@@ -1,13 +1,16 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"ayder/api/wire"
 	"ayder/engine"
@@ -24,6 +27,9 @@ var statuses = []int{
 	507,
 }
 
+// allErrors spares each of the thousands of refusals a new sorted table.
+var allErrors = sync.OnceValue(wire.Errors)
+
 // refusal is an answer that has the documented shape of an error.
 type refusal struct {
 	status  int
@@ -37,6 +43,40 @@ func (f *fixture) refused(method, path, body string, header ...string) refusal {
 	f.t.Helper()
 	status, text, h := f.raw(method, path, body, header...)
 	return f.refusal(method+" "+path, status, text, h)
+}
+
+// badRequest is a request, and the refusal that it must get.
+type badRequest struct {
+	*http.Request
+	status int
+	code   string
+	part   string // of the message
+}
+
+// mustRefuse pipelines requests of one route, because thousands of round trips take long beside other tests.
+func (f *fixture) mustRefuse(requests []badRequest) {
+	f.t.Helper()
+	to := f
+	var text bytes.Buffer
+	for _, req := range requests {
+		if f.goesThroughFront(req.Request) {
+			to = f.front
+		}
+		testkit.Must(f.t, req.Write(&text))
+	}
+	c, responses := to.dial()
+	defer c.Close()
+	go func() { _, _ = text.WriteTo(c) }() // an error shows as a missing response
+	for _, req := range requests {
+		what := req.Method + " " + req.URL.RequestURI()
+		resp, err := http.ReadResponse(responses, req.Request)
+		if err != nil {
+			f.t.Fatalf("%.200s: %v", what, err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		testkit.Must(f.t, err)
+		f.refusal(what, resp.StatusCode, body, resp.Header).want(f.t, what, req.status, req.code, req.part)
+	}
 }
 
 func (f *fixture) refusal(what string, status int, text []byte, h http.Header) refusal {
@@ -62,7 +102,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 	case (status == 503 || status == 507) != (h.Get("Retry-After") != ""):
 		f.t.Errorf("%s: %d with Retry-After %q", what, status, h.Get("Retry-After"))
 	}
-	if !slices.ContainsFunc(wire.Errors(), func(e *wire.Error) bool { return e.Code == code && e.Status == status }) {
+	if !slices.ContainsFunc(allErrors(), func(e *wire.Error) bool { return e.Code == code && e.Status == status }) {
 		f.t.Errorf("%s: %d %s is not in the table of errors", what, status, code)
 	}
 	for name := range m {
@@ -301,10 +341,10 @@ func TestParametersOfEveryRoute(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	eachRoute(func(r *route, path, body string) {
+		var requests []badRequest
 		check := func(query string, status int, code, part string) {
-			t.Helper()
-			f.refused(r.method.String(), path+"?"+query, body).
-				want(t, r.method.String()+" "+path+"?"+query, status, code, part)
+			req := f.newRequest(r.method.String(), path+"?"+query, body)
+			requests = append(requests, badRequest{req, status, code, part})
 		}
 		if r.is(webPage) {
 			if status, _, _ := f.raw("GET", path+"?utm_source=mail&%zz", ""); status >= 400 {
@@ -350,6 +390,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 				t.Errorf("no bad values of %s are known", name)
 			}
 		}
+		f.mustRefuse(requests)
 	})
 }
 
@@ -383,6 +424,7 @@ func TestNamesInPaths(t *testing.T) {
 	f := badInputFixture(t)
 	texts := []string{"a%20b", "%C3%A4", "a%2Fb", "a:b", "a+b", "a,b", "~"} // only consumer groups may be called so
 	names := append([]string{"a%00", "a%FF", strings.Repeat("n", 250), "..", ".", "%2e", "%2e%2e"}, texts...)
+	c, reader := f.dial() // by hand: a client library would tidy up ".." and the like
 	eachRoute(func(r *route, _, body string) {
 		if !strings.Contains(r.path, "{") || strings.Contains(r.path, "{page}") { // TestUnknownPaths has the pages
 			return
@@ -394,7 +436,7 @@ func TestNamesInPaths(t *testing.T) {
 			}
 			t.Helper()
 			what := r.method.String() + " " + path
-			c, reader := f.dial() // by hand: a client library would tidy up ".." and the like
+			_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 			fmt.Fprintf(c, "%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: %d\r\n\r\n%s",
 				what, len(body), body)
 			resp, err := http.ReadResponse(reader, nil)
@@ -406,6 +448,9 @@ func TestNamesInPaths(t *testing.T) {
 				t.Fatal(what, err)
 			}
 			f.refusal(what, resp.StatusCode, text, resp.Header).want(t, what, status, code, part)
+			if resp.Close {
+				c, reader = f.dial()
+			}
 		}
 		for _, bad := range []string{"%zz", "a%", "a%2", "%%41", "%u0041"} {
 			check(pathOf(r, bad, bad, "0"), 400, "bad_path", "escape")

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,6 +74,9 @@ type settings struct {
 
 // The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
 func TestMain(m *testing.M) {
+	if !testkit.Race { // which multiplies the memory
+		debug.SetGCPercent(400) // as in the server: at 100, the tests' small heap is collected all the time
+	}
 	testkit.RunAtOnce(16)
 	m.Run()
 }
@@ -365,7 +369,8 @@ func (f *fixture) decode(v any, method, path, body string) {
 	}
 }
 
-func (f *fixture) raw(method, path, body string, header ...string) (int, []byte, http.Header) {
+// newRequest returns a request with the dev token. header holds names and values in turn.
+func (f *fixture) newRequest(method, path, body string, header ...string) *http.Request {
 	f.t.Helper()
 	req, err := http.NewRequest(method, f.url+path, strings.NewReader(body))
 	if err != nil {
@@ -378,7 +383,12 @@ func (f *fixture) raw(method, path, body string, header ...string) (int, []byte,
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	resp, text, err := f.roundTrip(req)
+	return req
+}
+
+func (f *fixture) raw(method, path, body string, header ...string) (int, []byte, http.Header) {
+	f.t.Helper()
+	resp, text, err := f.roundTrip(f.newRequest(method, path, body, header...))
 	if err != nil {
 		f.t.Fatalf("%s %.200s: %v", method, path, err)
 	}
