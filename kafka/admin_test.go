@@ -183,7 +183,7 @@ func TestStorageErrorOnlyInVersionsThatKnowIt(t *testing.T) {
 	}
 	s.Disk().SetSpace(0)
 	write := func(version int16) int16 {
-		req := producing("t", values(strings.Repeat("v", 10_000)))
+		req := producing("t", values(strings.Repeat("v", 200_000)))
 		req.Version = version
 		return ask[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0].ErrorCode
 	}

@@ -110,7 +110,7 @@ func TestUploadsTakeTurns(t *testing.T) {
 // up all large writes, and the very members that it waits for.
 func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 	t.Parallel()
-	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB", noJoinDelay}})
 	first, second, writer := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
 	want(t, "creation", writer.create("t", 1), 0)
 	large := strings.Repeat("v", 2*kafka.SmallRequestBytes)

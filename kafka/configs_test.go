@@ -258,9 +258,11 @@ func TestEachOfManyTopicsHasItsConfigs(t *testing.T) {
 		names = append(names, fmt.Sprint("t", i))
 		topics = append(topics, topicWith(names[i], strings.Fields(own(i))...))
 	}
-	for _, r := range dial(t, s.kafka).createAll(topics...) {
+	p := dial(t, s.kafka)
+	for _, r := range p.createAll(topics...) {
 		want(t, "errors of "+r.Topic, [2]int16{r.ErrorCode, r.ConfigErrorCode}, [2]int16{})
 	}
+	testkit.Must(t, p.Close()) // the stop would wait for it
 	testkit.Must(t, s.Stop())
 	s.Start()
 	described := ask[*kmsg.DescribeConfigsResponse](dial(t, s.kafka), describing(names...)).Resources

@@ -87,7 +87,7 @@ func TestTenantsShareAGroupNameOverHTTP(t *testing.T) {
 
 func TestEachProtocolSeesTheOthersMembers(t *testing.T) {
 	t.Parallel()
-	s := runTenants(t, servertest.Options{Args: []string{"--loops", "4"}})
+	s := runTenants(t, servertest.Options{Args: []string{"--loops", "4", noJoinDelay}})
 	s.joinHTTP("bank", 200, "w", "bank.a")
 	want(t, "a commit under HTTP members", s.as("root").commit("g", "bank.a", 0), unknownMemberID)
 	want(t, "a join beside them", s.joinKafka("root", "bank.a").ErrorCode, inconsistentGroupProtocol)

@@ -88,6 +88,7 @@ func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	p = dial(t, s.kafka)
 	p.wantOffset("a retry after the restore", batch(4), 4)
 	p.wantOffset("the next write", batch(5), 5)
+	testkit.Must(t, p.Close()) // the stop would wait for it
 	testkit.Must(t, s.Stop())
 
 	s.rot("word-0", "word-3", "word-5")

@@ -123,9 +123,11 @@ func TestTopicIDsOutlastARestart(t *testing.T) {
 	altered := ask[*kmsg.IncrementalAlterConfigsResponse](p, altering("t", "segment.ms=1000"))
 	want(t, "a config, which is stored with the id", altered.Resources[0].ErrorCode, 0)
 	for _, stop := range []func() error{s.PowerCut, s.Stop} { // the log, and then a checkpoint
+		testkit.Must(t, p.Close()) // a stop would wait for it
 		testkit.Must(t, stop())
 		s.Start()
-		want(t, "the id", dial(t, s.kafka).idOf("t"), id)
+		p = dial(t, s.kafka)
+		want(t, "the id", p.idOf("t"), id)
 	}
 }
 
