@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -29,6 +30,18 @@ type simShard struct {
 	proposer *Proposer
 	waiting  []*simRequest
 	inFlight int
+	spare    []*record.Batch // committed ones, which it uses again as the broker does
+}
+
+// batch returns an empty batch.
+func (s *simShard) batch() *record.Batch {
+	if len(s.spare) == 0 {
+		return record.NewBatch()
+	}
+	b := s.spare[len(s.spare)-1]
+	s.spare = s.spare[:len(s.spare)-1]
+	b.Reset(math.MaxInt)
+	return b
 }
 
 // simRequest is one client's wish. answer can hold its one answer.
@@ -146,14 +159,20 @@ func (s *simShard) refuse(err error) {
 }
 
 func (p *simLoop) append(s *simShard, rs []*simRequest) {
-	b := record.NewBatch()
+	b := s.batch()
 	b.TimeMs = uint64(time.Now().UnixMilli()) + p.life.skewMs
 	for _, r := range rs {
 		offset := p.assigned[r.stream.Topic]
 		p.assigned[r.stream.Topic] = offset + 1
 		b.AppendRecord(r.stream, offset, &record.Record{Value: []byte(r.value)})
 	}
-	b.Done = func(b *record.Batch, err error) { s.inFlight--; p.done(b, rs, err) }
+	b.Done = func(b *record.Batch, err error) {
+		s.inFlight--
+		p.done(b, rs, err)
+		if err == nil {
+			s.spare = append(s.spare, b)
+		}
+	}
 	s.inFlight++
 	s.proposer.Append(b)
 }
