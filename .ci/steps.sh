@@ -1,7 +1,6 @@
-# The steps of .ci/run, which reads this file and explains the four kinds. Step NAME is the function step_NAME.
+# The steps of .ci/run, which reads this file and explains the three kinds. Step NAME is the function step_NAME.
 # Budgets are seconds of CPU time with a warm build cache. Two cores have 1,800 in a quarter of an hour, but tests also
-# wait, so the regular steps' budgets must add up to no more than 1,300. A check's budget also covers its waiting,
-# because it decides whether the check still fits.
+# wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular lint 60
 regular build 50
@@ -10,24 +9,22 @@ regular slow 460
 regular race 360
 regular checkers 110
 
-product='aof api backup broker client cmd engine httpparse internal kafka link netpoll push raftlog server'
-check modules 60 '*.go *go.mod *go.sum'
-check compat 70 "$product test/compat"
-check manual 100 "$product test/manual README.md docs deploy examples Dockerfile docker-compose.yml"
-check damage 60 'aof backup engine server tools/damagetest'
-check together 50 'aof backup broker engine raftlog server test/together'
-check releases 100 "$product clients test"
-check s3 50 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go test/testkit/proc/s3.go go.sum'
-check routed 150 'api broker'
-check console 70 'api/internal/console api/plain api/routes.go tools/web'
-check clients 70 'client clients package.json examples test/clients tools/clients docs/guide/clients.md docs/guide/queues.md'
-check streams 50 'api/durable* broker/streams* engine/streams* tools/streams docs/guide/streams.md'
-check kafka 170 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
-check arm64 200 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'
-check packages 160 'tools/release deploy Dockerfile .dockerignore Makefile docs/guide/install.md go.sum'
-check bench 180 'bench :!bench/results :!bench/pictures :!bench/features.* :!bench/suite/page.tmpl'
-check planted-faults 120 'tools/histcheck tools/crashtest raftlog :!raftlog/*_test.go server/internal'
-
+extra modules 60
+extra compat 70
+extra manual 100
+extra damage 60
+extra together 50
+extra releases 100
+extra s3 50
+extra routed 150
+extra console 70
+extra clients 70
+extra streams 50
+extra kafka 170
+extra arm64 200
+extra packages 160
+extra bench 180
+extra planted-faults 120
 extra slow-plain 420
 extra invariants 60
 extra giouring 60
@@ -37,10 +34,10 @@ release long 3600
 release long-race 2400
 release fuzz 900
 
-# The slow tests of these packages, and those with these words in their names, belong to checks. The other steps leave
-# them out.
-readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual|together)|tools/(damagetest|streams))$'
-readonly checked_tests='RealS3|OldRelease|LibrariesRunPrograms'
+# The slow tests of these packages, and those with these words in their names, have extra steps of their own. The
+# other steps leave them out.
+readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual|together)|tools/(damagetest|streams))$'
+readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
 # client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
 # languages goes without: on any other, an installation that fails is a fault.
@@ -73,7 +70,7 @@ step_checkers() {
 
 step_modules() { make lint-rest; }
 
-step_compat() { all_tests -skip "$checked_tests" ./test/compat; }
+step_compat() { all_tests -skip "$own_step_tests" ./test/compat; }
 
 step_manual() {
 	need install_kubernetes
@@ -160,7 +157,7 @@ step_giouring() {
 step_race-rest() {
 	local slow
 	slow=$(slow_names) || return
-	AYDER_TEST_ALL=1 raced -run "$(exactly "$slow $(resting_tests)")" -skip "$checked_tests"
+	AYDER_TEST_ALL=1 raced -run "$(exactly "$slow $(resting_tests)")" -skip "$own_step_tests"
 }
 
 step_long() {
@@ -199,7 +196,7 @@ slow_tests() {
 	local slow
 	slow=$(slow_names) || return
 	# shellcheck disable=SC2046
-	AYDER_TEST_ALL=1 go_test "$@" -vet=off -run "$(exactly "$slow")" -skip "$checked_tests" \
+	AYDER_TEST_ALL=1 go_test "$@" -vet=off -run "$(exactly "$slow")" -skip "$own_step_tests" \
 		$(slow_skips | cut -d' ' -f1 | sort -u)
 }
 
@@ -209,7 +206,7 @@ slow_skips() {
 		step_test >&2 || return
 	fi
 	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
-		awk -v checked="$checked_packages" '$1 !~ checked'
+		awk -v own="$own_step_packages" '$1 !~ own'
 }
 
 slow_names() {
