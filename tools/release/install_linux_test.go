@@ -198,7 +198,7 @@ func (b *bare) client(command string) string {
 	return b.sh(`. /etc/ayder/ayder.env; export AYDER_TOKEN=$AYDER_BEARER_TOKENS; ` + command)
 }
 
-// packages are two versions of ours, in the system's /root.
+// packages are two versions of ours, in the system's /opt.
 func packages(t *testing.T, root string) {
 	t.Helper()
 	for _, version := range []string{"v1.0.0", "v1.1.0"} {
@@ -215,7 +215,7 @@ func packages(t *testing.T, root string) {
 		name := "ayder_" + version[1:] + "_amd64.deb"
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(root, "root", name), data, 0o644)
+			err = os.WriteFile(filepath.Join(root, "opt", name), data, 0o644)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -246,8 +246,8 @@ func TestOnABareDebian(t *testing.T) {
 // installs installs the first version, looks at what it has made, and stores messages.
 func (b *bare) installs() {
 	b.t.Helper()
-	b.sh("grep PRETTY /etc/os-release; uname -r; dpkg -l | grep -c ^ii; ls /root")
-	b.sh("dpkg -i /root/ayder_1.0.0_amd64.deb")
+	b.sh("grep PRETTY /etc/os-release; uname -r; dpkg -l | grep -c ^ii; ls /opt")
+	b.sh("dpkg -i /opt/ayder_1.0.0_amd64.deb")
 	b.sh("dpkg -V ayder; id ayder; stat -c '%A %U:%G %n' /etc/ayder /etc/ayder/ayder.env /var/lib/ayder")
 	b.sh("systemd-analyze verify --man=no ayder.service && systemd-analyze security --no-pager ayder.service " +
 		"| tail -n 1")
@@ -268,17 +268,17 @@ func (b *bare) upgrades() {
 	b.t.Helper()
 	before := b.sh("md5sum /etc/ayder/ayder.env; systemctl show -P MainPID ayder")
 	const load = `. /etc/ayder/ayder.env; export AYDER_TOKEN=$AYDER_BEARER_TOKENS; i=0
-while [ ! -e /root/stop ]; do i=$((i+1)); if echo message $i | ayder produce -q --retry 0s load; then echo message $i >>/root/acked; fi; done`
+while [ ! -e /opt/stop ]; do i=$((i+1)); if echo message $i | ayder produce -q --retry 0s load; then echo message $i >>/opt/acked; fi; done`
 	written := make(chan error, 1)
 	go func() {
 		_, err := b.try(load)
 		written <- err
 	}()
 	b.until("it is written", func() bool { return b.acked() >= 20 })
-	b.sh("dpkg -i /root/ayder_1.1.0_amd64.deb")
+	b.sh("dpkg -i /opt/ayder_1.1.0_amd64.deb")
 	n := b.acked()
 	b.until("it is written after the upgrade", func() bool { return b.acked() >= n+20 })
-	b.sh("touch /root/stop; ayder version | head -n 1")
+	b.sh("touch /opt/stop; ayder version | head -n 1")
 	if err := <-written; err != nil {
 		b.t.Error(err)
 	}
@@ -325,7 +325,7 @@ func (b *bare) consumed(topic string) string {
 func (b *bare) goes() {
 	b.t.Helper()
 	b.sh("dpkg -r ayder; ls /etc/ayder; ls -d /var/lib/ayder; ! systemctl is-active ayder")
-	b.sh("dpkg -i /root/ayder_1.1.0_amd64.deb")
+	b.sh("dpkg -i /opt/ayder_1.1.0_amd64.deb")
 	b.ready()
 	if n := strings.Count(b.consumed("first"), "\n"); n != 1000 {
 		b.t.Errorf("%d of 1000 messages are there after it was removed and installed", n)

@@ -219,27 +219,50 @@ func TestExported(t *testing.T) {
 	wantFaults(t, checkExported(root), want...)
 }
 
-func TestTexts(t *testing.T) {
-	note, place := "TO"+"DO", "/wo"+"rk/"
+func TestNotes(t *testing.T) {
+	note := "TO" + "DO"
 	root := load(t,
 		"a/a.go", "package a\n\n// "+note+": later\nvar x = 1 // mastodon, autodo\n",
-		"docs/a.md", "see "+place+"x\nand https://example.org"+place+"x, ../shared/x, a"+place+"b\n`"+place+"`\n",
-		"Makefile", place+"bin:\n\t# FIX"+"ME\n",
-		"run.sh", "cd ~"+place+" # the user's own\n",
-		"a/testdata/seed", note, ".git/config", place, "bench/out/x.txt", place, "x.sum", place,
-		".ci/run", "cd /fa"+"rm/x\n",
-		"image.png", "\x89PNG\x00"+place,
+		"Makefile", "bin:\n\t# FIX"+"ME\n",
+		".ci/run", "# "+note+"\n",
+		"a/testdata/seed", note, ".git/config", note, "bench/out/x.txt", note, "x.sum", note,
+		"image.png", "\x89PNG\x00 "+note,
 	)
-	const later, machine = "a note to do something later", "a path of somebody's machine"
-	wantFaults(
-		t, checkTexts(root),
-		"a/a.go:3: "+later, "docs/a.md:1: "+machine, "docs/a.md:3: "+machine,
-		"Makefile:1: "+machine, "Makefile:2: "+later, ".ci/run:1: "+machine,
-	)
+	const later = "a note to do something later"
+	wantFaults(t, checkNotes(root), "a/a.go:3: "+later, "Makefile:2: "+later, ".ci/run:1: "+later)
+}
+
+// In these lines § stands for a slash, because this file is checked too.
+func TestPaths(t *testing.T) {
+	for line, refused := range map[string]bool{
+		"§home§ann§ayder":                true,
+		"see §Users§ann§notes.txt":       true,
+		"// it is in §scratch§build":     true,
+		"cd §root§src":                   true,
+		"`§anything§`":                   true,
+		`dir := "§scratch§x"`:            true,
+		"DIR=§scratch§x":                 true,
+		"PATH=§usr§bin:§scratch§bin":     true,
+		"[a](file:§§§scratch§x)":         true,
+		"§var§lib§ayder and §proc§self§": false,
+		"https:§§example.org§scratch§x":  false,
+		"..§scratch§x, a§scratch§b":      false,
+		"cd ~§scratch§x":                 false,
+		`base + "§scratch§x"`:            false,
+		`cp "$SRC"§scratch§x .`:          false,
+		"GET §broker§topics, §topics§t":  false,
+		"§d§file":                        false,
+		"§word§.test(text)":              false,
+	} {
+		root := load(t, "a.md", strings.ReplaceAll(line, "§", "/"), "docs/openapi.yaml", "  /broker/topics/{topic}:\n")
+		if faults := checkPaths(root); (len(faults) > 0) != refused {
+			t.Errorf("%s: found %v", line, faults)
+		}
+	}
 }
 
 func TestASecondWorktreeIsATreeToo(t *testing.T) {
-	wantFaults(t, checkTexts(load(t, ".git", "gitdir: /wo"+"rk/x\n")))
+	wantFaults(t, checkPaths(load(t, ".git", "gitdir: /"+"home/x\n")))
 }
 
 func TestPackageNames(t *testing.T) {

@@ -12,29 +12,20 @@ import (
 // catchAlls are package names so vague that everything ends up in them.
 var catchAlls = []string{"util", "utils", "common", "types", "helpers", "misc", "shared", "base", "lib"}
 
-// banned are texts that no file may contain, with the patterns that must stand before and after them. The texts are put
-// together from pieces, because this file is checked too.
-var banned = []struct {
-	texts              []string
-	before, after, why string
-}{
-	{[]string{"TO" + "DO", "FIX" + "ME"}, `\b`, `\b`, "a note to do something later: do it, or open an issue"},
-	{[]string{"/wo" + "rk/", "/fa" + "rm/"}, `(^|[^\w.~/-])`, ``, "a path of somebody's machine"},
-}
+// laterNotes mark work that was put off. They are put together from pieces, because this file is checked too.
+var laterNotes = []string{"TO" + "DO", "FIX" + "ME"}
 
-// checkTexts finds banned texts in any text file. It searches for the bare texts first, which is many times faster.
-func checkTexts(t *tree) []fault {
+// checkNotes finds such marks in any text file. It searches for the bare words first, which is many times faster.
+func checkNotes(t *tree) []fault {
 	var faults []fault
-	for _, b := range banned {
-		pattern := regexp.MustCompile(b.before + "(" + strings.Join(b.texts, "|") + ")" + b.after)
-		for _, s := range t.sources {
-			if !slices.ContainsFunc(b.texts, func(text string) bool { return bytes.Contains(s.text, []byte(text)) }) {
-				continue
-			}
-			for i, line := range bytes.Split(s.text, []byte("\n")) {
-				if pattern.Match(line) {
-					faults = append(faults, fault{s.path, i + 1, b.why})
-				}
+	pattern := regexp.MustCompile(`\b(` + strings.Join(laterNotes, "|") + `)\b`)
+	for _, s := range t.sources {
+		if !slices.ContainsFunc(laterNotes, func(word string) bool { return bytes.Contains(s.text, []byte(word)) }) {
+			continue
+		}
+		for i, line := range bytes.Split(s.text, []byte("\n")) {
+			if pattern.Match(line) {
+				faults = append(faults, fault{s.path, i + 1, "a note to do something later: do it, or open an issue"})
 			}
 		}
 	}

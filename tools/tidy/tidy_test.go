@@ -29,7 +29,8 @@ func TestTree(t *testing.T) {
 		{"package comments", checkPackageComments(root)},
 		{"exported", checkExported(root)},
 		{"rights", checkRights(root)},
-		{"texts", checkTexts(root)},
+		{"notes", checkNotes(root)},
+		{"paths", checkPaths(root)},
 		{"package names", checkPackageNames(root)},
 		{"format", checkFormat(root)},
 	}
