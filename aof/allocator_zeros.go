@@ -12,7 +12,7 @@ import (
 // small commit. Zeros written ahead avoid that, but double the bytes. So there are zeros only while commits are small.
 //
 // When commits become small again, the zeros that were left out are written after all, into the spares and ahead of the
-// log's end. A commit that catches up with such a write waits for it (commitQueue.begin).
+// log's end. A commit that catches up with such a write waits for it (writeQueue.begin).
 
 // noteCommitSize notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back
 // as would pay for a segment of them. Under Log.mu.
@@ -106,8 +106,8 @@ func (a *allocator) endZeros() {
 	l, q := a.l, &a.l.queue
 	l.mu.Lock()
 	var writers uint64
-	if q.begun < len(q.commits) && q.behindZeros(&q.commits[q.begun]) {
-		writers = q.commits[q.begun].writers
+	if q.begun < len(q.writes) && q.behindZeros(&q.writes[q.begun]) {
+		writers = q.writes[q.begun].writers
 	}
 	q.zeroing = nil
 	l.awaitedWriters.Or(writers)

@@ -10,14 +10,14 @@ import (
 
 func (l *Log) newBudget() *pacing.Budget {
 	return pacing.New(pacing.Options{
-		FS: l.o.FS, Slow: l.o.Slow, Writing: l.Writing, Pressed: l.pressed, ShortOfSpace: l.freesAtOnce,
+		FS: l.o.FS, Slow: l.o.Slow, Writing: l.Writing, Urgent: l.urgent, ShortOfSpace: l.freesAtOnce,
 		Growth:    func() int64 { return int64(l.stats.AppendedBytes.Load() + l.stats.PaddingBytes.Load()) },
 		OnFailure: func(err error) { l.fail("free the space of a removed file", err) },
 	})
 }
 
-// pressed reports whether a task must not rest, because writers are refused, or soon would be, until it is done.
-func (l *Log) pressed(task slow.Task) bool {
+// urgent reports whether a task must not rest, because writers are refused, or soon would be, until it is done.
+func (l *Log) urgent(task slow.Task) bool {
 	switch task {
 	case slow.NewSegment, slow.Index: // the allocator waits for the indexer's lock
 		return !l.space.hasCapacity() || l.shortOfSpace()

@@ -3,9 +3,9 @@
 //
 //	writer.go      a loop's access: Append, completion, Deliver; admit.go: may a batch be opened
 //	thread.go      the same for a replicated log: one goroutine appends, waiting frames share a write
-//	placement.go   where each frame goes; commit.go: group commit and the durable prefix
+//	placement.go   where each frame goes; group_write.go: group commit and the durable prefix
 //	submit*.go     submitting the durable writes
-//	space.go       the capacity that is left; shortage.go and reserve.go: living with a full disk
+//	space.go       the capacity that is left; shortage.go and reserve_file.go: living with a full disk
 //	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
 //	segment.go     a file in use; image.go: its copy in memory; segment_files.go: reading it
 //	allocator*.go  preallocated spares; prefault.go: pages for the active image

@@ -211,7 +211,7 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 		return s.lost == nil || (l.o.Refillable && e.Only == nil), nil
 	}
 	// A summary's gaps count as messages, or those of one member could hide the dead of another.
-	if y := s.summary.Load(); y != nil && e.Only != nil && !slices.ContainsFunc(y.Runs, func(r format.Run) bool {
+	if y := s.summary.Load(); y != nil && e.Only != nil && !slices.ContainsFunc(y.Runs, func(r format.StreamRun) bool {
 		return e.Only(r.Stream, Usage{First: r.First, Next: r.Next, Messages: r.Next - r.First})
 	}) {
 		return false, nil
@@ -222,7 +222,7 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 		return false, err
 	}
 	if sealed && e.Only != nil {
-		return slices.ContainsFunc(runs, func(r *format.Run) bool {
+		return slices.ContainsFunc(runs, func(r *format.StreamRun) bool {
 			return e.Only(r.Stream, Usage{First: r.First, Next: r.Next, Messages: r.Messages})
 		}), nil
 	}

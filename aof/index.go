@@ -12,7 +12,7 @@ import (
 // span is a run and its location.
 type span struct {
 	seg *segment
-	run *format.Run
+	run *format.StreamRun
 }
 
 // stream is all that the log has of one partition.
@@ -35,7 +35,7 @@ func (st *stream) find(offset uint64) (span, bool) {
 }
 
 // hotEntries copies entries of r from offset on, as many as fit dst; ok is false when they are not on the heap.
-func (st *stream) hotEntries(r *format.Run, offset uint64, dst []format.Entry) (_ []format.Entry, ok bool) {
+func (st *stream) hotEntries(r *format.StreamRun, offset uint64, dst []format.Entry) (_ []format.Entry, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if r.Heap == nil {
@@ -63,7 +63,7 @@ func (st *stream) add(seg *segment, sec *record.Section, pos int64) bool {
 }
 
 // attach adds a run that was read from a sidecar.
-func (st *stream) attach(seg *segment, r *format.Run) bool {
+func (st *stream) attach(seg *segment, r *format.StreamRun) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if n := len(st.spans); n > 0 && r.First < st.spans[n-1].run.Next {
@@ -76,7 +76,7 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 }
 
 // replace replaces a stream's runs in neighbouring segments with its runs in new ones. Either list may be empty.
-func (st *stream) replace(olds []*format.Run, with []span) {
+func (st *stream) replace(olds []*format.StreamRun, with []span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	var i int
@@ -161,7 +161,7 @@ func (x *index) drop(seg *segment) { x.replace([]*segment{seg}) }
 
 // replace replaces the index data of neighbouring segments with that of new ones.
 func (x *index) replace(olds []*segment, now ...*segment) {
-	had := make(map[record.Stream][]*format.Run)
+	had := make(map[record.Stream][]*format.StreamRun)
 	for _, s := range olds {
 		for _, r := range s.Runs() {
 			had[r.Stream] = append(had[r.Stream], r)

@@ -26,15 +26,15 @@ func TestOffsetsOfAStreamMustGrow(t *testing.T) {
 	if !st.add(seg, &next, 64) || st.messages != 10 || len(st.spans) != 1 {
 		t.Error("an offset that grows is refused")
 	}
-	if !st.attach(&segment{}, &format.Run{First: 20, Next: 30}) ||
-		st.attach(&segment{}, &format.Run{First: 29, Next: 31}) {
+	if !st.attach(&segment{}, &format.StreamRun{First: 20, Next: 30}) ||
+		st.attach(&segment{}, &format.StreamRun{First: 29, Next: 31}) {
 		t.Error("attach goes by something else")
 	}
 }
 
 func TestFindReturnsTheSpanThatHoldsOrFollows(t *testing.T) {
 	var st stream
-	for _, r := range []*format.Run{{First: 5, Next: 10}, {First: 10, Next: 20}, {First: 30, Next: 40}} {
+	for _, r := range []*format.StreamRun{{First: 5, Next: 10}, {First: 10, Next: 20}, {First: 30, Next: 40}} {
 		st.attach(&segment{}, r)
 	}
 	for offset, want := range map[uint64]uint64{0: 5, 5: 5, 9: 5, 10: 10, 19: 10, 20: 30, 39: 30} {

@@ -53,7 +53,7 @@ type Log struct {
 	last           uint64     // index of the last frame placed
 	timeMs         uint64     // its time
 	copied         uint64     // a Thread's frames up to this index are in their images: Entry may read them
-	queue          commitQueue
+	queue          writeQueue
 	ready          []*segment // spares
 	writers        []*Writer  // by id; the first writerCount are set, and constant from then on
 	writerCount    int
@@ -74,7 +74,7 @@ type Log struct {
 	frames      frameReader
 	allocator   allocator
 	prefaulter  prefaulter
-	reserve     reserve
+	reserve     reserveFile
 	indexer     indexer
 	checkpoints checkpoints
 	markers     markers

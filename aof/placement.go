@@ -20,7 +20,7 @@ type placement struct {
 
 // nextPos is where a frame of n bytes would begin in the active segment. Under mu.
 func (l *Log) nextPos(n int64) int64 {
-	if l.queue.tailWritten() || l.openCommit(l.active, l.pos+n) != nil {
+	if l.queue.tailWritten() || l.openWrite(l.active, l.pos+n) != nil {
 		return l.pos
 	}
 	return disk.BlockUp(l.pos)

@@ -39,7 +39,7 @@ func (l *Log) sequentialScanOf(s *segment) *sequentialScan {
 }
 
 // resume expects among runs the streams of the scan of the segment before, if there is one.
-func (p *sequentialScan) resume(before *sequentialScan, runs []*format.Run) {
+func (p *sequentialScan) resume(before *sequentialScan, runs []*format.StreamRun) {
 	if before == nil {
 		return
 	}

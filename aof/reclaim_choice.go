@@ -68,7 +68,7 @@ func (r *reclaimer) expiresSoon(s *segment, w *liveEstimate, live int64, o *Recl
 
 // expiringBytes estimates the part of a run that is taken by live messages just above a floor that has moved. It looks
 // beyond the segment that a floor is in, because the partitions of a topic do not step together.
-func (r *reclaimer) expiringBytes(run *format.Run, floors Floors) float64 {
+func (r *reclaimer) expiringBytes(run *format.StreamRun, floors Floors) float64 {
 	if floors == nil {
 		return 0
 	}

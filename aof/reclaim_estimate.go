@@ -49,7 +49,7 @@ type liveEstimate struct {
 }
 
 // countLive estimates the live part of runs as far as that is possible without a sample.
-func countLive(runs []*format.Run, live Liveness) (w liveEstimate) {
+func countLive(runs []*format.StreamRun, live Liveness) (w liveEstimate) {
 	mixedAlive := 0.0
 	for _, r := range runs {
 		n := min(live.Count(r.Stream, r.First, r.Next), r.Messages)

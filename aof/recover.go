@@ -198,7 +198,7 @@ func (r *recovery) scanAlone(s *segment) error {
 }
 
 // attach takes over what the sidecar says of a sealed segment.
-func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run) error {
+func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.StreamRun) error {
 	r.applySidecarHeader(s, h)
 	s.SetRuns(format.Table(runs))
 	return r.attachRuns(s)

@@ -87,7 +87,7 @@ func (l *Log) addSummary(members []*segment) {
 
 // expandSummary puts the members back into the index. It does not fail because of damage.
 func (l *Log) expandSummary(y *summary) error {
-	tables := make([][]*format.Run, len(y.members))
+	tables := make([][]*format.StreamRun, len(y.members))
 	for i, s := range y.members {
 		var err error
 		if tables[i], err = l.readTable(s); err != nil && !errors.Is(err, ErrDamaged) {
@@ -105,7 +105,7 @@ func (l *Log) expandSummary(y *summary) error {
 
 // boundLostRuns makes up the tables of members that are damaged along with their sidecars. Such a run has no entries,
 // and covers every offset that its neighbours leave, so that none of its messages is taken for a dead one.
-func (y *summary) boundLostRuns(tables [][]*format.Run) {
+func (y *summary) boundLostRuns(tables [][]*format.StreamRun) {
 	for _, all := range y.Runs {
 		var lost []int
 		first := all.First
@@ -113,7 +113,7 @@ func (y *summary) boundLostRuns(tables [][]*format.Run) {
 			for _, i := range lost {
 				y.members[i].tableLost.Store(y.members[i].damage.Load())
 				n := min(next-first, all.Messages)
-				tables[i] = append(tables[i], &format.Run{
+				tables[i] = append(tables[i], &format.StreamRun{
 					Stream: all.Stream, First: first, Next: next, Messages: n, Bytes: n * (all.Bytes / all.Messages),
 				})
 			}

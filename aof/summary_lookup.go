@@ -10,7 +10,7 @@ import (
 )
 
 // setTable says where the segment's stream table is: in a summary, or on the heap.
-func (s *segment) setTable(y *summary, runs []*format.Run) {
+func (s *segment) setTable(y *summary, runs []*format.StreamRun) {
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	s.summary.Store(y)
@@ -18,7 +18,7 @@ func (s *segment) setTable(y *summary, runs []*format.Run) {
 }
 
 // Runs is the stream table of a segment that cannot be in a summary. For any other, use Log.table.
-func (s *segment) Runs() []*format.Run {
+func (s *segment) Runs() []*format.StreamRun {
 	if s.summary.Load() != nil {
 		panic("bug: the stream table of a summarized segment is not on the heap")
 	}
@@ -27,7 +27,7 @@ func (s *segment) Runs() []*format.Run {
 
 // table returns the stream table of any segment. It may read a file and take maintenance, and does not fail
 // because of damage.
-func (l *Log) table(s *segment) ([]*format.Run, error) {
+func (l *Log) table(s *segment) ([]*format.StreamRun, error) {
 	s.loading.Lock()
 	runs, y := s.Segment.Runs(), s.summary.Load()
 	s.loading.Unlock()
@@ -52,7 +52,7 @@ func (l *Log) table(s *segment) ([]*format.Run, error) {
 }
 
 // readTable reads a stream table from the head of its sidecar, which is rebuilt if need be.
-func (l *Log) readTable(s *segment) ([]*format.Run, error) {
+func (l *Log) readTable(s *segment) ([]*format.StreamRun, error) {
 	l.files.renameMu.RLock()
 	_, runs, err := format.SidecarOf(l.fs, l.dir, s.Segment)
 	l.files.renameMu.RUnlock()
@@ -69,7 +69,7 @@ func (l *Log) readTable(s *segment) ([]*format.Run, error) {
 }
 
 // runIn returns the run of a stream that a sealed segment is known to hold.
-func (l *Log) runIn(s *segment, id record.Stream) (*format.Run, error) {
+func (l *Log) runIn(s *segment, id record.Stream) (*format.StreamRun, error) {
 	side := s.side.Load()
 	if side == nil && s.Cold() { // its sidecar is little more than the table, and its readers would not open it
 		side, _ = l.files.sidecar(s)

@@ -28,7 +28,7 @@ func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
 	}
 	defer w.reader.Close()
 	sealed, _ := l.reclaimer.sealedSegments(0, 0)
-	wanted := func(r format.Run) bool { return cursors[r.Stream].wants(r.First, r.Next) }
+	wanted := func(r format.StreamRun) bool { return cursors[r.Stream].wants(r.First, r.Next) }
 	var skipped *summary
 	for _, s := range sealed {
 		if y := s.summary.Load(); y != nil && (y == skipped || !slices.ContainsFunc(y.Runs, wanted)) {
@@ -56,7 +56,7 @@ func (c *Cursor) wants(first, next uint64) bool {
 // segment reads the whole file if a good part of it is wanted. Whatever that leaves is found by the index, so only the
 // reader has to deal with damage, and with files that are replaced meanwhile.
 func (w *sweep) segment(s *segment) {
-	var wanted []*format.Run
+	var wanted []*format.StreamRun
 	bytes := int64(0)
 	runs, _ := w.reader.log.table(s)
 	for _, run := range runs {

@@ -30,7 +30,7 @@ type ThreadOptions struct {
 //	                                                             │
 //	WaitDurable, OnDurable ◄── durable ◄── one write per commit ◄─┘
 //
-// One write is in flight at a time; frames appended in the meantime form the next one (commit.go).
+// One write is in flight at a time; frames appended in the meantime form the next one (group_write.go).
 //
 // A caller that would only wait can perform the write on its own goroutine if it can start immediately (Place, Write).
 // That saves two wake-ups, a fifth of the total time on a quiet log.
@@ -42,10 +42,10 @@ type Thread struct {
 	places []placement // of the Append under way, its caller's
 
 	// Guarded by Log.mu.
-	work     sync.Cond // the goroutine: a commit has begun, or it is the end
-	progress sync.Cond // everybody else: durable, capacity, idle or closed
-	current  commit    // is being written; seg nil: nothing is
-	inline   bool      // by the caller of Write
+	work     sync.Cond  // the goroutine: a commit has begun, or it is the end
+	progress sync.Cond  // everybody else: durable, capacity, idle or closed
+	current  groupWrite // is being written; seg nil: nothing is
+	inline   bool       // by the caller of Write
 	closing  bool
 	closed   bool // the goroutine writes no more
 }
@@ -220,7 +220,7 @@ func (t *Thread) run() {
 }
 
 // next waits for a commit to write; false at the end: the log has failed, or Close was called and all is written.
-func (t *Thread) next() (commit, bool) {
+func (t *Thread) next() (groupWrite, bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -228,16 +228,16 @@ func (t *Thread) next() (commit, bool) {
 		switch {
 		case t.current.seg != nil && !t.inline:
 			return t.current, true
-		case t.closing && len(l.queue.commits) == 0:
-			return commit{}, false
+		case t.closing && len(l.queue.writes) == 0:
+			return groupWrite{}, false
 		}
 		t.work.Wait()
 	}
-	return commit{}, false
+	return groupWrite{}, false
 }
 
 // write makes a commit durable.
-func (t *Thread) write(c *commit) {
+func (t *Thread) write(c *groupWrite) {
 	l := t.log
 	started := time.Now()
 	l.kernelWrites.Add(1)
@@ -247,7 +247,7 @@ func (t *Thread) write(c *commit) {
 }
 
 // completeWrite takes the outcome of a write.
-func (t *Thread) completeWrite(c *commit, took time.Duration, err error) {
+func (t *Thread) completeWrite(c *groupWrite, took time.Duration, err error) {
 	t.log.recordWrite(c, took, err)
 	if t.advance(c) && t.o.OnDurable != nil {
 		t.o.OnDurable(c.last)
@@ -255,11 +255,11 @@ func (t *Thread) completeWrite(c *commit, took time.Duration, err error) {
 }
 
 // advance extends the durable prefix by a commit that was written, unless the log has failed, and begins the next one.
-func (t *Thread) advance(c *commit) bool {
+func (t *Thread) advance(c *groupWrite) bool {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.current, t.inline = commit{}, false
+	t.current, t.inline = groupWrite{}, false
 	t.progress.Broadcast()
 	if t.closing {
 		t.work.Signal()
@@ -267,7 +267,7 @@ func (t *Thread) advance(c *commit) bool {
 	if l.failure.Load() != nil {
 		return false
 	}
-	l.markCommitDone(c.number)
+	l.markWriteDone(c.number)
 	t.begin(false)
 	return true
 }

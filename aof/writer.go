@@ -28,7 +28,7 @@ const soloTerm = 1
 // A Writer appends batches for one loop; all its methods belong to that loop. The life of a batch:
 //
 //	Admit, ReserveSpace ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
-//	                                                   │ one write with the frames of other loops (commit.go)
+//	                                                   │ one write with the frames of other loops (group_write.go)
 //	                                                   ▼
 //	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
 //
@@ -54,13 +54,13 @@ type Writer struct {
 // pendingBatch is one batch from Append to Done.
 type pendingBatch struct {
 	batch *record.Batch
-	// index is 0 if the batch was never placed, because the log had failed. Another loop sets that of a reserved batch.
+	// index is 0 if the batch was never placed, because the log had failed. Another loop sets that of a prepared batch.
 	index atomic.Uint64
 }
 
 // write is a commit at the disk.
 type write struct {
-	commit
+	groupWrite
 	written int // bytes
 	started time.Time
 }
@@ -75,7 +75,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	w := &Writer{
 		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
-		ring: make([]pendingBatch, l.o.InFlightMax+reservedSlots), writes: make([]write, l.o.InFlightMax),
+		ring: make([]pendingBatch, l.o.InFlightMax+preparedSlots), writes: make([]write, l.o.InFlightMax),
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
@@ -101,7 +101,7 @@ func (l *Log) Delivered() bool {
 func (w *Writer) Writing() bool { return w.writing > 0 }
 
 // Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after
-// Admit and ReserveSpace, never fails for space. It is a bug to overfill the ring: see reservedSlots.
+// Admit and ReserveSpace, never fails for space. It is a bug to overfill the ring: see preparedSlots.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
 	f := w.enqueueBatch(b)
@@ -163,7 +163,7 @@ func (w *Writer) beginWrites() {
 		}
 		l.mu.Unlock()
 		x := w.write(c.number)
-		*x = write{commit: c, started: time.Now()}
+		*x = write{groupWrite: c, started: time.Now()}
 		w.submit(x)
 		l.mu.Lock()
 	}
@@ -211,7 +211,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 	if err == nil && n != left {
 		err = fmt.Errorf("%w: %d of %d bytes", disk.ErrShortWrite, n, left)
 	}
-	l.recordWrite(&x.commit, time.Since(x.started), err)
+	l.recordWrite(&x.groupWrite, time.Since(x.started), err)
 	w.acknowledge(token)
 }
 
@@ -219,7 +219,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 func (w *Writer) acknowledge(number uint64) {
 	l := w.log
 	l.mu.Lock()
-	writers := l.markCommitDone(number)
+	writers := l.markWriteDone(number)
 	l.mu.Unlock()
 	l.wakeWriters(writers &^ w.bit)
 	w.Deliver()
@@ -241,7 +241,7 @@ func (w *Writer) Deliver() {
 	for w.head != w.tail {
 		f := w.at(w.head)
 		index := f.index.Load()
-		if index == reserved { // even after a failure, because another loop may be reading the batch
+		if index == prepared { // even after a failure, because another loop may be reading the batch
 			break
 		}
 		err, known := w.log.outcome(index)

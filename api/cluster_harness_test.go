@@ -66,17 +66,17 @@ func (w *repWriter) Admit() error {
 func (w *repWriter) Deliver() {}
 
 func (w *repWriter) Append(b *record.Batch) {
-	w.ReserveAppend(b)
-	w.AppendReserved([]*record.Batch{b})
+	w.PrepareAppend(b)
+	w.AppendPrepared([]*record.Batch{b})
 }
 
-func (w *repWriter) ReserveAppend(b *record.Batch) { b.Reservation = w.loop }
+func (w *repWriter) PrepareAppend(b *record.Batch) { b.Prepared = w.loop }
 
-func (w *repWriter) AppendReserved(parts []*record.Batch) {
+func (w *repWriter) AppendPrepared(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		w.CancelReserved(parts)
+		w.CancelPrepared(parts)
 		return
 	}
 	w.last++
@@ -88,7 +88,7 @@ func (w *repWriter) AppendReserved(parts []*record.Batch) {
 	w.wakePump()
 }
 
-func (w *repWriter) CancelReserved(parts []*record.Batch) {
+func (w *repWriter) CancelPrepared(parts []*record.Batch) {
 	proposalOf(parts, nil).fail(raftlog.ErrNotProposed)
 }
 
@@ -107,7 +107,7 @@ func (p *proposal) each(f func(*record.Batch)) {
 func proposalOf(parts []*record.Batch, frame []byte) *proposal {
 	p := &proposal{batches: parts, frame: frame}
 	for _, b := range parts {
-		p.loops = append(p.loops, b.Reservation.(*netpoll.Loop))
+		p.loops = append(p.loops, b.Prepared.(*netpoll.Loop))
 	}
 	return p
 }

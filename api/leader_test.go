@@ -149,7 +149,7 @@ func TestANodeWithoutTheLogAnswersNoRead(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Cluster = cluster })
 	refusesReads := func(code string) {
 		eachRoute(func(r *route, path, body string) {
-			if r.access == broker.Local || r.access == broker.Linearizable {
+			if r.access == broker.Local || r.access == broker.LocalOrConfirmed {
 				f.refused(r.method.String(), path, body).want(t, path, 503, code, "the cluster's log")
 			}
 		})

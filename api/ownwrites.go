@@ -56,8 +56,8 @@ func (x *exchange) readClusterFields() error {
 func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
 	if x.wait.routing.leaderOnly { // so this is the leader
 		later, err = x.awaitCommit(l)
-	} else if reached, epoch := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
-		if !l.held.add(x, epoch, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
+	} else if reached, change := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
+		if !l.held.add(x, change, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
 			k := l.detach(x)
 			k.wait.routing.leaderOnly = true
 			l.rerun(k)
@@ -78,13 +78,13 @@ func (x *exchange) awaitCommit(l *loop) (later bool, err error) {
 	if x.fresh.wrote <= last { // otherwise it has no number, or a failover has lost it
 		index = max(index, x.fresh.wrote)
 	}
-	switch reached, epoch := b.HasApplied(index); {
+	switch reached, change := b.HasApplied(index); {
 	case reached:
 		return false, nil
 	case index > last:
 		return false, wire.ErrUnknownBatch.With("Ayder-Min-Batch-Id is %d, but the log ends at %d: the batch belongs "+
 			"to another server, or was lost to a restore, or to a failover before its commit", index, last)
-	case l.held.add(x, epoch, x.complete+b.Options().CommitTimeoutNs, slow.ForLog):
+	case l.held.add(x, change, x.complete+b.Options().CommitTimeoutNs, slow.ForLog):
 		return true, nil
 	}
 	return false, problem.CommitTimeout.With("batch %d was not committed in time", index)

@@ -64,7 +64,7 @@ func TestEveryReadWaitsForItsConnectionsWrite(t *testing.T) {
 		f.foreign(other.create(t, "t", 4))
 		c, r := f.dial()
 		eachRoute(func(route *route, path, body string) {
-			if route.access != broker.Local && route.access != broker.Linearizable {
+			if route.access != broker.Local && route.access != broker.LocalOrConfirmed {
 				return
 			}
 			read := strings.Replace(post(path, body), "POST", route.method.String(), 1)

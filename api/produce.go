@@ -23,7 +23,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if x.args.null && len(x.body) > 0 {
 		return reply{}, wire.ErrBadParameter.With("with null=1 the message has no value, so the body must be empty")
 	}
-	p, to, err := l.reserve(x, 1, len(x.body)+len(x.head))
+	p, to, err := l.appenderFor(x, 1, len(x.body)+len(x.head))
 	if err != nil {
 		return reply{}, err
 	}
@@ -77,7 +77,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if x.args.has(pRoute) {
 		return (&routedLines{loop: l, x: x, defaults: m, bytes: size + count*each}).store()
 	}
-	p, to, err := l.reserve(x, count, size+len(x.head)+count*each)
+	p, to, err := l.appenderFor(x, count, size+len(x.head)+count*each)
 	if err != nil {
 		return reply{}, err
 	}
@@ -106,8 +106,8 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 
 var errTwoDelays = wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
 
-// reserve finds the partition of a produce, and reserves batch space for count messages totalling size bytes.
-func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
+// appenderFor finds the partition of a produce, and a batch with space for count messages totalling size bytes.
+func (l *loop) appenderFor(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
 	if x.args.has(pDelay) && x.args.has(pDeliverAt) {
 		return nil, to, errTwoDelays
 	}
@@ -129,12 +129,12 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 			return nil, to, err
 		}
 	}
-	to, err = l.reserveIn(x, count, size, p)
+	to, err = l.appenderIn(x, count, size, p)
 	return p, to, err
 }
 
-// reserveIn reserves batch space for partitions of one topic, if x can write its messages to them here.
-func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) (to broker.Appender, err error) {
+// appenderIn finds a batch with space for partitions of one topic, if x can write its messages to them here.
+func (l *loop) appenderIn(x *exchange, count, size int, in ...*engine.Partition) (to broker.Appender, err error) {
 	for _, p := range in {
 		if err = l.broker.Route(&x.Request, p.Stream()); err != nil {
 			return to, err
@@ -150,7 +150,7 @@ func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) 
 		size += broker.SequenceBytes
 	}
 	if err == nil {
-		to, err = l.broker.Reserve(count, size, in...)
+		to, err = l.broker.Appender(count, size, in...)
 	}
 	if err == nil && null {
 		err = to.AllowNull(p)

@@ -26,7 +26,7 @@ func (x *exchange) checkWriter() error {
 
 // moveOnly serves a produce that has a writer and an empty body.
 func (l *loop) moveOnly(x *exchange) (reply, error) {
-	p, to, err := l.reserve(x, 0, 0)
+	p, to, err := l.appenderFor(x, 0, 0)
 	if err != nil {
 		return reply{}, err
 	}

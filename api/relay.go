@@ -34,8 +34,8 @@ var (
 type relay struct {
 	call
 	to         proxy.Target
-	epoch      *broker.Epoch    // in which to was the leader
-	cluster    *routing.Cluster // instead of epoch, for another cluster
+	change     *broker.ChangeSignal // ends when to may no longer be the leader
+	cluster    *routing.Cluster     // instead of change, for another cluster
 	request    *proxy.Request
 	noWait     bool // this node stops, so the leader was told not to wait
 	timer      broker.Timer
@@ -66,10 +66,10 @@ func (l *loop) refusalOfHead(x *exchange) error {
 // toLeader forwards x, which this node has refused with why, or holds it until there is a leader. If it does neither,
 // it returns the answer.
 func (l *loop) toLeader(x *exchange, why error) error {
-	epoch := l.server.broker.LeaderEpoch()
+	change := l.server.broker.NextLeaderChange()
 	to, err := l.server.leaderOf(x)
 	if errors.Is(err, problem.NoLeader) {
-		return l.withoutLeader(x, epoch, why)
+		return l.withoutLeader(x, change, why)
 	}
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (l *loop) toLeader(x *exchange, why error) error {
 	if !l.server.forwards(x) || !x.leasesFit() {
 		return redirectTo(wire.ErrRedirect, x, to)
 	}
-	l.relay(x, &relay{to: to, epoch: epoch}, proxy.Client{Wrote: x.fresh.wrote})
+	l.relay(x, &relay{to: to, change: change}, proxy.Client{Wrote: x.fresh.wrote})
 	return nil
 }
 
@@ -96,17 +96,17 @@ func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 		client.Waited = proxy.WaitedMax
 	}
 	r.request = proxy.NewRequest(x.req, r.to, r.x.body, x.inflated, client)
-	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
+	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.LocalOrConfirmed
 	r.request.Waits = r.waits
-	if r.epoch != nil {
-		r.request.Leadership = r.epoch
+	if r.change != nil {
+		r.request.Leadership = r.change
 	}
 	connLoop := x.conn.loop
 	l.at(connLoop, func() { r.begin(connLoop) })
 }
 
 // withoutLeader is toLeader while no other node is known to lead.
-func (l *loop) withoutLeader(x *exchange, epoch *broker.Epoch, why error) error {
+func (l *loop) withoutLeader(x *exchange, change *broker.ChangeSignal, why error) error {
 	if _, forwarded := proxy.Forwarded(x.req); forwarded {
 		// This node may be cut off. The follower holds the request itself, and may hear of the next leader sooner.
 		if st := l.server.broker.Status(); st.Leader != st.NodeID {
@@ -114,7 +114,7 @@ func (l *loop) withoutLeader(x *exchange, epoch *broker.Epoch, why error) error 
 		}
 	}
 	switch {
-	case l.held.forLeader(x, epoch, epoch.Began):
+	case l.held.forLeader(x, change, change.Began):
 		return nil
 	case why == broker.ErrNotLeader:
 		return problem.NoLeader
@@ -189,7 +189,7 @@ func (r *relay) check(at int64) {
 
 // replaced reports that the node that the request was sent to is no longer the leader.
 func (r *relay) replaced(l *loop) bool {
-	if r.epoch.Err() == nil {
+	if r.change.Err() == nil {
 		return false
 	}
 	to, _ := l.server.leaderOf(r.x.exchange)
@@ -232,13 +232,13 @@ func (r *relay) retry(l *loop, err error) bool {
 	switch {
 	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && once:
 		return false
-	case r.epoch.Err() != nil, r.waits && l.draining && !r.noWait:
+	case r.change.Err() != nil, r.waits && l.draining && !r.noWait:
 		l.rerun(r.x)
 		return true
 	case unsent && !proxy.Unreachable(err): // an election would not help
 		return false
 	}
-	return l.held.afterFailure(r.x.exchange, r.epoch)
+	return l.held.afterFailure(r.x.exchange, r.change)
 }
 
 func (r *relay) failure(l *loop, err error) error {

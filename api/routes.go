@@ -41,29 +41,29 @@ func dataRoutes() []route {
 	const (
 		anybody, read, write, admin = auth.Role(0), auth.Read, auth.Write, auth.Admin
 
-		anywhere, local, linearizable = broker.Anywhere, broker.Local, broker.Linearizable
-		coordinated, leader           = broker.Coordinated, broker.LeaderOnly
+		anywhere, local, localOrConfirmed = broker.Anywhere, broker.Local, broker.LocalOrConfirmed
+		coordinated, leader               = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
-		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
-		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams.with(pCursor)),
+		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed, consumeParams),
+		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed, consumeParams.with(pCursor)),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, keepsAlive),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive),
 		hot("POST /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive, safe, namesInBody),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
-		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReadParams),
-		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
-		hot("GET /feed/{topic}/events", feedEvents, read, linearizable, feedParams),
+		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, localOrConfirmed, cloudReadParams),
+		hot("GET /feed/{topic}", feedAPI, read, localOrConfirmed, feedParams),
+		hot("GET /feed/{topic}/events", feedEvents, read, localOrConfirmed, feedParams),
 		hot("POST /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
 		hot("PUT /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
-		hot("GET /kv/{ns}/{key...}", kvGet, read, linearizable, accepts(pRaw, pConsistency)),
+		hot("GET /kv/{ns}/{key...}", kvGet, read, localOrConfirmed, accepts(pRaw, pConsistency)),
 		hot("DELETE /kv/{ns}/{key...}", kvDelete, write, leader, kvWriteParams, pipelined),
-		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, linearizable, accepts(pConsistency)),
-		hot("GET /kv/{ns}", kvList, read, linearizable, accepts(pPrefix, pLimit, pAfter, pWatch, pConsistency)),
+		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, localOrConfirmed, accepts(pConsistency)),
+		hot("GET /kv/{ns}", kvList, read, localOrConfirmed, accepts(pPrefix, pLimit, pAfter, pWatch, pConsistency)),
 		hot("POST /broker/tickets", issueTicket, anybody, anywhere, noParams, anyToken),
 		hot("GET /health", health, anybody, anywhere, noParams),
 
@@ -89,11 +89,11 @@ func dataRoutes() []route {
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams,
 			keepsAlive, namesInBody),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, keepsAlive),
-		offLoop("POST /broker/query", plain.Query, read, linearizable,
+		offLoop("POST /broker/query", plain.Query, read, localOrConfirmed,
 			accepts(pTimeout, pConsistency), safe, namesInBody),
-		offLoop("POST /broker/join", plain.Join, read, linearizable,
+		offLoop("POST /broker/join", plain.Join, read, localOrConfirmed,
 			accepts(pTimeout, pConsistency), safe, namesInBody),
-		offLoop("POST /broker/search", plain.Search, read, linearizable,
+		offLoop("POST /broker/search", plain.Search, read, localOrConfirmed,
 			accepts(pTimeout, pConsistency), safe, namesInBody),
 		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, noParams, anyTopic),
 		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, accepts(pConsistency), anyTopic),

@@ -79,7 +79,7 @@ func (s splitter) store() (_ reply, err error) {
 	}
 	// The batch space is for the messages of other loops too, so a request that cannot fit is refused before any is
 	// stored.
-	to, err := l.reserveIn(x, s.count, s.size(t.Partitions()), partitions...)
+	to, err := l.appenderIn(x, s.count, s.size(t.Partitions()), partitions...)
 	if err != nil {
 		return reply{}, err
 	}

@@ -19,13 +19,13 @@ type heldRequests struct {
 	loop    *loop
 	waiting map[*heldRequest]struct{} // those of this loop's connections
 
-	failingIn    *broker.Epoch // in which forwarding last failed; nil once it has worked again
+	failingIn    *broker.ChangeSignal // that was current when forwarding last failed; nil once it has worked again
 	failingSince int64
 }
 
-// add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, too much is
+// add reruns x at the change, or at the latest at until. It returns false if that time has passed, too much is
 // held already, or the server stops and has made its last call.
-func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64, why slow.Wait) bool {
+func (hs *heldRequests) add(x *exchange, change *broker.ChangeSignal, until int64, why slow.Wait) bool {
 	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
 	if at := now(); until <= at || (l.draining && l.lastCall <= at) {
 		return false
@@ -42,7 +42,7 @@ func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64, why s
 		connLoop.held.waiting[h] = struct{}{}
 		connLoop.counters.Held.Add(1)
 		connLoop.broker.SetTimer(&h.timer, until, func(int64) { h.end(connLoop) })
-		h.forget = context.AfterFunc(epoch, func() { connLoop.net.Post(func() { h.end(connLoop) }) })
+		h.forget = context.AfterFunc(change, func() { connLoop.net.Post(func() { h.end(connLoop) }) })
 	})
 	return true
 }
@@ -84,7 +84,7 @@ func (h *heldRequest) end(l *loop) {
 // forLeader holds x for the rest of the election that began at since. So a node that has long been without a leader
 // holds nothing. One that hears from nobody gives up after one round: it may be cut off, and its client could be using
 // the next leader by then.
-func (hs *heldRequests) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
+func (hs *heldRequests) forLeader(x *exchange, change *broker.ChangeSignal, since int64) bool {
 	s, lastContact := hs.loop.server, since
 	for _, m := range s.broker.Status().Members {
 		if !m.LastContact.IsZero() {
@@ -95,22 +95,22 @@ func (hs *heldRequests) forLeader(x *exchange, epoch *broker.Epoch, since int64)
 	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
 		until = min(until, x.complete+ms*1e6)
 	}
-	return hs.add(x, epoch, until, slow.ForLeader)
+	return hs.add(x, change, until, slow.ForLeader)
 }
 
 // afterFailure is forLeader for a request that could not be forwarded. The leader has probably died, and Raft has yet
 // to notice. If it is only its HTTP port that cannot be reached, the failures outlast an election.
-func (hs *heldRequests) afterFailure(x *exchange, epoch *broker.Epoch) bool {
-	if hs.failingIn != epoch {
-		hs.failingIn, hs.failingSince = epoch, now()
+func (hs *heldRequests) afterFailure(x *exchange, change *broker.ChangeSignal) bool {
+	if hs.failingIn != change {
+		hs.failingIn, hs.failingSince = change, now()
 	}
-	return hs.forLeader(x, epoch, hs.failingSince)
+	return hs.forLeader(x, change, hs.failingSince)
 }
 
 // forRoutes holds x while this cluster takes over its name, which is quick once all clusters have the routes.
 func (hs *heldRequests) forRoutes(x *exchange) error {
 	until := min(now()+int64(handoverPollInterval), x.complete+int64(handoverWaitMax))
-	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), until, slow.ForLeader) {
+	if hs.add(x, hs.loop.server.broker.NextLeaderChange(), until, slow.ForLeader) {
 		return nil
 	}
 	return x.handoverErr

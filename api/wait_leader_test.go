@@ -115,7 +115,7 @@ func TestHoldsAreBounded(t *testing.T) {
 func TestANodeLongWithoutALeaderHoldsNothing(t *testing.T) {
 	f := newClusterFixture(t, "auto", patient)
 	f.depose("")
-	f.broker.LeaderEpoch().Began -= ElectionRounds * int64(time.Hour)
+	f.broker.NextLeaderChange().Began -= ElectionRounds * int64(time.Hour)
 	f.awaitLoops()
 	f.refuses(503, "no_leader", "POST", relayedWrite, "v")
 }
@@ -123,7 +123,7 @@ func TestANodeLongWithoutALeaderHoldsNothing(t *testing.T) {
 func TestOnlyANodeThatHearsOthersHoldsForASecondRound(t *testing.T) {
 	f := newClusterFixture(t, "auto", patient)
 	f.depose("")
-	f.broker.LeaderEpoch().Began -= int64(time.Hour)
+	f.broker.NextLeaderChange().Began -= int64(time.Hour)
 	f.awaitLoops()
 	c, _ := f.dial()
 	fmt.Fprint(c, post(relayedWrite, "v"))

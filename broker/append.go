@@ -29,22 +29,22 @@ func (l *Loop) StickyPartition() uint32 {
 	return bs.turns - 1 + uint32(l.index)
 }
 
-// Appender is reserved space for one request's messages. It is valid until the loop's next operation.
+// Appender is space in a batch for one request's messages. It is valid until the loop's next operation.
 type Appender struct {
-	loop   *Loop
-	commit *commit // nil: the topic is a rocket topic
+	loop    *Loop
+	pending *pendingBatch // nil: the topic is a rocket topic
 }
 
-// Reserve reserves space for count messages totalling size bytes, in partitions of one topic that this loop owns.
+// Appender finds space for count messages totalling size bytes, in partitions of one topic that this loop owns.
 //
 // A rocket topic keeps its messages in memory and needs no batch. Only a partition's first message after a start or a
 // change of leader waits for a commit, while the shard claims a range of offsets through the log.
-func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
+func (l *Loop) Appender(count, size int, partitions ...*engine.Partition) (Appender, error) {
 	if !partitions[0].Rocket() {
 		if err := l.checkOpen(partitions[0]); err != nil {
 			return Appender{}, err
 		}
-		c, err := l.batches.reserve(aof.NoData, size)
+		c, err := l.batches.batchFor(aof.NoData, size)
 		return Appender{l, c}, err
 	}
 	if err := l.broker.mayAddToRockets(); err != nil {
@@ -55,7 +55,7 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 		if p.RocketReady(count) {
 			continue
 		}
-		c, err := l.batches.reserve(aof.NoCommits, 2*record.SectionHeaderBytes)
+		c, err := l.batches.batchFor(aof.NoCommits, 2*record.SectionHeaderBytes)
 		if err != nil {
 			return Appender{}, err
 		}
@@ -66,27 +66,27 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 
 // Batch is the batch to Park on for the appended messages, or nil if they are in memory and already visible.
 func (a Appender) Batch() *record.Batch {
-	if a.commit == nil {
+	if a.pending == nil {
 		return nil
 	}
-	return a.commit.batch
+	return a.pending.batch
 }
 
 // TimeMs is the time for messages that bring none.
 func (a Appender) TimeMs() uint64 {
-	if a.commit == nil {
+	if a.pending == nil {
 		return a.loop.broker.clock.wall()
 	}
-	return a.commit.wallMs
+	return a.pending.wallMs
 }
 
 // NowMs is the time from which a delay counts. It is later than TimeMs if the batch has been open for a while, but
 // not by a step of the clock meanwhile, which would become part of the delay.
 func (a Appender) NowMs() uint64 {
 	ms := a.loop.broker.clock.wall()
-	if c := a.commit; c != nil {
-		openMs := uint64(a.loop.net.Now()-c.opened) / 1e6
-		return min(max(ms, c.wallMs), c.wallMs+openMs+jumpMsMin)
+	if p := a.pending; p != nil {
+		openMs := uint64(a.loop.net.Now()-p.opened) / 1e6
+		return min(max(ms, p.wallMs), p.wallMs+openMs+jumpMsMin)
 	}
 	return ms
 }
@@ -95,10 +95,10 @@ func (a Appender) NowMs() uint64 {
 func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.ProduceOptions) (engine.Append, error) {
 	var got engine.Append
 	var err error
-	if a.commit == nil {
+	if a.pending == nil {
 		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.tick())
 	} else {
-		got, err = a.loop.shard.Produce(a.commit.batch, p, m, o)
+		got, err = a.loop.shard.Produce(a.pending.batch, p, m, o)
 	}
 	return got, a.appended(p, &got, err)
 }
@@ -109,10 +109,10 @@ func (a Appender) AppendAll(
 	p *engine.Partition, count int, idem []byte, o engine.ProduceOptions, message func(i int) *record.Record,
 ) (got engine.Append, err error) {
 	var all engine.BatchProduce
-	if a.commit == nil {
+	if a.pending == nil {
 		all, err = a.loop.shard.Rockets().Begin(p, uint32(count), o, a.loop.broker.clock.tick())
 	} else {
-		all, got, err = a.loop.shard.BeginProduce(a.commit.batch, p, uint32(count), idem, len(idem) > 0, o)
+		all, got, err = a.loop.shard.BeginProduce(a.pending.batch, p, uint32(count), idem, len(idem) > 0, o)
 	}
 	if err == nil && !got.Duplicate {
 		for i := range count {
@@ -129,10 +129,10 @@ func (a Appender) appended(p *engine.Partition, got *engine.Append, err error) e
 		return problem.UnexpectedOffset.WithOffsets(p.Floor(), p.Assigned())
 	case err != nil || got.Duplicate:
 		return err
-	case a.commit == nil:
+	case a.pending == nil:
 		a.loop.notifier.changed(p.Stream())
 	default:
-		a.commit.messages += int(got.Count)
+		a.pending.messages += int(got.Count)
 	}
 	a.loop.counters.MessagesAppended.Add(uint64(got.Count))
 	a.loop.counters.BytesAppended.Add(got.Bytes)

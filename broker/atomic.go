@@ -102,7 +102,7 @@ func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
 		return nil, nil
 	}
 	l := as.loop
-	c, err := l.batches.reserve(a.refused, a.bytes)
+	c, err := l.batches.batchFor(a.refused, a.bytes)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ func inOp(index int, err error) error {
 }
 
 // check adds the verdict of l. c is its open batch, which gets nothing but the expiries of keys.
-func (a *Atomic) check(l *Loop, c *commit) {
+func (a *Atomic) check(l *Loop, c *pendingBatch) {
 	catalogue := l.index == engine.CatalogueShard
 	if catalogue && a.Key != nil {
 		a.err, a.failedAt = a.checkKey(l, c), -1
@@ -256,7 +256,7 @@ func (a *Atomic) check(l *Loop, c *commit) {
 	}
 }
 
-func (a *Atomic) checkKey(l *Loop, c *commit) error {
+func (a *Atomic) checkKey(l *Loop, c *pendingBatch) error {
 	keys := l.shard.RequestKeys()
 	first, pending := keys.Find(c.batch, a.keys, a.Key)
 	a.First = first
@@ -276,7 +276,7 @@ func (a *Atomic) checkKey(l *Loop, c *commit) error {
 
 // encode adds the operations of l to c. No write has reached the loop's state since check, but for the requests before
 // this one in its round.
-func (a *Atomic) encode(l *Loop, c *commit) {
+func (a *Atomic) encode(l *Loop, c *pendingBatch) {
 	size := c.batch.Size()
 	for i := range a.Ops {
 		if op := &a.Ops[i]; op.shard == l.index {

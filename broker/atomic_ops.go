@@ -217,7 +217,7 @@ func (op *Op) checkCatalogue(l *Loop, r *Request) error {
 }
 
 // check runs on the operation's own loop. It counts what is in flight.
-func (op *Op) check(l *Loop, c *commit) error {
+func (op *Op) check(l *Loop, c *pendingBatch) error {
 	switch op.Kind {
 	case OpProduce, opMessages:
 		return op.checkProduce(l)
@@ -291,7 +291,7 @@ func (op *Op) checkAck(l *Loop) error {
 }
 
 // encode has no conditions, so an error is a bug.
-func (op *Op) encode(l *Loop, c *commit) (err error) {
+func (op *Op) encode(l *Loop, c *pendingBatch) (err error) {
 	switch op.Kind {
 	case OpProduce, opMessages:
 		return op.encodeProduce(Appender{l, c})

@@ -17,7 +17,7 @@ import (
 //
 //	checkOn          each loop submits its open batch, opens its part, and checks. From then on its writes stall
 //	deferConflicts   the last loop decides which requests are written
-//	encodeOn         each loop encodes, and reserves its part to the log
+//	encodeOn         each loop encodes, and gives its part to the log as a prepared batch
 //	appendFrame      the catalogue's loop appends the parts as one frame, and releases the others
 //
 // So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop stalls for
@@ -107,7 +107,7 @@ func (as *Atomics) collect() (*round, error) {
 		return nil, ErrStall
 	}
 	bs.submitNow()
-	c, err := bs.openCommit(first.refused, first.bytes)
+	c, err := bs.openBatch(first.refused, first.bytes)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +210,7 @@ func (r *round) encodeOn(i int) {
 	}
 	if part != nil {
 		r.parts = append(r.parts, part)
-		bs.log.ReserveAppend(part)
+		bs.log.PrepareAppend(part)
 	}
 	if last := l.LastBatch(); last != nil && !r.broken {
 		r.pending.Add(1)
@@ -232,10 +232,10 @@ func (r *round) appendFrame(l *Loop) {
 	case len(r.parts) == 0:
 		bs.releaseLogSpace()
 	case r.broken:
-		bs.log.CancelReserved(r.parts)
+		bs.log.CancelPrepared(r.parts)
 		bs.releaseLogSpace()
 	default:
-		bs.log.AppendReserved(r.parts)
+		bs.log.AppendPrepared(r.parts)
 	}
 	r.returned = true
 	for _, e := range r.requests {

@@ -27,14 +27,14 @@ type batcher struct {
 	failed error  // why the log stopped
 	stats  *metrics.CommitStats
 
-	held            bool          // for an atomic request: nobody else adds to the open batch, or submits it
-	upkeep          bool          // the loop does its own work, which may ride in a batch that is full
-	open            *commit       // being filled; nil until a request needs it
-	inFlight        []*commit     // given to the log, oldest first
-	idle            []*commit     // for reuse
-	turns           uint32        // batches begun, for round robin
-	turnAt          int64         // when the last began, by the loop's clock
-	oldestPendingMs atomic.Uint64 // read by workers: see Broker.visibleBeforeMs
+	held            bool            // for an atomic request: nobody else adds to the open batch, or submits it
+	upkeep          bool            // the loop does its own work, which may go into a batch that is full
+	open            *pendingBatch   // being filled; nil until a request needs it
+	inFlight        []*pendingBatch // given to the log, oldest first
+	idle            []*pendingBatch // for reuse
+	turns           uint32          // batches begun, for round robin
+	turnAt          int64           // when the last began, by the loop's clock
+	oldestPendingMs atomic.Uint64   // read by workers: see Broker.visibleBeforeMs
 
 	linger      linger
 	clients     closedLoop
@@ -65,9 +65,9 @@ func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admi
 
 func (b brokenLog) Deliver() {}
 
-func (b brokenLog) ReserveAppend(batch *record.Batch) { b.Append(batch) }
-func (b brokenLog) AppendReserved([]*record.Batch)    { b.Append(nil) }
-func (b brokenLog) CancelReserved([]*record.Batch)    { b.Append(nil) }
+func (b brokenLog) PrepareAppend(batch *record.Batch) { b.Append(batch) }
+func (b brokenLog) AppendPrepared([]*record.Batch)    { b.Append(nil) }
+func (b brokenLog) CancelPrepared([]*record.Batch)    { b.Append(nil) }
 
 // noLog is the log of a loop that owns no shard.
 type noLog struct{ brokenLog }
@@ -78,14 +78,14 @@ func (bs *batcher) busy() bool {
 	return len(bs.inFlight) > 0 || bs.open != nil || (bs.shared != nil && bs.shared.Writing())
 }
 
-// commit is one batch and those who wait for it.
-type commit struct {
-	batch     *record.Batch
-	loop      *Loop
-	waiters   []Waiter
-	submitted int64
-	messages  int
-	riding    int // bytes that upkeep has reserved since it was full
+// pendingBatch is a batch that is not committed yet, and those who wait for it.
+type pendingBatch struct {
+	batch       *record.Batch
+	loop        *Loop
+	waiters     []Waiter
+	submitted   int64
+	messages    int
+	upkeepBytes int // that were added since it was full
 
 	// As of when it was opened.
 	wallMs   uint64 // the time of messages that bring none
@@ -102,49 +102,49 @@ type commit struct {
 var errBatchTooLarge = problem.TooLarge.With(
 	"the lines with their keys and headers are too large for one batch; split them")
 
-// reserve returns the open batch with space for size more bytes, and opens one if need be. On a full disk the log has
+// batchFor returns the open batch with space for size more bytes, and opens one if need be. On a full disk the log has
 // space for small commands only, so each write names the shortage from which on it is refused.
-func (bs *batcher) reserve(refused aof.Shortage, size int) (*commit, error) {
+func (bs *batcher) batchFor(refused aof.Shortage, size int) (*pendingBatch, error) {
 	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
 		return nil, errBatchTooLarge
 	}
 	if bs.failed != nil { // even if one is open: the batches that it builds on may have failed
 		return nil, problem.StorageFailed
 	}
-	c := bs.open
+	p := bs.open
 	switch {
 	case bs.held:
 		return nil, ErrStall
-	case c == nil:
-	case c.shortage >= refused:
+	case p == nil:
+	case p.shortage >= refused:
 		return nil, problem.DiskFull
-	case c.fits(size):
-		return bs.extend(c, size)
+	case p.fits(size):
+		return bs.extend(p, size)
 	case bs.submit():
-	case bs.upkeep && c.mayCarry(size):
-		c.riding += size
-		return bs.extend(c, size)
+	case bs.upkeep && p.fitsUpkeep(size):
+		p.upkeepBytes += size
+		return bs.extend(p, size)
 	default:
 		return nil, ErrStall
 	}
-	return bs.openCommit(refused, size)
+	return bs.openBatch(refused, size)
 }
 
-func (bs *batcher) extend(c *commit, size int) (*commit, error) {
-	if !bs.reserveLogSpace(c.batch.Size() + size) {
+func (bs *batcher) extend(p *pendingBatch, size int) (*pendingBatch, error) {
+	if !bs.reserveLogSpace(p.batch.Size() + size) {
 		return nil, ErrStall
 	}
-	return c, nil
+	return p, nil
 }
 
-// opener is reserve for the engine's commands, which ask for a batch only if they have something to write.
+// opener is batchFor for the engine's commands, which ask for a batch only if they have something to write.
 func (bs *batcher) opener(refused aof.Shortage) engine.Opener {
 	return func(size int) (*record.Batch, error) {
-		c, err := bs.reserve(refused, size)
+		p, err := bs.batchFor(refused, size)
 		if err != nil {
 			return nil, err
 		}
-		return c.batch, nil
+		return p.batch, nil
 	}
 }
 
@@ -156,7 +156,7 @@ func refusedFrom(size int) aof.Shortage {
 	return aof.NoCommits
 }
 
-func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
+func (bs *batcher) openBatch(refused aof.Shortage, size int) (*pendingBatch, error) {
 	shortage, err := bs.admit()
 	switch {
 	case err != nil:
@@ -169,16 +169,16 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 	return bs.openAdmitted(shortage), nil
 }
 
-func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
-	l, c := bs.loop, bs.newCommit()
-	c.shortage, c.term, c.riding = shortage, l.term.number, 0
-	c.wallMs, c.opened = bs.stamp(), l.net.Now()
-	l.broker.clock.advance(c.batch)
+func (bs *batcher) openAdmitted(shortage aof.Shortage) *pendingBatch {
+	l, p := bs.loop, bs.newBatch()
+	p.shortage, p.term, p.upkeepBytes = shortage, l.term.number, 0
+	p.wallMs, p.opened = bs.stamp(), l.net.Now()
+	l.broker.clock.advance(p.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
 		l.concern = concernOf(disks, l.replicas.ReplicaCount(0))
 	}
-	bs.open = c
-	return c
+	bs.open = p
+	return p
 }
 
 // reserveLogSpace makes sure that the log has space for an open batch of size bytes. It asks in steps, so that most
@@ -187,23 +187,23 @@ func (bs *batcher) reserveLogSpace(size int) bool {
 	return bs.shared == nil || bs.shared.ReserveSpace((size/batchOverheadMax+2)*batchOverheadMax)
 }
 
-// fits reports whether a request of size bytes may still go into c.
-func (c *commit) fits(size int) bool {
-	if c.batch.Empty() && len(c.waiters) == 0 {
+// fits reports whether a request of size bytes may still go into p.
+func (p *pendingBatch) fits(size int) bool {
+	if p.batch.Empty() && len(p.waiters) == 0 {
 		return true
 	}
 	most := BatchBytes
-	if c.shortage != aof.NoShortage {
-		most = c.loop.broker.options.ShortBatchBytes
+	if p.shortage != aof.NoShortage {
+		most = p.loop.broker.options.ShortBatchBytes
 	}
-	return c.batch.Fits(size, most) && len(c.waiters) < waitersMax
+	return p.batch.Fits(size, most) && len(p.waiters) < waitersMax
 }
 
-// mayCarry reports whether a full batch may take size more bytes of the loop's own work. That does not queue up as
+// fitsUpkeep reports whether a full batch may take size more bytes of the loop's own work. That does not queue up as
 // requests do, so producers who fill every batch would keep floors from moving and keys from expiring.
-func (c *commit) mayCarry(size int) bool {
-	return c.shortage == aof.NoShortage && c.riding+size <= BatchBytes &&
-		c.batch.Fits(size, c.loop.broker.options.FrameBytesMax-batchOverheadMax)
+func (p *pendingBatch) fitsUpkeep(size int) bool {
+	return p.shortage == aof.NoShortage && p.upkeepBytes+size <= BatchBytes &&
+		p.batch.Fits(size, p.loop.broker.options.FrameBytesMax-batchOverheadMax)
 }
 
 // admit asks the log whether another batch may be opened, and during what shortage.
@@ -233,23 +233,23 @@ func (bs *batcher) admit() (aof.Shortage, error) {
 	return aof.NoShortage, problem.StorageFailed.With("%v", err)
 }
 
-func (bs *batcher) newCommit() *commit {
+func (bs *batcher) newBatch() *pendingBatch {
 	if n := len(bs.idle); n > 0 {
-		c := bs.idle[n-1]
+		p := bs.idle[n-1]
 		bs.idle = bs.idle[:n-1]
-		return c
+		return p
 	}
-	c := &commit{batch: record.NewBatch(), loop: bs.loop}
-	c.batch.Tag = c
-	c.batch.Done = bs.done
-	c.onSynced = func(*record.Batch) { c.synced = true; bs.loop.waits.scan(netpoll.Now()) }
-	return c
+	p := &pendingBatch{batch: record.NewBatch(), loop: bs.loop}
+	p.batch.Tag = p
+	p.batch.Done = bs.done
+	p.onSynced = func(*record.Batch) { p.synced = true; bs.loop.waits.scan(netpoll.Now()) }
+	return p
 }
 
-// inFlightMax is how many batches may be under way for c to follow them at once. A batch that nobody
+// inFlightMax is how many batches may be under way for p to follow them at once. A batch that nobody
 // waits for gains nothing from overlapping another: it goes on filling, which costs fewer commits.
-func (bs *batcher) inFlightMax(c *commit) int {
-	if len(c.waiters) == 0 && c.batch.Fits(0, BatchBytes) {
+func (bs *batcher) inFlightMax(p *pendingBatch) int {
+	if len(p.waiters) == 0 && p.batch.Fits(0, BatchBytes) {
 		return 1
 	}
 	return bs.loop.broker.options.CommitsInFlight
@@ -257,7 +257,7 @@ func (bs *batcher) inFlightMax(c *commit) int {
 
 // submit gives the open batch to the log if that may take one more now.
 func (bs *batcher) submit() bool {
-	if c := bs.open; c != nil && len(bs.inFlight) >= bs.inFlightMax(c) {
+	if p := bs.open; p != nil && len(bs.inFlight) >= bs.inFlightMax(p) {
 		return false
 	}
 	bs.submitNow()
@@ -283,16 +283,16 @@ func (bs *batcher) releaseLogSpace() {
 
 // closeOpen returns the open batch, which is in flight from now on, or nil if it is empty.
 func (bs *batcher) closeOpen() *record.Batch {
-	c := bs.open
+	p := bs.open
 	bs.open = nil
-	if c.batch.Empty() { // every request that wanted it was refused
-		bs.idle = append(bs.idle, c)
+	if p.batch.Empty() { // every request that wanted it was refused
+		bs.idle = append(bs.idle, p)
 		return nil
 	}
-	bs.loop.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
-	c.submitted = netpoll.Now()
-	bs.inFlight = append(bs.inFlight, c)
-	return c.batch
+	bs.loop.broker.clock.advance(p.batch) // idempotency keys and retention count from the frame's time
+	p.submitted = netpoll.Now()
+	bs.inFlight = append(bs.inFlight, p)
+	return p.batch
 }
 
 // LastBatch is the newest batch that is not committed, nil if there is none.
@@ -308,9 +308,9 @@ func (l *Loop) LastBatch() *record.Batch {
 }
 
 // uncommitted yields the batches in flight, oldest first, and then the open one.
-func (bs *batcher) uncommitted(yield func(*commit) bool) {
-	for _, c := range bs.inFlight {
-		if !yield(c) {
+func (bs *batcher) uncommitted(yield func(*pendingBatch) bool) {
+	for _, p := range bs.inFlight {
+		if !yield(p) {
 			return
 		}
 	}
@@ -322,12 +322,12 @@ func (bs *batcher) uncommitted(yield func(*commit) bool) {
 // done is called by the log, in log order: the batch is durable, or leadership was lost, or the log has stopped.
 func (bs *batcher) done(b *record.Batch, err error) {
 	l := bs.loop
-	c, lost := b.Tag.(*commit), errors.Is(err, raftlog.ErrLeadershipLost)
-	if lost && c.term == l.term.number {
-		l.endTermAt(c, err) // which fails the waiters of this batch and of all after it
+	p, lost := b.Tag.(*pendingBatch), errors.Is(err, raftlog.ErrLeadershipLost)
+	if lost && p.term == l.term.number {
+		l.endTermAt(p, err) // which fails the waiters of this batch and of all after it
 	}
-	i := slices.Index(bs.inFlight, c)
-	if i < 0 || (i > 0 && c.term == l.term.number && bs.inFlight[i-1].term == c.term) {
+	i := slices.Index(bs.inFlight, p)
+	if i < 0 || (i > 0 && p.term == l.term.number && bs.inFlight[i-1].term == p.term) {
 		panic("bug: batches became durable out of order")
 	}
 	bs.inFlight = slices.Delete(bs.inFlight, i, i+1)
@@ -335,36 +335,36 @@ func (bs *batcher) done(b *record.Batch, err error) {
 	at := netpoll.Now()
 	switch {
 	case err == nil:
-		bs.lingerAfter(c, at)
-		bs.timeCommit(at - c.submitted)
-		l.apply(c)
-		bs.stats.Observe(at-c.submitted, c.messages, b.Size())
-		l.waits.committed(c, at)
+		bs.lingerAfter(p, at)
+		bs.timeCommit(at - p.submitted)
+		l.apply(p)
+		bs.stats.Observe(at-p.submitted, p.messages, b.Size())
+		l.waits.committed(p, at)
 	case lost:
 		bs.stats.Failures.Add(1)
-		c.fail(problem.LeadershipLost)
+		p.fail(problem.LeadershipLost)
 	default:
 		bs.stats.Failures.Add(1)
 		bs.fail(err)
 		l.waits.endTrailing()
 		l.shard.RollbackCommands()
-		c.fail(problem.StorageFailed)
+		p.fail(problem.StorageFailed)
 	}
-	bs.recycle(c)
+	bs.recycle(p)
 	if len(bs.inFlight) > 0 && bs.inFlight[0].synced {
 		l.waits.scan(at) // what waited for this batch's responses may go
 	}
 }
 
 // apply makes a durable batch visible.
-func (l *Loop) apply(c *commit) {
-	f := c.batch.Frame()
-	if c.term == l.term.number {
-		l.applied(&f, l.shard.ApplyJoined(f, c.batch.Sections()))
+func (l *Loop) apply(p *pendingBatch) {
+	f := p.batch.Frame()
+	if p.term == l.term.number {
+		l.applied(&f, l.shard.ApplyJoined(f, p.batch.Sections()))
 	} else {
 		l.applyForeign(&f)
 	}
-	if c.pipelines {
+	if p.pipelines {
 		postAll(l.broker.owners, func(l *Loop) { l.pipelines.reconcile() })
 	}
 }
@@ -384,12 +384,12 @@ func (l *Loop) applied(f *record.Frame, err error) {
 	l.broker.wakeRetention()
 }
 
-// recycle makes a commit whose waiters were all told ready for use again.
-func (bs *batcher) recycle(c *commit) {
-	clear(c.waiters)
-	c.waiters, c.messages, c.synced, c.pipelines, c.expires = c.waiters[:0], 0, false, false, false
-	c.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
-	bs.idle = append(bs.idle, c)
+// recycle makes a batch whose waiters were all told ready for use again.
+func (bs *batcher) recycle(p *pendingBatch) {
+	clear(p.waiters)
+	p.waiters, p.messages, p.synced, p.pipelines, p.expires = p.waiters[:0], 0, false, false, false
+	p.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
+	bs.idle = append(bs.idle, p)
 }
 
 // fail notes that the log has stopped. The open batch goes to the log like any other: it comes back with the error

@@ -37,7 +37,7 @@ func (c *closedLoop) wrote(now int64) {
 }
 
 // observeClients takes the end of a commit, and decides whether the next one waits for its clients.
-func (bs *batcher) observeClients(done *commit, at int64) {
+func (bs *batcher) observeClients(done *pendingBatch, at int64) {
 	c, took := &bs.clients, at-done.submitted
 	waiters := len(done.waiters)
 	for next := range bs.uncommitted {
@@ -71,7 +71,7 @@ func (c *closedLoop) check(hit bool) {
 }
 
 // holds reports whether the open batch waits for more of the clients. A write with ConcernAsync is never held.
-func (c *closedLoop) holds(open *commit, now int64) bool {
+func (c *closedLoop) holds(open *pendingBatch, now int64) bool {
 	if open == nil || len(open.waiters) == 0 || now >= c.until {
 		return false
 	}

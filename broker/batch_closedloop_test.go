@@ -77,7 +77,7 @@ func (m load) latency(waits bool) time.Duration {
 		}
 		for _, from := range due[now/modelStep] {
 			if bs.open == nil {
-				bs.open = &commit{batch: empty, loop: l}
+				bs.open = &pendingBatch{batch: empty, loop: l}
 			}
 			bs.open.waiters, from.sent = append(bs.open.waiters, Waiter{To: from}), now
 			bs.clients.wrote(now)
@@ -159,14 +159,14 @@ func TestWhichClientsAreWaitedFor(t *testing.T) {
 		"large messages":    {clients: 8, bytes: closedLoopBytesMax, took: ms},
 		"another in flight": {clients: 8, took: ms, inFlight: true},
 	} {
-		done := &commit{batch: record.NewBatch(), waiters: make([]Waiter, c.clients)}
+		done := &pendingBatch{batch: record.NewBatch(), waiters: make([]Waiter, c.clients)}
 		done.batch.Load(&record.Header{}, make([]byte, c.bytes))
 		bs := &batcher{loop: &Loop{}}
 		if !c.alone {
 			bs.loop.replicas = neverHeld{}
 		}
 		if c.inFlight {
-			bs.inFlight = []*commit{done}
+			bs.inFlight = []*pendingBatch{done}
 		}
 		bs.observeClients(done, c.took)
 		bs.observeClients(done, c.took)

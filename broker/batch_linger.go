@@ -12,7 +12,7 @@ type linger struct {
 }
 
 // lingerAfter begins to linger when c has been committed.
-func (bs *batcher) lingerAfter(c *commit, at int64) {
+func (bs *batcher) lingerAfter(c *pendingBatch, at int64) {
 	bs.linger = linger{expected: len(c.waiters) + bs.openWaiters(), until: at + (at - c.submitted)}
 	bs.observeClients(c, at)
 }

@@ -15,8 +15,8 @@ func TestPollsOnlyForQuickCommitsThatAFewAwait(t *testing.T) {
 		}
 	}
 	want("nothing in flight", 0)
-	oldest := &commit{submitted: 100}
-	bs.inFlight = []*commit{oldest, {submitted: 200}}
+	oldest := &pendingBatch{submitted: 100}
+	bs.inFlight = []*pendingBatch{oldest, {submitted: 200}}
 	want("a background write", 0)
 	oldest.waiters = make([]Waiter, pollWaitersMax+1)
 	want("a large commit", 0)

@@ -34,13 +34,13 @@ type Broker struct {
 
 	coordinator Coordinator // may be nil
 	supervisor  supervisor
-	run         atomic.Pointer[ownRun] // nil between terms
+	epoch       atomic.Pointer[ownEpoch] // nil between terms
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 
-	leaders  epochs // see LeaderEpoch
-	progress epochs // one ends when a loop has applied committed frames
+	leaders  changeSignals // see NextLeaderChange
+	progress changeSignals // one is given when a loop has applied committed frames
 
 	// Separate pools, so that no consumer or pipeline waits behind a query, and no page in memory behind the disk.
 	readers, renderers, queryWorkers, pipelineWorkers *eval.Pool
@@ -138,7 +138,7 @@ func (b *Broker) Start(n *netpoll.Loop, frontend Frontend, counters *metrics.Cou
 	b.loops[l.index] = l
 	if int(b.running.Add(1)) == len(b.loops) {
 		if b.options.Cluster == nil {
-			b.beginRun(b.Engine().Shard(0).TimeMs())
+			b.beginEpoch(b.Engine().Shard(0).TimeMs())
 		}
 		close(b.started)
 		if b.options.GroupRetention > 0 {

@@ -91,7 +91,7 @@ func TestResetOfATopicMadeAnew(t *testing.T) {
 	deleted := f.begin(func(c *Call) error { return c.DeleteTopic("t") })
 	f.awaitCommits(2)
 	f.releaseThen(func(l *Loop) error {
-		c, err := l.batches.reserve(aof.NoData, commandBytes)
+		c, err := l.batches.batchFor(aof.NoData, commandBytes)
 		if err == nil {
 			_, err = l.shard.Catalogue().CreateTopic(c.batch, spec)
 		}

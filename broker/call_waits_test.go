@@ -100,7 +100,7 @@ func TestRocketQueryOnADeposedLeader(t *testing.T) {
 	f := newFixture(t, 1, func(o *Options) { o.Cluster = cluster })
 	_, _, err := f.call().CreateTopic(engine.TopicSpec{Name: "t", Partitions: 1, Mode: engine.Rocket})
 	testkit.Must(f.t, err)
-	c, cancel := f.loops[0].NewCall(Request{Access: Linearizable})
+	c, cancel := f.loops[0].NewCall(Request{Access: LocalOrConfirmed})
 	defer cancel()
 	cluster.deposed.Store(true)
 	f.on(Catalogue, (*Loop).endTerm)

@@ -44,13 +44,13 @@ func (n *ClockNotes) written(frameMs, nowMs, trialMs uint64) uint64 {
 		if frameMs > j.FromMs || nowMs < j.ToMs {
 			continue
 		}
-		ms = max(ms, min(ms, j.FromMs)+j.unreal(frameMs, ms, nowMs, trialMs))
+		ms = max(ms, min(ms, j.FromMs)+j.skippedMs(frameMs, ms, nowMs, trialMs))
 	}
 	return ms
 }
 
-// unreal is how much of the jump has not passed for a frame, whose time the earlier jumps have moved to movedMs.
-func (j ClockJump) unreal(frameMs, movedMs, nowMs, trialMs uint64) uint64 {
+// skippedMs is how much of the jump has not passed for a frame, whose time the earlier jumps have moved to movedMs.
+func (j ClockJump) skippedMs(frameMs, movedMs, nowMs, trialMs uint64) uint64 {
 	sameProcess := j.FirstMs != 0 && frameMs >= j.FirstMs
 	if sameProcess || (j.setsClock() && movedMs < clockSetMsMin) || nowMs < j.ToMs+trialMs {
 		return j.ToMs - j.FromMs

@@ -43,7 +43,7 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 	p := f.create("t", 1).Partition(0)
 	var got engine.Append
 	produce := func(l *Loop) (*record.Batch, error) {
-		to, err := l.Reserve(1, 100, p)
+		to, err := l.Appender(1, 100, p)
 		if err == nil {
 			got, err = to.Append(p, &record.Record{HasIdem: true, Idem: []byte("once")}, engine.ProduceOptions{})
 		}
@@ -112,7 +112,7 @@ func TestADelayInABatchFromBeforeTheClockWasSet(t *testing.T) {
 	f := newFixture(t, 1, func(o *Options) { o.ClockCorrection = correction })
 	p := f.create("t", 1).Partition(0)
 	testkit.Must(t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
-		to, err := l.Reserve(1, 100, p)
+		to, err := l.Appender(1, 100, p)
 		if err != nil {
 			return nil, err
 		}

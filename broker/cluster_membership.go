@@ -58,12 +58,12 @@ func (b *Broker) successor(ctx context.Context, before *raftlog.Status) string {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	for {
-		epoch := b.LeaderEpoch()
+		change := b.NextLeaderChange()
 		if st := b.Status(); st.Leader != "" && (st.Leader != before.NodeID || st.Term > before.Term) {
 			return st.Leader
 		}
 		select {
-		case <-epoch.Done():
+		case <-change.Done():
 		case <-ctx.Done():
 			return ""
 		}
@@ -76,9 +76,9 @@ func elected(c Cluster) bool { return c.Status().Role == raftlog.RoleLeader }
 // confirmLeader is ReadBarrier for a node that may still be about to serve.
 func (b *Broker) confirmLeader(ctx context.Context) error {
 	c := b.options.Cluster
-	for epoch := b.LeaderEpoch(); !c.Leading() && elected(c) && ctx.Err() == nil; epoch = b.LeaderEpoch() {
+	for change := b.NextLeaderChange(); !c.Leading() && elected(c) && ctx.Err() == nil; change = b.NextLeaderChange() {
 		select {
-		case <-epoch.Done():
+		case <-change.Done():
 		case <-ctx.Done():
 		}
 	}

@@ -64,10 +64,10 @@ func (l *Loop) dropSomeTombstones(bucket uint32) (next uint32, cmd command, err 
 // expireSome logs the end of some keys or streams that were due at a time, and reports whether there were any.
 func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 	due := func(ms uint64) bool { return ms != 0 && ms <= nowMs }
-	var c *commit
+	var c *pendingBatch
 	switch {
 	case due(l.shard.KV().DueMs()):
-		if c, err = l.batches.reserve(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
+		if c, err = l.batches.batchFor(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
 			c.messages += l.shard.KV().ExpireDue(c.batch, nowMs, kvExpireTurn)
 		}
 	case l.shard.OwnsStreams() && len(l.streams.due(nowMs, 1)) > 0:
@@ -92,7 +92,7 @@ func (l *Loop) writeForgetKeys(add func(*record.Batch)) (command, error) {
 	if err := l.broker.options.require(raftlog.FeatureErase); err != nil {
 		return command{}, err
 	}
-	c, err := l.batches.reserve(aof.NoWrites, commandBytes)
+	c, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 	if err != nil {
 		return command{}, err
 	}

@@ -119,7 +119,7 @@ func (f *fixture) create(name string, partitions uint32) *engine.Topic {
 
 func (f *fixture) append(p *engine.Partition, values ...string) <-chan error {
 	return f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
-		to, err := l.Reserve(len(values), len(strings.Join(values, ""))+len(values)*record.RecordHeaderBytes, p)
+		to, err := l.Appender(len(values), len(strings.Join(values, ""))+len(values)*record.RecordHeaderBytes, p)
 		if err == nil {
 			_, err = to.AppendAll(p, len(values), nil, engine.ProduceOptions{}, func(i int) *record.Record {
 				return &record.Record{TimeMs: to.TimeMs(), Value: []byte(values[i])}

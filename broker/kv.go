@@ -56,7 +56,7 @@ type Write struct {
 
 // Put gives a key a value. It may build on a write in flight without waiting for that.
 func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := ks.reserve(aof.NoData, k, len(value), condition)
+	c, err := ks.batchFor(aof.NoData, k, len(value), condition)
 	if err != nil {
 		return Write{}, err
 	}
@@ -66,7 +66,7 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 	return ks.put(c, k, value, o)
 }
 
-func (ks *Keys) put(c *commit, k Key, value []byte, o engine.KVOptions) (Write, error) {
+func (ks *Keys) put(c *pendingBatch, k Key, value []byte, o engine.KVOptions) (Write, error) {
 	got, err := ks.loop.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)
@@ -81,14 +81,14 @@ func (ks *Keys) put(c *commit, k Key, value []byte, o engine.KVOptions) (Write, 
 // Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see
 // ConfirmRefusal).
 func (ks *Keys) Delete(k Key, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := ks.reserve(aof.NoKeyDeletes, k, 0, condition)
+	c, err := ks.batchFor(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
 		return Write{}, err
 	}
 	return ks.delete(c, k, o)
 }
 
-func (ks *Keys) delete(c *commit, k Key, o engine.KVOptions) (Write, error) {
+func (ks *Keys) delete(c *pendingBatch, k Key, o engine.KVOptions) (Write, error) {
 	l := ks.loop
 	switch got, err := l.shard.KV().Delete(c.batch, k.Bucket, k.Full, o); {
 	case err != nil:
@@ -100,9 +100,9 @@ func (ks *Keys) delete(c *commit, k Key, o engine.KVOptions) (Write, error) {
 	return Write{Batch: l.LastBatch()}, nil
 }
 
-func (ks *Keys) reserve(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
+func (ks *Keys) batchFor(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*pendingBatch, error) {
 	l := ks.loop
-	c, err := l.batches.reserve(refused, len(k.Full)+valueBytes+kvRecordsBytes)
+	c, err := l.batches.batchFor(refused, len(k.Full)+valueBytes+kvRecordsBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (ks *Keys) Get(r *Request, k Key) (engine.KVEntry, error) {
 	case state == engine.KVPresent:
 		return e, nil
 	case state == engine.KVDue && !r.Follower:
-		switch c, err := ks.reserve(aof.NoKeyDeletes, k, 0, nil); err {
+		switch c, err := ks.batchFor(aof.NoKeyDeletes, k, 0, nil); err {
 		case nil:
 			return e, &Wait{batch: l.shard.KV().Expire(c.batch, k.Bucket, k.Full)}
 		case ErrStall, ErrNotLeader:
@@ -186,7 +186,7 @@ func (ks *Keys) expire() {
 }
 
 func (ks *Keys) logExpiries(at int64, now uint64) {
-	c, err := ks.loop.batches.reserve(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
+	c, err := ks.loop.batches.batchFor(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
 	if err != nil {
 		ks.checkBy(at + int64(kvExpireIdle))
 		return

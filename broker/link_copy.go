@@ -59,7 +59,7 @@ func (c *Call) AwaitMessages(ctx context.Context, t *engine.Topic, ends []uint64
 	case more = <-woken:
 	case <-ctx.Done():
 	case <-c.ctx.Done():
-	case <-c.broker.LeaderEpoch().Done():
+	case <-c.broker.NextLeaderChange().Done():
 	}
 	c.home.net.Post(func() {
 		for i := range subscriptions {
@@ -119,7 +119,7 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		}
 		size, null = size+o.Bytes+2*MoveBytes, null || o.Null
 	}
-	open, err := l.batches.reserve(aof.NoData, size)
+	open, err := l.batches.batchFor(aof.NoData, size)
 	to := Appender{l, open}
 	if err == nil && null {
 		err = to.AllowNull(first)

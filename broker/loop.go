@@ -23,9 +23,9 @@ type Loop struct {
 	counters  *metrics.Counters
 	slow      *slow.Recorder
 
-	replicas Replicated    // the log, if it is one; nil: what is durable here is durable everywhere
-	posted   atomic.Uint64 // index of the last frame that ApplyCommitted has posted here; any goroutine reads it
-	delivery *delivery     // ApplyCommitted's own: what it is about to post here
+	replicas Replicated     // the log, if it is one; nil: what is durable here is durable everywhere
+	posted   atomic.Uint64  // index of the last frame that ApplyCommitted has posted here; any goroutine reads it
+	dispatch *frameDispatch // ApplyCommitted's own: what it is about to post here
 	term     term
 	removed  bool    // this node has left the cluster
 	concern  Concern // the default; recomputed with each batch, as voters come and go

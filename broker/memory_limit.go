@@ -32,17 +32,17 @@ func (b *Broker) mayAddGroup(p *engine.Partition, group []byte) error {
 	return b.MayGrow()
 }
 
-// reserveToGrow is reserve for a write whose effect stays in memory.
-func (bs *batcher) reserveToGrow(size int) (*commit, error) {
+// batchToGrow is batchFor for a write whose effect stays in memory.
+func (bs *batcher) batchToGrow(size int) (*pendingBatch, error) {
 	if err := bs.loop.broker.MayGrow(); err != nil {
 		return nil, err
 	}
-	return bs.reserve(aof.NoData, size)
+	return bs.batchFor(aof.NoData, size)
 }
 
-// openerToGrow is reserveToGrow as an engine.Opener.
+// openerToGrow is batchToGrow as an engine.Opener.
 func (bs *batcher) openerToGrow(size int) (*record.Batch, error) {
-	c, err := bs.reserveToGrow(size)
+	c, err := bs.batchToGrow(size)
 	if err != nil {
 		return nil, err
 	}

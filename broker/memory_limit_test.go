@@ -55,7 +55,7 @@ func TestFullMemoryRefusesANewProducerAtAnySequence(t *testing.T) {
 	p := f.create("t", 1).Partition(0)
 	produce := func(id uint64, first uint32) error {
 		return <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
-			to, err := l.Reserve(1, record.RecordHeaderBytes+commandBytes, p)
+			to, err := l.Appender(1, record.RecordHeaderBytes+commandBytes, p)
 			if err == nil {
 				_, err = to.AppendSequenced(p, engine.Sequence{Producer: id, First: first, Count: 1},
 					func(int) *record.Record { return new(record.Record) })

@@ -24,7 +24,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.mayCommit(p, group); err != nil {
 		return Write{}, err
 	}
-	c, err := l.batches.reserve(aof.NoCommits, commandBytes)
+	c, err := l.batches.batchFor(aof.NoCommits, commandBytes)
 	if err != nil {
 		return Write{}, err
 	}
@@ -172,7 +172,7 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 		if !p.HasGroup(name) {
 			return nil, 0, nil
 		}
-		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
+		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -243,7 +243,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		if err := l.broker.mayAddGroup(p, []byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
-		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
+		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}

@@ -82,8 +82,8 @@ func (b *Broker) SweepGroups() error {
 			if age := expired[name]; err != nil || age == nil || age.Load() <= groupTicks { // it may be back by now
 				return
 			}
-			var open *commit
-			if open, err = l.batches.reserve(aof.NoCommits, commandBytes); err == nil {
+			var open *pendingBatch
+			if open, err = l.batches.batchFor(aof.NoCommits, commandBytes); err == nil {
 				l.shard.Offsets().Delete(open.batch, p, []byte(name))
 				last, open.expires = open.batch, true
 			}

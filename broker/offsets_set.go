@@ -71,7 +71,7 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committe
 	if err != nil {
 		return err
 	}
-	open, err := l.batches.reserve(aof.NoCommits, commandBytes+len(to.Metadata))
+	open, err := l.batches.batchFor(aof.NoCommits, commandBytes+len(to.Metadata))
 	switch {
 	case err != nil:
 		return err

@@ -110,14 +110,14 @@ type Log interface {
 	// Deliver calls the Done of batches that other loops' commits made durable.
 	Deliver()
 
-	// ReserveAppend takes a batch like Append, but as a part of a frame that several loops share. The loop appends
+	// PrepareAppend takes a batch like Append, but as a part of a frame that several loops share. The loop appends
 	// nothing until that frame was appended or cancelled.
-	ReserveAppend(b *record.Batch)
-	// AppendReserved makes one frame of the parts, which are of different loops, and keeps the slice. This loop has
+	PrepareAppend(b *record.Batch)
+	// AppendPrepared makes one frame of the parts, which are of different loops, and keeps the slice. This loop has
 	// been admitted, and has reserved the space for all of them.
-	AppendReserved(parts []*record.Batch)
-	// CancelReserved fails the parts instead. It is only for a term that has ended, or a log that has stopped.
-	CancelReserved(parts []*record.Batch)
+	AppendPrepared(parts []*record.Batch)
+	// CancelPrepared fails the parts instead. It is only for a term that has ended, or a log that has stopped.
+	CancelPrepared(parts []*record.Batch)
 }
 
 // Shared is a Log whose space and writes the loops share directly, with no goroutine between them and the disk.

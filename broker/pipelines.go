@@ -192,7 +192,7 @@ func (c *Call) DeletePipeline(name string) error {
 
 func pipelineCommand(change engine.Change, err error, name string) (command, error) {
 	if change.Made != nil {
-		change.Made.Tag.(*commit).pipelines = true
+		change.Made.Tag.(*pendingBatch).pipelines = true
 	}
 	return command{batch: change.Made}, cmp.Or(pipelineError(err, name), waitFor(change.Pending))
 }

@@ -23,7 +23,7 @@ const (
 // step, and the loop adds it to a batch while the next one is computed.
 //
 // Nothing waits for a step to commit. The shard tracks the pipeline's position and rejects a step that does not
-// continue from it; the run is then discarded and a new one starts at that position. The same happens when leadership
+// continue from it; the executor is then discarded and a new one starts at that position. The same happens when leadership
 // is lost.
 type pipelines struct {
 	loop    *Loop
@@ -43,9 +43,9 @@ const (
 type pipeline struct {
 	*engine.Pipeline
 	loop     *Loop
-	run      *eval.Run // nil: to be made
-	busy     bool      // a worker has the run
-	notified bool      // since the worker began
+	executor *eval.Executor // nil: to be made
+	busy     bool           // a worker has the executor
+	notified bool           // since the worker began
 	step     *eval.Step
 	state    string
 	reason   string
@@ -145,14 +145,14 @@ func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
 	return s
 }
 
-// release drops the run and everything that could wake the pipeline.
+// release drops the executor and everything that could wake the pipeline.
 func (p *pipeline) release() {
 	for _, sub := range p.inputs {
 		p.loop.Unsubscribe(sub)
 	}
 	clear(p.inputs)
 	p.loop.StopTimer(&p.timer)
-	p.run, p.step = nil, nil
+	p.executor, p.step = nil, nil
 }
 
 // fail ends the pipeline on this node for good.
@@ -162,10 +162,10 @@ func (p *pipeline) fail(reason string) {
 	p.loop.broker.options.Logger.Warn("pipeline failed", "pipeline", p.Spec().Name, "reason", reason)
 }
 
-// wait gives the run up; reconcile begins another.
+// wait gives the executor up; reconcile begins another.
 func (p *pipeline) wait(reason string) {
 	p.state, p.reason = stateWaiting, reason
-	p.run, p.step = nil, nil
+	p.executor, p.step = nil, nil
 }
 
 // subscribe follows the partitions that the pipeline's topics have now.
@@ -198,14 +198,14 @@ func (p *pipeline) notify() {
 	p.start()
 }
 
-// start gives the run to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile tries
+// start gives the executor to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile tries
 // again.
 func (p *pipeline) start() {
 	l := p.loop
 	if p.busy || p.step != nil || p.state == stateFailed || !l.mayMaintain() {
 		return
 	}
-	if p.run == nil {
+	if p.executor == nil {
 		into := l.engine.Partition(p.Spec().Into)
 		if into == nil {
 			return
@@ -214,26 +214,26 @@ func (p *pipeline) start() {
 		if progress.InFlight > 0 {
 			return
 		}
-		p.run = eval.NewRun(&l.broker.env, p.Pipeline, progress)
+		p.executor = eval.NewExecutor(&l.broker.env, p.Pipeline, progress)
 	}
-	run := p.run
+	executor := p.executor
 	p.notified = false
 	p.busy = l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
-		run.Work(w, func(r eval.Result) { l.net.Post(func() { p.onWorkDone(run, r) }) })
+		executor.Work(w, func(r eval.Result) { l.net.Post(func() { p.onWorkDone(executor, r) }) })
 	})
 }
 
-// onWorkDone takes the run back from a worker.
-func (p *pipeline) onWorkDone(run *eval.Run, r eval.Result) {
+// onWorkDone takes the executor back from a worker.
+func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	l := p.loop
 	p.busy = false
-	if counts, known := run.Counts(); known {
+	if counts, known := executor.Counts(); known {
 		p.counts = counts
 	}
 	switch {
 	case l.pipelines.running[p.ID()] != p:
 		return
-	case p.run != run:
+	case p.executor != executor:
 		p.start()
 		return
 	case eval.IsFinal(r.Err):
@@ -253,7 +253,7 @@ func (p *pipeline) onWorkDone(run *eval.Run, r eval.Result) {
 	case r.RetryAt != 0:
 		l.SetTimer(&p.timer, r.RetryAt, func(int64) { p.start() })
 	default:
-		run.Shrink()
+		executor.Shrink()
 	}
 }
 
@@ -283,7 +283,7 @@ func (p *pipeline) write() (done bool) {
 		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
 		return false
 	}
-	c, err := l.batches.reserve(aof.NoData, step.Size+batchOverheadMax)
+	c, err := l.batches.batchFor(aof.NoData, step.Size+batchOverheadMax)
 	switch {
 	case err == ErrStall:
 		return false

@@ -82,7 +82,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 					case 1:
 						p.wait("as a test")
 					default:
-						p.run = nil // and its step is written, or comes back
+						p.executor = nil // and its step is written, or comes back
 					}
 				}
 			}

@@ -74,7 +74,7 @@ func (a Appender) AppendSequenced(
 	}
 	got, err := a.AppendAll(p, int(q.Count), nil, engine.ProduceOptions{}, message)
 	if err == nil {
-		p.NoteSequence(a.commit.batch, q)
+		p.NoteSequence(a.pending.batch, q)
 	}
 	return got, err
 }
@@ -82,12 +82,12 @@ func (a Appender) AppendSequenced(
 // AllowNull must succeed before a message with a null value is appended to p: an older node would show it as empty.
 // The first time it leaves a mark in the log, so that the members need not be asked again.
 func (a Appender) AllowNull(p *engine.Partition) error {
-	if a.commit == nil || a.loop.engine.ProducersInUse() {
+	if a.pending == nil || a.loop.engine.ProducersInUse() {
 		return nil
 	}
 	err := a.loop.broker.options.require(raftlog.FeatureKafka)
 	if err == nil {
-		p.MarkProducers(a.commit.batch)
+		p.MarkProducers(a.pending.batch)
 	}
 	return err
 }

@@ -90,7 +90,7 @@ func (c *Call) DeleteQueue(topic, group string) error {
 		if q == nil {
 			return command{}, unknownQueue([]byte(topic), []byte(group))
 		}
-		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
+		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

@@ -244,7 +244,7 @@ func (w *deadLetterWriter) write() error {
 		if l.term.number != w.term {
 			return command{}, errMoveSuperseded
 		}
-		to, err := l.Reserve(len(letters), size, w.into)
+		to, err := l.Appender(len(letters), size, w.into)
 		if err != nil {
 			return command{}, err
 		}

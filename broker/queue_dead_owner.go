@@ -58,7 +58,7 @@ func (c *Call) recordOwner(dead, owner string) error {
 			}
 			return command{}, o.require(raftlog.FeatureQueues) // every node that was heard from has these
 		}
-		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
+		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

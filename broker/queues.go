@@ -224,7 +224,7 @@ func (qs *queues) configure(
 		}
 		refused = aof.NoData
 	}
-	open, err := l.batches.reserve(refused, 2*commandBytes+10*int(t.Partitions()))
+	open, err := l.batches.batchFor(refused, 2*commandBytes+10*int(t.Partitions()))
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +273,7 @@ func (q *Queue) changeUnless(
 		return nil, err
 	}
 	l := q.loop
-	open, err := l.batches.reserve(refused, size)
+	open, err := l.batches.batchFor(refused, size)
 	if err != nil {
 		return nil, err
 	}

@@ -30,37 +30,37 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 			b.unapplied += len(f.Frame.Payload)
 		}
 		if len(b.owners) > 1 && engine.HasCatalogue(f.Frame) {
-			b.postDeliveries()
+			b.postDispatches()
 			if !b.awaitLoops(b.owners[engine.CatalogueShard]) {
 				return
 			}
 		}
 	}
-	b.postDeliveries()
+	b.postDispatches()
 	if b.unapplied > b.options.Memory.Share(unappliedBytesMax) {
 		b.unapplied = 0
 		b.awaitLoops(b.owners...)
 	}
 }
 
-// A delivery brings a loop committed frames, in the order of the log.
-type delivery struct {
+// frameDispatch brings a loop committed frames, in the order of the log.
+type frameDispatch struct {
 	loop   *Loop
-	frames []deliveredFrame
+	frames []dispatchedFrame
 	run    func() // apply, bound once
 }
 
-type deliveredFrame struct {
+type dispatchedFrame struct {
 	record.Frame
 	own *record.Batch // the loop's batch in it; nil: another node made the frame
 }
 
 var spareDeliveries sync.Pool
 
-// route adds f to the deliveries of the loops that it concerns.
+// route adds f to the dispatches of the loops that it concerns.
 func (b *Broker) route(f *raftlog.Committed) {
 	for _, own := range f.Own {
-		own.Tag.(*commit).loop.addToDelivery(deliveredFrame{f.Frame, own})
+		own.Tag.(*pendingBatch).loop.addToDispatch(dispatchedFrame{f.Frame, own})
 	}
 	if f.Own != nil {
 		return
@@ -68,40 +68,40 @@ func (b *Broker) route(f *raftlog.Committed) {
 	set := b.options.Engine.ShardsOf(f.Frame)
 	for n, l := range b.owners {
 		if set.Has(n) {
-			l.addToDelivery(deliveredFrame{Frame: f.Frame})
+			l.addToDispatch(dispatchedFrame{Frame: f.Frame})
 		}
 	}
 }
 
-func (l *Loop) addToDelivery(f deliveredFrame) {
-	if l.delivery == nil {
-		d, ok := spareDeliveries.Get().(*delivery)
+func (l *Loop) addToDispatch(f dispatchedFrame) {
+	if l.dispatch == nil {
+		d, ok := spareDeliveries.Get().(*frameDispatch)
 		if !ok {
-			d = new(delivery)
+			d = new(frameDispatch)
 			d.run = d.apply
 		}
-		d.loop, l.delivery = l, d
+		d.loop, l.dispatch = l, d
 	}
-	l.delivery.frames = append(l.delivery.frames, f)
+	l.dispatch.frames = append(l.dispatch.frames, f)
 }
 
-// postDeliveries gives every loop what was routed to it.
-func (b *Broker) postDeliveries() {
+// postDispatches gives every loop what was routed to it.
+func (b *Broker) postDispatches() {
 	for _, l := range b.owners {
-		if d := l.delivery; d != nil {
+		if d := l.dispatch; d != nil {
 			l.posted.Store(d.frames[len(d.frames)-1].Index)
 		}
 	}
 	for _, l := range b.owners {
-		if d := l.delivery; d != nil {
-			l.delivery = nil
+		if d := l.dispatch; d != nil {
+			l.dispatch = nil
 			l.net.Post(d.run)
 		}
 	}
 }
 
 // apply runs on the loop.
-func (d *delivery) apply() {
+func (d *frameDispatch) apply() {
 	for i := range d.frames {
 		if own := d.frames[i].own; own != nil {
 			own.Done(own, nil)
@@ -148,19 +148,19 @@ func (b *Broker) Applied() uint64 {
 }
 
 // HasApplied reports whether all loops have applied the log up to index. If not, it is worth asking again when the
-// epoch ends. Any goroutine may ask once the loops run.
-func (b *Broker) HasApplied(index uint64) (bool, *Epoch) {
+// signal ends. Any goroutine may ask once the loops run.
+func (b *Broker) HasApplied(index uint64) (bool, *ChangeSignal) {
 	if index > 0 { // a client that reads its writes here will do so again
 		b.noteReader()
 	}
 	if b.hasApplied(index) {
 		return true, nil
 	}
-	epoch := b.progress.current()
-	return b.hasApplied(index), epoch
+	signal := b.progress.current()
+	return b.hasApplied(index), signal
 }
 
-// hasApplied relies on postDeliveries, which notes every loop's share of the frames before any loop can apply one.
+// hasApplied relies on postDispatches, which notes every loop's share of the frames before any loop can apply one.
 func (b *Broker) hasApplied(index uint64) bool {
 	if b.Applied() < index && b.Status().AppliedIndex < index { // Raft's own entries reach no loop
 		return false

@@ -32,13 +32,13 @@ const _ uint64 = 1 << (netpoll.LoopsMax - 1) // caughtUp has a bit for every loo
 // Access says which node of a cluster may serve a request.
 type Access uint8
 
-// The kinds of access. A Consistent request that is Linearizable or Local is treated as Coordinated.
+// The kinds of access. A Consistent request that is LocalOrConfirmed or Local is treated as Coordinated.
 const (
-	Anywhere     Access = iota // any node, even one that was removed
-	Local                      // any member, from what it has
-	Linearizable               // the leader once it is certain to lead; a follower from what it has
-	Coordinated                // only the leader, once it is certain to lead
-	LeaderOnly                 // only the leader; a commit is its proof, if it has one (see ConfirmLeadership)
+	Anywhere         Access = iota // any node, even one that was removed
+	Local                          // any member, from what it has
+	LocalOrConfirmed               // the leader once it is certain to lead; a follower from what it has
+	Coordinated                    // only the leader, once it is certain to lead
+	LeaderOnly                     // only the leader; a commit is its proof, if it has one (see ConfirmLeadership)
 )
 
 // ErrNotLeader means that nothing was done because the request needs the leader. It is never wrapped.

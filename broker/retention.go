@@ -79,7 +79,7 @@ func (r *retention) retainSome() (done bool) {
 	if !l.engine.HasRetention() || !l.mayMaintain() {
 		return true
 	}
-	c, err := l.batches.reserve(aof.NoWrites, retentionBytes)
+	c, err := l.batches.batchFor(aof.NoWrites, retentionBytes)
 	if err != nil {
 		return err != ErrStall
 	}
@@ -96,7 +96,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
 			return command{}, err
 		}
-		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
+		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -230,7 +230,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
-		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
+		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

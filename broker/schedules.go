@@ -257,7 +257,7 @@ func (c *Call) ScheduleStatus(d *engine.Definition) (ScheduleStatus, error) {
 	if at.skipped() {
 		status.SkippedTick = time.UnixMilli(at.tickMs).In(next.Location()).Format(time.RFC3339)
 	}
-	status.Warning = cmp.Or(times.Outdated, cron.Doubt(s.Cron))
+	status.Warning = cmp.Or(times.Outdated, cron.Ambiguity(s.Cron))
 	if !s.Paused {
 		status.NextTick = next.Format(time.RFC3339)
 	}

@@ -29,7 +29,7 @@ func RunSchedule(r *Runner) error {
 	if err == nil && !s.Paused {
 		mistake := times.Outdated
 		if cron.Foreign(s.Cron) != nil {
-			mistake = cron.Doubt(s.Cron)
+			mistake = cron.Ambiguity(s.Cron)
 		}
 		r.change(func(status *RunnerStatus) { status.Mistake = mistake })
 	}
@@ -262,7 +262,7 @@ func (s *schedule) append(
 		if m != nil {
 			size += m.Size()
 		}
-		to, err := l.Reserve(1, size, p)
+		to, err := l.Appender(1, size, p)
 		if err != nil {
 			return command{}, err
 		}

@@ -187,8 +187,8 @@ func (b *Broker) noSpaceReason(st *Status) string {
 	return "the disk is full: writes are refused until data is deleted or space is added"
 }
 
-// LoopTrouble is what only the loops know to be wrong.
-type LoopTrouble struct {
+// LoopProblems is what only the loops know to be wrong.
+type LoopProblems struct {
 	CommitWait time.Duration     // of the oldest batch that the log has not committed
 	Pipelines  []StoppedPipeline // of all tokens, by name; see Call.CanSee
 }
@@ -205,9 +205,9 @@ func (c *Call) CanSee(p StoppedPipeline) bool {
 	return !c.HasPrefix() || c.canAccessPipeline(p.Pipeline)
 }
 
-// LoopTrouble waits for the shards' loops, or until the broker stops. It belongs to no call, so one may give up on it.
-func (b *Broker) LoopTrouble() (t LoopTrouble) {
-	parts := make([]LoopTrouble, len(b.owners))
+// LoopProblems waits for the shards' loops, or until the broker stops. It belongs to no call, so one may give up on it.
+func (b *Broker) LoopProblems() (t LoopProblems) {
+	parts := make([]LoopProblems, len(b.owners))
 	if !b.onLoops(b.owners, func(l *Loop) { parts[l.index] = l.trouble() }) {
 		return t
 	}
@@ -220,7 +220,7 @@ func (b *Broker) LoopTrouble() (t LoopTrouble) {
 	return t
 }
 
-func (l *Loop) trouble() (t LoopTrouble) {
+func (l *Loop) trouble() (t LoopProblems) {
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}

@@ -61,7 +61,7 @@ func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (Stream
 	if err := l.broker.MayGrow(); err != nil {
 		return StreamChange{}, err
 	}
-	c, err := s.reserve(aof.NoData, w)
+	c, err := s.batchFor(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -84,7 +84,7 @@ func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
 	if err := s.loop.broker.MayGrow(); err != nil && len(w.Data) > 0 { // the stream remembers where each append is
 		return StreamChange{}, err
 	}
-	c, err := s.reserve(aof.NoData, w)
+	c, err := s.batchFor(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -95,7 +95,7 @@ func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
 // Delete ends a stream.
 func (s *Streams) Delete(path []byte) (StreamChange, error) {
 	w := &engine.StreamWrite{Path: path}
-	c, err := s.reserve(aof.NoKeyDeletes, w)
+	c, err := s.batchFor(aof.NoKeyDeletes, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -104,9 +104,9 @@ func (s *Streams) Delete(path []byte) (StreamChange, error) {
 	return s.changed(c, w, engine.StreamResult{Changed: err == nil}, err), nil
 }
 
-// reserve gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
-func (s *Streams) reserve(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
-	c, err := s.loop.batches.reserve(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
+// batchFor gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
+func (s *Streams) batchFor(refused aof.Shortage, w *engine.StreamWrite) (*pendingBatch, error) {
+	c, err := s.loop.batches.batchFor(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
 	if err == nil {
 		w.NowMs = s.loop.broker.clock.now()
 		s.expireIfDue(c, w.Path, w.NowMs)
@@ -114,7 +114,7 @@ func (s *Streams) reserve(refused aof.Shortage, w *engine.StreamWrite) (*commit,
 	return c, err
 }
 
-func (s *Streams) changed(c *commit, w *engine.StreamWrite, got engine.StreamResult, refusal error) StreamChange {
+func (s *Streams) changed(c *pendingBatch, w *engine.StreamWrite, got engine.StreamResult, refusal error) StreamChange {
 	l := s.loop
 	switch {
 	case got.Changed && len(w.Data) > 0:
@@ -155,7 +155,7 @@ func streamProblem(err error) error {
 }
 
 // expireIfDue logs the end of a stream that has expired by the clock, or renews it if it is in use after all.
-func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
+func (s *Streams) expireIfDue(c *pendingBatch, path []byte, nowMs uint64) {
 	l := s.loop
 	switch stream := l.shard.Streams().Pending(path); {
 	case stream == nil || !stream.Due(nowMs, l.broker.clock.wall()):
@@ -198,7 +198,7 @@ func (s *Streams) expire(at int64) {
 
 // logExpiries ends one turn's share of the streams that are due.
 func (s *Streams) logExpiries(nowMs uint64) error {
-	c, err := s.loop.batches.reserve(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64))
+	c, err := s.loop.batches.batchFor(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64))
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 		}
 		return stream, nil
 	}
-	switch _, err := s.reserve(aof.NoKeyDeletes, &engine.StreamWrite{Path: path}); err {
+	switch _, err := s.batchFor(aof.NoKeyDeletes, &engine.StreamWrite{Path: path}); err {
 	case nil:
 		l.net.WakeAt(l.net.Now()) // this turn's batch may have gone already
 		return nil, &Wait{batch: l.LastBatch()}
@@ -67,7 +67,7 @@ func (s *Streams) renew(path []byte) {
 	if stream := l.shard.Streams().Pending(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
 		return
 	}
-	if c, err := l.batches.reserve(aof.NoCommits, engine.StreamRecordBytes); err != nil {
+	if c, err := l.batches.batchFor(aof.NoCommits, engine.StreamRecordBytes); err != nil {
 		s.unlogged[string(path)] = now
 	} else {
 		l.shard.Streams().Renew(c.batch, path, now)

@@ -31,7 +31,7 @@ func (b *Broker) BeginTerm() {
 		return
 	}
 	b.groups.reset() // the last leader may have left the cluster, with all that it knew of their use
-	b.run.Store(nil)
+	b.epoch.Store(nil)
 	lastMs := make([]uint64, len(b.loops))
 	begun := b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
@@ -44,14 +44,14 @@ func (b *Broker) BeginTerm() {
 		l.pipelines.reconcileIn(pipelineLeadEvery)
 	})
 	if begun {
-		b.beginRun(slices.Max(lastMs))
+		b.beginEpoch(slices.Max(lastMs))
 	}
 }
 
 // EndTerm fails all waiters at once when this node loses leadership, instead of batch by batch. It does not wait.
 func (b *Broker) EndTerm() {
 	if b.awaitStart() {
-		b.run.Store(nil)
+		b.epoch.Store(nil)
 		postAll(b.loops, (*Loop).endTerm)
 	}
 }
@@ -70,7 +70,7 @@ func (l *Loop) endTerm() {
 }
 
 // endTermAt ends the term because a batch was lost with err.
-func (l *Loop) endTermAt(lost *commit, err error) {
+func (l *Loop) endTermAt(lost *pendingBatch, err error) {
 	l.term.over = true
 	l.term.number++
 	l.waits.endTrailing()

@@ -39,7 +39,7 @@ func (c *Call) ConfigureTopic(
 		if err != nil || trial || (to == t.Spec() && !u.SetTTL && !u.SetMaxBytes) {
 			return command{}, err
 		}
-		open, err := l.batches.reserve(aof.NoWrites, configureBytes(to))
+		open, err := l.batches.batchFor(aof.NoWrites, configureBytes(to))
 		if err != nil {
 			return command{}, err
 		}

@@ -187,7 +187,7 @@ func (l *Loop) setWriter(p *engine.Partition, name, position string) error {
 	if err := l.CheckMove(p, Move{name, at, position}); err != nil {
 		return err
 	}
-	open, err := l.batches.reserve(aof.NoData, MoveBytes)
+	open, err := l.batches.batchFor(aof.NoData, MoveBytes)
 	if err == nil {
 		p.MoveWriter(open.batch, name, position)
 	}

@@ -60,7 +60,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if spec.Mode == engine.Rocket {
 		size = 0 // its messages need no space in a batch
 	}
-	c, err := l.batches.reserveToGrow(max(size, 2*commandBytes))
+	c, err := l.batches.batchToGrow(max(size, 2*commandBytes))
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 				return command{}, err
 			}
 		}
-		open, err := l.batches.reserve(aof.NoData, configureBytes(spec))
+		open, err := l.batches.batchFor(aof.NoData, configureBytes(spec))
 		if err != nil {
 			return command{}, err
 		}
@@ -162,7 +162,7 @@ func (c *Call) changeTopic(
 	name string, refused aof.Shortage, change func(*engine.Shard, *record.Batch) (engine.TopicChange, error),
 ) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		open, err := l.batches.reserve(refused, commandBytes)
+		open, err := l.batches.batchFor(refused, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

@@ -64,7 +64,7 @@ type waits struct {
 	scans     uint64
 	trailing  []trailing // oldest first
 	wakeIndex uint64     // the log wakes the loop when this index is everywhere; 0: none
-	receipts  receipts
+	disks     diskWaits
 	retries   []ParkedTask // for space in a batch, oldest first
 	barrier   barrier
 }
@@ -83,7 +83,7 @@ func (l *Loop) Park(b *record.Batch, w Waiter) {
 		l.waits.addTrailing(t)
 		return
 	}
-	c := b.Tag.(*commit)
+	c := b.Tag.(*pendingBatch)
 	c.waiters = append(c.waiters, w)
 	l.batches.clients.wrote(l.net.Now())
 	if w.Concern == ConcernAsync {
@@ -95,7 +95,7 @@ func (l *Loop) Park(b *record.Batch, w Waiter) {
 func (l *Loop) commitDeadline() int64 { return netpoll.Now() + l.broker.options.CommitTimeoutNs }
 
 // waiting yields the waiters of c that have not been told.
-func (c *commit) waiting(yield func(*Waiter) bool) {
+func (c *pendingBatch) waiting(yield func(*Waiter) bool) {
 	for i := range c.waiters {
 		if w := &c.waiters[i]; w.To != nil && !yield(w) {
 			return
@@ -103,7 +103,7 @@ func (c *commit) waiting(yield func(*Waiter) bool) {
 	}
 }
 
-func (c *commit) fail(err error) {
+func (c *pendingBatch) fail(err error) {
 	for w := range c.waiting {
 		w.complete(Outcome{}, 0, err)
 	}
@@ -115,7 +115,7 @@ func (w *Waiter) complete(o Outcome, at int64, err error) {
 	to.Done(o, at, err)
 }
 
-func (q *waits) committed(c *commit, at int64) {
+func (q *waits) committed(c *pendingBatch, at int64) {
 	for w := range c.waiting {
 		if !q.addIfTrailing(w, c.batch.Index) {
 			q.completeCommitted(w, c.batch.Index, at, true)
@@ -178,7 +178,7 @@ func (q *waits) scan(at int64) {
 	q.loop.atomics.scan(at)
 }
 
-func (q *waits) scanWaiter(c *commit, w *Waiter, at int64) {
+func (q *waits) scanWaiter(c *pendingBatch, w *Waiter, at int64) {
 	synced := c.synced && w.Concern == ConcernAsync && !q.lacksOwnDisk(w, c.batch.Index) // a commit also sets synced
 	switch {
 	case q.blocked(w), !synced && w.Deadline > at:

@@ -113,7 +113,7 @@ func (q *waits) scanTrailing(at int64) {
 		return
 	}
 	everywhere := q.loop.replicas.IndexOnAllVoters()
-	q.wakeIndex, q.receipts.wakeIndex = 0, 0
+	q.wakeIndex, q.disks.wakeIndex = 0, 0
 	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
 		lacksOwn := q.lacksOwnDisk(&t.Waiter, t.index)
 		if q.blocked(&t.Waiter) || ((t.need > everywhere || lacksOwn) && t.Deadline > at) {
@@ -134,7 +134,7 @@ func (q *waits) endTrailing() {
 	for i := range q.trailing {
 		q.completeTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
 	}
-	q.trailing, q.wakeIndex, q.receipts.wakeIndex = nil, 0, 0
+	q.trailing, q.wakeIndex, q.disks.wakeIndex = nil, 0, 0
 }
 
 func (q *waits) completeTrailing(t *trailing, at int64, everywhere uint64) {

@@ -62,7 +62,7 @@ func (c *Call) SetWriters(p *engine.Partition, writers []engine.Writer) error {
 		if err := l.broker.options.require(raftlog.FeatureWriters); err != nil || p.DeletedAt() != 0 {
 			return command{}, err
 		}
-		open, err := l.batches.reserve(refused, len(writers)*MoveBytes)
+		open, err := l.batches.batchFor(refused, len(writers)*MoveBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -78,7 +78,7 @@ func (l *Loop) deleteWriter(p *engine.Partition, name string) (command, error) {
 	if at, inFlight := p.Position(name); at == "" {
 		return command{}, waitFor(inFlight)
 	}
-	c, err := l.batches.reserve(aof.NoWrites, MoveBytes)
+	c, err := l.batches.batchFor(aof.NoWrites, MoveBytes)
 	if err != nil {
 		return command{}, err
 	}

@@ -13,7 +13,7 @@ import (
 
 func (f *fixture) move(p *engine.Partition, moves ...Move) <-chan error {
 	return f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
-		to, err := l.Reserve(0, MoveBytes, p)
+		to, err := l.Appender(0, MoveBytes, p)
 		for i := 0; i < len(moves) && err == nil; i++ {
 			if err = l.CheckMove(p, moves[i]); err == nil {
 				p.MoveWriter(to.Batch(), moves[i].Writer, moves[i].To)

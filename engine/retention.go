@@ -254,7 +254,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 			return commands, true
 		}
 		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
-			var h heard
+			var h holdsSummary
 			if t.spec.OnlyUnfinished {
 				h = e.holds.refresh(fl.shard, t)
 			}
@@ -265,7 +265,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 	return commands, false
 }
 
-func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h heard) (commands int) {
+func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSummary) (commands int) {
 	for i, p := range t.partitions {
 		if p.owner != fl.shard || (p.index == nil && p.rocket == nil) {
 			continue

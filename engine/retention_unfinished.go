@@ -66,8 +66,8 @@ type holds struct {
 	turns   uint64 // calls of refresh
 }
 
-// heard is what a refresh has learned about a topic.
-type heard struct {
+// holdsSummary is what a refresh has learned about a topic.
+type holdsSummary struct {
 	holders      int    // 0 if none works through the topic
 	turn, oldest uint64 // this refresh, and that of the oldest hold
 }
@@ -95,7 +95,7 @@ func (hs *holds) remove(topic uint32, who holder) {
 func (p *Partition) firstHeld() uint64 { return max(p.Floor(), p.finished.Load()) }
 
 // refresh asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions.
-func (hs *holds) refresh(s *Shard, t *Topic) heard {
+func (hs *holds) refresh(s *Shard, t *Topic) holdsSummary {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	hs.turns++
@@ -130,7 +130,7 @@ func (hs *holds) refresh(s *Shard, t *Topic) heard {
 			p.finished.Store(max(lowest, s.floors.pending[p].at.Offset))
 		}
 	}
-	return heard{holders, hs.turns, oldest}
+	return holdsSummary{holders, hs.turns, oldest}
 }
 
 // excess is a moment at which a partition's unfinished messages seemed to exceed its size.
@@ -145,7 +145,7 @@ const excessMsMax = 60_000
 // sizeLimit returns the size to which p may be cut now, or 0 if it may not be. The bytes of finished messages must not
 // push out unfinished ones, and a holder on another loop may have finished much since it last spoke. So an excess is
 // first noted, and is judged when all holders have spoken again, without the bytes that have come since.
-func (fl *Floors) sizeLimit(p *Partition, maxBytes uint64, h heard, nowMs uint64) uint64 {
+func (fl *Floors) sizeLimit(p *Partition, maxBytes uint64, h holdsSummary, nowMs uint64) uint64 {
 	unfinished := p.index.leastBytesFrom(p.finished.Load())
 	if maxBytes == 0 || unfinished <= maxBytes {
 		delete(fl.excesses, p)

@@ -109,7 +109,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}
 	if f.rack = req.Rack; f.rack != "" { // even a follower of another rack must name the leader
-		f.request.Access = broker.Linearizable
+		f.request.Access = broker.LocalOrConfirmed
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

@@ -25,9 +25,9 @@ var errRedirected = errors.New("a follower serves this partition")
 // replicas is a recent view of the nodes. Only fetches with a rack renew it, so it costs nothing without them.
 type replicas struct {
 	*broker.Status
-	ids   []int32 // of the members
-	epoch *broker.Epoch
-	at    int64
+	ids    []int32 // of the members
+	change *broker.ChangeSignal
+	at     int64
 
 	// Lag is measured in time: on a quiet cluster, a node that is stuck lacks only a few entries.
 	requiredIndex  uint64 // was committed at least followerLagMax ago
@@ -37,12 +37,12 @@ type replicas struct {
 
 func (l *loop) currentReplicas() *replicas {
 	s, now := l.server, l.net.Now()
-	old, epoch := s.replicas.Load(), s.broker.LeaderEpoch()
-	if epoch == old.epoch && now-old.at < int64(replicasKept) {
+	old, change := s.replicas.Load(), s.broker.NextLeaderChange()
+	if change == old.change && now-old.at < int64(replicasKept) {
 		return old
 	}
 	v := *old
-	v.Status, v.epoch, v.at = s.broker.Status(), epoch, now
+	v.Status, v.change, v.at = s.broker.Status(), change, now
 	v.ids = nodeIDs(v.Status)
 	if v.nextRequired == 0 || now-v.nextRequiredAt >= int64(followerLagMax) {
 		v.requiredIndex, v.nextRequired, v.nextRequiredAt = v.nextRequired, v.LeaderCommit, now
@@ -174,7 +174,7 @@ func (f *fetch) noteLeader() {
 	l := f.conn.loop
 	v, election := l.currentReplicas(), min(l.server.options.Election, electionWaitMax)
 	f.preferred = v.otherLeader()
-	f.noLeader = v.Leader == "" && time.Duration(l.net.Now()-v.epoch.Began) >= election
+	f.noLeader = v.Leader == "" && time.Duration(l.net.Now()-v.change.Began) >= election
 }
 
 // knowsTopics reports whether the names mean the same here as they did on the leader, and not topics that were deleted

@@ -19,14 +19,14 @@ import (
 // serve returns the response to req. With leave, the client must be disconnected after it, and it may be nil.
 func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) {
 	for a.anyNode() {
-		st, epoch := c.awaitElection()
+		st, change := c.awaitElection()
 		leader := c.clusterOf(st).leader
 		if leave = leader == nil; leave || leader.self || !c.forwards(req, st) {
 			break
 		}
 		var err error
 		c.timings.Forwarded = true
-		c.YieldTurn(func() { resp, err = c.forward(epoch, req) })
+		c.YieldTurn(func() { resp, err = c.forward(change, req) })
 		if err == nil {
 			return resp, false
 		}
@@ -34,7 +34,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 		if a.key != kmsg.Metadata && a.key != kmsg.DescribeConfigs {
 			return nil, true // the leader may have done it, and a refusal would say that it has not
 		}
-		if leave = epoch.Err() == nil; leave { // otherwise the next leader is asked
+		if leave = change.Err() == nil; leave { // otherwise the next leader is asked
 			break
 		}
 	}
@@ -51,17 +51,17 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
 // a short election disconnects nobody, and clients hear of its winner at once.
-func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
+func (c *call) awaitElection() (*broker.Status, *broker.ChangeSignal) {
 	for s := c.server; ; {
-		epoch := s.broker.LeaderEpoch()
+		change := s.broker.NextLeaderChange()
 		st := s.broker.Status()
-		left := min(s.options.Election, electionWaitMax) - time.Duration(netpoll.Now()-epoch.Began)
+		left := min(s.options.Election, electionWaitMax) - time.Duration(netpoll.Now()-change.Began)
 		if st.Leader != "" || left <= 0 {
-			return st, epoch
+			return st, change
 		}
 		c.YieldTurn(func() {
 			select {
-			case <-epoch.Done():
+			case <-change.Done():
 			case <-time.After(left):
 			}
 		})

@@ -385,7 +385,7 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	if b.Keyless && w.loop.server.broker.Engine().Compacted(p.Stream()) {
 		return nil, 0, problem.KeyRequired
 	}
-	to, err := l.Reserve(b.Count, b.StoredBytes+broker.SequenceBytes, p)
+	to, err := l.Appender(b.Count, b.StoredBytes+broker.SequenceBytes, p)
 	rules := rulesOf(w.configs)
 	if err == nil {
 		err = rules.check(b, int64(to.TimeMs()))

@@ -307,7 +307,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	if err := l.redefine(c, b); err != nil {
 		return "", err
 	}
-	if from.TimeMs != nil && pg.Incarnation == nil && l.Pull != "" {
+	if from.TimeMs != nil && pg.Epoch == nil && l.Pull != "" {
 		warning = l.Remote + " runs an older version, which goes by the times that producers gave: a message that " +
 			"was stored later with an earlier ts_ms may be skipped, and is not counted as lost"
 	}
@@ -318,8 +318,8 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 // chosenPosition returns the position at an offset that an operator has given, in the history that the page describes.
 func (pg *Page) chosenPosition(offset uint64) Position {
 	var l lineage
-	if pg.Incarnation != nil {
-		l.assignCurrent(*pg.Incarnation, offset, pg.LastMs)
+	if pg.Epoch != nil {
+		l.assignCurrent(*pg.Epoch, offset, pg.LastMs)
 	}
 	return Position{Next: offset, Lineage: l.String()}
 }

@@ -164,7 +164,7 @@ func (r *runner) checkPositions(ctx context.Context, at []Position) (*Page, erro
 // sourceConfirms reports that the source has the message before a position, rather than just nothing against it.
 func (r *runner) sourceConfirms(pg *Page, n uint32, at Position) bool {
 	return !slices.Contains(pg.Diverged, n) && at.Sum != 0 && at.Next > pg.Ranges[n].Earliest &&
-		(r.source.Compaction == nil || (at.Lineage != "" && r.source.Incarnation != nil))
+		(r.source.Compaction == nil || (at.Lineage != "" && r.source.Epoch != nil))
 }
 
 // recheckDivergence restarts a link that has stopped, if the source has what was copied after all, or can now tell
@@ -193,7 +193,7 @@ func (r *runner) recheckDivergence(ctx context.Context, stored *Opened) error {
 }
 
 // historyAfterFork names the history that follows a fork. A source that is restored once more, and has forgotten the
-// fork, comes to the same name, and so finds the writers. A clone has incarnations of its own, and comes to another.
+// fork, comes to the same name, and so finds the writers. A clone has epochs of its own, and comes to another.
 func (r *runner) historyAfterFork(pg *Page) string {
 	sum := sha256.Sum256([]byte(r.History + " " + pg.Branch))
 	return fmt.Sprintf("%X", sum[:13])

@@ -13,7 +13,7 @@ const (
 
 	formerMax = 8 // bodies that a link keeps of those that it has left
 
-	lineageBytesMax = broker.PositionBytesMax - digestBytes // which is enough for about five incarnations
+	lineageBytesMax = broker.PositionBytesMax - digestBytes // which is enough for about five epochs
 	digestBytes     = 6                                     // see Position.digest
 
 	// Sizes of the records in a page, before compression.

@@ -26,7 +26,7 @@ func (f frames) ReadSince(record.Stream, uint64, uint64, uint64, func(record.Sec
 }
 
 // copied returns the position of a link that has read all frames.
-func (f frames) copied(all incarnations) Position {
+func (f frames) copied(all epochs) Position {
 	at := Position{Next: uint64(len(f)), Sum: 1}
 	for offset, ms := range f {
 		l := parseLineage(at.Lineage)
@@ -38,18 +38,18 @@ func (f frames) copied(all incarnations) Position {
 
 func TestAForkIsProvedOrUnknown(t *testing.T) {
 	const unknown = -1
-	start := func(letter string, afterMs uint64) broker.Run {
-		return broker.Run{ID: letter + "-inc", AfterMs: afterMs}
+	start := func(letter string, afterMs uint64) broker.LogEpoch {
+		return broker.LogEpoch{ID: letter + "-inc", AfterMs: afterMs}
 	}
 	a := start("a", 5)
-	restarts, often := incarnations{a}, frames{10}
+	restarts, often := epochs{a}, frames{10}
 	for i := range uint64(12) {
 		restarts, often = append(restarts, start(string(rune('b'+i)), 10+i)), append(often, 11+i)
 	}
-	once := incarnations{a}
-	then := func(letter string, afterMs uint64) incarnations { return incarnations{a, start(letter, afterMs)} }
+	once := epochs{a}
+	then := func(letter string, afterMs uint64) epochs { return epochs{a, start(letter, afterMs)} }
 	for name, c := range map[string]struct {
-		copiedFrom, sourceHas incarnations
+		copiedFrom, sourceHas epochs
 		copied, source        frames
 		floor                 uint64
 		want                  int
@@ -62,7 +62,7 @@ func TestAForkIsProvedOrUnknown(t *testing.T) {
 		"compacted":         {once, then("s", 20), frames{10, 20, 30}, frames{0, 20, 0, 41}, 0, 2},
 		"an empty backup":   {then("b", 6), then("s", 6), frames{10, 20}, frames{30, 31}, 0, 0},
 		"before the first":  {once, then("s", 6), frames{1, 2, 30}, frames{1, 2, 40}, 0, 2},
-		"none in common":    {once, incarnations{start("s", 2)}, frames{1, 2, 30}, frames{1, 2, 40}, 0, unknown},
+		"none in common":    {once, epochs{start("s", 2)}, frames{1, 2, 30}, frames{1, 2, 40}, 0, unknown},
 		"too many restarts": {restarts, then("s", 10), often, frames{10, 50}, 0, unknown},
 		"one with two logs": {once, once, frames{10, 20}, frames{10, 15, 16}, 0, unknown},
 		"and a restart":     {once, then("s", 40), frames{10, 20, 30}, frames{10, 40}, 0, unknown},

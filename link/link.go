@@ -3,7 +3,7 @@
 // A link reads a page from its source, and appends it to its destination together with a writer's position. That
 // position is the only progress that counts, so a request may be lost, late or repeated, and a destination that is
 // restored from a backup gets the missing part again. The position also describes the last message, and the
-// incarnations of the source that have stored the latest ones. A source that is restored or cloned finds by those where
+// epochs of the source that have stored the latest ones. A source that is restored or cloned finds by those where
 // its history diverges from the copied one (lineage.go), and the link goes on from there. If that cannot be proved, it
 // stops (fork.go).
 package link

@@ -72,7 +72,7 @@ func (l Local) ReadAsMoved(ctx context.Context, q Query, wait time.Duration) (*P
 	return pg, nil
 }
 
-// lineagePrefixOf begins the lineages of a moved topic. They tell of its own incarnations and offsets, so those that a
+// lineagePrefixOf begins the lineages of a moved topic. They tell of its own epochs and offsets, so those that a
 // link has from the former topic mean nothing here, and the sum alone has to confirm such a position.
 func lineagePrefixOf(own Source) string {
 	return fmt.Sprintf("_%04x", uint16(checksumOf(marshal(own))))

@@ -115,12 +115,12 @@ type Page struct {
 	More     bool     `json:"more,omitempty"`     // the page is full
 
 	Forks  map[uint32]Position `json:"forks,omitempty"`  // where those that have diverged go on, if that is known
-	Branch string              `json:"branch,omitempty"` // the first incarnation that has a message beyond a fork
+	Branch string              `json:"branch,omitempty"` // the first epoch that has a message beyond a fork
 
 	// Only a page that describes the topic has these.
-	Incarnation *broker.Run `json:"run,omitempty"` // the current one; a source without it takes no lineages
-	Compaction  *Compaction `json:"compaction,omitempty"`
-	LastMs      uint64      `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
+	Epoch      *broker.LogEpoch `json:"run,omitempty"` // the current one; a source without it takes no lineages
+	Compaction *Compaction      `json:"compaction,omitempty"`
+	LastMs     uint64           `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
 
 	Sender Sender `json:"sender,omitzero"` // set by the link
 	Parts  []Part `json:"parts,omitempty"`

@@ -109,7 +109,7 @@ func (r *runner) session(ctx context.Context) error {
 }
 
 func (r *runner) query(at []Position, bytes int) Query {
-	if r.source.Incarnation == nil { // 0.3.0 refuses a field that it does not know
+	if r.source.Epoch == nil { // 0.3.0 refuses a field that it does not know
 		at = slices.Clone(at)
 		for i := range at {
 			at[i].Lineage = ""

@@ -47,7 +47,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		return nil, err
 	}
 	pg := &Page{Source: Source{site, t.ID()}, Ranges: rangesOf(t)}
-	all := incarnations(l.call.Runs())
+	all := epochs(l.call.LogEpochs())
 	if q.TimeMs != nil || !pg.answers(q) {
 		return pg, l.describe(pg, t, all, q.TimeMs)
 	}
@@ -57,7 +57,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, incarnations: all, page: pg}
+	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg}
 	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergeFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
@@ -83,10 +83,10 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 }
 
 // describe completes a page without messages. With sinceMs, its ranges leave out what was stored earlier.
-func (l Local) describe(pg *Page, t *engine.Topic, all incarnations, sinceMs *uint64) error {
+func (l Local) describe(pg *Page, t *engine.Topic, all epochs, sinceMs *uint64) error {
 	pg.Compaction = compactionOf(t)
 	if len(all) > 0 {
-		pg.Incarnation = &all[len(all)-1]
+		pg.Epoch = &all[len(all)-1]
 	}
 	if sinceMs == nil {
 		return nil
@@ -140,15 +140,15 @@ var compressors = sync.Pool{New: func() any {
 type scan struct {
 	Query
 	*compressor
-	call         *broker.Call
-	topic        *engine.Topic
-	incarnations incarnations
-	branch       int // the index of the page's Branch among the incarnations
-	page         *Page
-	at           []Position
-	checkAll     bool
-	sumDiffers   bool // the message before the position that is being read has another sum
-	scanned      int  // bytes
+	call       *broker.Call
+	topic      *engine.Topic
+	epochs     epochs
+	branch     int // the index of the page's Branch among the epochs
+	page       *Page
+	at         []Position
+	checkAll   bool
+	sumDiffers bool // the message before the position that is being read has another sum
+	scanned    int  // bytes
 }
 
 func (s *scan) fill(r broker.Reader) (err error) {
@@ -177,7 +177,7 @@ func (s *scan) fill(r broker.Reader) (err error) {
 func (s *scan) extendLineagesOverSkips() error {
 	for i := range s.page.Parts {
 		part := &s.page.Parts[i]
-		if part.To.Sum != 0 || len(s.incarnations) == 0 {
+		if part.To.Sum != 0 || len(s.epochs) == 0 {
 			continue
 		}
 		lastMs, err := s.call.LastFrameMs(s.topic.Partition(part.Partition))
@@ -185,7 +185,7 @@ func (s *scan) extendLineagesOverSkips() error {
 			return err
 		}
 		l := parseLineage(part.To.Lineage)
-		l.assignCurrent(s.incarnations[len(s.incarnations)-1], part.To.Next, lastMs)
+		l.assignCurrent(s.epochs[len(s.epochs)-1], part.To.Next, lastMs)
 		part.To.Lineage = l.String()
 	}
 	return nil
@@ -202,15 +202,15 @@ func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 	pg := s.page
 	pg.Diverged = append(pg.Diverged, n)
 	partition := newPartitionReader(s.call, r, s.topic.Partition(n), pg.Ranges[n])
-	f, err := s.incarnations.findFork(partition, s.at[n], lacksLastMessage)
+	f, err := s.epochs.findFork(partition, s.at[n], lacksLastMessage)
 	if f == nil {
 		return err
 	}
 	if pg.Forks == nil {
 		pg.Forks = map[uint32]Position{}
 	}
-	s.branch = min(s.branch, f.incarnationIndex)
-	pg.Forks[n], pg.Branch = f.Position, s.incarnations[s.branch].ID
+	s.branch = min(s.branch, f.epochIndex)
+	pg.Forks[n], pg.Branch = f.Position, s.epochs[s.branch].ID
 	return nil
 }
 
@@ -218,7 +218,7 @@ func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 func (s *scan) read(r broker.Reader, part *Part) error {
 	p, held, at := s.topic.Partition(part.Partition), s.page.Ranges[part.Partition], &s.at[part.Partition]
 	l := parseLineage(at.Lineage)
-	if s.incarnations.divergeFrom(l) {
+	if s.epochs.divergeFrom(l) {
 		return s.diverge(r, part.Partition, false)
 	}
 	*at = at.skipTo(held.Earliest)
@@ -247,7 +247,7 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 			at.Sum = checksumOf(s.last)
 		}
 		if at.Next > lineageEnd {
-			s.incarnations.extendLineage(&l, lineageEnd, sec.FrameMs)
+			s.epochs.extendLineage(&l, lineageEnd, sec.FrameMs)
 			lineageEnd = at.Next
 		}
 		return going

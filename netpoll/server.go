@@ -37,7 +37,7 @@ type Server struct {
 	loops        []*Loop
 	engine       engine
 	tlsListeners []*tlsListener
-	handshakes   handshakeTurns
+	handshakes   handshakeSlots
 	uploads      *budget.Buffers // for input of more than largeInputBytes
 
 	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops

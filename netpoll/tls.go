@@ -24,7 +24,7 @@ type tlsListener struct {
 	srv      *Server
 	listener *net.TCPListener
 	alt      bool
-	open     context.Context // ends with abort, for the handshakes that wait for a turn
+	open     context.Context // ends with abort, for the handshakes that wait for a slot
 	endOpen  context.CancelFunc
 
 	mu     sync.Mutex
@@ -43,7 +43,7 @@ func (s *Server) listenTLS(addr string, alt bool) error {
 		return fmt.Errorf("netpoll: TLS: %w", err)
 	}
 	if s.handshakes == nil {
-		s.handshakes = newHandshakeTurns(len(s.loops))
+		s.handshakes = newHandshakeSlots(len(s.loops))
 	}
 	l := &tlsListener{srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool)}
 	l.open, l.endOpen = context.WithCancel(context.Background())
@@ -108,9 +108,9 @@ func (l *tlsListener) run(c net.Conn) error {
 	s := newSession(c, l.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(l.open, HandshakeMs*time.Millisecond)
 	defer cancel()
-	s.turn = turn{of: l.srv.handshakes, ctx: ctx}
+	s.slot = handshakeSlot{of: l.srv.handshakes, ctx: ctx}
 	err := s.tls.HandshakeContext(ctx)
-	s.turn.end()
+	s.slot.end()
 	if err != nil {
 		l.reject(c.(*net.TCPConn), err)
 	}

@@ -27,9 +27,9 @@ var errKeyUpdates = errors.New("too many key updates are unanswered")
 type session struct {
 	net.Conn
 	tls  *tls.Conn
-	left int      // bytes of the handshake's current record that are still in the socket
-	pool *bufPool // of the loop; nil during the handshake
-	turn turn     // of the handshake
+	left int           // bytes of the handshake's current record that are still in the socket
+	pool *bufPool      // of the loop; nil during the handshake
+	slot handshakeSlot // of the handshake
 
 	record *bytes.Buffer // what crypto/tls is to decrypt next, see private
 	plain  *bytes.Reader // its view of the last plaintext
@@ -59,7 +59,7 @@ func private[T any](c *tls.Conn, name string) *T {
 
 // Read never reads beyond a record, so that what follows the handshake stays in the socket for the loop.
 func (s *session) Read(p []byte) (n int, err error) {
-	s.turn.give()
+	s.slot.release()
 	switch {
 	case s.pool != nil && s.record.Len() == 0:
 		return 0, os.ErrDeadlineExceeded // the one error after which crypto/tls can go on
@@ -73,14 +73,14 @@ func (s *session) Read(p []byte) (n int, err error) {
 		s.left -= n
 	}
 	if err == nil && s.left == 0 {
-		err = s.turn.take()
+		err = s.slot.acquire()
 	}
 	return n, err
 }
 
 func (s *session) Write(p []byte) (int, error) {
 	if s.pool == nil {
-		s.turn.end()
+		s.slot.end()
 		return s.Conn.Write(p)
 	}
 	s.out = append(s.pool.grow(s.out, len(p)), p...)

@@ -305,17 +305,17 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		return nil, nil
 	}
 	s, connect := startTLS(t, Options{Backend: "evio", TLSConfig: config}, &script{})
-	turns := cap(s.handshakes)
-	for range turns {
+	slots := cap(s.handshakes)
+	for range slots {
 		dialPlain(t, s.TLSAddr()).send("\x16\x03\x01\x00\x01\x01") // a whole record, with the start of a hello
 	}
 	var clients sync.WaitGroup
-	for range 8 * turns {
+	for range 8 * slots {
 		clients.Go(func() { connect() })
 	}
 	clients.Wait()
-	if got := int(most.Load()); got == 0 || got > turns || s.RefusedTLS() > 0 {
-		t.Errorf("%d handshakes at once, want at most %d; %d were refused", got, turns, s.RefusedTLS())
+	if got := int(most.Load()); got == 0 || got > slots || s.RefusedTLS() > 0 {
+		t.Errorf("%d handshakes at once, want at most %d; %d were refused", got, slots, s.RefusedTLS())
 	}
 }
 

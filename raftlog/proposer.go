@@ -36,7 +36,7 @@ type Proposer struct {
 
 // pendingBatch is a batch between Append and Done.
 type pendingBatch struct {
-	id     uint64 // of its proposal. That of a reserved batch is set later, under its proposer's mu
+	id     uint64 // of its proposal. That of a prepared batch is set later, under its proposer's mu
 	batch  *record.Batch
 	done   func(b *record.Batch, err error) // the loop's
 	synced bool

@@ -46,8 +46,8 @@ func (s *Server) problems(l *health.List, details bool) {
 			})
 		}
 	}
-	for _, d := range s.secrets.tokens.Load().Doubts() {
-		if d.Grave && details { // it would tell a tenant what to guess
+	for _, d := range s.secrets.tokens.Load().Warnings() {
+		if d.Guessable && details { // it would tell a tenant what to guess
 			l.Add(health.Problem{
 				Kind: health.Tokens, Reason: fmt.Sprintf("its token %d can be guessed: %s", d.Position, d.Reason),
 				Advice: "correct the tokens; the server loads their file by itself, but a variable needs a restart",

@@ -146,7 +146,7 @@ func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", variable, err)
 	}
-	for _, d := range t.Doubts() {
+	for _, d := range t.Warnings() {
 		logger.Warn(variable+": "+d.Reason, "position", d.Position)
 	}
 	return t, nil

@@ -58,7 +58,7 @@ type Salvage struct {
 // sidecarHead is a sound sidecar of the directory. It tells what its segment held, also if that is gone.
 type sidecarHead struct {
 	format.SidecarHeader
-	runs []format.Run
+	runs []format.StreamRun
 }
 
 // checkpointFile is a sound checkpoint.

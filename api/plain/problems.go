@@ -157,7 +157,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		})
 	}
 	r.YieldTurn(func() {
-		awaitLoops := startCheck(ctx, &s.checks, b.LoopTrouble)
+		awaitLoops := startCheck(ctx, &s.checks, b.LoopProblems)
 		awaitSelf := startCheck(ctx, &s.checks, func() (self Self) {
 			if s.Self != nil {
 				self = s.Self()

@@ -94,7 +94,7 @@ func (r *Router) Run(ctx context.Context) {
 	pause, said := retryPauseMin, ""
 	for ctx.Err() == nil {
 		var again <-chan time.Time
-		epoch := r.broker.LeaderEpoch()
+		change := r.broker.NextLeaderChange()
 		if err := r.advanceHandover(ctx); err == nil || errors.Is(err, broker.ErrNotLeader) {
 			pause, said = retryPauseMin, ""
 		} else {
@@ -106,7 +106,7 @@ func (r *Router) Run(ctx context.Context) {
 		}
 		select {
 		case <-again:
-		case <-epoch.Done():
+		case <-change.Done():
 		case <-r.reloaded:
 		case <-ctx.Done():
 		}

@@ -61,15 +61,15 @@ func (w Writer) Deliver() {}
 
 // Append implements broker.Log.
 func (w Writer) Append(b *record.Batch) {
-	w.ReserveAppend(b)
-	w.AppendReserved([]*record.Batch{b})
+	w.PrepareAppend(b)
+	w.AppendPrepared([]*record.Batch{b})
 }
 
-// ReserveAppend implements broker.Log.
-func (w Writer) ReserveAppend(b *record.Batch) { b.Reservation = w.loop }
+// PrepareAppend implements broker.Log.
+func (w Writer) PrepareAppend(b *record.Batch) { b.Prepared = w.loop }
 
-// AppendReserved implements broker.Log.
-func (w Writer) AppendReserved(parts []*record.Batch) {
+// AppendPrepared implements broker.Log.
+func (w Writer) AppendPrepared(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.Index++
@@ -89,7 +89,7 @@ func (w Writer) AppendReserved(parts []*record.Batch) {
 	}
 	complete := func() {
 		for _, part := range parts {
-			part.Reservation.(*netpoll.Loop).Post(func() { part.Done(part, store()) })
+			part.Prepared.(*netpoll.Loop).Post(func() { part.Done(part, store()) })
 		}
 	}
 	if w.Hold {
@@ -99,10 +99,10 @@ func (w Writer) AppendReserved(parts []*record.Batch) {
 	complete()
 }
 
-// CancelReserved implements broker.Log.
-func (w Writer) CancelReserved(parts []*record.Batch) {
+// CancelPrepared implements broker.Log.
+func (w Writer) CancelPrepared(parts []*record.Batch) {
 	for _, part := range parts {
-		part.Reservation.(*netpoll.Loop).Post(func() { part.Done(part, aof.ErrFailed) })
+		part.Prepared.(*netpoll.Loop).Post(func() { part.Done(part, aof.ErrFailed) })
 	}
 }
 

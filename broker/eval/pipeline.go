@@ -14,14 +14,14 @@ import (
 	"ayder/netpoll"
 )
 
-// Run is a pipeline's query, state and read position. It works in bounded steps, and belongs to a worker during a step
-// and to the loop otherwise.
+// Executor is a pipeline's query, state and read position. It works in bounded steps, and belongs to a worker during a
+// step and to the loop otherwise.
 //
 // After a restart it restores its state and replays the steps since then. A replay knows only their pages, and takes
 // the messages in a fixed order: by their time in the log, and for a join, the side that is behind first. That order is
 // part of the format. A new step may choose a better one (see pipeSource); if a replay would then give a different
 // result, the step logs its state and is never replayed.
-type Run struct {
+type Executor struct {
 	env     *Env
 	pipe    *engine.Pipeline
 	op      query.Operator
@@ -45,7 +45,7 @@ type Run struct {
 	logMs                    uint64 // the log's time
 	visibleBeforeMs, clockMs uint64 // messages stamped between these may have older ones still to come
 
-	reader  Reader // of the worker that has the run
+	reader  Reader // of the worker that has the executor
 	sources [engine.PipelineInputsMax]pipeSource
 	message query.Message
 
@@ -77,9 +77,9 @@ func (e *pipeFailure) Error() string { return e.reason }
 
 func failPipe(format string, args ...any) error { return &pipeFailure{fmt.Sprintf(format, args...)} }
 
-// NewRun takes a pipeline up where it has come to.
-func NewRun(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Run {
-	return &Run{env: env, pipe: p, from: from}
+// NewExecutor takes a pipeline up where it has come to.
+func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Executor {
+	return &Executor{env: env, pipe: p, from: from}
 }
 
 // Result is what came of a piece of work.
@@ -90,9 +90,9 @@ type Result struct {
 	Err     error
 }
 
-// Work does the next piece of work and gives the run back by calling done. Then the worker rests for producers, less
+// Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers, less
 // than for a query, because a pipeline must keep up with them.
-func (r *Run) Work(w *Worker, done func(Result)) {
+func (r *Executor) Work(w *Worker, done func(Result)) {
 	env, began, produced := r.env, netpoll.Now(), r.env.Produced()
 	step, more, err := r.work(w)
 	done(Result{step, more, r.retryAt, err})
@@ -101,7 +101,7 @@ func (r *Run) Work(w *Worker, done func(Result)) {
 
 // work does the next piece of work: replaying a step of the journal, or a new step. more reports that there is more to
 // do immediately. A bug fails the pipeline, not the process.
-func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
+func (r *Executor) work(w *Worker) (step *Step, more bool, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.env.Logger.Error("bug: a pipeline failed",
@@ -125,7 +125,7 @@ func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
 }
 
 // build makes the query and restores what it remembers.
-func (r *Run) build() error {
+func (r *Executor) build() error {
 	p, err := ReadPlan(r.pipe.Spec().Text)
 	if err != nil {
 		return failPipe("its definition can no longer be read: %v", err)
@@ -162,7 +162,7 @@ func (r *Run) build() error {
 }
 
 // schema finds a schema among those that were registered when the step's messages were read.
-func (r *Run) schema(id uint32) (schema.Schema, bool) {
+func (r *Executor) schema(id uint32) (schema.Schema, bool) {
 	if id > r.schemas {
 		return schema.Schema{}, false
 	}
@@ -170,7 +170,7 @@ func (r *Run) schema(id uint32) (schema.Schema, bool) {
 }
 
 // replay has the query read the messages of a step again.
-func (r *Run) replay(step *engine.PipelineRead) error {
+func (r *Executor) replay(step *engine.PipelineRead) error {
 	r.schemas, r.replaying = step.Schemas, true
 	defer func() { r.replaying = false }()
 	r.begin()
@@ -202,7 +202,7 @@ func (r *Run) replay(step *engine.PipelineRead) error {
 }
 
 // next builds a step from unread messages, or returns nil if none can be taken now.
-func (r *Run) next() (*Step, error) {
+func (r *Executor) next() (*Step, error) {
 	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	r.begin()
 	if r.pending() {
@@ -244,7 +244,7 @@ func (r *Run) next() (*Step, error) {
 
 // canTakeMore reports whether the step may take another message. One that logs a large state takes more, to be worth
 // it.
-func (r *Run) canTakeMore(taken, size int) bool {
+func (r *Executor) canTakeMore(taken, size int) bool {
 	n := 1
 	if r.mustSave {
 		n += r.stateBytes / pipeStatePerStep
@@ -253,18 +253,20 @@ func (r *Run) canTakeMore(taken, size int) bool {
 }
 
 // full reports whether the step has all the rows that it may have.
-func (r *Run) full() bool {
+func (r *Executor) full() bool {
 	return !r.replaying && len(r.arena)+len(r.rows)*record.RecordHeaderBytes >= r.rowsMax
 }
 
 // pending reports whether closed windows have rows that are in no step yet.
-func (r *Run) pending() bool { return r.flusher != nil && r.flusher.Pending() }
+func (r *Executor) pending() bool { return r.flusher != nil && r.flusher.Pending() }
 
 // frameBytes is the space that a batch has for rows and state.
-func (r *Run) frameBytes() int { return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded }
+func (r *Executor) frameBytes() int {
+	return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded
+}
 
 // begin starts a step.
-func (r *Run) begin() {
+func (r *Executor) begin() {
 	if cap(r.arena) > pipeArenaKept {
 		r.arena = nil
 	}
@@ -276,7 +278,7 @@ func (r *Run) begin() {
 }
 
 // cursor is that of an input partition.
-func (r *Run) cursor(source uint8, partition uint32) *pipeCursor {
+func (r *Executor) cursor(source uint8, partition uint32) *pipeCursor {
 	c := r.sources[source].cursors[partition]
 	if c == nil {
 		at := r.pipe.Position(&r.from, source, partition)
@@ -289,7 +291,7 @@ func (r *Run) cursor(source uint8, partition uint32) *pipeCursor {
 }
 
 // unread returns the cursors that have something to read, by source and partition.
-func (r *Run) unread() (cursors []*pipeCursor, err error) {
+func (r *Executor) unread() (cursors []*pipeCursor, err error) {
 	for source := range r.pipe.Spec().Inputs {
 		streams := Streams(r.env.Engine, &r.pipe.Spec().Inputs[source])
 		if len(streams) == 0 {
@@ -318,7 +320,7 @@ func (r *Run) unread() (cursors []*pipeCursor, err error) {
 }
 
 // queueCursors shares the memory among cursors, and puts those that have a message into their heaps.
-func (r *Run) queueCursors(cursors []*pipeCursor) error {
+func (r *Executor) queueCursors(cursors []*pipeCursor) error {
 	n := len(cursors)
 	for _, c := range cursors {
 		s := &r.sources[c.source]
@@ -337,7 +339,7 @@ func (r *Run) queueCursors(cursors []*pipeCursor) error {
 
 // take feeds the query the message of c, which is at the top of its heap, and advances. It returns false if the message
 // has since been deleted.
-func (r *Run) take(c *pipeCursor) (there bool, err error) {
+func (r *Executor) take(c *pipeCursor) (there bool, err error) {
 	s := &r.sources[c.source]
 	if there, err = s.get(&c.mergeCursor, c.i, &r.message); there {
 		err = r.push(c)
@@ -357,7 +359,7 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 }
 
 // push gives the query the message at hand.
-func (r *Run) push(c *pipeCursor) (err error) {
+func (r *Executor) push(c *pipeCursor) (err error) {
 	m := &r.message
 	r.rewind(c)
 	r.rowBytesLeft = pipeMessageRows
@@ -377,7 +379,7 @@ func (r *Run) push(c *pipeCursor) (err error) {
 }
 
 // flush adds as many pending rows as fit in a batch next to the state, which can only shrink as a result.
-func (r *Run) flush() error {
+func (r *Executor) flush() error {
 	space := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
 	r.rowsMax = max(1, space-space/8) // the last row goes beyond it
 	r.rowBytesLeft, r.mustSave = math.MaxInt, true
@@ -388,7 +390,7 @@ func (r *Run) flush() error {
 }
 
 // emit takes a row.
-func (r *Run) emit(row query.Row) {
+func (r *Executor) emit(row query.Row) {
 	r.rowBytesLeft -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
 	if r.rowBytesLeft < 0 {
 		return
@@ -404,7 +406,7 @@ func (r *Run) emit(row query.Row) {
 }
 
 // fill adds a partition's next messages to a page, if there are any. Deleted messages are skipped.
-func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
+func (r *Executor) fill(p *scanPage, at *extent, most, bytes int) error {
 	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
 		at.next = min(max(at.next, r.floor(at)), at.end)
 	}
@@ -412,7 +414,7 @@ func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
 }
 
 // skipDeleted skips ahead to the first retained message if the next ones have been deleted.
-func (r *Run) skipDeleted(c *extent) error {
+func (r *Executor) skipDeleted(c *extent) error {
 	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
 		return failPipe("an input topic was deleted")
 	}
@@ -425,7 +427,7 @@ func (r *Run) skipDeleted(c *extent) error {
 }
 
 // floor is the first offset that the partition keeps.
-func (r *Run) floor(c *extent) uint64 {
+func (r *Executor) floor(c *extent) uint64 {
 	if p := r.env.Engine.Partition(c.stream); p != nil {
 		return p.Stats().Floor
 	}
@@ -433,7 +435,7 @@ func (r *Run) floor(c *extent) uint64 {
 }
 
 // finish makes the step of what was taken.
-func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
+func (r *Executor) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	s := &Step{}
 	s.Pipeline, s.Number, s.Schemas = r.pipe.ID(), r.steps, r.schemas
 	span := uint64(0)
@@ -476,7 +478,7 @@ func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 }
 
 // take copies the rows, because the arena is used again while they are written.
-func (s *Step) take(r *Run) {
+func (s *Step) take(r *Executor) {
 	arena := append([]byte(nil), r.arena...)
 	s.Rows = make([]record.Record, len(r.rows))
 	for i, row := range r.rows {
@@ -489,7 +491,7 @@ func (s *Step) take(r *Run) {
 }
 
 // Shrink releases memory that is not needed until there is something to read.
-func (r *Run) Shrink() {
+func (r *Executor) Shrink() {
 	r.arena, r.rows = nil, nil
 	for i := range r.sources {
 		r.sources[i].oversized = scanPage{}
@@ -510,7 +512,7 @@ type Counts struct {
 
 // Counts returns the counts of the messages given to the query, including those before a restart, or false if they are
 // not known yet.
-func (r *Run) Counts() (Counts, bool) {
+func (r *Executor) Counts() (Counts, bool) {
 	if c, ok := r.op.(query.Counted); ok {
 		return Counts{c.Counts(), c.FirstSkipped(), c.Unusable()}, true
 	}

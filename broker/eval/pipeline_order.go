@@ -53,7 +53,7 @@ type pipeCursor struct {
 }
 
 // noteGrowth notes that c's partition has grown.
-func (r *Run) noteGrowth(c *pipeCursor) {
+func (r *Executor) noteGrowth(c *pipeCursor) {
 	s := &r.sources[c.source]
 	if c.grewAt = netpoll.Now(); s.grewAt == 0 || c.grewAt-s.grewAt > int64(pipeIdleAfter) {
 		s.wokeAt = c.grewAt // an import may be starting: every partition gets time to show up
@@ -62,7 +62,7 @@ func (r *Run) noteGrowth(c *pipeCursor) {
 }
 
 // place finds where c's message belongs. False: it has none.
-func (r *Run) place(c *pipeCursor) (there bool, err error) {
+func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 	s := &r.sources[c.source]
 	times, err := s.nextTimes(&c.mergeCursor)
 	switch {
@@ -80,10 +80,10 @@ func (r *Run) place(c *pipeCursor) (there bool, err error) {
 	return true, nil
 }
 
-func (r *Run) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
+func (r *Executor) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
 
 // trustsFutureTime reports whether future times are normal for this source, as with timetables and simulations.
-func (r *Run) trustsFutureTime(s *pipeSource, ms int64) bool {
+func (r *Executor) trustsFutureTime(s *pipeSource, ms int64) bool {
 	latest, ok := r.windows.Latest(s.index)
 	switch {
 	case !ok:
@@ -96,7 +96,7 @@ func (r *Run) trustsFutureTime(s *pipeSource, ms int64) bool {
 
 // rewind takes the watermark back to c's message if a clock that was ahead has moved it, or all messages would be late
 // from then on. The log's time has then been as far, and the message is of the time at which it was written.
-func (r *Run) rewind(c *pipeCursor) {
+func (r *Executor) rewind(c *pipeCursor) {
 	presentMs, logMs := int64(r.clockMs)+rewindSlackMs, int64(r.logMs)
 	if logMs <= presentMs || r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
 		return
@@ -119,12 +119,12 @@ func (r *Run) rewind(c *pipeCursor) {
 
 // unordered reports whether strays are the rule in c's partition, as in a history stored newest first. They close no
 // window, so the state would grow until the pipeline fails.
-func (r *Run) unordered(c *pipeCursor) bool {
+func (r *Executor) unordered(c *pipeCursor) bool {
 	return c.strays >= strayRun && r.stateBytes >= pipeStatePerStep
 }
 
 // makesNextLate reports whether a message would make most of the next ones in its partition late.
-func (r *Run) makesNextLate(ms int64, next []int64) bool {
+func (r *Executor) makesNextLate(ms int64, next []int64) bool {
 	late := 0
 	for _, n := range next {
 		if n < ms && n != noTime && r.windows.Reach(n) < ms {
@@ -136,7 +136,7 @@ func (r *Run) makesNextLate(ms int64, next []int64) bool {
 
 // pick returns the cursor whose message is next, or nil if none can be taken now. In a join, the side that is behind is
 // read first, and the other only as far as a pair can reach, so that few messages wait for a partner.
-func (r *Run) pick() *pipeCursor {
+func (r *Executor) pick() *pipeCursor {
 	if r.paced == nil {
 		return r.first(0)
 	}
@@ -155,14 +155,14 @@ func (r *Run) pick() *pipeCursor {
 }
 
 // fellBack reports whether a side only seems far ahead because of one wrong time, which its next message disproves.
-func (r *Run) fellBack(side int) bool {
+func (r *Executor) fellBack(side int) bool {
 	h := r.sources[side].heap
 	other, ok := r.windows.Latest(1 - side)
 	return ok && len(h) > 0 && h[0].rank.ms <= r.windows.Reach(other)
 }
 
 // first is the cursor with a source's earliest message. If that has to wait, the source is done for this step.
-func (r *Run) first(source int) *pipeCursor {
+func (r *Executor) first(source int) *pipeCursor {
 	s := &r.sources[source]
 	if len(s.heap) == 0 {
 		return nil
@@ -183,7 +183,7 @@ func (r *Run) first(source int) *pipeCursor {
 }
 
 // holdUntil is when to look at c's message again; 0: it can be taken now.
-func (r *Run) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
+func (r *Executor) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
 	ms := c.head().timeMs
 	recent := ms <= r.clockMs && r.clockMs-ms < uint64(pipeIdleAfter.Milliseconds())
 	switch {
@@ -207,7 +207,7 @@ func (r *Run) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
 
 // slowest finds the partition that is furthest behind among those that were read to their end and are not idle. It
 // returns how far the others may go, and when it will be idle.
-func (r *Run) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
+func (r *Executor) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
 	latest, ok := r.windows.Latest(s.index)
 	if !ok {
 		latest = noTime
@@ -232,7 +232,7 @@ func (r *Run) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
 }
 
 // noteTaken notes that the query was given c's message.
-func (r *Run) noteTaken(c *pipeCursor) {
+func (r *Executor) noteTaken(c *pipeCursor) {
 	if r.replaying || r.windows == nil {
 		return
 	}

@@ -76,7 +76,7 @@ func timed(from, to int) (lines []string) {
 
 // stepper makes a pipeline's steps by hand, and keeps of them what the engine would.
 type stepper struct {
-	*Run
+	*Executor
 	t      *testing.T
 	worker *Worker
 	kept   engine.PipelineProgress
@@ -93,12 +93,12 @@ func (f *store) pipeline(name, what string, topics ...string) *stepper {
 	f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
 		return s.Pipelines().Create(func(int) (*record.Batch, error) { return b, nil }, spec)
 	})
-	run := NewRun(&f.env, f.env.Engine.Pipeline([]byte(name)), engine.PipelineProgress{})
-	return &stepper{Run: run, t: f.t, worker: &Worker{readers: [2]Reader{&f.log}}}
+	executor := NewExecutor(&f.env, f.env.Engine.Pipeline([]byte(name)), engine.PipelineProgress{})
+	return &stepper{Executor: executor, t: f.t, worker: &Worker{readers: [2]Reader{&f.log}}}
 }
 
 // work has r do one piece of work.
-func (s *stepper) work(r *Run) *Step {
+func (s *stepper) work(r *Executor) *Step {
 	step, _, err := r.work(s.worker)
 	if err != nil {
 		s.t.Fatal(err)
@@ -110,7 +110,7 @@ func (s *stepper) work(r *Run) *Step {
 func (s *stepper) drain() uint64 {
 	for {
 		s.pauseUntil = 0
-		step := s.work(s.Run)
+		step := s.work(s.Executor)
 		if step == nil {
 			counts, _ := s.Counts()
 			return counts.Scanned
@@ -161,7 +161,7 @@ func TestAFastProducerRewindsNothing(t *testing.T) {
 	}
 }
 
-// Whatever order the steps chose, their state and journal give what the run remembers.
+// Whatever order the steps chose, their state and journal give what the executor remembers.
 func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 	f := newStore(t, 3, "l", "r")
 	counts := f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":10,"ts_field":"ts"},
@@ -179,7 +179,7 @@ func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 		}
 		for _, s := range steppers {
 			s.drain()
-			again := NewRun(s.env, s.pipe, s.kept)
+			again := NewExecutor(s.env, s.pipe, s.kept)
 			for range s.kept.Journal {
 				s.work(again)
 				replayed++
@@ -194,7 +194,7 @@ func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 	}
 }
 
-// A window has rows for several batches. They come once, also if the run changes between them.
+// A window has rows for several batches. They come once, also if the executor changes between them.
 func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 	const groups = 3000
 	f := newStore(t, 1, "l")
@@ -204,13 +204,13 @@ func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 	pieces := 0
 	rows := func(takenUp bool) (all []string) {
 		s := f.pipeline(fmt.Sprint(takenUp), text, "l")
-		for step := s.work(s.Run); step != nil; step = s.work(s.Run) {
+		for step := s.work(s.Executor); step != nil; step = s.work(s.Executor) {
 			for _, row := range step.Rows {
 				all = append(all, string(row.Value))
 			}
 			if step.Piece && takenUp {
 				at := []engine.PipelinePosition{{Offset: groups + 1}}
-				s.Run = NewRun(s.env, s.pipe, engine.PipelineProgress{State: step.State, Positions: at})
+				s.Executor = NewExecutor(s.env, s.pipe, engine.PipelineProgress{State: step.State, Positions: at})
 				pieces++
 			}
 		}
@@ -227,11 +227,11 @@ func TestPipelineSourceGrows(t *testing.T) {
 	for range 10 {
 		f := newStore(t, 1, "in")
 		s := f.pipeline("p", `"query":{"source":{"topic":"in"}}`, "in")
-		s.work(s.Run)
+		s.work(s.Executor)
 		var reading sync.WaitGroup
 		reading.Go(func() {
 			for len(s.sources[0].cursors) < 100 && !t.Failed() {
-				if _, _, err := s.Run.work(s.worker); err != nil {
+				if _, _, err := s.Executor.work(s.worker); err != nil {
 					t.Error(err)
 				}
 			}

@@ -22,7 +22,7 @@
 // The scope starts at the last "@", so that a scoped secret may contain one. The prefix restricts the names of topics
 // and KV namespaces, and the paths of streams; all but a name's bytes and "/" are percent-encoded in it. The server
 // refuses to start on anything it does not understand. What it understands, but was probably meant otherwise, is in
-// [Tokens.Doubts].
+// [Tokens.Warnings].
 //
 // # Secrets
 //

@@ -30,7 +30,7 @@ type Tokens struct {
 	entries    map[uint64]*entry // by the first eight bytes of the digest
 	byTicketID map[string]*Scope
 
-	suspicion suspicion
+	checks tokenChecks
 }
 
 // entry is one token. Digests with the same prefix are chained, so a match never depends on the map key alone.
@@ -106,7 +106,7 @@ func parseLines(r io.Reader) (*Tokens, error) {
 		return nil, err
 	}
 	t, number := newTokens(), 0
-	t.suspicion.inFile = true
+	t.checks.inFile = true
 	for line := range bytes.Lines([]byte(plainLines.Replace(string(text)))) {
 		number++
 		line = bytes.TrimSpace(line)
@@ -147,7 +147,7 @@ func (t *Tokens) add(text []byte, position int) error {
 	if err := checkSecret(secret); err != nil {
 		return err
 	}
-	t.suspicion.examine(text, secret, position)
+	t.checks.check(text, secret, position)
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}

@@ -23,7 +23,7 @@ func TestSpaceAndQuotesAroundTokens(t *testing.T) {
 
 func TestListLikeTokenStaysOne(t *testing.T) {
 	tokens := mustParse(t, "a@read;rate=1/s:b,c@read")
-	if len(tokens.Doubts()) != 1 || tokens.find([]byte("b")) != nil || tokens.find([]byte("b,c")) == nil {
-		t.Errorf("%v of %v", tokens.Doubts(), tokens)
+	if len(tokens.Warnings()) != 1 || tokens.find([]byte("b")) != nil || tokens.find([]byte("b,c")) == nil {
+		t.Errorf("%v of %v", tokens.Warnings(), tokens)
 	}
 }

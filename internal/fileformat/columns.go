@@ -15,7 +15,7 @@ type column struct {
 	name   string
 	member []byte // "name":
 	isText bool   // by the user's choice
-	doubts
+	warningState
 }
 
 const headerAdvice = "the first row must name the columns, so remove any title above it"
@@ -96,7 +96,7 @@ func (s *scanner) appendCell(b []byte, c *column, cell []byte) ([]byte, error) {
 	if !s.isNumber(b[from:]) {
 		return s.appendText(b[:from], c, cell)
 	}
-	s.examineNumber(c, cell, b[from:])
+	s.checkNumber(c, cell, b[from:])
 	return b, nil
 }
 
@@ -107,12 +107,12 @@ func (s *scanner) appendText(b []byte, c *column, cell []byte) ([]byte, error) {
 			return nil, fmt.Errorf("has %w; if column %.40q holds no dates, keep it as text with %.80s",
 				err, c.name, s.setting("text_columns", c.name))
 		}
-		s.examineConversion(c, cell, date)
+		s.checkConversion(c, cell, date)
 		if date != nil {
 			cell = date
 		}
 	}
-	s.examineText(c, cell)
+	s.checkText(c, cell)
 	return jsonscan.AppendString(b, cell), nil
 }
 

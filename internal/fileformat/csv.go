@@ -16,12 +16,12 @@ const columnsMax = 1 << 14
 // table cuts CSV into rows and cells. encoding/csv would not end a row at a carriage return alone, and would read the
 // rest of a file into memory after a stray quote.
 type table struct {
-	separator byte
-	cells     [][]byte // of the last row
-	columns   []column // up to the last that has a name; nil until the header is read
-	header    int      // its line
-	headerRow string   // without its line end
-	doubted   bool     // there was a warning about a row
+	separator   byte
+	cells       [][]byte // of the last row
+	columns     []column // up to the last that has a name; nil until the header is read
+	header      int      // its line
+	headerRow   string   // without its line end
+	warnedOfRow bool
 }
 
 // hasDecimalCommas goes by the separator, because those commas are why spreadsheets use semicolons.
@@ -65,15 +65,15 @@ func (s *scanner) splitRow(data []byte, atEOF bool) (n int, message []byte, err 
 func (s *scanner) warnOfOddRow(row []byte) {
 	holdsRows := func(cell []byte) bool { return lineEnds(cell) > 0 && bytes.IndexByte(cell, '\t') >= 0 }
 	switch t := &s.table; {
-	case t.doubted:
+	case t.warnedOfRow:
 	case string(row) == t.headerRow:
-		t.doubted = true
+		t.warnedOfRow = true
 		s.warn(fmt.Sprintf("line %d repeats the header, and is stored as a row; do not join CSV files", s.line))
 	case bytes.EqualFold(t.cells[0], []byte("total")), bytes.EqualFold(t.cells[0], []byte("grand total")):
-		t.doubted = true
+		t.warnedOfRow = true
 		s.warn(fmt.Sprintf("line %d looks like a row of totals, and is stored like any other", s.line))
 	case t.separator == '\t' && lineEnds(row) > 0 && slices.ContainsFunc(t.cells, holdsRows):
-		t.doubted = true
+		t.warnedOfRow = true
 		s.warn(fmt.Sprintf("line %d has a quote that joins it with the next; if those are separate rows, "+
 			"double the quote and put its cell in quotes", s.line))
 	}

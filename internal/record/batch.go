@@ -25,8 +25,8 @@ type Batch struct {
 	Synced func(b *Batch)
 	// Tag is the owner's own.
 	Tag any
-	// Reservation is the log's own, for a batch that waits to share a frame with those of other loops.
-	Reservation any
+	// Prepared is the log's own, for a batch that waits to share a frame with those of other loops.
+	Prepared any
 	// Term and Kind, set by a replicated log before Append, are the frame's; 0 are those of a single node and of
 	// KindBatch.
 	Term uint64
@@ -59,7 +59,7 @@ func (b *Batch) Reset(keepBytes int) {
 	}
 	b.buf = b.buf[:FrameHeaderBytes]
 	b.Index, b.TimeMs, b.sections, b.open = 0, 0, 0, 0
-	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole, b.Reservation = 0, 0, 0, 0, nil, nil, nil
+	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole, b.Prepared = 0, 0, 0, 0, nil, nil, nil
 }
 
 // Load makes the batch hold the frame with this header and payload (copied), as another node sealed it. Seal

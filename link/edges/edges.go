@@ -70,7 +70,7 @@ type entry struct {
 
 // term is what one leader knows.
 type term struct {
-	epoch   *broker.Epoch
+	change  *broker.ChangeSignal
 	began   time.Duration
 	loaded  bool // it has what the log holds
 	entries map[key]*entry
@@ -107,13 +107,13 @@ func New(c clock.Clock, memory budget.Budget) *Table {
 	return &Table{clock: c, limit: max(memory.Share(edgesMax), edgesMin), changed: clock.NewAlarm()}
 }
 
-// withTerm calls f under the lock. Another leader may have served between two epochs, so each begins with the log.
+// withTerm calls f under the lock. Another leader may have served between two changes, so each term begins with the log.
 func (tb *Table) withTerm(b *broker.Broker, f func(t *term, now time.Duration)) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	_, now := tb.clock.Read()
-	if epoch := b.LeaderEpoch(); tb.term == nil || tb.term.epoch != epoch {
-		tb.term = &term{epoch: epoch, began: now, entries: map[key]*entry{}}
+	if change := b.NextLeaderChange(); tb.term == nil || tb.term.change != change {
+		tb.term = &term{change: change, began: now, entries: map[key]*entry{}}
 	}
 	f(tb.term, now)
 }
@@ -215,7 +215,7 @@ func (tb *Table) Run(ctx context.Context, b *broker.Broker) {
 		return rest
 	})
 	for ctx.Err() == nil {
-		epoch := b.LeaderEpoch()
+		change := b.NextLeaderChange()
 		var again <-chan time.Time
 		err := b.AsLeader(func(c *broker.Call) error { return tb.store(c, refreshAfter) })
 		if err != nil && !errors.Is(err, broker.ErrNotLeader) { // such as a full disk, of which others tell
@@ -224,7 +224,7 @@ func (tb *Table) Run(ctx context.Context, b *broker.Broker) {
 		select {
 		case <-again:
 		case <-due:
-		case <-epoch.Done():
+		case <-change.Done():
 		case <-ctx.Done():
 		}
 	}

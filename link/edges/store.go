@@ -128,7 +128,7 @@ func partitionOf(c *broker.Call, k key, e *entry) *engine.Partition {
 }
 
 func (tb *Table) write(c *broker.Call, t *term, p *engine.Partition, changes []change) error {
-	if t.epoch.Err() != nil {
+	if t.change.Err() != nil {
 		return broker.ErrNotLeader
 	}
 	var writers []engine.Writer

@@ -20,7 +20,7 @@ type Cluster struct {
 	*cluster.Fixture
 	clock    *testClock
 	net      *simnet.Network
-	health   *health
+	leaders  *leaderWatch
 	machines map[*cluster.Node]*Server
 
 	shortTimeouts bool
@@ -35,7 +35,7 @@ func NewCluster(tb testing.TB, nodes int, o Options) *Cluster {
 	}
 	c := &Cluster{
 		Fixture: &cluster.Fixture{Cluster: prepared, TB: tb},
-		clock:   &testClock{}, net: simnet.New(testkit.Random(tb).Uint64()), health: newHealth(),
+		clock:   &testClock{}, net: simnet.New(testkit.Random(tb).Uint64()), leaders: newLeaderWatch(),
 		machines: map[*cluster.Node]*Server{}, shortTimeouts: o.ShortTimeouts,
 	}
 	for _, n := range c.Nodes {
@@ -70,7 +70,7 @@ func (c *Cluster) launch(n *cluster.Node) (cluster.Server, error) {
 // Machine is what a node runs on. Start nodes through the Cluster, which knows their settings.
 func (c *Cluster) Machine(n *cluster.Node) *Server {
 	if c.machines[n] == nil {
-		c.machines[n] = newServer(c.TB, c.clock, c.net, c.health)
+		c.machines[n] = newServer(c.TB, c.clock, c.net, c.leaders)
 	}
 	return c.machines[n]
 }
@@ -81,7 +81,7 @@ func (c *Cluster) Pass(d time.Duration) { pass(d, c.clock, slices.Collect(maps.V
 // Block stops Raft's traffic from one node to another, in that direction only.
 func (c *Cluster) Block(from, to *cluster.Node) {
 	c.net.Block(machineOf(from.RaftAddr()), machineOf(to.RaftAddr()))
-	c.health.block(machineOf(from.RaftAddr()), machineOf(to.RaftAddr()))
+	c.leaders.block(machineOf(from.RaftAddr()), machineOf(to.RaftAddr()))
 }
 
 // Isolate stops Raft's traffic between a node and all others. Its clients still reach it.
@@ -95,7 +95,7 @@ func (c *Cluster) Isolate(n *cluster.Node) {
 // Heal undoes Block and Isolate.
 func (c *Cluster) Heal() {
 	c.net.Heal()
-	c.health.heal()
+	c.leaders.heal()
 }
 
 // Delay sets how long Raft's messages travel, one way. At first they take no time.

@@ -61,7 +61,7 @@ func (s *Server) end(cut func(*simnet.Host), lose func(*aoftest.MemFS)) error {
 		return nil
 	}
 	n.killed.Store(true)
-	s.health.remove(n)
+	s.leaders.remove(n)
 	disk.Pace(func(int) { <-n.isolated })
 	if n.host != nil {
 		cut(n.host)

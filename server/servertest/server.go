@@ -57,8 +57,8 @@ type Server struct {
 	backup   *memStore
 	ownStore atomic.Pointer[func() objstore.Store] // see SetBackupStore
 	net      *simnet.Network                       // nil unless it is part of a cluster
-	health   *health
-	member   member // what health is told of the next node
+	leaders  *leaderWatch
+	member   member // what leaders is told of the next node
 	raftAddr string
 	log      testkit.Output
 	full     atomic.Bool // see SetMemoryFull
@@ -109,18 +109,18 @@ func closed(c <-chan struct{}) bool {
 // New prepares a machine with an empty disk, and starts nothing. Whatever runs on it is killed when the test ends.
 func New(tb testing.TB, o Options) *Server {
 	tb.Helper()
-	s := newServer(tb, &testClock{}, nil, newHealth())
+	s := newServer(tb, &testClock{}, nil, newLeaderWatch())
 	addr, err := testkit.FreeAddr()
 	testkit.Must(tb, err)
 	s.Options, s.Addr = o, addr
 	return s
 }
 
-func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *health) *Server {
+func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *leaderWatch) *Server {
 	tb.Helper()
 	random := testkit.Random(tb)
 	s := &Server{
-		tb: tb, random: random, clock: &machineClock{testClock: clock}, net: network, health: h,
+		tb: tb, random: random, clock: &machineClock{testClock: clock}, net: network, leaders: h,
 		disk: aoftest.NewMemFS(random.Uint64()), backup: &memStore{disk: aoftest.NewMemFS(random.Uint64())},
 	}
 	tb.Cleanup(func() {
@@ -202,21 +202,21 @@ func (s *Server) launch() error {
 		o.BackupStore = nodeStore{store, n}
 	}
 	if !s.ShortTimeouts {
-		o.RaftExtraTimeout = func(leader string) time.Duration { return s.health.extraTimeout(n, leader) }
+		o.RaftExtraTimeout = func(leader string) time.Duration { return s.leaders.extraTimeout(n, leader) }
 	}
 	if s.net != nil {
 		n.host = s.net.Boot(machineOf(s.raftAddr))
 		o.Peers = peers{n.host}
 	}
-	s.health.add(n, s.member)
+	s.leaders.add(n, s.member)
 	if n.Server, err = server.Open(o); err != nil {
-		s.health.remove(n)
+		s.leaders.remove(n)
 		return err
 	}
 	s.node = n
 	go func() {
 		defer close(n.done)
-		defer s.health.remove(n)
+		defer s.leaders.remove(n)
 		n.err = n.Serve()
 	}()
 	return nil

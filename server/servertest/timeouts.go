@@ -13,9 +13,9 @@ var shortRaft = []string{"--raft-heartbeat-ms=100", "--raft-election-ms=100", "-
 // goroutine waiting.
 const extraTimeout = 2 * time.Second
 
-// health tells the nodes of a cluster what Raft cannot know: whether a silent leader is gone, or merely waits for a
+// leaderWatch tells the nodes of a cluster what Raft cannot know: whether a silent leader is gone, or merely waits for a
 // core. So there is an election soon after a test has ended a leader or cut it off, and otherwise none.
-type health struct {
+type leaderWatch struct {
 	mu      sync.Mutex // Raft's goroutines take it, so nothing waits under it
 	members map[*node]*member
 	blocked map[[2]string]bool // from one machine to another
@@ -28,29 +28,29 @@ type member struct {
 	leader      string // as far as it knows
 }
 
-func newHealth() *health {
-	return &health{members: map[*node]*member{}, blocked: map[[2]string]bool{}}
+func newLeaderWatch() *leaderWatch {
+	return &leaderWatch{members: map[*node]*member{}, blocked: map[[2]string]bool{}}
 }
 
-func (h *health) add(n *node, m member) {
+func (h *leaderWatch) add(n *node, m member) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.members[n] = &m
 }
 
-func (h *health) remove(n *node) {
+func (h *leaderWatch) remove(n *node) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.members, n)
 }
 
-func (h *health) block(from, to string) {
+func (h *leaderWatch) block(from, to string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.blocked[[2]string{from, to}] = true
 }
 
-func (h *health) heal() {
+func (h *leaderWatch) heal() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	clear(h.blocked)
@@ -58,7 +58,7 @@ func (h *health) heal() {
 
 // extraTimeout notes which leader a node knows. It returns 0 unless that one runs, still leads, and reaches both the
 // node and a majority.
-func (h *health) extraTimeout(n *node, leader string) time.Duration {
+func (h *leaderWatch) extraTimeout(n *node, leader string) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	self := h.members[n]
@@ -74,11 +74,11 @@ func (h *health) extraTimeout(n *node, leader string) time.Duration {
 	return 0
 }
 
-func (h *health) connected(a, b *member) bool {
+func (h *leaderWatch) connected(a, b *member) bool {
 	return !h.blocked[[2]string{a.machine, b.machine}] && !h.blocked[[2]string{b.machine, a.machine}]
 }
 
-func (h *health) reachesMajority(leader *member) bool {
+func (h *leaderWatch) reachesMajority(leader *member) bool {
 	reached := 0
 	for _, m := range h.members {
 		if h.connected(leader, m) {

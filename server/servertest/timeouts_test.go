@@ -51,18 +51,18 @@ func TestWithShortTimeoutsNoLeaderOutlastsASilence(t *testing.T) {
 func TestTimeoutsAreLongOnlyUnderAHealthyLeader(t *testing.T) {
 	a, b, c := &node{}, &node{}, &node{}
 	for name, test := range map[string]struct {
-		happen           func(*health)
+		happen           func(*leaderWatch)
 		leader, follower bool // whose timeouts are long: those of a and of b
 	}{
-		"nothing":                     {func(*health) {}, true, true},
-		"another follower ends":       {func(h *health) { h.remove(c) }, true, true},
-		"the leader ends":             {func(h *health) { h.remove(a) }, false, false},
-		"the leader steps down":       {func(h *health) { h.extraTimeout(a, "") }, true, false},
-		"the follower is cut off":     {func(h *health) { h.block("b", "a") }, true, false},
-		"the leader loses a majority": {func(h *health) { h.remove(c); h.block("a", "b") }, false, false},
-		"a cut heals":                 {func(h *health) { h.block("a", "b"); h.heal() }, true, true},
+		"nothing":                     {func(*leaderWatch) {}, true, true},
+		"another follower ends":       {func(h *leaderWatch) { h.remove(c) }, true, true},
+		"the leader ends":             {func(h *leaderWatch) { h.remove(a) }, false, false},
+		"the leader steps down":       {func(h *leaderWatch) { h.extraTimeout(a, "") }, true, false},
+		"the follower is cut off":     {func(h *leaderWatch) { h.block("b", "a") }, true, false},
+		"the leader loses a majority": {func(h *leaderWatch) { h.remove(c); h.block("a", "b") }, false, false},
+		"a cut heals":                 {func(h *leaderWatch) { h.block("a", "b"); h.heal() }, true, true},
 	} {
-		h := newHealth()
+		h := newLeaderWatch()
 		for id, n := range map[string]*node{"a": a, "b": b, "c": c} {
 			h.add(n, member{id: id, machine: id, clusterSize: 3, leader: "a"})
 		}

@@ -61,7 +61,7 @@ func (r *Reader) Reset(f disk.File, onRead func(n int)) {
 
 // Found is a run, which is valid until the Reader is used again.
 type Found struct {
-	Run
+	RunIter
 	End     uint64 // the offset after it; 0 if there is no run
 	Pos     int64  // of its block in the file
 	Decoded int    // bytes of that block
@@ -85,7 +85,7 @@ func (r *Reader) Find(s record.Stream, offset, sinceMs uint64) (Found, error) {
 	}
 	f, runs := Found{End: e.next, Pos: int64(e.block.pos), Decoded: len(r.block)}, codec.NewReader(r.block)
 	for i := uint64(0); i <= e.nth && !runs.Failed(); i++ {
-		f.Run = nextRun(&runs)
+		f.RunIter = nextRun(&runs)
 	}
 	if runs.Failed() || f.last.Stream != s {
 		return Found{}, damaged(e.block.pos, "the directory points to the wrong data")

@@ -84,7 +84,7 @@ func (l *layout) nextRow() bool {
 }
 
 // nextSection returns nil if it is lost.
-func (l *layout) nextSection(runs []Run) *record.Section {
+func (l *layout) nextSection(runs []RunIter) *record.Section {
 	l.pick += uint64(l.picks.Varint())
 	if l.pick >= uint64(len(runs)) {
 		return nil

@@ -24,7 +24,7 @@ type Plain struct {
 	at              stripe // whose bytes mem has
 	damage          error  // the first in that stripe
 	mem, decoded    []byte
-	runs            []Run
+	runs            []RunIter
 }
 
 // NewPlain reads f as a segment of size bytes.

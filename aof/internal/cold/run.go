@@ -7,20 +7,20 @@ import (
 	"ayder/internal/record"
 )
 
-// Run iterates over neighbouring sections of one stream. A block holds one or more runs:
+// RunIter iterates over neighbouring sections of one stream. A block holds one or more runs:
 //
 //	run   topic | partition | size of the heads | heads | size of the bodies | bodies
 //	head  count | flags | base - the end of the section before | frame's time - the one before | size of the body
 //
 // All numbers are uvarints. Heads compress better apart from the bodies. Whatever is no section of records has the
 // count 0, and all its bytes as the body.
-type Run struct {
+type RunIter struct {
 	heads, bodies codec.Reader
 	last          record.Section
 }
 
 // nextRun takes a run from the content of a block.
-func nextRun(block *codec.Reader) (r Run) {
+func nextRun(block *codec.Reader) (r RunIter) {
 	r.last.Type = record.SectionRecords
 	r.last.Stream = record.Stream{Topic: uint32(block.Uvarint()), Partition: uint32(block.Uvarint())}
 	r.heads, r.bodies = codec.NewReader(block.Prefixed()), codec.NewReader(block.Prefixed())
@@ -28,7 +28,7 @@ func nextRun(block *codec.Reader) (r Run) {
 }
 
 // Next returns the next section, with its frame's time, or nil. It is valid until the next call.
-func (r *Run) Next() *record.Section {
+func (r *RunIter) Next() *record.Section {
 	s, h := &r.last, &r.heads
 	end := s.Base + uint64(s.Count)
 	s.Count, s.Flags, s.Base = uint32(h.Uvarint()), uint8(h.Uvarint()), end+h.Uvarint()

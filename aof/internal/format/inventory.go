@@ -200,7 +200,7 @@ func (v *Inventory) open(fsys disk.FS, path string) (*Segment, error) {
 }
 
 // SidecarOf returns the head of the segment's sidecar, or an error that says why there is none to be used.
-func SidecarOf(fsys disk.FS, dir string, s *Segment) (SidecarHeader, []Run, error) {
+func SidecarOf(fsys disk.FS, dir string, s *Segment) (SidecarHeader, []StreamRun, error) {
 	h, runs, err := ReadSidecarHead(fsys, SidecarPath(dir, s.First))
 	if err == nil {
 		err = h.Matches(s)

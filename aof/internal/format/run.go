@@ -34,8 +34,8 @@ func newEntry(sec *record.Section, frame int64) Entry {
 	return e
 }
 
-// Run is a stream's share of one segment.
-type Run struct {
+// StreamRun is the sections that one stream has in one segment.
+type StreamRun struct {
 	Stream   record.Stream
 	First    uint64 // first offset
 	Next     uint64 // one past the last offset
@@ -47,7 +47,7 @@ type Run struct {
 }
 
 // Add accounts for one section.
-func (r *Run) Add(sec *record.Section, frame int64) {
+func (r *StreamRun) Add(sec *record.Section, frame int64) {
 	if r.Messages == 0 {
 		r.First = sec.Base
 	}
@@ -96,8 +96,8 @@ func (l *entryList) From(offset uint64, dst []Entry) []Entry {
 }
 
 // NewRun adds an empty run of a stream.
-func (s *Segment) NewRun(stream record.Stream) *Run {
-	r := &Run{Stream: stream, Heap: new(entryList)}
+func (s *Segment) NewRun(stream record.Stream) *StreamRun {
+	r := &StreamRun{Stream: stream, Heap: new(entryList)}
 	s.mu.Lock()
 	s.runs = append(s.runs, r)
 	s.mu.Unlock()
@@ -105,16 +105,16 @@ func (s *Segment) NewRun(stream record.Stream) *Run {
 }
 
 // Runs is the segment's stream table.
-func (s *Segment) Runs() []*Run {
+func (s *Segment) Runs() []*StreamRun {
 	s.mu.Lock()
 	runs := slices.Clone(s.runs)
 	s.mu.Unlock()
-	slices.SortFunc(runs, func(a, b *Run) int { return compareStreams(a.Stream, b.Stream) })
+	slices.SortFunc(runs, func(a, b *StreamRun) int { return compareStreams(a.Stream, b.Stream) })
 	return runs
 }
 
 // SetRuns replaces the stream table.
-func (s *Segment) SetRuns(runs []*Run) {
+func (s *Segment) SetRuns(runs []*StreamRun) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.runs = runs
@@ -128,8 +128,8 @@ func (s *Segment) Streams() int {
 }
 
 // Table is a stream table that refers to runs.
-func Table(runs []Run) []*Run {
-	table := make([]*Run, len(runs))
+func Table(runs []StreamRun) []*StreamRun {
+	table := make([]*StreamRun, len(runs))
 	for i := range runs {
 		table[i] = &runs[i]
 	}
@@ -137,7 +137,7 @@ func Table(runs []Run) []*Run {
 }
 
 // FindRun returns the run of s in a stream table, or nil.
-func FindRun(table []*Run, s record.Stream) *Run {
+func FindRun(table []*StreamRun, s record.Stream) *StreamRun {
 	if i, ok := sort.Find(len(table), func(i int) int { return compareStreams(s, table[i].Stream) }); ok {
 		return table[i]
 	}
@@ -151,12 +151,12 @@ func compareStreams(a, b record.Stream) int {
 // IndexBuilder indexes the frames of one segment, apart from the index of a running log.
 type IndexBuilder struct {
 	*Segment
-	byStream map[record.Stream]*Run
+	byStream map[record.Stream]*StreamRun
 }
 
 // NewIndexBuilder starts a new description of the same file as s, which it leaves alone.
 func NewIndexBuilder(s *Segment) *IndexBuilder {
-	return &IndexBuilder{NewSegment(s.SegmentHeader, s.Path(), s.First), make(map[record.Stream]*Run)}
+	return &IndexBuilder{NewSegment(s.SegmentHeader, s.Path(), s.First), make(map[record.Stream]*StreamRun)}
 }
 
 // Add indexes the next frame. The error wraps ErrDamaged if the offsets of a stream do not grow.

@@ -165,7 +165,7 @@ type Segment struct {
 	summed bool                      // not all of them are zero
 
 	mu   sync.Mutex
-	runs []*Run // one per stream that has records here
+	runs []*StreamRun // one per stream that has records here
 }
 
 // NewSegment describes the file at path before any of its frames is noted.

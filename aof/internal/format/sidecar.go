@@ -124,7 +124,7 @@ func EncodeSidecar(s *Segment) *Sidecar {
 	return &Sidecar{SidecarHeader: h, Data: b}
 }
 
-func appendStream(b []byte, r *Run) []byte {
+func appendStream(b []byte, r *StreamRun) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, r.Stream.Topic)
 	b = le.AppendUint32(b, r.Stream.Partition)
@@ -135,7 +135,7 @@ func appendStream(b []byte, r *Run) []byte {
 	return le.AppendUint32(b, r.Count)
 }
 
-func appendBody(b []byte, marks []Mark, runs []*Run) []byte {
+func appendBody(b []byte, marks []Mark, runs []*StreamRun) []byte {
 	le := binary.LittleEndian
 	for _, m := range marks {
 		b = le.AppendUint64(b, m.Index)
@@ -192,7 +192,7 @@ func decodeSidecarHeader(b []byte) (h SidecarHeader, err error) {
 }
 
 // decodeHead verifies a head, which b must hold whole, and returns its runs.
-func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
+func decodeHead(b []byte) (h SidecarHeader, runs []StreamRun, err error) {
 	h, err = decodeSidecarHeader(b)
 	if err != nil {
 		return h, nil, err
@@ -203,7 +203,7 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 	if binary.LittleEndian.Uint32(b[12:]) != crc32.Checksum(b[headCRCFrom:h.headBytes()], castagnoli) {
 		return h, nil, fmt.Errorf("%w: checksum mismatch in the head", ErrSidecar)
 	}
-	runs = make([]Run, h.streams)
+	runs = make([]StreamRun, h.streams)
 	for i := range runs {
 		runs[i] = readStream(b[sidecarHeaderBytes+i*streamBytes:])
 		r := &runs[i]
@@ -215,9 +215,9 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 	return h, runs, nil
 }
 
-func readStream(b []byte) Run {
+func readStream(b []byte) StreamRun {
 	le := binary.LittleEndian
-	return Run{
+	return StreamRun{
 		Stream: record.Stream{Topic: le.Uint32(b), Partition: le.Uint32(b[4:])},
 		First:  le.Uint64(b[8:]), Next: le.Uint64(b[16:]), Messages: le.Uint64(b[24:]), Bytes: le.Uint64(b[32:]),
 		start: le.Uint32(b[40:]), Count: le.Uint32(b[44:]),
@@ -261,7 +261,7 @@ func (c *Sidecar) entry(i int) Entry {
 
 // From copies the entries of r from the one that may hold offset on, as many as fit dst, and their sums to the same
 // places of sums. The errors are those of read.
-func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry, error) {
+func (c *Sidecar) From(r *StreamRun, offset uint64, dst []Entry, sums []Sum) ([]Entry, error) {
 	start, count := int(r.start), int(r.Count)
 	if uint64(r.start)+uint64(r.Count) > uint64(c.entries) { // Run may have met a block that has changed on the disk.
 		return nil, fmt.Errorf("%w: it lacks entries of %v", ErrSidecar, r.Stream)
@@ -289,15 +289,15 @@ func (c *Sidecar) NoneAhead() bool {
 }
 
 // Runs decodes the stream table. The errors are those of read.
-func (c *Sidecar) Runs() (runs []Run, err error) {
+func (c *Sidecar) Runs() (runs []StreamRun, err error) {
 	unread := c.read(func() { _, runs, err = decodeHead(c.Data) })
 	return runs, cmp.Or(unread, err)
 }
 
 // Run returns the run of s, or nil if there is none or the sidecar cannot be read.
-func (c *Sidecar) Run(s record.Stream) (run *Run) {
+func (c *Sidecar) Run(s record.Stream) (run *StreamRun) {
 	_ = c.read(func() { // The caller then asks for the whole table.
-		row := func(i int) Run { return readStream(c.Data[sidecarHeaderBytes+i*streamBytes:]) }
+		row := func(i int) StreamRun { return readStream(c.Data[sidecarHeaderBytes+i*streamBytes:]) }
 		if i, ok := sort.Find(int(c.streams), func(i int) int { return compareStreams(s, row(i).Stream) }); ok {
 			run = new(row(i))
 		}
@@ -318,7 +318,7 @@ func (c *Sidecar) MarkBefore(index uint64) (m Mark, err error) {
 }
 
 // ReadSidecarHead reads and verifies the head of a sidecar file.
-func ReadSidecarHead(fsys disk.FS, path string) (h SidecarHeader, runs []Run, err error) {
+func ReadSidecarHead(fsys disk.FS, path string) (h SidecarHeader, runs []StreamRun, err error) {
 	f, err := fsys.Open(path, disk.ReadOnly)
 	if err != nil {
 		return h, nil, err

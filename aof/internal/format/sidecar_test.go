@@ -13,7 +13,7 @@ import (
 // sampleSegment is a sealed segment with an index on the heap, as if frames had been appended.
 func sampleSegment(streams, sections int) *Segment {
 	s := &Segment{SegmentHeader: SegmentHeader{Size: 1 << 20, Seed: 77, Log: LogID{9}}, First: 100}
-	runs := map[record.Stream]*Run{}
+	runs := map[record.Stream]*StreamRun{}
 	rng := rand.New(rand.NewPCG(uint64(streams), uint64(sections)))
 	next := map[record.Stream]uint64{}
 	pos := int64(disk.BlockBytes)

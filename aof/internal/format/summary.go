@@ -32,9 +32,9 @@ var errSummary = errors.New("the summary is damaged, or does not fit the sidecar
 
 // Summary is what some neighbouring segments hold.
 type Summary struct {
-	Totals  []Total  // by segment
-	Runs    []Run    // each stream's runs as one, sorted by stream
-	holders []uint64 // by run
+	Totals  []Total     // by segment
+	Runs    []StreamRun // each stream's runs as one, sorted by stream
+	holders []uint64    // by run
 }
 
 // Total is what one segment holds of all streams.
@@ -46,13 +46,13 @@ type Total struct {
 // Summarize adds up the stream tables of sealed neighbours.
 func Summarize(segs []*Segment) *Summary {
 	y := &Summary{Totals: make([]Total, len(segs))}
-	sums, holders := map[record.Stream]*Run{}, map[record.Stream]uint64{}
+	sums, holders := map[record.Stream]*StreamRun{}, map[record.Stream]uint64{}
 	for i, s := range segs {
 		t := &y.Totals[i]
 		for _, r := range s.Runs() {
 			sum := sums[r.Stream]
 			if sum == nil {
-				sum = &Run{Stream: r.Stream, First: r.First}
+				sum = &StreamRun{Stream: r.Stream, First: r.First}
 				sums[r.Stream] = sum
 			}
 			sum.Next, sum.Messages, sum.Bytes = r.Next, sum.Messages+r.Messages, sum.Bytes+r.Bytes
@@ -60,11 +60,11 @@ func Summarize(segs []*Segment) *Summary {
 			holders[r.Stream] |= 1 << i
 		}
 	}
-	y.Runs, y.holders = make([]Run, 0, len(sums)), make([]uint64, len(sums))
+	y.Runs, y.holders = make([]StreamRun, 0, len(sums)), make([]uint64, len(sums))
 	for _, sum := range sums {
 		y.Runs = append(y.Runs, *sum)
 	}
-	slices.SortFunc(y.Runs, func(a, b Run) int { return compareStreams(a.Stream, b.Stream) })
+	slices.SortFunc(y.Runs, func(a, b StreamRun) int { return compareStreams(a.Stream, b.Stream) })
 	for i, r := range y.Runs {
 		y.holders[i] = holders[r.Stream]
 	}
@@ -73,7 +73,7 @@ func Summarize(segs []*Segment) *Summary {
 
 // Holders lists the numbers of the segments that have records of one of the summary's streams.
 func (y *Summary) Holders(s record.Stream) []int {
-	i, _ := slices.BinarySearchFunc(y.Runs, s, func(r Run, s record.Stream) int { return compareStreams(r.Stream, s) })
+	i, _ := slices.BinarySearchFunc(y.Runs, s, func(r StreamRun, s record.Stream) int { return compareStreams(r.Stream, s) })
 	list := make([]int, 0, SummarySegmentsMax)
 	for set := y.holders[i]; set != 0; set &= set - 1 {
 		list = append(list, bits.TrailingZeros64(set))
@@ -117,7 +117,7 @@ func decodeSummary(b []byte) (*Summary, error) {
 		segments > SummarySegmentsMax || int64(r.Len()) != segments*summaryTotalBytes+streams*summaryStreamBytes {
 		return nil, errSummary
 	}
-	y := &Summary{make([]Total, segments), make([]Run, streams), make([]uint64, streams)}
+	y := &Summary{make([]Total, segments), make([]StreamRun, streams), make([]uint64, streams)}
 	for i := range y.Totals {
 		y.Totals[i] = Total{r.Uint32(), r.Uint32(), r.Uint64(), r.Uint64()}
 	}

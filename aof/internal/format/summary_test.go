@@ -11,8 +11,8 @@ import (
 )
 
 func TestLayoutOfASummary(t *testing.T) {
-	run := Run{Stream: record.Stream{Topic: 5, Partition: 6}, First: 7, Next: 10, Messages: 3, Bytes: 4}
-	y := Summary{[]Total{{9, 2, 3, 4}}, []Run{run}, []uint64{1}}
+	run := StreamRun{Stream: record.Stream{Topic: 5, Partition: 6}, First: 7, Next: 10, Messages: 3, Bytes: 4}
+	y := Summary{[]Total{{9, 2, 3, 4}}, []StreamRun{run}, []uint64{1}}
 	const want = "415944455253554d010000007fd165d20100000001000000" +
 		"090000000200000003000000000000000400000000000000" +
 		"050000000600000007000000000000000a00000000000000" +

@@ -81,7 +81,7 @@ func (s *Segment) SumImage(mem []byte, pause func(bytes int64)) {
 func (s *Segment) DropSums() { s.sums, s.summed = nil, false }
 
 // needsSums reports whether the sidecar is to have sums. Where all is one stream's, its reader wants whole frames.
-func (s *Segment) needsSums(runs []*Run) bool {
+func (s *Segment) needsSums(runs []*StreamRun) bool {
 	for _, r := range runs {
 		if list := s.sums[r.Stream]; list == nil || len(*list) != r.Heap.n*sumBytes {
 			return false

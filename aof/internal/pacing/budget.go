@@ -18,8 +18,8 @@ type Options struct {
 	Writing func() bool
 	// Growth is how many bytes have been appended so far.
 	Growth func() int64
-	// Pressed reports whether a task must not rest at all, because writers would suffer more from its lateness.
-	Pressed func(slow.Task) bool
+	// Urgent reports whether a task must not rest at all, because writers would suffer more from its lateness.
+	Urgent func(slow.Task) bool
 	// ShortOfSpace reports whether removed files must be freed at once.
 	ShortOfSpace func() bool
 	// OnFailure is told if the disk fails while a file is shrunk.
@@ -113,15 +113,15 @@ func (b *Budget) Usage() (all [slow.TaskCount]Usage) {
 	return all
 }
 
-// quiet reports that there is no producer to spare.
-func (b *Budget) quiet() bool {
+// idle reports that there is no producer to spare.
+func (b *Budget) idle() bool {
 	last := time.Duration(b.commitAt.Load())
 	return b.lifted.Load() || last == 0 || (b.now()-last >= QuietAfter && !b.o.Writing())
 }
 
 // pieceBytes is the size of the next piece, in whole blocks.
 func (b *Budget) pieceBytes() int64 {
-	if b.quiet() {
+	if b.idle() {
 		return quietPieceBytes
 	}
 	return min(max(disk.BlockUp(b.commitBytes.Load()), PieceBytesMin), pieceBytesMax)
@@ -135,7 +135,7 @@ func (b *Budget) restFactor() time.Duration {
 // piece runs work, which moves so many bytes, when its turn has come.
 func (b *Budget) piece(j *Job, bytes int64, work func() error) error {
 	least := PieceInterval * time.Duration(bytes) / time.Duration(max(b.pieceBytes(), bytes))
-	urgent := b.rest(j, bytes, b.book(least))
+	urgent := b.rest(j, bytes, b.schedule(least))
 	if urgent {
 		defer b.o.Slow.Begin(slow.Urgent).End()
 	}
@@ -155,8 +155,8 @@ func (b *Budget) piece(j *Job, bytes int64, work func() error) error {
 	return err
 }
 
-// book returns when a piece may begin, and keeps that much time free for it. So pieces go in the order of their coming.
-func (b *Budget) book(length time.Duration) (at time.Duration) {
+// schedule returns when a piece may begin, and keeps that much time free for it. So pieces go in order of arrival.
+func (b *Budget) schedule(length time.Duration) (at time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at = max(b.nextAt, b.now())
@@ -166,8 +166,8 @@ func (b *Budget) book(length time.Duration) (at time.Duration) {
 
 // rest sleeps until a time, while there are producers. It reports whether the job was too urgent for that.
 func (b *Budget) rest(j *Job, bytes int64, until time.Duration) (urgent bool) {
-	for left := until - b.now(); left >= restMin && !b.quiet(); left = until - b.now() {
-		if b.behind(j, bytes) || b.o.Pressed(j.task) {
+	for left := until - b.now(); left >= restMin && !b.idle(); left = until - b.now() {
+		if b.behind(j, bytes) || b.o.Urgent(j.task) {
 			return true
 		}
 		b.sleep(min(left, restPoll))

@@ -23,8 +23,8 @@ type rig struct {
 	*pacing.Budget
 	fs *aoftest.MemFS
 
-	now, growth    atomic.Int64
-	pressed, short atomic.Bool
+	now, growth   atomic.Int64
+	urgent, short atomic.Bool
 
 	// The producer commits once in each rest.
 	producing      bool
@@ -37,7 +37,7 @@ func newRig(t *testing.T) *rig {
 	r := &rig{fs: aoftest.NewMemFS(1), commitBytes: disk.BlockBytes}
 	r.Budget = pacing.New(pacing.Options{
 		FS: r.fs, Writing: func() bool { return false }, Growth: r.growth.Load, ShortOfSpace: r.short.Load,
-		Pressed: func(slow.Task) bool { return r.pressed.Load() }, OnFailure: func(err error) { t.Error(err) },
+		Urgent: func(slow.Task) bool { return r.urgent.Load() }, OnFailure: func(err error) { t.Error(err) },
 	})
 	t.Cleanup(r.Close)
 	r.now.Store(int64(time.Hour))
@@ -170,7 +170,7 @@ func TestPressedWorkDoesNotRest(t *testing.T) {
 	hurried := r.Job(slow.Compaction)
 	hurried.Quota = pacing.AtOnce
 	r.work(hurried, 100, time.Second)
-	r.pressed.Store(true)
+	r.urgent.Store(true)
 	r.work(r.Job(slow.Scrub), 100, time.Second)
 	if u := r.Usage()[slow.Scrub]; r.rested > 0 || u.Urgent != u.Bytes {
 		t.Errorf("it has rested for %v: %+v", r.rested, u)

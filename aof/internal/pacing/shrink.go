@@ -27,18 +27,17 @@ type shrinker struct {
 
 	mu      sync.Mutex
 	changed sync.Cond
-	files   []*removed // the oldest first
+	files   []*unlinkedFile // the oldest first
 	running bool
 	closed  bool
 }
 
-// removed is a file without a name.
-type removed struct {
+type unlinkedFile struct {
 	disk.Held
 	dir    string
 	size   int64     // the goroutine's own
 	until  time.Time // it waits for its readers no longer
-	shared bool      // it has had a reader at the last look; under mu
+	shared bool      // it has had a reader at the last check; under mu
 }
 
 func (s *shrinker) init(b *Budget) {
@@ -55,7 +54,7 @@ func (s *shrinker) after(path string, unlink func() error) error {
 	return err
 }
 
-func (s *shrinker) hold(path string) *removed {
+func (s *shrinker) hold(path string) *unlinkedFile {
 	o := &s.budget.o
 	holder, ok := o.FS.(disk.Holder)
 	if !ok || s.budget.lifted.Load() || o.ShortOfSpace() {
@@ -70,10 +69,10 @@ func (s *shrinker) hold(path string) *removed {
 		_ = held.Close() // it was not written
 		return nil
 	}
-	return &removed{Held: held, dir: filepath.Dir(path), size: size, until: time.Now().Add(readerWaitMax)}
+	return &unlinkedFile{Held: held, dir: filepath.Dir(path), size: size, until: time.Now().Add(readerWaitMax)}
 }
 
-func (s *shrinker) add(f *removed) bool {
+func (s *shrinker) add(f *unlinkedFile) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || len(s.files) == FilesMax {
@@ -100,13 +99,13 @@ func (s *shrinker) run() {
 	for {
 		switch f, more := s.next(); {
 		case f != nil:
-			s.attend(f)
+			s.free(f)
 		case more:
 			select {
 			case <-s.kick:
 			case <-time.After(readerPoll):
 			}
-			s.lookAgain()
+			s.recheckReaders()
 		default:
 			return
 		}
@@ -114,7 +113,7 @@ func (s *shrinker) run() {
 }
 
 // next returns the oldest file that may have no reader. If there are no more files at all, the goroutine must end.
-func (s *shrinker) next() (f *removed, more bool) {
+func (s *shrinker) next() (f *unlinkedFile, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.changed.Broadcast()
@@ -123,7 +122,7 @@ func (s *shrinker) next() (f *removed, more bool) {
 }
 
 // firstDue is next under mu.
-func (s *shrinker) firstDue() *removed {
+func (s *shrinker) firstDue() *unlinkedFile {
 	for _, f := range s.files {
 		if !f.shared {
 			return f
@@ -132,7 +131,7 @@ func (s *shrinker) firstDue() *removed {
 	return nil
 }
 
-func (s *shrinker) lookAgain() {
+func (s *shrinker) recheckReaders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.files {
@@ -140,8 +139,8 @@ func (s *shrinker) lookAgain() {
 	}
 }
 
-// attend shrinks a file and closes it, unless it is worth waiting for its readers.
-func (s *shrinker) attend(f *removed) {
+// free shrinks a file and closes it, unless it is worth waiting for its readers.
+func (s *shrinker) free(f *unlinkedFile) {
 	alone, err := f.Alone()
 	if alone {
 		err = s.shrink(f)
@@ -149,7 +148,7 @@ func (s *shrinker) attend(f *removed) {
 	if disk.Failed(err) {
 		s.budget.o.OnFailure(err)
 	}
-	waits := !alone && err == nil && s.gentle() && time.Now().Before(f.until)
+	waits := !alone && err == nil && s.mayFreeInSteps() && time.Now().Before(f.until)
 	if !waits {
 		_ = f.Close() // nothing in it matters
 		s.bytes.Add(-f.size)
@@ -158,19 +157,20 @@ func (s *shrinker) attend(f *removed) {
 	defer s.mu.Unlock()
 	f.shared = waits
 	if !waits {
-		s.files = slices.DeleteFunc(s.files, func(o *removed) bool { return o == f })
+		s.files = slices.DeleteFunc(s.files, func(o *unlinkedFile) bool { return o == f })
 	}
 }
 
-// gentle reports whether there is time to free space in steps.
-func (s *shrinker) gentle() bool { return !s.budget.lifted.Load() && !s.budget.o.ShortOfSpace() }
+func (s *shrinker) mayFreeInSteps() bool {
+	return !s.budget.lifted.Load() && !s.budget.o.ShortOfSpace()
+}
 
-func (s *shrinker) shrink(f *removed) error {
+func (s *shrinker) shrink(f *unlinkedFile) error {
 	j := s.budget.Begin(slow.Delete)
 	defer j.End()
 	// After a power cut, the name must not come back for a file that has been cut short.
 	err := j.SyncDir(f.dir)
-	for err == nil && f.size > 0 && s.gentle() {
+	for err == nil && f.size > 0 && s.mayFreeInSteps() {
 		step := min(ShrinkFactor*s.budget.pieceBytes(), f.size)
 		err = j.Piece(step, func() error {
 			if err := f.Truncate(f.size - step); err != nil {
@@ -200,7 +200,7 @@ func (b *Budget) Freeing() int64 { return b.shrinker.bytes.Load() }
 // AwaitFreed waits until the files that have been removed so far are gone, but for those that somebody still reads.
 func (b *Budget) AwaitFreed() {
 	s := &b.shrinker
-	s.lookAgain()
+	s.recheckReaders()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wake()

@@ -124,14 +124,14 @@ func TestOtherDialectsAreRefusedByName(t *testing.T) {
 	}
 }
 
-func TestDoubts(t *testing.T) {
+func TestAmbiguities(t *testing.T) {
 	for expression, want := range map[string]string{
 		"0 10 * * ? *": "EventBridge", "0 0 12 ? * 2-6": "Quartz", "0 10 * * * *": "every hour", "? 3 * * *": "start",
 		"0 0 12 ? * mon": "", "0 0 12 ? * 0-4": "", "0 0 12 ? * */2": "", "0 0 12 * * ?": "", "0 0 12 * * 1": "",
 		"0 3 ? * 1": "", "*/5 * * * * *": "", "30 0 3 * * *": "", "0 3 * jul wed": "", "@every 1h": "",
 	} {
 		must(Parse(expression, "UTC"))
-		if got := Doubt(expression); !strings.Contains(got, want) || (want == "" && got != "") {
+		if got := Ambiguity(expression); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: %q, want %q", expression, got, want)
 		}
 	}

@@ -97,8 +97,8 @@ func Foreign(expression string) error {
 	return nil
 }
 
-// Doubt says how an expression is read, if another scheduler would read it differently.
-func Doubt(expression string) string {
+// Ambiguity says how an expression is read, if another scheduler would read it differently.
+func Ambiguity(expression string) string {
 	switch fields := strings.Fields(expression); {
 	case Foreign(expression) != nil:
 		return "its first field is read as the second, so it does not tick as meant: " + amazonForm

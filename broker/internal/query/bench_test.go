@@ -106,7 +106,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 	messages := sampleStream()
 	for _, c := range benchmarks {
 		q := compiled(t, c.request)
-		r := &run{evaluator: newEvaluator(q), limits: Limits{}}
+		r := &execution{evaluator: newEvaluator(q), limits: Limits{}}
 		r.result.Next = make(map[uint32]uint64)
 		r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 		if len(q.measures) > 0 {

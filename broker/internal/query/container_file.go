@@ -17,7 +17,7 @@ type FileDecoder interface {
 //
 // An offset cannot point into a file, so a file is taken whole or not at all: a run may exceed its limits to finish
 // one, and fails if it would far exceed them.
-func (r *run) takeFile(m *Message) error {
+func (r *execution) takeFile(m *Message) error {
 	r.count(m)
 	records, decoder, err := r.files.Split(m.Value)
 	if err != nil {
@@ -49,7 +49,7 @@ func (r *run) takeFile(m *Message) error {
 }
 
 // fileLimits are the limits within a file. It has the same space however full the page is.
-func (r *run) fileLimits() Limits {
+func (r *execution) fileLimits() Limits {
 	l := r.limits
 	if l.OutputBytes > 0 {
 		l.OutputBytes = 2*l.OutputBytes + r.outputBytes()

@@ -100,8 +100,8 @@ func (e *evaluator) appendRow(b []byte, most int) []byte {
 	return append(b, '}')
 }
 
-// run is a query under way.
-type run struct {
+// execution is a query under way.
+type execution struct {
 	*evaluator
 	limits Limits
 	groups *aggregation // nil: nothing is measured
@@ -116,7 +116,7 @@ type run struct {
 
 // Run evaluates the query over messages. An error is a *RequestError: the query cannot be answered for these messages.
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
-	r := &run{evaluator: newEvaluator(q), limits: l.within(q)}
+	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
 	r.result.Next = make(map[uint32]uint64)
 	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
@@ -162,7 +162,7 @@ func least(a, b int) int {
 // Limits are checked before a message is processed, never after. So a result is truncated exactly when some message was
 // not processed, and the next offset is that of the first such message. In return, one message may take the run past a
 // limit.
-func (r *run) take(m *Message) (more bool, err error) {
+func (r *execution) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil
 	}
@@ -182,7 +182,7 @@ func (r *run) take(m *Message) (more bool, err error) {
 }
 
 // takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no space for it.
-func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
+func (r *execution) takeRecord(m *Message, shown bool) (limit string, err error) {
 	what := r.evaluate(m)
 	if r.matcher.stopped {
 		return "time", nil
@@ -200,7 +200,7 @@ func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
 }
 
 // full returns which limit is reached, "" if none is.
-func (r *run) full(m *Message) string {
+func (r *execution) full(m *Message) string {
 	l, found := &r.limits, &r.result
 	switch {
 	case l.Scanned > 0 && found.Scanned >= l.Scanned:
@@ -217,7 +217,7 @@ func (r *run) full(m *Message) string {
 	return ""
 }
 
-func (r *run) outputBytes() int {
+func (r *execution) outputBytes() int {
 	n := len(r.result.rows)
 	if r.groups != nil {
 		n += r.groups.shown
@@ -226,7 +226,7 @@ func (r *run) outputBytes() int {
 }
 
 // expired asks now and then whether time is up; not before the first message, so that every run gets on.
-func (r *run) expired(m *Message) bool {
+func (r *execution) expired(m *Message) bool {
 	if r.limits.Expired == nil {
 		return false
 	}
@@ -241,7 +241,7 @@ func (r *run) expired(m *Message) bool {
 }
 
 // addRow adds what is shown of the message at hand, unless the output gets too large by it.
-func (r *run) addRow(m *Message) (fits bool, err error) {
+func (r *execution) addRow(m *Message) (fits bool, err error) {
 	most := r.limits.outputMax()
 	before := len(r.result.rows)
 	if before > 0 {
@@ -261,7 +261,7 @@ func (r *run) addRow(m *Message) (fits bool, err error) {
 }
 
 // tally notes what a record was to the query.
-func (r *run) tally(m *Message, what verdict) {
+func (r *execution) tally(m *Message, what verdict) {
 	r.result.Fields.note(r.values, what == matched)
 	switch what {
 	case skipped:
@@ -273,7 +273,7 @@ func (r *run) tally(m *Message, what verdict) {
 }
 
 // count notes that a message was looked at.
-func (r *run) count(m *Message) {
+func (r *execution) count(m *Message) {
 	if r.result.Scanned > 0 && m.Partition != r.partition {
 		r.result.Next[r.partition] = r.next
 	}
@@ -282,7 +282,7 @@ func (r *run) count(m *Message) {
 }
 
 // finish makes the result complete.
-func (r *run) finish() (*Result, error) {
+func (r *execution) finish() (*Result, error) {
 	if r.result.Scanned > 0 {
 		r.result.Next[r.partition] = r.next
 	}

@@ -7,17 +7,17 @@ import (
 	"strconv"
 )
 
-// textsExamined bounds the texts of one column that are matched against patterns, which is slow. A column shows its
+// textsChecked bounds the texts of one column that are matched against patterns, which is slow. A column shows its
 // kind in its first rows.
-const textsExamined = 100
+const textsChecked = 100
 
 // farYear is the first that two digits are unlikely to stand for: 15/03/55 is rather a day of birth.
 const farYear = "2040"
 
 const writeISO = "write dates like 2026-03-15"
 
-// doubts is what a column remembers for its one warning. Cells are kept with their lines.
-type doubts struct {
+// warningState is what a column remembers for its one warning. Cells are kept with their lines.
+type warningState struct {
 	warned, hasNumber bool
 	texts             int
 	firstText         string
@@ -45,9 +45,9 @@ var (
 	dateColumn = regexp.MustCompile(`(^|[^a-zA-Z])(date|Date|DATE)([^a-zA-Z]|$)|[a-z]Date$`)
 )
 
-// examineText notes a cell that is stored as a string.
-func (s *scanner) examineText(c *column, cell []byte) {
-	if c.warned || c.texts == textsExamined {
+// checkText notes a cell that is stored as a string.
+func (s *scanner) checkText(c *column, cell []byte) {
+	if c.warned || c.texts == textsChecked {
 		return
 	}
 	c.texts++
@@ -65,8 +65,8 @@ func (s *scanner) examineText(c *column, cell []byte) {
 	}
 }
 
-// examineConversion notes what has become of a text where dates are converted: date is nil if it stays as it is.
-func (s *scanner) examineConversion(c *column, cell, date []byte) {
+// checkConversion notes what has become of a text where dates are converted: date is nil if it stays as it is.
+func (s *scanner) checkConversion(c *column, cell, date []byte) {
 	if c.warned {
 		return
 	}
@@ -82,8 +82,8 @@ func (s *scanner) examineConversion(c *column, cell, date []byte) {
 	}
 }
 
-// examineNumber notes a cell that is stored as a number, whose decimal separator is a point by now.
-func (s *scanner) examineNumber(c *column, cell, number []byte) {
+// checkNumber notes a cell that is stored as a number, whose decimal separator is a point by now.
+func (s *scanner) checkNumber(c *column, cell, number []byte) {
 	if c.warned {
 		return
 	}

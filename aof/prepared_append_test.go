@@ -9,14 +9,14 @@ import (
 	"ayder/internal/record"
 )
 
-// reserveTwo has the second and the third loop reserve an append of a record each.
-func reserveTwo(t *testing.T) (r *rig, parts []*record.Batch) {
+// prepareTwo has the second and the third loop prepare an append of a record each.
+func prepareTwo(t *testing.T) (r *rig, parts []*record.Batch) {
 	r = newRig(t, func(o *aof.Options) { o.WritersMax = 3 })
 	for _, s := range []record.Stream{one, two} {
 		l, b := r.addLoop(), record.NewBatch()
 		b.AppendRecord(s, 0, &record.Record{Value: []byte("odd")})
 		b.Done = func(b *record.Batch, err error) { l.done = append(l.done, outcome{b.Index, err}) }
-		l.w.ReserveAppend(b)
+		l.w.PrepareAppend(b)
 		parts = append(parts, b)
 	}
 	r.log.Step()
@@ -24,9 +24,9 @@ func reserveTwo(t *testing.T) (r *rig, parts []*record.Batch) {
 }
 
 // A checkpoint counts on Deliver for all that is durable, even on a loop that has not heard of the frame.
-func TestReservedAppendsShareAFrame(t *testing.T) {
-	r, parts := reserveTwo(t)
-	r.loops[0].w.AppendReserved(parts)
+func TestPreparedAppendsShareAFrame(t *testing.T) {
+	r, parts := prepareTwo(t)
+	r.loops[0].w.AppendPrepared(parts)
 	r.loops[1].w.Deliver()
 	if len(r.loops[1].done) > 0 {
 		t.Fatal("delivered before the write")
@@ -41,8 +41,8 @@ func TestReservedAppendsShareAFrame(t *testing.T) {
 }
 
 // Its loop would reuse the batch while another is about to read it.
-func TestAReservedAppendOutlastsAFailure(t *testing.T) {
-	r, parts := reserveTwo(t)
+func TestAPreparedAppendOutlastsAFailure(t *testing.T) {
+	r, parts := prepareTwo(t)
 	r.fs.FailWrite(1)
 	r.add(0, record.Stream{Topic: 3}, 200)
 	r.loops[0].sub.CompleteAll()
@@ -50,7 +50,7 @@ func TestAReservedAppendOutlastsAFailure(t *testing.T) {
 	if r.log.Err() == nil || len(r.loops[1].done) > 0 {
 		t.Fatal(r.log.Err(), r.loops[1].done)
 	}
-	r.loops[0].w.AppendReserved(parts)
+	r.loops[0].w.AppendPrepared(parts)
 	for _, l := range r.loops[1:] {
 		l.w.Deliver()
 		if len(l.done) != 1 || !errors.Is(l.done[0].err, aof.ErrFailed) {

@@ -2,12 +2,12 @@ package slow
 
 import "slices"
 
-// shares is how much of a request's time each cause has had.
-type shares [CauseCount]int64
+// causeTimes is how much of a request's time each cause has had.
+type causeTimes [CauseCount]int64
 
 // causeOf lays a request over the timeline, and returns the cause with the largest share.
 func (l *Log) causeOf(g *group, timeline []event) Cause {
-	var all shares
+	var all causeTimes
 	for i, s := range g.stages() {
 		if s.length() > 0 {
 			l.explain(g, stage(i), s, timeline, &all)
@@ -17,7 +17,7 @@ func (l *Log) causeOf(g *group, timeline []event) Cause {
 }
 
 // explain divides one stage among the causes.
-func (l *Log) explain(g *group, st stage, s span, timeline []event, all *shares) {
+func (l *Log) explain(g *group, st stage, s span, timeline []event, all *causeTimes) {
 	otherwise, waitsForDisk := l.waitsFor(&g.Request, st)
 	var onDisk span // the part of the stage in which a slow write delays it
 	if waitsForDisk {

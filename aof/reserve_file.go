@@ -10,12 +10,12 @@ import (
 	"ayder/internal/uring"
 )
 
-// reserve holds the space needed to recover from a full disk.
+// reserveFile holds the space needed to recover from a full disk.
 //
 // Freeing space takes space: two checkpoints, and a copy of a segment's live data. The reserve is a file that protects
 // that space from other programs and from the log's own spares, which are not created while the reserve is incomplete.
 // Its content is irrelevant, so it is not synced: after a crash the allocator recreates it.
-type reserve struct {
+type reserveFile struct {
 	l *Log
 	// mu is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
 	// checkpoints.mu, before Log.maintenance.
@@ -29,7 +29,7 @@ const (
 
 // targetBytes is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
 // quarter more than a segment, for RollIntoReserve, and less while there is little to copy.
-func (r *reserve) targetBytes() (whole, checkpoints int64) {
+func (r *reserveFile) targetBytes() (whole, checkpoints int64) {
 	l := r.l
 	step := disk.BlockUp(l.o.SegmentBytes / reserveStepDivisor)
 	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
@@ -45,7 +45,7 @@ func (r *reserve) targetBytes() (whole, checkpoints int64) {
 }
 
 // fill gives the reserve its size. Under r.mu.
-func (r *reserve) fill() error {
+func (r *reserveFile) fill() error {
 	if r.l.o.CheckpointBytes == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (r *reserve) fill() error {
 
 // mayKeep reports whether the reserve may stay larger than wanted by so many bytes. It would grow again with the next
 // sealed segment, and that costs writing where the file system cannot preallocate.
-func (r *reserve) mayKeep(surplus int64) bool {
+func (r *reserveFile) mayKeep(surplus int64) bool {
 	slack := 2 * r.l.o.SegmentBytes
 	if surplus <= 0 || surplus > slack || r.l.Full() {
 		return false
@@ -67,10 +67,10 @@ func (r *reserve) mayKeep(surplus int64) bool {
 	return free >= uint64(slack)
 }
 
-func (r *reserve) path() string { return filepath.Join(r.l.dir, reserveName) }
+func (r *reserveFile) path() string { return filepath.Join(r.l.dir, reserveName) }
 
 // size is the size of the reserve, 0 if that cannot be told.
-func (r *reserve) size() int64 {
+func (r *reserveFile) size() int64 {
 	f, err := r.l.fs.Open(r.path(), ReadOnly)
 	if err != nil {
 		return 0
@@ -82,7 +82,7 @@ func (r *reserve) size() int64 {
 
 // resize sets the reserve's size, or as much of it as fits. It grows in place, because space released even for a moment
 // could be taken by whatever else is filling the disk.
-func (r *reserve) resize(size int64) error {
+func (r *reserveFile) resize(size int64) error {
 	had, mode := disk.BlockDown(r.size()), WriteThrough
 	if had == size {
 		return nil
@@ -133,7 +133,7 @@ func (l *Log) WithReserve(write func() error) error {
 
 // withSurplus is WithReserve for a write that may free nothing. Another program can take whatever is released, so the
 // part that checkpoints need stays: without them nothing can be deleted.
-func (r *reserve) withSurplus(write func() error) error {
+func (r *reserveFile) withSurplus(write func() error) error {
 	return r.retryWithSpace(write, func() error {
 		if r.l.o.CheckpointBytes == nil {
 			return nil
@@ -143,7 +143,7 @@ func (r *reserve) withSurplus(write func() error) error {
 	})
 }
 
-func (r *reserve) retryWithSpace(write, release func() error) error {
+func (r *reserveFile) retryWithSpace(write, release func() error) error {
 	err := write()
 	if !NoSpace(err) {
 		return err
@@ -168,7 +168,7 @@ func (l *Log) RollIntoReserve(live Liveness) error {
 	return l.reserve.rollSegment(live)
 }
 
-func (r *reserve) rollSegment(live Liveness) error {
+func (r *reserveFile) rollSegment(live Liveness) error {
 	l := r.l
 	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.BlockedOnSpace() {
 		return nil

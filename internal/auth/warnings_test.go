@@ -14,17 +14,17 @@ import (
 
 const strong = "Zq8v2LmP4xT7c1Hw9Rb3"
 
-// doubtsOf reads a list, or a file if there is a line break. § stands for a strong secret.
-func doubtsOf(t *testing.T, text string) []Doubt {
+// warningsOf reads a list, or a file if there is a line break. § stands for a strong secret.
+func warningsOf(t *testing.T, text string) []Warning {
 	if text = strings.ReplaceAll(text, "§", strong); !strings.Contains(text, "\n") {
-		return mustParse(t, text).Doubts()
+		return mustParse(t, text).Warnings()
 	}
 	tokens, err := parseLines(strings.NewReader(text))
 	testkit.Must(t, err)
-	return tokens.Doubts()
+	return tokens.Warnings()
 }
 
-func TestPlausibleMistakesInTokensAreDoubted(t *testing.T) {
+func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 	for want, texts := range map[string][]string{
 		"1 a plain word .* true": {
 			"alice:§@read", "Alice:§", "ADMIN:§", "svc_orders-2:§@write", "alice:hunter2!x@read",
@@ -42,7 +42,7 @@ func TestPlausibleMistakesInTokensAreDoubted(t *testing.T) {
 		"1 .* line breaks false":  {"alice:§@read\nbob:§@write\n"},
 	} {
 		for _, text := range texts {
-			got := fmt.Sprint(doubtsOf(t, text))
+			got := fmt.Sprint(warningsOf(t, text))
 			if !regexp.MustCompile(`^\[\{`+want+`\}\]$`).MatchString(got) || strings.Count(got, "{") != 1 ||
 				strings.Contains(got, strong) || strings.Contains(got, "alice") {
 				t.Errorf("%q: %s, want %s", text, got, want)
@@ -51,7 +51,7 @@ func TestPlausibleMistakesInTokensAreDoubted(t *testing.T) {
 	}
 }
 
-func TestTokensThatAreMeantAreNotDoubted(t *testing.T) {
+func TestTokensThatAreMeantGetNoWarning(t *testing.T) {
 	texts := []string{
 		"dev", "change-me", "alice@read+write+admin:§@read", "§:§2@read", "§:guest@read", "root\nshop@read\n",
 		"§@read/readings.", "§@read/admin.", "dev@100:200:5000,§", "# tokens\n§\n", "correct-horse-battery-staple:§",
@@ -63,7 +63,7 @@ func TestTokensThatAreMeantAreNotDoubted(t *testing.T) {
 		texts = append(texts, hex.EncodeToString(b)+":"+rand.Text()+":/A"+base64.StdEncoding.EncodeToString(b)+"9x:§")
 	}
 	for _, text := range texts {
-		if got := doubtsOf(t, text); got != nil {
+		if got := warningsOf(t, text); got != nil {
 			t.Errorf("%q: %v", text, got)
 		}
 	}

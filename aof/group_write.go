@@ -1,0 +1,131 @@
+package aof
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+	"time"
+
+	"ayder/aof/internal/disk"
+)
+
+// groupWrite is one durable write of consecutive frames in a segment.
+type groupWrite struct {
+	number   uint64 // counts the writes since the log was opened
+	seg      *segment
+	from, to int64  // whole blocks
+	last     uint64 // index of its last frame
+	writers  uint64 // that have frames in it, one bit each
+	copying  int    // frames that are placed and not in the image yet
+	done     bool
+}
+
+func (w *groupWrite) blocks() []byte { return w.seg.img.Load().mem[w.from:w.to:w.to] }
+
+// writeQueue holds the writes after the durable prefix. Guarded by Log.mu.
+//
+// This implements group commit. Frames placed while the disk is busy collect in the last write of the queue, whichever
+// writer appends them. Writers and the Thread share the queue and differ only in who issues the write.
+//
+// A write starts once none of its frames is being copied, and accepts no more frames after that. So its memory
+// never changes while it is in flight, and no writer waits for another's copy.
+type writeQueue struct {
+	writes []groupWrite // in log order
+	first  uint64       // number of writes[0]
+	begun  int          // so many of them have gone to the disk
+
+	zeroing     *segment // zeros are being written into it (allocator_zeros.go),
+	zeroingFrom int64    // from here on
+}
+
+// behindZeros reports whether w must wait, or zeros could land on its frames.
+func (q *writeQueue) behindZeros(w *groupWrite) bool {
+	return w.seg == q.zeroing && w.to > q.zeroingFrom
+}
+
+func (q *writeQueue) at(number uint64) *groupWrite { return &q.writes[number-q.first] }
+
+// openWrite is the write that a frame ending at end of s can join, nil if there is none.
+func (l *Log) openWrite(s *segment, end int64) *groupWrite {
+	q := &l.queue
+	if len(q.writes) == q.begun {
+		return nil
+	}
+	w := &q.writes[len(q.writes)-1]
+	if w.seg != s || end-w.from > commitBytesMax*int64(max(1, l.writerCount)) {
+		return nil
+	}
+	return w
+}
+
+// tailWritten reports that no write in flight or queued covers the last block in use.
+func (q *writeQueue) tailWritten() bool {
+	return len(q.writes) == 0 || q.writes[len(q.writes)-1].done
+}
+
+// enqueue makes the last frame, which begins at pos, part of a write. The write waits until the frame is copied.
+func (l *Log) enqueue(pos int64) *groupWrite {
+	q := &l.queue
+	w := l.openWrite(l.active, l.pos)
+	if w == nil {
+		number := q.first + uint64(len(q.writes))
+		q.writes = append(q.writes, groupWrite{number: number, seg: l.active, from: disk.BlockDown(pos)})
+		w = q.at(number)
+	}
+	w.to, w.last = disk.BlockUp(l.pos), l.last
+	w.copying++
+	return w
+}
+
+// begin returns the next write, if one is ready and fewer than inFlightMax are at the disk.
+func (q *writeQueue) begin(inFlightMax int) (w groupWrite, ok bool) {
+	if q.begun == len(q.writes) || q.begun >= inFlightMax || q.writes[q.begun].copying > 0 {
+		return w, false
+	}
+	if q.behindZeros(&q.writes[q.begun]) {
+		return w, false
+	}
+	// While a write for many loops is in flight, one for just a few would waste the disk on a handful of messages, so
+	// it keeps gathering.
+	if q.begun > 0 && bits.OnesCount64(q.writes[q.begun].writers) < bits.OnesCount64(q.writes[q.begun-1].writers) {
+		return w, false
+	}
+	q.begun++
+	return q.writes[q.begun-1], true
+}
+
+// recordWrite counts a write that has ended, or stops the log if it failed.
+func (l *Log) recordWrite(w *groupWrite, took time.Duration, err error) {
+	if err != nil {
+		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", w.last, w.seg.Path(), w.from), err)
+		return
+	}
+	l.stats.Commits.Add(1)
+	l.stats.WrittenBytes.Add(uint64(w.to - w.from))
+	l.budget.NoteCommit(took, w.to-w.from)
+	if l.o.OnCommit != nil {
+		l.o.OnCommit(took.Nanoseconds(), int(w.to-w.from))
+	}
+}
+
+// markWriteDone marks a write done and extends the durable prefix, unless the log has failed. It returns the writers
+// that have frames in the extension. Under mu.
+func (l *Log) markWriteDone(number uint64) (writers uint64) {
+	if l.failure.Load() != nil {
+		return 0
+	}
+	q := &l.queue
+	w := q.at(number)
+	w.done = true
+	l.allocator.noteCommitSize(w.to - w.from)
+	for len(q.writes) > 0 && q.writes[0].done {
+		writers |= q.writes[0].writers
+		l.awaitedWriters.Or(writers) // first: a loop that sees its last batch durable may flush once more and end
+		l.durable.Store(q.writes[0].last)
+		q.writes = slices.Delete(q.writes, 0, 1)
+		q.first++
+		q.begun--
+	}
+	l.indexer.kickIfDurable()
+	return writers
+}

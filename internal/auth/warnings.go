@@ -1,0 +1,86 @@
+package auth
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+)
+
+// Warning is something about a token that is allowed, but probably not meant. It holds nothing of the secret.
+type Warning struct {
+	Position  int    // of the first such token in the list, or its line in the file
+	Reason    string // with what to do
+	Guessable bool   // the token can be guessed, and that opens what was meant to be closed
+}
+
+var (
+	// placeholder is what a shell or a template should have replaced, or has made of a value that was missing.
+	placeholder = regexp.MustCompile(
+		`^(\$[{(](.*[})]|[\w.]*)|\$[A-Z_][A-Z0-9_]*|\{\{.*\}\}|%\w+%|<[\w-]+>|` +
+			`(?i:true|false|off|none|null|nil|undefined))$`)
+	// filePath has no capitals, unlike base64 that begins with a slash.
+	filePath = regexp.MustCompile(`^(\.{0,2}|~)(/[a-z0-9._-]+)+$`)
+	// plainWord is a name, a role, a prefix or a heading, with punctuation around it. Random text is hardly ever so.
+	plainWord = regexp.MustCompile(
+		`^\W*([A-Z]{1,12}|[A-Z]?[a-z]{0,13}\d{0,3}([._+/=,;-][a-z]{0,13}\d{0,3}){0,2})\W*$`)
+	// misjoinedRoles are joined by something other than a plus, so that one is read as a secret's end or as a prefix.
+	misjoinedRoles = regexp.MustCompile(`@(read|write|admin)([@/](read|write|admin))+($|[/;+])`)
+	assignment     = regexp.MustCompile(`^(AYDER|RF)_\w+=`)
+)
+
+// tokenChecks gathers the warnings about a set while its tokens are added.
+type tokenChecks struct {
+	inFile   bool
+	warnings []Warning // one for each reason, however many tokens there are
+	word     int       // the position of the first plain word that has all roles by default
+	secret   bool      // some token is no plain word
+}
+
+// check looks at a token, of which text is the whole.
+func (c *tokenChecks) check(text, secret []byte, position int) {
+	warn := func(guessable bool, reason string) {
+		if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Reason == reason }) {
+			c.warnings = append(c.warnings, Warning{position, reason, guessable})
+		}
+	}
+	switch {
+	case placeholder.Match(secret):
+		warn(true, "a token looks like a placeholder, and is taken as it stands; put the secret in its place")
+		return
+	case filePath.Match(secret):
+		warn(true, "a token looks like a path, and is taken as it stands; name a file in AYDER_BEARER_TOKENS_FILE")
+		return
+	case assignment.Match(secret):
+		warn(false, "a token begins with the name of a variable, which counts as part of it; remove the name")
+	case misjoinedRoles.Match(text):
+		warn(false, "a role is read as a prefix or as part of a secret; join roles with +, as in @read+write")
+	case bytes.ContainsAny(secret, ",;:"):
+		// It stays one, because the pieces of a generated password would be short tokens that may do everything.
+		separator := "colons"
+		if c.inFile {
+			separator = "line breaks"
+		}
+		warn(false, "a token looks like a list but counts as one token; separate tokens with "+separator)
+	}
+	if !plainWord.Match(secret) {
+		c.secret = true
+	} else if c.word == 0 && len(secret) == len(text) {
+		c.word = position
+	}
+}
+
+// Warnings lists what the operator should look at.
+func (t *Tokens) Warnings() []Warning {
+	c := &t.checks
+	if c.word == 0 || t.size() == 1 || (c.inFile && !c.secret) {
+		return c.warnings
+	}
+	cause := "a colon separates tokens, not a name from a password"
+	if c.inFile {
+		cause = "every line is a token, unless it begins with #"
+	}
+	reason := "a plain word is a token with all roles, because " + cause +
+		"; remove it, or add @read+write+admin if it is meant"
+	// Where all tokens are words, somebody is trying things out, and no secret is undermined.
+	return append(slices.Clip(c.warnings), Warning{c.word, reason, c.secret})
+}
