@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/backoff"
 )
 
 const (
@@ -47,7 +48,8 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	}
 	b.clock.passBeyond(afterMs)
 	go func() {
-		for pause := restartPauseMin; b.epoch.Load() == e; pause = min(2*pause, restartPauseMax) {
+		pauses := backoff.Exponential{Min: restartPauseMin, Max: restartPauseMax}
+		for b.epoch.Load() == e {
 			leader := b.NextLeaderChange()
 			if b.logEpoch(e) == nil {
 				return
@@ -56,7 +58,7 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 			case <-b.lifetime.Done():
 				return
 			case <-leader.Done():
-			case <-time.After(pause):
+			case <-time.After(pauses.Next()):
 			}
 		}
 	}()

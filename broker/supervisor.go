@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/backoff"
 )
 
 // The pause before a runner that has failed starts again doubles from the first of these to the second.
@@ -223,24 +224,22 @@ func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 }
 
 func (r *Runner) keepRunning() {
-	for pause := restartPauseMin; r.ctx.Err() == nil; pause = min(2*pause, restartPauseMax) {
+	pauses := backoff.Exponential{Min: restartPauseMin, Max: restartPauseMax}
+	for r.ctx.Err() == nil {
 		began := time.Now()
 		switch err := r.runOnce(); {
 		case err == nil || r.ctx.Err() != nil:
 			return
 		case errors.Is(err, ErrNotLeader), errors.Is(err, problem.NoLeader), errors.Is(err, problem.LeadershipLost):
-			pause = restartPauseMin // the term is about to begin or to end
+			pauses.Reset() // the term is about to begin or to end
 		default:
 			r.Count(0, 1)
 			r.Report(RunnerFailing, problem.From(err).Message)
 		}
 		if time.Since(began) > restartPauseMax {
-			pause = restartPauseMin
+			pauses.Reset()
 		}
-		select {
-		case <-r.ctx.Done():
-		case <-time.After(pause):
-		}
+		pauses.Wait(r.ctx)
 	}
 }
 

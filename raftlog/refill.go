@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/internal/backoff"
 	"ayder/raftlog/internal/transport"
 )
 
@@ -49,12 +50,13 @@ func (r *refilling) run() {
 	defer cancel()
 	go func() { <-n.stop; cancel() }()
 	checkpointed := uint64(0)
-	for pause := refillPauseMin; ; {
+	pauses := backoff.Exponential{Min: refillPauseMin, Max: refillPauseMax}
+	for {
 		var retry <-chan time.Time
 		err := r.refillAll(ctx)
 		r.stuck.Store(err != nil)
 		if err == nil {
-			pause = refillPauseMin
+			pauses.Reset()
 		} else if ctx.Err() == nil {
 			n.o.Logger.Warn("a damaged segment cannot be refilled yet", "node", n.o.NodeID, "error", err)
 			if aof.NoSpace(err) {
@@ -65,7 +67,7 @@ func (r *refilling) run() {
 				checkpointed = n.appliedOf(n.knownCommitted())
 				_ = r.checkpoint() // it fails only if the node stops
 			}
-			retry, pause = time.After(pause), min(2*pause, refillPauseMax)
+			retry = time.After(pauses.Next())
 		}
 		select {
 		case <-n.stop:

@@ -15,6 +15,7 @@ import (
 	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker/problem"
+	"ayder/internal/backoff"
 	"ayder/internal/budget"
 	"ayder/internal/remote"
 )
@@ -197,10 +198,8 @@ func (c *Cluster) awaitElection(ctx context.Context, why error) error {
 		return c.down
 	}
 	c.mu.Unlock()
-	select {
-	case <-time.After(electionPause):
-		return nil
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, electionPause) {
 		return c.unreachable(why)
 	}
+	return nil
 }

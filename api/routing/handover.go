@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/backoff"
 )
 
 // A file alone cannot hand a prefix over: the cluster that has it may refuse that file, or not have it yet, while the
@@ -91,18 +92,20 @@ func (r *Router) stage(v *View) string {
 
 // Run takes the steps whenever this node leads and they are due, until ctx ends. Otherwise it sleeps.
 func (r *Router) Run(ctx context.Context) {
-	pause, said := retryPauseMin, ""
+	pauses, said := backoff.Exponential{Min: retryPauseMin, Max: retryPauseMax}, ""
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		change := r.broker.NextLeaderChange()
 		if err := r.advanceHandover(ctx); err == nil || errors.Is(err, broker.ErrNotLeader) {
-			pause, said = retryPauseMin, ""
+			pauses.Reset()
+			said = ""
 		} else {
+			pause := pauses.Next()
 			if pause == retryPauseMax && err.Error() != said { // a short wait is part of every change
 				said = err.Error()
 				r.options.Logger.Warn("the routes are not settled, so some names are not served", "reason", said)
 			}
-			again, pause = time.After(pause), min(2*pause, retryPauseMax)
+			again = time.After(pause)
 		}
 		select {
 		case <-again:

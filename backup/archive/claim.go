@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/backup"
+	"ayder/internal/backoff"
 )
 
 // quietMax bounds the wait for another server's next upload.
@@ -65,7 +66,7 @@ func (a *Archive) awaitQuiet(ctx context.Context, quiet time.Duration) error {
 			return err
 		}
 		before = head
-		if !sleep(ctx, quiet) {
+		if !backoff.Sleep(ctx, quiet) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/backup/objstore"
+	"ayder/internal/backoff"
 )
 
 const (
@@ -65,7 +66,8 @@ func (s *retryingStore) Get(ctx context.Context, name string) (data []byte, err 
 
 func (s *retryingStore) retry(ctx context.Context, request func() error) error {
 	began := time.Now()
-	for pause := pauseFirst; ; pause = min(2*pause, pauseMax) {
+	pauses := backoff.Exponential{Min: pauseFirst, Max: pauseMax}
+	for {
 		err := request()
 		if !cannotConnect(err) {
 			s.reached.Store(true)
@@ -81,7 +83,7 @@ func (s *retryingStore) retry(ctx context.Context, request func() error) error {
 		if max(now-last, last-now) >= reportEvery.Milliseconds() && s.reportedMs.CompareAndSwap(last, now) {
 			s.waiting(err, left.Round(time.Second))
 		}
-		if !sleep(ctx, pause/2+rand.N(pause/2)) {
+		if pause := pauses.Next(); !backoff.Sleep(ctx, pause/2+rand.N(pause/2)) {
 			return ctx.Err()
 		}
 	}

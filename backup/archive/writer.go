@@ -13,6 +13,7 @@ import (
 	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/objstore"
+	"ayder/internal/backoff"
 	"ayder/internal/clock"
 )
 
@@ -141,7 +142,8 @@ func (w *Writer) Flush(ctx context.Context, retryAnyError bool) error {
 	if retryAnyError || !w.isCaughtUp() {
 		w.storeState.checkedAt = time.Time{}
 	}
-	for pause := flushPauseMin; !w.Stats.Stopped(); pause = min(2*pause, flushPauseMax) {
+	pauses := backoff.Exponential{Min: flushPauseMin, Max: flushPauseMax}
+	for !w.Stats.Stopped() {
 		err := cmp.Or(w.catchUp(ctx, false), w.checkRestorable())
 		if w.isCaughtUp() {
 			return nil
@@ -149,9 +151,10 @@ func (w *Writer) Flush(ctx context.Context, retryAnyError bool) error {
 		if failure == nil || ctx.Err() == nil { // the last try is only cut short
 			failure = err
 		}
+		pause := pauses.Next()
 		if errors.Is(err, errForeign) {
 			w.report(err)
-		} else if (!retryAnyError && !errors.Is(err, objstore.ErrUnavailable)) || !sleep(ctx, pause) {
+		} else if (!retryAnyError && !errors.Is(err, objstore.ErrUnavailable)) || !backoff.Sleep(ctx, pause) {
 			break
 		}
 	}
@@ -159,15 +162,6 @@ func (w *Writer) Flush(ctx context.Context, retryAnyError bool) error {
 		failure = errors.New(f.Reason)
 	}
 	return w.unsavedError(cmp.Or(failure, errors.New("the node has not caught up with its cluster")))
-}
-
-func sleep(ctx context.Context, d time.Duration) (woke bool) {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 func (w *Writer) isCaughtUp() bool {

@@ -16,6 +16,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"ayder/internal/backoff"
 )
 
 const (
@@ -47,9 +49,7 @@ func (b *bucket) do(ctx context.Context, r request) ([]byte, error) {
 		if try == tries || !errors.Is(err, ErrUnavailable) || errors.Is(err, errStalled) {
 			return body, err
 		}
-		select {
-		case <-time.After(rand.N(firstPause * time.Duration(try))):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, rand.N(firstPause*time.Duration(try))) {
 			return nil, fmt.Errorf("%w, after this: %v", ctx.Err(), err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // arrows lists, for every package of ours, the packages of ours that it may import. A name that
 // ends in "/..." stands for all packages below it; a package belongs to the longest row that
-// matches. Everybody may import internal/invariant, and client like any library.
+// matches. Everybody may import internal/invariant and internal/backoff, and client like any library.
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment.
 	"cmd/ayder": {
@@ -247,7 +247,7 @@ func judge(s *source, target string) string {
 }
 
 func judgeOurs(s *source, target string) string {
-	if target == "internal/invariant" || target == "client" || s.isTest() {
+	if target == "internal/invariant" || target == "internal/backoff" || target == "client" || s.isTest() {
 		return ""
 	}
 	allowed, ok := rowOf(s.dir())

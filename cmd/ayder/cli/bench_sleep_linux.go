@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/backoff"
 )
 
 // exactSleep returns a sleep that wakes on time, for one goroutine and until ctx ends. Go's own timers wait in
@@ -29,7 +31,7 @@ func exactSleep(ctx context.Context) (func(time.Duration), error) {
 			_, failed = timer.Read(expiries[:])
 		}
 		if failed != nil {
-			sleep(ctx, d)
+			backoff.Sleep(ctx, d)
 		}
 	}, err
 }

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ayder/internal/backoff"
 	"ayder/internal/hgrm"
 	"ayder/test/testkit"
 )
@@ -129,7 +130,7 @@ func TestBenchAtRateOwesNothingAfterAnInterrupt(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), 99500*time.Microsecond)
 		defer stop()
 		l := simulatedLoad()
-		l.sleep = func(d time.Duration) { sleep(ctx, d) }
+		l.sleep = func(d time.Duration) { backoff.Sleep(ctx, d) }
 		l.run(ctx)
 		if r := newRateReport(l); r.loadCounts != (loadCounts{Due: 100, Answered: 100}) || !r.RateReached {
 			t.Errorf("%+v", r)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/backoff"
 )
 
 var clusterCommands = []command{
@@ -131,7 +133,8 @@ func retryUntil(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last error
-	for pause := retryPauseMin; ; pause = min(2*pause, retryPauseMax) {
+	pauses := backoff.Exponential{Min: retryPauseMin, Max: retryPauseMax}
+	for {
 		err := try(ctx)
 		if err == nil || (ctx.Err() == nil && !passes(err)) {
 			return err
@@ -139,7 +142,7 @@ func retryUntil(
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if !sleep(ctx, pause) {
+		if !pauses.Wait(ctx) {
 			return last
 		}
 	}

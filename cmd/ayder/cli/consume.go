@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	ayder "ayder/client"
+	"ayder/internal/backoff"
 	"ayder/internal/units"
 )
 
@@ -205,7 +206,7 @@ func (c *consumer) eachPartition(ctx context.Context, start func(partition uint3
 		for ; known < t.Partitions; known++ {
 			start(known, c.firstQuery(&t, known))
 		}
-		if !c.follow || !sleep(ctx, growthEvery) {
+		if !c.follow || !backoff.Sleep(ctx, growthEvery) {
 			return nil
 		}
 		c.beginAtEarliest()
@@ -236,7 +237,7 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 			c.s.notice("waiting for topic %q to be created", c.topic)
 			c.beginAtEarliest()
 		}
-		if !sleep(ctx, topicEvery) {
+		if !backoff.Sleep(ctx, topicEvery) {
 			return t, ctx.Err()
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+
+	"ayder/internal/backoff"
 )
 
 var errInterrupted = errors.New("interrupted")
@@ -36,7 +38,7 @@ func (in *interruptible) Read(p []byte) (int, error) {
 	case err := <-done:
 		// ^C also ends the program that writes to our pipe, and we may notice that before the signal.
 		if err == io.EOF && isPipe(in.r) {
-			sleep(in.ctx, signalLag)
+			backoff.Sleep(in.ctx, signalLag)
 		}
 		if in.ctx.Err() != nil {
 			err = errInterrupted

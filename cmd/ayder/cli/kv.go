@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/backoff"
 )
 
 var kvCommands = []command{
@@ -215,7 +217,7 @@ func kvWatch(f *pflag.FlagSet) func(*session, []string) error {
 		q.query.Set("watch", "1")
 		q.wait = heartbeatEvery
 		for last := now.LastEvent; ; {
-			if err := s.watchOnce(q, &last); err != nil || !sleep(s.ctx, followPause) {
+			if err := s.watchOnce(q, &last); err != nil || !backoff.Sleep(s.ctx, followPause) {
 				return err
 			}
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	ayder "ayder/client"
+
+	"ayder/internal/backoff"
 )
 
 const (
@@ -135,7 +137,7 @@ func (w *worker) request(ctx context.Context, q ayder.Request, answer any) error
 	own := call{method: q.Method, path: q.Path, query: q.Query, repeat: true, wait: q.Wait, base: q}
 	err := w.persist(ctx, own, answer)
 	if strings.HasSuffix(q.Path, "/take") && refusal(err).Code == "unknown_topic" {
-		sleep(w.working, min(q.Wait, topicEvery))
+		backoff.Sleep(w.working, min(q.Wait, topicEvery))
 		return nil
 	}
 	return err
@@ -149,7 +151,7 @@ func (w *worker) persist(ctx context.Context, q call, answer any) error {
 			return err
 		}
 		w.notice("trying again: %v", err)
-		if !sleep(ctx, retryPauseMax) {
+		if !backoff.Sleep(ctx, retryPauseMax) {
 			return err
 		}
 	}
@@ -178,7 +180,7 @@ func (w *worker) runJob(ctx context.Context, j ayder.Job) error {
 	case w.rejectStatus != 0 && state.ExitCode() == int(w.rejectStatus):
 		w.notice("%s: reject: %v", describeJob(&j), err)
 		return rejection{err}
-	case sleep(ctx, signalLag): // systemd signals the command too, and it may be the first to notice
+	case backoff.Sleep(ctx, signalLag): // systemd signals the command too, and it may be the first to notice
 		w.notice("%s: nack: %v", describeJob(&j), err)
 	}
 	return err

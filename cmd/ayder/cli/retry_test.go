@@ -16,6 +16,8 @@ import (
 	"testing/fstest"
 	"testing/synctest"
 	"time"
+
+	"ayder/internal/backoff"
 )
 
 func serve(t *testing.T, h http.HandlerFunc) string {
@@ -30,7 +32,7 @@ func noEnv(string) string { return "" }
 type slowLink time.Duration
 
 func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !sleep(r.Context(), time.Duration(d)) {
+	if !backoff.Sleep(r.Context(), time.Duration(d)) {
 		return nil, context.Cause(r.Context())
 	}
 	return httptest.NewRecorder().Result(), nil

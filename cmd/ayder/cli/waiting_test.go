@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ayder/internal/backoff"
 )
 
 // handling is a server without a network, so that time can be simulated. It goes on when its client has left.
@@ -49,7 +51,7 @@ func TestFollowingAStreamOutlastsLongPolls(t *testing.T) {
 		end := time.Now().Add(10 * time.Minute)
 		out, err := handling(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Has("live") {
-				sleep(r.Context(), 5*time.Minute)
+				backoff.Sleep(r.Context(), 5*time.Minute)
 			}
 			if time.Now().After(end) {
 				w.Header().Set(streamClosed, "true")

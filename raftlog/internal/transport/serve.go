@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ayder/internal/backoff"
 	"ayder/internal/codec"
 )
 
@@ -75,11 +76,11 @@ func newInbound(t *Transport, w *wire) *inbound {
 }
 
 func (t *Transport) accept() {
-	pause := acceptRetryMin
+	pauses := backoff.Exponential{Min: acceptRetryMin, Max: acceptRetryMax}
 	for {
 		conn, err := t.o.Listener.Accept()
 		if err == nil {
-			pause = acceptRetryMin
+			pauses.Reset()
 			t.startServing(conn)
 			continue
 		}
@@ -87,12 +88,9 @@ func (t *Transport) accept() {
 			return
 		}
 		t.o.Logger.Warn("cannot accept connections", "error", err)
-		select {
-		case <-t.ctx.Done():
+		if !pauses.Wait(t.ctx) {
 			return
-		case <-time.After(pause):
 		}
-		pause = min(2*pause, acceptRetryMax)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"ayder/aof"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/backoff"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
@@ -190,10 +191,8 @@ func (m *Maintainer) await(ok func() bool) bool {
 	ctx, cancel := context.WithTimeout(m.lifetime, awaitTimeout)
 	defer cancel()
 	for !ok() {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, awaitPollInterval) {
 			return false
-		case <-time.After(awaitPollInterval):
 		}
 	}
 	return true
