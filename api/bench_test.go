@@ -72,6 +72,11 @@ func BenchmarkProduce(b *testing.B) {
 			b.ReportAllocs()
 			l.on(func() {
 				for i := 1; b.Loop(); i++ {
+					// All of this is one turn of the loop. A write that arrived long ago on a closed connection would
+					// be refused as abandoned.
+					if i%64 == 1 {
+						c.arrivedAt = now()
+					}
 					n, err := l.parser.Head(request, &l.server.options.HTTP)
 					if err != nil {
 						panic(fmt.Sprint("bug: the request does not parse: ", err))
