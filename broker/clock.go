@@ -140,6 +140,10 @@ func (c *logClock) advanceTo(ms uint64, steady int64, own bool) uint64 {
 }
 
 // deliveryMs is the log's time at which a message of a frame may be handed to a worker.
+//
+// A delay counts from the frame's time. The stored distance also includes how long the batch had been open when the
+// message came, so that the date is right for those who read it as one, as links do. So a job is never early, but may
+// be late by that much, and then be due after one with the same delay in the next batch.
 func (c *logClock) deliveryMs(m *record.Record, frameMs, nowMs, leadMs uint64) uint64 {
 	switch {
 	case m.DeliverAtMs == 0:

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,10 +78,20 @@ func (b *board) values(method, target string) string {
 	return strings.Join(all, " ")
 }
 
+const takeJobs = "/broker/queues/t/g/take?limit=10&lease_ms=43200000"
+
 func (b *board) wantJobs(want string) {
 	b.t.Helper()
-	if got := b.values("POST", "/broker/queues/t/g/take?limit=10&lease_ms=43200000"); got != want {
+	if got := b.values("POST", takeJobs); got != want {
 		b.t.Fatalf("the jobs are %q, want %q", got, want)
+	}
+}
+
+// wantJobsInAnyOrder is for jobs with equal delays, which may change places.
+func (b *board) wantJobsInAnyOrder(sorted ...string) {
+	b.t.Helper()
+	if got := slices.Sorted(strings.FieldsSeq(b.values("POST", takeJobs))); !slices.Equal(got, sorted) {
+		b.t.Fatalf("the jobs are %q, want %q", got, sorted)
 	}
 }
 
@@ -113,8 +124,7 @@ func TestDelaysThatBeginWhileTheClockIsWrong(t *testing.T) {
 		inAnHour := b.Now().Add(time.Hour).UnixMilli()
 		b.reboot(10*time.Minute, wrong)
 		b.produce("delay_ms=1800000", "delay")
-		// Times are whole milliseconds, so with an equal delay this job could be due first.
-		b.must("POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1", `{"value":"line","delay_ms":1860000}`)
+		b.must("POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1", `{"value":"line","delay_ms":1800000}`)
 		if wrong < 0 { // else it is due at once
 			b.produce(fmt.Sprint("deliver_at_ms=", inAnHour), "date")
 		}
@@ -125,7 +135,7 @@ func TestDelaysThatBeginWhileTheClockIsWrong(t *testing.T) {
 		b.Pass(25 * time.Minute)
 		b.wantJobs("")
 		b.Pass(10 * time.Minute)
-		b.wantJobs("delay line")
+		b.wantJobsInAnyOrder("delay", "line")
 		b.Pass(20 * time.Minute)
 		if wrong < 0 {
 			b.wantJobs("date")
