@@ -31,7 +31,9 @@ func (a *allocator) nextSpareBytes() (int64, error) {
 	var gone []*segment
 	if size > 0 && s != nil && s.Last == 0 {
 		gone = append(gone, s)
-		l.segs, l.active, l.pos = slices.Clone(l.segs[:len(l.segs)-1]), nil, 0
+		l.segs = slices.Clone(l.segs[:len(l.segs)-1])
+		l.active = nil
+		l.pos = 0
 		a.unnamed = slices.DeleteFunc(a.unnamed, func(u *segment) bool { return u == s })
 		l.space.recount()
 	}

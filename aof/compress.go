@@ -109,7 +109,9 @@ func (w *rewriter) compress() error {
 	err = l.reportDamage(s, err)
 	var side *format.Sidecar
 	if err == nil && (made.Stored < s.Size || !l.Full()) { // a full disk cannot spare even the tables
-		w.out, w.whole, made.Named = &segment{Segment: made, indexed: true, sample: s.sample}, true, true
+		w.out = &segment{Segment: made, indexed: true, sample: s.sample}
+		w.whole = true
+		made.Named = true
 		if side, err = w.writeSidecar(); err == nil {
 			err = w.install(side)
 		}

@@ -103,7 +103,9 @@ func (r *rig) exported() []byte {
 func TestCompressionShowsOnlyOnTheDisk(t *testing.T) {
 	t.Parallel()
 	r := eventLog(t, 3)
-	exported, disk, before := r.exported(), r.log.DiskBytes(), r.fs.Clone()
+	exported := r.exported()
+	disk := r.log.DiskBytes()
+	before := r.fs.Clone()
 	r.compress()
 	stored, plain := r.log.Compressed()
 	if plain != 3*r.o.SegmentBytes || stored > plain/4 || r.log.DiskBytes() != disk-plain+stored {
@@ -135,7 +137,8 @@ func TestDecompressSurvivesAPowerCut(t *testing.T) {
 	r := eventLog(t, 1)
 	r.compress()
 	r.mustClose()
-	for cold, steps, done := r.fs, 1, false; !done; steps++ {
+	cold := r.fs
+	for steps, done := 1, false; !done; steps++ {
 		r.fs = cold.Clone()
 		_, err := repair.Decompress(&stepFS{MemFS: r.fs, left: steps}, rigDir)
 		r.o.FS, done = r.fs, err == nil

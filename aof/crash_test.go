@@ -282,7 +282,9 @@ func (r *crashRun) recovered() (last uint64, err error) {
 
 // begin makes the writers of a life.
 func (r *crashRun) begin() {
-	r.loops, r.failed, r.full = nil, false, false
+	r.loops = nil
+	r.failed = false
+	r.full = false
 	for id := range 1 + r.rng.IntN(3) {
 		l := &crashLoop{id: uint32(id), sub: &aoftest.Submitter{}}
 		l.w = r.log.NewWriter(l.sub, func() { l.woken = true })

@@ -45,7 +45,9 @@ func TestOtherWritersAreWokenAndDeliver(t *testing.T) {
 	r.add(1, two, 200)
 	r.add(0, one, 200)
 	r.add(2, record.Stream{Topic: 3}, 200)
-	a.wakes, b.wakes, c.wakes = 0, 0, 0
+	a.wakes = 0
+	b.wakes = 0
+	c.wakes = 0
 	b.sub.Complete(0)
 	a.sub.Complete(1)
 	mustEqual(t, []int{len(a.done), len(b.done), a.wakes, b.wakes, c.wakes}, []int{0, 0, 0, 0, 0})

@@ -20,7 +20,9 @@ func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
 
 // Summaries makes them of so many segments, however few streams those have, and keeps as many sidecars open.
 func (o *Options) Summaries(segments int) {
-	o.summarySegments, o.summaryRunsMin, o.sidecarsMax = segments, 1, segments
+	o.summarySegments = segments
+	o.summaryRunsMin = 1
+	o.sidecarsMax = segments
 }
 
 // Held counts the runs in the index and the open sidecars.

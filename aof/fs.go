@@ -103,7 +103,9 @@ func DirUsage(fsys FS, dir string) (files int, bytes int64, err error) {
 		if errors.Is(sizeErr, fs.ErrNotExist) {
 			continue // removed just now
 		}
-		files, bytes, err = files+1, bytes+size, errors.Join(err, sizeErr)
+		files++
+		bytes += size
+		err = errors.Join(err, sizeErr)
 	}
 	return files, bytes, err
 }

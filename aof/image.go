@@ -34,7 +34,9 @@ func (m *image) reuse() (untouched []byte) {
 		return nil
 	}
 	if b := m.pool.take(int64(len(m.mem))); b != nil {
-		untouched, m.mem, m.reused = m.mem, b, true
+		untouched = m.mem
+		m.mem = b
+		m.reused = true
 	}
 	return untouched
 }

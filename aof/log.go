@@ -255,7 +255,11 @@ func (l *Log) Close() error {
 		l.wakeThread()
 	}
 	all := append(append([]*segment(nil), l.segs...), l.ready...)
-	l.segs, l.ready, l.active, l.indexer.sealed, l.allocator.unnamed = nil, nil, nil, nil, nil
+	l.segs = nil
+	l.ready = nil
+	l.active = nil
+	l.indexer.sealed = nil
+	l.allocator.unnamed = nil
 	l.mu.Unlock()
 	l.frames.close()
 	for _, s := range all {

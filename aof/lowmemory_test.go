@@ -13,7 +13,9 @@ import (
 )
 
 func lowMemory(o *aof.Options) {
-	o.LowMemory, o.SegmentBytes, o.TailBytes = true, rigSegment, rigSegment
+	o.LowMemory = true
+	o.SegmentBytes = rigSegment
+	o.TailBytes = rigSegment
 }
 
 func largeSegments(o *aof.Options) { o.SegmentBytes = 8 * rigSegment }

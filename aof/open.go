@@ -34,7 +34,10 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
-	l.space.l, l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l, l
+	l.space.l = l
+	l.frames.l = l
+	l.reserve.l = l
+	l.reclaimer.l = l
 	r := &recovery{l: l, apply: apply}
 	if err := r.run(); err != nil {
 		split, closed := errors.Is(err, ErrDamaged) && r.splitAtCheckpoint(), l.Close()

@@ -153,7 +153,9 @@ func (l *Log) unknownHeader(first, last uint64, end int64) format.SegmentHeader 
 
 func (l *Log) newPlaceholder(h format.SegmentHeader, first uint64) *segment {
 	s := &segment{Segment: format.NewSegment(h, format.SegmentPath(l.dir, first), first)}
-	s.Named, s.indexed, s.placeholder = true, true, true
+	s.Named = true
+	s.indexed = true
+	s.placeholder = true
 	return s
 }
 
@@ -184,7 +186,9 @@ func (s *segment) absent() bool { return s.partlyIndexed && s.Extent.Frames == m
 
 // markPartlyIndexed has one caller at a time: Open, then CheckFront, then Refill.
 func (l *Log) markPartlyIndexed(s *segment, last uint64) {
-	s.Last, s.End, s.partlyIndexed = last, cmp.Or(s.End, s.Size), true
+	s.Last = last
+	s.End = cmp.Or(s.End, s.Size)
+	s.partlyIndexed = true
 	all := slices.DeleteFunc(slices.Clone(l.partlyIndexedSegments()), func(s *segment) bool { return s.removed.Load() })
 	l.partlyIndexed.Store(new(append(all, s)))
 }
@@ -268,7 +272,9 @@ func (w *rewriter) copyTail(s *format.Segment) error {
 		return err
 	}
 	defer file.Close()
-	walker, first, sound := s.Walk(zeroFilled{file}), w.out.First, uint64(0)
+	walker := s.Walk(zeroFilled{file})
+	first := w.out.First
+	sound := uint64(0)
 	f, ok, err := walker.Sweep()
 	for ; ok && f.Index < first; sound++ {
 		f, ok, err = walker.Sweep()

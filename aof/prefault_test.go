@@ -8,8 +8,16 @@ import (
 
 func TestPagesAreReadyAheadOfTheWriters(t *testing.T) {
 	t.Parallel()
-	const segment, value, ahead = 4 << 20, 60 << 10, 1 << 20
-	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax, o.LowMemory = segment, 2*value, true })
+	const (
+		segment = 4 << 20
+		value   = 60 << 10
+		ahead   = 1 << 20
+	)
+	r := newRig(t, func(o *aof.Options) {
+		o.SegmentBytes = segment
+		o.FrameBytesMax = 2 * value
+		o.LowMemory = true
+	})
 	wakes := 0
 	for range 2 * segment / value {
 		r.put(value)

@@ -52,7 +52,9 @@ func (r *Reader) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closeFile()
-	r.w, r.frame, r.blocks = format.Walker{}, record.Frame{}, cold.Reader{}
+	r.w = format.Walker{}
+	r.frame = record.Frame{}
+	r.blocks = cold.Reader{}
 }
 
 // closeFile gives the file back, under mu.
@@ -61,7 +63,9 @@ func (r *Reader) closeFile() {
 		return
 	}
 	_ = r.file.Close() // it was only read
-	r.seg, r.file, r.at = nil, nil, 0
+	r.seg = nil
+	r.file = nil
+	r.at = 0
 	r.log.files.removeReader(r)
 }
 
@@ -293,7 +297,11 @@ func (r *Reader) open(s *segment) error {
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
-	r.seg, r.file, r.at, r.denseFrom, r.denseTo = s, f, 0, 0, -denseGapMax
+	r.seg = s
+	r.file = f
+	r.at = 0
+	r.denseFrom = 0
+	r.denseTo = -denseGapMax
 	r.w.Seed = s.Seed
 	r.blocks.Reset(f, r.growReadAhead)
 	plain := r.log.files.stripes.plain(s, f)

@@ -104,7 +104,9 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 		if c.atSpliceBoundary || waste != wasteful || sum+c.live > segmentBytes-BlockBytes {
 			end()
 		}
-		group, sum, wasteful = append(group, c), sum+c.live, waste
+		group = append(group, c)
+		sum += c.live
+		wasteful = waste
 	}
 	end()
 	return groups

@@ -81,7 +81,11 @@ func TestReclaimDoesNotWaitForDistantExpiry(t *testing.T) {
 // Segments die one after the other, but for a few messages in each.
 func TestReclaimSeldomCopiesSurvivorsAgain(t *testing.T) {
 	t.Parallel()
-	const segmentBytes, survivorBytes, segments = 1 << 20, 8000, 64
+	const (
+		segmentBytes  = 1 << 20
+		survivorBytes = 8000
+		segments      = 64
+	)
 	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = segmentBytes, segmentBytes/4 })
 	written := int64(0)
 	for range segments {

@@ -54,14 +54,18 @@ func countLive(runs []*format.StreamRun, live Liveness) (w liveEstimate) {
 	for _, r := range runs {
 		n := min(live.Count(r.Stream, r.First, r.Next), r.Messages)
 		share := float64(n) / float64(r.Messages)
-		w.all, w.alive, w.sections = w.all+r.Bytes, w.alive+n, w.sections+share*float64(r.Count)
+		w.all += r.Bytes
+		w.alive += n
+		w.sections = w.sections + share*float64(r.Count)
 		if n == r.Messages {
 			w.whole += r.Bytes
 		} else if n > 0 {
 			if w.partly == nil {
 				w.partly = map[record.Stream]bool{}
 			}
-			w.partly[r.Stream], w.mixed, mixedAlive = true, w.mixed+r.Bytes, mixedAlive+share*float64(r.Bytes)
+			w.partly[r.Stream] = true
+			w.mixed += r.Bytes
+			mixedAlive = mixedAlive + share*float64(r.Bytes)
 		}
 	}
 	w.share = mixedAlive / float64(max(1, w.mixed))

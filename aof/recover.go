@@ -43,7 +43,9 @@ func (r *recovery) run() error {
 	if err != nil {
 		return err
 	}
-	r.files, l.id, l.allocator.sequence = v, v.Id, v.Sequence
+	r.files = v
+	l.id = v.Id
+	l.allocator.sequence = v.Sequence
 	if l.id == (format.LogID{}) {
 		rand.Read(l.id[:])
 	}
@@ -126,7 +128,9 @@ func (r *recovery) walk() error {
 			return err
 		}
 		if s.Last == 0 { // named early, nothing in it: not part of the log
-			r.end, r.open, r.headless = end, open, s
+			r.end = end
+			r.open = open
+			r.headless = s
 			r.pastEnd = append(r.pastEnd, r.files.Segments[i:]...)
 			return nil
 		}
@@ -206,7 +210,11 @@ func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Str
 
 // applySidecarHeader is attach without the stream table.
 func (r *recovery) applySidecarHeader(s *segment, h *format.SidecarHeader) {
-	s.Last, s.End, s.MinTime, s.MaxTime, s.indexed = h.Last, h.End, h.MinTime, h.MaxTime, true
+	s.Last = h.Last
+	s.End = h.End
+	s.MinTime = h.MinTime
+	s.MaxTime = h.MaxTime
+	s.indexed = true
 	s.Marks = nil
 	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
 	r.timeMs = h.MaxTime

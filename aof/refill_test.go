@@ -20,7 +20,11 @@ import (
 // replica returns a log of 42 frames, of two streams in turn, with checkpoints at the last two. Segments of 32 KiB hold
 // five frames each. Whatever the size, the frames are the same.
 func replica(t *testing.T, segmentBytes int64) *rig {
-	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.TailBytes, o.Refillable = segmentBytes, 1, true })
+	r := newRig(t, func(o *aof.Options) {
+		o.SegmentBytes = segmentBytes
+		o.TailBytes = 1
+		o.Refillable = true
+	})
 	for i := range 40 {
 		r.add(0, []record.Stream{one, two}[i%2], 5000)
 		r.loops[0].sub.CompleteAll()
@@ -168,7 +172,9 @@ func TestRefillOfUnreadableBlocks(t *testing.T) {
 // A frame needs one good copy, wherever that is. While it has none, an attempt writes nothing.
 func TestRefillFromReplicasThatAreDamagedToo(t *testing.T) {
 	t.Parallel()
-	r, second, third := replica(t, rigSegment), replica(t, rigSegment), replica(t, rigSegment)
+	r := replica(t, rigSegment)
+	second := replica(t, rigSegment)
+	third := replica(t, rigSegment)
 	for x, frames := range map[*rig][]int{r: {1, 3}, second: {0, 2, 3}, third: {0, 1, 2, 4}} {
 		for _, n := range frames {
 			x.edit(x.segment(11), flip(inFrame(n)))

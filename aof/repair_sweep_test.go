@@ -83,7 +83,9 @@ func TestAMisplacedBlockCostsOnlyWhatItOverwrote(t *testing.T) {
 				b = b[block:]
 				for i, v := range b[from*block:][:block] {
 					if at := to*block + i; b[at] != v {
-						b[at], first, last = v, min(first, at/size+1), at/size+1
+						b[at] = v
+						first = min(first, at/size+1)
+						last = at/size + 1
 					}
 				}
 			})

@@ -201,7 +201,9 @@ func (w *rewriter) writeCold(fill func() error) (err error) {
 // completeHeader follows the last frame.
 func (w *rewriter) completeHeader() {
 	s := w.out
-	s.Last, s.End, s.Size = s.Extent.Last, s.Extent.End, offeredSize(s.Extent.End, !w.whole)
+	s.Last = s.Extent.Last
+	s.Size = offeredSize(s.Extent.End, !w.whole)
+	s.End = s.Extent.End
 	if w.whole {
 		s.Extent = format.Extent{}
 	}
@@ -303,7 +305,9 @@ func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 			if !ok || !fits {
 				return 0, record.ErrMalformed
 			}
-			part.Base, part.Count, part.Body = from, uint32(to-from), sec.Body[pos+skip:pos+skip+size]
+			part.Base = from
+			part.Count = uint32(to - from)
+			part.Body = sec.Body[pos+skip : pos+skip+size]
 			pos, offset = pos+skip+size, to
 		}
 		w.frame = part.AppendTo(w.frame)

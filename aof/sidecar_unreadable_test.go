@@ -63,7 +63,11 @@ func (m *mappingFS) fail() {
 func mappingRig(t *testing.T) (*rig, *mappingFS) {
 	proc.NotEmulated(t, "its SIGBUS has no address")
 	m := &mappingFS{t: t}
-	r := newRig(t, func(o *aof.Options) { m.FS, o.FS, o.TailBytes = o.FS, m, 1 })
+	r := newRig(t, func(o *aof.Options) {
+		m.FS = o.FS
+		o.FS = m
+		o.TailBytes = 1
+	})
 	r.fill(4, 5000)
 	return r, m
 }

@@ -89,7 +89,9 @@ func (x *replicas) moveIntoPlace(names []string) {
 			testkit.Must(x.t, f.fs.Rename(path, filepath.Join(rigDir, filepath.Base(path))))
 		}
 	}
-	f.o.ReplayAfter, f.values, f.next = l.o.ReplayAfter, l.values, l.next
+	f.o.ReplayAfter = l.o.ReplayAfter
+	f.values = l.values
+	f.next = l.next
 }
 
 // install starts the follower with the new log, and checks that it has what is alive.
@@ -371,7 +373,9 @@ type message struct {
 func newRandomSplice(t *testing.T, seed uint64) *randomSplice {
 	x := &randomSplice{Rand: rand.New(rand.NewPCG(seed, 0)), dead: floors{}}
 	tune := func(o *aof.Options) {
-		o.SegmentBytes, o.TailBytes, o.Refillable = rigSegment+x.Int64N(8)*aof.BlockBytes, 1, true
+		o.SegmentBytes = rigSegment + x.Int64N(8)*aof.BlockBytes
+		o.TailBytes = 1
+		o.Refillable = true
 		o.Seeds(x.Uint64)
 	}
 	x.replicas = replicas{t: t, leader: newRig(t, tune), follower: newRig(t, tune)}

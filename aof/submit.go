@@ -43,7 +43,10 @@ func (s *PoolSubmitter) Start(complete func(token uint64, n int, err error)) { s
 // Write implements Submitter. The queue can hold every write that a writer may have in flight.
 func (s *PoolSubmitter) Write(token uint64, f File, p []byte, off int64) {
 	w := s.take()
-	w.token, w.file, w.p, w.off = token, f, p, off
+	w.token = token
+	w.file = f
+	w.p = p
+	w.off = off
 	s.queue <- w
 }
 
@@ -71,7 +74,9 @@ func (s *PoolSubmitter) take() *poolWrite {
 	}
 	w := &poolWrite{}
 	w.done = func() {
-		token, n, err := w.token, w.n, w.err
+		token := w.token
+		n := w.n
+		err := w.err
 		w.file, w.p = nil, nil
 		s.mu.Lock()
 		s.free = append(s.free, w)

@@ -79,7 +79,9 @@ func (r *reclaimer) reestimateSummaries(segs []*segment, live Liveness, o *Recla
 
 func (r *reclaimer) reestimate(y *summary, live Liveness, o *ReclaimOptions) error {
 	x := y.estimatesFor(o)
-	x.seen, x.pass, x.incomplete = r.deadBytesOf(y, live, o.Floors), r.passes, false
+	x.seen = r.deadBytesOf(y, live, o.Floors)
+	x.pass = r.passes
+	x.incomplete = false
 	for i, s := range y.members {
 		w, complete, err := r.estimateLive(s, live, o)
 		x.incomplete = x.incomplete || !complete

@@ -117,7 +117,9 @@ func (l *Log) locate(id record.Stream, offset, end uint64, block bool) (*stream,
 // are open are asked first, so a reader that goes on in sequence reads no tables but those of its own segments. After
 // an error, the span names the segment that has caused it.
 func (l *Log) resolve(sp span, offset uint64) (span, error) {
-	y, id, first := sp.seg.proxyOf, sp.run.Stream, sp.run.First
+	y := sp.seg.proxyOf
+	id := sp.run.Stream
+	first := sp.run.First
 	open := func(i int) bool { return y.members[i].side.Load() != nil }
 	for holders := y.Holders(id); len(holders) > 0; {
 		i := len(holders) / 2

@@ -38,7 +38,9 @@ type shared struct {
 
 func newShared(t *testing.T, tune ...func(*aof.Options)) *shared {
 	r := &shared{rig: newRig(t, slices.Insert(tune, 0, func(o *aof.Options) {
-		o.SegmentBytes, o.FrameBytesMax, o.TailBytes = 512<<10, 32<<10, 1
+		o.SegmentBytes = 512 << 10
+		o.FrameBytesMax = 32 << 10
+		o.TailBytes = 1
 	})...)}
 	for offset := uint64(0); r.log.Segments() < 3; offset++ {
 		b := record.NewBatch()
@@ -61,7 +63,9 @@ func newShared(t *testing.T, tune ...func(*aof.Options)) *shared {
 // scan reads the cold part of a stream from an offset, and compares what it is served. It returns how many bytes were
 // read from the file for each of those.
 func (r *shared) scan(n int, from uint64) (next uint64, amplification float64, err error) {
-	reader, before, s := r.log.NewReader(), r.log.Stats().ColdBytes.Load(), sharedStream(n)
+	reader := r.log.NewReader()
+	before := r.log.Stats().ColdBytes.Load()
+	s := sharedStream(n)
 	defer reader.Close()
 	next, err = reader.Read(s, from, r.cold, true, func(sec record.Section) bool {
 		if !bytes.HasSuffix(sec.Body, sharedValueAt(s, sec.Base)) || sec.FrameMs != sharedTimeMs+sec.Base {
@@ -219,7 +223,12 @@ func (f observedFile) ReadAt(p []byte, off int64) (int, error) {
 func TestDenseStreamIsReadInLargePieces(t *testing.T) {
 	t.Parallel()
 	fsys := &observedFS{}
-	r := newRig(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes, o.TailBytes = o.FS, fsys, 1<<20, 1 })
+	r := newRig(t, func(o *aof.Options) {
+		fsys.FS = o.FS
+		o.FS = fsys
+		o.SegmentBytes = 1 << 20
+		o.TailBytes = 1
+	})
 	r.fill(2, 1000)
 	reader := r.log.NewReader()
 	defer reader.Close()
@@ -234,7 +243,11 @@ func TestDenseStreamIsReadInLargePieces(t *testing.T) {
 func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
 	t.Parallel()
 	fsys := &observedFS{}
-	r := newShared(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes = o.FS, fsys, 4<<20 })
+	r := newShared(t, func(o *aof.Options) {
+		fsys.FS = o.FS
+		o.FS = fsys
+		o.SegmentBytes = 4 << 20
+	})
 	for n := range sharedStreams {
 		_, _, err := r.scan(n, r.cold-3)
 		testkit.Must(t, err)
@@ -253,7 +266,11 @@ func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
 func TestSingleRecordsFetchNothingAhead(t *testing.T) {
 	fsys := &observedFS{}
 	r := newRig(t, func(o *aof.Options) {
-		fsys.FS, o.FS, o.SegmentBytes, o.FrameBytesMax, o.TailBytes = o.FS, fsys, 4<<20, 128<<10, 1
+		fsys.FS = o.FS
+		o.FS = fsys
+		o.SegmentBytes = 4 << 20
+		o.FrameBytesMax = 128 << 10
+		o.TailBytes = 1
 	})
 	r.fill(2, 64<<10)
 	reader := r.log.NewReader()

@@ -29,7 +29,11 @@ func (r *shared) sweep(streams int) map[record.Stream]*aof.Cursor {
 
 func TestASweepReadsASharedFileOnceAndFetchesNothingAhead(t *testing.T) {
 	fsys := &observedFS{}
-	r := newShared(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes = o.FS, fsys, 4<<20 })
+	r := newShared(t, func(o *aof.Options) {
+		fsys.FS = o.FS
+		o.FS = fsys
+		o.SegmentBytes = 4 << 20
+	})
 	for _, c := range r.sweep(sharedStreams) {
 		testkit.Must(t, c.Err)
 		mustEqual(t, c.Next, c.End)

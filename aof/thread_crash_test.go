@@ -194,14 +194,20 @@ func (r *replicaRun) open() error {
 			delete(r.appended, index)
 		}
 	}
-	r.acked, r.failed, r.full, r.dark, r.halfCut = last, false, false, false, false
+	r.acked = last
+	r.failed = false
+	r.full = false
+	r.dark = false
+	r.halfCut = false
 	if got := r.log.FirstIndex(); got > r.first {
 		return fmt.Errorf("first index %d, at most %d expected", got, r.first)
 	} else if got > 0 {
 		r.first = got
 	}
 	r.thread = r.log.NewThread(aof.ThreadOptions{OpenMax: 1})
-	r.sub, r.p, r.term = &aoftest.Submitter{}, nil, r.term+1
+	r.sub = &aoftest.Submitter{}
+	r.p = nil
+	r.term++
 	r.sub.Start(r.complete)
 	return r.readAll()
 }

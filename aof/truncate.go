@@ -246,7 +246,9 @@ func (c *truncation) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	kept := l.segs[:len(l.segs)-len(c.removed)]
-	l.active, l.pos, l.timeMs = nil, 0, 0
+	l.active = nil
+	l.pos = 0
+	l.timeMs = 0
 	if n := len(kept); n > 0 {
 		if c.old != nil {
 			kept[n-1] = c.shortened

@@ -96,7 +96,9 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 		parked = new(ack)
 	}
 	*parked = *a
-	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
+	parked.meta = x.meta
+	parked.loop = l
+	parked.conn = x.conn
 	parked.appended = now()
 	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackSplit || x.flags&inParts != 0
 	l.broker.Park(b, w)
@@ -106,7 +108,9 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 // awaitRound answers x with a when a round has written the request.
 func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w broker.Waiter) reply {
 	l := as.loop
-	a.meta, a.loop, a.conn = x.meta, l, x.conn
+	a.meta = x.meta
+	a.loop = l
+	a.conn = x.conn
 	a.appended = now()
 	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
 	w.Receipt = a.awaitsReceipt(x.exchange, l)
@@ -118,7 +122,9 @@ func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w 
 }
 
 func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
-	a.meta, a.loop, a.conn = x.meta, as.loop, x.conn
+	a.meta = x.meta
+	a.loop = as.loop
+	a.conn = x.conn
 	a.appended = now()
 	r := a.reply(o, a.appended)
 	r.tentative = !o.Durable
@@ -160,7 +166,9 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 		return reply{later: true}
 	}
 	if p := a.forwarded; p != nil {
-		p.ack, p.outcome, p.at = *a, o, at
+		p.ack = *a
+		p.outcome = o
+		p.at = at
 		return reply{unrendered: true}
 	}
 	return a.response(o, at)

@@ -24,7 +24,9 @@ type stepper struct {
 }
 
 func (s *stepper) step(i int) {
-	l, stopped, resume := s.f.server.loops[i], make(chan struct{}), make(chan struct{})
+	l := s.f.server.loops[i]
+	stopped := make(chan struct{})
+	resume := make(chan struct{})
 	l.net.Post(func() {
 		l.broker.EndTurn()
 		close(stopped)

@@ -42,7 +42,11 @@ func namespaceOn(shard int) string {
 	}
 }
 
-var ns0, ns1, ns2 = namespaceOn(0), namespaceOn(1), namespaceOn(2)
+var (
+	ns0 = namespaceOn(0)
+	ns1 = namespaceOn(1)
+	ns2 = namespaceOn(2)
+)
 
 // withAnyLoops runs a test on one shard and on three, where it must mean the same. Topic t has three partitions.
 func withAnyLoops(t *testing.T, test func(*testing.T, *fixture), change ...func(*settings)) {

@@ -48,7 +48,9 @@ func (g *gate) authorize(x *exchange, r *route) (err error) {
 // authenticate remembers its last result per connection: a producer sends the same token with every request.
 func (g *gate) authenticate(x *exchange) (*auth.Scope, error) {
 	l := g.loop
-	c, tokens, field := x.conn, l.server.options.Tokens.Load(), x.req.Authorization
+	c := x.conn
+	tokens := l.server.options.Tokens.Load()
+	field := x.req.Authorization
 	if query, ticket := x.splitTicket(); ticket != nil {
 		return x.checkTicket(tokens, query, ticket, l.server.broker.Options().Clock.Now())
 	}
@@ -57,7 +59,9 @@ func (g *gate) authenticate(x *exchange) (*auth.Scope, error) {
 	}
 	scope, err := tokens.Check(field)
 	if err == nil && c.loop == l {
-		c.tokens, c.scope, c.authorization = tokens, scope, append(c.authorization[:0], field...)
+		c.tokens = tokens
+		c.scope = scope
+		c.authorization = append(c.authorization[:0], field...)
 	}
 	return scope, err
 }

@@ -80,10 +80,14 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		nameless := r.is(global) || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")
 		if strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") ||
 			(r.method == httpparse.POST && !nameless) {
-			status, code, name := 403, "forbidden", `"t"`
+			status := 403
+			code := "forbidden"
+			name := `"t"`
 			// Another's member does not exist for the token.
 			if strings.HasSuffix(r.path, "/heartbeat") || strings.HasSuffix(r.path, "/poll") {
-				status, code, name = 409, "unknown_member", ""
+				status = 409
+				code = "unknown_member"
+				name = ""
 			}
 			if strings.Contains(r.path, "{schedule}") {
 				name = `"t-daily"`

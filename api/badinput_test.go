@@ -184,9 +184,13 @@ func pathOf(r *route, topic, group, partition string) string {
 	if pipeline == "g" {
 		pipeline = "p"
 	}
-	file, piece, profile := group, group, group
+	file := group
+	piece := group
+	profile := group
 	if group == "g" {
-		file, piece, profile = "console.css", "file@1", "threadcreate"
+		file = "console.css"
+		piece = "file@1"
+		profile = "threadcreate"
 	}
 	return strings.NewReplacer("{file}", file, "{piece}", piece, "{pipeline}", pipeline, "{topic}", topic, "{ns}",
 		topic, "{key...}", "k", "{group}", group, "{partition}", partition, "{schema}", schema, "{page}",
@@ -456,9 +460,13 @@ func TestNamesInPaths(t *testing.T) {
 			check(pathOf(r, bad, bad, "0"), 400, "bad_path", "escape")
 		}
 		has := func(name string) bool { return strings.Contains(r.path, "{"+name+"}") }
-		bad, missing, what := "bad_topic", "missing_topic", "required"
+		bad := "bad_topic"
+		missing := "missing_topic"
+		what := "required"
 		if has("ns") {
-			bad, missing, what = "bad_namespace", "bad_namespace", "1 to 249"
+			bad = "bad_namespace"
+			missing = "bad_namespace"
+			what = "1 to 249"
 		}
 		for _, name := range append(names, "") {
 			if (has("topic") || has("ns")) && name != "" {
@@ -713,7 +721,10 @@ func TestBadProduces(t *testing.T) {
 // TestErrorsOfHTTPItself: what the parser refuses has the same shape, and ends the connection.
 func TestErrorsOfHTTPItself(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) {
-		o.HTTP.RequestLineMax, o.HTTP.HeadMax, o.HTTP.FieldsMax, o.HTTP.BodyMax = 1<<10, 4<<10, 20, 1<<10
+		o.HTTP.RequestLineMax = 1 << 10
+		o.HTTP.HeadMax = 4 << 10
+		o.HTTP.FieldsMax = 20
+		o.HTTP.BodyMax = 1 << 10
 	})
 	chunked := "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n" +
 		"Transfer-Encoding: chunked\r\n\r\n"

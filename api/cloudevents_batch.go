@@ -26,7 +26,11 @@ type eventWriter struct {
 
 func (w *eventWriter) store(x *exchange, call *cloudCall) (reply, error) {
 	w.x, w.events = x, call.events
-	defer func() { w.x, w.events, w.record = nil, nil, record.Record{} }()
+	defer func() {
+		w.x = nil
+		w.events = nil
+		w.record = record.Record{}
+	}()
 	s := splitter{loop: w.loop, x: x, batch: w, count: len(call.events), kind: ackProduce}
 	if call.batch {
 		s.kind = ackNDJSON
@@ -53,7 +57,9 @@ func (x *exchange) dedupes() bool {
 // source and id. Source and id are also its idempotency key, which only that partition knows, so an event is stored
 // once however the sender rebatches a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
 func (w *eventWriter) place(t *engine.Topic) ([]uint32, error) {
-	x, a, events := w.x, &w.x.args, w.events
+	x := w.x
+	a := &w.x.args
+	events := w.events
 	keyless := slices.IndexFunc(events, func(e cloudevent.Event) bool { return !e.HasKey })
 	if t.Compacted() && !a.has(pKey) && keyless >= 0 {
 		return nil, problem.KeyRequired.With(
@@ -115,7 +121,9 @@ func appendEventKey(b []byte, e *cloudevent.Event) []byte {
 }
 
 func (w *eventWriter) message(i int, to broker.Appender) *record.Record {
-	x, e, m := w.x, &w.events[i], &w.record
+	x := w.x
+	e := &w.events[i]
+	m := &w.record
 	*m = record.Record{Headers: e.Headers, Value: e.Value, HasKey: e.HasKey, Key: e.Key}
 	if x.args.has(pKey) {
 		m.HasKey, m.Key = true, x.args.key

@@ -213,7 +213,10 @@ type fakeCluster struct {
 func (c *fakeCluster) set(f func(c *fakeCluster)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	leader, addr, term, leading := c.status.Leader, c.status.LeaderHTTP, c.status.Term, c.leading
+	leader := c.status.Leader
+	addr := c.status.LeaderHTTP
+	term := c.status.Term
+	leading := c.leading
 	f(c)
 	st := &c.status
 	if c.changed != nil && (st.Leader != leader || st.LeaderHTTP != addr || st.Term != term || c.leading != leading) {
@@ -436,8 +439,10 @@ func (f *clusterFixture) lead() {
 	f.broker.BeginTerm()
 	f.rep.with(func() { f.rep.accepting = true; f.rep.term++ })
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = true, raftlog.RoleLeader, "n1",
-			"127.0.0.1:7101"
+		c.leading = true
+		c.status.Role = raftlog.RoleLeader
+		c.status.Leader = "n1"
+		c.status.LeaderHTTP = "127.0.0.1:7101"
 		c.status.Term++
 	})
 }
@@ -445,7 +450,10 @@ func (f *clusterFixture) lead() {
 // depose ends this node's leadership; leader is who leads then, empty for nobody. The proposals are returned.
 func (f *clusterFixture) depose(leader string) []*proposal {
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = false, raftlog.RoleFollower, leader, ""
+		c.leading = false
+		c.status.Role = raftlog.RoleFollower
+		c.status.Leader = leader
+		c.status.LeaderHTTP = ""
 		if leader != "" {
 			c.status.LeaderHTTP = leaderAddr
 		}

@@ -175,7 +175,9 @@ func (l *loop) clustered() bool { return l.server.broker.Options().Cluster != ni
 // appendReceipt renders how far a write has come, in the C program's terms. All loops read a partition or a key from
 // its owner, which applies a commit before it answers, so a write that is applied there is applied for all.
 func appendReceipt(b []byte, o broker.Outcome, clustered bool) []byte {
-	synced, quorum, scope := o.Durable, false, `"memory"`
+	synced := o.Durable
+	quorum := false
+	scope := `"memory"`
 	if clustered {
 		synced, quorum = o.OwnDisk, o.Durable
 		b = jsonscan.AppendUintMember(b, "raft_index", o.Index)

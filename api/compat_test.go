@@ -110,7 +110,11 @@ func TestCommitOfTheLastOffset(t *testing.T) {
 
 func TestAnswersLikeC(t *testing.T) {
 	for _, loops := range []int{1, 4} {
-		f := newFixture(t, "auto", func(o *settings) { o.LikeC, o.CommitIsLast, o.Loops = true, true, loops })
+		f := newFixture(t, "auto", func(o *settings) {
+			o.LikeC = true
+			o.CommitIsLast = true
+			o.Loops = loops
+		})
 		differs := func(request, part string, ownStatus int, header ...string) {
 			t.Helper()
 			f.answersWith(request, 200, part, header...)

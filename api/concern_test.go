@@ -414,7 +414,9 @@ func TestARepeatWaitsForEveryVoter(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			f := newLeader(t, readsOn(t), 6, func(o *settings) {
-				o.Loops, o.WriteDisks, o.CommitTimeoutNs = 3, w.disks, int64(30*time.Millisecond)
+				o.Loops = 3
+				o.WriteDisks = w.disks
+				o.CommitTimeoutNs = int64(30 * time.Millisecond)
 			})
 			waitFor(t, "the stream", func() bool {
 				status, _, _ := f.raw("PUT", chat, "", "Content-Type", "application/json")

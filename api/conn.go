@@ -268,7 +268,10 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		c.net.LimitOutput(budget.SmallBytes) // or small responses to pipelined reads would pile up without memory
 	}
 	x := c.exchange(req, head, body)
-	c.firstAt, c.needed, c.continued, c.served = 0, 0, false, true
+	c.firstAt = 0
+	c.needed = 0
+	c.continued = false
+	c.served = true
 	if (have == size && l.net.Draining()) || (l.draining && l.net.Now() >= l.lastCall) {
 		x.flags |= wantsClose
 	}

@@ -126,7 +126,9 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 // makePage renders on the loop if the page is small and in memory, as it is for consumers that keep up.
 func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 	memory := x.conn.memory.begin(l)
-	pg.Limiter, pg.Bytes, pg.Out = memory, l.pageBytes(pg.Bytes), l.body
+	pg.Limiter = memory
+	pg.Bytes = l.pageBytes(pg.Bytes)
+	pg.Out = l.body
 	err := memory.readPage(pg, l.broker.Reader(), false)
 	l.body, err = pg.Out, memory.check(pg.Count, err)
 	switch {

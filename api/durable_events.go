@@ -215,12 +215,16 @@ func (sub *durableSubscriber) write(chunk durableChunk) {
 	} else if chunk.events == nil || chunk.last {
 		s.end()
 	}
-	sub.greeted, sub.next, sub.pending = true, chunk.end, chunk.pending
+	sub.greeted = true
+	sub.next = chunk.end
+	sub.pending = chunk.pending
 }
 
 // sendLarge sends the next append of p as a shared chunk.
 func (sub *durableSubscriber) sendLarge(p *broker.StreamPage) {
-	after, contentType, pending := *p, p.Stream.ContentType(), sub.pending
+	after := *p
+	contentType := p.Stream.ContentType()
+	pending := sub.pending
 	after.Skip()
 	key := sharedChunkKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
 	sub.stream.share(key, func(shared *sharedChunk, r broker.Reader) error {

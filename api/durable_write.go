@@ -76,7 +76,10 @@ func (l *loop) checkCut(
 	if err != nil {
 		return reply{}, tooFar
 	}
-	k, path, wanted, fits := l.detach(x), spec.Source, spec.Cut, false
+	k := l.detach(x)
+	path := spec.Source
+	wanted := spec.Cut
+	fits := false
 	read := func(r broker.Reader) error {
 		return p.Read(r, true, func(m *record.Record, cut uint64) bool {
 			_, fits = durable.Cut(m.Value, durable.IsJSON(p.Stream.ContentType()), wanted)

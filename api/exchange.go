@@ -291,7 +291,9 @@ func (l *loop) resolve(x *exchange) (err error) {
 	case l.server.options.LikeC:
 		r = x.routeLikeC(r)
 	}
-	x.route, x.meta.route, x.Access = r, uint16(r.id), r.access
+	x.route = r
+	x.meta.route = uint16(r.id)
+	x.Access = r.access
 	if err = l.gate.authorize(x, r); err != nil {
 		return err
 	}

@@ -84,7 +84,9 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	}
 	pg := newFeedPage(a)
 	first, err := feedOffset(a.cursor, p)
-	pg.Stream, pg.First, pg.End = p.Stream(), x.wait.read.resumeAt(p, first, string(a.cursor) == lastCursor), p.Next()
+	pg.Stream = p.Stream()
+	pg.First = x.wait.read.resumeAt(p, first, string(a.cursor) == lastCursor)
+	pg.End = p.Next()
 	pg.FromFloor = string(a.cursor) == firstCursor && x.wait.read.at == cursor{}
 	switch {
 	case err != nil:

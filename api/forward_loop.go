@@ -127,7 +127,10 @@ func (r *forwardedRequest) copyFrom(x *exchange) {
 	}
 	k := &r.x
 	*k = *x
-	k.forwarded, k.owned, k.checked, k.req = r, true, x.route.is(checkedOnConnLoop), nil
+	k.forwarded = r
+	k.owned = true
+	k.checked = x.route.is(checkedOnConnLoop)
+	k.req = nil
 	k.args.topic = r.copyBytes(a.topic)
 	k.args.key = r.copyBytes(a.key)
 	k.args.idem = r.copyBytes(a.idem)
@@ -170,7 +173,11 @@ func (r *forwardedRequest) detach() {
 
 // answer is responder.finish on l for a forwarded request.
 func (r *forwardedRequest) answer(l *loop, m *meta, durable int64, response *reply) {
-	r.there, r.answered, r.meta, r.durable, r.reply = l, true, *m, durable, *response
+	r.there = l
+	r.answered = true
+	r.meta = *m
+	r.durable = durable
+	r.reply = *response
 	if !response.owned {
 		r.body = append(r.body[:0], response.body...)
 		r.reply.body = r.body
@@ -231,7 +238,9 @@ func (fw *loopForwarder) take() *forwardedRequest {
 	fw.used = true
 	if n := len(fw.idle) - 1; n >= 0 {
 		r := fw.idle[n]
-		fw.idle[n], fw.idle, fw.idleBytes = nil, fw.idle[:n], fw.idleBytes-r.memory()
+		fw.idle[n] = nil
+		fw.idle = fw.idle[:n]
+		fw.idleBytes -= r.memory()
 		return r
 	}
 	r := &forwardedRequest{connLoop: fw.loop}
@@ -242,7 +251,9 @@ func (fw *loopForwarder) take() *forwardedRequest {
 // watch frees the pool once nothing has been sent for a while.
 func (fw *loopForwarder) watch(int64) {
 	if fw.watched && !fw.used {
-		fw.idle, fw.idleBytes, fw.watched = nil, 0, false
+		fw.idle = nil
+		fw.idleBytes = 0
+		fw.watched = false
 		return
 	}
 	fw.watched, fw.used = true, false

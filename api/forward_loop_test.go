@@ -195,30 +195,44 @@ func TestSecondHopToABusyLoop(t *testing.T) {
 // worker, some that are refused at home or by the owner. Each expects the offset that the order gives it.
 func TestForwardQueuesKeepTheOrder(t *testing.T) {
 	for _, shards := range []int{1, 2, 4} {
-		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Shards, o.DefaultPartitions = 4, shards, 3 })
+		f := newFixture(t, readsOn(t), func(o *settings) {
+			o.Loops = 4
+			o.Shards = shards
+			o.DefaultPartitions = 3
+		})
 		random := rand.New(rand.NewPCG(uint64(shards), 1))
 		for n := range 4 {
 			c, r := f.dial()
 			var requests, want []string
-			next, topic, partition := map[string]int{}, 0, 0
+			next := map[string]int{}
+			topic := 0
+			partition := 0
 			for range testkit.BriefOrLong(150, 3000) {
 				if random.IntN(8) == 0 {
 					topic, partition = random.IntN(4), random.IntN(3)
 				}
 				at := fmt.Sprintf("/broker/topics/t%d-%d/produce?partition=%d", n, topic, partition)
 				path := fmt.Sprint(at, "&expected_offset=", next[at])
-				request, outcome, stored := post(path, "x"), fmt.Sprintf(`200 offset":%d,`, next[at]), 1
+				request := post(path, "x")
+				outcome := fmt.Sprintf(`200 offset":%d,`, next[at])
+				stored := 1
 				switch random.IntN(16) {
 				case 0:
 					request = post(strings.Replace(path, "?", "-ndjson?", 1), "1"+strings.Repeat(" ", inlineLinesBytes))
 				case 1:
 					request = post(path+"&timeout_ms=0", "x")
 				case 2:
-					request, outcome, stored = post(path+"&unknown=1", "x"), "400 unknown", 0
+					request = post(path+"&unknown=1", "x")
+					outcome = "400 unknown"
+					stored = 0
 				case 3:
-					request, outcome, stored = post(at+"&expected_offset=99999", "x"), "412 unexpected_offset", 0
+					request = post(at+"&expected_offset=99999", "x")
+					outcome = "412 unexpected_offset"
+					stored = 0
 				case 4:
-					request, outcome, stored = post(fmt.Sprintf("/kv/ns%d/key", topic), "x"), `200 "cas"`, 0
+					request = post(fmt.Sprintf("/kv/ns%d/key", topic), "x")
+					outcome = `200 "cas"`
+					stored = 0
 				}
 				next[at] += stored
 				requests, want = append(requests, request), append(want, outcome)
@@ -274,7 +288,11 @@ func TestTopicIsDeletedWhileARequestIsForwarded(t *testing.T) {
 func TestForwardedRequestsAreBounded(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
 	f.create(1)
-	const most, size, writes = 100 << 10, 30 << 10, 10
+	const (
+		most   = 100 << 10
+		size   = 30 << 10
+		writes = 10
+	)
 	f.onLoops(func(l *loop) { l.forwarder.bytesMax = most })
 	requests := strings.Repeat(post("/broker/topics/t/produce", strings.Repeat("x", size)), writes)
 	stopped := func() net.Conn {

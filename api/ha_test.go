@@ -57,7 +57,10 @@ func TestMetricsHAOfACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
 		c.status.Role = raftlog.RoleLearner
-		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = 90, 80, 100, 95
+		c.status.CommitIndex = 90
+		c.status.AppliedIndex = 80
+		c.status.LeaderCommit = 100
+		c.status.LastIndex = 95
 		c.status.FreshQuorum, c.status.CaughtUp = false, false
 		c.status.Members[1].Match, c.status.Members[1].Lag = 70, 25
 		c.status.Members[1].LastContact = time.Now().Add(-90 * time.Second)
@@ -104,8 +107,13 @@ func TestMetricsHAOfACluster(t *testing.T) {
 func TestOnlyTheLeaderTellsHowFarOthersAre(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
-		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = 95, 80, 100, 95
-		c.status.Members[0].Match, c.status.Members[1].Lag, c.status.Members[2].Lag = 95, 95, 95
+		c.status.CommitIndex = 95
+		c.status.AppliedIndex = 80
+		c.status.LeaderCommit = 100
+		c.status.LastIndex = 95
+		c.status.Members[0].Match = 95
+		c.status.Members[1].Lag = 95
+		c.status.Members[2].Lag = 95
 	})
 	known := func() (nodes []string) {
 		_, text, _ := f.raw("GET", "/metrics_ha", "")
@@ -140,7 +148,9 @@ func TestOnlyTheLeaderTellsHowFarOthersAre(t *testing.T) {
 func TestMetricsHAAsJSON(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
-		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit = 90, 80, 100
+		c.status.CommitIndex = 90
+		c.status.AppliedIndex = 80
+		c.status.LeaderCommit = 100
 		c.status.Members[1].Match, c.status.Members[1].LastContact = 70, time.Time{}
 		c.status.LeaderHTTPS, c.status.Members[1].HTTPSAddr = "n2.example:443", "n2.example:443"
 	})
@@ -213,7 +223,9 @@ func TestReadinessInACluster(t *testing.T) {
 		{func(st *raftlog.Status) { st.CaughtUp = false }, "catching up: 0 entries"},
 		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 5+readyLagMax }, ""},
 		{func(st *raftlog.Status) {
-			st.AppliedIndex, st.LeaderCommit, st.DiskFull = 5, 8, true
+			st.AppliedIndex = 5
+			st.LeaderCommit = 8
+			st.DiskFull = true
 		}, "the disk is full: 3 entries"},
 		{func(st *raftlog.Status) { st.Leader, st.Removed = "", true }, "was removed"},
 		{func(st *raftlog.Status) {
@@ -221,7 +233,11 @@ func TestReadinessInACluster(t *testing.T) {
 		}, "catching up: 10001 entries"},
 		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex = 5, 6+readyLagMax }, "catching up: 10001 entries"},
 		// it heard of more from another
-		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex, st.LeaderCommit = 50, 50, 20 }, ""},
+		{func(st *raftlog.Status) {
+			st.AppliedIndex = 50
+			st.CommitIndex = 50
+			st.LeaderCommit = 20
+		}, ""},
 	} {
 		var before raftlog.Status
 		f.cluster.set(func(c *fakeCluster) { before = c.status; tt.change(&c.status) })

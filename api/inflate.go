@@ -121,7 +121,9 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	return l.prepare(x, func(k detachedRequest) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
-		sent, inflate, coding := len(k.body), f.inflate, "gzip"
+		sent := len(k.body)
+		inflate := f.inflate
+		coding := "gzip"
 		if isZstd {
 			inflate, coding = f.inflateZstd, "zstd with a window of at most 8 MiB"
 		}

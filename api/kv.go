@@ -181,7 +181,11 @@ type kvValue struct {
 }
 
 func (v *kvValue) begin(at *broker.Key, e engine.KVEntry, raw bool) {
-	v.stream, v.full, v.entry, v.raw, v.found = engine.KVStream(at.Bucket), at.Full, e, raw, false
+	v.stream = engine.KVStream(at.Bucket)
+	v.full = at.Full
+	v.entry = e
+	v.raw = raw
+	v.found = false
 	if v.visit == nil {
 		v.visit = v.section
 	}

@@ -269,7 +269,9 @@ func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 // readState renders the next keys of the state. It leaves the watcher's state unchanged, and produces its successor.
 func (p *kvChunk) readState(r broker.Reader) (err error) {
 	w, s := p.w, p.w.state
-	p.state, p.done, p.next = &kvState{snapshot: s.snapshot}, true, s.snapshot.Next()
+	p.state = &kvState{snapshot: s.snapshot}
+	p.done = true
+	p.next = s.snapshot.Next()
 	now := w.stream.conn.loop.server.broker.NowMs()
 	s.snapshot.Ascend(s.from, func(full []byte, e engine.KVEntry) bool {
 		switch {
@@ -278,7 +280,9 @@ func (p *kvChunk) readState(r broker.Reader) (err error) {
 		case e.Expiry != 0 && e.Expiry <= now:
 			return true // its record comes, or has come
 		case !p.fits(len(full) + int(e.Size)):
-			p.state.from, p.large, p.done = bytes.Clone(full), e, false
+			p.state.from = bytes.Clone(full)
+			p.large = e
+			p.done = false
 			return false
 		}
 		err = p.present(r, full, e)

@@ -161,7 +161,9 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 // wait, so it is answered after a half-close too. A take is not, because a client that has left would cost its jobs an
 // attempt.
 func (ps *longPolls) awaitMemory(x *exchange) {
-	l, lp, waitMax := ps.loop, ps.add(x, x.wait.read.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
+	l := ps.loop
+	lp := ps.add(x, x.wait.read.at, x.Access == broker.LeaderOnly)
+	waitMax := int64(memoryWaitMax)
 	if x.poll != nil {
 		waitMax = min(waitMax, x.poll.waitMaxMs*1e6)
 	}

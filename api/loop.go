@@ -72,7 +72,10 @@ func newLoop(s *Server, index int) *loop {
 		server: s, engine: s.broker.Engine(), index: index, counters: metrics.NewCounters(len(routeNames)),
 		conns: map[*conn]struct{}{}, tails: tails{active: map[tailKey]*page.Page{}},
 	}
-	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
+	l.gate.loop = l
+	l.acks.loop = l
+	l.events.loop = l
+	l.kv.loop = l
 	share := s.broker.Options().Memory.Share(forwardedBytesMax) / s.broker.Loops()
 	l.forwarder = loopForwarder{loop: l, bytesMax: share}
 	l.held = heldRequests{loop: l, waiting: map[*heldRequest]struct{}{}}

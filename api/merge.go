@@ -188,7 +188,9 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	}
 	pg := &mp.Page
 	memory := x.conn.memory.begin(l)
-	pg.Limiter, pg.Bytes, pg.Out = memory, l.pageBytes(pg.Bytes), l.body
+	pg.Limiter = memory
+	pg.Bytes = l.pageBytes(pg.Bytes)
+	pg.Out = l.body
 	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	err := read(l.broker.Reader(), false)
 	l.body, err = pg.Out, memory.check(pg.Count, err)

@@ -65,7 +65,9 @@ func (f *fixture) wantWoken(path, want string, wake func()) {
 func TestWholeTopicInTimeOrder(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(6)
-		random, want, bodies := rand.New(rand.NewPCG(1, 2)), "", [5]string{}
+		random := rand.New(rand.NewPCG(1, 2))
+		want := ""
+		bodies := [5]string{}
 		for i := range 120 {
 			value := fmt.Sprint(i, strings.Repeat(`"`, 1+random.IntN(90)))
 			bodies[random.IntN(1+random.IntN(5))] += fmt.Sprintf("{\"value\":%q,\"ts_ms\":%d}\n", value, i+1)

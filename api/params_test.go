@@ -116,7 +116,9 @@ func TestEveryParameterHasARowAndARoute(t *testing.T) {
 func BenchmarkParseQuery(b *testing.B) {
 	for _, query := range []string{"partition=0", "key=user-7&idempotency_key=order-1&timeout_ms=500&concern=async"} {
 		b.Run(fmt.Sprint(strings.Count(query, "=")), func(b *testing.B) {
-			s, a, text := new(scratch), new(args), []byte(query)
+			s := new(scratch)
+			a := new(args)
+			text := []byte(query)
 			b.ReportAllocs()
 			for b.Loop() {
 				a.set = noParams

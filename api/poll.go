@@ -274,7 +274,10 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		if p.first >= p.end || pg.Count >= pp.limit {
 			continue
 		}
-		pg.Stream, pg.Topic, pg.Next, pg.End = p.stream, p.topic, p.first, p.end
+		pg.Stream = p.stream
+		pg.Topic = p.topic
+		pg.Next = p.first
+		pg.End = p.end
 		pg.Limit = pg.Count + (pp.limit-pg.Count+left-1)/left
 		pg.Bytes = len(pg.Out) + (pp.bytes-len(pg.Out)+left-1)/left
 		left--

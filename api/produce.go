@@ -82,7 +82,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return reply{}, err
 	}
 	x.args.setTimes(m, to)
-	rest, converted, nowMs := x.body, x.lines.Converted, to.NowMs()
+	rest := x.body
+	converted := x.lines.Converted
+	nowMs := to.NowMs()
 	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))
@@ -254,7 +256,9 @@ func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0
 // setTimes gives m the request's time and its time of delivery. A delay is stored as the distance between the two, so
 // beside a time of the client's own it becomes a date.
 func (a *args) setTimes(m *record.Record, to broker.Appender) {
-	m.TimeMs, m.DeliverAtMs, m.IsDelay = a.eventTime(to), a.deliverAtMs, a.delayMs > 0 && !a.has(pTime)
+	m.TimeMs = a.eventTime(to)
+	m.DeliverAtMs = a.deliverAtMs
+	m.IsDelay = a.delayMs > 0 && !a.has(pTime)
 	if a.delayMs > 0 {
 		m.DeliverAtMs = to.NowMs() + a.delayMs
 	}
@@ -331,7 +335,10 @@ func hasHeader(headers, name []byte) bool {
 func (l *loop) appended(
 	x *exchange, p *engine.Partition, to broker.Appender, got engine.Append, a *ack,
 ) (reply, error) {
-	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
+	a.duplicate = got.Duplicate
+	a.partition = p.Stream().Partition
+	a.offset = got.Offset
+	a.count = got.Count
 	a.scattered = x.args.envelope && x.scattersKeys(l, p)
 	a.noteWarnings(x)
 	switch {

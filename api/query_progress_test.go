@@ -127,7 +127,11 @@ func TestJoinProgressEndsInAnError(t *testing.T) {
 	f := slowFixture(t, "auto")
 	s := f.watchProgress("/broker/join", `{"left":{"topic":"t","limit":10000},"right":{"topic":"t","limit":10000},
 		"on":{"left_key":"n","right_key":"none"}}`, 20000)
-	f.log.Set(func(m *memLog) { m.Gate, m.Cold, m.Damage = nil, true, errors.New("a bad checksum") })
+	f.log.Set(func(m *memLog) {
+		m.Gate = nil
+		m.Cold = true
+		m.Damage = errors.New("a bad checksum")
+	})
 	wantAt(t, s.result(), `"storage_damaged"`, "error")
 }
 

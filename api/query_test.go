@@ -371,7 +371,9 @@ func TestQueryStopsInTime(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, numbered(0, 2*scanPageMessages)...)
 	f.log.Set(func(m *memLog) { m.Gate = func() { time.Sleep(300 * time.Millisecond) } })
-	path, offset, steps := "/broker/query?timeout_ms=200", 0, 0
+	path := "/broker/query?timeout_ms=200"
+	offset := 0
+	steps := 0
 	for ; ; steps++ {
 		status, m := f.call("POST", path,
 			fmt.Sprintf(`{"source":{"topic":"t","partition":0,"offset":%d,"limit":100000}}`, offset))

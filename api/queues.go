@@ -90,7 +90,8 @@ func awaitTopic(l *loop, x *exchange, err error) (reply, error) {
 // lease takes what the worker asks for and has memory for, and renders the response into the loop's body. Dropping the
 // response later would cost its jobs an attempt.
 func (w *worker) lease() (broker.Taken, error) {
-	l, a, memory := w.loop, &w.x.args, w.x.conn.memory.beginOnLoop(nil) // the first message needs no turn
+	l, a := w.loop, &w.x.args
+	memory := w.x.conn.memory.beginOnLoop(nil) // the first message needs no turn
 	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
 	if a.has(pLimit) {
 		want.Limit = a.limit
@@ -138,7 +139,9 @@ func (w worker) handOut(b *record.Batch, partial bool) (reply, error) {
 
 // renderLarge returns a function that renders the response around the large message, off the loop.
 func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
-	d, b64, size := *w.large, w.x.args.b64, w.x.conn.memory.allowed
+	d := *w.large
+	b64 := w.x.args.b64
+	size := w.x.conn.memory.allowed
 	return func(r broker.Reader) ([]byte, error) {
 		body := nothingTaken // if it has been deleted since
 		err := d.Load(r, func(d *broker.Delivery) {

@@ -282,7 +282,10 @@ func TestDeletingAGroupOverTerms(t *testing.T) {
 // succeed commits the oldest proposal when another node leads already.
 func (f *clusterFixture) succeed() {
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = false, raftlog.RoleFollower, "n2", leaderAddr
+		c.leading = false
+		c.status.Role = raftlog.RoleFollower
+		c.status.Leader = "n2"
+		c.status.LeaderHTTP = leaderAddr
 	})
 	f.commit(1)
 }

@@ -89,7 +89,9 @@ func (x *exchange) leasesFit() bool {
 // relay forwards x to where r says.
 func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	x.conn.memory.release() // nothing is held while the leader works
-	r.x, r.waits, r.chunkTaken = l.detach(x), x.args.waitMs > 0, make(chan struct{}, 1)
+	r.x = l.detach(x)
+	r.waits = x.args.waitMs > 0
+	r.chunkTaken = make(chan struct{}, 1)
 	r.x.flags |= relayed
 	client.Waited = time.Duration(now() - x.wait.since)
 	if r.noWait = l.server.stopping.Load() || l.net.Draining(); r.noWait {

@@ -36,7 +36,9 @@ func newRouter(t testing.TB, o *settings, self, mainAddr string) *routing.Router
 // startFront starts the server in front of f, with the same tokens and HTTP settings.
 func (f *fixture) startFront(backend string) {
 	f.front = newFixture(f.t, strings.TrimSuffix(backend, overTLS), func(o *settings) {
-		o.Options, o.Loops, o.Clock = f.server.options, f.broker.Loops(), f.broker.Options().Clock
+		o.Loops = f.broker.Loops()
+		o.Clock = f.broker.Options().Clock
+		o.Options = f.server.options
 		o.Router = newRouter(f.t, o, "front", f.addr)
 	})
 }

@@ -39,10 +39,15 @@ var (
 
 func dataRoutes() []route {
 	const (
-		anybody, read, write, admin = auth.Role(0), auth.Read, auth.Write, auth.Admin
+		anybody = auth.Role(0)
+		read    = auth.Read
+		write   = auth.Write
+		admin   = auth.Admin
 
-		anywhere, local, localOrConfirmed = broker.Anywhere, broker.Local, broker.LocalOrConfirmed
-		coordinated, leader               = broker.Coordinated, broker.LeaderOnly
+		anywhere            = broker.Anywhere
+		local               = broker.Local
+		localOrConfirmed    = broker.LocalOrConfirmed
+		coordinated, leader = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
@@ -106,7 +111,12 @@ func dataRoutes() []route {
 }
 
 func streamRoutes() []route {
-	const read, write, coordinated, leader = auth.Read, auth.Write, broker.Coordinated, broker.LeaderOnly
+	const (
+		read        = auth.Read
+		write       = auth.Write
+		coordinated = broker.Coordinated
+		leader      = broker.LeaderOnly
+	)
 	return []route{
 		hot("PUT /v1/stream/{stream...}", createStream, write, leader, noParams, durableStreams, gzipped),
 		hot("POST /v1/stream/{stream...}", appendStream, write, leader, noParams, durableStreams, gzipped, pipelined),
@@ -150,7 +160,9 @@ func queueRoutes() []route {
 // runnerRoutes are all served by the leader, because only it knows how a runner is doing.
 func runnerRoutes() []route {
 	const (
-		read, write, admin  = auth.Read, auth.Write, auth.Admin
+		read                = auth.Read
+		write               = auth.Write
+		admin               = auth.Admin
 		coordinated, leader = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
@@ -180,7 +192,12 @@ func runnerRoutes() []route {
 
 // registryRoutes are all served by the leader, because a client uses at once what it or another has just registered.
 func registryRoutes() []route {
-	const read, write, admin, subject = auth.Read, auth.Write, auth.Admin, "/subjects/{subject}"
+	const (
+		read    = auth.Read
+		write   = auth.Write
+		admin   = auth.Admin
+		subject = "/subjects/{subject}"
+	)
 	call := func(method, path string, h plain.Handler, role auth.Role, flags ...routeFlag) route {
 		access := broker.LeaderOnly
 		if role == read {
@@ -216,8 +233,10 @@ func registryRoutes() []route {
 
 func serverRoutes() []route {
 	const (
-		anybody, read, admin = auth.Role(0), auth.Read, auth.Admin
-		anywhere, leader     = broker.Anywhere, broker.LeaderOnly
+		anybody          = auth.Role(0)
+		read             = auth.Read
+		admin            = auth.Admin
+		anywhere, leader = broker.Anywhere, broker.LeaderOnly
 	)
 	return []route{
 		offLoop("GET /ready", plain.Ready, anybody, anywhere, noParams),

@@ -69,7 +69,9 @@ func TestSearchPages(t *testing.T) {
 				for place, more := "", true; more; {
 					limit := 1 + rng.IntN(len(all)/5)
 					a := f.search(fmt.Sprintf(`,"order":%q,"limit":%d%s%s`, order, limit, filter, place))
-					got, place, more = append(got, a.values()...), goOn(a), a.Truncated
+					got = append(got, a.values()...)
+					place = goOn(a)
+					more = a.Truncated
 					if filter == "" && a.Older+len(a.Messages)+a.Newer != len(all) {
 						t.Fatalf("%d older, %d here, %d newer", a.Older, len(a.Messages), a.Newer)
 					}
@@ -159,7 +161,8 @@ func TestSearchBounds(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	var found []string
-	for place, ms, more := "", 1, true; more; ms++ {
+	place := ""
+	for ms, more := 1, true; more; ms++ {
 		status, text, _ := f.raw("POST", fmt.Sprint("/broker/search?timeout_ms=", ms),
 			`{"topic":"t","filter":[{"field":"n","op":"in","value":[5,11,25000,49999]}]`+place+`}`)
 		if status == 503 { // its turn did not come in time
@@ -169,7 +172,9 @@ func TestSearchBounds(t *testing.T) {
 		if err := json.Unmarshal(text, &a); err != nil || status != 200 {
 			t.Fatalf("%d %s", status, text)
 		}
-		found, place, more = append(found, a.values()...), `,"to_offsets":`+string(a.From), a.Truncated
+		found = append(found, a.values()...)
+		place = `,"to_offsets":` + string(a.From)
+		more = a.Truncated
 	}
 	if got := strings.Join(found, ""); got != `{"n":49999}{"n":25000}{"n":11}` {
 		t.Error(got)

@@ -87,7 +87,9 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c := &conn{net: n, loop: l}
 	c.memory.conn = c
 	if old, moved := n.Context.(*conn); moved {
-		c.served, c.burst, c.affinity.movedTo = true, old.burst, old.affinity.movedTo
+		c.served = true
+		c.burst = old.burst
+		c.affinity.movedTo = old.affinity.movedTo
 		c.wrote.Store(old.wrote.Load())
 	}
 	if l.draining { // it was waiting to be accepted

@@ -95,7 +95,9 @@ func (p *sharedChunk) admit(s *eventStream, render func(*sharedChunk, broker.Rea
 
 // make has the chunk rendered in the memory that s has got.
 func (p *sharedChunk) make(s *eventStream, render func(*sharedChunk, broker.Reader) error) {
-	p.begun, p.claimOwner, p.claim = true, s, s.conn.memory.claim.Swap(nil)
+	p.begun = true
+	p.claimOwner = s
+	p.claim = s.conn.memory.claim.Swap(nil)
 	s.conn.loop.broker.OffloadAnyway(func(r broker.Reader) error { return render(p, r) }, func(err error) {
 		p.registry.mu.Lock()
 		defer p.registry.mu.Unlock()

@@ -87,7 +87,9 @@ func (s splitter) store() (_ reply, err error) {
 		x.args.timeoutMs = max(0, x.args.timeoutMs-(x.started-x.complete)/1e6)
 	}
 	x.stored = at
-	known, flags, a := at.known, x.flags, ack{kind: s.kind, stored: at}
+	known := at.known
+	flags := x.flags
+	a := ack{kind: s.kind, stored: at}
 	got := s.append(to, partitions, messages)
 	if s.kind == ackNDJSON && got.Pending != nil {
 		got.Pending = l.broker.LastBatch() // the first tries may be in several
@@ -152,7 +154,9 @@ func (x *exchange) placeByKey(l *loop, t *engine.Topic, count int, keyOf func(in
 	if !keyed {
 		return slices.Repeat([]uint32{l.choosePartition(x, t)}, count)
 	}
-	keys, partitions, size := make([][]byte, count), make([]uint32, count), t.Partitions()
+	keys := make([][]byte, count)
+	partitions := make([]uint32, count)
+	size := t.Partitions()
 	for i := range keys {
 		if keys[i], keyed = keyOf(i); !keyed {
 			keys[i] = first
@@ -223,7 +227,9 @@ func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Part
 		for n < len(left) && at.partitions[left[n]] == p {
 			n++
 		}
-		partitions, messages, left = append(partitions, t.Partition(p)), append(messages, left[:n]), left[n:]
+		partitions = append(partitions, t.Partition(p))
+		messages = append(messages, left[:n])
+		left = left[n:]
 	}
 	return partitions, messages
 }
@@ -266,7 +272,9 @@ func (a *ack) allPlaced(o *broker.Outcome) bool {
 		return false
 	}
 	*o, a.duplicate = *all, at.known == len(at.offsets)
-	a.partition, a.offset, a.count = at.partitions[0], at.offsets[0], uint32(len(at.offsets))
+	a.partition = at.partitions[0]
+	a.offset = at.offsets[0]
+	a.count = uint32(len(at.offsets))
 	return true
 }
 

@@ -285,7 +285,9 @@ func (ts *tails) of(sub *subscriber) *page.Page {
 		return old
 	}
 	tail := sub.newChunk(old.Out, sub.next)
-	tail.Ends, tail.Marked, tail.Limiter = old.Ends[:0], true, ts
+	tail.Ends = old.Ends[:0]
+	tail.Marked = true
+	tail.Limiter = ts
 	ts.active[key] = tail
 	return tail
 }

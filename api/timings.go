@@ -10,8 +10,12 @@ import (
 // appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
 func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
 	route := int(m.route)
-	unread, recv, queue := m.first-m.arrived, m.complete-m.first, m.started-m.complete
-	server, commit, total := at-m.started, timing.Skip, at-m.first
+	unread := m.first - m.arrived
+	recv := m.complete - m.first
+	queue := m.started - m.complete
+	server := at - m.started
+	commit := timing.Skip
+	total := at - m.first
 	if unread >= timing.UnreadNsMin {
 		total += unread
 		w.recorder.Record(route, timing.Unread, unread)
@@ -53,5 +57,8 @@ func (m *meta) slowRequest(durable, at int64) slow.Request {
 // log the request begins anew, because what came before the wait has not delayed the response.
 func (m *meta) leaveOutWait(at int64) {
 	waited := at - m.started
-	m.arrived, m.first, m.complete, m.started = at, m.first+waited, m.complete+waited, at
+	m.arrived = at
+	m.first += waited
+	m.complete += waited
+	m.started = at
 }

@@ -194,7 +194,9 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 // sendLarge sends the next message of part as a shared chunk. Only the id that follows it is this client's own.
 func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 	s, pg := sub.stream, &page.Page{First: part.Next, End: part.Next + 1, Limit: 1}
-	pg.Stream, pg.Form, pg.Base64 = part.Stream, page.Lines, sub.Base64
+	pg.Stream = part.Stream
+	pg.Form = page.Lines
+	pg.Base64 = sub.Base64
 	pg.Reset(nil)
 	if s.sse {
 		pg.Out = append(pg.Out, "data: "...)

@@ -36,7 +36,11 @@ type responseMemory struct {
 
 // begin starts an attempt at a response, on l or, if that is nil, off the loops.
 func (r *responseMemory) begin(l *loop) *responseMemory {
-	r.loop, r.chunkBytes, r.allowed, r.need, r.offLoop = l, 0, budget.SmallBytes-1, 0, false
+	r.loop = l
+	r.chunkBytes = 0
+	r.allowed = budget.SmallBytes - 1
+	r.need = 0
+	r.offLoop = false
 	r.inline = loopRenderBytes
 	if r.last > loopRenderBytes { // the loop's work would be done again
 		r.inline = 0
@@ -131,7 +135,9 @@ type renderJob struct {
 // offload makes another attempt off the loop, in a buffer of the pool, and calls done on l. It waits for the disk
 // unless the last attempt only had to leave the loop. Jobs that hold memory are bounded by it, and not refused.
 func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) error {
-	buffers, block, chunk := l.server.broker.Buffers(), !r.offLoop, r.chunkBytes
+	buffers := l.server.broker.Buffers()
+	block := !r.offLoop
+	chunk := r.chunkBytes
 	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + memoryStepBytes
 	r.begin(nil).chunkBytes = chunk
 	job := func(reader broker.Reader) error {
@@ -163,7 +169,9 @@ func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) erro
 
 // finishRendered answers x with a body that offload has made.
 func (l *loop) finishRendered(x detachedRequest, r reply) {
-	c, closes, body := x.conn, x.flags&wantsClose != 0, append(r.body, r.ending()...)
+	c := x.conn
+	closes := x.flags&wantsClose != 0
+	body := append(r.body, r.ending()...)
 	if x.flags&isHead != 0 {
 		body = body[:0]
 	}

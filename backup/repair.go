@@ -93,7 +93,10 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		case err != nil:
 			return false, err
 		case finished:
-			w.From, w.Snapshots, w.Apply = "", nil, false // after a cut the backup is another log's
+			// After a cut, the backup is another log's.
+			w.From = ""
+			w.Snapshots = nil
+			w.Apply = false
 		}
 	}
 	if sound, err = w.run(); errors.Is(err, aof.ErrRepairing) {

@@ -223,7 +223,10 @@ func (r *Restored) replay(dir string, index uint64) (err error) {
 	if o.missing != "" {
 		return fmt.Errorf("%w: it lacks %s", errDamaged, o.missing)
 	}
-	r.Index, r.TimeMs, r.Keys, r.Topics = index, o.log.LastTimeMs(), o.state.KVKeys(), len(o.state.Topics())
+	r.Index = index
+	r.TimeMs = o.log.LastTimeMs()
+	r.Keys = o.state.KVKeys()
+	r.Topics = len(o.state.Topics())
 	for p := range engine.SealedPartitions(o.state.AllTopics()) {
 		for _, g := range p.Except(nil) { // all but its gaps
 			r.Messages += g.Next - g.First

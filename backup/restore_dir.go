@@ -104,7 +104,9 @@ func (d *destination) begin(w *plan) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	planned, keep, text := map[string]bool{}, map[string]bool{}, []byte(markerText)
+	planned := map[string]bool{}
+	keep := map[string]bool{}
+	text := []byte(markerText)
 	for line := range strings.Lines(string(before)) {
 		planned[line] = true
 	}

@@ -243,7 +243,9 @@ type extent struct{ from, to int64 }
 // examine describes the copy of a piece, which need not exist, and lists where it is not good.
 func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, err error) {
 	f = File{Piece: *p}
-	at, next, fits := int64(aof.BlockBytes), p.First, true
+	at := int64(aof.BlockBytes)
+	next := p.First
+	fits := true
 	if p.IsCheckpoint() {
 		at = p.Size
 		err = repair.VerifyCheckpoint(aof.OS(), path, p.Last)
@@ -252,7 +254,9 @@ func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, 
 			if pos != at && (p.Rewritten || frame.Index != next) {
 				lacking = append(lacking, extent{at, pos})
 			}
-			at, next, fits = end, frame.Index+1, fits && r.list.newest().consistentWith(frame)
+			at = end
+			next = frame.Index + 1
+			fits = fits && r.list.newest().consistentWith(frame)
 			f.TimeMs, f.LastMs = cmp.Or(f.TimeMs, frame.TimeMs), frame.TimeMs
 		})
 	}

@@ -89,7 +89,11 @@ func (as *Atomics) RouteAll(
 	a := &Atomic{Ops: make([]Op, len(partitions)), bytes: size, refused: aof.NoData, spread: true}
 	for i, p := range partitions {
 		op := &a.Ops[i]
-		op.Kind, op.partition, op.stream, op.shard, op.Message.Null = opMessages, p, p.Stream(), p.Shard(), null
+		op.Kind = opMessages
+		op.partition = p
+		op.stream = p.Stream()
+		op.shard = p.Shard()
+		op.Message.Null = null
 		op.write = func(to Appender) { write(i, to) }
 		a.concerns(op.shard)
 	}

@@ -97,7 +97,9 @@ func (as *Atomics) beginRound() {
 
 // collect opens this loop's part with space for the first waiting request, and adds those that fit behind it.
 func (as *Atomics) collect() (*round, error) {
-	l, bs, first := as.loop, &as.loop.batches, as.waiting[0]
+	l := as.loop
+	bs := &as.loop.batches
+	first := as.waiting[0]
 	switch {
 	case bs.failed != nil:
 		return nil, problem.StorageFailed
@@ -284,7 +286,9 @@ func (r *round) outcome(l *Loop) (index uint64, err error) {
 
 // endRound answers the requests of the round. Those that must run again keep their place in line.
 func (as *Atomics) endRound() {
-	l, r, later := as.loop, as.round, as.waiting
+	l := as.loop
+	r := as.round
+	later := as.waiting
 	as.round, as.waiting = nil, nil
 	index, failed := r.outcome(l)
 	at := netpoll.Now()

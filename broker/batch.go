@@ -171,7 +171,9 @@ func (bs *batcher) openBatch(refused aof.Shortage, size int) (*pendingBatch, err
 
 func (bs *batcher) openAdmitted(shortage aof.Shortage) *pendingBatch {
 	l, p := bs.loop, bs.newBatch()
-	p.shortage, p.term, p.upkeepBytes = shortage, l.term.number, 0
+	p.shortage = shortage
+	p.term = l.term.number
+	p.upkeepBytes = 0
 	p.wallMs, p.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(p.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
@@ -387,7 +389,11 @@ func (l *Loop) applied(f *record.Frame, err error) {
 // recycle makes a batch whose waiters were all told ready for use again.
 func (bs *batcher) recycle(p *pendingBatch) {
 	clear(p.waiters)
-	p.waiters, p.messages, p.synced, p.pipelines, p.expires = p.waiters[:0], 0, false, false, false
+	p.waiters = p.waiters[:0]
+	p.messages = 0
+	p.synced = false
+	p.pipelines = false
+	p.expires = false
 	p.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
 	bs.idle = append(bs.idle, p)
 }

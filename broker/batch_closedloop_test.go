@@ -69,7 +69,7 @@ func (m load) latency(waits bool) time.Duration {
 					back += int64(m.late)
 				}
 				total = total + now - from.sent
-				writes = writes + 1
+				writes++
 				if m.clients > 0 {
 					due[back/modelStep] = append(due[back/modelStep], from)
 				}
@@ -91,7 +91,9 @@ func (m load) latency(waits bool) time.Duration {
 			lastEnd = max(now, lastEnd) + about(m.commit, 0.1)
 		}
 		bs.open.submitted = now
-		bs.inFlight, ends, bs.open = append(bs.inFlight, bs.open), append(ends, lastEnd), nil
+		bs.inFlight = append(bs.inFlight, bs.open)
+		ends = append(ends, lastEnd)
+		bs.open = nil
 	}
 	return time.Duration(total / writes)
 }

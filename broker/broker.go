@@ -76,7 +76,9 @@ func New(o Options) *Broker {
 	b.claims.byGroup = map[string][]*GroupClaim{}
 	b.supervisor.runners = map[[2]string]*Runner{}
 	b.LeaderChanged()
-	b.clock.source, b.clock.saveNotes, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
+	b.clock.source = o.Clock
+	b.clock.saveNotes = o.KeepClockNotes
+	b.clock.logger = o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)
 	b.clock.correction = o.ClockCorrection // only now, because the cluster's node starts after the broker
 	b.env = eval.Env{
@@ -89,7 +91,9 @@ func New(o Options) *Broker {
 	readers, queries := max(readersMin, n), n*queriesPerWorker
 	if o.Memory.Small() { // every worker holds a frame, and a query its state
 		most := max(2, o.Memory.Share(smallWorkersMax))
-		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
+		n = min(n, most/2)
+		readers = min(readers, most/2)
+		queries = min(queries, most)
 	}
 	b.parallel, b.waitMemory = n, budget.NewSemaphore(o.Memory.Share(waitMemoryBytes))
 	b.readers = eval.NewPool(eval.PoolOptions{

@@ -68,7 +68,9 @@ func (f *fixture) appendWaitAndRead(p *engine.Partition) {
 }
 
 func (f *fixture) commitAsMember(p *engine.Partition, generation uint64) {
-	r, group, id := new(Request), []byte("g"), []byte("m")
+	r := new(Request)
+	group := []byte("g")
+	id := []byte("m")
 	f.on(Catalogue, func(l *Loop) {
 		_, err := l.members.Heartbeat(r, group, id, generation, true)
 		if err = errors.Join(err, l.members.Fence(r, group, id, generation, p.Stream())); err != nil {

@@ -76,7 +76,9 @@ func (l *Lane) recordSize(token *auth.Scope, size int) {
 // answer is ever kept without a reservation.
 func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *budget.Claim, error) {
 	var made, none T
-	claim, size, done := c.broker.responseMemory.Claim(l.owner(c.Scope)), 0, false
+	claim := c.broker.responseMemory.Claim(l.owner(c.Scope))
+	size := 0
+	done := false
 	c.memory = claim
 	covers := func(n int) bool { return n <= claim.Bytes()+claim.Bytes()/4 || claim.Reserve(n, nil) }
 	for !done {

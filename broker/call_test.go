@@ -27,7 +27,9 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 1)
 	f.create("p", 1)
-	name, group, create := []byte("p"), []byte("g"), createPipeline("p", `{"source":{"topic":"t"}}`)
+	name := []byte("p")
+	group := []byte("g")
+	create := createPipeline("p", `{"source":{"topic":"t"}}`)
 	undone := func(change func(*Call) error, undo func(*engine.Shard, engine.Opener) (engine.Change, error)) {
 		t.Helper()
 		f.hold()

@@ -48,7 +48,9 @@ type logClock struct {
 // the others may have gone on.
 func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 	wall, steady := c.read()
-	c.alone, c.began.wallMs, c.began.steadyMs = alone, wall, steady
+	c.alone = alone
+	c.began.wallMs = wall
+	c.began.steadyMs = steady
 	c.saved = &notes
 	c.notes.Store(&notes)
 	c.ahead.Store(int64(lastMs) - steady)

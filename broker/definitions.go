@@ -32,7 +32,10 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 		open := l.batches.opener(aof.NoWrites)
 		is = nil
 		if to != nil {
-			is, d.Topic, d.Paused, d.Body = d, to.Topic, to.Paused, to.Body
+			is = d
+			d.Topic = to.Topic
+			d.Paused = to.Paused
+			d.Body = to.Body
 			open = l.batches.opener(refusedFrom(len(d.Body))) // a runner can be paused on a full disk
 		}
 		if was == nil && name != RoutesName { // a full disk is a reason to give a prefix away

@@ -103,7 +103,9 @@ func (c *Call) AppendCopies(t *engine.Topic, copies []Copy) error {
 }
 
 func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd command, err error) {
-	first, size, null := copies[0].Into, SequenceBytes, false
+	first := copies[0].Into
+	size := SequenceBytes
+	null := false
 	if l.notifier.partitionsOf(first.Stream()) != t.Partitions() {
 		return cmd, problem.PositionMismatch.With("topic %q has just grown, or was deleted", t.Name())
 	}

@@ -22,7 +22,9 @@ func (f *fixture) spreadGroup() (partitions int) {
 func TestPositionsAreVisitedBesideTheLoops(t *testing.T) {
 	for _, loops := range []int{1, 4} {
 		f := newFixture(t, loops)
-		want, visits, seen := f.spreadGroup(), 0, map[*engine.Partition]bool{}
+		want := f.spreadGroup()
+		visits := 0
+		seen := map[*engine.Partition]bool{}
 		_, err := f.call().Positions("", func(p Position) {
 			visits++
 			if visits == 1 {

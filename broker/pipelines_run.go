@@ -126,7 +126,9 @@ func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
 	case l.batches.failed != nil:
 		s.Reason = problem.StorageFailed.Message
 	case p != nil:
-		s.State, s.Reason, s.Counts = p.state, p.reason, new(p.counts)
+		s.State = p.state
+		s.Reason = p.reason
+		s.Counts = new(p.counts)
 	}
 	if into := l.engine.Partition(spec.Into); into != nil {
 		s.Progress = l.shard.Steps().Progress(into, of.ID())
@@ -307,7 +309,9 @@ func (p *pipeline) write() (done bool) {
 		c.messages += len(step.Rows)
 		l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
 		l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
-		p.step, p.state, p.reason = nil, stateRunning, ""
+		p.step = nil
+		p.state = stateRunning
+		p.reason = ""
 		p.start()
 	}
 	return true

@@ -47,7 +47,9 @@ func (c *backlogCache) unlock() { <-c.busy }
 func (c *backlogCache) begin(notes *ClockNotes, leadMs uint64) (old map[record.Stream][]tally) {
 	old, c.tallies = c.tallies, map[record.Stream][]tally{}
 	if notes != c.notes || max(leadMs, c.leadMs)-min(leadMs, c.leadMs) > tallyLeadSlackMs {
-		old, c.notes, c.leadMs = nil, notes, leadMs
+		old = nil
+		c.notes = notes
+		c.leadMs = leadMs
 	}
 	return old
 }
@@ -73,14 +75,18 @@ func newTally(offset uint64) tally {
 func (t *tally) full() bool { return t.messages >= tallyMessagesMax || t.bytes >= tallyBytesMax }
 
 func (t *tally) add(m *record.Record, dueMs, nowMs uint64) {
-	t.messages, t.bytes, t.plain = t.messages+1, t.bytes+m.Size(), t.plain || m.DeliverAtMs == 0
+	t.messages++
+	t.bytes += m.Size()
+	t.plain = t.plain || m.DeliverAtMs == 0
 	t.firstMs, t.lastMs = min(t.firstMs, dueMs), max(t.lastMs, dueMs)
 	if dueMs <= nowMs {
 		return
 	}
 	i, _ := slices.BinarySearch(t.soon, dueMs+1)
 	if t.soon = slices.Insert(t.soon, i, dueMs); len(t.soon) > tallySoonMax {
-		t.later, t.laterMs, t.soon = t.later+1, min(t.laterMs, t.soon[tallySoonMax]), t.soon[:tallySoonMax]
+		t.later++
+		t.laterMs = min(t.laterMs, t.soon[tallySoonMax])
+		t.soon = t.soon[:tallySoonMax]
 	}
 }
 

@@ -267,7 +267,9 @@ func (w *deadLetterWriter) compose() (letters []record.Record, size int, err err
 				return false
 			}
 			m := w.letterOf(new(queueMessages).decode(copiedRow{encoded: bytes.Clone(found.encoded)}), exhausted[ref])
-			letters, w.written, size = append(letters, m), append(w.written, exhausted[ref].Receipt), size+m.Size()
+			letters = append(letters, m)
+			w.written = append(w.written, exhausted[ref].Receipt)
+			size += m.Size()
 			return true
 		})
 	})

@@ -57,7 +57,9 @@ func (m copiedRow) own() copiedRow {
 
 // countMessages is called after each read.
 func (q *Queue) countMessages() {
-	c, qs, size := &q.messages, &q.loop.queues, 0
+	c := &q.messages
+	qs := &q.loop.queues
+	size := 0
 	for _, a := range c.cold {
 		size += a.bytes
 	}
@@ -112,7 +114,9 @@ func (a *readAheadRows) seek(ref engine.QueueRef) *copiedRow {
 		row, n := &a.rows[0], ref.Offset-a.at.Offset
 		if n < row.count {
 			pos, _ := record.SkipRecords(row.encoded, n)
-			a.at, row.encoded, row.count = ref, row.encoded[pos:], row.count-n
+			a.at = ref
+			row.encoded = row.encoded[pos:]
+			row.count -= n
 			return row
 		}
 		a.at.Offset += row.count
@@ -249,7 +253,9 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 			if !ok || next == end {
 				break
 			}
-			to, next, a.bytes = to+n, next+1, a.bytes+n
+			to += n
+			next++
+			a.bytes += n
 		}
 		if next > first {
 			a.rows = append(a.rows, copiedRow{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0})

@@ -50,5 +50,7 @@ func (m *sectionMarks) seek(sec *record.Section, offset uint64) {
 		m.positions = append(m.positions, last+size)
 	}
 	skipped := mark * queueSeekStep
-	sec.Base, sec.Count, sec.Body = sec.Base+uint64(skipped), sec.Count-uint32(skipped), sec.Body[m.positions[mark]:]
+	sec.Base += uint64(skipped)
+	sec.Count -= uint32(skipped)
+	sec.Body = sec.Body[m.positions[mark]:]
 }

@@ -16,7 +16,9 @@ func (c *Call) fillQueueStats(all ...*QueueStatus) error {
 	nowMs, leadMs := c.broker.clock.nowAndLead()
 	var unread []*engine.Partition
 	for _, s := range all {
-		s.Settings, s.Totals, s.QueueCounts = s.state.Settings, s.state.Totals, s.state.Counts(e, nowMs, leadMs)
+		s.Settings = s.state.Settings
+		s.Totals = s.state.Totals
+		s.QueueCounts = s.state.Counts(e, nowMs, leadMs)
 		for _, u := range s.Unread {
 			_, listed := delays[u.Stream]
 			if p := e.Partition(u.Stream); p != nil && !listed {

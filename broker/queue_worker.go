@@ -192,7 +192,9 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 
 func (d Delivery) clone() Delivery {
 	m := *d.Message
-	m.Key, m.Headers, m.Value = bytes.Clone(m.Key), bytes.Clone(m.Headers), bytes.Clone(m.Value)
+	m.Key = bytes.Clone(m.Key)
+	m.Headers = bytes.Clone(m.Headers)
+	m.Value = bytes.Clone(m.Value)
 	d.Message = &m
 	return d
 }

@@ -61,7 +61,9 @@ type Queue struct {
 }
 
 func (qs *queues) start(l *Loop) {
-	qs.loop, qs.active, qs.backlogCaches = l, map[*engine.Queue]*Queue{}, map[*engine.Queue]*backlogCache{}
+	qs.loop = l
+	qs.active = map[*engine.Queue]*Queue{}
+	qs.backlogCaches = map[*engine.Queue]*backlogCache{}
 }
 
 func (qs *queues) endTurn() {

@@ -254,7 +254,9 @@ func (b *Broker) Observe(s *metrics.Sample) {
 		s.Counters = append(s.Counters, l.counters)
 		s.Commits = append(s.Commits, l.batches.stats)
 	}
-	s.Loops, s.Shards, s.Slow = b.Loops(), b.Shards(), b.options.Slow.Counts()
+	s.Loops = b.Loops()
+	s.Shards = b.Shards()
+	s.Slow = b.options.Slow.Counts()
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.NotReadyReason() == "", b.queryWorkers.Stats()

@@ -199,7 +199,9 @@ func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStrea
 		return nil, "", nil
 	}
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
-		now, seen, last := l.broker.clock.now(), 0, ""
+		now := l.broker.clock.now()
+		seen := 0
+		last := ""
 		l.shard.Streams().Each([]byte(max(prefix, after+"\x00")), func(path []byte, s *engine.DurableStream) bool {
 			if len(path) < len(prefix) || string(path[:len(prefix)]) != prefix {
 				return false

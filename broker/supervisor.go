@@ -82,7 +82,9 @@ func (r *Runner) newLastingCall() *Call {
 func (r *Runner) Report(state RunnerState, reason string) {
 	r.mu.Lock()
 	warn := state == RunnerFailing && r.status.State != state && r.isNews(reason)
-	r.status.State, r.status.Reason, r.status.Halted = state, reason, false
+	r.status.State = state
+	r.status.Reason = reason
+	r.status.Halted = false
 	r.mu.Unlock()
 	d := r.Definition
 	if warn {
@@ -106,7 +108,9 @@ func (r *Runner) isNews(reason string) bool {
 func (r *Runner) ReportHalt(reason string) {
 	r.mu.Lock()
 	was := r.status.Halted
-	r.status.State, r.status.Reason, r.status.Halted = RunnerPaused, reason, true
+	r.status.State = RunnerPaused
+	r.status.Reason = reason
+	r.status.Halted = true
 	r.mu.Unlock()
 	d := r.Definition
 	if !was {
@@ -204,7 +208,9 @@ func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 	r.Call, r.stop = l.NewCall(Request{Access: LeaderOnly})
 	if last != nil {
 		was := last.Status()
-		r.status.LastSuccessMs, r.status.Successes, r.status.Failures = was.LastSuccessMs, was.Successes, was.Failures
+		r.status.LastSuccessMs = was.LastSuccessMs
+		r.status.Successes = was.Successes
+		r.status.Failures = was.Failures
 		r.status.Skipped = was.Skipped
 	}
 	s.runners[runnerKey(d)] = r

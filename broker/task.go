@@ -240,7 +240,9 @@ func (q *waits) beginBarrier() {
 	if b.busy || len(b.next) == 0 {
 		return
 	}
-	b.current, b.next, b.busy = b.next, nil, true
+	b.current = b.next
+	b.next = nil
+	b.busy = true
 	go func() {
 		ctx, cancel := context.WithTimeout(l.broker.lifetime, barrierTimeout)
 		defer cancel()

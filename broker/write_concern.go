@@ -134,7 +134,9 @@ func (q *waits) endTrailing() {
 	for i := range q.trailing {
 		q.completeTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
 	}
-	q.trailing, q.wakeIndex, q.disks.wakeIndex = nil, 0, 0
+	q.trailing = nil
+	q.wakeIndex = 0
+	q.disks.wakeIndex = 0
 }
 
 func (q *waits) completeTrailing(t *trailing, at int64, everywhere uint64) {

@@ -28,7 +28,9 @@ func TestMovesInFlightCount(t *testing.T) {
 	f.create("t", 1)
 	p := f.Engine().Topic([]byte("t")).Partition(0)
 	f.hold()
-	first, next, retry := f.move(p, Move{"w", "", "1"}), f.move(p, Move{"w", "1", "2"}), f.move(p, Move{"w", "", "1"})
+	first := f.move(p, Move{"w", "", "1"})
+	next := f.move(p, Move{"w", "1", "2"})
+	retry := f.move(p, Move{"w", "", "1"})
 	if len(retry) > 0 {
 		t.Fatal("a position was told that is not durable: ", <-retry)
 	}

@@ -90,7 +90,10 @@ func (m *member) run(ctx context.Context, b batching) (err error) {
 		if err = m.page(ctx); lostPartitions(err) {
 			m.client.warn("group %s: joining again, and what was not committed will be repeated: %w", m.Name, err)
 			m.forget(slices.Collect(maps.Keys(m.progress)))
-			m.open, m.inOpen, m.lost, m.topicsWithOffset = nil, nil, nil, nil
+			m.open = nil
+			m.inOpen = nil
+			m.lost = nil
+			m.topicsWithOffset = nil
 			err = m.join(ctx)
 		}
 	}

@@ -59,7 +59,9 @@ func (m *member) skipGaps(p *pollResponse) {
 		at := m.progressIn(end.topicPartition)
 		at.committed = max(at.committed, end.Committed)
 		if !m.ManualCommit && at.handled == at.read {
-			at.read, at.yielded, at.handled = end.Next, end.Next, end.Next
+			at.read = end.Next
+			at.yielded = end.Next
+			at.handled = end.Next
 		}
 	}
 }

@@ -79,7 +79,9 @@ type batch struct {
 }
 
 func (b *batch) add(m *Message) {
-	b.lines, b.count, b.keyed = m.appendLine(b.lines), b.count+1, b.keyed || m.Key != nil
+	b.lines = m.appendLine(b.lines)
+	b.count++
+	b.keyed = b.keyed || m.Key != nil
 }
 
 // produceLines leaves the routing to the server. It alone knows the current number of partitions, and it splits a

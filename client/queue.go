@@ -176,7 +176,10 @@ func (w *worker) take(limit int, wait time.Duration) ([]Job, error) {
 	ctx, cancel := outlast(w.working, takeGrace)
 	defer cancel()
 	q := pollRequest(w.path + "take")
-	q.Method, q.Idempotent, q.Wait, q.Budget = http.MethodPost, true, wait, &w.budget
+	q.Method = http.MethodPost
+	q.Idempotent = true
+	q.Wait = wait
+	q.Budget = &w.budget
 	w.pageSize.limit(&q)
 	q.Query.Set("wait_ms", millis(wait))
 	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))

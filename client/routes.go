@@ -63,7 +63,9 @@ func (c *Client) clientFor(q *Request) *Client {
 }
 
 func (r *routes) clusterOf(q *Request) string {
-	cluster, name, longest := q.Header.Get(clusterHeader), q.routedBy(), -1
+	cluster := q.Header.Get(clusterHeader)
+	name := q.routedBy()
+	longest := -1
 	if cluster != "" || name == "" {
 		return cluster
 	}
@@ -133,7 +135,9 @@ func (c *Client) newCluster(name string, listed []string, usable []*url.URL) *cl
 	}
 	to := &cluster{name: name, urls: listed, own: newClient(usable, c.options), relayed: newClient(given, c.options)}
 	for _, part := range []*Client{to.own, to.relayed} {
-		part.root, part.cluster, part.options.FailFast = c, to, false
+		part.root = c
+		part.cluster = to
+		part.options.FailFast = false
 	}
 	for _, s := range to.own.servers {
 		s.unproven.Store(true)

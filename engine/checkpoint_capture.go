@@ -145,7 +145,9 @@ func (p *Partition) beforeChange() {
 func (p *Partition) capture() captured {
 	c := captured{stream: p.stream, asOf: p.asOf, floor: p.floor.Load(), next: p.next.Load(), size: p.bytes.Load()}
 	if p.rocket != nil { // what is in memory is no part of the state
-		c.floor, c.next, c.size = p.rocket.ranges<<rangeBits, p.rocket.ranges<<rangeBits, 0
+		c.floor = p.rocket.ranges << rangeBits
+		c.next = p.rocket.ranges << rangeBits
+		c.size = 0
 	}
 	c.groups = make([]capturedGroup, 0, len(p.groups))
 	for name, g := range p.groups {

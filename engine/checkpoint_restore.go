@@ -19,7 +19,9 @@ func (e *Engine) Restore(payload []byte) error {
 		panic("bug: restore into an engine that is not empty")
 	}
 	d := codec.NewReader(payload)
-	magic, version, parts := d.Uint32(), d.Uint32(), d.Uint32()
+	magic := d.Uint32()
+	version := d.Uint32()
+	parts := d.Uint32()
 	if d.Failed() || magic != checkpointMagic || version < 1 || version > checkpointVersion {
 		return fmt.Errorf("magic %#x version %d: %w", magic, version, errCheckpoint)
 	}
@@ -46,7 +48,9 @@ func readPart(d *codec.Reader, version uint32) []byte {
 }
 
 func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
-	timeMs, topics, partitions := d.Uint64(), d.Uint32(), d.Uint32()
+	timeMs := d.Uint64()
+	topics := d.Uint32()
+	partitions := d.Uint32()
 	for _, s := range e.shards {
 		s.timeMs = max(s.timeMs, timeMs)
 	}
@@ -143,7 +147,10 @@ func (e *Engine) restoreDeleted(before uint32, count uint64) (id uint32, err err
 
 func (e *Engine) restorePartition(d *codec.Reader) error {
 	stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
-	asOf, floor, next, size := d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
+	asOf := d.Uint64()
+	floor := d.Uint64()
+	next := d.Uint64()
+	size := d.Uint64()
 	groups, keys := d.Uint32(), d.Uint32()
 	p := e.partitionToRestore(stream)
 	switch {
@@ -161,7 +168,9 @@ func (e *Engine) restorePartition(d *codec.Reader) error {
 			return fmt.Errorf("stream %v: offsets %d to %d are not the end of a range", stream, floor, next)
 		}
 	}
-	p.asOf, p.skipTo, p.assigned = asOf, asOf, next
+	p.asOf = asOf
+	p.skipTo = asOf
+	p.assigned = next
 	p.floor.Store(floor)
 	p.next.Store(next)
 	p.bytes.Store(size)
@@ -215,11 +224,15 @@ func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
 		return nil
 	}
 	p.openWindow().Reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
-	offset, timeMs, next := uint64(0), uint64(0), p.next.Load()
+	offset := uint64(0)
+	timeMs := uint64(0)
+	next := p.next.Load()
 	read := make([]dedupe.Entry, 0, rememberKeys)
 	for i := range keys {
 		hash := dedupe.Hash{d.Uint64(), d.Uint64()}
-		gap, count, later := d.Uvarint(), d.Uvarint(), d.Uvarint()
+		gap := d.Uvarint()
+		count := d.Uvarint()
+		later := d.Uvarint()
 		if d.Failed() {
 			return errShort
 		}

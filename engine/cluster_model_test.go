@@ -136,7 +136,10 @@ func (m *clusterModel) take(f *followerNode) {
 
 func TestRandomWalksWithElections(t *testing.T) {
 	t.Parallel()
-	walks, elections, foreign, lost := testkit.BriefOrLong[uint64](6, 30), 0, 0, 0
+	walks := testkit.BriefOrLong[uint64](6, 30)
+	elections := 0
+	foreign := 0
+	lost := 0
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := newClusterModel(t, seed)
@@ -155,7 +158,9 @@ func TestRandomWalksWithElections(t *testing.T) {
 				m.follow(f, len(m.w.frames))
 				sameState(t, m.w.e, f.e)
 			}
-			elections, foreign, lost = elections+m.elections, foreign+m.foreign, lost+m.lost
+			elections += m.elections
+			foreign += m.foreign
+			lost += m.lost
 		})
 	}
 	t.Logf("%d elections, %d frames came back, %d were lost", elections, foreign, lost)

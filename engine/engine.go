@@ -97,7 +97,9 @@ func New(c Config) *Engine {
 	e := &Engine{config: c, deadTopics: deadTopics{users: map[string][]deadTopicUser{}}}
 	e.conflicts.queues, e.conflicts.compacting = map[*Queue]queueTopics{}, map[uint32]string{}
 	e.holds.byTopic = map[uint32]map[holder]*hold{}
-	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
+	e.catalogue.engine = e
+	e.memberships.engine = e
+	e.pipelines.engine = e
 	e.requestKeys.engine = e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {

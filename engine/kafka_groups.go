@@ -238,14 +238,22 @@ func readKafkaChange(body []byte) (c KafkaChange, ok bool) {
 		d.Require(n <= math.MaxInt32)
 		return uint32(n)
 	}
-	c.Name, c.ProtocolType, c.Protocol, c.Leader = text(), text(), text(), text()
-	c.ID, c.Generation, c.Moving, c.Gone = d.Uvarint(), int32(number()), d.Bool(), texts()
+	c.Name = text()
+	c.ProtocolType = text()
+	c.Protocol = text()
+	c.Leader = text()
+	c.ID = d.Uvarint()
+	c.Generation = int32(number())
+	c.Moving = d.Bool()
+	c.Gone = texts()
 	for d.Len() > 0 {
 		m := &KafkaMember{ID: text(), Prefix: text(), ClientID: text(), Host: text()}
 		if d.Bool() {
 			m.Instance = new(text())
 		}
-		m.SessionMs, m.RebalanceMs, m.Topics = number(), number(), texts()
+		m.SessionMs = number()
+		m.RebalanceMs = number()
+		m.Topics = texts()
 		for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
 			m.Protocols = append(m.Protocols, KafkaProtocol{text(), bytes.Clone(d.Prefixed())})
 		}
@@ -264,7 +272,9 @@ func captureKafkaGroups(c *Capture) encoder {
 	if !c.includesCatalogue() || k.asOf == 0 {
 		return nil
 	}
-	asOf, generations, byName := k.asOf, k.Generations(), maps.Clone(k.byName)
+	asOf := k.asOf
+	generations := k.Generations()
+	byName := maps.Clone(k.byName)
 	return func(dst []byte) []byte {
 		dst = appendUvarints(dst, asOf)
 		for _, n := range generations {

@@ -108,7 +108,10 @@ func restoreKV(e *Engine, d *codec.Reader) error {
 }
 
 func (k *kvBucket) restore(d *codec.Reader) error {
-	asOf, next, base, keys := d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
+	asOf := d.Uint64()
+	next := d.Uint64()
+	base := d.Uint64()
+	keys := d.Uint64()
 	switch {
 	case d.Failed() || keys > uint64(d.Len())/kvKeyBytesMin:
 		return errShort
@@ -121,7 +124,11 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 			return fmt.Errorf("key %d of %d: %w", i, keys, err)
 		}
 	}
-	k.asOf, k.skipTo, k.next, k.assigned, k.base = asOf, asOf, next, next, base
+	k.asOf = asOf
+	k.skipTo = asOf
+	k.next = next
+	k.assigned = next
+	k.base = base
 	k.dead, k.tree = r.dead, r.build.Tree()
 	k.keys.Store(int64(keys) - int64(r.dead))
 	k.end.Store(next)

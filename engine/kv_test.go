@@ -487,7 +487,9 @@ func (m *kvModel) captureKV() {
 	}
 	m.parts = append(m.parts, capture.appendTo(nil))
 	if len(m.parts) == m.config.Shards {
-		m.checkpoint, m.after, m.parts = EncodeCheckpoint(m.parts), m.partsAfter, nil
+		m.checkpoint = EncodeCheckpoint(m.parts)
+		m.after = m.partsAfter
+		m.parts = nil
 	}
 }
 

@@ -41,7 +41,9 @@ func TestLiveRecords(t *testing.T) {
 	for range 500 {
 		first := rng.Uint64N(next + 10)
 		end := first + rng.Uint64N(next)
-		want, got, last := uint64(0), uint64(0), uint64(0)
+		want := uint64(0)
+		got := uint64(0)
+		last := uint64(0)
 		for o := first; o < end; o++ {
 			if alive[o] || o >= next {
 				want++

@@ -119,11 +119,15 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 // A tenant's own memberships count twice against the server's limits. So it gets at most half of what the others have
 // left, and cannot shut them out.
 func (g *Memberships) admit(old *Membership, c *membersCommand) error {
-	groups, members, partitions := len(g.list), g.members, g.partitions
+	groups := len(g.list)
+	members := g.members
+	partitions := g.partitions
 	if tag := tagOf(c.group); tag != "" {
 		for _, m := range g.list {
 			if strings.HasSuffix(m.name, tag) && tagOf(m.name) == tag {
-				groups, members, partitions = groups+1, members+len(m.members), partitions+m.size()
+				groups++
+				members += len(m.members)
+				partitions += m.size()
 			}
 		}
 	}
@@ -332,7 +336,9 @@ func readMembers(b []byte) (c membersCommand, err error) {
 	d := codec.NewReader(b)
 	head := codec.NewReader(d.Bytes(membersBytes))
 	c.kind = head.Uint8()
-	size, members, topics := head.Uint8(), head.Uint16(), head.Uint16()
+	size := head.Uint8()
+	members := head.Uint16()
+	topics := head.Uint16()
 	zero := uint32(head.Uint16())
 	c.sessionMs = head.Uint32()
 	zero |= head.Uint32()

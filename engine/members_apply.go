@@ -203,7 +203,9 @@ func (m *Membership) release(member int32, generation uint64) {
 		shares := m.topics[t].shares
 		for i := range shares {
 			if s := &shares[i]; s.owner == member && s.moved != 0 && s.moved <= generation {
-				s.owner, s.since, s.moved = nobody, 0, 0
+				s.owner = nobody
+				s.since = 0
+				s.moved = 0
 			}
 		}
 	}

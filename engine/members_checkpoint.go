@@ -112,7 +112,9 @@ func restoreMembers(e *Engine, d *codec.Reader) error {
 
 func restoreMembership(d *codec.Reader, asOf uint64) (*Membership, error) {
 	m := &Membership{generation: d.Uint64()}
-	size, members, topics := d.Uint8(), d.Uint16(), d.Uint16()
+	size := d.Uint8()
+	members := d.Uint16()
+	topics := d.Uint16()
 	m.name = string(d.Bytes(uint64(size)))
 	if d.Failed() || uint64(members)*memberBytesMin+uint64(topics) > uint64(d.Len()) {
 		return nil, errShort

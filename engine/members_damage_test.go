@@ -47,7 +47,9 @@ func TestImpossibleGroupsAreErrors(t *testing.T) {
 		"member's name":    func(m *Membership) { m.members[0].ID = "" },
 		"session":          func(m *Membership) { m.members[0].SessionMs = 1 },
 		"topics' order": func(m *Membership) {
-			m.topics[0].name, m.members[0].Topics, m.members[1].Topics = "z", []string{"z", "u"}, []string{"z"}
+			m.topics[0].name = "z"
+			m.members[0].Topics = []string{"z", "u"}
+			m.members[1].Topics = []string{"z"}
 		},
 		"nobody's topic":    func(m *Membership) { m.members[0].Topics = []string{"t"} },
 		"member's topics":   func(m *Membership) { m.members[0].Topics = []string{"u", "t"} },

@@ -372,7 +372,9 @@ func (g *groupWalk) enter(c *client) {
 		c.topics = []string{"topic0"}
 	}
 	if !c.alive {
-		c.id, c.generation, c.handles = fmt.Sprint("m", g.rng.Uint32()), 0, map[record.Stream]bool{}
+		c.id = fmt.Sprint("m", g.rng.Uint32())
+		c.generation = 0
+		c.handles = map[record.Stream]bool{}
 	}
 	g.w.join("g", c.id, c.topics...)
 	c.alive = true

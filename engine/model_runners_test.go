@@ -45,7 +45,9 @@ func (m *model) moveWriter() {
 	if p == nil {
 		return
 	}
-	n, b, to := m.rng.IntN(modelRunners), m.w.open[p.Shard()], ""
+	n := m.rng.IntN(modelRunners)
+	b := m.w.open[p.Shard()]
+	to := ""
 	if m.rng.IntN(4) > 0 {
 		to = fmt.Sprint(m.rng.Int())
 	}

@@ -469,7 +469,9 @@ func (m *model) capture() {
 	}
 	m.parts = append(m.parts, m.w.e.Shard(shard).AppendCheckpoint(nil))
 	if len(m.parts) == m.config.Shards {
-		m.checkpoint, m.after, m.parts = EncodeCheckpoint(m.parts), m.partsAfter, nil
+		m.checkpoint = EncodeCheckpoint(m.parts)
+		m.after = m.partsAfter
+		m.parts = nil
 	}
 }
 
@@ -620,7 +622,10 @@ func run(t *testing.T, seed uint64, steps int) *model {
 
 func TestRandomWalks(t *testing.T) {
 	t.Parallel()
-	walks, frames, duplicates, seen := testkit.BriefOrLong[uint64](12, 60), 0, 0, modelCounts{}
+	walks := testkit.BriefOrLong[uint64](12, 60)
+	frames := 0
+	duplicates := 0
+	seen := modelCounts{}
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := run(t, seed, 3000)

@@ -134,7 +134,9 @@ func (o *Offsets) dropDeleted() {
 // commit applies a commit; one that would go backward is without effect.
 func (g *group) commit(offset uint64) {
 	if !g.applied || offset > g.committed {
-		g.applied, g.committed, g.metadata = true, offset, ""
+		g.applied = true
+		g.committed = offset
+		g.metadata = ""
 	}
 	if g.batch != nil && g.pending <= offset {
 		g.pending, g.batch = 0, nil
@@ -203,7 +205,9 @@ func (p *Partition) applyReset(sec section) error {
 	}
 	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
-	g.applied, g.committed, g.metadata = true, sec.Base, ""
+	g.applied = true
+	g.committed = sec.Base
+	g.metadata = ""
 	return nil
 }
 
@@ -218,7 +222,9 @@ func (p *Partition) applyDelete(sec section) error {
 	case g.batch == nil:
 		delete(p.groups, string(sec.Body))
 	default:
-		g.applied, g.committed, g.metadata = false, 0, ""
+		g.applied = false
+		g.committed = 0
+		g.metadata = ""
 		c := p.owner.offsets.pending[g]
 		c.name = string(sec.Body)
 		p.owner.offsets.pending[g] = c

@@ -388,7 +388,10 @@ func (p *PipelineSpec) appendTo(dst []byte) []byte {
 func readPipeline(id, created uint64, b []byte) (*Pipeline, error) {
 	d := codec.NewReader(b)
 	head := codec.NewReader(d.Bytes(pipelineHeadBytes))
-	version, inputs, name, zero := head.Uint8(), head.Uint8(), head.Uint8(), head.Uint8()
+	version := head.Uint8()
+	inputs := head.Uint8()
+	name := head.Uint8()
+	zero := head.Uint8()
 	text := head.Uint32()
 	p := &Pipeline{id: uint32(id), created: created}
 	p.spec.Into = record.Stream{Topic: head.Uint32(), Partition: head.Uint32()}

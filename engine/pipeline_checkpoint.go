@@ -46,7 +46,9 @@ func capturePipelines(c *Capture) encoder {
 // restorePipelines takes what capturePipelines encoded.
 func restorePipelines(e *Engine, d *codec.Reader) error {
 	ps := &e.pipelines
-	asOf, last, count := d.Uint64(), d.Uint32(), d.Uint32()
+	asOf := d.Uint64()
+	last := d.Uint32()
+	count := d.Uint32()
 	switch {
 	case d.Failed() || uint64(count)*pipelineBytesMin > uint64(d.Len()):
 		return errShort
@@ -178,8 +180,12 @@ func (e *Engine) progressOf(id uint32) bool {
 
 func (c *capturedProgress) restore(d *codec.Reader) error {
 	c.into = record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
-	c.Steps, c.Rows, c.Lost = d.Uint64(), d.Uint64(), d.Uint64()
-	positions, journal, state := d.Uint32(), d.Uint32(), d.Uint32()
+	c.Steps = d.Uint64()
+	c.Rows = d.Uint64()
+	c.Lost = d.Uint64()
+	positions := d.Uint32()
+	journal := d.Uint32()
+	state := d.Uint32()
 	if d.Failed() || uint64(positions)*positionBytes+uint64(journal)*journalBytesMin+uint64(state) > uint64(d.Len()) {
 		return errShort
 	}

@@ -407,7 +407,9 @@ func readPages(d *codec.Reader, count int) (pages []PipelinePage, ok bool) {
 	for range count {
 		page := PipelinePage{Partition: d.Uint32()}
 		source := d.Uint32()
-		page.Source, page.From, page.To = uint8(source), d.Uint64(), d.Uint64()
+		page.Source = uint8(source)
+		page.From = d.Uint64()
+		page.To = d.Uint64()
 		if source >= PipelineInputsMax || page.From >= page.To ||
 			(len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0) {
 			return nil, false
@@ -421,9 +423,13 @@ func readPages(d *codec.Reader, count int) (pages []PipelinePage, ok bool) {
 func readStep(sec *record.Section) (t PipelineStep, rows uint32, err error) {
 	d := codec.NewReader(sec.Body)
 	t.Number = sec.Base
-	t.Pipeline, t.Schemas, t.Lost = d.Uint32(), d.Uint32(), d.Uint64()
+	t.Pipeline = d.Uint32()
+	t.Schemas = d.Uint32()
+	t.Lost = d.Uint64()
 	rows = d.Uint32()
-	count, has, zero := d.Uint16(), d.Uint8(), d.Uint8()
+	count := d.Uint16()
+	has := d.Uint8()
+	zero := d.Uint8()
 	ok := false
 	t.Pages, ok = readPages(&d, int(count))
 	t.HasState, t.State = has == 1, d.Rest()

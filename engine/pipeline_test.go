@@ -55,7 +55,9 @@ func pages(list ...PipelinePage) PipelineRead { return PipelineRead{Schemas: 3, 
 // samplePipelines has pipelines that run, that have not made a step, and that were deleted.
 func samplePipelines(t testing.TB, shards int) *world {
 	w := newWorld(t, Config{Shards: shards})
-	a, b, c := w.topic("a", 2), w.topic("b", 1), w.topic("c", 3)
+	a := w.topic("a", 2)
+	b := w.topic("b", 1)
+	c := w.topic("c", 3)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -14,7 +14,9 @@ func (v *Salvager) skip(p *Partition, next uint64) {
 	if p.rocket == nil && next > p.Next() {
 		p.openIndex(p.owner.timeMs)
 		p.next.Store(next)
-		p.assigned, p.asOf, v.skipped[p] = next, v.index, true
+		p.assigned = next
+		p.asOf = v.index
+		v.skipped[p] = true
 	}
 }
 

@@ -204,7 +204,9 @@ func (r *producer) add(q Sequence, offset uint64) {
 		clear(r.batches[:])
 	}
 	copy(r.batches[1:], r.batches[:])
-	r.id, r.epoch, r.batches[0] = q.Producer, q.Epoch, sequenced{offset, q.First, q.Count}
+	r.id = q.Producer
+	r.epoch = q.Epoch
+	r.batches[0] = sequenced{offset, q.First, q.Count}
 }
 
 // producerTable returns the partition's table, made if need be.
@@ -281,7 +283,9 @@ func captureProducers(c *Capture) encoder { return c.appendProducers }
 //	extension 9  partitions u32 | × ( topic u32 | partition u32 | forgotten u64 | producers u32 |
 //	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )
 func (c *Capture) appendProducers(dst []byte) []byte {
-	le, at, count := binary.LittleEndian, len(dst), uint32(0)
+	le := binary.LittleEndian
+	at := len(dst)
+	count := uint32(0)
 	dst = le.AppendUint32(dst, 0)
 	for p := range c.eachPartition {
 		if p.producers != nil {

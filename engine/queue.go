@@ -97,7 +97,9 @@ func readQueueSettings(d *codec.Reader) (s QueueSettings, flagged bool) {
 		MaxAttempts: d.Uint32(), MaxInFlight: d.Uint32(),
 	}
 	flags := d.Uint8()
-	s.Ordered, s.Paused, s.DeadTopic = flags&queueOrdered != 0, flags&queuePaused != 0, string(readShortName(d))
+	s.Ordered = flags&queueOrdered != 0
+	s.Paused = flags&queuePaused != 0
+	s.DeadTopic = string(readShortName(d))
 	return s, flags&queueFlagged != 0
 }
 
@@ -277,7 +279,9 @@ func (q *Queue) remove() {
 	}
 	q.useDeadTopic("")
 	q.releaseTopics(func(uint32) bool { return true })
-	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
+	q.state = QueueState{}
+	q.dispatcher = nil
+	q.pending = nil
 	q.charge()
 }
 

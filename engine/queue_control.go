@@ -227,7 +227,9 @@ func (c *Capture) appendControl(dst []byte) []byte {
 
 func restoreControl(e *Engine, d *codec.Reader) error {
 	for d.Len() > 0 && !d.Failed() {
-		t, name, cancelled := e.TopicByID(uint32(d.Uvarint())), readShortName(d), d.Uvarint()
+		t := e.TopicByID(uint32(d.Uvarint()))
+		name := readShortName(d)
+		cancelled := d.Uvarint()
 		var passed []QueueRef
 		for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
 			passed = append(passed, readQueueRef(d))

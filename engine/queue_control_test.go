@@ -77,8 +77,9 @@ func TestCancellingAheadOfTheCursorHasALimit(t *testing.T) {
 		l.passed = append(l.passed, 1+offset)
 	}
 	last := at(2*queuePassedMax - 1)
-	if a, b, c := d.Cancel(last), d.Cancel(at(0)), d.Cancel(last); a != ErrPassedLimit || b != nil || c != nil {
-		t.Error(a, b, c)
+	errs := []error{d.Cancel(last), d.Cancel(at(0)), d.Cancel(last)}
+	if errs[0] != ErrPassedLimit || errs[1] != nil || errs[2] != nil {
+		t.Error(errs)
 	}
 }
 

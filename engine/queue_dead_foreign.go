@@ -101,7 +101,9 @@ func (c *Capture) appendForeign(dst []byte) []byte {
 
 func restoreForeign(e *Engine, d *codec.Reader) error {
 	for d.Len() > 0 && !d.Failed() {
-		topic, name, at := uint32(d.Uvarint()), readShortName(d), readQueueRef(d)
+		topic := uint32(d.Uvarint())
+		name := readShortName(d)
+		at := readQueueRef(d)
 		span := foreignSpan{Range{at.Offset, d.Uvarint()}, d.Uvarint()}
 		if t := e.TopicByID(topic); t != nil && t.partitions[0].Queue(name) != nil {
 			if l := t.partitions[0].Queue(name).state.findLane(at.Stream); l == nil || l.addForeign(span) != nil {

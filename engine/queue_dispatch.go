@@ -285,7 +285,9 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		blocked = !d.joinKey(ref, c.key)
 	}
 	if blocked || (j.deliveries == 0 && dueMs > nowMs) { // a job that a repair has made does not know its time yet
-		c.kind, c.n, c.to = changeWait, 0, dueMs-min(dueMs, d.leadMs)
+		c.kind = changeWait
+		c.n = 0
+		c.to = dueMs - min(dueMs, d.leadMs)
 	}
 	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
 		d.change(c)

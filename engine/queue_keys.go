@@ -88,7 +88,9 @@ func (d *Dispatcher) overtake(key uint64) {
 	if !others || !delayed.awaitsFirstAttempt() || delayed.atMs+d.leadMs <= d.nowMs {
 		return
 	}
-	best, bestJob, seen := head, delayed, []record.Stream{head.Stream}
+	best := head
+	bestJob := delayed
+	seen := []record.Stream{head.Stream}
 	for ref, n := link.after, 0; ref != head && n < queueOvertakeMax; ref, n = k.links[ref].after, n+1 {
 		if slices.Contains(seen, ref.Stream) {
 			continue

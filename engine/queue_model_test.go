@@ -214,7 +214,9 @@ func (m *queueModel) take() {
 			if may, _ := m.eligible(line); !may || d.Attempt(r) != line.attempts+1 || r.Delivery != line.deliveries+1 {
 				m.t.Fatalf("at %d %+v is handed out as %+v", m.now, *line, r)
 			}
-			line.state, line.atMs, line.attempts = refLeased, m.now+m.settings.LeaseMs, line.attempts+1
+			line.state = refLeased
+			line.atMs = m.now + m.settings.LeaseMs
+			line.attempts++
 			line.deliveries, line.lapsed = r.Delivery, false
 			m.ahead.totals.Delivered++
 			m.ahead.totals.Retried += uint64(min(r.Delivery-1, 1))
@@ -257,7 +259,9 @@ func (m *queueModel) giveVerdict() {
 	case v.Kind == Extend:
 		line.state, line.atMs = refLeased, m.now+m.settings.LeaseMs
 	case v.Kind == Release:
-		line.state, line.atMs, line.attempts = refWaiting, m.now, line.attempts-1
+		line.state = refWaiting
+		line.atMs = m.now
+		line.attempts--
 	case v.Kind == Reject:
 		line.state = refExhausted
 	}
@@ -436,7 +440,9 @@ func (m *queueModel) checkpointStep() {
 	for _, c := range m.capture {
 		c.Collect(math.MaxInt)
 	}
-	m.saved, m.savedAt, m.capture = EncodeCaptures(m.capture), m.captureAt, nil
+	m.saved = EncodeCaptures(m.capture)
+	m.savedAt = m.captureAt
+	m.capture = nil
 }
 
 func (m *queueModel) restart() {

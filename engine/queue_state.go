@@ -81,7 +81,9 @@ func (s *QueueState) clone() QueueState {
 // own must precede a change of a lane.
 func (s *QueueState) own() {
 	if s.shared {
-		s.lanes, s.dead, s.shared = slices.Clone(s.lanes), slices.Clone(s.dead), false
+		s.lanes = slices.Clone(s.lanes)
+		s.dead = slices.Clone(s.dead)
+		s.shared = false
 		for l := range s.allLanes {
 			l.jobs.shared = true
 		}

@@ -91,7 +91,9 @@ func (t *jobTable) clone() jobTable {
 // own must precede a change of the node.
 func (t *jobTable) own() {
 	if t.shared {
-		t.jobs, t.extras, t.children = slices.Clone(t.jobs), slices.Clone(t.extras), slices.Clone(t.children)
+		t.jobs = slices.Clone(t.jobs)
+		t.extras = slices.Clone(t.extras)
+		t.children = slices.Clone(t.children)
 		t.shared = false
 		for i := range t.children {
 			t.children[i].shared = true
@@ -132,7 +134,10 @@ func (t *jobTable) put(i int, j job) {
 }
 
 func (t *jobTable) at(i int) job {
-	s, x, marks, reason := t.jobs[i], t.extra(i), jobMarks(0), ""
+	s := t.jobs[i]
+	x := t.extra(i)
+	marks := jobMarks(0)
+	reason := ""
 	if t.marks != nil {
 		marks = t.marks[i]
 	}
@@ -205,7 +210,9 @@ func (t *jobTable) summarize() {
 	}
 	for i := range t.children {
 		a, b := &t.notDueMs, &t.children[i].notDueMs
-		a[0], a[1], a[2] = max(a[0], b[0]), max(a[1], b[1]), max(a[2], b[2])
+		a[0] = max(a[0], b[0])
+		a[1] = max(a[1], b[1])
+		a[2] = max(a[2], b[2])
 		t.notAtMs = max(t.notAtMs, t.children[i].notAtMs)
 	}
 }

@@ -425,7 +425,9 @@ func TestNewSettingsKeepTheDispatcherUnlessOrderChanges(t *testing.T) {
 	w := newWorld(t, Config{})
 	q := w.queueOf("t", 3, func(s *QueueSettings) { s.MaxInFlight = 1 })
 	w.take(q, "k", 0)
-	topic, before, s := w.e.Topic([]byte("t")), q.Dispatcher(), q.Settings()
+	topic := w.e.Topic([]byte("t"))
+	before := q.Dispatcher()
+	s := q.Settings()
 	s.MaxInFlight = 3
 	w.configureQueue(topic, "g", s)
 	if _, leased := w.take(q, "k", 0); !leased || q.Dispatcher() != before {

@@ -70,7 +70,9 @@ func (d *Dispatcher) ApplyVerdict(r Receipt, v Verdict, nowMs uint64) bool {
 		j.state, j.atMs = jobExhausted, 0
 		d.set(r.QueueRef, j, v.because(reasonRejected))
 	case Release:
-		j.state, j.atMs, j.marks = jobWaiting, orElse(0), j.marks+markReleased
+		j.state = jobWaiting
+		j.atMs = orElse(0)
+		j.marks += markReleased
 		d.set(r.QueueRef, j, "")
 	}
 	return true
@@ -88,7 +90,9 @@ func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
 	if j.attempts() >= cmp.Or(d.state.Settings.MaxAttempts, math.MaxUint32) {
 		j.state, j.atMs = jobExhausted, 0
 	} else {
-		j.state, j.atMs, reason = jobWaiting, retryMs, ""
+		j.state = jobWaiting
+		j.atMs = retryMs
+		reason = ""
 	}
 	d.set(ref, j, reason)
 }

@@ -137,7 +137,9 @@ func captureRequestKeys(c *Capture) encoder {
 	if !c.includesCatalogue() || !ks.InUse() {
 		return nil
 	}
-	asOf, prefixes, snapshots := ks.asOf, make([]string, len(ks.windows)), make([]dedupe.Snapshot, len(ks.windows))
+	asOf := ks.asOf
+	prefixes := make([]string, len(ks.windows))
+	snapshots := make([]dedupe.Snapshot, len(ks.windows))
 	for i, w := range ks.windows {
 		prefixes[i], snapshots[i] = w.prefix, w.Snapshot()
 	}
@@ -161,7 +163,9 @@ func restoreRequestKeys(e *Engine, d *codec.Reader) error {
 		d.Require(keys > 0 && (len(ks.windows) == 0 || ks.windows[len(ks.windows)-1].prefix < prefix))
 		for k := (dedupe.Entry{}); keys > 0 && !d.Failed(); keys-- {
 			k.Hash = dedupe.Hash{d.Uint64(), d.Uint64()}
-			gap, count, later := d.Uvarint(), d.Uvarint(), d.Uvarint()
+			gap := d.Uvarint()
+			count := d.Uvarint()
+			later := d.Uvarint()
 			d.Require(gap <= asOf-k.First && k.First+gap > 0 && count == 0 && k.TimeMs+later >= k.TimeMs)
 			k.First, k.TimeMs = k.First+gap, k.TimeMs+later
 			ks.put(prefix, k)

@@ -157,7 +157,9 @@ func readRetention(b []byte) (u RetentionUpdate, err error) {
 	if len(b) != retentionBytes || b[0] != retentionVersion || b[1] > byte(OnePartition) {
 		return u, fmt.Errorf("retention of %d bytes: %w", len(b), record.ErrMalformed)
 	}
-	u.Scope, u.SetTTL, u.SetMaxBytes = RetentionScope(b[1]), b[2]&fieldTTL != 0, b[2]&fieldMaxBytes != 0
+	u.Scope = RetentionScope(b[1])
+	u.SetTTL = b[2]&fieldTTL != 0
+	u.SetMaxBytes = b[2]&fieldMaxBytes != 0
 	u.SetUnfinished, u.OnlyUnfinished = b[2]&fieldUnfinished != 0, b[3] == 1
 	u.TTLMs, u.MaxBytes = binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])
 	return u, nil

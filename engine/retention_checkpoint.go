@@ -79,7 +79,9 @@ func (c *capturedRetention) appendPolicies(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, c.topics.last)
 	dst = c.every.appendTo(dst)
-	at, topics, partitions := len(dst), uint32(0), uint32(0)
+	at := len(dst)
+	topics := uint32(0)
+	partitions := uint32(0)
 	dst = le.AppendUint32(dst, 0)
 	for t := range c.topics.all {
 		if t.Policy() != (Policy{}) {
@@ -165,7 +167,9 @@ func (e *Engine) restorePolicies(d *codec.Reader) error {
 		}
 	}
 	for range d.Uint32() {
-		id, partition, p := d.Uint32(), d.Uint32(), readPolicy(d)
+		id := d.Uint32()
+		partition := d.Uint32()
+		p := readPolicy(d)
 		if d.Failed() {
 			return errShort
 		}

@@ -48,7 +48,9 @@ func (l *sparseIndex) addDelays(sec *record.Section) {
 func (l *sparseIndex) addSpan(s delaySpan, below mark) {
 	if n := len(l.delays); n > 0 && l.delays[n-1].Next > below.offset {
 		last := &l.delays[n-1]
-		last.Next, last.delayMs, last.dateMs = s.Next, max(last.delayMs, s.delayMs), max(last.dateMs, s.dateMs)
+		last.Next = s.Next
+		last.delayMs = max(last.delayMs, s.delayMs)
+		last.dateMs = max(last.dateMs, s.dateMs)
 		return
 	}
 	l.delays = append(l.delays, s)

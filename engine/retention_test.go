@@ -279,7 +279,10 @@ func TestAFloorNeverHasFewerBytesThanTheLast(t *testing.T) {
 func TestSparseIndexIsThinnedOut(t *testing.T) {
 	var l sparseIndex
 	truth := []mark{{}}
-	size, timeMs, apart, apartMs := uint64(0), uint64(0), uint64(2*indexBytesMin), uint64(0)
+	size := uint64(0)
+	timeMs := uint64(0)
+	apart := uint64(2 * indexBytesMin)
+	apartMs := uint64(0)
 	for i := range uint64(200_000) {
 		if i%1000 == 0 {
 			timeMs += 100_000 // bursts

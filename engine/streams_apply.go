@@ -196,7 +196,9 @@ func (s *DurableStream) write(c *streamChange) {
 
 // deleteStream keeps s while it has forks. Otherwise it removes s, and the deleted sources that only s has kept.
 func deleteStream(set streamSet, path []byte, s *DurableStream) {
-	s.Deleted, s.closedByProducer, s.writers = true, false, nil
+	s.Deleted = true
+	s.closedByProducer = false
+	s.writers = nil
 	set.put(path, s)
 	for s.Deleted && s.forks == 0 {
 		set.remove(path)

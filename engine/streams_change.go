@@ -193,7 +193,10 @@ func (st *Streams) Renew(b *record.Batch, path []byte, nowMs uint64) {
 
 // log encodes a change into b, and returns the stream as it will be.
 func (st *Streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *DurableStream {
-	c.path, c.data, c.closes, c.timeMs = w.Path, w.Data, w.Close, w.NowMs
+	c.path = w.Path
+	c.data = w.Data
+	c.closes = w.Close
+	c.timeMs = w.NowMs
 	s := c.applyTo(decidedStreams{st}, st.assigned)
 	if s == nil {
 		panic("bug: a change of a stream that does not follow from the state")

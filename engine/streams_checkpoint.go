@@ -35,7 +35,9 @@ func captureStreams(c *Capture) encoder {
 	if !c.includes(st.owner) || st.asOf == 0 {
 		return nil
 	}
-	asOf, next, table := st.asOf, st.next, st.table.snapshot()
+	asOf := st.asOf
+	next := st.next
+	table := st.table.snapshot()
 	return func(dst []byte) []byte {
 		const bytesTypical = 48
 		le := binary.LittleEndian
@@ -92,11 +94,16 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 
 func restoreStreams(e *Engine, d *codec.Reader) error {
 	st := &e.streams
-	asOf, next, count := d.Uint64(), d.Uint64(), d.Uint64()
+	asOf := d.Uint64()
+	next := d.Uint64()
+	count := d.Uint64()
 	if d.Failed() || st.asOf != 0 || asOf == 0 {
 		return fmt.Errorf("streams as of %d are duplicate, empty or truncated", asOf)
 	}
-	st.asOf, st.skipTo, st.next, st.assigned = asOf, asOf, next, next
+	st.asOf = asOf
+	st.skipTo = asOf
+	st.next = next
+	st.assigned = next
 	var build btree.Builder
 	var path, before []byte
 	var contentType unique.Handle[string]

@@ -145,7 +145,9 @@ func sameContents(t testing.TB, got, want map[string][]string) {
 // randomStreams has changes in flight, lost leaderships, and captures that are encoded long after they were taken.
 func randomStreams(t testing.TB, seed uint64, steps int) (*world, streamModels) {
 	random, w := rand.New(rand.NewPCG(seed, 1)), newWorld(t, Config{Shards: 1 + int(seed%3)})
-	model, committed, owner := streamModels{}, streamModels{}, w.e.ShardOf(StreamLog)
+	model := streamModels{}
+	committed := streamModels{}
+	owner := w.e.ShardOf(StreamLog)
 	var captures []*Capture
 	capturedAt := 0
 	for n := range steps {
@@ -245,7 +247,9 @@ func TestForkKeepsOnlyWhatItInherits(t *testing.T) {
 func TestSalvagedStreamsKeepWhatIsLeft(t *testing.T) {
 	for seed := range testkit.BriefOrLong[uint64](60, 200) {
 		w, model := randomStreams(t, seed, 200)
-		random, v, left := rand.New(rand.NewPCG(seed, 2)), NewSalvager(New(Config{})), &world{t: t}
+		random := rand.New(rand.NewPCG(seed, 2))
+		v := NewSalvager(New(Config{}))
+		left := &world{t: t}
 		for i, frame := range w.frames {
 			if random.IntN(8) > 0 {
 				left.frames = append(left.frames, frame)
@@ -288,7 +292,9 @@ func sampleStreams(t testing.TB) *world {
 	must(shard.Streams().Create(b,
 		&StreamSpec{ContentType: JSONType, Source: []byte("a"), At: &StreamOffset{}, Cut: 1}, write("b/d", "3")))
 	last := write("b/d", "4")
-	last.Producer, last.Seq, last.Close = StreamProducer{[]byte("p"), 7, 0}, []byte("x"), true
+	last.Producer = StreamProducer{[]byte("p"), 7, 0}
+	last.Seq = []byte("x")
+	last.Close = true
 	must(shard.Streams().Append(b, last))
 	shard.Streams().Renew(b, []byte("a"), w.now+1000)
 	must(StreamResult{}, shard.Streams().Delete(b, []byte("a"), w.now+1000))

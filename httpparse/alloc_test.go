@@ -9,7 +9,9 @@ func TestNoAllocations(t *testing.T) {
 	var d Chunked
 	lim := DefaultLimits()
 	dst := make([]byte, 0, 256)
-	head, partial, bad := []byte(browserHead), []byte(browserHead[:200]), []byte(start+"X: \x00")
+	head := []byte(browserHead)
+	partial := []byte(browserHead[:200])
+	bad := []byte(start + "X: \x00")
 	chunked := []byte("5;a=\"b\"\r\nhello\r\n0\r\nt: v\r\n\r\n")
 	query := []byte("a=b&c=d%20e&f")
 	if _, err := p.Head(head, &lim); err != nil {

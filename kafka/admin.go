@@ -150,7 +150,9 @@ func describeQuorum(c *call, _ *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQ
 	}
 	st, r := c.server.broker.Status(), kmsg.NewDescribeQuorumResponseTopicPartition()
 	view, ids := c.clusterOf(st), nodeIDs(st)
-	r.LeaderID, r.LeaderEpoch, r.HighWatermark = view.leaderID(), view.epoch, int64(st.CommitIndex)+1
+	r.LeaderID = view.leaderID()
+	r.LeaderEpoch = view.epoch
+	r.HighWatermark = int64(st.CommitIndex) + 1
 	if st.Leader != st.NodeID {
 		r.ErrorCode = notLeaderOrFollower
 	}

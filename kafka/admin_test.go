@@ -121,7 +121,11 @@ func TestAuthorizedOperationsFollowTheRoles(t *testing.T) {
 	t.Parallel()
 	s := tenants{run(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=root:reader@read"}}), t}
 	want(t, "creation", s.as("root").create("t", 1), 0)
-	const read, write, remove = 1 << kmsg.ACLOperationRead, 1 << kmsg.ACLOperationWrite, 1 << kmsg.ACLOperationDelete
+	const (
+		read   = 1 << kmsg.ACLOperationRead
+		write  = 1 << kmsg.ACLOperationWrite
+		remove = 1 << kmsg.ACLOperationDelete
+	)
 	for token, may := range map[string]int32{"root": read | write | remove, "reader": read} {
 		resp := ask[*kmsg.MetadataResponse](s.as(token), &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true})
 		want(t, token, resp.Topics[0].AuthorizedOperations&(read|write|remove), may)
@@ -201,8 +205,12 @@ func TestRepeatsCostNoMoreThanOne(t *testing.T) {
 		id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
 		p.wantOffset("a write", from(id, 0, values(make([]string, repeats/20)...)), int64(i*repeats/20))
 	}
-	commit, offset, deletion := committing("g", 1, ""), fetchingOffset("g"), deletingOffset("g")
-	change, trim, grow := altering("t"), &kmsg.DeleteRecordsRequest{}, &kmsg.CreatePartitionsRequest{}
+	commit := committing("g", 1, "")
+	offset := fetchingOffset("g")
+	deletion := deletingOffset("g")
+	change := altering("t")
+	trim := &kmsg.DeleteRecordsRequest{}
+	grow := &kmsg.CreatePartitionsRequest{}
 	create := &kmsg.CreateTopicsRequest{}
 	commit.Topics = slices.Repeat(commit.Topics, repeats)
 	offset.Topics, deletion.Topics = slices.Repeat(offset.Topics, repeats), slices.Repeat(deletion.Topics, repeats)

@@ -111,7 +111,9 @@ func TestUploadsTakeTurns(t *testing.T) {
 func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB", noJoinDelay}})
-	first, second, writer := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
+	first := dial(t, s.kafka)
+	second := dial(t, s.kafka)
+	writer := dial(t, s.kafka)
 	want(t, "creation", writer.create("t", 1), 0)
 	large := strings.Repeat("v", 2*kafka.SmallRequestBytes)
 	join := func(id string) *kmsg.JoinGroupRequest {
@@ -142,7 +144,9 @@ func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
 func TestBothProtocolsShareTheMemoryForUploads(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
-	p, gone, large := dial(t, s.kafka), dial(t, s.kafka), strings.Repeat("v", 1<<17)
+	p := dial(t, s.kafka)
+	gone := dial(t, s.kafka)
+	large := strings.Repeat("v", 1<<17)
 	want(t, "creation", p.create("t", 1), 0)
 	slow, memory := s.Connect(t), s.Broker().Uploads().Writers
 	testkit.Must(t, slow.Send(slow.AppendRequest(nil, "POST", "/broker/topics/t/produce", make([]byte, 1<<20))[:1000]))

@@ -185,7 +185,9 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 			continue
 		}
 		missing := kmsg.NewMetadataResponseTopic()
-		missing.Topic, missing.TopicID, missing.ErrorCode = asked.Topic, asked.TopicID, codeOf(err)
+		missing.Topic = asked.Topic
+		missing.TopicID = asked.TopicID
+		missing.ErrorCode = codeOf(err)
 		if asksByID(asked) {
 			missing.Topic = nil
 		}
@@ -217,9 +219,13 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 
 func (view *cluster) describe(t *engine.Topic) kmsg.MetadataResponseTopic {
 	topic, p := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
-	topic.Topic, topic.TopicID, topic.AuthorizedOperations = new(t.Name()), topicID(t), view.operations
+	topic.Topic = new(t.Name())
+	topic.TopicID = topicID(t)
+	topic.AuthorizedOperations = view.operations
 	p.Leader, p.LeaderEpoch = view.leaderID(), view.epoch
-	p.Replicas, p.ISR, p.OfflineReplicas = view.replicas, view.inSync, view.offline
+	p.Replicas = view.replicas
+	p.ISR = view.inSync
+	p.OfflineReplicas = view.offline
 	if view.leader == nil {
 		p.ErrorCode = leaderNotAvailable
 	}
@@ -268,7 +274,9 @@ func findCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindC
 		leader = &node{id: noNode, port: -1}
 	}
 	resp.ErrorCode, resp.ErrorMessage = codeOf(err), messageOf(err)
-	resp.NodeID, resp.Host, resp.Port = leader.id, leader.host, leader.port
+	resp.NodeID = leader.id
+	resp.Host = leader.host
+	resp.Port = leader.port
 	for _, key := range distinct(req.CoordinatorKeys, itself) {
 		resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
 			Key: key, NodeID: leader.id, Host: leader.host, Port: leader.port,

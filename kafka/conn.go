@@ -175,7 +175,9 @@ func (c *conn) setIdle() {
 
 // beginUpload waits for memory, and then begins to collect a large request.
 func (c *conn) beginUpload(h header, size int) (used int) {
-	l, r, need := c.loop, broker.Request{Scope: c.scope}, size
+	l := c.loop
+	r := broker.Request{Scope: c.scope}
+	need := size
 	if h.key != kmsg.Produce {
 		need *= decodedPerByte
 	} else if !r.HasRole(auth.Write) && size > requestBytesMax+l.server.options.BatchBytesMax {
@@ -219,7 +221,9 @@ func (c *conn) continueUpload(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
-	h.arrivalTimes, h.began, c.arrival = c.arrival, c.loop.net.Now(), arrivalTimes{}
+	h.arrivalTimes = c.arrival
+	h.began = c.loop.net.Now()
+	c.arrival = arrivalTimes{}
 	if h.key == kmsg.Produce {
 		c.beginProduce(h, request, u)
 		return
@@ -309,7 +313,9 @@ func (c *conn) begin() {
 }
 
 func (c *conn) finish() {
-	c.busy, c.fetch, c.cancel = false, nil, nil
+	c.busy = false
+	c.fetch = nil
+	c.cancel = nil
 	c.setIdle()
 	c.net.Hold(-1)
 	c.net.Watch(false)

@@ -77,7 +77,9 @@ func TestConsumersOutlastARestart(t *testing.T) {
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		o.Args = append(o.Args, longSession)
 		s := run(t, o)
-		p, a, b := dial(t, s.kafka), consuming("a", "t"), consuming("b", "t")
+		p := dial(t, s.kafka)
+		a := consuming("a", "t")
+		b := consuming("b", "t")
 		want(t, "before the topic exists", p.consumers(a), "0 Stable a:")
 		p.create("t", 3)
 		want(t, "the group", p.consumers(a, b), "0 Stable a:t[0 1] b:t[2]")
@@ -103,7 +105,10 @@ func TestConsumersOutlastARestart(t *testing.T) {
 func TestAPatternFollowsTheTopicsOfItsToken(t *testing.T) {
 	t.Parallel()
 	s := runTenants(t, servertest.Options{Args: []string{longSession}})
-	p, root, a, b := s.as("shop"), s.as("root"), consuming("a"), consuming("b")
+	p := s.as("shop")
+	root := s.as("root")
+	a := consuming("a")
+	b := consuming("b")
 	a.SubscribedTopicRegex, b.SubscribedTopicRegex = new(`.*\.[ab]`), new(`.*\.[ab]`)
 	want(t, "at first", p.consumers(a, b), "0 Stable a:shop.a[0] b:")
 	for _, topic := range []string{"shop.b", "shop.bb", "bank.b"} {
@@ -183,7 +188,11 @@ func TestAGroupChangesItsProtocolOnlyWhileEmpty(t *testing.T) {
 
 func TestBadConsumerHeartbeatsAreRefused(t *testing.T) {
 	t.Parallel()
-	const invalidRequest, unsupportedAssignor, invalidPattern = 42, 112, 128
+	const (
+		invalidRequest      = 42
+		unsupportedAssignor = 112
+		invalidPattern      = 128
+	)
 	type heartbeat = kmsg.ConsumerGroupHeartbeatRequest
 	p := dial(t, run(t, servertest.Options{}).kafka)
 	for i, bad := range []struct {

@@ -145,7 +145,9 @@ func (co *coordinator) checkJoin(current *group, m *member, isNew bool) (err err
 // admit checks the limits, and gives a new member its id.
 func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	const idFirst = 4 // the version from which on a new member asks for an id before it joins
-	added, size, grown := 0, m.loggedBytes(nil), m.joinBytes
+	added := 0
+	size := m.loggedBytes(nil)
+	grown := m.joinBytes
 	if former != nil { // whose assignment it takes over
 		size, grown = size+len(former.assignment), grown-former.joinBytes
 	}
@@ -262,7 +264,9 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan sy
 // assign ends a rebalance with the leader's assignments. If they cannot be kept, all who wait learn why.
 func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAssignment, prefix string) {
 	defer co.updateGroup(g)
-	byID, size, largest := map[string][]byte{}, 0, 0
+	byID := map[string][]byte{}
+	size := 0
+	largest := 0
 	for _, a := range assigned {
 		byID[a.MemberID] = a.MemberAssignment
 	}
@@ -343,7 +347,11 @@ func (co *coordinator) EndTerm() {
 			g.assignments.releaseClaims()
 		}
 	}
-	co.groups, co.unsaved, co.count, co.bytes, co.leading = nil, nil, 0, 0, false
+	co.groups = nil
+	co.unsaved = nil
+	co.count = 0
+	co.bytes = 0
+	co.leading = false
 	co.term++
 	co.changes.Add(1)
 }

@@ -21,7 +21,11 @@ import (
 // coordinator_reconcile.go takes each member there.
 
 // The member epochs that KIP-848 reserves. With the last, a static member keeps its partitions while it restarts.
-const epochJoin, epochLeave, epochStaticLeave = 0, -1, -2
+const (
+	epochJoin        = 0
+	epochLeave       = -1
+	epochStaticLeave = -2
+)
 
 var (
 	errFencedEpoch = refuse(fencedMemberEpoch, "the member has missed a change: it must give up all and join again")
@@ -252,7 +256,9 @@ func (co *coordinator) subscribe(
 		next.consumer = new(*m.consumer)
 	}
 	if req.MemberEpoch == epochJoin {
-		next.identity, next.client.id, next.client.host = who, shortClientID(from.id), from.host
+		next.identity = who
+		next.client.id = shortClientID(from.id)
+		next.client.host = from.host
 		next.sessionTimeout, next.lastHeard = co.session, now
 	}
 	next.subscription, next.rebalanceTimeout = update.subscription, rebalanceTimeout(req, next)
@@ -289,7 +295,9 @@ func (co *coordinator) subscribe(
 	for _, other := range samePattern {
 		other.lastMatch = m.lastMatch
 		if !slices.Equal(other.resolvedTopics, m.resolvedTopics) {
-			other.resolvedTopics, other.dirty, needsRebalance = m.resolvedTopics, true, true
+			other.resolvedTopics = m.resolvedTopics
+			other.dirty = true
+			needsRebalance = true
 			other.encode(co.engine)
 		}
 	}

@@ -92,7 +92,9 @@ func readOwned(encoded []byte) (owned []ownedPartition) {
 		o.topic = string(d.Prefixed())
 		copy(o.id[:], d.Bytes(uint64(len(o.id))))
 		for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
-			o.index, o.sinceEpoch, o.revoking = readNumber(&d), readNumber(&d), d.Bool()
+			o.index = readNumber(&d)
+			o.sinceEpoch = readNumber(&d)
+			o.revoking = d.Bool()
 			owned = append(owned, o)
 		}
 	}
@@ -112,14 +114,21 @@ func decodeConsumer(saved *engine.KafkaMember, now time.Time) *member {
 	m := newConsumer(saved.ID)
 	assignor, d := consumerMetadata(saved)
 	m.identity = identity{string(d.Prefixed()), saved.Instance, saved.Prefix}
-	m.assignor, m.rack, m.pattern, m.topicNames = assignor, string(d.Prefixed()), string(d.Prefixed()), readList(&d)
+	m.assignor = assignor
+	m.rack = string(d.Prefixed())
+	m.pattern = string(d.Prefixed())
+	m.topicNames = readList(&d)
 	unsubscribed := readList(&d)
 	m.resolvedTopics = slices.DeleteFunc(slices.Clone(saved.Topics), func(topic string) bool {
 		_, found := slices.BinarySearch(unsubscribed, topic)
 		return found
 	})
-	m.epoch, m.previousEpoch, m.leftTemporarily = readNumber(&d), readNumber(&d), d.Bool()
-	m.client.id, m.client.host, m.written = saved.ClientID, saved.Host, true
+	m.epoch = readNumber(&d)
+	m.previousEpoch = readNumber(&d)
+	m.leftTemporarily = d.Bool()
+	m.client.id = saved.ClientID
+	m.client.host = saved.Host
+	m.written = true
 	m.sessionTimeout = time.Duration(saved.SessionMs) * time.Millisecond
 	m.rebalanceTimeout = time.Duration(saved.RebalanceMs) * time.Millisecond
 	m.lastHeard, m.revocationDeadline = now, now.Add(m.rebalanceTimeout)
@@ -128,7 +137,9 @@ func decodeConsumer(saved *engine.KafkaMember, now time.Time) *member {
 
 // loadConsumers gives g the members of a group in the log. recoverConsumers must follow.
 func (co *coordinator) loadConsumers(g *group, from *engine.KafkaGroup, now time.Time) {
-	g.assignments, g.state, g.logged.head = newAssignmentState(), from.Leader, from.KafkaHead
+	g.assignments = newAssignmentState()
+	g.state = from.Leader
+	g.logged.head = from.KafkaHead
 	g.assignments.changedAt = now
 	for _, saved := range from.Members {
 		m := decodeConsumer(saved, now)

@@ -77,7 +77,9 @@ func (p *testConsumer) request() *kmsg.ConsumerGroupHeartbeatRequest {
 	}
 	all := p.epoch == epochJoin || p.sendFull
 	if all {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = 600_000, p.topics, &p.assignor
+		req.RebalanceTimeoutMillis = 600_000
+		req.SubscribedTopicNames = p.topics
+		req.ServerAssignor = &p.assignor
 	}
 	if all || p.mustAck || !slices.Equal(p.owned, p.reported) {
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
@@ -108,7 +110,9 @@ func (s *consumerScene) serve(req *kmsg.ConsumerGroupHeartbeatRequest, who ident
 // send sends a heartbeat. The consumer starts to read what it is given at once.
 func (s *consumerScene) send(p *testConsumer) int16 {
 	got := s.serve(p.request(), p.who)
-	p.sendFull, p.reported, p.mustAck = got.err != nil, p.owned, got.assigned != nil
+	p.sendFull = got.err != nil
+	p.reported = p.owned
+	p.mustAck = got.assigned != nil
 	switch groupCode(got.err) {
 	case 0:
 		p.epoch = got.epoch
@@ -118,7 +122,9 @@ func (s *consumerScene) send(p *testConsumer) int16 {
 			p.owned = slices.Compact(slices.SortedFunc(slices.Values(both), comparePartitions))
 		}
 	case fencedMemberEpoch, unknownMemberID:
-		p.epoch, p.owned, p.assigned = epochJoin, nil, nil
+		p.epoch = epochJoin
+		p.owned = nil
+		p.assigned = nil
 	}
 	return groupCode(got.err)
 }
@@ -324,7 +330,9 @@ func TestAConsumerCommitsOnlyWhileItOwns(t *testing.T) {
 	s := newConsumerScene(t, map[string]uint32{"t": 2})
 	a := s.addConsumer("a", "t")
 	s.stabilize()
-	first, kept, moved := a.epoch, a.owned[0], a.owned[1]
+	first := a.epoch
+	kept := a.owned[0]
+	moved := a.owned[1]
 	b := s.addConsumer("b", "t")
 	s.send(b)
 	s.send(a)
@@ -345,7 +353,9 @@ func TestAConsumerCommitsOnlyWhileItOwns(t *testing.T) {
 	}, [3]error{nil, errStaleEpoch, errUnknownMember})
 
 	before := a.epoch
-	a.epoch, a.owned, a.sendFull = first, []assignedPartition{kept, moved}, true
+	a.epoch = first
+	a.owned = []assignedPartition{kept, moved}
+	a.sendFull = true
 	want(t, "a heartbeat from the past", s.send(a), fencedMemberEpoch)
 	want(t, "partitions stopped by its new join", s.stabilize(), 0)
 	want(t, "its former self", s.commitAt(a, before, kept), staleMemberEpoch)
@@ -376,7 +386,9 @@ func TestAStaticConsumerKeepsItsPartitions(t *testing.T) {
 	a, b := s.addConsumer("a", "t"), s.addConsumer("b", "t")
 	a.who.instance = new("host")
 	s.stabilize()
-	had, epoch, first := a.String(), a.epoch, a.owned[0]
+	had := a.String()
+	epoch := a.epoch
+	first := a.owned[0]
 	back := &testConsumer{who: identity{id: "back", instance: a.who.instance}, topics: a.topics, assignor: a.assignor}
 	want(t, "a second of its instance", s.send(back), unreleasedInstanceID)
 	want(t, "its leave", s.quit(a, epochStaticLeave), 0)
@@ -406,7 +418,9 @@ func TestTenantsConsumerGroupsShareNamesAndCanBeMerged(t *testing.T) {
 		s.stabilize()
 		s.failOver()
 		want(t, "groups", s.count, 3)
-		root.topics, root.sendFull, s.lostAt = []string{"bank.a", "shop.a"}, true, s.frames+1+lostAfter
+		root.topics = []string{"bank.a", "shop.a"}
+		root.sendFull = true
+		s.lostAt = s.frames + 1 + lostAfter
 		s.send(root)
 		s.failOver()
 		s.stabilize()

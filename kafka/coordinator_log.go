@@ -35,8 +35,12 @@ type logged struct {
 func Coordinate(b *broker.Broker) { new(coordinator).attach(b, Options{}) }
 
 func (co *coordinator) attach(b *broker.Broker, o Options) {
-	co.engine, co.mayLog, co.hasOldNode = b.Engine(), b.KeepsKafkaGroups, b.MemberLacksConsumers
-	co.joinDelay, co.session, co.countExpired = o.JoinDelay, o.Session, b.CountExpiredMembers
+	co.engine = b.Engine()
+	co.mayLog = b.KeepsKafkaGroups
+	co.hasOldNode = b.MemberLacksConsumers
+	co.joinDelay = o.JoinDelay
+	co.session = o.Session
+	co.countExpired = b.CountExpiredMembers
 	co.bytesMax, co.memberBytesMax = b.Options().Memory.Share(groupBytesMax), b.CommandBytesMax()-headBytesMax
 	co.ownCall = func() (groupLog, func()) { return b.OwnCall() }
 	b.SetCoordinator(co)
@@ -50,7 +54,10 @@ func (co *coordinator) BeginTerm() {
 		return
 	}
 	all, now := co.engine.KafkaGroups(), time.Now()
-	co.leading, co.persistent, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
+	co.leading = true
+	co.persistent = all.InUse()
+	co.generations = all.Generations()
+	co.graceUntil = time.Time{}
 	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
 	co.termTag, co.termBegan = "-"+rand.Text()[:termTagChars], now
 	if !co.persistent {
@@ -64,7 +71,10 @@ func (co *coordinator) BeginTerm() {
 
 func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 	g := co.newGroup(from.Name, from.Members[0].Prefix)
-	g.id, g.generation, g.protocolType, g.protocol = from.ID, from.Generation, from.ProtocolType, from.Protocol
+	g.id = from.ID
+	g.generation = from.Generation
+	g.protocolType = from.ProtocolType
+	g.protocol = from.Protocol
 	if isConsumerGroup(&from.KafkaHead) {
 		co.loadConsumers(g, from, now)
 		return g
@@ -77,7 +87,10 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		m := newMember(req, saved.Prefix,
 			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
 		m.addProtocols(saved.Protocols...)
-		m.assignment, m.lastHeard, m.inGeneration, m.written = saved.Assignment, now, true, true
+		m.assignment = saved.Assignment
+		m.lastHeard = now
+		m.inGeneration = true
+		m.written = true
 		g.members = append(g.members, m)
 	}
 	g.electLeader(func(m *member) bool { return m.id == from.Leader })

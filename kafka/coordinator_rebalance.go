@@ -219,7 +219,9 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	}
 	i := g.index(m.identity)
 	if i < 0 {
-		m.joining, m.dirty, g.members = answer, true, append(g.members, m)
+		m.joining = answer
+		m.dirty = true
+		g.members = append(g.members, m)
 		g.rebalance(now)
 		return
 	}

@@ -228,7 +228,10 @@ func (co *coordinator) reconcile(
 		return false, err
 	}
 	if joins || lost+gained > 0 {
-		m.previousEpoch, m.epoch, m.leftTemporarily, g.generation = max(req.MemberEpoch, 0), epoch, false, epoch
+		m.previousEpoch = max(req.MemberEpoch, 0)
+		m.epoch = epoch
+		m.leftTemporarily = false
+		g.generation = epoch
 		highest := g.generations.Of(g.name, m.prefix)
 		*highest = max(*highest, epoch)
 	}

@@ -108,7 +108,9 @@ func (co *coordinator) mergeGroups(g, other *group, now time.Time) {
 // withinLimits reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most
 // half of what the others have left, and cannot shut them out.
 func (co *coordinator) withinLimits(prefix string, groups, bytes int) bool {
-	count, used, most := co.count+groups, co.bytes+bytes, co.bytesMax
+	count := co.count + groups
+	used := co.bytes + bytes
+	most := co.bytesMax
 	if prefix != "" && (count > groupsMax/2 || used > most/2) {
 		own := func(m *member) bool { return m.prefix == prefix }
 		for g := range co.each {

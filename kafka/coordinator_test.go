@@ -47,7 +47,9 @@ const firstJoinDelay = time.Minute // which no slow machine lets pass by itself
 func newScene(t *testing.T) *scene {
 	s := &scene{t: t}
 	s.engine, s.mayLog = engine.New(engine.Config{}), func() bool { return false }
-	s.joinDelay, s.bytesMax, s.memberBytesMax = firstJoinDelay, groupBytesMax, requestBytesMax
+	s.joinDelay = firstJoinDelay
+	s.bytesMax = groupBytesMax
+	s.memberBytesMax = requestBytesMax
 	s.countExpired = func(n int) { s.expired += n }
 	s.BeginTerm()
 	s.saving = true // only a test saves

@@ -59,7 +59,9 @@ func (s alone) BeforeWait(n *netpoll.Loop) {
 func (s alone) Stop(*netpoll.Loop) { s.broker.Stop() }
 
 func serveUnaware(t *testing.T) (*unaware, net.Conn) {
-	cluster, log, logger := new(unaware), new(brokertest.Log), slog.New(slog.DiscardHandler)
+	cluster := new(unaware)
+	log := new(brokertest.Log)
+	logger := slog.New(slog.DiscardHandler)
 	b := broker.New(broker.Options{
 		Engine: engine.New(engine.Config{Shards: 1}), Cluster: cluster, Logger: logger,
 		OpenLog:       func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },

@@ -370,7 +370,9 @@ func (f *fetch) readOffLoop(limit int) {
 func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool, err error)) (cancel func()) {
 	l := f.conn.loop
 	call, cancel := l.broker.NewCall(f.request)
-	f.out, f.messages, f.payload = nil, 0, 0
+	f.out = nil
+	f.messages = 0
+	f.payload = 0
 	var answer []byte
 	var early bool
 	job := func(r broker.Reader) error {
@@ -402,8 +404,13 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 // client would never get past it; if it exceeds limit, f.first has its size, and nothing is taken. Without block it may
 // fail with broker.ErrCold.
 func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool) error {
-	w, left, later := recordbatch.Writer{Out: out}, 0, 0
-	f.full, f.messages, f.payload, f.first = false, 0, 0, 0
+	w := recordbatch.Writer{Out: out}
+	left := 0
+	later := 0
+	f.full = false
+	f.messages = 0
+	f.payload = 0
+	f.first = 0
 	for i := range f.reads {
 		if r := &f.reads[i]; r.hasRecords() {
 			left, later = left+1, later+r.backlog
@@ -411,7 +418,9 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 	}
 	for i := range f.reads {
 		r := &f.reads[i]
-		r.from, r.to, r.next = len(w.Out), len(w.Out), r.offset
+		r.from = len(w.Out)
+		r.to = len(w.Out)
+		r.next = r.offset
 		if !r.hasRecords() || f.first > limit {
 			continue
 		}
@@ -426,7 +435,9 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 		}
 		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
-		r.to, r.next, f.full = len(w.Out), next, f.full || full
+		r.to = len(w.Out)
+		r.next = next
+		f.full = f.full || full
 		f.skippedPartition = f.skippedPartition || (full && r.to == r.from && f.messages > 0)
 		missing := r.to == r.from && !full && next < r.stats.Next
 		switch {
@@ -559,7 +570,9 @@ func (f *fetch) response() *kmsg.FetchResponse {
 			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic, TopicID: r.id})
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
-		p.Partition, p.HighWatermark, p.RecordBatches = r.index, -1, []byte{}
+		p.Partition = r.index
+		p.HighWatermark = -1
+		p.RecordBatches = []byte{}
 		preferred, err := f.verdict(r.err)
 		p.PreferredReadReplica, p.ErrorCode = preferred, partitionCode(err, f.header.version >= fetchKnowsStorage)
 		if err == nil {

@@ -42,10 +42,14 @@ func (l *loop) currentReplicas() *replicas {
 		return old
 	}
 	v := *old
-	v.Status, v.change, v.at = s.broker.Status(), change, now
+	v.Status = s.broker.Status()
+	v.change = change
+	v.at = now
 	v.ids = nodeIDs(v.Status)
 	if v.nextRequired == 0 || now-v.nextRequiredAt >= int64(followerLagMax) {
-		v.requiredIndex, v.nextRequired, v.nextRequiredAt = v.nextRequired, v.LeaderCommit, now
+		v.requiredIndex = v.nextRequired
+		v.nextRequired = v.LeaderCommit
+		v.nextRequiredAt = now
 	}
 	s.replicas.CompareAndSwap(old, &v)
 	return &v

@@ -63,7 +63,9 @@ func TestRacks(t *testing.T) {
 	}
 	withLeader(c.Cluster, func(leader *cluster.Node) error {
 		near, far := c.Others(leader)[0], c.Others(leader)[1]
-		l, f, rack := as("dev", leader), as("dev", near), near.ID
+		l := as("dev", leader)
+		f := as("dev", near)
+		rack := near.ID
 		back := func(what string, got fetched) error { return c.answered(what, got, notLeaderOrFollower, leader) }
 		anywhere := func() int32 { return as("dev", leader).fetchIn("any", "t", 0).PreferredReadReplica }
 		return errors.Join(

@@ -30,7 +30,9 @@ func TestEachBacklogGetsItsShareOfAFetch(t *testing.T) {
 func TestLargeAnswersWaitForMemory(t *testing.T) {
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
-		p, memory, large := dial(t, s.kafka), s.Broker().ResponseMemory(), strings.Repeat("v", 1<<19)
+		p := dial(t, s.kafka)
+		memory := s.Broker().ResponseMemory()
+		large := strings.Repeat("v", 1<<19)
 		want(t, "creation", p.create("wide", 600), 0)
 		want(t, "creation", p.create("t", 1), 0)
 		p.produce("t", values(large))

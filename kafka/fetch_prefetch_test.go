@@ -31,7 +31,9 @@ func (p peer) withBacklog() *kmsg.FetchRequest {
 	}
 	req := fetching("t", 0, 0, 0)
 	parts := append(req.Topics[0].Partitions, fetching("t", 1, 0, 0).Topics[0].Partitions...)
-	parts[0].PartitionMaxBytes, parts[1].PartitionMaxBytes, req.Topics[0].Partitions = 200_000, 200_000, parts
+	parts[0].PartitionMaxBytes = 200_000
+	parts[1].PartitionMaxBytes = 200_000
+	req.Topics[0].Partitions = parts
 	req.Topics[0].TopicID = p.idOf("t")
 	return req
 }
@@ -79,7 +81,9 @@ func TestAnswerMadeAheadIsOnlyForTheExpectedFetch(t *testing.T) {
 func TestAnswerMadeAheadIsDroppedWithItsRecords(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{})
-	p, leaves, memory := dial(t, s.kafka), dial(t, s.kafka), s.Broker().ResponseMemory()
+	p := dial(t, s.kafka)
+	leaves := dial(t, s.kafka)
+	memory := s.Broker().ResponseMemory()
 	req := p.withBacklog()
 	parts := req.Topics[0].Partitions
 	for _, client := range []peer{leaves, p} {

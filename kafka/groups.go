@@ -108,7 +108,9 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 }
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
-	err, topics, protocolType := c.checkCoordinator(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
+	err := c.checkCoordinator(req.Group)
+	topics := subscribed(req, c.Prefix())
+	protocolType := req.ProtocolType
 	if err == nil && !c.CanAccessAll(topics) {
 		err = errGroupAccess
 	}
@@ -123,10 +125,16 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 		got.err = c.afterSave(name, got.err)
 	}
 	c.warnOfRefusal(name, got.err)
-	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
+	resp.ErrorCode = groupCode(got.err)
+	resp.MemberID = got.member
+	resp.Generation = none
 	if got.err == nil {
-		resp.Generation, resp.ProtocolType, resp.Protocol = got.generation, &protocolType, &got.protocol
-		resp.LeaderID, resp.Members, resp.SkipAssignment = got.leader, got.members, got.skip
+		resp.Generation = got.generation
+		resp.ProtocolType = &protocolType
+		resp.Protocol = &got.protocol
+		resp.LeaderID = got.leader
+		resp.Members = got.members
+		resp.SkipAssignment = got.skip
 	}
 }
 
@@ -138,7 +146,9 @@ func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse
 	}
 	resp.ErrorCode = groupCode(got.err)
 	if got.err == nil {
-		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = &got.protocolType, &got.protocol, got.assignment
+		resp.ProtocolType = &got.protocolType
+		resp.Protocol = &got.protocol
+		resp.MemberAssignment = got.assignment
 	}
 }
 
@@ -230,7 +240,10 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		g, has := live[name]
 		if !has {
-			g.Group, g.ProtocolType, g.GroupState, g.GroupType = name, consumerProtocol, stateEmpty, typeClassic
+			g.Group = name
+			g.ProtocolType = consumerProtocol
+			g.GroupState = stateEmpty
+			g.GroupType = typeClassic
 		}
 		if passes(req.TypesFilter, g.GroupType) && passes(req.StatesFilter, g.GroupState) {
 			resp.Groups = append(resp.Groups, g)

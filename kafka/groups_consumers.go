@@ -164,7 +164,9 @@ func describeConsumerGroups(c *call, req *kmsg.ConsumerGroupDescribeRequest, res
 		if err == nil && !c.server.groups.describeConsumers(name, c.Prefix(), &g) {
 			err = errNoConsumers
 		}
-		g.Group, g.ErrorCode, g.ErrorMessage = name, groupCode(err), messageOf(err)
+		g.Group = name
+		g.ErrorCode = groupCode(err)
+		g.ErrorMessage = messageOf(err)
 		if err == nil && req.IncludeAuthorizedOperations {
 			g.AuthorizedOperations = c.groupOperations()
 		}

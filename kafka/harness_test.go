@@ -201,7 +201,9 @@ func (p peer) produce(topic string, batch []byte) kmsg.ProduceResponseTopicParti
 
 func fetching(topic string, partition int32, offset int64, waitMs int32) *kmsg.FetchRequest {
 	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
 	req.MinBytes, req.MaxWaitMillis = 1, waitMs
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	return req

@@ -30,7 +30,9 @@ func TestAnonymousToken(t *testing.T) {
 		}
 		refused("no login at the other listener", dial(t, s.kafka))
 
-		guest, root, reader := dial(t, open), dial(t, open), dial(t, open)
+		guest := dial(t, open)
+		root := dial(t, open)
+		reader := dial(t, open)
 		want(t, "a login there", root.logIn("root"), 0)
 		want(t, "it has its own rights", root.create("bank", 1), 0)
 		want(t, "a guest names a topic", guest.metadata(true, "shop.a").Topics[0].ErrorCode, 0)

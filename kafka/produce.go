@@ -92,7 +92,9 @@ func (b *buffer) free() {
 
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
-	p.conn, p.header, p.timings = c, h, h.timings()
+	p.conn = c
+	p.header = h
+	p.timings = h.timings()
 	switch {
 	case u != nil:
 		p.large, p.memory = u.buffer, u.memory
@@ -451,7 +453,9 @@ func (p *produce) letNextBegin() {
 	p.large.free()
 	p.records.free()
 	p.memory.Release()
-	p.large, p.records, p.memory = nil, nil, nil
+	p.large = nil
+	p.records = nil
+	p.memory = nil
 	c.busy = false
 	c.net.Resume()
 	p.committed(c.loop)
@@ -539,7 +543,9 @@ func (p *produce) recycle() {
 	}
 	clear(p.writes)
 	clear(p.req.Topics)
-	p.conn, p.writes, p.finished = nil, p.writes[:0], false
+	p.conn = nil
+	p.writes = p.writes[:0]
+	p.finished = false
 	p.req = kmsg.ProduceRequest{Topics: p.req.Topics[:0]}
 	l.produces = append(l.produces, p)
 }

@@ -16,8 +16,12 @@ import (
 func TestWhatIsNotSupportedIsAnsweredAndLogged(t *testing.T) {
 	t.Parallel()
 	const unsupportedVersion, invalidRecord = 35, 87
-	oldRequest, oldBatch, inTransaction := producing("t", values("v")), values("v"), producing("t", values("v"))
-	oldRequest.Version, oldBatch[16], inTransaction.TransactionID = 2, 1, new("x")
+	oldRequest := producing("t", values("v"))
+	oldBatch := values("v")
+	inTransaction := producing("t", values("v"))
+	oldRequest.Version = 2
+	oldBatch[16] = 1
+	inTransaction.TransactionID = new("x")
 	oldFetch := fetching("t", 0, 0, 0)
 	oldFetch.Version = 3
 	type refusal struct {

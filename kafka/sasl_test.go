@@ -27,7 +27,9 @@ func TestTokens(t *testing.T) {
 		want(t, "login", p.logIn(token), 0)
 		return p
 	}
-	root, reader, shop := as("root"), as("reader"), as("shop")
+	root := as("root")
+	reader := as("reader")
+	shop := as("shop")
 	want(t, "creation", root.create("bank", 1), 0)
 
 	p := dial(t, s.kafka)
@@ -95,7 +97,9 @@ func TestReadersHoldUpNoWrites(t *testing.T) {
 	join.Protocols[0].Metadata = append(join.Protocols[0].Metadata, large[:2*kafka.SmallRequestBytes]...)
 	for _, req := range []kmsg.Request{producing("t", values(large)), join} {
 		// The beginning comes with another request, whose answer shows that the server has seen it.
-		reader, first, request := as("reader"), &kmsg.ApiVersionsRequest{}, encode(req)
+		reader := as("reader")
+		first := &kmsg.ApiVersionsRequest{}
+		request := encode(req)
 		_, err := reader.Write(append(encode(first), request[:100]...))
 		testkit.Must(t, err)
 		receive[*kmsg.ApiVersionsResponse](reader, first)

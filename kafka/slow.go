@@ -28,7 +28,9 @@ func (h *header) timings() slow.Request {
 func (p *produce) finalTimings() *slow.Request {
 	for i := range p.writes {
 		if w := &p.writes[i]; w.parked && w.placedAt > p.timings.Started {
-			p.timings.Queued, p.timings.Started, p.timings.Appended = slow.ForLog, w.placedAt, w.placedAt
+			p.timings.Queued = slow.ForLog
+			p.timings.Started = w.placedAt
+			p.timings.Appended = w.placedAt
 		}
 	}
 	return &p.timings

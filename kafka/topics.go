@@ -118,7 +118,9 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 			err = checkTopic(&c.Request, t.Name(), c.role)
 		}
 		if err == nil {
-			r.Topic, r.TopicID, err = new(t.Name()), topicID(t), c.DeleteTopic(t.Name())
+			r.Topic = new(t.Name())
+			r.TopicID = topicID(t)
+			err = c.DeleteTopic(t.Name())
 		}
 		r.ErrorCode, r.ErrorMessage = adminError(err)
 		resp.Topics = append(resp.Topics, r)

@@ -60,7 +60,9 @@ func appendAnswer(b []byte, correlation int32, resp kmsg.Response) []byte {
 // many. kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
 // The names of its topics are limited too, because the answer repeats them and waits outside the budget for uploads.
 func plausibleProduce(body []byte, req *kmsg.ProduceRequest) bool {
-	r, entries, names := reader{rest: body, flexible: req.IsFlexible()}, 0, 0
+	r := reader{rest: body, flexible: req.IsFlexible()}
+	entries := 0
+	names := 0
 	more := func() bool {
 		entries++
 		r.failed = r.failed || entries > produceEntriesMax

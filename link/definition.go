@@ -254,8 +254,12 @@ type From struct {
 // If it is paused and has copied nothing, from is where it begins.
 func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
 	l := s.linkOf(c.Engine, d)
-	b, known, given := l.body, l.known(), from != From{}
-	b.Paused, b.LastingWarning, b.Resumes = false, "", b.Resumes+1
+	b := l.body
+	known := l.known()
+	given := from != From{}
+	b.Paused = false
+	b.LastingWarning = ""
+	b.Resumes++
 	errRunning := problem.LinkConflict.With("link %q: the offset can be set only when the link is diverged or "+
 		"blocked, or is paused and has copied nothing", d.Name)
 	switch {
@@ -342,7 +346,9 @@ func (l *link) resumedAt(pg *Page, offsets []uint64) body {
 		clear(b.Start)
 		copy(b.Start, l.adjusted(l.Reached))
 	}
-	b.Paused, b.History, b.Before = false, rand.Text(), l.body.asFormer()
+	b.Paused = false
+	b.History = rand.Text()
+	b.Before = l.body.asFormer()
 	for n, offset := range offsets {
 		if same && !slices.Contains(l.Diverged, uint32(n)) {
 			continue

@@ -74,7 +74,9 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			o.Into[n] = (broker.PartitionOfKey([]byte(from.Link), t.Partitions()) + n) % t.Partitions()
 		}
 	}
-	stored, prefix, initial := make([]string, from.Partitions), writerPrefix+from.Link+".", Position{}.String()
+	stored := make([]string, from.Partitions)
+	prefix := writerPrefix + from.Link + "."
+	initial := Position{}.String()
 	lineages := make([]string, from.Partitions)
 	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
 		all := p.Writers()
@@ -193,7 +195,9 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 			case rewriter.rewrite(m) > hopsMax:
 				return nil, problem.LinkCycle.With("it has crossed %d links, which seem to form a cycle", hopsMax)
 			}
-			c.Bytes, c.Null, c.Delayed = c.Bytes+m.Size(), c.Null || m.Null, c.Delayed || m.DeliverAtMs != 0
+			c.Bytes += m.Size()
+			c.Null = c.Null || m.Null
+			c.Delayed = c.Delayed || m.DeliverAtMs != 0
 		}
 		copies = append(copies, c)
 	}

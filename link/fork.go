@@ -102,7 +102,9 @@ func (b body) copiedNothing() bool {
 // reactivated returns an earlier body with the present settings, and without what had stopped it.
 func (r *runner) reactivated(b *body) body {
 	back := *b
-	back.Spec, back.Diverged, back.Reached = r.Spec, nil, nil
+	back.Spec = r.Spec
+	back.Diverged = nil
+	back.Reached = nil
 	return back
 }
 

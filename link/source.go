@@ -216,13 +216,17 @@ func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 
 // read moves a partition's position on. It begins one message early, to see that the position is of this history.
 func (s *scan) read(r broker.Reader, part *Part) error {
-	p, held, at := s.topic.Partition(part.Partition), s.page.Ranges[part.Partition], &s.at[part.Partition]
+	p := s.topic.Partition(part.Partition)
+	held := s.page.Ranges[part.Partition]
+	at := &s.at[part.Partition]
 	l := parseLineage(at.Lineage)
 	if s.epochs.divergeFrom(l) {
 		return s.diverge(r, part.Partition, false)
 	}
 	*at = at.skipTo(held.Earliest)
-	began, offset, going := at.Next, at.Next, true
+	began := at.Next
+	offset := at.Next
+	going := true
 	if at.Sum != 0 && offset > held.Earliest {
 		offset--
 	}
@@ -275,7 +279,11 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 // take checks, copies or leaves out one message, and reports whether the scan goes on.
 func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	s.pace.Step()
-	m.HasIdem, m.Idem, m.IsDelay, m.Letter = false, nil, false, false // these mean something only in their own log
+	// These mean something only in their own log.
+	m.HasIdem = false
+	m.Idem = nil
+	m.IsDelay = false
+	m.Letter = false
 	pg, at := s.page, &s.at[part.Partition]
 	if offset < at.Next {
 		if s.last = m.AppendTo(s.last[:0]); checksumOf(s.last) != at.Sum {

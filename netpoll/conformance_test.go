@@ -138,7 +138,11 @@ func TestPauseBoundsInput(t *testing.T) {
 func TestSlowReader(t *testing.T) {
 	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
-		const piece, pieces, limit = 100_000, 400, 1 << 20
+		const (
+			piece  = 100_000
+			pieces = 400
+			limit  = 1 << 20
+		)
 		h := &script{}
 		s := start(t, Options{Backend: backend, OutputMax: limit}, h)
 		c := dial(t, s)

@@ -207,7 +207,9 @@ func (c *Conn) closeBuffer() {
 		c.loop.unblocked(c)
 	}
 	if len(c.out) > 0 {
-		c.chain, c.chainBytes, c.out = append(c.chain, link{buf: c.out}), c.chainBytes+len(c.out), nil
+		c.chain = append(c.chain, link{buf: c.out})
+		c.chainBytes += len(c.out)
+		c.out = nil
 	}
 }
 
@@ -365,7 +367,9 @@ func (c *Conn) dropInput() {
 	if c.in != nil && !c.taken {
 		c.loop.Return(c.in)
 	}
-	c.in, c.inStart, c.taken = nil, 0, false
+	c.in = nil
+	c.inStart = 0
+	c.taken = false
 }
 
 // dropBuffer forgets what has gathered.

@@ -490,7 +490,9 @@ func TestDeadlinesAndWakeAt(t *testing.T) {
 	fired := make(map[*Conn]int)
 	l, _ := newTestLoop(t, &funcs{timeout: func(c *Conn) { fired[c]++ }}, Options{})
 	l.now = 1
-	early, late, cleared := newTestConn(l), newTestConn(l), newTestConn(l)
+	early := newTestConn(l)
+	late := newTestConn(l)
+	cleared := newTestConn(l)
 	early.SetDeadline(l.now + ms(500))
 	late.SetDeadline(l.now + ms(5000))
 	cleared.SetDeadline(l.now + ms(500))

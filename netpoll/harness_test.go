@@ -97,7 +97,9 @@ func listen(t *testing.T, o Options, h Handler) (*Server, error) {
 		o.Logger = slog.New(slog.NewTextHandler(testWriter{t}, nil))
 	}
 	if backend, ok := strings.CutSuffix(o.Backend, overTLS); ok {
-		o.Backend, o.TLSAddr, o.TLSConfig = backend, "127.0.0.1:0", cmp.Or(o.TLSConfig, serverTLS(t))
+		o.Backend = backend
+		o.TLSAddr = "127.0.0.1:0"
+		o.TLSConfig = cmp.Or(o.TLSConfig, serverTLS(t))
 	}
 	return Listen(o, h)
 }

@@ -97,5 +97,7 @@ func (s *Server) choose() error {
 }
 
 func (s *Server) useEvio(reason string) {
-	s.backend, s.reason, s.engine = BackendEvio, reason, newEvioEngine(s)
+	s.backend = BackendEvio
+	s.reason = reason
+	s.engine = newEvioEngine(s)
 }

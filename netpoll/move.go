@@ -31,14 +31,20 @@ func (l *Loop) depart(c *Conn) {
 		return
 	}
 	c.moved = &handover{c.Context, c.in, c.out, c.inStart, c.tls, c.eof}
-	c.in, c.out, c.inStart, c.tls = nil, nil, 0, nil
+	c.in = nil
+	c.out = nil
+	c.inStart = 0
+	c.tls = nil
 	l.kill(c, ErrMoved)
 }
 
 // arrive goes on with a connection that has left another loop.
 func (l *Loop) arrive(c *Conn, with *handover) {
 	l.stats.Accepted-- // it was counted there
-	c.Context, c.in, c.inStart, c.eof = with.context, with.in, with.inStart, with.eof
+	c.Context = with.context
+	c.in = with.in
+	c.inStart = with.inStart
+	c.eof = with.eof
 	c.arrivedAt = l.now
 	c.SetBuffer(with.out)
 	l.markDirty(c) // a key update may be unanswered

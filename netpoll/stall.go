@@ -78,13 +78,20 @@ func (l *Loop) awake() {
 		return
 	}
 	sends := w.sends
-	w.asleep, w.wokeAt, w.receives, w.sends = false, now, 0, 0
+	w.asleep = false
+	w.wokeAt = now
+	w.receives = 0
+	w.sends = 0
 	w.activeNs += min(now-w.sleptAt, waitWorkNsMax)
 	if now-w.sleptAt < w.minNs {
 		return
 	}
 	wait := &w.longWait
-	wait.from, wait.to, wait.lateFrom, wait.reported, wait.usedIsRead = w.sleptAt, now, now, true, false
+	wait.from = w.sleptAt
+	wait.to = now
+	wait.lateFrom = now
+	wait.reported = true
+	wait.usedIsRead = false
 	wait.sends = sends
 	if w.dueAt != 0 {
 		w.missed(w.dueAt)
@@ -124,7 +131,9 @@ func (w *stallWatch) beforeWait(timeout int64) {
 		w.activeNs += now - w.wokeAt
 	}
 	w.noteFrozen(w.wokeAt, now)
-	w.asleep, w.sleptAt, w.dueAt = true, now, 0
+	w.asleep = true
+	w.sleptAt = now
+	w.dueAt = 0
 	if timeout >= 0 {
 		w.dueAt = now + timeout
 	}

@@ -47,7 +47,9 @@ func TestAnsweringManyIsACrowd(t *testing.T) {
 	}
 	l.flush()
 	w.reportStalls(w.wokeAt+ms(20), usage{periodNs: ms(20), threadNs: ms(20)})
-	w.asleep, w.sleptAt, w.dueAt = true, Now()-ms(20), 1
+	w.asleep = true
+	w.sleptAt = Now() - ms(20)
+	w.dueAt = 1
 	l.awake()
 	w.reportStalls(w.wokeAt, usage{periodNs: ms(20), threadNs: ms(20)})
 	if want := []StallKind{StallCrowded, StallCrowded}; !slices.Equal(kinds, want) {
@@ -171,7 +173,9 @@ func TestAbandonedNeedsALongStallAndAHangUp(t *testing.T) {
 			}
 		}})
 		secure := dial(t, s)
-		stays, leaves, late := dialPlain(t, s.Addr()), dialPlain(t, s.Addr()), dialPlain(t, s.Addr())
+		stays := dialPlain(t, s.Addr())
+		leaves := dialPlain(t, s.Addr())
+		late := dialPlain(t, s.Addr())
 		secure.send("hello\n")
 		secure.want("hello\n")
 		holdUp(s, 3*closeNotifyAgeMs*time.Millisecond, func() {

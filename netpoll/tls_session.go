@@ -169,7 +169,9 @@ func (c *Conn) endSession() {
 // A peer that does not read keeps its piece in memory, even if the plaintext is shared with others. So once a loop's
 // pieces take half as much as its pool may, further ones are a single record.
 func (l *Loop) seal(c *Conn) error {
-	s, k, size := c.tls, c.sending, sealBytesMax
+	s := c.tls
+	k := c.sending
+	size := sealBytesMax
 	if l.sealedBytes >= l.srv.opts.PoolBytes/2 {
 		size = sealBytesMin
 	}
@@ -182,7 +184,9 @@ func (l *Loop) seal(c *Conn) error {
 		}
 	}
 	k.start = c.sentBytes + len(piece)
-	c.sending, c.sentBytes, s.out = link{buf: s.out, sealed: true}, 0, nil
+	c.sending = link{buf: s.out, sealed: true}
+	c.sentBytes = 0
+	s.out = nil
 	l.sealedBytes += cap(c.sending.buf)
 	if rest := len(k.buf) - k.start; rest > 0 {
 		c.chain, c.chainBytes = slices.Insert(c.chain, 0, k), c.chainBytes+rest

@@ -105,7 +105,11 @@ type forger struct {
 	seq    uint64
 }
 
-const typeAlert, typeHandshake, typeData = 21, 22, 23
+const (
+	typeAlert     = 21
+	typeHandshake = 22
+	typeData      = 23
+)
 
 var askForKeyUpdate = []byte{24, 0, 0, 1, 1}
 
@@ -273,7 +277,9 @@ func TestBadRecordsEndTheConnection(t *testing.T) {
 func TestSharedOutputIsEncryptedAsItIsSent(t *testing.T) {
 	const peers, poolBytes = 40, 8 << 20
 	l, _ := newTestLoop(t, &funcs{}, Options{PoolBytes: poolBytes})
-	config, shared, released := serverTLS(t), pattern(1<<20), 0
+	config := serverTLS(t)
+	shared := pattern(1 << 20)
+	released := 0
 	var p *tlsPeer
 	for range peers {
 		p = newTLSPeer(t, l, config, tls.VersionTLS13)

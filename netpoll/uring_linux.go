@@ -368,7 +368,10 @@ func (u *uringLoop) closeIfQuiet(c *Conn) {
 // handOver gives the socket of c to the loop that it moves to.
 func (u *uringLoop) handOver(c *Conn) {
 	u.l.freeSlot(c)
-	to, fd, from, with := c.movesTo.sys.(*uringLoop), c.fd, origin{c.remote, c.moved.tls, c.alt, c.alt2}, c.moved
+	to := c.movesTo.sys.(*uringLoop)
+	fd := c.fd
+	from := origin{c.remote, c.moved.tls, c.alt, c.alt2}
+	with := c.moved
 	to.l.Post(func() {
 		if next := to.l.open(fd, from); next != nil {
 			to.l.arrive(next, with)

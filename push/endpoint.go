@@ -148,7 +148,9 @@ func (s *Service) createGroup(c *broker.Call, topic, group string, change Change
 		return 0, err
 	}
 	_, _, err = c.ConfigureQueue(topic, group, false, func(q *engine.QueueSettings) {
-		q.MaxAttempts, q.BackoffMs, q.BackoffMaxMs = 80, 5000, 3_600_000
+		q.MaxAttempts = 80
+		q.BackoffMs = 5000
+		q.BackoffMaxMs = 3_600_000
 	})
 	if err == nil {
 		id, _, err = c.FindQueue(topic, group)

@@ -100,7 +100,9 @@ func (g *gate) end(job engine.Receipt, o outcome, probe bool, now time.Duration)
 	g.active--
 	switch o.kind {
 	case delivered:
-		g.streak, g.succeeded, g.succeededAt = streak{}, true, now
+		g.streak = streak{}
+		g.succeeded = true
+		g.succeededAt = now
 		return engine.Verdict{Kind: engine.Ack}
 	case gone, abandoned: // while the receiver may be at work, a repeat could let the key's next job overtake it
 		return release(o.busyFor)

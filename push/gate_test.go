@@ -112,7 +112,9 @@ func always(o outcome) func(int) outcome { return func(int) outcome { return o }
 
 func TestRefusedJobsHardlySlowTheOthers(t *testing.T) {
 	const jobs = 100_000
-	random, bad, good := testkit.Random(t), make([]bool, jobs), 0
+	random := testkit.Random(t)
+	bad := make([]bool, jobs)
+	good := 0
 	for job := range bad {
 		if bad[job] = random.IntN(10) == 0 || job/1000 == 50; !bad[job] {
 			good++
@@ -217,7 +219,9 @@ func TestRateHoldsAndIsReached(t *testing.T) {
 		for now := time.Hour; now < time.Hour+10*time.Second; {
 			jobs, until := g.admit(now)
 			g.begin(jobs, false, now)
-			g.active, sent, now = 0, sent+jobs, max(until, now+5*time.Millisecond)
+			g.active = 0
+			sent += jobs
+			now = max(until, now+5*time.Millisecond)
 		}
 		if sent < 10*rate || sent > 10*rate+rate/20+1 {
 			t.Errorf("%d requests in ten seconds at the rate %d", sent, rate)

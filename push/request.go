@@ -94,7 +94,9 @@ func outcomeOf(status int, retryAfter string, now time.Time) outcome {
 		if date, err := http.ParseTime(retryAfter); err == nil {
 			wait = max(date.Sub(now), 0)
 		}
-		o.kind, o.notJobsFault, o.retryAfter = unavailable, true, min(wait, retryAfterMax)
+		o.kind = unavailable
+		o.notJobsFault = true
+		o.retryAfter = min(wait, retryAfterMax)
 	}
 	return o
 }

@@ -70,7 +70,10 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 	}
 	o.Logger.Info("cluster founded", "node", o.NodeID, "index", entry.Index, "members", len(o.Peers))
 	return b.stable.change(func(s *state) {
-		s.Cluster, s.Term, s.Founding, s.FoundedEmpty = randomID(), term, true, index == 0
+		s.Cluster = randomID()
+		s.Term = term
+		s.Founding = true
+		s.FoundedEmpty = index == 0
 		s.Configurations = nil // the entry is in the log, after what is applied
 	})
 }

@@ -109,7 +109,9 @@ func (c *testCluster) stranger(h transport.Hello, o transport.Options) *transpor
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	o.Listener, o.Dial, o.Self = l, host.Dial, func() transport.Hello { return h }
+	o.Listener = l
+	o.Dial = host.Dial
+	o.Self = func() transport.Hello { return h }
 	o.LocalDurable, o.Voters = func() uint64 { return 0 }, func() []raft.ServerID { return nil }
 	tr := transport.New(o)
 	c.t.Cleanup(func() { _ = tr.Close() })
@@ -180,14 +182,18 @@ func (m *member) start(bootstrap bool) {
 	}
 	rec := NewRecovery(checkpoint, func(f record.Frame) error { m.apply(f); return nil })
 	logOptions := m.logOptions()
-	logOptions.Logger, logOptions.ReplayAfter, logOptions.OnSealed = testLogger(t, m.id), checkpoint, m.sealed.Store
+	logOptions.Logger = testLogger(t, m.id)
+	logOptions.ReplayAfter = checkpoint
+	logOptions.OnSealed = m.sealed.Store
 	logOptions.OnDamage, logOptions.Refillable = rec.Damaged, true
 	log, err := aof.Open(logOptions, rec.Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
 	testkit.Must(t, rec.Check(log))
-	m.log, m.loop, m.done = log, make(chan func(), 1024), make(chan struct{})
+	m.log = log
+	m.loop = make(chan func(), 1024)
+	m.done = make(chan struct{})
 	o := Options{
 		Log: log, Dir: m.dir, FS: m.fs, NodeID: m.id, Peers: m.c.peers(), Recovery: rec, Bootstrap: bootstrap,
 		Listener: m.listen(), Dial: m.host.Dial,

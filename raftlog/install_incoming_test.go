@@ -21,7 +21,9 @@ func TestAFetchTrustsOnlyWhatItKnows(t *testing.T) {
 	path := filepath.Join("data", InstallDir, file.Name+partSuffix)
 	half := len(whole) / 2
 	for powerCut, resumes := range map[bool]int{false: half, true: 0} {
-		disk, end, began := aoftest.NewMemFS(1), half, -1
+		disk := aoftest.NewMemFS(1)
+		end := half
+		began := -1
 		in := new(incoming)
 		in.pull = func(_ context.Context, _ Peer, _ string, offset int64) (io.ReadCloser, int64, error) {
 			began = int(offset)

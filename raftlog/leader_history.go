@@ -66,7 +66,9 @@ func (h *leaderHistory) note(now LeaderChange, lastContact time.Time) {
 		}
 		now.Previous, now.Gap = past[0].Leader, now.At.Sub(before)
 		if past[0].Term == now.Term { // raft counts the term up a moment before it forgets the old leader
-			now.Previous, now.Gap, past = past[0].Previous, past[0].Gap+now.Gap, past[1:]
+			now.Previous = past[0].Previous
+			now.Gap = past[0].Gap + now.Gap
+			past = past[1:]
 		}
 	}
 	h.changes.Store(new(slices.Concat([]LeaderChange{now}, past[:min(len(past), leaderChangesMax-1)])))

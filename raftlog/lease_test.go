@@ -53,7 +53,9 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 			Cluster: m.node.identity.clusterID(), NodeID: "old",
 			Version: transport.VersionMajor<<16 | transport.MinorTimes - 1,
 		}
-		patient, hasty, same := said, said, said
+		patient := said
+		hasty := said
+		same := said
 		patient.NodeID, patient.Times = "patient", times(4000, 3900)
 		hasty.NodeID, hasty.Times = "hasty", times(90, 60)
 		same.NodeID, same.Times = "same", m.node.leases.times()

@@ -39,7 +39,9 @@ func (r *knownPeers) peer(id string) Peer {
 // update takes over what a peer says of itself. If its version reports no HTTPS address, the known one stays.
 func (r *knownPeers) update(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
-	p.KafkaAddr, p.KafkaTLSAddr, p.KafkaInternalAddr = h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr
+	p.KafkaAddr = h.KafkaAddr
+	p.KafkaTLSAddr = h.KafkaTLSAddr
+	p.KafkaInternalAddr = h.KafkaInternalAddr
 	p.KafkaRack = h.KafkaRack
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,7 +94,9 @@ func (r *knownPeers) rank() int {
 
 // rankWithout is rank if the node id does not count.
 func (r *knownPeers) rankWithout(id string) int {
-	rank, mine, gone := r.rank(), r.peer(r.self), r.peer(id)
+	rank := r.rank()
+	mine := r.peer(r.self)
+	gone := r.peer(id)
 	if gone.outranks(&mine) {
 		rank--
 	}

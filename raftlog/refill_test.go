@@ -225,7 +225,9 @@ func TestALeaderGetsPastItsDamage(t *testing.T) {
 				c.startAll()
 				want := c.writeMuch(0, 3)
 				c.agree(want)
-				leader, other, late := c.members[0], c.members[1], c.members[2]
+				leader := c.members[0]
+				other := c.members[1]
+				late := c.members[2]
 				c.elect(leader)
 				late.stop()
 				c.agree(append(want, c.writeMuch(3, 70)...))

@@ -231,7 +231,9 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
-		n, m, ctx := leader.node(), s.other(leader), context.Background()
+		n := leader.node()
+		m := s.other(leader)
+		ctx := context.Background()
 		s.rotting.Store(true) // the observer does not know what a majority is
 		time.Sleep(100 * time.Millisecond)
 		m.disk.hang()
@@ -248,7 +250,9 @@ func TestSimTheThirdMissesAPromotion(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		others := slices.DeleteFunc(slices.Clone(s.machines), func(m *simMachine) bool { return m == leader })
-		n, promoted, away := leader.node(), others[0], others[1]
+		n := leader.node()
+		promoted := others[0]
+		away := others[1]
 		s.rotting.Store(true) // the observer does not know what a majority is
 		time.Sleep(time.Second)
 		err := n.raft.DemoteVoter(raft.ServerID(promoted.name), 0, 0).Error()

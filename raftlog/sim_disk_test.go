@@ -118,7 +118,14 @@ func (d *simDisk) hold(held bool)            { d.set(func(d *simDisk) { d.held =
 func (d *simDisk) recover() {
 	d.fs.FailWrite(0)
 	d.fs.SetSpace(-1)
-	d.set(func(d *simDisk) { d.slow, d.hung, d.stuck, d.broken, d.full, d.fuse = 0, false, false, false, false, 0 })
+	d.set(func(d *simDisk) {
+		d.slow = 0
+		d.hung = false
+		d.stuck = false
+		d.broken = false
+		d.full = false
+		d.fuse = 0
+	})
 }
 
 // breakAt makes the n-th durable write from now fail. The process must end; its successor finds a good disk.
@@ -172,7 +179,13 @@ func (d *simDisk) powerOff() {
 	d.fs.SetSpace(-1)
 	d.fs.Crash()
 	d.set(func(d *simDisk) {
-		d.slow, d.hung, d.stuck, d.held, d.broken, d.full, d.fuse = 0, false, false, false, false, false, 0
+		d.slow = 0
+		d.hung = false
+		d.stuck = false
+		d.held = false
+		d.broken = false
+		d.full = false
+		d.fuse = 0
 	})
 }
 
@@ -180,7 +193,11 @@ func (d *simDisk) powerOff() {
 func (d *simDisk) kill() {
 	d.fs.FailWrite(0)
 	d.fs.Kill()
-	d.set(func(d *simDisk) { d.held, d.broken, d.fuse = false, false, 0 })
+	d.set(func(d *simDisk) {
+		d.held = false
+		d.broken = false
+		d.fuse = 0
+	})
 }
 
 // mount is the disk as one process has it. When the process is dead its state file takes everything without an error:

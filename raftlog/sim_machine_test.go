@@ -161,7 +161,9 @@ func (l *simLife) start() error {
 		Restart:      l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
 	if p := l.m.patience; p != 0 {
-		o.Heartbeat, o.Election, o.Lease = p, p, p
+		o.Heartbeat = p
+		o.Election = p
+		o.Lease = p
 	}
 	n, err := Start(o)
 	if err != nil {

@@ -251,7 +251,9 @@ func (l *simLife) openLog() (*aof.Log, *Recovery, error) {
 
 func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	l.state.mu.Lock()
-	l.state.last, l.state.loaded, l.state.next = 0, 0, map[uint32]uint64{}
+	l.state.last = 0
+	l.state.loaded = 0
+	l.state.next = map[uint32]uint64{}
 	l.state.mu.Unlock()
 	installed, err := FinishInstall(l.fsys, simDir)
 	if err != nil {
@@ -324,7 +326,9 @@ func TestSimRotWithoutTheBound(t *testing.T) {
 // witnessRots lets only the last machine and one other receive anything for a while; then everybody stops, the last one
 // rots, and the other comes late.
 func witnessRots(s *sim, _ *simMachine) {
-	last, other, late := s.machines[2], s.machines[0], s.machines[1]
+	last := s.machines[2]
+	other := s.machines[0]
+	late := s.machines[1]
 	if s.rng.IntN(2) == 0 {
 		other, late = late, other
 	}

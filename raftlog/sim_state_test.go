@@ -36,7 +36,9 @@ func (st *simState) load(fsys aof.FS) (index uint64, err error) {
 	if err := json.Unmarshal(payload, &c); err != nil {
 		return 0, err
 	}
-	st.last, st.loaded, st.next = c.Last, c.Last, c.Next
+	st.last = c.Last
+	st.loaded = c.Last
+	st.next = c.Next
 	return index, nil
 }
 

@@ -75,7 +75,9 @@ func (n *Node) Status() *Status {
 		s.Cluster = fmt.Sprintf("%x", c)
 	}
 	if p, ok := n.Leader(); ok {
-		s.Leader, s.LeaderHTTP, s.LeaderHTTPS = p.ID, p.HTTPAddr, p.HTTPSAddr
+		s.Leader = p.ID
+		s.LeaderHTTP = p.HTTPAddr
+		s.LeaderHTTPS = p.HTTPSAddr
 	}
 	if at := n.raft.LastContact(); s.Role != RoleLeader && !at.IsZero() {
 		s.FreshQuorum = s.Leader != "" && time.Since(at) < n.o.Heartbeat
@@ -120,7 +122,9 @@ func (n *Node) addMembers(s *Status) {
 		if x.ID == n.o.NodeID {
 			x.Match, x.Connected = s.DurableIndex, true
 		} else if p, ok := seen[x.ID]; ok {
-			x.Match, x.Connected, x.LastContact = p.Match, p.Connected, p.LastContact
+			x.Match = p.Match
+			x.Connected = p.Connected
+			x.LastContact = p.LastContact
 			x.ClockAhead = n.clockSkew.ahead(m.ID)
 		}
 		x.Lag = s.LastIndex - min(x.Match, s.LastIndex)

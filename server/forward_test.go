@@ -27,7 +27,9 @@ func TestWhichLeaderIsTrusted(t *testing.T) {
 		testkit.Must(t, err)
 		return p
 	}
-	own, member, stranger := pair(theirs, "shared"), pair(ours, "n1"), pair(theirs, "n1")
+	own := pair(theirs, "shared")
+	member := pair(ours, "n1")
+	stranger := pair(theirs, "n1")
 	nodes, err := raftlog.LoadTLS(authority.CAFile(ours), member.certFile, member.keyFile, "n1")
 	testkit.Must(t, err)
 	s := &secrets{https: own, nodes: nodes}

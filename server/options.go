@@ -133,13 +133,17 @@ func (s *Server) networkOptions() netpoll.Options {
 		OnStall:        s.onStall, StallNs: slow.StallNs(c.SlowAfter),
 	}
 	if s.secrets.https != nil {
-		o.TLSAddr, o.TLSConfig, o.NotTLS = c.TLSListen, s.secrets.https.config(), api.NotTLS()
+		o.TLSAddr = c.TLSListen
+		o.TLSConfig = s.secrets.https.config()
+		o.NotTLS = api.NotTLS()
 	}
 	return o
 }
 
 func (s *Server) brokerOptions() broker.Options {
-	c, st, cores := &s.o.Config, s.store, s.cores
+	c := &s.o.Config
+	st := s.store
+	cores := s.cores
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.ReadyForWrites,

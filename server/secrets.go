@@ -138,9 +138,13 @@ func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		return auth.Dev(), nil
 	}
-	variable, parse, from := "AYDER_BEARER_TOKENS", auth.Parse, string(c.BearerTokens)
+	variable := "AYDER_BEARER_TOKENS"
+	parse := auth.Parse
+	from := string(c.BearerTokens)
 	if c.BearerTokensFile != "" {
-		variable, parse, from = "AYDER_BEARER_TOKENS_FILE", auth.ParseFile, c.BearerTokensFile
+		variable = "AYDER_BEARER_TOKENS_FILE"
+		parse = auth.ParseFile
+		from = c.BearerTokensFile
 	}
 	t, err := parse(from)
 	if err != nil {

@@ -13,7 +13,9 @@ import (
 )
 
 func TestMistakesInSecretsAreShownUntilTheyAreMended(t *testing.T) {
-	ca, tokens, log := certstest.New(t), t.TempDir()+"/tokens", new(testkit.Output)
+	ca := certstest.New(t)
+	tokens := t.TempDir() + "/tokens"
+	log := new(testkit.Output)
 	ca.Issue("a")
 	chain, err := os.ReadFile(ca.CertFile("a"))
 	testkit.Must(t, err)

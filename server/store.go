@@ -67,7 +67,9 @@ func openStore(o *Options, slowLog *slow.Log) (*store, error) {
 }
 
 func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
-	began, c, logger := time.Now(), &o.Config, o.Logger
+	began := time.Now()
+	c := &o.Config
+	logger := o.Logger
 	st := &store{o: o, slow: slowLog, clockAlarm: clock.NewAlarm(), pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
@@ -101,7 +103,9 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	if c.HA != nil {
 		recovery := raftlog.NewRecovery(index, replay)
 		st.cluster = &cluster{o: o, recovery: recovery}
-		replay, logOptions.Committed, logOptions.OnDamage = recovery.Frame, recovery.Committed, recovery.Damaged
+		replay = recovery.Frame
+		logOptions.Committed = recovery.Committed
+		logOptions.OnDamage = recovery.Damaged
 	}
 	st.log, err = aof.Open(logOptions, func(f record.Frame) error {
 		st.checkpoints.grownBytes.Add(int64(f.Size))
@@ -141,7 +145,9 @@ func (st *store) finishOpening() error {
 // checkReach refuses files that rely on frames after the log's end, unless other nodes have those. New writes would
 // take their indexes, and the next start would skip them.
 func (st *store) checkReach() error {
-	c, relied, last := &st.o.Config, st.log.ReliesOn(), st.log.LastIndex()
+	c := &st.o.Config
+	relied := st.log.ReliesOn()
+	last := st.log.LastIndex()
 	if relied <= last {
 		return nil
 	}

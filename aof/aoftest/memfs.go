@@ -179,7 +179,9 @@ func (m *MemFS) Clone() *MemFS {
 	for _, change := range m.changes {
 		c.changes = append(c.changes, nameChange{change.from, change.to, files.of(change.node)})
 	}
-	c.life, c.capacity, c.traffic = m.life, m.capacity, m.traffic
+	c.life = m.life
+	c.capacity = m.capacity
+	c.traffic = m.traffic
 	return c
 }
 

@@ -113,7 +113,10 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 		n = &inode{}
 		m.change(nameChange{to: path, node: n})
 	case create:
-		n.data, n.disk, n.dirty, n.unwritten = content{}, content{}, nil, nil
+		n.data = content{}
+		n.disk = content{}
+		n.dirty = nil
+		n.unwritten = nil
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}

@@ -180,7 +180,9 @@ func FramesOf(p *aof.Piece, b []byte) (frames uint64, sound bool) {
 // of bytes up to the end of the last. pos is 0, or the end of a frame.
 func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n int) {
 	w := format.ImageWalker(b, seedOf(id))
-	w.Off, w.Size, w.Pos = pos, pos+int64(len(b)), max(pos, aof.BlockBytes)
+	w.Off = pos
+	w.Size = pos + int64(len(b))
+	w.Pos = max(pos, aof.BlockBytes)
 	for index := uint64(0); ; {
 		f, ok, _ := w.Next(index+1, math.MaxUint64)
 		if !ok || f.End() > w.Size || (w.Reason != nil && !allZero(b[w.From-pos:f.Pos-pos])) {

@@ -68,7 +68,10 @@ func (x *diagnosis) run(everything bool) error {
 		return err
 	}
 	if everything || !base {
-		x.start, x.kept, x.end, x.r.cut = 0, 0, 0, nil
+		x.start = 0
+		x.kept = 0
+		x.end = 0
+		x.r.cut = nil
 	}
 	if err := x.findFormerEnd(); err != nil {
 		return err
@@ -128,7 +131,9 @@ func (x *diagnosis) findBase() (found bool, err error) {
 // next. sound is the index after the last good frame, which may lie in the first segment that cannot stay.
 func (x *diagnosis) walk(start int) (sound uint64, err error) {
 	segments := x.files.Segments
-	x.start, x.kept, x.end = start, start, segments[start].First
+	x.start = start
+	x.kept = start
+	x.end = segments[start].First
 	for _, s := range segments[start:] {
 		if s.First != x.end {
 			x.noteReason(fmt.Sprintf("it starts with index %d where %d was expected", s.First, x.end), s.Path())
@@ -210,7 +215,9 @@ func (x *diagnosis) findFormerEnd() error {
 			x.r.Index = max(x.r.Index, h.Last)
 		}
 		x.r.Index = max(x.r.Index, s.Extent.Last)
-		tolerant, last, end := &disk.TolerantFS{FS: x.fs}, uint64(0), int64(0)
+		tolerant := &disk.TolerantFS{FS: x.fs}
+		last := uint64(0)
+		end := int64(0)
 		err := sweepFile(tolerant, s, func(f *format.Frame, _ *format.Walker) bool {
 			last, end = max(last, f.Index), f.End()
 			x.r.Index = max(x.r.Index, f.Index, f.Durable)

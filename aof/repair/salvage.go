@@ -211,7 +211,9 @@ func (s *Salvage) guessHeader(c *source) error {
 			seeds = append(seeds, h.Seed)
 		}
 	}
-	c.Seed, c.Log, c.guessed = format.RandomSeed(), s.id, true
+	c.Seed = format.RandomSeed()
+	c.Log = s.id
+	c.guessed = true
 	c.Size = max(disk.BlockUp(c.length), format.SegmentBytesMin)
 	err := c.findSeed(s.o.FS, seeds)
 	for _, o := range s.sources {
@@ -227,7 +229,9 @@ func (s *Salvage) guessHeader(c *source) error {
 func (s *Salvage) loadState() (err error) {
 	for _, c := range s.checkpoints {
 		if c.Index > s.Checkpoint && c.Reach <= cmp.Or(s.o.End, math.MaxUint64) {
-			s.Checkpoint, s.Reach, s.stateFrom = c.Index, c.Reach, c
+			s.Checkpoint = c.Index
+			s.Reach = c.Reach
+			s.stateFrom = c
 		}
 	}
 	if s.Checkpoint > 0 {

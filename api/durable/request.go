@@ -146,7 +146,9 @@ func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 		err = checkText("Stream-Seq", w.Seq)
 	}
 	w.ContentType = string(r.ContentType)
-	id, epoch, seq := r.Lookup("producer-id"), r.Lookup("producer-epoch"), r.Lookup("producer-seq")
+	id := r.Lookup("producer-id")
+	epoch := r.Lookup("producer-epoch")
+	seq := r.Lookup("producer-seq")
 	switch {
 	case err != nil || (id == nil && epoch == nil && seq == nil):
 		return err
@@ -198,7 +200,9 @@ func parseExpiry(r *httpparse.Request, spec *engine.StreamSpec) error {
 }
 
 func parseFork(r *httpparse.Request, spec *engine.StreamSpec) (err error) {
-	from, at, cut := r.Lookup("stream-forked-from"), r.Lookup("stream-fork-offset"), r.Lookup("stream-fork-sub-offset")
+	from := r.Lookup("stream-forked-from")
+	at := r.Lookup("stream-fork-offset")
+	cut := r.Lookup("stream-fork-sub-offset")
 	if from == nil {
 		if at != nil || cut != nil {
 			return wire.ErrStreamHeader.With("Stream-Fork-Offset and Stream-Fork-Sub-Offset need Stream-Forked-From")

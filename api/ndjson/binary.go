@@ -13,7 +13,11 @@ import (
 // {"value_b64":"…","key_b64":"…"}. Decoding those as JSON would cost many times more than storing them. It returns
 // false for any other body, valid or not.
 func readBinary(body []byte) (l Lines, ok bool) {
-	const valueField, keyField, end = `{"value_b64":"`, `,"key_b64":"`, "}\n"
+	const (
+		valueField = `{"value_b64":"`
+		keyField   = `,"key_b64":"`
+		end        = "}\n"
+	)
 	if !bytes.HasPrefix(body, []byte(valueField)) {
 		return l, false
 	}

@@ -174,7 +174,9 @@ func (l *Lines) addEnvelope(number int, line []byte) error {
 
 func (l *Lines) noteKey(r *record.Record) {
 	if r.HasKey && !l.keyed {
-		l.Key, l.OneKey, l.keyed = r.Key, true, true
+		l.Key = r.Key
+		l.OneKey = true
+		l.keyed = true
 	} else if r.HasKey && !bytes.Equal(r.Key, l.Key) {
 		l.OneKey = false
 	}

@@ -125,7 +125,10 @@ type produce struct {
 }
 
 func (q *produce) read(op *broker.Op) (err error) {
-	op.Kind, op.Topic, op.Partition, op.Expected = broker.OpProduce, []byte(q.Topic), q.Partition, q.Expected
+	op.Kind = broker.OpProduce
+	op.Topic = []byte(q.Topic)
+	op.Partition = q.Partition
+	op.Expected = q.Expected
 	e := ndjson.Envelope{
 		Value: q.Value, ValueB64: q.ValueB64, Null: q.Null, Key: q.Key, KeyB64: q.KeyB64, Headers: q.Headers,
 		Pairs: q.Pairs, TimeMs: q.TimeMs, DeliverAtMs: q.DeliverAtMs, DelayMs: q.DelayMs,
@@ -230,7 +233,10 @@ func (q *Commit) read(op *broker.Op, last wire.CommitIsLast) error {
 	if err := q.Check(); err != nil {
 		return err
 	}
-	op.Kind, op.Topic, op.Group, op.Partition = broker.OpCommit, []byte(q.Topic), []byte(q.Group), q.Partition
+	op.Kind = broker.OpCommit
+	op.Topic = []byte(q.Topic)
+	op.Group = []byte(q.Group)
+	op.Partition = q.Partition
 	op.Offset, op.OrEnd = last.In(*q.Offset), bool(last)
 	if q.Member != nil {
 		op.Member, op.Generation = []byte(*q.Member), *q.Generation
@@ -271,6 +277,9 @@ func (q *ack) read(op *broker.Op) error {
 	case !ok:
 		return wire.ErrBadReceipt.With("%.100q is not a receipt", q.Receipt)
 	}
-	op.Kind, op.Topic, op.Group, op.Receipt = broker.OpAck, []byte(q.Topic), []byte(q.Group), receipt
+	op.Kind = broker.OpAck
+	op.Topic = []byte(q.Topic)
+	op.Group = []byte(q.Group)
+	op.Receipt = receipt
 	return nil
 }

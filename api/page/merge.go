@@ -61,7 +61,9 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 				return err
 			}
 		}
-		p.entries, p.scanned, p.chosen = nil, p.Next, 0
+		p.entries = nil
+		p.scanned = p.Next
+		p.chosen = 0
 	}
 	order, size, err := m.choose(r, block)
 	m.advance()
@@ -123,7 +125,9 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 				m.Unfit = p
 				break
 			}
-			count, size, text = count+1, size+e.size+idBytes, with
+			count++
+			size = size + e.size + idBytes
+			text = with
 		}
 		queue, order = queue[:len(queue)-1], append(order, p)
 		p.chosen++
@@ -189,7 +193,9 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 		if !e.skipped {
 			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)
 		}
-		e.to, e.read, e.payload = len(texts), true, len(rec.Key)+len(rec.Value)
+		e.to = len(texts)
+		e.read = true
+		e.payload = len(rec.Key) + len(rec.Value)
 		left = left[1:]
 		return len(left) > 0
 	})

@@ -45,7 +45,9 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
 	pg := Page{Source: Source{Style: Style{Base64: b64}, Stream: record.Stream{Partition: d.Partition}}}
 	text := make([]byte, 0, 64)
-	pg.partitionText, pg.timeText, pg.timeMs = text[:0:32], text[32:32], ^d.Message.TimeMs
+	pg.partitionText = text[:0:32]
+	pg.timeText = text[32:32]
+	pg.timeMs = ^d.Message.TimeMs
 	pg.namePartition()
 	b = pg.appendMessage(b, d.Offset, d.Message)
 	b = jsonscan.AppendUintMember(b[:len(b)-1], "attempt", uint64(d.Attempt))

@@ -101,7 +101,11 @@ type Mark struct{ End, Payload int }
 
 // Reset begins the page again, in buf.
 func (pg *Page) Reset(buf []byte) {
-	pg.Out, pg.Next, pg.Count, pg.Payload, pg.skipped = buf[:0], pg.First, 0, 0, 0
+	pg.Out = buf[:0]
+	pg.Next = pg.First
+	pg.Count = 0
+	pg.Payload = 0
+	pg.skipped = 0
 	switch {
 	case pg.Form != JSON:
 	case pg.Dialect == CloudEvents:

@@ -103,7 +103,9 @@ func nodesOf(st *broker.Status) []node {
 			MatchIndex: m.Match, Lag: m.Lag, ProgressKnown: st.Role == raftlog.RoleLeader,
 		}
 		if n.Self {
-			n.Lag, n.ProgressKnown, n.LastContactMs = max(m.Lag, st.Lag()), true, new(int64)
+			n.Lag = max(m.Lag, st.Lag())
+			n.ProgressKnown = true
+			n.LastContactMs = new(int64)
 		} else if !m.LastContact.IsZero() {
 			n.LastContactMs = new(max(time.Since(m.LastContact).Milliseconds(), 0))
 		}

@@ -141,7 +141,11 @@ func (r *Request) positions(group string, visit func(broker.Position)) ([]*engin
 }
 
 // The states of a group say whether it has members, and whether partitions are moving.
-const stateEmpty, stateStable, stateRebalancing = "empty", "stable", "rebalancing"
+const (
+	stateEmpty       = "empty"
+	stateStable      = "stable"
+	stateRebalancing = "rebalancing"
+)
 
 // stateWith is the state of a group once m is counted too.
 func stateWith(state string, m broker.GroupMember) string {
@@ -197,7 +201,9 @@ func DescribeGroup(r *Request) (any, error) {
 		for _, at := range slices.Concat(s.Assigned, s.Revoked) {
 			owners[at] = m.ID
 		}
-		a.State, a.Generation, generation = stateWith(a.State, m), &generation, max(generation, m.Generation)
+		a.State = stateWith(a.State, m)
+		generation = max(generation, m.Generation)
+		a.Generation = &generation
 		topics := []string{}
 		for _, topic := range m.Topics {
 			if r.lists(topic, &topicsLeft) {

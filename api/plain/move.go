@@ -448,7 +448,9 @@ func (q *moveStep) open(r *Request, topic string) error {
 			return err
 		}
 	}
-	u.Partition, u.SetUnfinished, u.OnlyUnfinished = 0, s.Unfinished, s.Unfinished
+	u.Partition = 0
+	u.SetUnfinished = s.Unfinished
+	u.OnlyUnfinished = s.Unfinished
 	u.TTLMs = cmp.Or(s.TTLMs, keptDefault(s.Default.TTLMs, here.TTLMs))
 	u.MaxBytes = cmp.Or(s.MaxBytes, keptDefault(s.Default.MaxBytes, here.MaxBytes))
 	return r.ConfigureTopic(topic, false, func(spec *engine.TopicSpec) (engine.RetentionUpdate, error) {

@@ -86,7 +86,9 @@ func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {
 		Lag: p.Lag, Rows: p.Progress.Rows, Steps: p.Progress.Steps, Lost: p.Progress.Lost,
 	}
 	if c := p.Counts; c != nil {
-		s.Scanned, s.Skipped, s.Late = &c.Scanned, &c.Skipped, &c.Late
+		s.Scanned = &c.Scanned
+		s.Skipped = &c.Skipped
+		s.Late = &c.Late
 		if len(p.Spec().Inputs) == 1 {
 			s.FirstSkipped, s.Unusable = skip(c.FirstSkipped[0]), c.Unusable[0]
 		} else {

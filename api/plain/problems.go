@@ -197,7 +197,9 @@ func (r *Request) addPipelines(l *health.List, stopped []broker.StoppedPipeline)
 		if !r.CanSee(p) {
 			continue
 		}
-		name, state, advice := p.Spec().Name, "is held up", "remove the cause; the pipeline then goes on by itself"
+		name := p.Spec().Name
+		state := "is held up"
+		advice := "remove the cause; the pipeline then goes on by itself"
 		if p.Failed {
 			state, advice = "has failed", "remove the cause, then delete the pipeline and create it again"
 		}

@@ -20,7 +20,9 @@ type pushRequest struct {
 
 func (q *pushRequest) edit(s *push.Settings) {
 	if q.Remote != nil || q.URL != nil { // a new address replaces all of the old one
-		s.Remote, s.Path, s.URL = "", "", ""
+		s.Remote = ""
+		s.Path = ""
+		s.URL = ""
 	}
 	setIfGiven(&s.Remote, q.Remote)
 	setIfGiven(&s.Path, q.Path)

@@ -324,7 +324,9 @@ func GetVersion(r *Request) (any, error) {
 		if err == nil {
 			shown, err = r.show(s, n, r.wantsDescriptor())
 		}
-		shown.Subject, shown.Version, shown.ID = name, uint32(n), 0
+		shown.Subject = name
+		shown.Version = uint32(n)
+		shown.ID = 0
 		if err == broker.ErrNoSchemaFile {
 			err = errNoVersion.With("There is no such imported file")
 		}

@@ -156,7 +156,9 @@ func textOf(field json.RawMessage) (text string) {
 func (l List) merge(r *Request, parts []part) any {
 	var items []listItem
 	var next *string // a list of streams may end before its limit
-	unreachable, total, more := []part{}, 0, false
+	unreachable := []part{}
+	total := 0
+	more := false
 	a := map[string]any{"ok": true}
 	for _, p := range parts {
 		items = append(items, p.items...)

@@ -66,7 +66,9 @@ func DescribeStream(r *Request) (any, error) {
 	if r.Query["offset"] == "latest" {
 		return nil, wire.ErrBadParameter.With("offset must be the number of an append, counted from 0")
 	}
-	page, size, limit := []streamAppend{}, 0, r.number("limit", streamsPageDefault)
+	page := []streamAppend{}
+	size := 0
+	limit := r.number("limit", streamsPageDefault)
 	take := func(p *broker.StreamPage, m *record.Record, cut uint64) bool {
 		a, isJSON := streamAppend{Offset: p.End.Position, TimeMs: m.TimeMs}, durable.IsJSON(p.Stream.ContentType())
 		switch data, _ := durable.Cut(m.Value, isJSON, cut); {

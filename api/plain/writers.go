@@ -32,7 +32,9 @@ func ListWriters(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, prefix, after := r.Query["name"], r.Query["prefix"], r.Query["after"]
+	name := r.Query["name"]
+	prefix := r.Query["prefix"]
+	after := r.Query["after"]
 	lists := map[uint32][]engine.Writer{}
 	err = r.Visit(partitions, func(p *engine.Partition) {
 		if name == "" {

@@ -49,7 +49,9 @@ func TestAClosedConnectionIsNotUsed(t *testing.T) {
 }
 
 func TestLargeEventsWaitForMemory(t *testing.T) {
-	memory, event, pieces := budget.NewSemaphore(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
+	memory := budget.NewSemaphore(1 << 20)
+	event := strings.Repeat("x", 4*smallBytes) + "\n"
+	pieces := 0
 	r := &Request{Memory: memory.Claim(nil), EventBytes: 1 << 20}
 	r.AwaitMemory = func(size int) error { return r.Memory.Wait(t.Context(), size) }
 	err := relay(t.Context(), strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {

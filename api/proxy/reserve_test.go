@@ -12,7 +12,12 @@ import (
 
 // Claim.Reserve fails while anybody queues. With a queue at both semaphores, requests must not circle between them.
 func TestRequestsGetThroughTwoContendedSemaphores(t *testing.T) {
-	const size, clients, each, triesMax = 1 << 20, 400, 3, 10
+	const (
+		size     = 1 << 20
+		clients  = 400
+		each     = 3
+		triesMax = 10
+	)
 	memory, transit := budget.NewSemaphore(32*size), budget.NewSemaphore(8*size)
 	var tries atomic.Int64
 	var running sync.WaitGroup

@@ -151,7 +151,9 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 // auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and
 // returns some of the objects that are garbage if oldest is the first point to keep.
 func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
-	kept, unseen, head := oldest.objects(), w.newest.objects(), w.newest.Seq
+	kept := oldest.objects()
+	unseen := w.newest.objects()
+	head := w.newest.Seq
 	unlisted := maps.Clone(unseen)
 	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
 	for _, folder := range []string{steps, blobs} {

@@ -299,7 +299,9 @@ func (c *checker) findEarliestState(first *step, point *state) error {
 			}
 			repair.WholeFrames(b, pos, f.ID, func(frame *record.Frame) {
 				if !found && frame.Index >= r.First && frame.TimeMs > 0 {
-					first.Index, first.TimeMs, found = frame.Index, frame.TimeMs, true
+					first.Index = frame.Index
+					first.TimeMs = frame.TimeMs
+					found = true
 				}
 			})
 			if found {

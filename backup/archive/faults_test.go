@@ -62,7 +62,9 @@ func everyState(r *rig, seed uint64) {
 	}
 	var states []state
 	var reported uint64
-	random, dead, faults := rand.New(rand.NewPCG(seed, 0)), false, map[string]int{}
+	random := rand.New(rand.NewPCG(seed, 0))
+	dead := false
+	faults := map[string]int{}
 	r.store.changed = func() { states = append(states, state{maps.Clone(r.store.objects), reported}) }
 	r.store.fault = func() (refused, lost bool) {
 		if dead || random.IntN(8) > 0 {
@@ -114,7 +116,9 @@ func TestAnInterruptedRestoreBeginsAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.story(r.round)
-	dir, a, failed := t.TempDir(), r.archive(r.store), 0
+	dir := t.TempDir()
+	a := r.archive(r.store)
+	failed := 0
 	for ; ; failed++ {
 		left := failed
 		r.store.mu.Lock()

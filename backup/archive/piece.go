@@ -90,5 +90,7 @@ func (r *pieceReader) next(visit func(*record.Frame)) (b []byte, timeMs uint64, 
 
 func (r *pieceReader) readHeader(b []byte) {
 	frames, sound := repair.FramesOf(r.p, b)
-	r.left, r.counted, r.damaged = frames, true, r.damaged || !sound
+	r.left = frames
+	r.counted = true
+	r.damaged = r.damaged || !sound
 }

@@ -176,7 +176,9 @@ func (w *Writer) renewChunks(ctx context.Context, f *file) (err error) {
 				err = nil
 			}
 		}
-		chunks, rest, pos = append(chunks, renewed...), rest[len(group):], pos+size
+		chunks = append(chunks, renewed...)
+		rest = rest[len(group):]
+		pos += size
 	}
 	f.Chunks = chunks
 	return cmp.Or(t.wait(), err)

@@ -48,7 +48,9 @@ func TestAReaderRetriesOnlyTransientFailures(t *testing.T) {
 		"interrupted":   {busy, context.DeadlineExceeded, time.Hour, time.Minute, time.Minute, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, began, s := t.Context(), time.Now(), &outage{err: c.err}
+			ctx := t.Context()
+			began := time.Now()
+			s := &outage{err: c.err}
 			if c.want == context.DeadlineExceeded {
 				var cancel func()
 				ctx, cancel = context.WithTimeout(ctx, c.most)

@@ -50,7 +50,9 @@ func (a *Archive) snapshots(ctx context.Context, points []marker, head uint64) b
 				if s.Seq == 0 || (log != "" && s.Point.Log != log) {
 					continue
 				}
-				log, found, newest = s.Point.Log, true, cmp.Or(newest, &s.state)
+				log = s.Point.Log
+				found = true
+				newest = cmp.Or(newest, &s.state)
 				s.open(ctx)
 				if !yield(s, nil) {
 					return

@@ -21,7 +21,9 @@ type uploads struct {
 }
 
 func (u *uploads) reset() {
-	u.reusableBlobs, u.nextPointFiles, u.unused = map[string]uint64{}, map[string]file{}, map[chunk]string{}
+	u.reusableBlobs = map[string]uint64{}
+	u.nextPointFiles = map[string]file{}
+	u.unused = map[chunk]string{}
 }
 
 // uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets

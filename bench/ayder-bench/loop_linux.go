@@ -159,7 +159,9 @@ func (l *loop) run(p pacer, r *recorder) error {
 
 // begin makes every connection free.
 func (l *loop) begin(p pacer, r *recorder) {
-	l.pacer, l.recorder, l.reconnects = p, r, 0
+	l.pacer = p
+	l.recorder = r
+	l.reconnects = 0
 	l.progress = l.clock()
 	l.freeAt, l.freeN = 0, 0
 	for _, c := range l.conns {
@@ -311,7 +313,10 @@ func (l *loop) reconnect(c *conn, cause string) error {
 		l.recorder.failed(cause, l.now)
 	}
 	l.transport.drop(c)
-	c.fd, c.need, c.in, c.out = -1, 0, c.in[:0], c.out[:0]
+	c.fd = -1
+	c.need = 0
+	c.in = c.in[:0]
+	c.out = c.out[:0]
 	l.reconnects++
 	if l.reconnects > reconnectsMax {
 		return fmt.Errorf("%w: %d connections broke, the last by: %s", errServerGone, l.reconnects, cause)

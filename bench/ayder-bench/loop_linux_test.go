@@ -386,7 +386,9 @@ func silentServer(t *testing.T, engine string) {
 	t.Parallel()
 	addr := serve(t, func(s net.Conn) { _, _ = io.Copy(io.Discard, s) })
 	c := testConfig("health")
-	c.addr, c.connections, c.engine = addr, 2, engine
+	c.addr = addr
+	c.connections = 2
+	c.engine = engine
 	d, err := c.dialect()
 	if err != nil {
 		t.Fatal(err)
@@ -478,7 +480,9 @@ func loopAllocates(t *testing.T, engine string) {
 		}
 	})
 	c := testConfig("health")
-	c.addr, c.connections, c.engine = addr, 2, engine
+	c.addr = addr
+	c.connections = 2
+	c.engine = engine
 	d, err := c.dialect()
 	if err != nil {
 		t.Fatal(err)

@@ -90,9 +90,11 @@ type waitArg struct {
 const (
 	opSend, opRecv = 26, 27
 
-	setupCQSize, setupClamp, setupSubmitAll = 1 << 3, 1 << 4, 1 << 7
-	setupSingleIssuer, setupDeferTaskrun    = 1 << 12, 1 << 13
-	featSingleMmap, featExtArg              = 1 << 0, 1 << 8
+	setupCQSize                          = 1 << 3
+	setupClamp                           = 1 << 4
+	setupSubmitAll                       = 1 << 7
+	setupSingleIssuer, setupDeferTaskrun = 1 << 12, 1 << 13
+	featSingleMmap, featExtArg           = 1 << 0, 1 << 8
 
 	enterGetEvents, enterExtArg = 1 << 0, 1 << 3
 	registerBufferRing          = 22
@@ -220,7 +222,9 @@ func (r *ring) buffer(id uint16) []byte {
 func (r *ring) recycleBuffer(id uint16) {
 	list := unsafe.Slice((*bufEntry)(unsafe.Pointer(&r.entries[0])), len(r.entries)/16)
 	e := &list[r.bufTail&uint32(len(list)-1)]
-	e.addr, e.size, e.id = uint64(uintptr(unsafe.Pointer(&r.buffer(id)[0]))), r.sizes, id
+	e.addr = uint64(uintptr(unsafe.Pointer(&r.buffer(id)[0])))
+	e.size = r.sizes
+	e.id = id
 	r.bufTail++
 }
 

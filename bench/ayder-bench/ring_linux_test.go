@@ -117,7 +117,10 @@ func TestBuffersGoRound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.opcode, s.fd, s.flags, s.ioPrio = opRecv, int32(fds[0]), sqeBufferSelect, recvMultishot
+		s.opcode = opRecv
+		s.fd = int32(fds[0])
+		s.flags = sqeBufferSelect
+		s.ioPrio = recvMultishot
 	}
 	arm()
 	for i := range 3 * ringBuffers {

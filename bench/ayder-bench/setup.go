@@ -50,9 +50,14 @@ func prefill(c *config) error {
 		return nil
 	}
 	fill := *c
-	fill.workload, fill.lines, fill.query, fill.expect = "ndjson", prefillLines, "", ""
+	fill.workload = "ndjson"
+	fill.lines = prefillLines
+	fill.query = ""
+	fill.expect = ""
 	fill.partitions = max(c.partitions, 1)
-	fill.connections, fill.pipeline, fill.rate = 4, 1, 0
+	fill.connections = 4
+	fill.pipeline = 1
+	fill.rate = 0
 	fill.requests = (c.prefill + prefillLines - 1) / prefillLines * int64(fill.partitions)
 	d, err := newHTTPDialect(&fill)
 	if err != nil {

@@ -71,7 +71,10 @@ func (m *uringTransport) receive(c *conn) error {
 	if err != nil {
 		return err
 	}
-	s.opcode, s.fd, s.flags, s.ioPrio = opRecv, int32(c.fd), sqeBufferSelect, recvMultishot
+	s.opcode = opRecv
+	s.fd = int32(c.fd)
+	s.flags = sqeBufferSelect
+	s.ioPrio = recvMultishot
 	s.userData = m.mark(kindRecv, c)
 	return nil
 }
@@ -90,7 +93,9 @@ func (m *uringTransport) send(c *conn, p []byte) error {
 	if err != nil {
 		return err
 	}
-	s.opcode, s.fd, s.opFlags = opSend, int32(c.fd), unix.MSG_NOSIGNAL|unix.MSG_WAITALL
+	s.opcode = opSend
+	s.fd = int32(c.fd)
+	s.opFlags = unix.MSG_NOSIGNAL | unix.MSG_WAITALL
 	s.addr, s.size = uint64(uintptr(unsafe.Pointer(&at.lent[0]))), uint32(len(p))
 	s.userData = m.mark(kindSend, c)
 	return nil

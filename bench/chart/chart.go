@@ -30,10 +30,13 @@ func SVG(title string, lines []Line, linear bool) string { return newChart(title
 
 // The picture's measures, in SVG units.
 const (
-	width, height            = 860, 400
-	left, right, top, bottom = 78, 40, 46, 92
-	legendColumn             = 190
-	legendColumns            = 4
+	width, height = 860, 400
+	left          = 78
+	right         = 40
+	top           = 46
+	bottom        = 92
+	legendColumn  = 190
+	legendColumns = 4
 )
 
 // colours are the ones of Okabe and Ito, which stay apart for colour-blind readers

@@ -147,7 +147,9 @@ func (t *transactions) run() (float64, error) {
 func (t *transactions) runFor(d time.Duration) (perSecond float64, _ error) {
 	var done atomic.Int64
 	var running sync.WaitGroup
-	errs, began, value := make([]error, len(t.clients)), time.Now(), make([]byte, recordBytes)
+	errs := make([]error, len(t.clients))
+	began := time.Now()
+	value := make([]byte, recordBytes)
 	for i, c := range t.clients {
 		running.Go(func() {
 			for n := int32(i); errs[i] == nil && time.Since(began) < d; n++ {

@@ -80,7 +80,9 @@ func (t *trial) memory(name string) error {
 }
 
 func (t *trial) run(waiting int, ordered bool) error {
-	delayed, inFlight, takes := waiting/10, waiting/100, min(timedTakes, waiting/10)
+	delayed := waiting / 10
+	inFlight := waiting / 100
+	takes := min(timedTakes, waiting/10)
 	settings := fmt.Sprintf(`{"lease_ms":3600000,"max_in_flight":1000000,"ordered":%v}`, ordered)
 	for _, step := range []func() error{
 		func() error { return t.client.CreateTopic("jobs", 1) },

@@ -24,8 +24,10 @@ const (
 	requestBatches = 8
 
 	// Of a Kafka batch.
-	batchLengthEnd, batchCodecAt, batchHeaderBytes = 12, 22, 61
-	codecMask, codecZstd                           = 7, 4
+	batchLengthEnd       = 12
+	batchCodecAt         = 22
+	batchHeaderBytes     = 61
+	codecMask, codecZstd = 7, 4
 )
 
 // history is the requests that write a file's events, over and over, to a busy topic and a quiet one.
@@ -41,7 +43,11 @@ type replay struct {
 	messages, bytes int64
 }
 
-const quietLoad, partitionLoad, topicLoad = "the quiet topic", "one partition of 64", "the whole topic"
+const (
+	quietLoad     = "the quiet topic"
+	partitionLoad = "one partition of 64"
+	topicLoad     = "the whole topic"
+)
 
 // newHistory takes lines of a file until the busy topic has size bytes.
 func newHistory(file string, size int64) (*history, error) {
@@ -58,7 +64,9 @@ func newHistory(file string, size int64) (*history, error) {
 		{load: partitionLoad, topic: busyTopic, partitions: 1},
 		{load: topicLoad, topic: busyTopic, partitions: busyPartitions},
 	}}
-	events, next, now := bytes.Split(text, []byte("\n")), 0, time.Now().UnixMilli()
+	events := bytes.Split(text, []byte("\n"))
+	next := 0
+	now := time.Now().UnixMilli()
 	add := func(t *kmsg.ProduceRequestTopic, partition, count int) {
 		records := make([]kmsg.Record, count)
 		for i := range records {

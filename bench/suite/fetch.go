@@ -26,7 +26,9 @@ func fetchAll(addr string, pid int, topic string, partitions int) (*result.Resul
 	}
 	defer conn.Close()
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxBytes, req.Topics = 11, 50<<20, []kmsg.FetchRequestTopic{{Topic: topic}}
+	req.Version = 11
+	req.MaxBytes = 50 << 20
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic}}
 	queue := &req.Topics[0].Partitions
 	for i := range partitions {
 		p := kmsg.NewFetchRequestTopicPartition()

@@ -75,7 +75,9 @@ func (t target) measured() bool { return t.value > 0 || t.zero }
 func targets(b *strings.Builder, list []target) {
 	var rows [][]string
 	for _, t := range list {
-		verdict, value, sign := missing, missing, "≥"
+		verdict := missing
+		value := missing
+		sign := "≥"
 		if t.atMost {
 			sign = "≤"
 		}

@@ -209,7 +209,9 @@ func fillAndRestore(l *lab) error {
 	for i := range bodies {
 		bodies[i] = jsonLines(i*restoreLines, restoreLines)
 	}
-	requests, written, large := 0, 0, restoreBytes/max(l.shrink, 1)
+	requests := 0
+	written := 0
+	large := restoreBytes / max(l.shrink, 1)
 	for i, size := range []string{"small", "large"} {
 		for ; written < []int{large / 10, large}[i] && err == nil; requests++ {
 			body := bodies[requests%len(bodies)]

@@ -118,7 +118,9 @@ func (c *catchup) gap() error {
 		return err
 	}
 	// The leader's files tell what it has reclaimed. It has finished when a second brings nothing more.
-	before, reclaimed, end := -1, 0, time.Now().Add(reclaimMax)
+	before := -1
+	reclaimed := 0
+	end := time.Now().Add(reclaimMax)
 	for reclaimed != before || (reclaimed <= 0 && time.Now().Before(end)) {
 		time.Sleep(time.Second)
 		if err := c.post(c.a.client(), "/admin/sealed/gc", []byte("{}")); err != nil {

@@ -29,8 +29,10 @@ const (
 	scrubPause    = 4 * time.Second // longer than the pauses in the check of old segments that follows a start
 	compressedMax = 10 * time.Minute
 
-	release, uncompressed, compressed = "0.2.0", "ayder uncompressed", "ayder compressed"
-	rewritingLoad                     = "5 k/s while compressing"
+	release       = "0.2.0"
+	uncompressed  = "ayder uncompressed"
+	compressed    = "ayder compressed"
+	rewritingLoad = "5 k/s while compressing"
 )
 
 var historyServers = []string{release, uncompressed, compressed, kafka}
@@ -131,7 +133,9 @@ func (a *archive) restart(l *lab, compressAfter string) (err error) {
 	}
 	p, err := peers.Start(l.ctx, peers.Ayder(fileName(a.name), program, addr, l.dirs[a.name], flags...), l.out)
 	if err == nil {
-		l.servers[a.name], a.addr, a.pid = p, kafkaAddr, p.Pid()
+		l.servers[a.name] = p
+		a.addr = kafkaAddr
+		a.pid = p.Pid()
 	}
 	return err
 }

@@ -140,7 +140,9 @@ func compilerPercent(g *group, load func() error) (float64, error) {
 		for _, p := range g.peers {
 			part, partErr := procfs.RunTimeOf(p.Pid(), "Compiler")
 			whole, wholeErr := procfs.RunTime(p.Pid())
-			compilers, all, err = compilers+sign*part, all+sign*whole, errors.Join(err, partErr, wholeErr)
+			compilers = compilers + sign*part
+			all = all + sign*whole
+			err = errors.Join(err, partErr, wholeErr)
 		}
 		return err
 	}

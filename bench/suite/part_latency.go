@@ -40,7 +40,9 @@ const (
 
 	// Warm-ups, in multiples of the usual one. Kafka has yet to compile the paths of a broker that is often idle, and
 	// gets some tries for that.
-	latencyWarmups, kafkaLatencyWarmups, kafkaLatencyTries = 10, 40, 3
+	latencyWarmups      = 10
+	kafkaLatencyWarmups = 40
+	kafkaLatencyTries   = 3
 )
 
 func latencyParts() []part {

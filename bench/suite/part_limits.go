@@ -234,7 +234,10 @@ func steadyWrk(l *lab, p *peers.Process, url string, connections, size int) (*re
 	if err != nil || wrkErr != nil {
 		return nil, errors.Join(err, wrkErr)
 	}
-	r.Server, r.ElapsedS, r.Requests, r.Messages = steady.Server, steady.ElapsedS, steady.Requests, steady.Requests
+	r.Server = steady.Server
+	r.ElapsedS = steady.ElapsedS
+	r.Messages = steady.Requests
+	r.Requests = steady.Requests
 	r.RequestsPerS = float64(r.Requests) / r.ElapsedS
 	r.MessagesPerS = r.RequestsPerS
 	return r, nil

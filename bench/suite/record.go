@@ -19,7 +19,11 @@ import (
 	"ayder/bench/result"
 )
 
-const recordFile, reportFile, pageFile = "run.json", "report.md", "page.md"
+const (
+	recordFile = "run.json"
+	reportFile = "report.md"
+	pageFile   = "page.md"
+)
 
 // record is everything that one run has measured.
 type record struct {
@@ -95,7 +99,9 @@ func (r *record) figures() *lab {
 	}
 	for _, name := range partNames() {
 		if p, ok := r.Parts[name]; ok {
-			l.parts, l.runs, l.printed[name] = append(l.parts, name), append(l.runs, p.Runs...), p.Printed
+			l.parts = append(l.parts, name)
+			l.runs = append(l.runs, p.Runs...)
+			l.printed[name] = p.Printed
 			maps.Copy(l.facts, p.Facts)
 		}
 	}

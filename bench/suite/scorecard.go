@@ -57,7 +57,11 @@ func (l *lab) toolTargets() [][]string {
 		value := ratio(l.median("backlog: full "+name), l.median("backlog: tenth "+name))
 		return target{value: value, limit: 10, atMost: true, decimal: 1}
 	}
-	const appends, kafka, http = "appends: ayder ", "clients: ayder, Kafka face: ", "clients: ayder, HTTP: "
+	const (
+		appends = "appends: ayder "
+		kafka   = "clients: ayder, Kafka face: "
+		http    = "clients: ayder, HTTP: "
+	)
 	single := func(load string) target { return atLeast(0.85, kafka+load, http+load) }
 	return [][]string{
 		targetRow("Longest wait beside any list, ms", atMost(2, 1, "GET /broker/topics",

@@ -44,7 +44,9 @@ func (l *lab) find(partName, server, load string) summary {
 	}
 	s.rounds = len(list)
 	if s.rounds > 0 {
-		s.slowestPerS, s.requestsPerS, s.fastestPerS = slices.Min(rates), result.Median(rates), slices.Max(rates)
+		s.slowestPerS = slices.Min(rates)
+		s.requestsPerS = result.Median(rates)
+		s.fastestPerS = slices.Max(rates)
 	}
 	s.messagesPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS })
 	s.mbPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS * float64(r.MessageBytes) / 1e6 })

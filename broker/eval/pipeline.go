@@ -93,7 +93,9 @@ type Result struct {
 // Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers, less
 // than for a query, because a pipeline must keep up with them.
 func (r *Executor) Work(w *Worker, done func(Result)) {
-	env, began, produced := r.env, netpoll.Now(), r.env.Produced()
+	env := r.env
+	began := netpoll.Now()
+	produced := r.env.Produced()
 	step, more, err := r.work(w)
 	done(Result{step, more, r.retryAt, err})
 	env.pauseForProducers(pipePauseFactor*(netpoll.Now()-began), produced)
@@ -106,7 +108,9 @@ func (r *Executor) work(w *Worker) (step *Step, more bool, err error) {
 		if p := recover(); p != nil {
 			r.env.Logger.Error("bug: a pipeline failed",
 				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
-			step, more, err = nil, false, failPipe("it hit a server bug; see the server's log")
+			step = nil
+			more = false
+			err = failPipe("it hit a server bug; see the server's log")
 		}
 	}()
 	r.reader = w.readers[0]
@@ -141,7 +145,9 @@ func (r *Executor) build() error {
 			return failPipe("its state cannot be restored: %v", err)
 		}
 	}
-	r.op, r.steps, r.stateBytes = op, r.from.Steps, len(r.from.State)
+	r.op = op
+	r.steps = r.from.Steps
+	r.stateBytes = len(r.from.State)
 	r.stepsSinceState = len(r.from.Journal)
 	r.headers = p.query != nil && p.query.Filter.ReadsHeaders()
 	if len(r.pipe.Spec().Inputs) > 1 {
@@ -153,7 +159,9 @@ func (r *Executor) build() error {
 	}
 	for i := range r.pipe.Spec().Inputs {
 		s := &r.sources[i]
-		s.index, s.cursors, s.fill = i, make(map[uint32]*pipeCursor), r.fill
+		s.index = i
+		s.cursors = make(map[uint32]*pipeCursor)
+		s.fill = r.fill
 		if r.windows != nil {
 			s.clock = r.windows.Clock(i)
 		}
@@ -177,7 +185,9 @@ func (r *Executor) replay(step *engine.PipelineRead) error {
 	var cursors []*pipeCursor
 	for _, page := range step.Pages {
 		c := r.cursor(page.Source, page.Partition)
-		c.next, c.end, c.saved = page.From, page.To, min(c.saved, page.From)
+		c.next = page.From
+		c.end = page.To
+		c.saved = min(c.saved, page.From)
 		r.lost += page.To - page.From
 		cursors = append(cursors, c)
 	}
@@ -270,7 +280,9 @@ func (r *Executor) begin() {
 	if cap(r.arena) > pipeArenaKept {
 		r.arena = nil
 	}
-	r.arena, r.rows, r.rowsMax = r.arena[:0], r.rows[:0], min(pipeRowsBytes, r.frameBytes()/8)
+	r.arena = r.arena[:0]
+	r.rows = r.rows[:0]
+	r.rowsMax = min(pipeRowsBytes, r.frameBytes()/8)
 	r.mustSave, r.retryAt = false, 0
 	for i := range r.sources {
 		r.sources[i].pipeStepState = pipeStepState{freeMs: math.MinInt64}
@@ -437,7 +449,9 @@ func (r *Executor) floor(c *extent) uint64 {
 // finish makes the step of what was taken.
 func (r *Executor) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	s := &Step{}
-	s.Pipeline, s.Number, s.Schemas = r.pipe.ID(), r.steps, r.schemas
+	s.Pipeline = r.pipe.ID()
+	s.Number = r.steps
+	s.Schemas = r.schemas
 	span := uint64(0)
 	for _, c := range cursors {
 		if c.read > c.from {

@@ -101,7 +101,9 @@ func (r *Executor) rewind(c *pipeCursor) {
 	if logMs <= presentMs || r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
 		return
 	}
-	s, ms, writtenMs := &r.sources[c.source], c.placeMs, int64(c.head().timeMs)
+	s := &r.sources[c.source]
+	ms := c.placeMs
+	writtenMs := int64(c.head().timeMs)
 	latest, ok := r.windows.Latest(s.index)
 	if ms > presentMs && ms > latest && ms-presentMs < logMs-ms { // nearer to the wall's time than to the log's
 		s.earlyMs = ms

@@ -181,7 +181,9 @@ func (p *scanPage) append(offset uint64, r *record.Record) {
 // get sets m to the i-th message, but for its partition.
 func (p *scanPage) get(i int, m *query.Message) {
 	e := &p.messages[i]
-	m.Offset, m.TimeMs, m.HasKey = e.offset, e.timeMs, e.hasKey
+	m.Offset = e.offset
+	m.TimeMs = e.timeMs
+	m.HasKey = e.hasKey
 	m.Key, m.Value = p.bytes[e.key:e.value:e.value], p.bytes[e.value:e.headers:e.headers]
 	m.Headers = m.Headers[:0]
 	for rest := p.bytes[e.headers:e.end]; len(rest) > 0; {
@@ -210,6 +212,9 @@ func (p *scanPage) drop(n int) {
 	p.bytes = p.bytes[:kept]
 	for i := range p.messages {
 		e := &p.messages[i]
-		e.key, e.value, e.headers, e.end = e.key-from, e.value-from, e.headers-from, e.end-from
+		e.key -= from
+		e.value -= from
+		e.headers -= from
+		e.end -= from
 	}
 }

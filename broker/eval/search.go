@@ -109,7 +109,9 @@ func (s *search) begin() error {
 		meanBytes := 1 + s.topic.Partition(e.stream.Partition).Stats().Bytes/max(1, c.top-c.floor)
 		c.chunkMax = min(max(1, searchChunkBytes/meanBytes), searchChunkMessages)
 		c.chunk = min(uint64(2+*s.request.Limit/len(s.extents)), c.chunkMax)
-		e.first, e.next, e.end = c.low, c.low, c.high
+		e.first = c.low
+		e.next = c.low
+		e.end = c.high
 		s.cursors = append(s.cursors, c)
 	}
 	return nil

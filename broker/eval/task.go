@@ -48,8 +48,12 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 			err = problem.Internal
 		}
 	}()
-	t.env, t.ctx, t.worker = env, ctx, w
-	t.resumed, t.produced, t.reportAt = netpoll.Now(), env.Produced(), t.Began+int64(queryProgressEvery)
+	t.env = env
+	t.ctx = ctx
+	t.worker = w
+	t.resumed = netpoll.Now()
+	t.produced = env.Produced()
+	t.reportAt = t.Began + int64(queryProgressEvery)
 	if answer, err = t.answer(t, w); err != nil {
 		return nil, queryError(err)
 	}

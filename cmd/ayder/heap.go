@@ -47,7 +47,9 @@ type heap struct {
 // start sets the collector's limits, and watches the heap for as long as the process lives.
 func (h *heap) start(c *config.Config, logger *slog.Logger) {
 	limit := cmp.Or(c.HeapBytes(), math.MaxInt64)
-	h.limit, h.spare, h.percent = uint64(limit), uint64(c.Budget().Share(heapSpareBytes)), c.GCPercent
+	h.limit = uint64(limit)
+	h.spare = uint64(c.Budget().Share(heapSpareBytes))
+	h.percent = c.GCPercent
 	h.room = uint64(c.HeapRoomBytes())
 	debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT hurries the collector, nothing else
 	debug.SetGCPercent(h.percentFor(0))

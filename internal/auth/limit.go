@@ -123,7 +123,9 @@ func parseLimit(text []byte) (*Limit, error) {
 	var requests, burst, size, daily uint64
 	for option := range bytes.SplitSeq(text, []byte(";")) {
 		name, value, _ := bytes.Cut(option, []byte("="))
-		to, unit, parse := (*uint64)(nil), "/s", parseCount
+		to := (*uint64)(nil)
+		unit := "/s"
+		parse := parseCount
 		switch string(name) {
 		case "rate":
 			to = &requests

@@ -181,7 +181,9 @@ func (s *Semaphore) dropIfUnused(a *account) {
 
 // hold takes c out of its queue, and makes it hold n bytes.
 func (c *Claim) hold(n int) {
-	s, old, own := c.semaphore, c.account, c.Bytes()
+	s := c.semaphore
+	old := c.account
+	own := c.Bytes()
 	c.account = nil
 	if n > 0 {
 		c.account = s.account(c.owner, n)
@@ -209,7 +211,9 @@ func (c *Claim) enqueue(n int, ready func()) {
 	if a.queue.Len() == 0 {
 		s.queued = append(s.queued, a)
 	}
-	c.account, c.queueEntry, c.ready = a, a.queue.PushBack(c), ready
+	c.account = a
+	c.queueEntry = a.queue.PushBack(c)
+	c.ready = ready
 	c.bytes.Store(int64(-n))
 	s.waiting.Add(1)
 }

@@ -54,7 +54,9 @@ func (s *scanner) splitRow(data []byte, atEOF bool) (n int, message []byte, err 
 	case bytes.HasPrefix(row, []byte("sep=")) && len(bytes.TrimRight(row, "\r\n")) == len("sep=;"): // as for Excel
 		t.separator = row[len("sep=")]
 	default:
-		t.separator, t.header, t.headerRow = separator, s.line, string(bytes.TrimRight(row, "\r\n"))
+		t.separator = separator
+		t.header = s.line
+		t.headerRow = string(bytes.TrimRight(row, "\r\n"))
 		err = s.readHeader()
 	}
 	return n, message, err

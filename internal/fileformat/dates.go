@@ -106,7 +106,9 @@ func (o DateOrder) convert(cell []byte) ([]byte, error) {
 // rewrite turns the captures of writtenDate into ISO 8601. The order only decides what the form leaves open.
 func (o DateOrder) rewrite(m []string) (text string, ok bool) {
 	parts := dateParts.FindAllString(m[1], 3)
-	day, month, year := parts[0], parts[1], parts[2]
+	day := parts[0]
+	month := parts[1]
+	year := parts[2]
 	switch {
 	case isName(day) || (o == MonthFirst && len(day) <= 2 && !isName(month)):
 		day, month = month, day

@@ -97,7 +97,9 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 			return err
 		}
 	}
-	s, in, first := &scanner{Options: o, warn: warn, line: 1}, bufio.NewScanner(r), true
+	s := &scanner{Options: o, warn: warn, line: 1}
+	in := bufio.NewScanner(r)
+	first := true
 	var message []byte
 	in.Buffer(make([]byte, min(guessBytes, o.BytesMax)), o.BytesMax)
 	in.Split(func(data []byte, atEOF bool) (n int, _ []byte, err error) {

@@ -27,7 +27,11 @@ func leading() Report {
 // The metric is made by LocalProblems, so a kind that it cannot find would always be 0 there.
 func TestANodeAloneFindsEveryKind(t *testing.T) {
 	plants := map[Kind]func(*Report){
-		NoLeader:    func(r *Report) { r.Status.Role, r.Status.Leader, r.NotReady = "follower", nil, "no leader" },
+		NoLeader: func(r *Report) {
+			r.Status.Role = "follower"
+			r.Status.Leader = nil
+			r.NotReady = "no leader"
+		},
 		Unreachable: func(r *Report) { r.Status.Peers[1].LastContactMs = new(silenceMax.Milliseconds()) },
 		LogStopped:  func(r *Report) { r.NotReady = "storage failed: EIO" },
 		Damage:      func(r *Report) { r.Status.Damaged = 1 },

@@ -193,7 +193,9 @@ func (v *Survey) mayVote(n *Node) bool {
 
 // checkLeadership says why nobody leads, if that is so.
 func (v *Survey) checkLeadership(l *List) {
-	voters, answer, responded := 0, 0, "responded"
+	voters := 0
+	answer := 0
+	responded := "responded"
 	for _, n := range v.Nodes {
 		if n.Voter {
 			voters++

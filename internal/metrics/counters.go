@@ -102,7 +102,12 @@ type CommitStats struct {
 
 // NewCommitStats returns the stats of one loop, with bounds that are the same for all.
 func NewCommitStats() *CommitStats {
-	const us, ms, kib, mib = 1_000, 1_000_000, 1 << 10, 1 << 20
+	const (
+		us  = 1_000
+		ms  = 1_000_000
+		kib = 1 << 10
+		mib = 1 << 20
+	)
 	return &CommitStats{
 		SyncNs: newHistogram(50*us, 100*us, 150*us, 200*us, 250*us, 300*us, 400*us, 500*us, 750*us,
 			1*ms, 2*ms, 5*ms, 10*ms, 20*ms, 50*ms, 100*ms, 200*ms, 500*ms, 1000*ms, 2000*ms, 5000*ms),

@@ -18,7 +18,9 @@ func TestChainsAreReadAsPeopleSaveThem(t *testing.T) {
 		testkit.Must(t, err)
 		return string(text)
 	}
-	leaf, issuer, key := read(ca.CertFile("a")), read(ca.File()), read(ca.KeyFile("a"))
+	leaf := read(ca.CertFile("a"))
+	issuer := read(ca.File())
+	key := read(ca.KeyFile("a"))
 	all := leaf + issuer + key
 	for name, tt := range map[string]struct {
 		text           string

@@ -58,23 +58,40 @@ func (b *Batch) Reset(keepBytes int) {
 		b.buf = make([]byte, FrameHeaderBytes, batchBytesInitial)
 	}
 	b.buf = b.buf[:FrameHeaderBytes]
-	b.Index, b.TimeMs, b.sections, b.open = 0, 0, 0, 0
-	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole, b.Prepared = 0, 0, 0, 0, nil, nil, nil
+	b.Index = 0
+	b.TimeMs = 0
+	b.sections = 0
+	b.open = 0
+	b.Term = 0
+	b.Kind = 0
+	b.flags = 0
+	b.group = 0
+	b.Synced = nil
+	b.whole = nil
+	b.Prepared = nil
 }
 
 // Load makes the batch hold the frame with this header and payload (copied), as another node sealed it. Seal
 // keeps its kind, flags, group, sections and time, and writes the place that it is given.
 func (b *Batch) Load(h *Header, payload []byte) {
 	b.buf = append(b.buf[:FrameHeaderBytes], payload...)
-	b.Index, b.TimeMs, b.Term, b.Kind = 0, h.TimeMs, h.Term, h.Kind
-	b.sections, b.flags, b.group, b.open = h.Sections, h.Flags, h.Group, 0
+	b.Index = 0
+	b.TimeMs = h.TimeMs
+	b.Term = h.Term
+	b.Kind = h.Kind
+	b.sections = h.Sections
+	b.flags = h.Flags
+	b.group = h.Group
+	b.open = 0
 }
 
 // Join appends a copy of the sections of part.
 func (b *Batch) Join(part *Batch) {
 	b.pad()
 	b.buf = append(b.buf, part.buf[FrameHeaderBytes:]...)
-	b.sections, b.TimeMs, b.open = b.sections+part.sections, max(b.TimeMs, part.TimeMs), 0
+	b.sections += part.sections
+	b.TimeMs = max(b.TimeMs, part.TimeMs)
+	b.open = 0
 }
 
 // Joined returns a new batch with the sections of all parts.
@@ -94,7 +111,9 @@ func Joined(parts []*Batch) *Batch {
 func (b *Batch) SealedIn(frame []byte) {
 	b.whole = frame
 	f := b.Frame()
-	b.Index, b.TimeMs, b.Term = f.Index, f.TimeMs, f.Term
+	b.Index = f.Index
+	b.TimeMs = f.TimeMs
+	b.Term = f.Term
 }
 
 // BatchIn is like Load, but makes a batch of the frame's own memory. Seal overwrites the header there.
@@ -182,7 +201,10 @@ func (b *Batch) beginSection(t SectionType, s Stream, base uint64, count uint32)
 // Seal writes the frame header for the given place and returns the finished frame, which aliases
 // the batch. h's Size, Sections, Flags, Group, and where they are zero Kind and TimeMs, are filled in from the batch.
 func (b *Batch) Seal(h Header, segment uint64) []byte {
-	h.Size, h.Sections, h.Flags, h.Group = uint32(len(b.buf)), b.sections, b.flags, b.group
+	h.Size = uint32(len(b.buf))
+	h.Sections = b.sections
+	h.Flags = b.flags
+	h.Group = b.group
 	if h.Kind == 0 {
 		h.Kind = b.Kind
 	}

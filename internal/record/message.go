@@ -138,12 +138,16 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	}
 	le := binary.LittleEndian
 	size = int(le.Uint32(b))
-	idem, key, headers := int(le.Uint16(b[6:])), int(le.Uint32(b[16:])), int(le.Uint32(b[20:]))
+	idem := int(le.Uint16(b[6:]))
+	key := int(le.Uint32(b[16:]))
+	headers := int(le.Uint32(b[20:]))
 	if size > len(b) || key > size || headers > size || RecordHeaderBytes+idem+key+headers > size {
 		return 0, false
 	}
 	r.TimeMs = le.Uint64(b[8:])
-	r.HasKey, r.HasIdem, r.Null = b[4]&FlagKey != 0, b[4]&FlagIdem != 0, b[4]&FlagNull != 0
+	r.HasKey = b[4]&FlagKey != 0
+	r.HasIdem = b[4]&FlagIdem != 0
+	r.Null = b[4]&FlagNull != 0
 	delayed := b[4]&FlagDelay != 0
 	r.IsDelay, r.Letter = b[4]&FlagSpan != 0, b[4]&FlagLetter != 0
 	b = b[RecordHeaderBytes:size]

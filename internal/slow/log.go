@@ -151,11 +151,15 @@ func (l *Log) enter(e entry) {
 		if old.Route != e.Route || old.cause != e.cause || !old.shared.overlaps(e.shared) {
 			continue
 		}
-		count, tasks, shared := old.count+e.count, old.housekeeping|e.housekeeping, old.shared.within(e.shared)
+		count := old.count + e.count
+		tasks := old.housekeeping | e.housekeeping
+		shared := old.shared.within(e.shared)
 		if e.life().length() > old.life().length() {
 			*old = e
 		}
-		old.count, old.housekeeping, old.shared = count, tasks, shared
+		old.count = count
+		old.housekeeping = tasks
+		old.shared = shared
 		return
 	}
 	l.entries.add(e, entriesMax)

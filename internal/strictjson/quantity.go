@@ -21,7 +21,9 @@ func wholeQuantity(name, value []byte) ([]byte, error) {
 	if !ends("_ms") && !ends("_bytes") {
 		return value, nil
 	}
-	n, ok, known := int64(0), false, ""
+	n := int64(0)
+	ok := false
+	known := ""
 	switch hasUnit := value[0] == '"' && unicode.IsLetter(rune(value[len(value)-2])); {
 	case hasUnit && ends("_bytes"):
 		known = units.SizeUnits

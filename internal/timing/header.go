@@ -8,7 +8,9 @@ const Skip int64 = -1
 // threeDigits holds "000" "001" … "999" one after the other.
 var threeDigits = func() (table [3000]byte) {
 	for i := range 1000 {
-		table[i*3], table[i*3+1], table[i*3+2] = byte('0'+i/100), byte('0'+i/10%10), byte('0'+i%10)
+		table[i*3] = byte('0' + i/100)
+		table[i*3+1] = byte('0' + i/10%10)
+		table[i*3+2] = byte('0' + i%10)
 	}
 	return table
 }()

@@ -111,7 +111,9 @@ func TestMergeEqualsOneRecorder(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	one, loops := NewRecorder(3), []*Recorder{NewRecorder(3), NewRecorder(3), NewRecorder(3)}
 	for range 30_000 {
-		route, stage, ns := rng.IntN(3), Stage(rng.IntN(StageCount)), rng.Int64N(int64(time.Second))
+		route := rng.IntN(3)
+		stage := Stage(rng.IntN(StageCount))
+		ns := rng.Int64N(int64(time.Second))
 		one.Record(route, stage, ns)
 		loops[rng.IntN(3)].Record(route, stage, ns)
 	}

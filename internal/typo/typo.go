@@ -35,12 +35,15 @@ func Hint(name string, known []string, otherwise string) string {
 
 // Distance counts the bytes that must be added, dropped, replaced or swapped with a neighbour to make a into b.
 func Distance(a, b string) int {
-	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	older := make([]int, len(b)+1)
+	old := make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
 	for i := range len(a) {
-		older, old, row = old, row, older
+		older, old = old, older
+		old, row = row, old
 		row[0] = i + 1
 		for j := range len(b) {
 			replaced := old[j]

@@ -77,7 +77,9 @@ func (b *BufRing) Bytes(id uint16) []byte {
 // Put queues the buffer for the kernel; it is given with the next Publish. Each id must be put once per completion.
 func (b *BufRing) Put(id uint16) {
 	e := &b.entries[int(b.tail)&(len(b.entries)-1)]
-	e.Addr, e.Len, e.ID = address(b.Bytes(id)), b.size, id
+	e.Addr = address(b.Bytes(id))
+	e.Len = b.size
+	e.ID = id
 	b.tail++
 }
 
@@ -94,6 +96,8 @@ func (b *BufRing) Publish() {
 
 func (b *BufRing) free() error {
 	err := errors.Join(FreeAnon(b.memory), FreeAnon(b.data))
-	b.memory, b.data, b.entries = nil, nil, nil
+	b.memory = nil
+	b.data = nil
+	b.entries = nil
 	return err
 }

@@ -28,7 +28,9 @@ func TestEntriesAreReusedClean(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
-	file, text, back := int(f.Fd()), anonString(t, "text"), anon(t, 8)
+	file := int(f.Fd())
+	text := anonString(t, "text")
+	back := anon(t, 8)
 	for range 3 {
 		mine, peer := socketpair(t, unix.SOCK_STREAM)
 		dup, err := unix.Dup(mine)

@@ -51,7 +51,9 @@ func TestTCPConversation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	accepts, recvs, ops := collect(r), collect(r), collect(r)
+	accepts := collect(r)
+	recvs := collect(r)
+	ops := collect(r)
 	listener, addr := listen(t)
 	s := r.SQE()
 	s.PrepAcceptMultishot(listener)

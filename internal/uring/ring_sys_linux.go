@@ -95,7 +95,9 @@ func mapRing(fd int, off int64, size int) ([]byte, error) {
 // setPointers sets the pointers into the mapped memory.
 func (c *core) setPointers(p *params) {
 	word := func(off uint32) *uint32 { return (*uint32)(unsafe.Pointer(&c.rings[off])) }
-	c.sqHead, c.sqTail, c.sqFlags = word(p.SQ.Head), word(p.SQ.Tail), word(p.SQ.Flags)
+	c.sqHead = word(p.SQ.Head)
+	c.sqTail = word(p.SQ.Tail)
+	c.sqFlags = word(p.SQ.Flags)
 	c.cqHead, c.cqTail = word(p.CQ.Head), word(p.CQ.Tail)
 	c.sqes = unsafe.Slice((*SQE)(unsafe.Pointer(&c.entries[0])), p.SQEntries)
 	c.cqes = unsafe.Slice((*CQE)(unsafe.Pointer(&c.rings[p.CQ.CQEs])), p.CQEntries)

@@ -104,14 +104,18 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		if err != nil {
 			return buf, err
 		}
-		b.records, b.codec, buf = grown[len(buf):], None, grown
+		b.records = grown[len(buf):]
+		b.codec = None
+		buf = grown
 	}
 	if len(b.records) > limit {
 		return buf, tooLarge(limit)
 	}
 	const noTime = math.MaxUint64
 	r := b.Records(noTime)
-	b.StoredBytes, b.OldestMs, b.NewestMs = 0, math.MaxInt64, 0
+	b.StoredBytes = 0
+	b.OldestMs = math.MaxInt64
+	b.NewestMs = 0
 	for i := range b.Count {
 		m := r.Next()
 		switch {
@@ -167,7 +171,9 @@ func (r *Reader) Next() *record.Record {
 	r.varint() // the offset delta: records are stored in their order
 	m.Key = r.bytes()
 	m.Value = r.bytes()
-	m.HasKey, m.Null, m.Headers = m.Key != nil, m.Value == nil, m.Headers[:0]
+	m.HasKey = m.Key != nil
+	m.Null = m.Value == nil
+	m.Headers = m.Headers[:0]
 	count := r.varint()
 	r.badHeaders = !r.failed && count > record.HeadersMax
 	for ; count > 0 && !r.failed && !r.badHeaders; count-- {

@@ -29,7 +29,10 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 	}
 	timeMs, b := int64(min(m.TimeMs, math.MaxInt64)), w.Out
 	if w.count == 0 {
-		w.start, w.base, w.baseMs, w.maxMs = len(b), offset, timeMs, timeMs
+		w.start = len(b)
+		w.base = offset
+		w.baseMs = timeMs
+		w.maxMs = timeMs
 		b = append(b, make([]byte, headerBytes)...)
 	}
 	keySize, valueSize := sizeOrNull(m.Key, !m.HasKey), sizeOrNull(m.Value, m.Null)
@@ -50,7 +53,9 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 		b = append(binary.AppendVarint(b, int64(len(name))), name...)
 		b = append(binary.AppendVarint(b, int64(len(value))), value...)
 	}
-	w.Out, w.count, w.maxMs = b, w.count+1, max(w.maxMs, timeMs)
+	w.Out = b
+	w.count++
+	w.maxMs = max(w.maxMs, timeMs)
 	return true
 }
 
@@ -58,7 +63,10 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 // where it has compacted a log.
 func (w *Writer) SkipTo(offset uint64) {
 	w.Finish()
-	w.start, w.base, w.baseMs, w.maxMs = len(w.Out), offset-1, -1, -1
+	w.start = len(w.Out)
+	w.base = offset - 1
+	w.baseMs = -1
+	w.maxMs = -1
 	w.Out = append(w.Out, make([]byte, headerBytes)...)
 	w.seal(0)
 }

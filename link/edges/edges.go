@@ -168,7 +168,10 @@ func (tb *Table) noteContact(c *broker.Call, topic, direction, name, formerly st
 		if e.stored.ms == 0 || e.stored.silent {
 			tb.changed.Ring()
 		}
-		e.lastMs, e.contactedAt, e.contacted, e.replaced = b.WallMs(), now, true, false
+		e.lastMs = b.WallMs()
+		e.contactedAt = now
+		e.contacted = true
+		e.replaced = false
 	})
 }
 

@@ -70,7 +70,9 @@ func (tb *Table) load(c *broker.Call) (t *term, err error) {
 		for _, w := range writers {
 			k, stored := readWriter(p.Stream().Topic, w)
 			e := cmp.Or(t.entries[k], &entry{lastMs: stored.ms})
-			e.stored, e.partition, t.entries[k] = stored, p.Stream().Partition, e
+			e.stored = stored
+			e.partition = p.Stream().Partition
+			t.entries[k] = e
 		}
 		tb.changed.Ring()
 	}

@@ -49,7 +49,9 @@ func TestWithShortTimeoutsNoLeaderOutlastsASilence(t *testing.T) {
 }
 
 func TestTimeoutsAreLongOnlyUnderAHealthyLeader(t *testing.T) {
-	a, b, c := &node{}, &node{}, &node{}
+	a := &node{}
+	b := &node{}
+	c := &node{}
 	for name, test := range map[string]struct {
 		happen           func(*leaderWatch)
 		leader, follower bool // whose timeouts are long: those of a and of b

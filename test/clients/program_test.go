@@ -35,7 +35,9 @@ func start(t *testing.T, env []string, argv ...string) *program {
 	input, err := cmd.StdinPipe()
 	testkit.Must(t, err)
 	p := &program{t: t, name: argv[0], input: input}
-	cmd.Dir, cmd.Stdout, cmd.Stderr = project, p, &p.log
+	cmd.Dir = project
+	cmd.Stdout = p
+	cmd.Stderr = &p.log
 	cmd.Env = append(append(os.Environ(), "PYTHONUNBUFFERED=1", "AYDER_TOKEN=dev"), env...)
 	testkit.Must(t, cmd.Start())
 	p.process = cmd.Process

@@ -123,7 +123,9 @@ func (g *goStep) latest() error {
 	if _, err := g.ProduceBatch(g.ctx, late.Topics[0], news); err != nil {
 		return err
 	}
-	late.UntilEnd, late.ManualCommit, late.Member = false, true, "named"
+	late.UntilEnd = false
+	late.ManualCommit = true
+	late.Member = "named"
 	consumer := g.NewConsumer(late)
 	for r, err := range consumer.Records(g.ctx) {
 		if err == nil {

@@ -44,7 +44,9 @@ func (s *set) open(t *testing.T, dir fs.FS, now time.Time) (*servertest.Server, 
 	t.Helper()
 	server := servertest.New(t, servertest.Options{})
 	args, env, n := s.settings(t, server.Addr)
-	server.Args, server.Env, n.now = args, env, now
+	server.Args = args
+	server.Env = env
+	n.now = now
 	server.LoadDir(dir)
 	server.SetClock(now)
 	server.Start()

@@ -33,7 +33,9 @@ func TestALostDiskComesBackFromRealS3(t *testing.T) {
 }
 
 func loseTheDisk(t *testing.T, endpoint string) {
-	env, place, key := proc.S3Env(endpoint), "s3://"+proc.S3Bucket+"/shop", filepath.Join(t.TempDir(), "key")
+	env := proc.S3Env(endpoint)
+	place := "s3://" + proc.S3Bucket + "/shop"
+	key := filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, []byte(rand.Text()+rand.Text()), 0o600))
 	b := onServer(t, proc.Run(t, proc.Options{Env: env, Args: []string{
 		"--backup-to", place, "--backup-every", "100ms", "--backup-key-file", key, "--restore-if-empty",
@@ -141,7 +143,9 @@ func TestSmallMemoryBacksUpToRealS3(t *testing.T) {
 	s := proc.Run(t, inGroup(t, proc.Options{Env: proc.S3Env(proc.MinIO.Run(t)), Args: []string{
 		"--backup-to", "s3://" + proc.S3Bucket, "--backup-every", "1s", "--backup-key-file", key, "--restore-if-empty",
 	}}, 128*mib))
-	c, body, count := s.Connect(t), make([]byte, mib/2), 1000
+	c := s.Connect(t)
+	body := make([]byte, mib/2)
+	count := 1000
 	for range count {
 		rand.Read(body)
 		c.MustProduce(t, "t", 0, body)

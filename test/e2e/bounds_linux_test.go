@@ -67,7 +67,12 @@ func bystander(t *testing.T, s *proc.Server) (stop func()) {
 // beyond its output limit; everything else waits in the client's own pipeline.
 func TestSlowReadersCostABoundedAmount(t *testing.T) {
 	testkit.Slow(t)
-	const readers, requests, count, size = 8, 200, 64, 400_000
+	const (
+		readers  = 8
+		requests = 200
+		count    = 64
+		size     = 400_000
+	)
 	// The tail, the page being made for each reader (16 MiB, a third more as base64, and as much again while it
 	// grows), and what a server holds anyway.
 	const bound = 32*mib + readers*2*24*mib + 160*mib

@@ -72,7 +72,11 @@ func mustReadPages(t *testing.T, c *testkit.Client, count, size int) {
 func TestLargeDataDirectory(t *testing.T) {
 	testkit.LongOnly(t)
 	t.Parallel()
-	const lines, size, requests = 7, 1 << 20, 30
+	const (
+		lines    = 7
+		size     = 1 << 20
+		requests = 30
+	)
 	s := proc.Run(t, proc.Options{DefaultSizes: true, Args: []string{"--tail-bytes", "32MiB"}})
 	c := s.Connect(t)
 	for i := range requests {

@@ -41,7 +41,9 @@ func TestForwardingOverTLS(t *testing.T) {
 	}
 	t.Parallel()
 	c, ca := cluster.Prepare(t, 3, forwarding), certstest.New(t)
-	leader, trusting, wary := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	leader := c.Nodes[0]
+	trusting := c.Nodes[1]
+	wary := c.Nodes[2]
 	ca.ServeHTTPS(leader)
 	statuses := map[string]int{ca.ServeHTTPS(trusting): 200, ca.ServeHTTPS(wary): 307}
 	trusting.Options.Env = append(trusting.Options.Env, "SSL_CERT_FILE="+ca.File())

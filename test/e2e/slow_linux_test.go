@@ -110,9 +110,13 @@ func freezing(t *testing.T, disks ...*proc.Disk) func() {
 func throttling(t *testing.T, s *proc.Server) func() {
 	group, v1 := newGroup(t, "cpu")
 	set := func(file, value string) error { return os.WriteFile(filepath.Join(group, file), []byte(value), 0) }
-	file, limited, unlimited := "cpu.max", "1000 150000", "max"
+	file := "cpu.max"
+	limited := "1000 150000"
+	unlimited := "max"
 	if v1 {
-		file, limited, unlimited = "cpu.cfs_quota_us", "1000", "-1"
+		file = "cpu.cfs_quota_us"
+		limited = "1000"
+		unlimited = "-1"
 		_ = set("cpu.cfs_period_us", "150000")
 	}
 	if err := set(file, unlimited); err != nil {

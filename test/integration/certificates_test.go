@@ -114,7 +114,9 @@ func (c testCluster) visit(n *cluster.Node, cert tls.Certificate) *tls.Conn {
 // new one, and then the old one is trusted no more.
 func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
 	t.Parallel()
-	c, ca, next := newThree(t, servertest.Options{}), certstest.New(t), certstest.New(t)
+	c := newThree(t, servertest.Options{})
+	ca := certstest.New(t)
+	next := certstest.New(t)
 	ca.Secure(c.Nodes...)
 	c.Start(c.Nodes...)
 	first, want := c.Nodes[0], c.more("rotate", nil, 5)
@@ -230,7 +232,9 @@ func TestRedirectsOverTLS(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		o.Args, o.Env = notForwarding.Args, notForwarding.Env
 		c, ca := newThree(t, o), certstest.New(t)
-		plain, leader, follower := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		plain := c.Nodes[0]
+		leader := c.Nodes[1]
+		follower := c.Nodes[2]
 		const target = "/broker/topics/secure/produce?partition=0&key=a%20b"
 		leaderHTTPS, url := ca.ServeHTTPS(leader), "https://"+ca.ServeHTTPS(follower)+target
 		c.Start(c.Nodes...)

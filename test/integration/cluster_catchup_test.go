@@ -93,7 +93,9 @@ func TestCatchingUpCostsWhatWasMissed(t *testing.T) {
 		a.powerCut(a.Others(away)...) // or the entries would still be in their memory
 		a.Start(a.Others(away)...)
 		disk := a.Machine(away).Disk()
-		sent, used, traffic := a.SentTo(away), disk.UsedBytes(), disk.Traffic()
+		sent := a.SentTo(away)
+		used := disk.UsedBytes()
+		traffic := disk.Traffic()
 		var peak atomic.Int64
 		disk.Pace(func(int) { peak.Store(max(peak.Load(), disk.UsedBytes())) })
 		a.Start(away)

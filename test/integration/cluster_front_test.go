@@ -19,7 +19,9 @@ func TestALostFrontIsRefilledAndNotCopied(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
 	c := startWithSlabs(t, 1)
-	lost, empty, sound := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	lost := c.Nodes[0]
+	empty := c.Nodes[1]
+	sound := c.Nodes[2]
 	c.Stop(c.Nodes...)
 	loseFront(c.Machine(lost), string(c.slabs[0][:20]))
 	for _, path := range filesLike(c.Machine(empty), "checkpoint-*") { // so that it puts its whole log aside

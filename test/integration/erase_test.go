@@ -384,7 +384,9 @@ func startLedByFirst(t *testing.T) testCluster {
 func TestEraseOnEachNode(t *testing.T) {
 	testkit.Slow(t)
 	c := startLedByFirst(t)
-	leader, first, late := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1]), c.Machine(c.Nodes[2])
+	leader := c.Machine(c.Nodes[0])
+	first := c.Machine(c.Nodes[1])
+	late := c.Machine(c.Nodes[2])
 	plantSecrets(t, leader.Connect(t))
 	fillSegments(t, leader.Connect(t), 1)
 	c.Isolate(c.Nodes[2])

@@ -97,7 +97,11 @@ func TestAMonthAtFullSpeed(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
-	const state, kept, message = monthSegment / 2, 2 * monthSegment, 96 << 10
+	const (
+		state   = monthSegment / 2
+		kept    = 2 * monthSegment
+		message = 96 << 10
+	)
 	s := servertest.Start(t, servertest.Options{})
 	c := s.Connect(t)
 	fillKeys(t, c, state)

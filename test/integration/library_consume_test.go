@@ -178,9 +178,13 @@ func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f
 
 func TestLibraryStartsANewGroupWhereItIsTold(t *testing.T) {
 	c := newConsuming(t, 1, 2)
-	late, timed, missing := untilEnd("late"), untilEnd("timed"), untilEnd("missing")
+	late := untilEnd("late")
+	timed := untilEnd("timed")
+	missing := untilEnd("missing")
 	tomorrow := time.Now().Add(24 * time.Hour)
-	late.Start, timed.Start, missing.Topics = ayder.AtEnd(), ayder.AtTime(tomorrow), []string{"none"}
+	late.Start = ayder.AtEnd()
+	timed.Start = ayder.AtTime(tomorrow)
+	missing.Topics = []string{"none"}
 	c.mustRead(late, "")
 	_, err := c.ProduceBatch(c.ctx, "t", []ayder.Message{{}, {Time: tomorrow}})
 	testkit.Must(t, err)

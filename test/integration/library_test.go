@@ -137,7 +137,11 @@ func TestLibraryDoesNotRepeatAWriteToARocketTopic(t *testing.T) {
 func TestLibraryProducerStoresOnceAndInOrder(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	const keys, count, partitions = 50, 9000, 8
+	const (
+		keys       = 50
+		count      = 9000
+		partitions = 8
+	)
 	g := startThree(t, servertest.Options{})
 	ctx, admin := library(t, nil, g.Addrs()...)
 	testkit.Must(t, admin.CreateTopic(ctx, "t", 1))

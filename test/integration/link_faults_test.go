@@ -82,7 +82,9 @@ func TestLinksThroughFaults(t *testing.T) {
 
 func (x *linkTrial) newSource() {
 	x.source.createTopic("from", 2)
-	x.history, x.floors, x.shifts = make([][]int, 2), map[int]int{}, map[int]int{}
+	x.history = make([][]int, 2)
+	x.floors = map[int]int{}
+	x.shifts = map[int]int{}
 }
 
 func (x *linkTrial) newDestination() {

@@ -13,7 +13,11 @@ import (
 // Large messages for many loops at once need more room than the spares have, so the loops take turns.
 func TestManyLoopsShareTwoSpares(t *testing.T) {
 	t.Parallel()
-	const segment, partitions, each = 4 << 20, 16, 4
+	const (
+		segment    = 4 << 20
+		partitions = 16
+		each       = 4
+	)
 	s := startSingle(t, servertest.Options{Args: []string{"--loops=16", "--shards=16", "--commit-timeout=60s"}})
 	n := 0
 	for _, path := range filesLike(s.Server, "*.ready") {

@@ -215,7 +215,11 @@ func TestAMonthOfAQueue(t *testing.T) {
 // A busy topic keeps a day, and shares its segments with one that keeps everything.
 func TestAMonthOfRetentionBesideAnArchive(t *testing.T) {
 	testkit.Slow(t)
-	const partitions, busy, archived = 4, 128 << 10, 8 << 10
+	const (
+		partitions = 4
+		busy       = 128 << 10
+		archived   = 8 << 10
+	)
 	runMonth(t, func(m *month) {
 		m.post("/broker/topics", fmt.Appendf(nil, `{"name":"busy","partitions":%d,"ttl_ms":86400000}`, partitions))
 		count := m.live(7, time.Hour, func(i int) {

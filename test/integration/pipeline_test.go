@@ -171,7 +171,10 @@ func liveWindows(p *pipetest.Driver, leader func() string) {
 		done.Wait()
 	}
 	p.CaughtUp("p")
-	got, want, last, messages := p.Counts("p"), map[int]int{}, 0, 0
+	got := p.Counts("p")
+	want := map[int]int{}
+	last := 0
+	messages := 0
 	for partition := range partitions {
 		for page := (testkit.Page{Truncated: true}); page.Truncated; {
 			target := fmt.Sprintf("/broker/consume/in/g/%d?offset=%d&limit=1000&consistency=leader",

@@ -249,7 +249,11 @@ func TestPushKeepsItsIDAndHidesResponses(t *testing.T) {
 	r.await(pushGroup, `"acked":1`)
 	r.produce(1, "1")
 	id := func() string { return r.next().Header.Get("webhook-id") }
-	if first, retry, redriven, other := id(), id(), id(), id(); first != retry || first != redriven || first == other {
+	first := id()
+	retry := id()
+	redriven := id()
+	other := id()
+	if first != retry || first != redriven || first == other {
 		t.Error(first, retry, redriven, other)
 	}
 }

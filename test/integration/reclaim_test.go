@@ -317,7 +317,9 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 		t.Helper()
 		r := u.Must("GET", "/broker/topics/big", "")
 		testkit.Must(t, r.JSON(&d))
-		p, c, count := d.Partitions[0], s.Connect(t), uint64(0)
+		p := d.Partitions[0]
+		c := s.Connect(t)
+		count := uint64(0)
 		if p.Bytes > most || p.Bytes < most-testkit.BriefOrLong[uint64](3<<19, 3<<20) { // floors move in steps
 			t.Fatal(&r)
 		}

@@ -316,7 +316,9 @@ var kafkaRights = []expectation{
 		return commitRequest(n("kafkaGroup"), n("topic"), n("kafkaMember"), generationOf(n))
 	}),
 	request("read", 0, func(n names) kmsg.Request {
-		group, topic, partitions := n("group"), n("topic"), []int32{0}
+		group := n("group")
+		topic := n("topic")
+		partitions := []int32{0}
 		return &kmsg.OffsetFetchRequest{
 			Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: partitions}},
 			Groups: []kmsg.OffsetFetchRequestGroup{

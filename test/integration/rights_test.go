@@ -375,7 +375,9 @@ func (w *walk) newTenant(mark string) *party {
 // begin makes the tenants.
 func (w *walk) begin() {
 	w.close()
-	w.versions, w.clients, w.peers = map[kmsg.Key][2]int16{}, map[string]*testkit.Client{}, map[[2]string]net.Conn{}
+	w.versions = map[kmsg.Key][2]int16{}
+	w.clients = map[string]*testkit.Client{}
+	w.peers = map[[2]string]net.Conn{}
 	served, err := kafkawire.Ask[*kmsg.ApiVersionsResponse](w.peer(w.leader, nobody), &kmsg.ApiVersionsRequest{})
 	check(err)
 	for _, a := range served.ApiKeys {
@@ -399,7 +401,9 @@ func (w *walk) begin() {
 		w.deleted.must("DELETE %s", what)
 	}
 	w.deleted.must(`POST /broker/groups/{group}/leave {"member":"{member}"}`)
-	w.own, w.state, w.view = w.newTenant("own"), "", w.foreignView()
+	w.own = w.newTenant("own")
+	w.state = ""
+	w.view = w.foreignView()
 }
 
 func (w *walk) foreignView() (all string) {

@@ -18,7 +18,9 @@ func TestRoutesKeepALeaderWithOldFilesFromTakingAPrefixBack(t *testing.T) {
 	t.Parallel()
 	const produce = "/broker/topics/shop.t/produce?partition=0"
 	r := servertest.NewRouted(t, 3, "shop. a", servertest.Options{Args: []string{cluster.IgnorePriorities}})
-	main, a, old := r.Clusters["main"], r.Clusters["a"], t.TempDir()
+	main := r.Clusters["main"]
+	a := r.Clusters["a"]
+	old := t.TempDir()
 	testkit.Must(t, os.WriteFile(old+"/routes", nil, 0o600))
 	testkit.Must(t, os.WriteFile(old+"/remotes", []byte("main http://"+strings.Join(main.Addrs(), ",http://")), 0o600))
 	late := main.Nodes[2]
@@ -82,7 +84,9 @@ func TestRoutesGiveOneHomeThroughRandomChanges(t *testing.T) {
 
 func changeRoutesAtRandom(t *testing.T, random *rand.Rand) {
 	r := servertest.StartRouted(t, 1, shopAndMetrics, servertest.Options{})
-	names, prefixes, files := []string{"main", "a", "b"}, []string{"x.", "x.y.", "z."}, make([]string, 3)
+	names := []string{"main", "a", "b"}
+	prefixes := []string{"x.", "x.y.", "z."}
+	files := make([]string, 3)
 	for i := range files {
 		for _, prefix := range prefixes {
 			if n := random.IntN(4); n < len(names) {

@@ -18,7 +18,9 @@ func routesSucceed(t *testing.T, at asker) bool {
 func TestRoutesBeginAddAndRetireByTheGuide(t *testing.T) {
 	t.Parallel()
 	r := servertest.NewRouted(t, 1, "shop. a", servertest.Options{})
-	main, a, s := firstOf(t, r, "main"), r.Clusters["a"], servertest.New(t, servertest.Options{})
+	main := firstOf(t, r, "main")
+	a := r.Clusters["a"]
+	s := servertest.New(t, servertest.Options{})
 	both, err := os.ReadFile(r.RemotesFile())
 	testkit.Must(t, err)
 	alone := []byte("main http://" + main.addr)
@@ -75,7 +77,9 @@ func TestRoutesCommandFailsWhileARetiredClusterHasData(t *testing.T) {
 func TestRoutesSurviveARestoreWhileTheOthersAreDown(t *testing.T) {
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
-	a, copied, dir := firstOf(t, r, "a"), t.TempDir(), t.TempDir()
+	a := firstOf(t, r, "a")
+	copied := t.TempDir()
+	dir := t.TempDir()
 	a.want(200, "PUT /kv/shop.n/k v")
 	clitest.Must(t, firstOf(t, r, "main").addr, "", "backup", copied, "--cluster", "a")
 	_, err := backup.Restore(copied, dir, backup.Target{})

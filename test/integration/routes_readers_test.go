@@ -74,7 +74,9 @@ func TestRoutesKeepReadersGoingThroughFailovers(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer running.Wait()
 	defer stop()
-	readers, through, sent := []*routedReader{{events: true}, {position: "-1"}}, main.Nodes[2], int64(0)
+	readers := []*routedReader{{events: true}, {position: "-1"}}
+	through := main.Nodes[2]
+	sent := int64(0)
 	for _, reader := range readers {
 		running.Go(func() { _ = testkit.Poll(ctx, func() bool { reader.read(ctx, t, through.Addr()); return false }) })
 	}

@@ -262,7 +262,9 @@ func TestRoutesNeverGiveANameTwoHomes(t *testing.T) {
 	t.Parallel()
 	const changed = "shop. a\nold. a"
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
-	main, a, first := firstOf(t, r, "main"), firstOf(t, r, "a"), r.Clusters["main"]
+	main := firstOf(t, r, "main")
+	a := firstOf(t, r, "a")
+	first := r.Clusters["main"]
 	main.want(200, "POST /broker/topics/t/produce 1")
 	for kind, request := range map[string]string{
 		"namespace": "/kv/old.x/k v", "stream": "/v1/stream/old.x",

@@ -346,7 +346,9 @@ func TestAbandonedWritesAreNotCarriedOut(t *testing.T) {
 		o.Args = []string{"--loops=1", "--shards=1"}
 		addr := listenForKafka(t, &o.Args)
 		n := newSlowNode(t, servertest.Start(t, o))
-		write, deletion, read := newSlowNode(t, n.server), newSlowNode(t, n.server), newSlowNode(t, n.server)
+		write := newSlowNode(t, n.server)
+		deletion := newSlowNode(t, n.server)
+		read := newSlowNode(t, n.server)
 		kafka := map[int16]*net.TCPConn{-1: dialKafka(t, addr), 0: dialKafka(t, addr)}
 		waited := n.produceWhileLoopDoes(func() {
 			write.send("POST", produceTo, "given up")

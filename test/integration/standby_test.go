@@ -50,7 +50,9 @@ func TestAStandbyOverASlowLine(t *testing.T) {
 	}
 	c.Stop(standby)
 
-	old, copied, dir := t.TempDir(), t.TempDir(), t.TempDir()
+	old := t.TempDir()
+	copied := t.TempDir()
+	dir := t.TempDir()
 	disk := c.Machine(standby).Disk()
 	for _, path := range disk.Paths() {
 		content, _ := disk.Get(path)

@@ -28,7 +28,9 @@ func onStream(t *testing.T, c *testkit.Client, want int, method, path, body stri
 func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, oneLoop)
-	c, filler, want := s.Connect(t), strings.Repeat("x", 200<<10), ""
+	c := s.Connect(t)
+	filler := strings.Repeat("x", 200<<10)
+	want := ""
 	onStream(t, c, 201, "PUT", "source", "")
 	onStream(t, c, 201, "PUT", "large", "")
 	for i := range 200 {

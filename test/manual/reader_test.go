@@ -71,7 +71,10 @@ func readPage(name, text string) *commandPage {
 			before = &step{page: name, line: i + 2, script: body}
 			m.steps = append(m.steps, before)
 		case before != nil && (mark == "json" || mark == "text"):
-			before.kind, before.answer, before.from, before.to = mark, body, i+1, end
+			before.kind = mark
+			before.answer = body
+			before.from = i + 1
+			before.to = end
 			before = nil
 		}
 		i = end

@@ -47,7 +47,9 @@ func TestGuideWorkers(t *testing.T) {
 			flags := strings.Join(servers, ",") + " --lease 2s"
 			var out testkit.Output
 			cmd := shellCommand(t.Context(), dir, strings.Replace(w.command, "SERVERS", flags, 1))
-			cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &out, &out, &syscall.SysProcAttr{Setpgid: true}
+			cmd.Stdout = &out
+			cmd.Stderr = &out
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			testkit.Must(t, cmd.Start())
 			defer func() {
 				_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)

@@ -65,7 +65,9 @@ func (tr *trial) export(n *node) (dir string) {
 
 // copyOffline is ayder backup --data-dir into a new directory, which the caller removes.
 func (tr *trial) copyOffline(n *node) (copies string) {
-	what, dir, copies := "ayder backup --data-dir of "+n.ID, tr.export(n), tr.tempDir()
+	what := "ayder backup --data-dir of " + n.ID
+	dir := tr.export(n)
+	copies = tr.tempDir()
 	defer os.RemoveAll(dir)
 	log, err := backup.OpenOffline(dir)
 	tr.must(what+" fails", err)

@@ -61,7 +61,10 @@ func (tr *trial) newNode(member *cluster.Node) *node {
 
 // giveNewBackups takes effect at the node's next start.
 func (tr *trial) giveNewBackups(n *node) {
-	n.logID, n.copies, n.promised, n.landmarks = "", tr.tempDir(), 0, nil
+	n.logID = ""
+	n.copies = tr.tempDir()
+	n.promised = 0
+	n.landmarks = nil
 	n.place = &place{
 		random: testkit.Random(tr.t), counts: tr.counts, objects: map[string]object{},
 		ignoresOnce: tr.sloppy && tr.random.IntN(3) > 0,

@@ -86,7 +86,9 @@ func (p *place) open() objstore.Store {
 // behave ends all rudeness.
 func (p *place) behave() {
 	p.locked(func() {
-		p.capacity, p.offline, p.rudeFor = 0, false, 0
+		p.capacity = 0
+		p.offline = false
+		p.rudeFor = 0
 		p.deliver(overtakenMax)
 	})
 }

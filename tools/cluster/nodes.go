@@ -28,7 +28,9 @@ func (o *options) newCluster() (*cluster.Cluster, error) {
 		return nil, err
 	}
 	for i, n := range c.Nodes {
-		n.ID, n.RaftPort, n.HTTPPort = fmt.Sprint("node", i+1), o.ports[i], o.ports[i]+1
+		n.ID = fmt.Sprint("node", i+1)
+		n.RaftPort = o.ports[i]
+		n.HTTPPort = o.ports[i] + 1
 		n.Options.Dir = filepath.Join(o.dir, n.ID)
 		if o.tls {
 			n.UseTLS(o.certs())

@@ -35,7 +35,9 @@ func TestPayloadOfALineIsOneJSONValue(t *testing.T) {
 
 func TestPayloadsDifferAndVaryInSize(t *testing.T) {
 	seen := map[string]bool{}
-	small, medium, large := 0, 0, 0
+	small := 0
+	medium := 0
+	large := 0
 	for i := range uint32(20_000) {
 		p := appendPayload(nil, testSeed, name{request: i}, false)
 		if seen[string(p)] {

@@ -108,7 +108,9 @@ func answer(listener int, positions []int64) error {
 
 // hits reports whether the read touches the block at a position, and that block is bad in its file.
 func (n *notification) hits(at int64) bool {
-	fd, size, from := n.args[0], int64(n.args[2]), int64(n.args[3])
+	fd := n.args[0]
+	size := int64(n.args[2])
+	from := int64(n.args[3])
 	if from >= at+blockBytes || from+size <= at {
 		return false
 	}

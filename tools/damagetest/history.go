@@ -162,7 +162,9 @@ func (r *round) rollBack() {
 	r.backUp()
 	r.stop()
 	r.copy(dirSnapshot, dirData)
-	r.ledger, r.forked, r.setBack = r.snapped.clone(), true, true
+	r.ledger = r.snapped.clone()
+	r.forked = true
+	r.setBack = true
 	r.logStep("roll-back", "to the snapshot")
 	r.server = r.start("roll-back", dirData)
 	r.write()
@@ -185,7 +187,9 @@ func (r *round) backUp() {
 		r.abortOn(fmt.Errorf("%v", o), who, "fails on a sound log")
 	}
 	found := r.findings()
-	r.backedUp, r.forked, r.setBack = r.ledger.clone(), false, false
+	r.backedUp = r.ledger.clone()
+	r.forked = false
+	r.setBack = false
 	r.restore(who, dirBackup, r.backedUp, nil, "")
 	if r.findings() > found {
 		must(errFound) // whatever used this backup would be blamed for it

@@ -188,7 +188,9 @@ func (r *round) tool(args ...string) outcome {
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, r.Bin, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = proc.Environment(), &stdout, &stderr
+	cmd.Env = proc.Environment()
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	var err error
 	if len(r.badBlocks) > 0 && r.noEIO == nil {
 		err = withBadBlocks(r.badBlocks, cmd.Run)

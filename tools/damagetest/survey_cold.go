@@ -77,7 +77,10 @@ func appendSections(b []byte, runs codec.Reader) []byte {
 	for runs.Len() > 0 {
 		_, _ = runs.Uvarint(), runs.Uvarint()
 		for heads, bodies := codec.NewReader(runs.Prefixed()), codec.NewReader(runs.Prefixed()); heads.Len() > 0; {
-			count, _, _, _ := heads.Uvarint(), heads.Uvarint(), heads.Uvarint(), heads.Uvarint()
+			count := heads.Uvarint()
+			_ = heads.Uvarint()
+			_ = heads.Uvarint()
+			_ = heads.Uvarint()
 			sec := record.Section{Type: record.SectionRecords, Count: uint32(count)}
 			sec.Body = bodies.Bytes(heads.Uvarint())
 			if count > 0 {

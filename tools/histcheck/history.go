@@ -113,7 +113,9 @@ func (h history) resolve(final map[uint64]place) history {
 			if !found || p.partition != o.partition {
 				continue
 			}
-			o.outcome, o.offset, o.ret = outcomeOK, p.offset, forever
+			o.outcome = outcomeOK
+			o.offset = p.offset
+			o.ret = forever
 		default:
 			continue // a read that nobody saw
 		}

@@ -113,7 +113,9 @@ func (c *kvClient) run(done <-chan struct{}) {
 // perform does one thing and records it.
 func (c *kvClient) perform() kvOp {
 	o := kvOp{client: c.number, key: c.key(c.random)}
-	target, method, body := fmt.Sprintf("/kv/%s/k%d", group, o.key), "PUT", []byte(nil)
+	target := fmt.Sprintf("/kv/%s/k%d", group, o.key)
+	method := "PUT"
+	body := []byte(nil)
 	switch dice := c.random.IntN(100); {
 	case dice < 30:
 		o.kind = kvPut

@@ -105,7 +105,9 @@ func (g *group) note(event string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	words := append(strings.Fields(event), "")
-	member, what, partition := words[0], words[1], words[2]
+	member := words[0]
+	what := words[1]
+	partition := words[2]
 	owner := g.owners[partition]
 	if (what == "assigned" && owner != "") || (what == "read" && owner != member) || what == "lost" {
 		g.faults = append(g.faults, fmt.Sprintf("%s, and its owner is %q", event, owner))

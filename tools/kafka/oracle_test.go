@@ -361,7 +361,9 @@ func (s *script) producers() {
 	id := s.ask("producer id", kmsg.InitProducerID, 4, `{}`).(*kmsg.InitProducerIDResponse).ProducerID
 	send := func(step string, id int64, epoch int16, sequence int32) {
 		s.produce(step, 11, -1, "t", 1, s.batch(func(b *kmsg.RecordBatch) {
-			b.ProducerID, b.ProducerEpoch, b.FirstSequence = id, epoch, sequence
+			b.ProducerID = id
+			b.ProducerEpoch = epoch
+			b.FirstSequence = sequence
 		}, kmsg.Record{}, kmsg.Record{}))
 	}
 	for i, sequence := range []int32{0, 0, 2, 0, 6, 4, 6, 8, 10, 0, 2, 3} {

@@ -216,7 +216,9 @@ func (w *worker) add(name string, config map[string]string) {
 func TestConnectCopiesAFile(t *testing.T) {
 	installed(t, "connect")
 	c := runCluster(t)
-	from, to, w := writeFile(t, "from", ""), writeFile(t, "to", ""), c.runWorker(t.TempDir())
+	from := writeFile(t, "from", "")
+	to := writeFile(t, "to", "")
+	w := c.runWorker(t.TempDir())
 	w.add("source", map[string]string{"connector.class": "FileStreamSource", "file": from, "topic": "lines"})
 	w.add("sink", map[string]string{"connector.class": "FileStreamSink", "file": to, "topics": "lines"})
 	var lines []string
@@ -266,7 +268,9 @@ plugin.discovery=service_load
 func TestMirrorMakerMovesFromKafka(t *testing.T) {
 	argv := java(installed(t, "connect"), "org.apache.kafka.connect.mirror.MirrorMaker")
 	real, c := runKafka(t), runCluster(t)
-	old, client, copies := connect(t, []string{real}, eager...), connect(t, c.addrs, eager...), c.follow("orders")
+	old := connect(t, []string{real}, eager...)
+	client := connect(t, c.addrs, eager...)
+	copies := c.follow("orders")
 	create(t, old, "orders")
 	var values []string
 	work := func() (offset int64) {

@@ -37,7 +37,10 @@ func (f *follower) step() error {
 		if _, err := f.do(remove("/broker/topics/"+f.topic), 200); err != nil {
 			return err
 		}
-		f.parts[0], f.read, f.fed, f.cursor = part{}, 0, 0, ""
+		f.parts[0] = part{}
+		f.read = 0
+		f.fed = 0
+		f.cursor = ""
 		return f.begin()
 	}
 	if f.read == len(f.parts[0].notes) {

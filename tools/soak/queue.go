@@ -99,7 +99,9 @@ func (q *queueClient) recreate() error {
 			return err
 		}
 	}
-	q.jobs, q.letters, q.totals = map[int]*job{}, 0, queueTotals{}
+	q.jobs = map[int]*job{}
+	q.letters = 0
+	q.totals = queueTotals{}
 	settings := post(q.group(), `{"max_attempts":%d,"backoff_ms":1}`, queueAttemptsMax)
 	settings.method = "PUT"
 	for _, r := range []request{
@@ -171,7 +173,10 @@ func (q *queueClient) taken(all []delivery, nowMs, leaseMs int64) error {
 		if j.state != waiting || d.Attempt != j.attempts+1 || nowMs+clockSlackMs < j.dueMs {
 			return fmt.Errorf("%+v was handed out at %d as attempt %d", *j, nowMs, d.Attempt)
 		}
-		j.state, j.attempts, j.takenMs, j.receipt = leased, d.Attempt, nowMs, d.Receipt
+		j.state = leased
+		j.attempts = d.Attempt
+		j.takenMs = nowMs
+		j.receipt = d.Receipt
 		q.totals.Delivered++
 		q.countWork("take")
 		if j.lapsed = leaseMs != longLeaseMs; j.lapsed {
@@ -222,7 +227,9 @@ func (q *queueClient) sendVerdict(j *job, verdict string) error {
 		r.target += fmt.Sprint("&delay_ms=", delayMs)
 		q.failed(j, delayMs, "nacked")
 	case "release":
-		j.state, j.dueMs, j.attempts = waiting, 0, j.attempts-1
+		j.state = waiting
+		j.dueMs = 0
+		j.attempts--
 	case "reject":
 		q.failed(j, 0, "rejected")
 	case "extend":

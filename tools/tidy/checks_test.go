@@ -131,6 +131,20 @@ func TestStatements(t *testing.T) {
 	}
 }
 
+func TestAssignments(t *testing.T) {
+	root := load(t, "a.go", `package a
+const a, b, c = 1, 2, 3
+func _() {
+	x, y := 1, 2
+	x, y, z := f()
+	x, y, z = y, z, x
+	for i, j, k, l := 0, 0, 0, 0; ; {
+	}
+}
+`)
+	wantFaults(t, checkAssignments(root), "a.go:2: 3 values", "a.go:6: 3 values", "a.go:7: 4 values")
+}
+
 func TestParentheses(t *testing.T) {
 	root := load(t, "a.go", `package a
 var _ = (a && b) || c || (d && (e || f))

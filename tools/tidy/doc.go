@@ -6,8 +6,8 @@
 //
 //   - imports: which package may import which (imports.go). A new dependency is an architectural decision, and is
 //     recorded in the table, in the same commit. Test files may import any package of ours.
-//   - statements: one to a line. The head of an if or a switch may only assign what its condition reads, and && has
-//     parentheses inside ||.
+//   - statements: one to a line. The head of an if or a switch may only assign what its condition reads, no
+//     statement assigns more than two values, and && has parentheses inside ||.
 //   - width: at most 120 columns in a line.
 //   - comments: every package has one, and so has every exported identifier of a public package.
 //   - rights: only broker/rights.go asks a token's scope for its roles and its prefix.

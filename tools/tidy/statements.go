@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"fmt"
 	"go/ast"
 	"go/token"
 	"go/types"
@@ -73,6 +74,34 @@ func noteOperands(node ast.Node, read map[string]bool) {
 		}
 		return true
 	})
+}
+
+// valuesMax is how many values one statement may assign. With more, a reader has to count commas to pair them with
+// their names. The results of one call count as one.
+const valuesMax = 2
+
+// checkAssignments finds assignments and declarations of more values than that.
+func checkAssignments(t *tree) []fault {
+	var faults []fault
+	t.parsed(func(s *source) {
+		for node := range ast.Preorder(s.file) {
+			if n := len(assignedValues(node)); n > valuesMax {
+				text := fmt.Sprintf("%d values are assigned at once: give each a line", n)
+				faults = append(faults, fault{s.path, s.line(node.Pos()), text})
+			}
+		}
+	})
+	return faults
+}
+
+func assignedValues(node ast.Node) []ast.Expr {
+	switch n := node.(type) {
+	case *ast.AssignStmt:
+		return n.Rhs
+	case *ast.ValueSpec:
+		return n.Values
+	}
+	return nil
 }
 
 // checkParentheses finds && inside || without parentheses.

@@ -24,6 +24,7 @@ func TestTree(t *testing.T) {
 		{"syntax", unparsed},
 		{"imports", checkImports(root)},
 		{"statements", checkStatements(root)},
+		{"assignments", checkAssignments(root)},
 		{"parentheses", checkParentheses(root)},
 		{"width", checkWidth(root)},
 		{"package comments", checkPackageComments(root)},

@@ -123,7 +123,9 @@ func modinfo(text string) []byte {
 		Ehsize: head, Shentsize: 64, Shnum: 3, Shstrndx: 2,
 	}
 	copy(h.Ident[:], elf.ELFMAG)
-	h.Ident[4], h.Ident[5], h.Ident[6] = byte(elf.ELFCLASS64), byte(elf.ELFDATA2LSB), 1
+	h.Ident[4] = byte(elf.ELFCLASS64)
+	h.Ident[5] = byte(elf.ELFDATA2LSB)
+	h.Ident[6] = 1
 	sections := []elf.Section64{
 		{},
 		{Name: 1, Type: uint32(elf.SHT_PROGBITS), Off: head, Size: uint64(len(text))},

@@ -42,7 +42,9 @@ func newSample(t testing.TB, frames, streams int, body func(*rand.Rand) []byte) 
 		h := record.Header{Index: index + 1, Term: 1, TimeMs: 3 * index, Durable: index, Kind: record.KindBatch}
 		b := make([]byte, record.FrameHeaderBytes)
 		if h.Sections = random.Uint32N(6); h.Sections == 5 {
-			h.Kind, h.Sections, b = record.KindRaft, 0, append(b, "no-op"...)
+			h.Kind = record.KindRaft
+			h.Sections = 0
+			b = append(b, "no-op"...)
 		}
 		for range h.Sections {
 			s := record.Stream{Topic: 1, Partition: uint32(random.IntN(streams))}

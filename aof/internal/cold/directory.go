@@ -56,7 +56,9 @@ type Reader struct {
 // Reset turns to a file. onRead, which may be nil, is told the size of each read.
 func (r *Reader) Reset(f disk.File, onRead func(n int)) {
 	r.source = source{file: f, stored: r.stored, onRead: onRead}
-	r.top.at, r.leaf.at, r.at = extent{}, extent{}, extent{}
+	r.top.at = extent{}
+	r.leaf.at = extent{}
+	r.at = extent{}
 }
 
 // Found is a run, which is valid until the Reader is used again.

@@ -169,7 +169,9 @@ func (p *Plain) readRuns(l *layout, pos uint32) (err error) {
 
 // assemble makes the next frame in dst, which is zeros of its size with padding.
 func (p *Plain) assemble(dst []byte, h record.Header, l *layout) {
-	b, pieces, found := dst[:record.FrameHeaderBytes], h.Sections, uint32(0)
+	b := dst[:record.FrameHeaderBytes]
+	pieces := h.Sections
+	found := uint32(0)
 	if h.Kind != record.KindBatch {
 		pieces = 1
 	}

@@ -31,7 +31,9 @@ func nextRun(block *codec.Reader) (r RunIter) {
 func (r *RunIter) Next() *record.Section {
 	s, h := &r.last, &r.heads
 	end := s.Base + uint64(s.Count)
-	s.Count, s.Flags, s.Base = uint32(h.Uvarint()), uint8(h.Uvarint()), end+h.Uvarint()
+	s.Count = uint32(h.Uvarint())
+	s.Flags = uint8(h.Uvarint())
+	s.Base = end + h.Uvarint()
 	s.FrameMs += h.Uvarint()
 	s.Body = r.bodies.Bytes(h.Uvarint())
 	if h.Failed() || r.bodies.Failed() {
@@ -42,7 +44,9 @@ func (r *RunIter) Next() *record.Section {
 
 // appendRun encodes sections of one stream.
 func appendRun(b []byte, secs []record.Section) []byte {
-	heads, size, last := make([]byte, 0, 8*len(secs)), 0, &record.Section{}
+	heads := make([]byte, 0, 8*len(secs))
+	size := 0
+	last := &record.Section{}
 	for i := range secs {
 		s := &secs[i]
 		heads = appendNumbers(heads, uint64(s.Count), uint64(s.Flags), s.Base-last.Base-uint64(last.Count),

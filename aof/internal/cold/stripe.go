@@ -76,7 +76,9 @@ func (s *sorter) take(dst []record.Section, key uint64, run int32) []record.Sect
 	for had := l.bytes; len(l.sections) > 0 && (had-l.bytes < blockBytes || l.bytes < blockBytes/2); {
 		p := l.sections[0]
 		sec := record.Section{Body: s.mem[p.from:p.to]}
-		l.sections, l.bytes, s.picks[p.nth] = l.sections[1:], l.bytes-len(sec.Body), run
+		l.sections = l.sections[1:]
+		l.bytes -= len(sec.Body)
+		s.picks[p.nth] = run
 		if key != othersKey {
 			sec, _ = record.ReadSection(sec.Body) // add has read it
 			sec.FrameMs = record.FrameTimeMs(s.mem[p.frame:])
@@ -153,6 +155,8 @@ func (w *Writer) packBlock() {
 	for i := len(p.entries) - 1; i >= 0 && p.entries[i].block.size == 0; i-- {
 		p.entries[i].block = block
 	}
-	p.blocks, p.open, p.runs = appendNumbers(p.blocks, uint64(block.size), p.runs), p.open[:0], 0
+	p.blocks = appendNumbers(p.blocks, uint64(block.size), p.runs)
+	p.open = p.open[:0]
+	p.runs = 0
 	w.rest()
 }

@@ -49,7 +49,9 @@ func (t *table) encode() []byte {
 func decodeTable(b []byte) (t table, ok bool) {
 	r := codec.NewReader(b)
 	r.Require(r.Uint32() == crc32.Checksum(b[4:], castagnoli))
-	t.seed, t.size, t.sum = r.Uint64(), r.Uint32(), r.Uint32()
+	t.seed = r.Uint64()
+	t.size = r.Uint32()
+	t.sum = r.Uint32()
 	t.root, t.distance = extent{r.Uint32(), r.Uint32()}, r.Uint32()
 	s, largest := stripe{to: disk.BlockBytes, end: disk.BlockBytes}, uint32(blockBytes)
 	for n := r.Uint32(); n > 0 && !r.Failed(); n-- {

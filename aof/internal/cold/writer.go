@@ -135,7 +135,9 @@ func (w *Writer) writeBlock(b []byte) extent {
 	le.PutUint32(b, blockSum(b, w.table.seed, at.pos))
 	for len(b) > 0 {
 		n := min(len(b), cap(w.buf)-len(w.buf))
-		w.buf, w.pos, b = append(w.buf, b[:n]...), w.pos+uint32(n), b[n:]
+		w.buf = append(w.buf, b[:n]...)
+		w.pos += uint32(n)
+		b = b[n:]
 		if len(w.buf) == cap(w.buf) {
 			w.flush()
 		}
@@ -150,7 +152,9 @@ func (w *Writer) flush() {
 	if w.err == nil {
 		w.err = disk.WriteBlocks(w.file, b, at)
 	}
-	w.buf, w.pos, w.table.sum = b[:0], uint32(at)+uint32(len(b)), crc32.Update(w.table.sum, crc32.IEEETable, b)
+	w.buf = b[:0]
+	w.pos = uint32(at) + uint32(len(b))
+	w.table.sum = crc32.Update(w.table.sum, crc32.IEEETable, b)
 	w.rest()
 }
 

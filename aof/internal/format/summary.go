@@ -55,8 +55,12 @@ func Summarize(segs []*Segment) *Summary {
 				sum = &StreamRun{Stream: r.Stream, First: r.First}
 				sums[r.Stream] = sum
 			}
-			sum.Next, sum.Messages, sum.Bytes = r.Next, sum.Messages+r.Messages, sum.Bytes+r.Bytes
-			t.Sections, t.Messages, t.Bytes = t.Sections+r.Count, t.Messages+r.Messages, t.Bytes+r.Bytes
+			sum.Next = r.Next
+			sum.Messages += r.Messages
+			sum.Bytes += r.Bytes
+			t.Sections += r.Count
+			t.Messages += r.Messages
+			t.Bytes += r.Bytes
 			holders[r.Stream] |= 1 << i
 		}
 	}
@@ -112,7 +116,9 @@ func (y *Summary) encode() []byte {
 func decodeSummary(b []byte) (*Summary, error) {
 	r := codec.NewReader(b)
 	r.Require(string(r.Bytes(uint64(len(summaryMagic)))) == summaryMagic && r.Uint32() == formatVersion)
-	crc, segments, streams := r.Uint32(), int64(r.Uint32()), int64(r.Uint32())
+	crc := r.Uint32()
+	segments := int64(r.Uint32())
+	streams := int64(r.Uint32())
 	if r.Failed() || crc != crc32.Checksum(b[headCRCFrom:], castagnoli) || segments == 0 ||
 		segments > SummarySegmentsMax || int64(r.Len()) != segments*summaryTotalBytes+streams*summaryStreamBytes {
 		return nil, errSummary

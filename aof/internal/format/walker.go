@@ -51,7 +51,12 @@ func ImageWalker(mem []byte, seed uint64) *Walker {
 }
 
 // Reset starts again at pos, with another seed.
-func (w *Walker) Reset(pos int64, seed uint64) { w.Pos, w.Seed, w.index, w.wasted = pos, seed, 0, 0 }
+func (w *Walker) Reset(pos int64, seed uint64) {
+	w.Pos = pos
+	w.Seed = seed
+	w.index = 0
+	w.wasted = 0
+}
 
 // Next returns the next frame if its checksum is right and its index is between first and last, both inclusive.
 func (w *Walker) Next(first, last uint64) (f Frame, ok bool, err error) {
@@ -87,7 +92,10 @@ func (w *Walker) Sweep() (f Frame, ok bool, err error) {
 // stepOver goes back to where the last step began and, if the damaged frame with this index still has its header,
 // returns the frame that follows it. That saves searching a payload, which holds whatever a client sent.
 func (w *Walker) stepOver(index uint64) (f Frame, ok bool, err error) {
-	from, reason, before, last := w.From, w.Reason, w.index, index
+	from := w.From
+	reason := w.Reason
+	before := w.index
+	last := index
 	if from == disk.BlockBytes { // a segment may begin with any index
 		last = math.MaxUint64
 	}
@@ -105,7 +113,9 @@ func (w *Walker) stepOver(index uint64) (f Frame, ok bool, err error) {
 }
 
 func (w *Walker) step(first, last uint64, verify bool) (f Frame, ok bool, err error) {
-	w.From, w.Reason, w.Jumped = w.Pos, nil, false
+	w.From = w.Pos
+	w.Reason = nil
+	w.Jumped = false
 	for f.Pos = w.Pos; ; f.Pos = disk.BlockUp(f.Pos) {
 		var bad error
 		if verify {
@@ -141,7 +151,9 @@ func (w *Walker) search(first uint64) (f Frame, ok bool, err error) {
 			return Frame{}, false, err
 		}
 		if f, ok, err = w.plausible(at, first); ok {
-			w.Pos, w.index, w.Jumped = f.End(), f.Index, true
+			w.Pos = f.End()
+			w.index = f.Index
+			w.Jumped = true
 		}
 		if ok || err != nil {
 			return f, ok, err

@@ -196,7 +196,9 @@ func (b *Budget) count(j *Job, bytes int64, urgent bool) {
 
 // accountOf returns the account of a job's task, with what the log has grown by since the last call. Under mu.
 func (b *Budget) accountOf(j *Job) *account {
-	a, growth, now := &b.tasks[j.task], b.o.Growth(), b.now()
+	a := &b.tasks[j.task]
+	growth := b.o.Growth()
+	now := b.now()
 	a.owed = min(a.owed+max(j.Quota, 0)*(growth-a.growth), b.owedBytesMax())
 	if now-a.seenAt > owedFor || a.seenAt == 0 {
 		a.owed = 0

@@ -41,7 +41,9 @@ type unlinkedFile struct {
 }
 
 func (s *shrinker) init(b *Budget) {
-	s.budget, s.changed.L, s.kick = b, &s.mu, make(chan struct{}, 1)
+	s.budget = b
+	s.changed.L = &s.mu
+	s.kick = make(chan struct{}, 1)
 }
 
 // after runs unlink, which takes the name path away, and shrinks the file afterwards if that is possible and of use.

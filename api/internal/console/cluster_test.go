@@ -92,7 +92,10 @@ func (p *tab) row(node, pattern string) {
 func TestClusterChanged(t *testing.T) {
 	p := newTab(t)
 	c := startCluster(t)
-	leader, next, dead, fourth := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
+	leader := c.Nodes[0]
+	next := c.Nodes[1]
+	dead := c.Nodes[2]
+	fourth := c.Nodes[3]
 	p.size(390, 800)
 	p.open(leader.Addr(), "dev", "#/cluster")
 	p.sees("leader · ready")

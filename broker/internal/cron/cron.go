@@ -77,7 +77,9 @@ func (t *Times) parse(fields []string) error {
 	}
 	const allHours = 1<<24 - 1
 	s := parsed.(*cron.SpecSchedule)
-	t.spec, t.hourly, s.Location = s, s.Hour&allHours == allHours, time.UTC
+	t.spec = s
+	t.hourly = s.Hour&allHours == allHours
+	s.Location = time.UTC
 	if s.Second == 0 || s.Minute == 0 || s.Next(time.Unix(0, 0)).IsZero() { // Next would try every second for years
 		return errors.New("no date matches the expression")
 	}

@@ -86,7 +86,9 @@ type digitBuffer [plainDigitsMax]byte
 
 // readDigits takes a well-formed number apart, into buf.
 func readDigits(buf, number []byte) digits {
-	sign, point, fraction := 1, 0, false
+	sign := 1
+	point := 0
+	fraction := false
 	for i, c := range number {
 		if c == 'e' || c == 'E' {
 			point += readExponent(number[i+1:])

@@ -23,7 +23,9 @@ func orders(n int, side string, matching int) iter.Seq[*Message] {
 			b = append(append(b, `.5,"status":"`...), side...)
 			b = strconv.AppendInt(append(b, `","note":"nobody asks for this","ts":`...), 1_700_000_000_000+int64(i), 10)
 			b = append(b, '}')
-			m.Offset, m.TimeMs, m.Value = uint64(i), uint64(1_700_000_000_000+i), b
+			m.Offset = uint64(i)
+			m.TimeMs = uint64(1_700_000_000_000 + i)
+			m.Value = b
 			if !yield(m) {
 				return
 			}

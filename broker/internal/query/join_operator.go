@@ -212,15 +212,21 @@ func (o *joinOperator) Restore(state []byte) error {
 
 // restoreCounts reads how many messages there were; false: they contradict each other.
 func (t *sideStats) restoreCounts(r *codec.Reader) bool {
-	scanned, skipped, late := r.Uvarint(), r.Uvarint(), r.Uvarint()
-	t.scanned, t.skipped, t.late = int(scanned), int(skipped), int(late)
+	scanned := r.Uvarint()
+	skipped := r.Uvarint()
+	late := r.Uvarint()
+	t.scanned = int(scanned)
+	t.skipped = int(skipped)
+	t.late = int(late)
 	return scanned <= math.MaxInt64/2 && skipped <= scanned && late <= scanned-skipped
 }
 
 // restoreWaiting reads what appendWaiting wrote.
 func (o *joinOperator) restoreWaiting(r *codec.Reader) (joinDue, bool) {
 	flags, timeMs := r.Uint8(), r.Varint()
-	partition, offset, later := r.Uvarint(), r.Uvarint(), r.Uvarint()
+	partition := r.Uvarint()
+	offset := r.Uvarint()
+	later := r.Uvarint()
 	key, shown := r.Prefixed(), r.Prefixed()
 	var scan jsonscan.Scanner
 	switch {

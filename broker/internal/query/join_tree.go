@@ -91,7 +91,9 @@ func (b *joinBuffer) rotateUp(slot int32) {
 	if inner != none {
 		b.entries[inner].parent = parent
 	}
-	e.child[1-side], e.parent, p.parent = parent, p.parent, slot
+	e.child[1-side] = parent
+	e.parent = p.parent
+	p.parent = slot
 	*place = slot
 }
 

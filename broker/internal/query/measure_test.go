@@ -29,9 +29,13 @@ func measured(op measureOp, values ...Value) string {
 }
 
 func TestMeasures(t *testing.T) {
-	low, high, top := IntValue(math.MinInt64), IntValue(math.MaxInt64), UintValue(math.MaxUint64)
+	low := IntValue(math.MinInt64)
+	high := IntValue(math.MaxInt64)
+	top := UintValue(math.MaxUint64)
 	none := "overflow"
-	text, null, array := StringValue([]byte("7")), NullValue(), JSONValue([]byte("[9]"))
+	text := StringValue([]byte("7"))
+	null := NullValue()
+	array := JSONValue([]byte("[9]"))
 	for _, c := range []struct {
 		op     measureOp
 		values []Value

@@ -75,7 +75,10 @@ func (a *accumulator) restore(r *codec.Reader, scan *jsonscan.Scanner, op measur
 		r.Require(a.best.kind != Null)
 		return
 	}
-	a.count, a.high, a.low, a.floats = r.Uvarint(), r.Varint(), r.Uint64(), r.Bool()
+	a.count = r.Uvarint()
+	a.high = r.Varint()
+	a.low = r.Uint64()
+	a.floats = r.Bool()
 	if a.floats {
 		a.sum, a.rest = math.Float64frombits(r.Uint64()), math.Float64frombits(r.Uint64())
 		a.unpackFraction()

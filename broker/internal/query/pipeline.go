@@ -317,7 +317,9 @@ func (o *queryOperator) Restore(state []byte) error {
 // restoreCell reads one cell; what cannot be one makes r fail.
 func (o *queryOperator) restoreCell(r *codec.Reader) {
 	a := o.groups
-	key, start, length := r.Prefixed(), r.Varint(), r.Uvarint()
+	key := r.Prefixed()
+	start := r.Varint()
+	length := r.Uvarint()
 	if r.Failed() || !o.checkKey(key) || start < -2*timeMsMax || start > timeMsMax || length > 2*timeMsMax {
 		r.Fail()
 		return

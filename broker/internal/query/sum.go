@@ -114,7 +114,9 @@ func (t *total) addFraction(parts int64) {
 func (t *total) addRounded(f float64) {
 	if !t.floats {
 		t.align()
-		t.floats, t.sum, t.fraction = true, float64(t.fraction)/fractionOne, 0
+		t.floats = true
+		t.sum = float64(t.fraction) / fractionOne
+		t.fraction = 0
 	}
 	t.addFloat(f)
 }
@@ -143,7 +145,9 @@ func (t *total) align() {
 
 // negate is for exact sums.
 func (t *total) negate() {
-	t.high, t.low, t.fraction = ^t.high, ^t.low, -t.fraction
+	t.high = ^t.high
+	t.low = ^t.low
+	t.fraction = -t.fraction
 	t.addInt(1)
 }
 

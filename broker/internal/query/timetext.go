@@ -51,7 +51,9 @@ func parseShownTime(text []byte) (Value, bool) {
 // parseDuration reads seconds as Protobuf's JSON has them: "-1.5s".
 func parseDuration(text []byte) (Value, bool) {
 	r := timeReader{left: text}
-	sign, seconds, nanos := r.sign(), r.number("", min(r.digits(), 18), 1e18), r.fraction()
+	sign := r.sign()
+	seconds := r.number("", min(r.digits(), 18), 1e18)
+	nanos := r.fraction()
 	return DurationValue(sign*seconds, sign*nanos), r.take("s") && r.done()
 }
 

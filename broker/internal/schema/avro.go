@@ -188,7 +188,9 @@ func (m avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
 	if kind == avroRecord || kind == avroEnum || kind == avroFixed {
 		full := fullName(n)
 		namespace, _, _ = cutLast(full)
-		m.named[full], t.fullName, t.label = t, full, t.label+" "+full
+		m.named[full] = t
+		t.fullName = full
+		t.label = t.label + " " + full
 		for _, name := range append([]string{full}, n.Aliases...) {
 			_, name, _ = cutLast(name)
 			t.names = append(t.names, name)
@@ -201,7 +203,10 @@ func (m avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
 func newAvroType(kind avroKind, n *avro.SchemaNode) *avroType {
 	t := &avroType{kind: kind, label: n.Type}
 	if meaning, ok := avroMeanings[[2]string{n.Type, n.LogicalType}]; ok && n.Scale <= decimalScaleMax {
-		t.logical, t.unit, t.scale, t.label = meaning.logical, meaning.unit, n.Scale, n.LogicalType
+		t.logical = meaning.logical
+		t.unit = meaning.unit
+		t.scale = n.Scale
+		t.label = n.LogicalType
 	}
 	if t.logical == decimal {
 		t.label = fmt.Sprintf("decimal(%d,%d)", n.Precision, n.Scale)
@@ -236,7 +241,9 @@ func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (er
 		t.fields = make([]avroField, len(n.Fields))
 		for i := range n.Fields {
 			f := &t.fields[i]
-			f.name, f.aliases, f.defaultValue = n.Fields[i].Name, n.Fields[i].Aliases, n.Fields[i].Default
+			f.name = n.Fields[i].Name
+			f.aliases = n.Fields[i].Aliases
+			f.defaultValue = n.Fields[i].Default
 			f.hasDefault = n.Fields[i].HasDefault
 			if f.defaultValue == nil {
 				f.defaultValue = n.Fields[i].Props[setAside]

@@ -165,7 +165,9 @@ func (d *avroDecoder) plan(p *avroProgram) (*avroPlan, error) {
 
 // AppendJSON implements query.Decoder.
 func (d *avroDecoder) AppendJSON(dst []byte, most int) []byte {
-	d.walk.pos, d.walk.renderer.from, d.walk.renderer.most = 0, len(dst), most
+	d.walk.pos = 0
+	d.walk.renderer.from = len(dst)
+	d.walk.renderer.most = most
 	return d.walk.render(dst, d.taken, 0)
 }
 

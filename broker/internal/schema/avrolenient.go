@@ -101,7 +101,9 @@ func possibleDecimal(t map[string]any) bool {
 		}
 		return float64(n)
 	}
-	precision, scale, size := number("precision"), number("scale"), number("size")
+	precision := number("precision")
+	scale := number("scale")
+	size := number("size")
 	if t["type"] == "fixed" && size >= 0 && precision > (8*size-1)*math.Log10(2) {
 		return false
 	}

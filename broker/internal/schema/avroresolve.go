@@ -40,7 +40,9 @@ func (x *avroResolver) resolve(w, r *avroType, b []byte) ([]byte, error) {
 	}
 	steps := x.matches.steps
 	x.in.begin(b, nil)
-	x.out, x.values, x.starts = x.out[:0], 0, x.starts[:0]
+	x.out = x.out[:0]
+	x.values = 0
+	x.starts = x.starts[:0]
 	err := x.value(w, r)
 	x.work += x.in.visited() + len(x.out) + workPerValue*(x.values+x.matches.steps-steps)
 	if err != nil {

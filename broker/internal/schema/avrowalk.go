@@ -31,7 +31,9 @@ func (w *avroWalk) run(t *avroType, p *avroPlan, b []byte, dst []query.Value) bo
 }
 
 func (w *avroWalk) begin(b []byte, dst []query.Value) {
-	w.b, w.pos, w.depth = b, 0, 0
+	w.b = b
+	w.pos = 0
+	w.depth = 0
 	w.finds.Begin(dst)
 	w.visits = visitsPerByte*len(b) + visitsMin
 	w.renderer.most = shownMax(b)

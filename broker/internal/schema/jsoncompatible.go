@@ -390,7 +390,9 @@ func (p *jsonProof) needOfArrays(r *jsonNode, need func(jsonKinds, jsonDemand)) 
 	if wanted := r.one["contains"]; wanted != nil {
 		least := func(n *jsonNode) *big.Rat { return cmp.Or(n.numbers["minContains"], big.NewRat(1, 1)) }
 		need(jsonArray, func(w *jsonNode) error {
-			has, most, limit := w.one["contains"], w.numbers["maxContains"], r.numbers["maxContains"]
+			has := w.one["contains"]
+			most := w.numbers["maxContains"]
+			limit := r.numbers["maxContains"]
 			enough := least(r).Sign() == 0 ||
 				(has != nil && least(w).Cmp(least(r)) >= 0 && p.covers(has, wanted) == nil)
 			few := limit == nil || (has != nil && most != nil && most.Cmp(limit) <= 0 && p.covers(wanted, has) == nil)

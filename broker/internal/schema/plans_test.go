@@ -179,7 +179,9 @@ func TestRepeatedPartsOfMessages(t *testing.T) {
 		name := fmt.Sprintf("f%d", i)
 		fmt.Fprintf(&proto, "int32 %s = %d;\n", name, i+1)
 		fmt.Fprintf(&oneof, "int32 %s = %d;\n", name, i+1)
-		flat, inside, elements = append(flat, query.Path{name}), append(inside, query.Path{"a", name}), append(elements,
+		flat = append(flat, query.Path{name})
+		inside = append(inside, query.Path{"a", name})
+		elements = append(elements,
 			query.Path{fmt.Sprint(i)})
 	}
 	many := strings.Repeat

@@ -46,7 +46,11 @@ func TestProtoByAnotherImplementation(t *testing.T) {
 			}
 			set := descriptorSet(t, c.Schema)
 			d := query.Decode{Type: "proto", Message: c.Message, ApplyDefaults: &c.ApplyDefaults}
-			byText, bySet, asJSON, confluent, written := d, d, d, d, d
+			byText := d
+			bySet := d
+			asJSON := d
+			confluent := d
+			written := d
 			byText.SchemaText, asJSON.SchemaText = c.Schema, c.Schema
 			bySet.DescriptorSetB64 = set
 			asJSON.Encoding = "json"

@@ -118,7 +118,9 @@ func fallbacks(m *protoMessage, aliases []protoAlias, paths []query.Path) (all [
 		return slices.IndexFunc(paths, func(q query.Path) bool { return slices.Equal(p, q) })
 	}
 	for _, a := range aliases {
-		f, to, from := m.at(a.name), place(a.name), place(a.other)
+		f := m.at(a.name)
+		to := place(a.name)
+		from := place(a.other)
 		if f == nil || (!f.zero && !f.list) || to < 0 || from < 0 {
 			continue
 		}

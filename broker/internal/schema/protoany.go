@@ -53,7 +53,9 @@ func (t *protoTree) unpack(m protoreflect.Message) protoreflect.Message {
 func (t *protoTree) inAny(m protoreflect.Message, paths *query.PathTree) {
 	t.anyDepth++
 	defer func() { t.anyDepth-- }()
-	own, inner, table := t.tableOf(m.Descriptor()), t.unpack(m), new(protoMessage)
+	own := t.tableOf(m.Descriptor())
+	inner := t.unpack(m)
+	table := new(protoMessage)
 	if inner != nil {
 		table = t.tableOf(inner.Descriptor())
 	}

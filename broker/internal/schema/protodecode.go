@@ -154,7 +154,9 @@ func (d *protoDecoder) decode(b []byte, dst []query.Value) (err error) {
 			return err
 		}
 	}
-	d.taken, d.message, d.made = p, b, nil
+	d.taken = p
+	d.message = b
+	d.made = nil
 	d.tree = protoTree{protoType: p.protoType, packed: d.packed, defaults: d.defaults, dst: dst}
 	if d.encoding == "json" {
 		if d.made, err = d.fromJSON(p, b); err == nil {

@@ -129,7 +129,10 @@ func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {
 }
 
 func (t protoTables) field(f *protoField, desc protoreflect.FieldDescriptor) {
-	f.desc, f.kind, f.list, f.oneof = desc, desc.Kind(), desc.Cardinality() == protoreflect.Repeated, -1
+	f.desc = desc
+	f.kind = desc.Kind()
+	f.list = desc.Cardinality() == protoreflect.Repeated
+	f.oneof = -1
 	f.wire = protoWires[f.kind]
 	f.quoted = append(jsonscan.AppendString(nil, []byte(desc.Name())), ':')
 	if strict, ok := desc.(interface{ EnforceUTF8() bool }); ok {

@@ -87,7 +87,12 @@ type protoWalk struct {
 
 // run reads all of b. It reports whether that is a message of type m.
 func (w *protoWalk) run(m *protoMessage, p *protoPlan, b []byte, dst []query.Value) bool {
-	w.dst, w.values, w.choices, w.depth, w.unusual, w.foreign = dst, 0, 0, 0, false, false
+	w.dst = dst
+	w.values = 0
+	w.choices = 0
+	w.depth = 0
+	w.unusual = false
+	w.foreign = false
 	w.number++
 	n, ok := w.message(m, p, b, 0)
 	return ok && n == len(b)

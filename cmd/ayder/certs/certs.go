@@ -78,7 +78,9 @@ func (o *options) parse(nodes []string) error {
 		if err != nil {
 			return err
 		}
-		n.From, n.Valid, n.Replace = begin, time.Duration(o.days)*day, o.renew || o.newCA || o.keep
+		n.From = begin
+		n.Valid = time.Duration(o.days) * day
+		n.Replace = o.renew || o.newCA || o.keep
 		o.nodes = append(o.nodes, n)
 	}
 	return checkDistinct(o.nodes)

@@ -71,7 +71,10 @@ func bench(f *pflag.FlagSet) func(*session, []string) error {
 		if *file != "" && *rate == 0 {
 			return usagef("--hgrm needs --rate")
 		}
-		b.s, b.topic, b.partitions, b.most = s, *prefix+rand.Text()[:12], int(*partitions), int64(budget/size)
+		b.s = s
+		b.topic = *prefix + rand.Text()[:12]
+		b.partitions = int(*partitions)
+		b.most = int64(budget / size)
 		b.value = make([]byte, size)
 		rand.Read(b.value)
 		if b.api, err = s.client.library(); err != nil {
@@ -152,7 +155,9 @@ func (b *benchmark) measure(t benchTest) (map[string]any, error) {
 		"mb_per_s": json.Number(fmt.Sprintf("%.1f", rate*float64(len(b.value))/1e6)),
 	}
 	if h := b.latency; h.TotalCount() > 0 {
-		result["p50_us"], result["p99_us"], result["max_us"] = h.ValueAtQuantile(50), h.ValueAtQuantile(99), h.Max()
+		result["p50_us"] = h.ValueAtQuantile(50)
+		result["p99_us"] = h.ValueAtQuantile(99)
+		result["max_us"] = h.Max()
 	}
 	return result, cmp.Or(b.s.ctx.Err(), cmp.Or(failures...))
 }

@@ -153,8 +153,15 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 		header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
 	r := q.base
-	r.Method, r.Path, r.Query, r.Header, r.Body = q.method, q.path, q.query, header, q.body
-	r.Idempotent, r.ReadOnly, r.Wait, r.Budget = q.repeat, q.asks, q.wait, c.budget
+	r.Method = q.method
+	r.Path = q.path
+	r.Query = q.query
+	r.Header = header
+	r.Body = q.body
+	r.Idempotent = q.repeat
+	r.ReadOnly = q.asks
+	r.Wait = q.wait
+	r.Budget = c.budget
 	return withHint(c.api.Stream(ctx, r, read))
 }
 

@@ -34,7 +34,13 @@ func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
 func (s *session) showStatus(v *health.Survey, problems *health.List, allWell string) error {
 	var rows []string
 	for _, n := range v.Nodes {
-		address, role, vote, lag, disk, clock, version := "?", "?", "no", "?", "?", "?", "?"
+		address := "?"
+		role := "?"
+		vote := "no"
+		lag := "?"
+		disk := "?"
+		clock := "?"
+		version := "?"
 		if n.At != nil {
 			address = n.At.Host
 		}

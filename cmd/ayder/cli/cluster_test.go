@@ -101,7 +101,9 @@ func (n *staged) downgrade() {
 
 // empty makes it a node that the others refuse, because it has started on an empty directory.
 func (n *staged) empty() {
-	n.says["role"], n.says["leader"], n.says["peers"] = "learner", nil, []any{}
+	n.says["role"] = "learner"
+	n.says["leader"] = nil
+	n.says["peers"] = []any{}
 	n.says["cluster_id"], n.says["applied_index"] = "", 0
 	n.unready, n.self["connected"] = "no leader is known", false
 }
@@ -110,7 +112,9 @@ func (n *staged) empty() {
 func (n *staged) refound() {
 	peers := n.says["peers"]
 	n.empty()
-	n.says["role"], n.says["peers"], n.says["cluster_id"] = "candidate", peers, "c2"
+	n.says["role"] = "candidate"
+	n.says["peers"] = peers
+	n.says["cluster_id"] = "c2"
 }
 
 const replaceN3 = "ayder cluster remove n3 && ayder cluster add n3 n3:7000 && ayder cluster promote n3 --wait"
@@ -127,7 +131,9 @@ func run(t *testing.T, server string, args ...string) (out string, code int) {
 func TestClusterStatusNamesTheCause(t *testing.T) {
 	deposed := func(all []*staged) {
 		for _, n := range all {
-			n.says["role"], n.says["leader"], n.unready = "follower", nil, "no leader is known"
+			n.says["role"] = "follower"
+			n.says["leader"] = nil
+			n.unready = "no leader is known"
 		}
 	}
 	for name, c := range map[string]struct {
@@ -181,7 +187,9 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			0,
 		},
 		"this clock is off": {change: func(a []*staged) {
-			a[0].says["ahead"], a[1].says["ahead"], a[2].says["ahead"] = time.Hour, time.Hour, time.Hour
+			a[0].says["ahead"] = time.Hour
+			a[1].says["ahead"] = time.Hour
+			a[2].says["ahead"] = time.Hour
 		}},
 		"moved": {
 			func(a []*staged) { a[1].says["advertise_addr"], a[1].unready = "new:7000", "no leader is known" },
@@ -216,11 +224,15 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"removed": {func(a []*staged) {
 			rest := []any{a[0].self, a[1].self}
-			a[0].says["peers"], a[1].says["peers"], a[2].says["peers"] = rest, rest, rest
+			a[0].says["peers"] = rest
+			a[1].says["peers"] = rest
+			a[2].says["peers"] = rest
 			a[2].says["leader"], a[2].unready = nil, "this node was removed from the cluster"
 		}, []string{"n3: this node was removed from the cluster\n", "ayder cluster add n3 n3:7000"}, 2},
 		"not in a cluster": {func(a []*staged) {
-			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
+			a[2].says["leader"] = nil
+			a[2].says["peers"] = []any{}
+			a[2].unready = "no leader is known"
 		}, []string{"n3: no leader is known\n", "not in a cluster yet: ayder cluster add n3 n3:7000"}, 2},
 		"emptied": {func(a []*staged) { a[2].empty() }, []string{"has lost its directory: " + replaceN3}, 0},
 		"an emptied standby": {
@@ -265,7 +277,9 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"an older node in no cluster": {func(a []*staged) {
 			a[2].downgrade()
-			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
+			a[2].says["leader"] = nil
+			a[2].says["peers"] = []any{}
+			a[2].unready = "no leader is known"
 		}, []string{"ayder cluster add n3 RAFT_ADDR,"}, 2},
 		"an address that is out of date": {change: func(a []*staged) {
 			stale := maps.Clone(a[2].self)

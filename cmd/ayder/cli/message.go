@@ -50,7 +50,9 @@ func (m *message) writeJSON(w io.Writer, topic string, alwaysB64 bool) error {
 		return text, b64
 	}
 	line := messageLine{Offset: m.Offset, Partition: m.Partition, TimeMs: m.TimeMs, Headers: m.Headers, Topic: topic}
-	line.DeliverAtMs, line.Null, line.HeaderPairs = m.DeliverAtMs, m.Value == nil, m.HeaderPairs
+	line.DeliverAtMs = m.DeliverAtMs
+	line.Null = m.Value == nil
+	line.HeaderPairs = m.HeaderPairs
 	line.Key, line.KeyB64 = forms(m.Key)
 	line.Value, line.ValueB64 = forms(m.Value)
 	out := json.NewEncoder(w)

@@ -54,7 +54,9 @@ func (m *mover) copyPages() error {
 			q.Positions[part.Partition] = part.To
 			count += int(part.Count)
 		}
-		more, page.Sender, page.Ranges = page.More, sender, nil
+		more = page.More
+		page.Sender = sender
+		page.Ranges = nil
 		write := call{method: http.MethodPost, path: m.to.path("/link-write"), body: page.Encode(), repeat: true}
 		if _, _, err := m.to.client.do(m.ctx, write); err != nil {
 			return err

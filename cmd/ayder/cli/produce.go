@@ -94,7 +94,10 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		"rerunning appends only the rest")
 	finished := f.Bool("finished", false, "with --resume: the input will not grow, so its last line needs no line end")
 	return func(s *session, args []string) error {
-		p.s, p.progress, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
+		p.s = s
+		p.progress = s.progress("appended", true)
+		p.topic = args[0]
+		p.query = queueQuery(f, "delay")
 		if f.Changed("partition") {
 			p.query.Set("partition", strconv.FormatUint(uint64(*partition), 10))
 		}
@@ -156,7 +159,9 @@ func (p *producer) chooseFormat(f *pflag.FlagSet) error {
 	default:
 		format = fileformat.Raw
 	}
-	p.input.Format, p.input.BytesMax, p.input.Flags = format, lineBytesMax, true
+	p.input.Format = format
+	p.input.BytesMax = lineBytesMax
+	p.input.Flags = true
 	if p.input.Dates, named = fileformat.ParseDateOrder(value("dates")); !named && f.Changed("dates") {
 		return usagef("--dates %q is not %s", value("dates"), fileformat.DateOrders)
 	}
@@ -306,7 +311,9 @@ func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
 // where it begins, and the answer says how many messages are stored under that key. So it does not matter if an earlier
 // run cut the batch elsewhere, or ended in the middle of it.
 func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int, err error) {
-	id, stored, most := strconv.Itoa(n), produced{}, len(lines)
+	id := strconv.Itoa(n)
+	stored := produced{}
+	most := len(lines)
 	for i, line := range lines {
 		if p.blank(line) {
 			continue

@@ -79,7 +79,9 @@ func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 			s.client.retry = forEver
 		}
 		w.session, w.argv = s, args[2:]
-		w.queue.Topic, w.queue.Group, w.queue.Concurrency = args[0], args[1], int(*concurrency)
+		w.queue.Topic = args[0]
+		w.queue.Group = args[1]
+		w.queue.Concurrency = int(*concurrency)
 		w.working, w.stop = context.WithCancelCause(s.ctx)
 		w.running = outlast(w.working, w.grace)
 		w.stop(w.work())

@@ -40,7 +40,9 @@ func (c *jobCommand) execute(ctx context.Context, j *ayder.Job, out Streams) (*o
 	var said tail
 	cmd := exec.CommandContext(ctx, c.argv[0], c.argv[1:]...)
 	cmd.Env = append(cmd.Environ(), c.environment(j)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, out.Out, io.MultiWriter(&said, out.Err)
+	cmd.Stdin = input
+	cmd.Stdout = out.Out
+	cmd.Stderr = io.MultiWriter(&said, out.Err)
 	// In a process group of its own, the command is spared the terminal's ^C, and can be ended with its children.
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, killAfter
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }

@@ -115,7 +115,9 @@ func (t *Tree) share(n *node, c int) {
 	w := &t.writers[0]
 	n.each(&w.key, func(key []byte, it *Item) bool { w.add(key, it); return true })
 	fresh := w.leaf(n.epoch, c)
-	n.items, n.keys, n.common = fresh.items, fresh.keys, fresh.common
+	n.items = fresh.items
+	n.keys = fresh.keys
+	n.common = fresh.common
 }
 
 // remove takes an item out of a leaf.
@@ -152,7 +154,10 @@ func (t *Tree) splitLeaf(n *node) (right *node, sep string) {
 		return true
 	})
 	left := low.leaf(n.epoch, KeyBytesMax)
-	n.items, n.keys, n.common, n.mins = left.items, left.keys, left.common, left.mins
+	n.items = left.items
+	n.keys = left.keys
+	n.common = left.common
+	n.mins = left.mins
 	return high.leaf(n.epoch, KeyBytesMax), sep
 }
 
@@ -193,6 +198,8 @@ func (w *leafWriter) leaf(epoch uint64, most int) *node {
 		n.items[i].end = uint16(len(n.keys) - c)
 	}
 	n.refresh()
-	w.items, w.full, w.ends = w.items[:0], w.full[:0], w.ends[:0]
+	w.items = w.items[:0]
+	w.full = w.full[:0]
+	w.ends = w.ends[:0]
 	return n
 }

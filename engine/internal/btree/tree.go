@@ -168,7 +168,9 @@ func (t *Tree) own(n *node) *node {
 	}
 	c := *n
 	c.epoch = t.epoch
-	c.items, c.keys, c.children = slices.Clone(n.items), slices.Clone(n.keys), slices.Clone(n.children)
+	c.items = slices.Clone(n.items)
+	c.keys = slices.Clone(n.keys)
+	c.children = slices.Clone(n.children)
 	return &c
 }
 

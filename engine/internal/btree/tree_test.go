@@ -159,7 +159,9 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	if want := keys[at:min(len(keys), at+100)]; !slices.Equal(got, want) {
 		m.t.Fatalf("from %q: %q, want %q", from, got, want)
 	}
-	now, due, dead := rng.Uint64N(10_000), map[string]bool{}, uint64(Never)
+	now := rng.Uint64N(10_000)
+	due := map[string]bool{}
+	dead := uint64(Never)
 	for key, it := range m.want {
 		if !it.Dead && it.Expiry != 0 && (it.Expiry <= now/2 || (!it.Dated && it.Expiry <= now)) {
 			due[key] = true

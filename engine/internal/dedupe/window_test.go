@@ -42,8 +42,12 @@ func TestWindowAgainstModel(t *testing.T) {
 	for name, hash := range map[string]func(*rand.Rand, int) Hash{"crowded": crowdedHash, "spread": spreadHash} {
 		for seed := range uint64(30) {
 			rng := rand.New(rand.NewPCG(seed, 1))
-			keys, most, windowMs := 1+rng.IntN(400), 1+rng.IntN(3000), uint64(1+rng.IntN(3000))
-			w, model, now := &Window{}, windowModel{}, uint64(10)
+			keys := 1 + rng.IntN(400)
+			most := 1 + rng.IntN(3000)
+			windowMs := uint64(1 + rng.IntN(3000))
+			w := &Window{}
+			model := windowModel{}
+			now := uint64(10)
 			for step := range 4000 {
 				now += uint64(rng.IntN(3))
 				if rng.IntN(500) == 0 {

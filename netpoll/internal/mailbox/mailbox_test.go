@@ -106,7 +106,11 @@ type message struct{ producer, number int }
 
 // Every message arrives once and in its producer's order, while full queues make producers try again.
 func TestManyProducers(t *testing.T) {
-	const producers, each, capacity = 8, 5000, 64
+	const (
+		producers = 8
+		each      = 5000
+		capacity  = 64
+	)
 	q := New[message](capacity)
 	var wg sync.WaitGroup
 	for p := range producers {

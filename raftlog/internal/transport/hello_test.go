@@ -42,7 +42,11 @@ func TestHelloOfAnotherMinorVersion(t *testing.T) {
 	older.Version = 1 << 16
 	_, f := opened(t, encodeHello(nil, &older))
 	heard, err := decodeHello(f.Rest())
-	older.HTTPSAddr, older.Times, older.ClockMs, older.Configuration, older.Members = "", Times{}, 0, 0, nil
+	older.HTTPSAddr = ""
+	older.Times = Times{}
+	older.ClockMs = 0
+	older.Configuration = 0
+	older.Members = nil
 	if err != nil || !reflect.DeepEqual(heard, older) {
 		t.Errorf("of an older node: %+v, %v", heard, err)
 	}

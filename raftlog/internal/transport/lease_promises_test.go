@@ -11,14 +11,20 @@ import (
 
 // The candidate c has heard nothing from the leader a, so only b's vote can tell it of the lease.
 func TestAWinnerWaitsForWhatItsVotersHavePromised(t *testing.T) {
-	const heartbeat, lease, silence = 3 * time.Second, 2 * time.Second, time.Second
+	const (
+		heartbeat = 3 * time.Second
+		lease     = 2 * time.Second
+		silence   = time.Second
+	)
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
 		for _, n := range nodes {
 			hello := n.opts.Self()
 			hello.Version, hello.Times = Version, Times{HeartbeatTimeout: heartbeat, Lease: lease}
 			n.restart(func(o *Options) { o.Self = func() Hello { return hello } })
 		}
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		waits := func(when string, term uint64, want time.Duration) {
 			t.Helper()
 			if got := c.LeasesLeft(term); got < want || got > want+want/10 {

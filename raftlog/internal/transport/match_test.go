@@ -279,7 +279,11 @@ func TestLeaseCostsNothing(t *testing.T) {
 	m := newMatchTable("a", "b", "c")
 	m.lease = func(raft.ServerID) time.Duration { return time.Second }
 	m.answered("b", 2, time.Now(), 0)
-	if n := testing.AllocsPerRun(100, func() { _, _, _ = m.AgreedSince(), m.LeaseEnd(), m.Safe() }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() {
+		_ = m.AgreedSince()
+		_ = m.LeaseEnd()
+		_ = m.Safe()
+	}); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

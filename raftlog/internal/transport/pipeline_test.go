@@ -305,7 +305,9 @@ func TestPipelineToTheDead(t *testing.T) {
 // TestLateHeartbeatBreaksPipelines: the pipeline's own deadline is longer, and TCP's heartbeat timeout longer still.
 func TestLateHeartbeatBreaksPipelines(t *testing.T) {
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		for _, n := range []*wireNode{b, c} {
 			n.SetHeartbeatHandler(agree)
 			if _, err := a.appendTo(n.id, a.beats()); err != nil {

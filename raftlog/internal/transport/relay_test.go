@@ -11,7 +11,9 @@ import (
 
 func TestRelay(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
-		a, b, never := nodes[0], nodes[1], make(chan struct{})
+		a := nodes[0]
+		b := nodes[1]
+		never := make(chan struct{})
 		defer close(never)
 		if _, err := a.Relay(t.Context(), "b", "b:1", nil); err == nil || !strings.Contains(err.Error(), "upgraded") {
 			t.Errorf("to an older node: %v", err)

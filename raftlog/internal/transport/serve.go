@@ -261,7 +261,9 @@ func (c *inbound) takeHeartbeat(a raft.AppendEntriesRequest, rest *codec.Reader)
 	commit := readOptional(rest)
 	c.t.observeCommit(commit)
 	if c.t.o.OnOffer != nil {
-		bytes, index, saved := readOptional(rest), readOptional(rest), readOptional(rest)
+		bytes := readOptional(rest)
+		index := readOptional(rest)
+		saved := readOptional(rest)
 		c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
 	}
 	c.t.commitKnown.Store(true)

@@ -318,7 +318,9 @@ func TestDeadlines(t *testing.T) {
 // TestPeerGone is told of a leader's connections alone, once each, and not when this node closes.
 func TestPeerGone(t *testing.T) {
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		b.disk.holds(100)
 		b.raft(func(rpc raft.RPC) {
 			if _, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {

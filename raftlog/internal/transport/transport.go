@@ -331,7 +331,9 @@ func (t *Transport) WouldElect(members []raft.Server, lastIndex, lastTerm uint64
 	request := &raft.RequestPreVoteRequest{
 		RPCHeader: t.header(), Term: math.MaxUint64, LastLogIndex: lastIndex, LastLogTerm: lastTerm,
 	}
-	voters, granted, answers := 0, 0, make(chan bool, len(members))
+	voters := 0
+	granted := 0
+	answers := make(chan bool, len(members))
 	for _, m := range members {
 		if m.Suffrage != raft.Voter {
 			continue

@@ -194,7 +194,9 @@ func TestAnswersAreInOrder(t *testing.T) {
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
 		first, second := a.request(3), a.request(0)
-		first.RPCHeader, second.RPCHeader, second.Term = x, x, 3
+		first.RPCHeader = x
+		second.RPCHeader = x
+		second.Term = 3
 		for _, r := range []*raft.AppendEntriesRequest{first, second} {
 			if err := w.send(encodeAppend(nil, r, 0), time.Time{}); err != nil {
 				t.Fatal(err)
@@ -270,7 +272,9 @@ func TestHeartbeatsBeforeRaftIsReady(t *testing.T) {
 // TestCommitIndexIsClamped is gate R2.
 func TestCommitIndexIsClamped(t *testing.T) {
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		var got uint64
 		for _, n := range []*wireNode{b, c} {
 			n.disk.holds(100)
@@ -430,7 +434,9 @@ func TestInjectTimeoutNow(t *testing.T) {
 // TestCloseEndsCalls that wait for an answer, for a connection, for the disk of this node.
 func TestCloseEndsCalls(t *testing.T) {
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
-		a, b, c := nodes[0], nodes[1], nodes[2]
+		a := nodes[0]
+		b := nodes[1]
+		c := nodes[2]
 		c.host.PowerOff()
 		b.raft(agree)
 		var calls []func() bool

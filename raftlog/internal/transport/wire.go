@@ -116,7 +116,9 @@ func (w *wire) receive(limit int) (kind, []byte, error) {
 		}
 		return 0, nil, err
 	}
-	k, length, want := kind(head[wireCovered]), binary.LittleEndian.Uint32(head), binary.LittleEndian.Uint32(head[4:])
+	k := kind(head[wireCovered])
+	length := binary.LittleEndian.Uint32(head)
+	want := binary.LittleEndian.Uint32(head[4:])
 	if most := min(limit, bodyMax(k)); most < 0 || length == 0 || length-1 > uint32(most) {
 		return 0, nil, fmt.Errorf("%w: kind %d with %d bytes", errMalformed, k, length)
 	}

@@ -42,13 +42,17 @@ func encodeCandidacy(b []byte, term, lastIndex, lastTerm uint64, h *raft.RPCHead
 }
 
 func decodeVote(f *codec.Reader, r *raft.RequestVoteRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
+	r.Term = f.Uint64()
+	r.LastLogIndex = f.Uint64()
+	r.LastLogTerm = f.Uint64()
 	r.RPCHeader = decodeHeader(f)
 	r.LeadershipTransfer = f.Uint8() != 0
 }
 
 func decodePreVote(f *codec.Reader, r *raft.RequestPreVoteRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
+	r.Term = f.Uint64()
+	r.LastLogIndex = f.Uint64()
+	r.LastLogTerm = f.Uint64()
 	r.RPCHeader = decodeHeader(f)
 }
 
@@ -70,7 +74,9 @@ func encodeInstall(b []byte, r *raft.InstallSnapshotRequest) []byte {
 }
 
 func decodeInstall(f *codec.Reader, r *raft.InstallSnapshotRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
+	r.Term = f.Uint64()
+	r.LastLogIndex = f.Uint64()
+	r.LastLogTerm = f.Uint64()
 	r.RPCHeader = decodeHeader(f)
 	r.SnapshotVersion = raft.SnapshotVersion(f.Uint32())
 	r.ConfigurationIndex = f.Uint64()
@@ -111,7 +117,9 @@ func encodeTermAnd(b []byte, version raft.ProtocolVersion, term uint64, yes bool
 
 // decodeTermAnd reads what encodeTermAnd wrote.
 func decodeTermAnd(f *codec.Reader, version *raft.ProtocolVersion, term *uint64, yes *bool) {
-	*version, *term, *yes = raft.ProtocolVersion(f.Uint32()), f.Uint64(), f.Uint8() != 0
+	*version = raft.ProtocolVersion(f.Uint32())
+	*term = f.Uint64()
+	*yes = f.Uint8() != 0
 }
 
 // remoteError is what the peer's raft answered. The connection it came by is as good as before.

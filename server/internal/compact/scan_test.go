@@ -118,7 +118,9 @@ func mustAgree(t *testing.T, r *rand.Rand, found Result, all []message, horizon 
 func mustJudge(t *testing.T, l *List, some []message, live []uint64) {
 	t.Helper()
 	u := aof.Usage{First: some[0].offset, Next: some[len(some)-1].offset + 1, Messages: uint64(len(some))}
-	ranges, sum, dead := l.Alive(nil, u.First, u.Next), uint64(0), false
+	ranges := l.Alive(nil, u.First, u.Next)
+	sum := uint64(0)
+	dead := false
 	for _, r := range ranges {
 		sum += r.Next - r.First
 	}

@@ -280,7 +280,9 @@ func (c *cleaner) cleanDue() (err error) {
 		for i, p := range rest[:len(scans)] {
 			if failure := c.applyScan(p, scans[i], index); failure != nil {
 				c.stats.failures.Add(1)
-				err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetryDelay)
+				err = failure
+				p.force = false
+				p.notBefore = c.now.Add(cleanRetryDelay)
 			}
 		}
 		rest, together = rest[len(scans):], 2*len(scans) // many more would not fit in memory either
@@ -295,7 +297,9 @@ func (c *cleaner) cleanDue() (err error) {
 		if p.force && failure != nil {
 			p.notBefore = c.now.Add(cleanRetryDelay)
 		} else if p.force {
-			p.Forced, p.ForcedMs, p.blockedBytes = p.Scanned, c.stampMs(), 0
+			p.Forced = p.Scanned
+			p.ForcedMs = c.stampMs()
+			p.blockedBytes = 0
 		}
 	}
 	return cmp.Or(failure, err)
@@ -345,7 +349,9 @@ func (c *cleaner) read(ranges ...compact.Range) []compact.Result {
 // without them.
 func (c *cleaner) applyScan(p *partitionState, found scanResult, index uint64) error {
 	progress, clear := p.savedProgress, uint64(compact.None)
-	progress.Missing, progress.ScannedMs, progress.Tombstone = found.missing, found.atMs, compact.None
+	progress.Missing = found.missing
+	progress.ScannedMs = found.atMs
+	progress.Tombstone = compact.None
 	for ; found.Err == nil; found.Result = c.read(found.Range)[0] {
 		clear, progress.Tombstone = min(clear, found.Clear), min(progress.Tombstone, found.Tombstone)
 		progress.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes

@@ -89,7 +89,10 @@ func (r *reclaimer) tick(now time.Time) {
 	r.requested = r.m.passWanted.Load() != nil
 	if r.requested {
 		defer close(*r.m.passWanted.Swap(nil))
-		r.lastPass, r.lastCheckpoint, r.keysListedAt = time.Time{}, time.Time{}, time.Time{} // everything is due
+		// Everything is due.
+		r.lastPass = time.Time{}
+		r.lastCheckpoint = time.Time{}
+		r.keysListedAt = time.Time{}
 	}
 	lists := r.m.cleaner.lists.Load()
 	r.lists = lists.of
@@ -138,7 +141,9 @@ func (r *reclaimer) rest() time.Duration {
 }
 
 func (r *reclaimer) progress(lists *liveLists) progress {
-	freed, applied, c := r.m.Engine.Freed()+lists.version, r.m.Node.Applied(), r.m.Node.Checkpoints()
+	freed := r.m.Engine.Freed() + lists.version
+	applied := r.m.Node.Applied()
+	c := r.m.Node.Checkpoints()
 	return progress{freed, applied, c.Sealed, c.Newest}
 }
 

@@ -93,7 +93,10 @@ func (s *scrubber) beginRound(now time.Time) {
 	if len(s.segments) > 0 { // where the last round began, so that each segment keeps its time of day
 		at, _ = slices.BinarySearch(all, s.segments[0])
 	}
-	s.segments, s.began, s.done, s.dueAtOnce = slices.Concat(all[at:], all[:at]), now, 0, 0
+	s.segments = slices.Concat(all[at:], all[:at])
+	s.began = now
+	s.done = 0
+	s.dueAtOnce = 0
 	s.verifyCheckpoints()
 }
 

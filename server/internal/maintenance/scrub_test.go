@@ -28,7 +28,9 @@ func TestScrubbingIsSpreadOverTheDay(t *testing.T) {
 
 	began := map[uint64]bool{}
 	for range 10 {
-		s, now, before := &scrubber{m: m}, time.Now(), disk.Traffic()
+		s := &scrubber{m: m}
+		now := time.Now()
+		before := disk.Traffic()
 		readAfter := func(d time.Duration) int64 {
 			s.tick(now.Add(d))
 			return disk.Traffic().Sub(before).ReadBytes / testSegmentBytes

@@ -108,7 +108,9 @@ func (c *Client) send(addr, method, target string, body []byte) (r testkit.Respo
 		if c.conn, err = c.cluster.Dial(addr); err != nil {
 			return r, err
 		}
-		c.connAddr, c.conn.Timeout, c.conn.Header = addr, attemptTimeout, c.conn.Header+c.Header
+		c.connAddr = addr
+		c.conn.Timeout = attemptTimeout
+		c.conn.Header += c.Header
 	}
 	sent := time.Now()
 	err = c.conn.Send(c.conn.AppendRequest(nil, method, target, body))

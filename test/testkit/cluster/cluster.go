@@ -76,7 +76,9 @@ func (n *Node) Settings() proc.Options {
 		env = nil
 	}
 	o := n.Options
-	o.Host, o.Port, o.Env = n.Host, n.HTTPPort, append(env, o.Env...)
+	o.Host = n.Host
+	o.Port = n.HTTPPort
+	o.Env = append(env, o.Env...)
 	return o
 }
 

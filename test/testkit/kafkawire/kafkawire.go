@@ -48,7 +48,9 @@ func Ask[R kmsg.Response](conn io.ReadWriter, req kmsg.Request) (resp R, err err
 
 // EncodeBatch completes a batch with uncompressed records. The caller sets its times and its producer.
 func EncodeBatch(b kmsg.RecordBatch, records ...kmsg.Record) []byte {
-	b.Magic, b.NumRecords, b.LastOffsetDelta = 2, int32(len(records)), int32(len(records)-1)
+	b.Magic = 2
+	b.NumRecords = int32(len(records))
+	b.LastOffsetDelta = int32(len(records) - 1)
 	for i, r := range records {
 		r.OffsetDelta = int32(i)
 		r.Length = int32(len(r.AppendTo(nil)) - 1) // a length of 0 takes one byte
@@ -96,7 +98,11 @@ func DecodeBatches(batches []byte) (all []Record, err error) {
 
 // EndOf is the offset behind the last whole batch of a fetch. It looks at no record.
 func EndOf(batches []byte) (end int64) {
-	const lengthAt, lengthEnd, lastDeltaAt = 8, 12, 23
+	const (
+		lengthAt    = 8
+		lengthEnd   = 12
+		lastDeltaAt = 23
+	)
 	for be := binary.BigEndian; len(batches) >= lengthEnd; {
 		size := lengthEnd + int(be.Uint32(batches[lengthAt:]))
 		if size > len(batches) {

@@ -101,7 +101,10 @@ func host(node int) string { return fmt.Sprintf("10.77.%d.2", node+1) }
 
 // Place gives a node its address, and the command that starts it there.
 func (n *Network) Place(node int, at *cluster.Node) {
-	at.Host, at.RaftPort, at.HTTPPort, at.Options.Wrap = host(node), 7000, 1109, enter(n.nodes[node])
+	at.Host = host(node)
+	at.RaftPort = 7000
+	at.HTTPPort = 1109
+	at.Options.Wrap = enter(n.nodes[node])
 }
 
 // Client returns the words that make a command run where the clients are.

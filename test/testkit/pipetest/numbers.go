@@ -127,7 +127,10 @@ func (p *Driver) checkWindows() {
 	for n := range p.Sent {
 		at := Cell{n * stepMs / 1000 * 1000, n % 5}
 		r := want[at]
-		r.Group.K, r.Start, r.Count, r.Sum = at.K, at.Start, r.Count+1, r.Sum+n
+		r.Group.K = at.K
+		r.Start = at.Start
+		r.Count++
+		r.Sum += n
 		want[at] = r
 	}
 	p.sameWindows("the numbers", got, want)

@@ -16,7 +16,11 @@ import (
 )
 
 // What an S3Server has once it is started.
-const S3Bucket, S3Key, S3Secret = "logs", "tester", "not-a-secret"
+const (
+	S3Bucket = "logs"
+	S3Key    = "tester"
+	S3Secret = "not-a-secret"
+)
 
 // ErrNoS3 means that an S3Server is not installed.
 var ErrNoS3 = errors.New("it is neither in the PATH nor in bin, where .ci/run installs it")

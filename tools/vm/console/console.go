@@ -50,7 +50,9 @@ func Parse(text string) (l Line, ok bool) {
 		p, n, _ := strings.Cut(rest, " ")
 		partition, perr := strconv.Atoi(p)
 		count, nerr := strconv.ParseUint(n, 10, 63)
-		l.Partition, l.Count, l.Text = partition, count, ""
+		l.Partition = partition
+		l.Count = count
+		l.Text = ""
 		return l, perr == nil && nerr == nil && partition >= 0
 	}
 	return l, false

@@ -243,7 +243,9 @@ func newSampleQuery(rng *rand.Rand) *sampleQuery {
 		if op == "count" && rng.IntN(2) == 0 {
 			field, text = "", fmt.Sprintf(`{"op":"count","as":"m%d"}`, i)
 		}
-		s.ops, s.fields, measures = append(s.ops, op), append(s.fields, field), append(measures, text)
+		s.ops = append(s.ops, op)
+		s.fields = append(s.fields, field)
+		measures = append(measures, text)
 	}
 	if len(measures) > 0 {
 		s.groupBy = slices.Clone(sampleFields[:rng.IntN(3)])
