@@ -31,8 +31,8 @@ type Options struct {
 	// has sent them. See Log.ReliesOn.
 	KnownCommitted uint64
 
-	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve_file.go). Any
-	// goroutine; must not block. Nil: no reserve is kept.
+	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve_file.go).
+	// Any goroutine; must not block. Nil: no reserve is kept.
 	CheckpointBytes func() int64
 
 	// KeepFrom returns the index from which every index must stay in some segment, even if nothing there is alive

@@ -9,8 +9,8 @@ func (b *Broker) StampMs() uint64 {
 // AgeMs implements clock.Ages, by the rule of retention.
 func (b *Broker) AgeMs(stampMs uint64) uint64 { return b.clock.age(stampMs) }
 
-// confirmedNow is the log's time without a jump that no frame has followed. Such a jump has no note yet, and a reader of
-// the clock must not make it last.
+// confirmedNow is the log's time without a jump that no frame has followed. Such a jump has no note yet, and a reader
+// of the clock must not make it last.
 //
 // A single node that has written nothing since its start is the exception, or it would never count the time for which
 // it was off. That is returned as the pause that its first frame will note.

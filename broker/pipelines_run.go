@@ -23,8 +23,8 @@ const (
 // step, and the loop adds it to a batch while the next one is computed.
 //
 // Nothing waits for a step to commit. The shard tracks the pipeline's position and rejects a step that does not
-// continue from it; the executor is then discarded and a new one starts at that position. The same happens when leadership
-// is lost.
+// continue from it; the executor is then discarded and a new one starts at that position. The same happens when
+// leadership is lost.
 type pipelines struct {
 	loop    *Loop
 	running map[uint32]*pipeline // by id
@@ -200,8 +200,8 @@ func (p *pipeline) notify() {
 	p.start()
 }
 
-// start gives the executor to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile tries
-// again.
+// start gives the executor to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile
+// tries again.
 func (p *pipeline) start() {
 	l := p.loop
 	if p.busy || p.step != nil || p.state == stateFailed || !l.mayMaintain() {

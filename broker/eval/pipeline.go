@@ -90,8 +90,8 @@ type Result struct {
 	Err     error
 }
 
-// Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers, less
-// than for a query, because a pipeline must keep up with them.
+// Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers,
+// less than for a query, because a pipeline must keep up with them.
 func (r *Executor) Work(w *Worker, done func(Result)) {
 	env := r.env
 	began := netpoll.Now()

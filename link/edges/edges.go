@@ -107,7 +107,8 @@ func New(c clock.Clock, memory budget.Budget) *Table {
 	return &Table{clock: c, limit: max(memory.Share(edgesMax), edgesMin), changed: clock.NewAlarm()}
 }
 
-// withTerm calls f under the lock. Another leader may have served between two changes, so each term begins with the log.
+// withTerm calls f under the lock. Another leader may have served between two changes, so each term begins with the
+// log.
 func (tb *Table) withTerm(b *broker.Broker, f func(t *term, now time.Duration)) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()

@@ -158,7 +158,7 @@ func BackupFlags(set *pflag.FlagSet) func(env func(string) string) (*Backup, err
 }
 
 func (c *Config) checkBackup() error {
-	c.doubtBackupPlace()
+	c.warnOfBackupLocation()
 	switch b := &c.Backup; {
 	case b.RestoreIfEmpty && b.To == "":
 		return errors.New("restore-if-empty needs backup-to")

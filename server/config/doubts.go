@@ -16,11 +16,11 @@ import (
 
 var fewMinutes = regexp.MustCompile(`^([1-9]|1[0-2]|18|24)m$`)
 
-// doubtValue looks at the text of a setting; source is its flag or variable.
-func (c *Config) doubtValue(s *setting, source, text string) {
+// warnOfValue looks at the text of a setting; source is its flag or variable.
+func (c *Config) warnOfValue(s *setting, source, text string) {
 	switch s.to.(type) {
 	case durationValue, compressValue:
-		c.doubtTime(s, source, text)
+		c.warnOfTime(s, source, text)
 	case textValue:
 		if found := strings.TrimSpace(shellSyntax.FindString(text)); found != "" {
 			c.note("%s is taken as it stands: only a shell understands the %s in it", source, found)
@@ -28,7 +28,7 @@ func (c *Config) doubtValue(s *setting, source, text string) {
 	}
 }
 
-func (c *Config) doubtTime(s *setting, source, text string) {
+func (c *Config) warnOfTime(s *setting, source, text string) {
 	usual, ok := units.ParseDurationOrMs(s.initial)
 	if !ok {
 		usual = CompressAfterNew
@@ -46,8 +46,8 @@ func (c *Config) doubtTime(s *setting, source, text string) {
 	}
 }
 
-// doubtBackupPlace notices a backup that would be lost with what it backs up.
-func (c *Config) doubtBackupPlace() {
+// warnOfBackupLocation notices a backup that would be lost with what it backs up.
+func (c *Config) warnOfBackupLocation() {
 	if c.Backup.To == "" || objstore.IsBucket(c.Backup.To) {
 		return
 	}

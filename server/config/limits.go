@@ -72,8 +72,8 @@ const (
 	// portMax is the last TCP port.
 	portMax = 65535
 
-	// A time without a unit is doubted if the default is secondsRatio times as long: in seconds it would be nearer to
-	// that. It takes more if the setting's name says that it is in milliseconds.
+	// A time without a unit gets a warning if the default is secondsRatio times as long: in seconds it would be nearer
+	// to that. It takes more if the setting's name says that it is in milliseconds.
 	secondsRatio      = 32
 	secondsRatioNamed = 300
 

@@ -36,7 +36,7 @@ func Parse(args []string, env func(string) string) (Config, error) {
 			faults = append(faults, err)
 			if source != "" {
 				c.given += " " + g.settings[i].flag + " "
-				c.doubtValue(&g.settings[i], source, text)
+				c.warnOfValue(&g.settings[i], source, text)
 			}
 			if g.title == clusterTitle && g.settings[i].flag != haSwitch && source != "" {
 				given = append(given, source)

@@ -13,8 +13,8 @@ var shortRaft = []string{"--raft-heartbeat-ms=100", "--raft-election-ms=100", "-
 // goroutine waiting.
 const extraTimeout = 2 * time.Second
 
-// leaderWatch tells the nodes of a cluster what Raft cannot know: whether a silent leader is gone, or merely waits for a
-// core. So there is an election soon after a test has ended a leader or cut it off, and otherwise none.
+// leaderWatch tells the nodes of a cluster what Raft cannot know: whether a silent leader is gone, or merely waits for
+// a core. So there is an election soon after a test has ended a leader or cut it off, and otherwise none.
 type leaderWatch struct {
 	mu      sync.Mutex // Raft's goroutines take it, so nothing waits under it
 	members map[*node]*member

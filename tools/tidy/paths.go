@@ -14,10 +14,10 @@ var allowedFolders = slices.Concat(
 	strings.Fields("bin dev etc lib mnt opt proc run sbin srv sys tmp usr var"),
 	// Our image, our virtual machine and our file systems in memory have these.
 	strings.Fields("ayder copies data image log modules"),
-	// These begin the names of Go's runtime metrics, and the URLs of other programs.
-	strings.Fields("cpu gc associations buckets draft minio node_modules"),
+	// These begin the names of Go's runtime metrics, and the paths and URLs of other programs.
+	strings.Fields("cpu gc associations buckets docker draft minio node_modules"),
 	// Examples and tests make these up.
-	strings.Fields("chat fresh go hooks in membership mycontext no none nor pages python tools typescript"),
+	strings.Fields("chat cmd fresh go hooks in internal membership mycontext no none nor pages proxy python tools typescript"),
 )
 
 var (

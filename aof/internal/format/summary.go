@@ -77,7 +77,9 @@ func Summarize(segs []*Segment) *Summary {
 
 // Holders lists the numbers of the segments that have records of one of the summary's streams.
 func (y *Summary) Holders(s record.Stream) []int {
-	i, _ := slices.BinarySearchFunc(y.Runs, s, func(r StreamRun, s record.Stream) int { return compareStreams(r.Stream, s) })
+	i, _ := slices.BinarySearchFunc(y.Runs, s, func(r StreamRun, s record.Stream) int {
+		return compareStreams(r.Stream, s)
+	})
 	list := make([]int, 0, SummarySegmentsMax)
 	for set := y.holders[i]; set != 0; set &= set - 1 {
 		list = append(list, bits.TrailingZeros64(set))
