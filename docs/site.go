@@ -116,6 +116,7 @@ func table() []section {
 		{"Inside", []*page{
 			{name: "architecture", label: "Architecture", file: "ARCHITECTURE.md"},
 			{name: "internals", label: "Internals", file: "docs/internals.md"},
+			{name: "glossary", label: "Glossary", file: "docs/glossary.md"},
 			{name: "contributing", label: "Contributing", file: "CONTRIBUTING.md"},
 			{name: "testing", label: "Testing", file: "docs/testing.md"},
 			{name: "results", label: "Every measurement", file: "BENCHMARKS.md"},
