@@ -169,7 +169,7 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 		l.Held = nil
 	})
 	testkit.Must(f.t, errors.Join(<-answers[0], <-answers[2]))
-	run := eval.NewRun(&f.env, f.Engine().Pipeline([]byte("p")), engine.PipelineProgress{})
+	run := eval.NewExecutor(&f.env, f.Engine().Pipeline([]byte("p")), engine.PipelineProgress{})
 	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), nil, func(w *eval.Worker) (err error) {
 		for more := true; more; {
 			run.Work(w, func(r eval.Result) { more, err = r.More, r.Err })

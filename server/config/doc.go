@@ -29,8 +29,8 @@
 // # Errors
 //
 // All errors are reported at once, each with the flag or variable that carried the value, and what is allowed. An
-// unknown flag comes with the nearest known one. [Unused] names the variables that are ignored, and warnings.go has the
-// warnings about values that are valid but were probably meant otherwise.
+// unknown flag comes with the nearest known one. [Unused] names the variables that are ignored, and likely_mistakes.go
+// has the warnings about values that are valid but were probably meant otherwise.
 //
 // Only cmd/ayder and server use this package: others get what they need in their own Options and read
 // neither flags nor environment.
