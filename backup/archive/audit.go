@@ -64,7 +64,7 @@ func (w *Writer) audit(ctx context.Context, failing bool) error {
 	}
 	// If the head is lower instead, auditObjects finds out why.
 	if head > w.newest.Seq && (w.pendingStep == nil || head != w.newest.Seq+1) {
-		w.phase.storeChanged()
+		w.noteStoreChanged()
 		return nil
 	}
 	w.points = points

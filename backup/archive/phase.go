@@ -7,9 +7,8 @@ const (
 	phaseUnloaded phase = iota // the newest state has to be read from the store
 	phaseLoaded                // it is that of the store, but may be another log's
 	phaseVerified              // it is a prefix of this log, or what this log was restored from
-	phaseOutdated              // it was verified, and then the store has changed
 
-	// These are like the first three, but steps are lost. Nothing restores until a point and its marker follow.
+	// These are like the three above, but steps are lost. Nothing restores until a point and its marker follow.
 	phaseBrokenUnloaded
 	phaseBrokenLoaded
 	phaseBrokenVerified
@@ -22,7 +21,7 @@ func (p phase) isLoaded() bool {
 
 // isVerified reports that the newest state has been compared with the log.
 func (p phase) isVerified() bool {
-	return p == phaseVerified || p == phaseOutdated || p == phaseBrokenVerified
+	return p == phaseVerified || p == phaseBrokenVerified
 }
 
 func (p phase) isBroken() bool {
@@ -33,8 +32,6 @@ func (p phase) isBroken() bool {
 // stays until a load has found the steps whole.
 func (p *phase) loadBegan() {
 	switch *p {
-	case phaseOutdated:
-		*p = phaseUnloaded
 	case phaseVerified:
 		*p = phaseLoaded
 	case phaseBrokenVerified:
@@ -64,10 +61,8 @@ func (p *phase) matchedLog() {
 // storeChanged has the archive loaded again before the next step is made.
 func (p *phase) storeChanged() {
 	switch *p {
-	case phaseLoaded:
+	case phaseLoaded, phaseVerified:
 		*p = phaseUnloaded
-	case phaseVerified:
-		*p = phaseOutdated
 	case phaseBrokenLoaded, phaseBrokenVerified:
 		*p = phaseBrokenUnloaded
 	}

@@ -69,7 +69,7 @@ func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 		}
 		err := w.a.verify(ctx, stepName(s.seq), s.sum)
 		if unreadable(err) {
-			w.phase.storeChanged()
+			w.noteStoreChanged()
 			w.storeState.firstWritten = stepSum{}
 			return nil
 		} else if err != nil {
@@ -81,6 +81,13 @@ func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 		w.storeState.stepToCheck = stepSum{w.newest.Seq, w.newest.sum}
 	}
 	return nil
+}
+
+// noteStoreChanged gives up the pending step, as a restart does. It builds on objects that may be gone, and a load
+// would take a point for whole without reading its blobs.
+func (w *Writer) noteStoreChanged() {
+	w.phase.storeChanged()
+	w.pendingStep = nil
 }
 
 // noteStep is called after this Writer has written a step.

@@ -358,6 +358,35 @@ func TestALossIsNotForgottenWhileAPointIsPending(t *testing.T) {
 	r.mustRestore(r.store, r.index())
 }
 
+// The store is emptied while a point is pending that adds no write.
+func TestFlushDoesNotTrustAStoreThatHasChanged(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.c.MustProduce(t, "junk", 0, []byte("junk"))
+	r.c.MustDo(t, "DELETE", "/broker/topics/junk", "")
+	r.round()
+	r.c.MustDo(t, "POST", "/admin/erase", "") // as a reason for a point
+	r.round()
+	r.store.refuse = func(name string, _ []byte) error {
+		if name[0] == 's' {
+			return errFault
+		}
+		return nil
+	}
+	r.pass(keep / 8)
+	r.failing("a planted fault")
+	testkit.Must(t, r.w.Flush(t.Context(), false))
+
+	clear(r.store.objects)
+	r.pass(keep / 8)
+	r.w.Round(t.Context()) // its audit notices the change
+	mustSay(t, r.w.Flush(t.Context(), false), "a planted fault")
+	r.store.refuse = nil
+	testkit.Must(t, r.w.Flush(t.Context(), false))
+	r.mustRestore(r.store, r.index())
+}
+
 // Two disks take turns, once while the server is stopped. So the one that returns has the higher numbers.
 func TestADiskThatReturnsIsNoClone(t *testing.T) {
 	t.Parallel()

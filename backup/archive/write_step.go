@@ -63,8 +63,7 @@ func (w *Writer) resolvePendingStep(ctx context.Context, again bool) error {
 	s := w.pendingStep
 	err := w.a.putStep(ctx, s, again)
 	if errors.Is(err, errChanged) {
-		w.pendingStep = nil
-		w.phase.storeChanged()
+		w.noteStoreChanged()
 	}
 	if err != nil {
 		return err

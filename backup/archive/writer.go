@@ -61,9 +61,9 @@ type Options struct {
 //
 // Before it adds a step, a Writer loads the newest state from the store and compares it with the log. Its phases are:
 //
-//	      +------------------------------ loadBegan ------------------------------+
-//	      v         loadedWhole             matchedLog            storeChanged    |
-//	   Unloaded -----------------> Loaded -------------> Verified ------------> Outdated
+//	      +----------------- storeChanged ------------------+
+//	      v         loadedWhole             matchedLog      |
+//	   Unloaded -----------------> Loaded -------------> Verified
 //	      |                                               |    ^
 //	      | loadMetLoss                          lostStep |    | repaired
 //	      v         loadedBroken            matchedLog    v    |
