@@ -16,7 +16,8 @@ func (s *server) baseURL() *url.URL {
 	return s.URL
 }
 
-// dropUnusedPath is called after a 404. It reports whether requests to s now go without the path of its URL.
+// dropUnusedPath is called after the error not_found. It reports whether requests to s now go without the path of its
+// URL. Any other 404 comes from a route that was found, so it shows that the path works.
 //
 // That path is for a proxy, which takes it off. But it may also have been copied from a page of the server, such as
 // the console. Every version has /health, so if the server itself does not find that, the path has reached it.

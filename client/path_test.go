@@ -63,3 +63,27 @@ func TestTheNotFoundOfAServerBehindAProxyKeepsThePath(t *testing.T) {
 		}
 	}
 }
+
+// The proxy sends /log/broker/ to one server, and all else to another, which must never get the first one's writes.
+func TestAPathThatAProxyTakesOffForSomeRoutesIsKept(t *testing.T) {
+	for _, paths := range [][]string{{"/broker/missing", "/broker/t"}, {"/broker/t", "/other", "/broker/t"}} {
+		simulate(t, "proxy/log", Options{}, func(r *http.Request) (*http.Response, error) {
+			switch {
+			case r.URL.Path == "/log/broker/missing":
+				return respond(404, `{"ok":false,"error":"unknown_topic","docs":"/docs/errors#unknown_topic"}`)
+			case r.URL.Path == "/log/broker/t":
+				return respond(200, `{"ok":true}`)
+			case !strings.HasPrefix(r.URL.Path, "/log/"):
+				t.Errorf("%v: the other server gets %s", paths, r.URL.Path)
+			}
+			return respond(404, notFound)
+		}, func(t *testing.T, c *Client) {
+			for _, path := range paths {
+				_, err := c.Do(t.Context(), Request{Method: http.MethodPost, Path: path})
+				if (err == nil) != (path == "/broker/t") {
+					t.Errorf("%v: %s: %v", paths, path, err)
+				}
+			}
+		})
+	}
+}

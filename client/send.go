@@ -45,10 +45,13 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 			if redirects > 0 {
 				c.prefer(s, target)
 			}
+			if base.Path != "" { // A path that has worked is never dropped.
+				s.pathChecked.Store(true)
+			}
 			return resp, nil
 		}
 		refusal := readError(resp)
-		if resp.StatusCode == http.StatusNotFound && redirects == 0 && base.Path != "" {
+		if errors.Is(refusal, Code("not_found")) && redirects == 0 && base.Path != "" {
 			w.resume()
 			if s.dropUnusedPath(w.ctx) {
 				return c.follow(w, q, s)
