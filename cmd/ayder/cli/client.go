@@ -74,7 +74,7 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 			notice(format, withHint(err))
 		}
 	}
-	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: tell("%v")}
+	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: oncePerPath(tell("%v"))}
 	c := &client{retry: retry, options: options}
 	var err error
 	if c.servers, err = ayder.ParseServers(servers); err != nil {
@@ -88,6 +88,20 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		c.options.TLS, err = c.trusting(caFile)
 	}
 	return c, err
+}
+
+// oncePerPath leaves out repeated warnings of a dropped path. A command may have several clients of one server, and
+// each of them warns.
+func oncePerPath(warn func(error)) func(error) {
+	var told sync.Map
+	return func(err error) {
+		if text := err.Error(); strings.HasPrefix(text, "ignoring the path") {
+			if _, again := told.LoadOrStore(text, true); again {
+				return
+			}
+		}
+		warn(err)
+	}
 }
 
 func (c *client) trusting(caFile string) (*tls.Config, error) {

@@ -2,6 +2,9 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -104,5 +107,19 @@ func TestAReasonCannotSteerTheTerminal(t *testing.T) {
 	l.Add(health.Problem{Kind: health.Runner, Reason: "the endpoint says \x1b[2J"})
 	if text := describeProblems(l, ""); strings.Contains(text, "\x1b") {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestDoctorWarnsOnceOfADroppedPath(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/console/") {
+			http.Error(w, `{"ok":false,"error":"not_found","docs":"/docs/errors"}`, http.StatusNotFound)
+			return
+		}
+		fmt.Fprint(w, `{"node_id":"single"}`)
+	}))
+	defer s.Close()
+	if out, _ := run(t, s.URL+"/console/", "doctor", "--timeout", "1m"); strings.Count(out, "ignoring the path") != 1 {
+		t.Error(out)
 	}
 }
