@@ -325,8 +325,14 @@ export function makeRecord<T extends RecordFields>(fields: T): Omit<T, keyof Sto
   return Object.assign(empty, own) as T & StoredRecord;
 }
 
-/** Makes an entry like those that the client returns. Further fields are kept. `text` is decoded from `value`. */
-export function makeEntry<T extends Pick<Entry, "value" | "cas">>(fields: T): Omit<T, keyof Entry> & Entry {
+/** What an entry is made of. Unless `kind` is named here, the compiler widens "put" to any string. */
+type EntryFields = Pick<Entry, "value" | "cas"> & { kind?: "put" };
+
+/**
+ * Makes an entry like those that the client returns. Further fields are kept, so with `kind: "put"` and `key` it is a
+ * Change. `text` is decoded from `value`.
+ */
+export function makeEntry<T extends EntryFields>(fields: T): Omit<T, keyof Entry> & Entry {
   const entry = serialisable({ ...fields, text: decoder.decode(fields.value) });
   return Object.defineProperty(entry, "json", { value: () => JSON.parse(entry.text), enumerable: false }) as T & Entry;
 }

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import {
   CasMismatchError,
+  type Change,
   Client,
   type ClientOptions,
   type Entry,
@@ -679,6 +680,8 @@ test("a program makes its own records, jobs and entries", () => {
   assert.deepEqual([masked.text, masked.json(), masked.keyText, masked.offset], ["", null, null, 2n]);
   const entry: Entry = makeEntry({ value: utf8("5"), cas: 6n });
   assert.deepEqual([entry.json(), JSON.parse(JSON.stringify(entry))], [5, { value: "5", text: "5", cas: 6 }]);
+  const change: Change = makeEntry({ kind: "put", key: "k", value: utf8("7"), cas: 8n });
+  assert.equal(change.kind === "put" && change.json(), 7);
 });
 
 test("topics are created and described", async () => {
