@@ -32,7 +32,13 @@ type storeState struct {
 
 // syncStoreState makes sure that the next step can build on the state.
 func (w *Writer) syncStoreState(ctx context.Context, hasNewFrames bool) error {
+	// A point that is put into an emptied store would pass for whole at the next load, although its blobs are gone.
 	if w.pendingStep != nil {
+		if err := w.checkStoreUnchanged(ctx); err != nil {
+			return err
+		}
+	}
+	if w.pendingStep != nil { // unless the check has given it up
 		if err := w.resolvePendingStep(ctx, true); err != nil {
 			return err
 		}

@@ -358,9 +358,8 @@ func TestALossIsNotForgottenWhileAPointIsPending(t *testing.T) {
 	r.mustRestore(r.store, r.index())
 }
 
-// The store is emptied while a point is pending that adds no write.
-func TestFlushDoesNotTrustAStoreThatHasChanged(t *testing.T) {
-	t.Parallel()
+// rigWithPendingPoint has a store that refuses steps, and a pending point that adds no write.
+func rigWithPendingPoint(t *testing.T) *rig {
 	r := newRig(t)
 	r.write(100)
 	r.c.MustProduce(t, "junk", 0, []byte("junk"))
@@ -377,13 +376,28 @@ func TestFlushDoesNotTrustAStoreThatHasChanged(t *testing.T) {
 	r.pass(keep / 8)
 	r.failing("a planted fault")
 	testkit.Must(t, r.w.Flush(t.Context(), false))
+	return r
+}
 
+func TestFlushDoesNotTrustAStoreThatHasChanged(t *testing.T) {
+	t.Parallel()
+	r := rigWithPendingPoint(t)
 	clear(r.store.objects)
 	r.pass(keep / 8)
 	r.w.Round(t.Context()) // its audit notices the change
 	mustSay(t, r.w.Flush(t.Context(), false), "a planted fault")
 	r.store.refuse = nil
 	testkit.Must(t, r.w.Flush(t.Context(), false))
+	r.mustRestore(r.store, r.index())
+}
+
+// The server stops before an audit has noticed the change.
+func TestAPendingPointIsNotPutIntoAnEmptiedStore(t *testing.T) {
+	t.Parallel()
+	r := rigWithPendingPoint(t)
+	clear(r.store.objects)
+	r.store.refuse = nil
+	testkit.Must(t, r.w.Flush(t.Context(), true))
 	r.mustRestore(r.store, r.index())
 }
 
