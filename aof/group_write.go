@@ -15,7 +15,7 @@ type groupWrite struct {
 	seg      *segment
 	from, to int64  // whole blocks
 	last     uint64 // index of its last frame
-	writers  uint64 // that have frames in it, one bit each
+	writers  uint64 // the loops' Writers that have frames in it, one bit each
 	copying  int    // frames that are placed and not in the image yet
 	done     bool
 }
@@ -32,7 +32,7 @@ func (w *groupWrite) blocks() []byte { return w.seg.img.Load().mem[w.from:w.to:w
 type writeQueue struct {
 	writes []groupWrite // in log order
 	first  uint64       // number of writes[0]
-	begun  int          // so many of them have gone to the disk
+	begun  int          // how many of them have been issued
 
 	zeroing     *segment // zeros are being written into it (allocator_zeros.go),
 	zeroingFrom int64    // from here on
@@ -120,7 +120,8 @@ func (l *Log) markWriteDone(number uint64) (writers uint64) {
 	l.allocator.noteCommitSize(w.to - w.from)
 	for len(q.writes) > 0 && q.writes[0].done {
 		writers |= q.writes[0].writers
-		l.awaitedWriters.Or(writers) // first: a loop that sees its last batch durable may flush once more and end
+		// This comes before durable, because a loop that sees its last batch durable may flush once more and end.
+		l.awaitedWriters.Or(writers)
 		l.durable.Store(q.writes[0].last)
 		q.writes = slices.Delete(q.writes, 0, 1)
 		q.first++

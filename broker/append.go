@@ -23,10 +23,10 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 // at its own index. One that has no batches goes by its turns, because it hands a turn's writes over together.
 func (l *Loop) StickyPartition() uint32 {
 	bs := &l.batches
-	if now := l.net.Now(); (bs.open == nil || bs.open.batch.Empty()) && (l.OwnsShard() || now != bs.turnAt) {
-		bs.turns, bs.turnAt = bs.turns+1, now
+	if now := l.net.Now(); (bs.open == nil || bs.open.batch.Empty()) && (l.OwnsShard() || now != bs.begunAt) {
+		bs.begun, bs.begunAt = bs.begun+1, now
 	}
-	return bs.turns - 1 + uint32(l.index)
+	return bs.begun - 1 + uint32(l.index)
 }
 
 // Appender is space in a batch for one request's messages. It is valid until the loop's next operation.

@@ -23,7 +23,7 @@ import (
 type batcher struct {
 	loop   *Loop
 	log    Log
-	shared Shared // the log, if it is one
+	shared Shared // log, or nil if that does not implement Shared
 	failed error  // why the log stopped
 	stats  *metrics.CommitStats
 
@@ -32,8 +32,8 @@ type batcher struct {
 	open            *pendingBatch   // being filled; nil until a request needs it
 	inFlight        []*pendingBatch // given to the log, oldest first
 	idle            []*pendingBatch // for reuse
-	turns           uint32          // batches begun, for round robin
-	turnAt          int64           // when the last began, by the loop's clock
+	begun           uint32          // batches, for round robin
+	begunAt         int64           // when the last began, by the loop's clock
 	oldestPendingMs atomic.Uint64   // read by workers: see Broker.visibleBeforeMs
 
 	linger      linger
@@ -88,14 +88,14 @@ type pendingBatch struct {
 	upkeepBytes int // that were added since it was full
 
 	// As of when it was opened.
-	wallMs   uint64 // the time of messages that bring none
+	wallMs   uint64 // the default timestamp of messages
 	opened   int64  // by the loop's clock
 	term     uint32
 	shortage aof.Shortage
 
 	synced    bool // on this node's disk
 	onSynced  func(*record.Batch)
-	pipelines bool // it creates or deletes one
+	pipelines bool // it creates or deletes a pipeline
 	expires   bool // it deletes the offsets of unused groups
 }
 
@@ -104,7 +104,7 @@ var errBatchTooLarge = problem.TooLarge.With(
 
 // batchFor returns the open batch with space for size more bytes, and opens one if need be. On a full disk the log has
 // space for small commands only, so each write names the shortage from which on it is refused.
-func (bs *batcher) batchFor(refused aof.Shortage, size int) (*pendingBatch, error) {
+func (bs *batcher) batchFor(refuseAt aof.Shortage, size int) (*pendingBatch, error) {
 	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
 		return nil, errBatchTooLarge
 	}
@@ -116,7 +116,7 @@ func (bs *batcher) batchFor(refused aof.Shortage, size int) (*pendingBatch, erro
 	case bs.held:
 		return nil, ErrStall
 	case p == nil:
-	case p.shortage >= refused:
+	case p.shortage >= refuseAt:
 		return nil, problem.DiskFull
 	case p.fits(size):
 		return bs.extend(p, size)
@@ -127,7 +127,7 @@ func (bs *batcher) batchFor(refused aof.Shortage, size int) (*pendingBatch, erro
 	default:
 		return nil, ErrStall
 	}
-	return bs.openBatch(refused, size)
+	return bs.openBatch(refuseAt, size)
 }
 
 func (bs *batcher) extend(p *pendingBatch, size int) (*pendingBatch, error) {
@@ -138,9 +138,9 @@ func (bs *batcher) extend(p *pendingBatch, size int) (*pendingBatch, error) {
 }
 
 // opener is batchFor for the engine's commands, which ask for a batch only if they have something to write.
-func (bs *batcher) opener(refused aof.Shortage) engine.Opener {
+func (bs *batcher) opener(refuseAt aof.Shortage) engine.Opener {
 	return func(size int) (*record.Batch, error) {
-		p, err := bs.batchFor(refused, size)
+		p, err := bs.batchFor(refuseAt, size)
 		if err != nil {
 			return nil, err
 		}
@@ -156,12 +156,12 @@ func refusedFrom(size int) aof.Shortage {
 	return aof.NoCommits
 }
 
-func (bs *batcher) openBatch(refused aof.Shortage, size int) (*pendingBatch, error) {
+func (bs *batcher) openBatch(refuseAt aof.Shortage, size int) (*pendingBatch, error) {
 	shortage, err := bs.admit()
 	switch {
 	case err != nil:
 		return nil, err
-	case shortage >= refused:
+	case shortage >= refuseAt:
 		return nil, problem.DiskFull
 	case !bs.reserveLogSpace(size):
 		return nil, ErrStall

@@ -222,7 +222,8 @@ func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, wh
 		return nil, nil, errUnknownMember
 	case m.id != who.id:
 		return nil, nil, errFenced
-	case epoch > 0 && (m.leftTemporarily || (epoch != m.epoch && (epoch != m.previousEpoch || !m.ownsAll(req.Topics)))):
+	case epoch > 0 && (m.leftTemporarily || (epoch != m.epoch &&
+		(epoch != m.previousEpoch || !m.ownsAllReported(req.Topics)))):
 		return nil, nil, errFencedEpoch
 	}
 	return g, m, nil

@@ -35,7 +35,7 @@ type assignmentState struct {
 	targetStale   bool                     // the target assignment must be computed again
 	saveFailed    bool                     // the log has refused a change since the last group.check
 	changedAt     time.Time                // when the group epoch last rose, or a member made progress
-	claims        []claim                  // of subscriptions that the log may not have yet
+	claims        []claim                  // keep HTTP members off topics until the log has the subscription
 }
 
 // ownedPartition is a partition that a consumer may be reading: it is assigned, or pending revocation.
@@ -74,7 +74,7 @@ func (a *assignmentState) releasePartitions(m *member) {
 
 // bumpGroupEpoch follows every change of the members, their subscriptions or their topics.
 func (g *group) bumpGroupEpoch(now time.Time) {
-	g.generation = g.generation%math.MaxInt32 + 1
+	g.generation = g.generation%math.MaxInt32 + 1 // which is the group epoch of KIP-848
 	g.assignments.targetStale, g.assignments.changedAt = true, now
 	g.updateState()
 }
@@ -174,7 +174,7 @@ func reportedPartitions(topics []kmsg.ConsumerGroupHeartbeatRequestTopic) map[to
 	return reported
 }
 
-func (c *consumer) ownsAll(topics []kmsg.ConsumerGroupHeartbeatRequestTopic) bool {
+func (c *consumer) ownsAllReported(topics []kmsg.ConsumerGroupHeartbeatRequestTopic) bool {
 	reported := reportedPartitions(topics)
 	for _, o := range c.owned {
 		delete(reported, topicIDPartition{o.id, o.index})

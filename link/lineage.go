@@ -76,7 +76,7 @@ func (l *lineage) assign(epochID string, startOffset, frameMs uint64) {
 }
 
 // assignCurrent notes that the current epoch has seen the partition at an offset, so that a divergence is noticed
-// even before a message follows. The log has a frame of lastMs.
+// even before a message follows. lastMs is the time of a frame in the source's log.
 func (l *lineage) assignCurrent(current broker.LogEpoch, offset, lastMs uint64) {
 	l.assign(current.ID, offset, max(lastMs, current.AfterMs+1))
 }
@@ -101,14 +101,14 @@ func (all epochs) extendLineage(l *lineage, startOffset, frameMs uint64) {
 	}
 }
 
-// divergeFrom reports that a lineage ends outside this log. That shows even when the last message itself is gone.
-func (all epochs) divergeFrom(l lineage) bool {
+// divergesFrom reports that a lineage ends outside this log. That shows even when the last message itself is gone.
+func (all epochs) divergesFrom(l lineage) bool {
 	i := all.indexAt(l.lastFrameMs)
 	return len(l.entries) > 0 && i >= 0 && all[i].ID != l.entries[0].epochID
 }
 
-func (all epochs) divergeFromPosition(at Position) bool {
-	return all.divergeFrom(parseLineage(at.Lineage))
+func (all epochs) divergesFromPosition(at Position) bool {
+	return all.divergesFrom(parseLineage(at.Lineage))
 }
 
 // partitionReader searches a range of offsets by the times of their frames, like Kafka's LogAppendTime.
@@ -204,7 +204,7 @@ func (all epochs) findFork(p partitionReader, at Position, lacksLastMessage bool
 	case common < 0 && (offset > p.Earliest || f.epochIndex < 0): // the lineage does not reach back far enough
 		return nil, nil
 	case offset > p.Next, lacksLastMessage && offset == at.Next, lastMs > l.lastFrameMs:
-		return nil, nil // one epoch has written two logs, as when a machine is set back together with its memory
+		return nil, nil // one epoch has written two logs, as when a VM is restored from a memory snapshot
 	case offset == at.Next:
 		f.Sum = at.Sum
 	}

@@ -74,7 +74,7 @@ func TestAForkIsProvedOrUnknown(t *testing.T) {
 		f, err := c.sourceHas.findFork(partition, at, true)
 		if f != nil {
 			got = int(f.Next)
-			if c.sourceHas.divergeFrom(parseLineage(f.Lineage)) {
+			if c.sourceHas.divergesFrom(parseLineage(f.Lineage)) {
 				t.Errorf("%s: the source diverges from its own fork, %q", name, f.Lineage)
 			}
 		}

@@ -58,7 +58,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
 	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg}
-	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergeFromPosition)
+	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergesFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
@@ -220,7 +220,7 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	held := s.page.Ranges[part.Partition]
 	at := &s.at[part.Partition]
 	l := parseLineage(at.Lineage)
-	if s.epochs.divergeFrom(l) {
+	if s.epochs.divergesFrom(l) {
 		return s.diverge(r, part.Partition, false)
 	}
 	*at = at.skipTo(held.Earliest)

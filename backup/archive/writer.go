@@ -53,8 +53,8 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Writer copies a log into an archive as it grows, so that its newest state can be restored. Stats has a failure
-// whenever the Writer knows that it cannot. A Writer belongs to one goroutine, which calls Round at every interval.
+// Writer copies a log into an archive as it grows, so that its newest state can be restored. Stats.Failure is set while
+// that state is known not to restore. A Writer belongs to one goroutine, which calls Round at every interval.
 //
 // It writes numbered objects, the steps. Most add the log's new entries (frames) to the state before. A point is a step
 // that lists all of the log's files (pieces), like a snapshot, and its marker is an object by which a listing finds it.

@@ -17,7 +17,8 @@ var allowedFolders = slices.Concat(
 	// These begin the names of Go's runtime metrics, and the paths and URLs of other programs.
 	strings.Fields("cpu gc associations buckets docker draft minio node_modules"),
 	// Examples and tests make these up.
-	strings.Fields("chat cmd fresh go hooks in internal membership mycontext no none nor pages proxy python tools typescript"),
+	strings.Fields("chat cmd fresh go hooks in internal membership mycontext no none nor"),
+	strings.Fields("pages proxy python tools typescript"),
 )
 
 var (
