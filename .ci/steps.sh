@@ -4,8 +4,8 @@
 
 regular lint 60
 regular build 50
-regular test 260
-regular slow 460
+regular test 220
+regular slow 500
 regular race 360
 regular checkers 110
 

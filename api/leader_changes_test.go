@@ -14,6 +14,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // Leadership that comes and goes while clients write, over several loops, with every concern. Proposals are committed,
@@ -129,6 +130,7 @@ func (f *clusterFixture) client(number int, stop chan struct{}) (all []written, 
 }
 
 func TestLeadershipThatComesAndGoes(t *testing.T) {
+	testkit.Slow(t)
 	for seed, server := range []struct {
 		backend string
 		loops   int

@@ -516,6 +516,7 @@ func TestShutdownDrains(t *testing.T) {
 
 // TestPortIsFreeAfterShutdown: a server that takes the place of another at once finds the port free.
 func TestPortIsFreeAfterShutdown(t *testing.T) {
+	testkit.Slow(t)
 	backends(t, func(t *testing.T, backend string) {
 		addr := "127.0.0.1:0"
 		for range 30 {

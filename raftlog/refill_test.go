@@ -156,6 +156,7 @@ func TestDamageBesideOldVersions(t *testing.T) {
 
 // What another node has reclaimed may still be alive on one that lags.
 func TestARefillWaitsUntilWhatIsMissingIsDead(t *testing.T) {
+	testkit.Slow(t)
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.withOldSegments(70)
 		m, other := c.members[2], c.members[1]

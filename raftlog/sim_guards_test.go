@@ -134,6 +134,7 @@ func TestSimWithoutAGate(t *testing.T) {
 
 // With the gates in place the same faults find nothing.
 func TestSimSlowAndDead(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	runSims(t, 3, testkit.BriefOrLong(1, 10), slowAndDead)
 }

@@ -170,6 +170,7 @@ const (
 )
 
 func TestSimWaysBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	runSims(t, 3, testkit.BriefOrLong(2, 2*simManyRuns), waysBack())
 }

@@ -11,6 +11,7 @@ import (
 	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // checkString wants jsonscan.AppendString to be the inverse of decoding, for text, and to stay inside
@@ -61,6 +62,7 @@ func checkBytes(t *testing.T, v []byte, b64 bool) {
 }
 
 func TestStringsRoundTrip(t *testing.T) {
+	testkit.Slow(t)
 	check := func(b []byte) {
 		checkString(t, b)
 		checkBytes(t, b, false)

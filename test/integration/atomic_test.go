@@ -118,6 +118,7 @@ func TestTransfersThroughFaults(t *testing.T) {
 }
 
 func TestTransfersThroughPowerCutsOfOneNode(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, threeShards)
 	ask := askOver(func(method, target string, body []byte) (testkit.Response, error) {

@@ -228,6 +228,7 @@ func TestExpiryOfANodesCertificatesIsTold(t *testing.T) {
 // A client that speaks TLS is never sent to a plain port. It is redirected over TLS to a leader that serves that, and
 // refused while another one leads.
 func TestRedirectsOverTLS(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		o.Args, o.Env = notForwarding.Args, notForwarding.Env

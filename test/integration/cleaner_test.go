@@ -292,6 +292,7 @@ func TestEraseNamesATopicThatItCouldNotCompact(t *testing.T) {
 }
 
 func TestATombstoneOutlastsItsValueByItsTime(t *testing.T) {
+	testkit.Slow(t)
 	s, k := startKeyTable(t)
 	k.put("gone", secret)
 	k.pin()
@@ -320,6 +321,7 @@ func TestATombstoneOutlastsItsValueByItsTime(t *testing.T) {
 }
 
 func TestTheCleanerRestsWhenNothingIsNew(t *testing.T) {
+	testkit.Slow(t)
 	s, k := startKeyTable(t)
 	k.put("gone", "v")
 	k.pin()
@@ -400,6 +402,7 @@ func TestCompactionWithMoreKeysThanMemory(t *testing.T) {
 }
 
 func TestCompactionFreesAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	s, k := startKeyTable(t, "--compress-after=off")
 	s.Disk().SetSpace(10 * smallSegment)
 	k.set(`{"dirty_ratio":1}`)
@@ -422,6 +425,7 @@ func TestCompactionFreesAFullDisk(t *testing.T) {
 
 // A restart forgets what is dead, and on a full disk no write comes that would have the partition scanned again.
 func TestCompactionFreesAFullDiskAfterARestart(t *testing.T) {
+	testkit.Slow(t)
 	s, k := startKeyTable(t, "--compress-after=off") // which may free the disk first
 	const replaced, valueBytes = 3, 64 << 10
 	for segment := range replaced { // too little of each is dead for a rewrite

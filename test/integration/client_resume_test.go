@@ -47,6 +47,7 @@ func endingRuns(t *testing.T, addr string) string {
 }
 
 func TestResumeStoresEachMessageOnce(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Args: []string{"--partitions=4", "--body-bytes=64KiB"}})
 	for topic, c := range map[string]struct{ flags, header, line, value string }{

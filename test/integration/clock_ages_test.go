@@ -40,6 +40,7 @@ func eachGlitch(t *testing.T, test func(t *testing.T, glitch func(*servertest.Se
 }
 
 func TestAClockThatIsAheadCompactsNothingEarly(t *testing.T) {
+	testkit.Slow(t)
 	eachGlitch(t, func(t *testing.T, glitch func(*servertest.Server, *keyTable)) {
 		s, k := startKeyTable(t)
 		k.put("gone", "value")
@@ -63,6 +64,7 @@ func TestAClockThatIsAheadCompactsNothingEarly(t *testing.T) {
 }
 
 func TestAClockThatIsAheadExpiresNoBackup(t *testing.T) {
+	testkit.Slow(t)
 	eachGlitch(t, func(t *testing.T, glitch func(*servertest.Server, *keyTable)) {
 		s, k := startKeyTable(t, "--backup-to", servertest.BackupDir, "--backup-keep", "96h")
 		points := func() int {

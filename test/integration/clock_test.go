@@ -421,6 +421,7 @@ func TestALeaderWhoseClockIsAheadExpiresNothing(t *testing.T) {
 // All clocks are wrong at once, as with a bad time server, so the others cannot correct the leader's. Then all lose
 // power.
 func TestANewLeaderKnowsThatTheClockWasAhead(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
 	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)

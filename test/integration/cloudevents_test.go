@@ -102,6 +102,7 @@ func TestCloudEventsSurvivePowerCuts(t *testing.T) {
 }
 
 func TestCloudEventsSurviveFailOver(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, servertest.Options{})
 	c := g.NewClient(0)

@@ -153,6 +153,7 @@ func TestATransferFailsNoWaiter(t *testing.T) {
 }
 
 func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, slowToElect)
 	old := c.Leader()

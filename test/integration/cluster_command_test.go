@@ -15,6 +15,7 @@ import (
 // The command ayder cluster, on real nodes.
 
 func TestClusterCommands(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	want := c.more("t", nil, 20)

@@ -114,6 +114,7 @@ func TestWriteConcernDoesNotDependOnWhoLeads(t *testing.T) {
 // A leader without followers confirms async writes as long as it leads, and no longer. Those may be lost, but what it
 // has confirmed as durable never is.
 func TestAsyncIsNotPromised(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, notForwarding)
 	want := c.more("concern", nil, 2)

@@ -85,6 +85,7 @@ func (c *slabCluster) mustHeal(nodes ...*cluster.Node) {
 }
 
 func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
+	testkit.Slow(t)
 	c := startWithSlabs(t, 2)
 	n := c.Follower()
 	c.powerCut(n)
@@ -140,6 +141,7 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 // newer checkpoint is lost then, and nothing else says that this entry is committed, the log opens, but lacks the entry
 // that Raft starts from.
 func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	c := startWithSlabs(t, 1)
 	n := c.Follower()

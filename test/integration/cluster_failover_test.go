@@ -80,6 +80,7 @@ func TestTransferOnDemand(t *testing.T) {
 
 // The node with the highest priority leads in the end, whoever led before it came.
 func TestHighestPriorityLeadsInTheEnd(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{Args: []string{"--raft-priority-hold-ms", "200"}})
 	highest := c.Nodes[0]
@@ -94,6 +95,7 @@ func TestHighestPriorityLeadsInTheEnd(t *testing.T) {
 // A rocket topic's messages are in its leader's memory. They are gone with that leader, and no offset is given twice: a
 // reader that was somewhere in what is gone is told so, and never shown another message at the same offset.
 func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, notForwarding)
 	c.MustDo("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)

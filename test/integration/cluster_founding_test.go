@@ -88,6 +88,7 @@ func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {
 }
 
 func TestClusterIsFoundedOnALogWithoutItsStart(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := withBulk(t)
 	deleteBulk(t, s)
@@ -105,6 +106,7 @@ func TestClusterIsFoundedOnALogWithoutItsStart(t *testing.T) {
 }
 
 func TestFounderGivesSpaceBackWhileItWaits(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := withBulk(t)
 	s.HoldBackground()

@@ -129,6 +129,7 @@ func TestMembershipRefusesWhatCannotBe(t *testing.T) {
 // A node that comes back with an empty directory has forgotten what it had confirmed. It counts for nothing until it
 // has been removed and added again, and then catches up like any other.
 func TestWipedDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, i := range map[string]int{"the founder": 0, "another node": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -65,6 +65,7 @@ func (c testCluster) rolesAreReported(leader *cluster.Node) error {
 
 // The flag that founds the cluster stays in the settings of a deployment, and founds nothing twice.
 func TestBootstrapIsHarmlessWhenRepeated(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	founder, want := c.Nodes[0], c.more("boot", nil, 5)

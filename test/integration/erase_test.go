@@ -355,6 +355,7 @@ func TestEraseUnderLoad(t *testing.T) {
 }
 
 func TestEraseOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	// The other program would also take what compression borrows from the reserve.
 	s, u := startOnDisk(t, servertest.Options{Args: []string{"--compress-after=off"}}, smallDisk)

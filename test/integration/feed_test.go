@@ -153,6 +153,7 @@ func TestFeedSurvivesPowerCuts(t *testing.T) {
 
 // Cursors are good on every node, and after a change of leaders.
 func TestFeedSurvivesFailOver(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, servertest.Options{})
 	f := &feedReader{T: t, random: testkit.Random(t), topic: "numbers"}

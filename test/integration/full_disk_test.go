@@ -56,6 +56,7 @@ func overfill(u *tenant.Tenant, size int) {
 }
 
 func TestWayOutOfAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	s, u := startOnDisk(t, servertest.Options{}, smallDisk)
 	u.FillTopic("a")
 	u.MustBeUnready(s.Addr)
@@ -94,6 +95,7 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 
 // A pipeline lets go of deleted messages with its next step, and on a full disk there is none.
 func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	_, u := startOnDisk(t, oneLoop, smallDisk)
 	p := &pipetest.Driver{TB: t, Do: u.Ask}
@@ -156,6 +158,7 @@ func TestWayOutOfFullDisksEverywhere(t *testing.T) {
 
 // The leader has space, but a deletion needs a majority.
 func TestWayOutOfFullFollowers(t *testing.T) {
+	testkit.Slow(t)
 	c, u := startOnDisks(t, noLimit, nodeDisk, nodeDisk)
 	u.FillTopic("a")
 	u.MustBeUnready(c.Leader().Addr())

@@ -243,6 +243,7 @@ func (c *crew) mustNotOverlap(t *testing.T) {
 }
 
 func TestMembersShareWorkWhileSomeDie(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const partitions = 9
 	nodes := startThree(t, servertest.Options{})

@@ -125,6 +125,7 @@ func TestLossInACompactedTopicIsFound(t *testing.T) {
 // The follower has dropped the segment that created the topic, and is away when compaction begins. So its own front
 // would look like a loss beside the leader's compacted files. Later it loses one of those.
 func TestAFollowerGetsFilesWithHoles(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, keepingTheLeader)
 	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)

@@ -40,6 +40,7 @@ func (r *linkRig) loseTrails() {
 
 // The restored source has a clock that is behind, messages with times of their own, and a restart before it is heard.
 func TestALinkFindsWhereTheHistoriesPart(t *testing.T) {
+	testkit.Slow(t)
 	bothWays(t, func(t *testing.T, r *linkRig) {
 		r.define("")
 		r.copied("", "a")

@@ -56,6 +56,7 @@ func (s *linkSite) awaitWords(topic, want string) {
 }
 
 func TestALinkKeepsWholeMessages(t *testing.T) {
+	testkit.Slow(t)
 	bothWays(t, func(t *testing.T, r *linkRig) {
 		r.source.must("POST", "/broker/topics/from/produce-ndjson?envelope=1&idempotency_key=i",
 			`{"key":"a/1","value_b64":"/wA=","ts_ms":7,"headers":{"h":"v"},"deliver_at_ms":99}

@@ -200,6 +200,7 @@ func liveProducer(ctx context.Context, addr, name string, count int) error {
 }
 
 func TestLiveConsumersSurvivePowerCuts(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		const producers, cuts = 3, 6

@@ -12,6 +12,7 @@ import (
 
 // Large messages for many loops at once need more room than the spares have, so the loops take turns.
 func TestManyLoopsShareTwoSpares(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const (
 		segment    = 4 << 20

@@ -293,6 +293,7 @@ func TestAnIdleServerWritesNothing(t *testing.T) {
 }
 
 func TestAnIdleClusterWritesNothing(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, keepingTheLeader)
 	var all []*servertest.Server

@@ -18,6 +18,7 @@ import (
 // The power fails again and again, while messages come and while the rest is read. Every row is there once, and windows
 // and joins are those that a query finds afterwards.
 func TestPipelinesSurvivePowerCuts(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	size, cuts := testkit.BriefOrLong(5000, 60_000), testkit.BriefOrLong(2, 5)
 	s := startSingle(t, servertest.Options{})
@@ -43,6 +44,7 @@ func TestPipelinesSurvivePowerCuts(t *testing.T) {
 
 // The same in a cluster whose leader is killed again and again.
 func TestPipelinesSurviveLeaders(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, servertest.Options{})
 	size, kills := testkit.BriefOrLong(4000, 30_000), testkit.BriefOrLong(2, 4)
@@ -108,6 +110,7 @@ func (s *single) halveLog(method, target, body string) {
 
 // The steps since the last state are read again after a restart, so their deleted messages stay on the disk.
 func TestPipelineCountsWhatWasDeletedBehindIt(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--loops=1"}})

@@ -96,6 +96,7 @@ func TestPushFinishesItsRequestsAtAShutdown(t *testing.T) {
 }
 
 func TestPushWorksOffItsBacklogOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := startPush(t, nil, fmt.Sprint("--segment-bytes=", smallSegment), "--body-bytes=64KiB")
 	r.do("PUT", pushEndpoint, `{"remote":"r","concurrency":256,"paused":true}`)

@@ -300,6 +300,7 @@ func TestDeadAppendsAreRemembered(t *testing.T) {
 // A topic has far more than it may keep. What the directory occupies falls to what is kept and a little, reads continue
 // right at the floor, and so it is after a restart.
 func TestDiskUseFollowsMaxBytes(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	const segment = 4 << 20

@@ -92,6 +92,7 @@ func mustBeginAt(t *testing.T, c *testkit.Client, topic string, partition int, f
 }
 
 func TestRetentionOutlivesLeaders(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, notForwarding)
 	c.MustDo("POST", "/broker/topics", `{"name":"big","partitions":2}`)

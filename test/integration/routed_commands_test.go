@@ -13,6 +13,7 @@ import (
 )
 
 func TestCommandsThroughTheWrongCluster(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	key := filepath.Join(t.TempDir(), "key")
 	testkit.Must(t, os.WriteFile(key, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))

@@ -15,6 +15,7 @@ import (
 
 // A cluster is added. One follower of main has got neither of the two new files yet, and is elected.
 func TestRoutesKeepALeaderWithOldFilesFromTakingAPrefixBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const produce = "/broker/topics/shop.t/produce?partition=0"
 	r := servertest.NewRouted(t, 3, "shop. a", servertest.Options{Args: []string{cluster.IgnorePriorities}})

@@ -99,6 +99,7 @@ func TestRoutesThroughLeaderKills(t *testing.T) {
 }
 
 func TestRoutesNeedNoOtherCluster(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{})
 	main, a := r.Clusters["main"], r.Clusters["a"]

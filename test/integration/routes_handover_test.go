@@ -12,6 +12,7 @@ import (
 
 // All clusters get the same files. The owner refuses both, and neither mentions it.
 func TestRoutesRememberAnOwnerThatRefusedTwoChanges(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const produce = "POST /broker/topics/shop.t/produce?partition=0 1"
 	r := servertest.StartRouted(t, 1, shopAndMetrics, servertest.Options{})
@@ -75,6 +76,7 @@ func TestRoutesKeepALinkToAClusterWithoutPrefixesFromFeedingItself(t *testing.T)
 }
 
 func TestRoutesKeepAFollowerFromDenyingAKeyThatIsElsewhere(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{})
 	main, a := r.Clusters["main"], r.Clusters["a"]

@@ -66,6 +66,7 @@ func TestRoutesKeepAnEmptyMainFromAPrefixThatWasNotReleased(t *testing.T) {
 }
 
 func TestRoutesRestoreFromBeforeAChangeByTheGuide(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for change, present := range map[string]string{
 		"a prefix has moved": "shop. a\nmetrics. b\nold. b", "a cluster has retired": "metrics. b\nold. b",
@@ -105,6 +106,7 @@ func TestRoutesRestoreFromBeforeAChangeByTheGuide(t *testing.T) {
 
 // A topic whose creation is lost gets the name recovered-N, which has none of its cluster's prefixes.
 func TestRoutesLetANodeStartAfterACut(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for lost, text := range map[string]string{"the record": `"owners"`, "a creation": "shop.damaged"} {
 		t.Run(lost, func(t *testing.T) {

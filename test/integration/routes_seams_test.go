@@ -54,6 +54,7 @@ func TestRoutesLeaveUploadRoomWhileAtomicsWaitForASlowCluster(t *testing.T) {
 }
 
 func TestRoutesWaitThroughAnElectionAfterAnEarlierOutage(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const election = 600 * time.Millisecond // three rounds of servertest's timeouts
 	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{ShortTimeouts: true})

@@ -259,6 +259,7 @@ func TestRoutesListsSpanClusters(t *testing.T) {
 
 // The likeliest mistake: all clusters get a file that one of them must refuse.
 func TestRoutesNeverGiveANameTwoHomes(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const changed = "shop. a\nold. a"
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})

@@ -26,6 +26,7 @@ func onStream(t *testing.T, c *testkit.Client, want int, method, path, body stri
 
 // Few large appends die among many small ones, and so does what a fork does not inherit. Nothing is written afterwards.
 func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, oneLoop)
 	c := s.Connect(t)
