@@ -138,7 +138,9 @@ func TestRefusedCallsLeaveNoTrace(t *testing.T) {
 			if strings.HasSuffix(path, "/poll") && !strings.HasPrefix(query, "member=") {
 				query = "member=m&" + query
 			}
-			f.untouched(r.method.String(), path+"?"+query, body, header...)
+			if status, _ := f.untouched(r.method.String(), path+"?"+query, body, header...); status < 400 {
+				f.caughtUp("p") // a schedule that was run has produced to t, and the pipeline logs its step later
+			}
 		}
 		for _, name := range paramNames(r.params) {
 			values := badValues[name]
