@@ -84,6 +84,7 @@ type pendingBatch struct {
 	loop        *Loop
 	waiters     []Waiter
 	submitted   int64
+	closedMs    uint64 // the batch's time when it was closed
 	messages    int
 	upkeepBytes int // that were added since it was full
 
@@ -97,6 +98,15 @@ type pendingBatch struct {
 	onSynced  func(*record.Batch)
 	pipelines bool // it creates or deletes a pipeline
 	expires   bool // it deletes the offsets of unused groups
+}
+
+// timeMs is not later than the time of p's frame. The time in a batch in flight belongs to the log, which may set it
+// on another goroutine.
+func (p *pendingBatch) timeMs() uint64 {
+	if p == p.loop.batches.open {
+		return p.batch.TimeMs
+	}
+	return p.closedMs
 }
 
 var errBatchTooLarge = problem.TooLarge.With(
@@ -292,6 +302,7 @@ func (bs *batcher) closeOpen() *record.Batch {
 		return nil
 	}
 	bs.loop.broker.clock.advance(p.batch) // idempotency keys and retention count from the frame's time
+	p.closedMs = p.batch.TimeMs
 	p.submitted = netpoll.Now()
 	bs.inFlight = append(bs.inFlight, p)
 	return p.batch

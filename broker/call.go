@@ -188,7 +188,7 @@ func (t *stepTask) conclude(l *Loop, cmd command, err error) {
 	parked := netpoll.Now()
 	first := err == nil && t.call.first.timeMs == 0
 	if first {
-		t.call.first.timeMs = cmd.batch.TimeMs
+		t.call.first.timeMs = cmd.batch.Tag.(*pendingBatch).timeMs()
 	}
 	told := func(o Outcome, failed error) {
 		if first {

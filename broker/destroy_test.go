@@ -72,3 +72,26 @@ func TestWhatDestroysDataLogsTheStateBefore(t *testing.T) {
 		t.Errorf("a deletion whose commit has failed:\n%s", said.String())
 	}
 }
+
+// Raft's goroutine sets the time of a batch in flight, so a step that waits for such a batch must not read it there.
+func TestAStepDoesNotReadTheTimeOfABatchInFlight(t *testing.T) {
+	f := newFixture(t, 1)
+	p := f.create("t", 1).Partition(0)
+	f.hold()
+	appended := f.append(p, "in flight")
+	f.awaitCommits(1)
+	c, result := f.call(), make(chan error, 1)
+	f.on(p.Stream(), func(l *Loop) {
+		b := l.LastBatch()
+		closedMs := b.TimeMs
+		b.TimeMs = 1
+		wait := func(*Loop) (command, error) { return command{batch: b}, nil }
+		l.Run(&stepTask{c, wait, func(err error) { result <- err }})
+		b.TimeMs = closedMs
+		if c.first.timeMs != closedMs {
+			t.Errorf("the step has the time %d, want %d", c.first.timeMs, closedMs)
+		}
+	})
+	f.log.Release()
+	testkit.Must(t, errors.Join(<-appended, <-result))
+}
