@@ -169,8 +169,8 @@ func TestPushSendsACloudEventAsOne(t *testing.T) {
 	r.do("POST", "/broker/topics/jobs/produce-ndjson?envelope=1", `{"value":"a,b","headers":{`+
 		`"content-type":"text/csv","ce_specversion":"1.0","ce_id":"7","ce_source":"/shop","ce_type":"paid"}}`)
 	p := r.next()
-	p.Body = io.NopCloser(bytes.NewReader(p.body))
-	e, err := cehttp.NewEventFromHTTPRequest(p.Request)
+	request := &http.Request{Header: p.Header, Body: io.NopCloser(bytes.NewReader(p.body))} // p's is still the server's
+	e, err := cehttp.NewEventFromHTTPRequest(request)
 	if err != nil || e.Validate() != nil || e.ID() != "7" || e.DataContentType() != "text/csv" {
 		t.Error(e, err)
 	}
