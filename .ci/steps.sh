@@ -2,15 +2,15 @@
 # Budgets are seconds of CPU time with a warm build cache. Two cores have 1,800 in a quarter of an hour, but tests also
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
-regular lint 60
-regular build 50
-regular test 220
-regular slow 500
-regular race 360
+regular lint 50
+regular build 40
+regular test 200
+regular slow 520
+regular race 340
 regular checkers 110
+regular compat 40
 
 extra modules 60
-extra compat 70
 extra manual 100
 extra damage 60
 extra together 50
@@ -25,10 +25,10 @@ extra arm64 200
 extra packages 160
 extra bench 180
 extra planted-faults 120
-extra slow-plain 420
+extra slow-plain 500
 extra invariants 60
 extra giouring 60
-extra race-rest 1350
+extra race-rest 1450
 
 release long 3600
 release long-race 2400
