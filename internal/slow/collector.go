@@ -25,6 +25,7 @@ type collector struct {
 
 // since returns the collections that have ended at from or later. now is the time by the same clock.
 func (c *collector) since(from, now int64) (found []collection) {
+	wall := time.Now() // at once, because reading the statistics can take milliseconds
 	debug.ReadGCStats(&c.stats)
 	if cycles := c.stats.NumGC - c.cycles; cycles > 0 {
 		sample := []metrics.Sample{{Name: "/cpu/classes/gc/mark/dedicated:cpu-seconds"}}
@@ -34,7 +35,7 @@ func (c *collector) since(from, now int64) (found []collection) {
 		c.cycles, c.dedicatedS = c.stats.NumGC, dedicatedS
 	}
 	for i, ended := range c.stats.PauseEnd { // newest first
-		end, pauseNs := now-int64(time.Since(ended)), int64(c.stats.Pause[i])
+		end, pauseNs := now-int64(wall.Sub(ended)), int64(c.stats.Pause[i])
 		if end < from {
 			break
 		}
