@@ -28,11 +28,7 @@ type moveState struct {
 	Ranges   []link.Range
 	Settings json.RawMessage
 	Stays    []string
-	Queues   []struct {
-		Group      string
-		Unfinished uint64
-		Settings   map[string]any
-	}
+	Queues   []moveQueue
 }
 
 func (e *moveTopic) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
@@ -45,6 +41,7 @@ type mover struct {
 	*session
 	from, to    moveTopic
 	destination string // the new topic, as the old one's refusals name it
+	leave       bool   // what cannot move may stay behind
 	progress    *progress
 	notes       []string
 }
@@ -56,7 +53,7 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 	leave := f.Bool("leave-behind", false, "move although jobs, runners, pipelines, subjects or members stay behind")
 	abort := f.Bool("abort", false, "give up an unfinished move: delete the copy, and open the old topic again")
 	return func(s *session, args []string) (err error) {
-		m := &mover{session: s, destination: args[len(args)-1], progress: s.progress("copied", false)}
+		m := &mover{session: s, destination: args[len(args)-1], leave: *leave, progress: s.progress("copied", false)}
 		m.from, m.to = moveTopic{client: s.client, name: args[0]}, moveTopic{client: s.client, name: m.destination}
 		switch {
 		case *server != "":
@@ -77,7 +74,7 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 		if *abort {
 			return m.abort()
 		}
-		return m.run(*leave)
+		return m.run()
 	}
 }
 
@@ -175,7 +172,7 @@ func (m *mover) abort() error {
 	return nil
 }
 
-func (m *mover) run(leave bool) error {
+func (m *mover) run() error {
 	closed := m.from.Move.To != ""
 	switch {
 	case m.to.Ranges != nil && !m.begun():
@@ -186,9 +183,6 @@ func (m *mover) run(leave bool) error {
 	case m.finished() && !closed:
 		return conflictf("%s has moved to %s, but was restored or opened since, and what it has taken after that is "+
 			"only there", m.from.name, m.destination)
-	case !m.begun() && !closed && !leave && len(m.from.Stays) > 0:
-		return conflictf("nothing was changed, because a move cannot take this along:\n  %s\nSee to that first, or "+
-			"add --leave-behind", strings.Join(m.from.Stays, "\n  "))
 	}
 	err := m.steps()
 	m.progress.end()
@@ -212,27 +206,62 @@ func (m *mover) sayUnfinished() {
 }
 
 func (m *mover) steps() error {
-	if !m.finished() {
-		if err := m.catchUp(); err != nil {
+	if m.finished() {
+		return m.finish()
+	}
+	for _, next := range []func() error{
+		m.checkWhileOpen, m.catchUp, m.closeOld, m.awaitJobs, m.catchUp, m.copyPositions, m.settleQueues, m.finish,
+	} {
+		if err := next(); err != nil {
 			return err
-		}
-		m.from.Move.To = m.destination
-		// Even a topic that is closed may have writes in flight, and this step waits for them.
-		if err := m.step(&m.from, "close", map[string]any{"to": m.destination, "into": m.to.Source.ID()}); err != nil {
-			return err
-		}
-		for _, next := range []func() error{
-			func() error { return m.refresh(&m.from) }, m.catchUp, m.copyPositions, m.copyQueues, m.checkFinal,
-		} {
-			if err := next(); err != nil {
-				return err
-			}
 		}
 	}
-	return m.finish()
+	return nil
 }
 
-// checkFinal makes sure that nobody has opened the old topic, or restored it, since its positions were read.
+// checkNothingStays stops the move if it would leave something behind unasked. The old topic is in use, so one check
+// at the start is not enough.
+func (m *mover) checkNothingStays() error {
+	if m.leave || len(m.from.Stays) == 0 {
+		return nil
+	}
+	outcome, advice := "nothing was changed", "See to that first, or add --leave-behind"
+	if m.begun() {
+		outcome = "the new topic stays closed"
+	}
+	if m.from.Move.To != "" {
+		advice += ". " + m.from.name + " is closed for now, but its workers can finish their jobs"
+	}
+	return conflictf("%s, because a move cannot take this along:\n  %s\n%s", outcome,
+		strings.Join(m.from.Stays, "\n  "), advice)
+}
+
+// checkWhileOpen stops a move before it disturbs the topic's clients. Once that is closed, awaitJobs decides.
+func (m *mover) checkWhileOpen() error {
+	if m.from.Move.To != "" {
+		return nil
+	}
+	return m.checkNothingStays()
+}
+
+// closeOld closes the old topic, unless something that would stay has come during the copy, which may take hours.
+func (m *mover) closeOld() error {
+	if err := m.refresh(&m.from); err != nil {
+		return err
+	}
+	if err := m.checkWhileOpen(); err != nil {
+		return err
+	}
+	m.from.Move.To = m.destination
+	// Even a topic that is closed may have writes in flight, and this step waits for them.
+	if err := m.step(&m.from, "close", map[string]any{"to": m.destination, "into": m.to.Source.ID()}); err != nil {
+		return err
+	}
+	return m.refresh(&m.from)
+}
+
+// checkFinal makes sure that nobody has opened the old topic, or restored it, since its positions were read, and
+// that nothing has come that would stay.
 func (m *mover) checkFinal() error {
 	before := m.from.Ranges
 	if err := m.refresh(&m.from); err != nil {
@@ -242,40 +271,7 @@ func (m *mover) checkFinal() error {
 	if m.from.Move.To == "" || m.closedByOtherMove() || !slices.EqualFunc(before, m.from.Ranges, sameEnd) {
 		return fmt.Errorf("topic %s has changed although it was closed", m.from.name)
 	}
-	return nil
-}
-
-// copyQueues makes each queue group anew, behind all that was copied. Its unfinished jobs remain the old group's.
-func (m *mover) copyQueues() error {
-	for _, q := range m.from.Queues {
-		dead, _ := q.Settings["dead_letter_topic"].(string)
-		if shared, err := m.sharesCluster(dead); err != nil {
-			return err
-		} else if !shared {
-			delete(q.Settings, "dead_letter_topic")
-			if dead != "" {
-				m.note("queue group %s gets a dead-letter topic of its own: %s is in another cluster", q.Group, dead)
-			}
-		}
-		if q.Settings["ordered"] == true && q.Unfinished > 0 {
-			q.Settings["paused"] = true
-			m.note("queue group %s is paused, to keep its order: resume it once the old one has finished", q.Group)
-		}
-		if err := m.step(&m.to, "queue", map[string]any{"queue": q.Group, "queue_settings": q.Settings}); err != nil {
-			return fmt.Errorf("queue group %s: %w", q.Group, err)
-		}
-	}
-	return nil
-}
-
-// sharesCluster reports whether a topic of that name would be in the new topic's cluster.
-func (m *mover) sharesCluster(topic string) (bool, error) {
-	if topic == "" {
-		return false, nil
-	}
-	var r routing
-	err := m.to.client.fetch(m.ctx, getCall("/broker/routes", nil), &r)
-	return r.owner(topic) == r.owner(m.to.name), err
+	return m.checkNothingStays()
 }
 
 func (m *mover) note(format string, args ...any) {
