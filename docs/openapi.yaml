@@ -969,7 +969,7 @@ paths:
         after a resume, and of what retention deletes between a restore and the next contact; the link warns of the latter.
 
         A waiting link tries again at least every 30 seconds, and a blocked one every five minutes. The edge's leader has
-        `ayder_link_lag_messages`, `ayder_link_lost_messages` and `ayder_link_last_contact_timestamp_seconds`.
+        `ayder_link_lag_messages`, `ayder_link_lost_messages`, `ayder_link_warning` and `ayder_link_last_contact_timestamp_seconds`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/link'
@@ -1019,6 +1019,8 @@ paths:
         A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
         Either applies only to the partitions that have stopped the link. The time is that of storing, not a message's `ts_ms`.
         A paused link that has copied nothing begins there in all partitions, and loses nothing. Both of its ends must answer.
+
+        A resume dismisses the link's warnings about restores, such as that messages may arrive twice. A link that had diverged gets that one anew.
 
         After a skip to the very end, a restore of the source may go unnoticed until the next message is copied. New messages at the skipped
         offsets are then left out too.

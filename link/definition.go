@@ -62,7 +62,7 @@ type body struct {
 	Resumes int              `json:"resumes,omitempty"` // so that resuming always restarts the runner
 
 	CreatedTopic   uint32 `json:"made,omitempty"`  // by a pull that could not see its source yet; its id
-	LastingWarning string `json:"doubt,omitempty"` // stays until the next resume
+	LastingWarning string `json:"doubt,omitempty"` // see warning.go
 	HadMessages    bool   `json:"older,omitempty"` // the source, before the link existed
 
 	Diverged []uint32   `json:"diverged,omitempty"` // the partitions that have stopped the link
@@ -251,7 +251,7 @@ type From struct {
 }
 
 // Resume has a link try again at once. If it has diverged, from is needed. If it is blocked, from skips messages.
-// If it is paused and has copied nothing, from is where it begins.
+// If it is paused and has copied nothing, from is where it begins. It dismisses the link's lasting warnings.
 func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
 	l := s.linkOf(c.Engine, d)
 	b := l.body
@@ -287,7 +287,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		return "", problem.LinkConflict.With("%v", errOtherSource)
 	case !given:
 	case l.isFromOtherSite(pg) || l.Diverged != nil:
-		b = l.resumedAt(pg, offsets)
+		b = l.withWarnings(l.resumedAt(pg, offsets), warnWentBack)
 	case at == nil && l.Paused && l.Before == nil:
 		b = l.startedAt(pg, offsets)
 		stored, err := destination.Open(s.lifetime, Sender{d.Name, b.History, uint32(len(offsets)), pg.Compaction})

@@ -26,7 +26,7 @@ func (r *runner) handleNewSource(pg *Page) error {
 		if b.Source == pg.Source {
 			back := r.reactivated(b)
 			back.Before = r.body.asFormer()
-			return r.switchBackTo(back)
+			return r.switchBackTo(back, warnWentBack)
 		}
 	}
 	if r.isFromOtherSite(pg) {
@@ -36,7 +36,12 @@ func (r *runner) handleNewSource(pg *Page) error {
 	if err := r.applySourceCompaction(pg); err != nil {
 		return err
 	}
-	return r.redefine(r.Call, r.boundTo(pg))
+	b := r.boundTo(pg)
+	b.LastingWarning = r.LastingWarning
+	if r.Source.Site == "" {
+		return r.redefine(r.Call, b)
+	}
+	return r.redefineWithWarnings(b, warnWentBack)
 }
 
 // isFromOtherSite reports that a page is from another site. That may be a backup from before the site had its id, whose
@@ -49,17 +54,7 @@ func (l *link) isFromOtherSite(pg *Page) bool {
 func (r *runner) warnOfReusedName() error {
 	b := r.body
 	b.HadMessages = false
-	return r.redefineWithWarning(b, "the destination has messages that a link of this name has copied from "+
-		"another server. If the source is a backup of that one, what both have arrives a second time")
-}
-
-func (r *runner) redefineWithWarning(b body, warning string) error {
-	b.LastingWarning = warning + ". A resume clears this"
-	err := r.redefine(r.Call, b)
-	if err == nil {
-		logWarning(r.Call, r.name(), b.LastingWarning)
-	}
-	return err
+	return r.redefineWithWarnings(b, warnNameReused)
 }
 
 // asFormer returns b as a later body keeps it. Of what its writers had reached, only the offsets still matter.
@@ -69,6 +64,7 @@ func (b body) asFormer() *body {
 		reached[i].Next = at.Next
 	}
 	b.Reached = reached
+	b.LastingWarning = ""
 	return b.trimmed()
 }
 
@@ -99,18 +95,19 @@ func (b body) copiedNothing() bool {
 		!slices.ContainsFunc(b.Reached, func(at Position) bool { return at.Next > 0 })
 }
 
-// reactivated returns an earlier body with the present settings, and without what had stopped it.
+// reactivated returns an earlier body with the present settings and warnings, and without what had stopped it.
 func (r *runner) reactivated(b *body) body {
 	back := *b
 	back.Spec = r.Spec
+	back.LastingWarning = r.LastingWarning
 	back.Diverged = nil
 	back.Reached = nil
 	return back
 }
 
-func (r *runner) switchBackTo(b body) error {
+func (r *runner) switchBackTo(b body, warnings ...string) error {
 	r.update(func(p *progress) { p.otherSource = false })
-	err := r.redefine(r.Call, b)
+	err := r.redefineWithWarnings(b, warnings...)
 	if err == nil {
 		logWarning(r.Call, r.name(), "its former source is back, so it goes on where it was")
 	}
@@ -149,8 +146,7 @@ func (r *runner) undoFork(ctx context.Context) error {
 	}
 	b := r.body
 	b.Trimmed = false
-	return r.redefineWithWarning(b, "the destination is older than the restores of the source that the link "+
-		"remembers, so it may lack messages, which lost does not count. A link of another name copies everything")
+	return r.redefineWithWarnings(b, warnForgotten)
 }
 
 // checkPositions has the source compare positions with its log. It returns nil if the source has changed meanwhile.
@@ -223,6 +219,9 @@ func (f *fetched) reached(due []Range) bool {
 	return true
 }
 
+// copiedBeyondFork reports that the destination may have messages of a diverged partition that the source has lost.
+func (f *fetched) copiedBeyondFork(n uint32) bool { return f.Positions[n].Next > f.page.Forks[n].Next }
+
 // atForks returns the positions with those that have diverged set back, as far as they may have to be.
 func (pg *Page) atForks(positions []Position) []Position {
 	at := slices.Clone(positions)
@@ -268,22 +267,21 @@ func (r *runner) fork(ctx context.Context, stored *Opened, f fetched) error {
 	b.LastingWarning = r.LastingWarning
 	b.Before = stopped.asFormer()
 	var offsets []uint64
-	var unsure []uint32
+	var warnings []string
+	if slices.ContainsFunc(stopped.Diverged, f.copiedBeyondFork) {
+		warnings = append(warnings, warnWentBack)
+	}
 	for _, n := range stopped.Diverged {
 		offsets = append(offsets, start[n].Next)
-		if floor := pg.Ranges[n].Earliest; floor > 0 && start[n].Next <= floor {
-			unsure = append(unsure, n)
+		floor := pg.Ranges[n].Earliest
+		if floor > 0 && start[n].Next <= floor && !slices.Contains(warnings, warnForkDeleted) {
+			warnings = append(warnings, warnForkDeleted)
 		}
 	}
-	if unsure != nil {
-		b.LastingWarning = fmt.Sprintf("the source was restored or cloned, and partitions %v no longer reach back "+
-			"to that. If they have deleted newer messages too, lost does not count all of those. "+
-			"A resume clears this", unsure)
-	}
-	err := r.redefine(r.Call, b)
+	err := r.redefineWithWarnings(b, warnings...)
 	if err == nil {
-		logWarning(r.Call, r.name(), joinWarnings(fmt.Sprintf("its source was restored or cloned; partitions %v go "+
-			"on from offsets %v, where the histories part", stopped.Diverged, offsets), b.LastingWarning))
+		logWarning(r.Call, r.name(), fmt.Sprintf("its source was restored or cloned; partitions %v go on from "+
+			"offsets %v, where the histories part", stopped.Diverged, offsets))
 	}
 	return err
 }

@@ -5,7 +5,7 @@
 // restored from a backup gets the missing part again. The position also describes the last message, and the
 // epochs of the source that have stored the latest ones. A source that is restored or cloned finds by those where
 // its history diverges from the copied one (lineage.go), and the link goes on from there. If that cannot be proved, it
-// stops (fork.go).
+// stops (fork.go). What the source has lost and then gets again is new to the link, so it warns (warning.go).
 package link
 
 import (
@@ -13,8 +13,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -74,16 +72,6 @@ type progress struct {
 }
 
 func (l *link) name() string { return l.definition.Name }
-
-func logWarning(c *broker.Call, name, warning string) {
-	if warning != "" {
-		c.Broker().Options().Logger.Warn("a link has a warning", "name", name, "warning", warning)
-	}
-}
-
-func joinWarnings(warnings ...string) string {
-	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), ". Also, ")
-}
 
 func (l *link) update(change func(*progress)) {
 	l.service.mu.Lock()

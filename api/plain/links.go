@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/internal/health"
 	"ayder/link"
+	"ayder/raftlog"
 )
 
 // PutLink creates or replaces a link.
@@ -61,7 +63,22 @@ func (r *Request) links() (list []link.Status) {
 	return list
 }
 
-// ResumeLink has a link go on that is paused, waiting, blocked or diverged.
+// addLinks lists the links that have a warning. Only the leader does, once.
+func (r *Request) addLinks(l *health.List) {
+	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
+		return
+	}
+	for _, st := range r.links() {
+		if st.Warning != "" {
+			l.Add(health.Problem{
+				Kind: health.Link, Subject: st.Name, Reason: "the link " + st.Name + " has a warning: " + st.Warning,
+				Advice: "check its destination; ayder link resume " + st.Name + " dismisses a warning about a restore",
+			})
+		}
+	}
+}
+
+// ResumeLink has a link go on that is paused, waiting, blocked or diverged, and dismisses its lasting warnings.
 func ResumeLink(r *Request) (any, error) {
 	var from link.From
 	if err := wire.DecodeCommand(r.Body, &from); err != nil && len(r.Body) > 0 {

@@ -181,6 +181,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		r.addPipelines(own, loops.Pipelines)
 	})
 	r.addRunners(own)
+	r.addLinks(own)
 	r.addEdges(own)
 	r.addMoves(own)
 	for _, p := range s.RepeatedCommits.problems(r.CanAccess) {

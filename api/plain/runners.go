@@ -32,7 +32,9 @@ func observeRunners(r *Request, s *metrics.Sample) {
 	}
 	observeEdges(r, s)
 	for _, l := range r.links() {
-		s.Links = append(s.Links, metrics.Link{Name: l.Name, Lag: l.Lag, Lost: l.Lost, LastContactMs: l.LastContactMs})
+		s.Links = append(s.Links, metrics.Link{
+			Name: l.Name, Lag: l.Lag, Lost: l.Lost, LastContactMs: l.LastContactMs, Warning: l.Warning != "",
+		})
 	}
 	for _, d := range r.Definitions() {
 		is := b.RunnerStatus(d)

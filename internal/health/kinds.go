@@ -36,6 +36,7 @@ const (
 	Runner         Kind = "runner"
 	Pipeline       Kind = "pipeline"
 	RepeatedCommit Kind = "repeated_commit"
+	Link           Kind = "link"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
 	MixedVersions  Kind = "mixed_versions"
@@ -84,6 +85,7 @@ var Kinds = []KindInfo{
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
+	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
 	{Edge, Notice, ScopeOther, false}, // edges are built for lines that are often down
 	{Move, Notice, ScopeOther, false}, // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},

@@ -156,6 +156,8 @@ var families = []family{
 	perLink("lag_messages", "Messages that the link has yet to copy.", func(l Link) float64 { return float64(l.Lag) }),
 	perLink("lost_messages", "Messages that were deleted or skipped before the link had copied them.",
 		func(l Link) float64 { return float64(l.Lost) }),
+	perLink("warning", "Whether the link has a warning (1) or not (0).",
+		func(l Link) float64 { return flag(l.Warning) }),
 	perLink("last_contact_timestamp_seconds", "When the link last heard from its remote under this leader, or 0.",
 		func(l Link) float64 { return float64(l.LastContactMs) / 1e3 }),
 

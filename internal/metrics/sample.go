@@ -162,6 +162,7 @@ type Routed struct {
 type Link struct {
 	Name                     string
 	Lag, Lost, LastContactMs uint64
+	Warning                  bool
 }
 
 // Edge is another server's link that calls this one.

@@ -263,7 +263,7 @@ func TestALinkWarnsOfADestinationFromForgottenHistories(t *testing.T) {
 			early = r.centre.backup()
 		}
 	}
-	if st := r.await("running 0 0"); st.Warning != "" {
+	if st := r.await("running 0 0"); strings.Count(st.Warning, "(since ") != 1 || !strings.Contains(st.Warning, twice) {
 		t.Fatal(st.Warning)
 	}
 	r.centre.restore(early)

@@ -35,7 +35,7 @@ var linkCommands = []command{
 	}),
 	{
 		name: "link resume", args: "LINK", count: [2]int{1, 1}, build: linkResume,
-		help: "Have a link go on now that is paused, waiting, blocked or diverged",
+		help: "Have a link go on now that is paused, waiting, blocked or diverged, or dismiss its warning",
 	},
 	onLink("delete", "Delete a link; its messages stay", func(s *session, path string) error {
 		return s.printAnswer(call{method: http.MethodDelete, path: path})

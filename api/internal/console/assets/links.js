@@ -8,13 +8,16 @@ import { button, crumb, Facts, head, input, panel } from './parts.js';
 import { count, moment } from './format.js';
 
 const stopped = (l) => l.state === 'blocked' || l.state === 'diverged';
+const dismissible = (l) => l.warning?.includes('A resume clears this') ?? false;
 
 export function showLink({ main, signal, say }, name) {
   const path = address`/broker/links/${name}`;
   const notice = new Notice(), facts = new Facts();
   let now = {};
   const toggle = button('Pause', () => (toggle.textContent === 'Pause' ? pause(path) : resume(path, now)));
-  main.append(crumb('Runners', '#/runners'), head(name, toggle, button('Delete', () => remove(path, name, say), 'danger')), notice.node, panel('Link', facts.node));
+  const dismisser = button('Dismiss warning', () => dismiss(path, now));
+  dismisser.hidden = true;
+  main.append(crumb('Runners', '#/runners'), head(name, dismisser, toggle, button('Delete', () => remove(path, name, say), 'danger')), notice.node, panel('Link', facts.node));
   poll(signal, notice, async () => {
     now = await get(path, { signal });
     facts.update({
@@ -24,6 +27,7 @@ export function showLink({ main, signal, say }, name) {
       Lag: count(now.lag), Lost: count(now.lost), 'Last contact': now.last_contact_ms ? moment(now.last_contact_ms) : 'none',
     });
     text(toggle, now.paused || stopped(now) ? 'Resume' : 'Pause');
+    dismisser.hidden = !dismissible(now) || now.paused || stopped(now);
   });
 }
 
@@ -37,11 +41,18 @@ function pause(path) {
   });
 }
 
+function dismiss(path, l) {
+  return form({
+    title: 'Dismiss this warning?', action: 'Dismiss the warning', content: [h('p', {}, l.warning)],
+    submit: () => call('POST', `${path}/resume`, { body: '{}' }),
+  });
+}
+
 function resume(path, l) {
   const offset = input({ type: 'number', min: 0, required: l.state === 'diverged' });
   return form({
     title: 'Resume this link?', action: 'Resume the link',
-    content: stopped(l) ? [h('p', {}, l.reason), field('From offset', offset, 'In the source. "ayder link resume" also takes a time.')] : [h('p', {}, 'It goes on where it was.')],
+    content: stopped(l) ? [h('p', {}, l.reason), field('From offset', offset, 'In the source. "ayder link resume" also takes a time.')] : [h('p', {}, `It goes on where it was${dismissible(l) ? ', and its warning is dismissed' : ''}.`)],
     submit: () => call('POST', `${path}/resume`, { body: JSON.stringify(offset.value ? { offset: Number(offset.value) } : {}) }),
   });
 }
