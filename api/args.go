@@ -45,6 +45,7 @@ type args struct {
 	start                       startPosition
 	b64, raw, watch             bool
 	offset, sinceMs, generation uint64
+	history                     broker.History // of offset
 	limit, maxBytes             int
 	streamLimit                 int // limit as it was given: only pages have a maximum
 	waitMs, readTimeoutMs       int64

@@ -52,6 +52,9 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
+	if a.has(pHistory) && a.start != startOffset {
+		return reply{}, wire.ErrBadParameter.With("history needs the offset that it belongs to")
+	}
 	p, err := l.broker.OpenPartition(&x.Request, a.topic, a.partition)
 	if err != nil {
 		return reply{}, err
@@ -63,21 +66,35 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		}
 	}
 	l.server.broker.UseGroup(a.group)
-	committed, _ := p.Committed(a.group)
+	committed, hasCommitted := p.Committed(a.group)
 	pg := &page.Page{
 		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limit, Bytes: a.maxBytes,
 		Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,
 		NoCommit: l.server.options.CommitIsLast.Null(committed),
 	}
+	pg.History = l.server.broker.HistoryOf(p)
+	fromCommit := a.start == startCommitted && !a.has(pSince)
 	switch {
 	case streams && len(x.req.LastEventID) > 0:
 		return l.resume(x, p, pg)
 	case a.start == startOffset:
 		pg.First = a.offset
+		if reset, err := l.judge(x, p, pg, a.history); err != nil {
+			return reply{}, err
+		} else if reset != nil {
+			return reply{}, diverged(problem.Diverged.WithReset(*reset))
+		}
 	case a.start == startLatest:
 		pg.First = pg.End
-	case a.start == startCommitted && !a.has(pSince):
+	case fromCommit:
 		pg.First = max(pg.First, committed)
+	}
+	l.server.broker.NoteRead(a.group, p)
+	pg.Reached = pg.First
+	if fromCommit && hasCommitted {
+		pg.Reached = committed
+	} else if a.has(pSince) {
+		pg.Reached = pg.End // It has not asked for what the search passes.
 	}
 	pg.First = x.wait.read.resumeAt(p, pg.First, a.start == startLatest)
 	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.wait.read.at == cursor{}
@@ -88,7 +105,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	case pg.First > pg.End && !mayCatchUp:
 		return reply{}, problem.OffsetOutOfRange.WithOffsets(p.Floor(), pg.End)
 	case streams:
-		return l.follow(x, pg, ""), nil
+		return l.follow(x, pg, nil), nil
 	case pg.Dialect == page.CloudEvents:
 		pg.Query = a.repeated()
 	}
@@ -194,6 +211,7 @@ func (r *responseMemory) pageRenderJob(pg *page.Page) renderJob {
 // pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304
 // saves only bandwidth.
 func (l *loop) pageReply(pg *page.Page, known []byte) reply {
+	pg.Resets = l.skipped(pg, pg.Next)
 	r := reply{status: 200, body: pg.Finish()}
 	switch {
 	case pg.Dialect == page.Feed:
@@ -204,6 +222,9 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 		r.contentType = cloudBatchType
 		if pg.Since != 0 { // the search is not over
 			pg.Query = fmt.Appendf(pg.Query, "&from_ts_ms=%d", pg.Since)
+		}
+		if !pg.History.IsZero() {
+			pg.Query = pg.History.AppendTo(append(pg.Query, "&history="...))
 		}
 		r.header = fmt.Sprintf(
 			"Ayder-Next-Offset: %d\r\nLink: </cloudevents/%s?partition=%d&offset=%[1]d%[4]s>; rel=\"next\"\r\n",

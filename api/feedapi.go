@@ -3,13 +3,13 @@ package api
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"ayder/api/page"
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -83,21 +83,31 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	pg := newFeedPage(a)
-	first, err := feedOffset(a.cursor, p)
+	first, seen, err := feedOffset(a.cursor, p)
+	if err != nil {
+		return reply{}, err
+	}
 	pg.Stream = p.Stream()
-	pg.First = x.wait.read.resumeAt(p, first, string(a.cursor) == lastCursor)
+	pg.First = first
 	pg.End = p.Next()
+	pg.History = l.server.broker.HistoryOf(p)
 	pg.FromFloor = string(a.cursor) == firstCursor && x.wait.read.at == cursor{}
+	reset, err := l.judge(x, p, pg, seen)
+	pg.First = x.wait.read.resumeAt(p, first, string(a.cursor) == lastCursor)
+	toFloor := func(reason string) problem.Reset {
+		return l.server.broker.NewReset(pg.Stream, reason, pg.First, p.Floor())
+	}
 	switch {
 	case err != nil:
 		return reply{}, err
+	case reset != nil:
+		return reply{}, l.feedCursorGone(p, *reset)
 	case pg.First < p.Floor():
-		return reply{}, cursorGone(p, "retention has deleted the data at the cursor")
+		return reply{}, l.feedCursorGone(p, toFloor(problem.ReasonDeleted))
 	case pg.First > pg.End && !x.Follower: // which may just be behind
-		err := cursorGone(p, "the cursor points past the end of the partition: that data was lost")
-		return reply{}, &problem.Absent{Err: err, Shard: l.index}
+		return reply{}, &problem.Absent{Err: l.feedCursorGone(p, toFloor(problem.ReasonRestored)), Shard: l.index}
 	case a.has(pStream):
-		return l.follow(x, pg, ""), nil
+		return l.follow(x, pg, nil), nil
 	default:
 		return l.answerPage(x, pg)
 	}
@@ -106,40 +116,44 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 // feedOfSeveral answers a request of version 1 that has cursors for several partitions.
 func (l *loop) feedOfSeveral(x *exchange, t *engine.Topic) (reply, error) {
 	if !x.wait.read.merge.isOf(t) {
-		list, err := feedPositions(x, t)
-		if err != nil {
+		m := &merge{topic: t.ID(), partitions: x.args.count}
+		if err := m.beginAtFeedCursors(l, x, t); err != nil {
 			return reply{}, err
 		}
-		x.wait.read.merge = &merge{topic: t.ID(), partitions: x.args.count, positions: list}
-		if l.askOwners(x, nil, list) {
+		x.wait.read.merge = m
+		if l.askOwners(x, nil, m.positions) {
 			return reply{later: true}, nil
 		}
 	}
 	m := x.wait.read.merge
-	if lost, err := m.refresh(l, x, t); err != nil {
+	if err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
-	} else if lost != nil {
-		return reply{}, cursorGone(lost, fmt.Sprintf("the data at cursor%d has been deleted", lost.Stream().Partition))
+	}
+	if m.resets != nil {
+		return reply{}, l.feedCursorGone(t.Partition(m.resets[0].Partition), m.resets[0])
 	}
 	return m.answer(l, x, &page.Merge{Page: *newFeedPage(&x.args)})
 }
 
-func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+func (m *merge) beginAtFeedCursors(l *loop, x *exchange, t *engine.Topic) error {
 	for _, n := range slices.Sorted(maps.Keys(x.args.cursors)) {
 		if n >= t.Partitions() {
-			return nil, problem.UnknownPartition.With("the feed has no partition %d", n)
+			return problem.UnknownPartition.With("the feed has no partition %d", n)
 		}
 		text, p := x.args.cursors[n], t.Partition(n)
 		if string(text) == lastCursor && x.wait.read.merge != nil { // the topic was made anew, and all of it is new
 			text = []byte(firstCursor)
 		}
-		first, err := feedOffset(text, p)
-		if err != nil {
-			return nil, err
+		first, seen, err := feedOffset(text, p)
+		if err == nil {
+			err = m.add(l, x, p, first, seen)
 		}
-		list = append(list, position{stream: p.Stream(), first: first, exact: string(text) != firstCursor})
+		if err != nil {
+			return err
+		}
+		m.positions[len(m.positions)-1].exact = string(text) != firstCursor
 	}
-	return list, nil
+	return nil
 }
 
 // checkFeed checks that the parameters form a valid request of either version.
@@ -204,48 +218,43 @@ func newFeedPage(a *args) *page.Page {
 	return pg
 }
 
-// feedOffset returns the offset in p for a cursor, or for a keyword given instead of one.
-func feedOffset(text []byte, p *engine.Partition) (uint64, error) {
-	switch string(text) {
-	case firstCursor:
-		return p.Floor(), nil
-	case lastCursor:
-		return p.Next(), nil
+// feedOffset returns the offset in p and the history for a cursor, or for a keyword given instead of one.
+func feedOffset(text []byte, p *engine.Partition) (offset uint64, seen broker.History, err error) {
+	at, seen, ok := parseCursor(text)
+	switch s := p.Stream(); {
+	case string(text) == firstCursor:
+		at.offset = p.Floor()
+	case string(text) == lastCursor:
+		at.offset = p.Next()
+	case !ok:
+		err = wire.ErrBadCursor.With("%q is not a cursor: use %s, %s or a cursor from a response",
+			text, firstCursor, lastCursor)
+	case at.stream.Topic != s.Topic:
+		err = wire.ErrCursorGone.With(
+			"the cursor %q belongs to another topic, possibly a deleted one with the same name", text)
+	case at.stream.Partition != s.Partition:
+		err = wire.ErrBadCursor.With("the cursor %q belongs to partition %d, not %d",
+			text, at.stream.Partition, s.Partition)
 	}
-	return readCursor(text, p.Stream())
+	return at.offset, seen, err
 }
 
-// cursorGone reports that a cursor's events no longer exist, and where the feed now begins.
-func cursorGone(p *engine.Partition, why string) *wire.Error {
+// feedCursorGone reports that a cursor's events no longer exist, and where the client goes on.
+func (l *loop) feedCursorGone(p *engine.Partition, reset problem.Reset) *wire.Error {
 	st := p.Stats()
-	e := wire.ErrCursorGone.With("%s; the feed now begins at earliest_cursor", why).WithOffsets(st.Floor, st.Next)
-	e.Fields += `,"earliest_cursor":"` + string(page.AppendCursor(nil, p.Stream(), st.Floor)) + `"`
+	e := wire.ErrCursorGone.With("%v, which is earliest_cursor", reset).WithOffsets(st.Floor, st.Next)
+	fields := page.AppendCursor([]byte(`,"earliest_cursor":"`), p.Stream(), reset.To, l.server.broker.HistoryOf(p))
+	e.Fields += string(wire.AppendResets(append(fields, '"'), []problem.Reset{reset}))
 	return e
 }
 
 // parseCursor is the reverse of page.AppendCursor.
-func parseCursor(text []byte) (cursor, bool) {
+func parseCursor(text []byte) (cursor, broker.History, bool) {
+	text, history, ok := broker.CutHistory(text)
 	topic, rest, _ := bytes.Cut(text, []byte("-"))
 	partition, last, _ := bytes.Cut(rest, []byte("-"))
 	t, ok1 := parseUint(topic, 1<<32-1)
 	n, ok2 := parseUint(partition, 1<<32-1)
 	offset, ok3 := parseUint(last, 1<<63-1)
-	return cursor{record.Stream{Topic: uint32(t), Partition: uint32(n)}, offset}, ok1 && ok2 && ok3
-}
-
-// readCursor is the offset that a cursor of partition s stands for.
-func readCursor(text []byte, s record.Stream) (offset uint64, err error) {
-	at, ok := parseCursor(text)
-	switch {
-	case !ok:
-		return 0, wire.ErrBadCursor.With("%q is not a cursor: use %s, %s or a cursor from a response",
-			text, firstCursor, lastCursor)
-	case at.stream.Topic != s.Topic:
-		return 0, wire.ErrCursorGone.With(
-			"the cursor %q belongs to another topic, possibly a deleted one with the same name", text)
-	case at.stream.Partition != s.Partition:
-		return 0, wire.ErrBadCursor.With("the cursor %q belongs to partition %d, not %d",
-			text, at.stream.Partition, s.Partition)
-	}
-	return at.offset, nil
+	return cursor{record.Stream{Topic: uint32(t), Partition: uint32(n)}, offset}, history, ok && ok1 && ok2 && ok3
 }

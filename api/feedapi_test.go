@@ -12,7 +12,6 @@ import (
 
 	"ayder/api/page"
 	"ayder/api/wire"
-	"ayder/internal/record"
 	"ayder/test/testkit"
 )
 
@@ -539,25 +538,18 @@ func TestFeedStreamEndsWithTheServer(t *testing.T) {
 func FuzzCursor(f *testing.F) {
 	for _, text := range []string{
 		"_first", "1-0-0", "1-2-3", "01-2-3", "4294967296-0-1", "1-0-9223372036854775807", "1-0-9223372036854775808",
-		"--", "1-0-1-1", "",
+		"--", "1-0-1-1", "", "1-0-7.iq8zk.5.1.abcde-_012", "1-0-7.",
 	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		parts := append(strings.Split(text, "-"), "", "")
-		topic, _ := strconv.ParseUint(parts[0], 10, 32)
-		partition, _ := strconv.ParseUint(parts[1], 10, 32)
-		s := record.Stream{Topic: uint32(topic), Partition: uint32(partition)}
-		offset, err := readCursor([]byte(text), s)
-		if err != nil {
-			if _, ok := err.(*wire.Error); !ok {
-				t.Fatalf("%q: %v is not for a client", text, err)
-			}
+		at, history, ok := parseCursor([]byte(text))
+		if !ok {
 			return
 		}
-		again, err := readCursor(page.AppendCursor(nil, s, offset), s)
-		if err != nil || again != offset {
-			t.Fatalf("%q: %d, then %d %v", text, offset, again, err)
+		again, same, ok := parseCursor(page.AppendCursor(nil, at.stream, at.offset, history))
+		if !ok || again != at || same != history {
+			t.Fatalf("%q: %v, then %v", text, at, again)
 		}
 	})
 }

@@ -38,6 +38,13 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 		}
 	}
 	next := l.server.options.CommitIsLast.In(*q.Offset)
+	if err := l.broker.Route(&x.Request, p.Stream()); err != nil {
+		return reply{}, err
+	}
+	progress := broker.Progress{Group: group, Partition: p, Offset: next, History: q.History, Generation: q.Generation}
+	if err := l.server.broker.CheckProgress(&x.Request, progress); err != nil {
+		return reply{}, err
+	}
 	got, err := l.broker.CommitOffset(&x.Request, p, group, next)
 	if next != *q.Offset && errors.Is(err, problem.OffsetOutOfRange) {
 		// The client may have committed the end itself. The message that gets that offset must not be skipped.

@@ -74,7 +74,7 @@ func (w *kvWatcher) begin(l *loop, s *eventStream) {
 	l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
 	if w.restored {
 		w.next = 0 // the client must forget its id, which in time will stand for another change
-		w.reset(l, resetRestored)
+		w.reset(l, problem.ReasonRestored)
 	}
 	s.write(fmt.Appendf(nil, "id:%d\n\n", int64(w.next)-1))
 }

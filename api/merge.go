@@ -18,7 +18,9 @@ type merge struct {
 	topic      uint32
 	partitions uint32 // of the topic, at the last run
 	positions  []position
-	reset      string // why they are not what the client has named
+	resets     []problem.Reset // why they are not what the client has named
+	history    broker.History  // that covers them, and their ends
+	searches   bool            // it begins at a time
 }
 
 // consumeTopic answers with a page of all partitions' messages, and one cursor to go on with, or streams them.
@@ -40,17 +42,20 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	}
 	l.server.broker.UseGroup(a.group)
 	if !x.wait.read.merge.isOf(t) {
-		m := &merge{topic: t.ID()}
-		m.positions, err = topicPositions(x, t)
-		if _, foreign := err.(*problem.Absent); foreign && resets {
-			err = m.startOver(l, x, t, err)
-		}
-		if err != nil {
-			return reply{}, err
+		m := &merge{topic: t.ID(), searches: a.has(pSince) && !a.has(pCursor)}
+		if a.has(pCursor) {
+			err = m.beginAtCursor(l, x, t, resets)
+		} else {
+			err = m.begin(x, t)
 		}
 		group := a.group
 		if a.hasAny(pCursor, pOffset, pSince) {
 			group = nil
+		} else {
+			err = cmp.Or(err, broker.CheckArrived(t))
+		}
+		if err != nil {
+			return reply{}, err
 		}
 		x.wait.read.merge = m
 		if l.askOwners(x, group, m.positions) {
@@ -62,10 +67,14 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	for n := uint32(len(m.positions)); n < m.partitions; n++ { // the topic has grown
 		m.positions = append(m.positions, position{stream: t.Partition(n).Stream(), exact: a.has(pCursor)})
 	}
-	if lost, err := m.refresh(l, x, t); err != nil {
+	if err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
-	} else if lost != nil && !resets {
-		return reply{}, m.cursorGone(lost)
+	}
+	if m.resets != nil && !resets {
+		return reply{}, m.cursorGone()
+	}
+	for n := range m.partitions {
+		l.server.broker.NoteRead(a.group, t.Partition(n))
 	}
 	pg := page.Page{Source: source, Limit: a.limit, Bytes: a.maxBytes, Follower: x.Follower}
 	if !a.has(pCursor) {
@@ -77,85 +86,116 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	return m.answer(l, x, &page.Merge{Page: pg})
 }
 
-// startOver begins at the floors, for an EventSource whose id does not fit t.
-func (m *merge) startOver(l *loop, x *exchange, t *engine.Topic, refusal error) error {
-	if c, _ := page.ParseTopicCursor(x.args.cursor); c.Topic >= t.ID() { // else the topic was made anew
-		if wait := l.catchUp(x, refusal); wait != nil {
-			return wait
-		}
-		m.reset = resetRestored
-	}
-	for n := range t.Partitions() {
-		m.positions = append(m.positions, position{stream: t.Partition(n).Stream()})
-	}
-	return nil
-}
-
-// topicPositions is where the request asks to begin.
-func topicPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+// begin sets the positions of a request without a cursor.
+func (m *merge) begin(x *exchange, t *engine.Topic) error {
 	a := &x.args
-	if a.has(pCursor) {
-		return cursorPositions(x, t)
-	}
 	if a.start == startOffset && a.offset != 0 {
-		return nil, wire.ErrBadParameter.With(
+		return wire.ErrBadParameter.With(
 			"an offset belongs to one partition; for a whole topic use earliest, latest, from_ts_ms or a cursor")
 	}
 	for n := range t.Partitions() {
 		p := position{stream: t.Partition(n).Stream()}
 		if a.start == startLatest && x.wait.read.merge == nil { // else the topic was made anew, and all of it is new
 			p.first = t.Partition(n).Next()
+			p.from = p.first
 		}
-		list = append(list, p)
+		m.positions = append(m.positions, p)
 	}
-	return list, nil
+	return nil
 }
 
-func cursorPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+// beginAtCursor sets the positions to the request's cursor. If that is of another topic, an EventSource begins at the
+// floors, and any other client is refused.
+func (m *merge) beginAtCursor(l *loop, x *exchange, t *engine.Topic, isEventSource bool) error {
 	c, ok := page.ParseTopicCursor(x.args.cursor)
-	switch foreign := c.Topic != t.ID() || len(c.Offsets) > int(t.Partitions()); {
-	case !ok:
-		return nil, wire.ErrBadCursor.With("the cursor is truncated or did not come from this call")
-	case foreign && x.Follower && c.Topic >= t.ID(): // this node may be behind
-		return nil, broker.ErrNotLeader
-	case foreign:
-		err := wire.ErrCursorGone.With(
-			"the cursor belongs to another topic, possibly one with the same name; start again without it")
-		return nil, &problem.Absent{Err: err, Shard: engine.CatalogueShard}
+	if !ok {
+		return wire.ErrBadCursor.With("the cursor is truncated or did not come from this call")
 	}
-	for n, offset := range c.Offsets {
-		list = append(list, position{stream: t.Partition(uint32(n)).Stream(), first: offset, exact: true})
+	foreign := c.Topic != t.ID() || len(c.Offsets) > int(t.Partitions())
+	for n := 0; n < len(c.Offsets) && !foreign; n++ {
+		if err := m.add(l, x, t.Partition(uint32(n)), c.Offsets[n], c.History); err != nil {
+			return err
+		}
+		foreign = m.resets != nil && m.resets[0].Reason == problem.ReasonRecreated
 	}
-	return list, nil
+	switch {
+	case !foreign:
+		return nil
+	case x.Follower && c.Topic >= t.ID(): // this node may be behind
+		return broker.ErrNotLeader
+	}
+	m.startOver(l, t, c)
+	refusal := wire.ErrCursorGone.With(
+		"the cursor belongs to another topic, possibly one with the same name; start again without it")
+	refusal.Fields = string(wire.AppendResets(nil, m.resets))
+	if !isEventSource {
+		return diverged(refusal)
+	}
+	if wait := l.catchUp(x, diverged(refusal)); wait != nil {
+		return wait
+	}
+	return nil
+}
+
+// add appends a position that the client has named, or the one to which it must go back.
+func (m *merge) add(l *loop, x *exchange, p *engine.Partition, offset uint64, seen broker.History) error {
+	reset, err := l.server.broker.Judge(&x.Request, p, offset, seen)
+	if reset != nil {
+		offset, m.resets = reset.To, append(m.resets, *reset)
+	} else if x.Follower { // The client may be ahead of this node.
+		m.history = m.history.OrLater(seen)
+	}
+	m.positions = append(m.positions, position{stream: p.Stream(), first: offset, from: offset, exact: true})
+	return err
+}
+
+// startOver begins at the floors, for a cursor that does not fit t.
+func (m *merge) startOver(l *loop, t *engine.Topic, c page.TopicCursor) {
+	*m = merge{topic: t.ID()}
+	reason := problem.ReasonRecreated
+	if c.History.IsZero() || len(c.Offsets) > int(t.Partitions()) && c.Topic == t.ID() {
+		reason = problem.ReasonRestored
+	}
+	for n, p := range broker.Partitions(t) {
+		m.positions = append(m.positions, position{stream: p.Stream()})
+		// A client without a history is not told of a topic that was made anew, as it has seen nothing of that.
+		if n < len(c.Offsets) && (!c.History.IsZero() || c.Topic >= t.ID()) {
+			m.resets = append(m.resets, l.server.broker.NewReset(p.Stream(), reason, c.Offsets[n], p.Floor()))
+		}
+	}
 }
 
 func (m *merge) isOf(t *engine.Topic) bool { return m != nil && m.topic == t.ID() }
 
-// refresh updates the partitions' bounds. A position given by the client that is no longer in the log is moved to the
-// floor, and lost is its partition.
-func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Partition, err error) {
+// refresh updates the partitions' bounds. A position given by the client that is no longer in the log is reset to the
+// floor.
+func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) error {
+	b := l.server.broker
 	for i := range m.positions {
 		p := &m.positions[i]
 		_, err := l.broker.OpenPartition(&x.Request, x.args.topic, p.stream.Partition)
 		if _, elsewhere := err.(broker.WrongLoop); err != nil && !elsewhere { // any loop can read it
-			return nil, err
+			return err
 		}
 		at := t.Partition(p.stream.Partition)
 		st := at.Stats()
 		if p.exact && (p.first < st.Floor || (p.first > max(st.Next, p.assigned) && !x.Follower)) {
-			m.reset = cmp.Or(m.reset, resetDeleted)
+			reason := problem.ReasonDeleted
 			if p.first > st.Floor {
-				m.reset = resetRestored
+				reason = problem.ReasonRestored
 			}
-			p.first, lost = st.Floor, at
+			m.resets = append(m.resets, b.NewReset(p.stream, reason, p.first, st.Floor))
+			p.first, p.from = st.Floor, st.Floor
 		}
+		p.floor = st.Floor
 		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, p.committed, st.Floor)), st.Next
+		m.history = m.history.OrLater(b.HistoryOf(at))
 	}
-	return lost, nil
+	return nil
 }
 
 func (m *merge) cursor() page.TopicCursor {
-	c := page.TopicCursor{Topic: m.topic}
+	c := page.TopicCursor{Topic: m.topic, History: m.history}
 	for _, p := range m.positions {
 		c.Offsets = append(c.Offsets, p.first)
 	}
@@ -163,10 +203,10 @@ func (m *merge) cursor() page.TopicCursor {
 }
 
 // cursorGone gives the client a cursor that keeps its position in the partitions where that still exists.
-func (m *merge) cursorGone(lost *engine.Partition) error {
+func (m *merge) cursorGone() error {
 	e := wire.ErrCursorGone.With("partition %d no longer has the data at the cursor; continue from earliest_cursor",
-		lost.Stream().Partition)
-	e.Fields = `,"earliest_cursor":"` + m.cursor().String() + `"`
+		m.resets[0].Partition)
+	e.Fields = `,"earliest_cursor":"` + m.cursor().String() + `"` + string(wire.AppendResets(nil, m.resets))
 	return e
 }
 
@@ -201,7 +241,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		m.advance(mp)
 		return m.answer(l, x, &page.Merge{Page: *pg})
 	case err == nil:
-		return l.mergeReply(mp), nil
+		return m.reply(l, mp), nil
 	}
 	k := l.detach(x)
 	return reply{later: true}, memory.offload(l, renderJob{&pg.Out, pg.Bytes, read}, func(err error) {
@@ -215,7 +255,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 			m.advance(mp)
 			l.rerun(k)
 		default:
-			l.finishRendered(k, l.mergeReply(mp))
+			l.finishRendered(k, m.reply(l, mp))
 		}
 	})
 }
@@ -227,7 +267,22 @@ func (m *merge) advance(mp *page.Merge) {
 	}
 }
 
-func (l *loop) mergeReply(mp *page.Merge) reply {
+// skipped returns what the reader will not get below an offset in each of the positions.
+func (m *merge) skipped(l *loop, below func(i int) uint64) (resets []problem.Reset) {
+	for i := 0; i < len(m.positions) && !m.searches; i++ {
+		p := &m.positions[i]
+		from := p.reached()
+		if !p.has { // It is refused or reset if its own position is gone.
+			from = max(from, p.floor)
+		}
+		resets = l.server.broker.AppendSkipped(resets, p.stream, from, p.floor, below(i))
+	}
+	return resets
+}
+
+func (m *merge) reply(l *loop, mp *page.Merge) reply {
+	mp.Page.History = m.history
+	mp.Page.Resets = m.skipped(l, func(i int) uint64 { return mp.Parts[i].Next })
 	l.consumed(mp.Page.Count, mp.Page.Payload)
 	r := reply{status: 200, body: mp.Finish()}
 	if mp.Page.Dialect == page.FeedV1 {

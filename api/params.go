@@ -45,6 +45,7 @@ const (
 	pTo
 
 	pOffset
+	pHistory
 	pLimit
 	pMaxBytes
 	pEncoding
@@ -136,6 +137,7 @@ var paramTable = [paramCount]struct {
 
 	// Of reads.
 	pOffset:      {"offset", as("a whole number, earliest or latest", (*args).putOffset)},
+	pHistory:     {"history", as("the history of an earlier response", (*args).putHistory)},
 	pLimit:       {"limit", asLimit()},
 	pMaxBytes:    {"max_bytes", asSize(consumeBytesMax, func(a *args, n uint64) { a.maxBytes = int(n) })},
 	pEncoding:    {"encoding", asWord("b64", func(a *args, _ []byte) { a.b64 = true })},

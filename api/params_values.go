@@ -272,6 +272,11 @@ func (a *args) putOffset(v []byte) (ok bool) {
 	return ok
 }
 
+func (a *args) putHistory(v []byte) (ok bool) {
+	a.history, ok = broker.ParseHistory(v)
+	return ok
+}
+
 // parseUint reads plain decimal digits, at most max.
 func parseUint(v []byte, max uint64) (uint64, bool) {
 	if len(v) == 0 || len(v) > 19 {

@@ -44,6 +44,16 @@ type position struct {
 	from      uint64 // a member has read up to here
 	has       bool   // the group has committed something
 	next      uint64
+	floor     uint64         // as of first
+	history   broker.History // that covers end
+}
+
+// reached is where the group was. One that is new to the partition begins at the floor, and has lost nothing.
+func (p *position) reached() uint64 {
+	if !p.has && p.from == 0 {
+		return p.floor
+	}
+	return max(p.committed, p.from)
 }
 
 // poll is a heartbeat that also returns messages from the member's partitions. Uncommitted messages are delivered
@@ -90,7 +100,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	x.poll.waitMaxMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.waitMaxMs)
-	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
+	if some := x.poll.refresh(l.server.broker, a.group); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
 	pp := &pollPage{x: l.detach(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
@@ -142,6 +152,12 @@ func (l *loop) checkPollOffsets(x *exchange) (map[record.Stream]uint64, error) {
 		p, err := l.server.broker.Partition([]byte(at.Topic), at.Partition)
 		if err != nil || mine.Group.Fence(member, x.poll.known, p.Stream()) != nil {
 			return nil, problem.Fenced
+		}
+		progress := broker.Progress{
+			Group: x.args.group, Partition: p, Offset: at.Offset, History: at.History, Generation: &x.poll.known,
+		}
+		if err := l.server.broker.CheckProgress(&x.Request, progress); err != nil {
+			return nil, err
 		}
 		if at.Offset > p.Next() {
 			return nil, problem.OffsetOutOfRange.WithOffsets(p.Floor(), p.Next())
@@ -202,12 +218,16 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 }
 
 // refresh updates the partitions' bounds, and reports whether there are any messages. A deleted partition has none.
-func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
+func (mp *memberPoll) refresh(b *broker.Broker, group []byte) (some bool) {
+	e := b.Engine()
 	for i := range mp.positions {
 		p := &mp.positions[i]
 		p.first, p.end = 0, 0
 		if at := e.Partition(p.stream); at != nil {
-			p.first, p.end = e.SkipGaps(p.stream, max(at.Floor(), p.committed, p.from)), at.Next()
+			p.floor = at.Floor()
+			p.first, p.end = e.SkipGaps(p.stream, max(p.floor, p.committed, p.from)), at.Next()
+			p.history = b.HistoryOf(at)
+			b.NoteRead(group, at)
 		}
 		some = some || p.first < p.end
 	}
@@ -315,6 +335,7 @@ func (pp *pollPage) finish(l *loop) []byte {
 	l.consumed(pg.Count, pg.Payload)
 	b := append(jsonscan.AppendUintMember(append(pg.Out, ']'), "count", uint64(pg.Count)), `,"partitions":[`...)
 	truncated := false
+	var resets []problem.Reset
 	for i, p := range pp.list {
 		if i > 0 {
 			b = append(b, ',')
@@ -325,8 +346,9 @@ func (pp *pollPage) finish(l *loop) []byte {
 		} else {
 			b = append(b, `,"committed_offset":null`...)
 		}
-		b, truncated = append(b, '}'), truncated || p.next < p.end
+		b, truncated = append(p.history.AppendMember(b), '}'), truncated || p.next < p.end
+		resets = l.server.broker.AppendSkipped(resets, p.stream, p.reached(), p.floor, p.next)
 	}
-	b = strconv.AppendBool(append(b, `],"truncated":`...), truncated)
+	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), truncated), resets)
 	return append(appendAssignment(b, pp.assignment), '}')
 }

@@ -216,7 +216,7 @@ func TestFloorMovesBeforeAPageIsRendered(t *testing.T) {
 	} {
 		free := f.occupyRenderer()
 		c, r := f.dial()
-		cursor := string(page.AppendCursor(nil, p.Stream(), p.Floor()))
+		cursor := string(page.AppendCursor(nil, p.Stream(), p.Floor(), broker.History{}))
 		fmt.Fprint(c, get(strings.NewReplacer("FLOOR", fmt.Sprint(p.Floor()), "CURSOR", cursor).Replace(path)))
 		waitFor(t, "the reservation of "+path, func() bool { return f.broker.ResponseMemory().Stats().Used > 0 })
 		f.storeKilobytes(400)

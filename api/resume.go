@@ -2,7 +2,6 @@ package api
 
 import (
 	"errors"
-	"fmt"
 
 	"ayder/api/page"
 	"ayder/api/wire"
@@ -15,11 +14,10 @@ import (
 // resume begins a stream after the request's Last-Event-ID.
 //
 // An EventSource never reconnects after a status other than 200. So if its position is not in the log, it is told by an
-// event and continues at the floor. After a restore this repeats messages, but there is no way to tell which of them
-// are new.
+// event, and continues where it misses nothing that is left.
 func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, error) {
 	id := x.req.LastEventID
-	at, ok := parseCursor(id)
+	at, history, ok := parseCursor(id)
 	if last, isOffset := parseUint(id, 1<<63-2); isOffset {
 		at, ok = cursor{pg.Stream, last + 1}, true
 	}
@@ -27,34 +25,44 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 		return reply{}, wire.ErrBadParameter.With(
 			"Last-Event-ID %q is neither an offset nor an id from this partition's stream", id)
 	}
+	pg.First, pg.Since = at.offset, 0
+	reset, err := l.judge(x, p, pg, history)
+	if err != nil {
+		return reply{}, err
+	}
 	var refusal error
-	reason := resetRestored
-	pg.First = p.Floor()
-	pg.Since = 0
+	toFloor := func(reason string) *problem.Reset {
+		return new(l.server.broker.NewReset(pg.Stream, reason, at.offset, p.Floor()))
+	}
 	switch {
+	case reset != nil && reset.Reason == problem.ReasonRecreated && at.stream.Topic < pg.Stream.Topic:
+	case reset != nil:
+		refusal = diverged(problem.Diverged.WithReset(*reset))
 	case at.stream.Topic < pg.Stream.Topic: // the topic was made anew, and the client has seen nothing of it
+		pg.First = p.Floor()
 	case at.stream.Topic > pg.Stream.Topic && x.Follower: // it may be this node that still has the deleted one
 		return reply{}, broker.ErrNotLeader
 	case at.stream.Topic > pg.Stream.Topic:
 		err := wire.ErrBadParameter.With("Last-Event-ID %q belongs to a topic that was created after this one", id)
-		refusal = &problem.Absent{Err: err, Shard: engine.CatalogueShard}
+		refusal, reset = diverged(err), toFloor(problem.ReasonRestored)
 	case at.offset < p.Floor():
-		refusal, reason = problem.OffsetGone.WithOffsets(p.Floor(), pg.End), resetDeleted
-	case at.offset > pg.End && !x.Follower:
-		refusal = problem.OffsetOutOfRange.WithOffsets(p.Floor(), pg.End)
-	default:
-		pg.First = at.offset
+		refusal, reset = problem.OffsetGone.WithOffsets(p.Floor(), pg.End), toFloor(problem.ReasonDeleted)
+	case at.offset > pg.End && !x.Follower: // Without a history there is no way to tell which messages are new.
+		refusal, reset = problem.OffsetOutOfRange.WithOffsets(p.Floor(), pg.End), toFloor(problem.ReasonRestored)
 	}
-	if refusal == nil {
-		return l.follow(x, pg, ""), nil
-	}
-	if pg.Form != page.Events {
+	if refusal != nil && pg.Form != page.Events {
 		return reply{}, refusal
 	}
 	if wait := l.catchUp(x, refusal); wait != nil {
 		return reply{}, wait
 	}
-	return l.follow(x, pg, reason), nil
+	var resets []problem.Reset
+	if reset != nil {
+		pg.First, resets = reset.To, append(resets, *reset)
+	}
+	pg.Reached = pg.First
+	l.server.broker.NoteRead(x.args.group, p)
+	return l.follow(x, pg, resets), nil
 }
 
 // catchUp returns what x must wait for before a refusal is certain, or nil. The client may have seen a write on another
@@ -77,16 +85,4 @@ func (l *loop) outlastElection(x *exchange, err error) bool {
 	r := reply{status: 200, contentType: wire.EventsType, body: []byte(": no leader\n")}
 	l.responder.finish(x.conn, &x.meta, 0, &r)
 	return true
-}
-
-// Why a stream of events does not go on where its client was.
-const (
-	resetDeleted   = "deleted"   // the messages are gone
-	resetCompacted = "compacted" // the changes of keys are gone
-	resetRestored  = "restored"  // the client has seen more than the log holds
-)
-
-// appendReset appends the fields of a reset event, without the empty line that ends it.
-func appendReset(b []byte, reason string) []byte {
-	return fmt.Appendf(b, "event: reset\ndata: {\"reason\":%q}\n", reason)
 }

@@ -30,7 +30,7 @@ var (
 	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
-	cloudReadParams = accepts(pPartition, pOffset, pLimit, pMaxBytes, pConsistency, pWait, pSince)
+	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)
 	feedParams      = accepts(pToken, pPartition, pCursor, pCursorOf, pPageSize, pStream, pCount, pHeaders, pWait,
 		pConsistency, pTypes, pSkipTypes)
 	kvWriteParams = accepts(pCAS, pTimeout, pTiming, pConcern)
@@ -52,7 +52,8 @@ func dataRoutes() []route {
 	return []route{
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
-		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed, consumeParams),
+		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed,
+			consumeParams.with(pHistory)),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed, consumeParams.with(pCursor)),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),

@@ -30,9 +30,9 @@ type subscriber struct {
 	timer      broker.Timer
 }
 
-// follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, reset
-// gives the reason.
-func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
+// follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, resets
+// say why. Gaps do not change while a server runs, so those ahead are announced at once too.
+func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply {
 	sub := &subscriber{
 		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
 		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
@@ -41,8 +41,8 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	if x.args.has(pLimit) {
 		sub.left = x.args.streamLimit
 	}
-	if reset != "" {
-		sub.opening = appendReset(nil, reset)
+	if sub.Form == page.Events {
+		sub.opening = resetEvent(append(resets, l.skipped(pg, pg.End)...))
 	}
 	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
 	// time, which needs no id as long as it restarts at the same place.
@@ -83,7 +83,9 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 			return
 		}
-		switch end := p.Next(); {
+		end := p.Next()
+		sub.History = sub.History.OrLater(l.server.broker.HistoryOf(p))
+		switch {
 		case sub.next >= end:
 			sub.behind = 0
 			return
@@ -237,7 +239,7 @@ func (sub *subscriber) sendTail(l *loop, end uint64) bool {
 		return false
 	}
 	if tail.Next < end {
-		tail.End = end
+		tail.End, tail.History = end, sub.History
 		_ = tail.Read(l.broker.Reader(), false) // what cannot be had here is left to sendOwn
 	}
 	if sub.next >= tail.Next {

@@ -18,8 +18,8 @@ type topicSubscriber struct {
 	group   string
 	cursor  page.TopicCursor // a worker may read it while the stream is busy
 	watches []*partitionWatch
-	due     []uint32 // partitions that may have messages, in the order of their turns
-	reset   string   // why the stream does not begin where the client left off
+	due     []uint32        // partitions that may have messages, in the order of their turns
+	resets  []problem.Reset // why the stream does not begin where the client left off
 
 	// As in subscriber.
 	since        uint64
@@ -35,9 +35,11 @@ type partitionWatch struct {
 // followTopic starts a stream at m's positions.
 func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 	sub := &topicSubscriber{
-		Source: pg.Source, group: string(x.args.group), cursor: m.cursor(), reset: m.reset,
+		Source: pg.Source, group: string(x.args.group), cursor: m.cursor(),
+
 		since: pg.Since, left: -1, fromEnd: x.args.start == startLatest,
 	}
+	sub.resets = append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...)
 	if x.args.has(pLimit) {
 		sub.left = x.args.streamLimit
 	}
@@ -46,14 +48,11 @@ func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 
 // begin sends the first id, under the same condition as follow.
 func (sub *topicSubscriber) begin(s *eventStream) {
-	var opening []byte
 	sub.stream = s
-	if sub.reset != "" {
-		opening = appendReset(nil, sub.reset)
-	}
 	if s.sse && (sub.since == 0 || sub.fromEnd) {
-		s.write(sub.cursor.AppendEventID(opening))
+		s.write(sub.cursor.AppendEventID(resetEvent(sub.resets)))
 	}
+	sub.resets = nil
 }
 
 // more implements streamSource.
@@ -134,6 +133,7 @@ func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part
 			parts = append(parts, page.Part{Stream: p.Stream(), First: first, End: p.Next()})
 		}
 		sub.cursor.Offsets[n] = first
+		sub.cursor.History = sub.cursor.History.OrLater(l.server.broker.HistoryOf(p))
 	}
 	return parts, nil
 }

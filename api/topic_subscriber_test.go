@@ -9,6 +9,7 @@ import (
 
 	"ayder/api/page"
 	"ayder/api/wire"
+	"ayder/broker/problem"
 	"ayder/test/testkit"
 )
 
@@ -66,9 +67,9 @@ func TestTopicStreamOutlastsChangesOfTheTopic(t *testing.T) {
 
 		f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
 		for id, want := range map[string][2]string{
-			id: {resetDeleted, "c"},
-			page.TopicCursor{Topic: 1, Offsets: []uint64{1, 1, 9}}.String(): {resetRestored, "c"},
-			page.TopicCursor{Topic: 9, Offsets: []uint64{1}}.String():       {resetRestored, "a"},
+			id: {problem.ReasonDeleted, "c"},
+			page.TopicCursor{Topic: 1, Offsets: []uint64{1, 1, 9}}.String(): {problem.ReasonRestored, "c"},
+			page.TopicCursor{Topic: 9, Offsets: []uint64{1}}.String():       {problem.ReasonRestored, "a"},
 		} {
 			again := f.resumeTopic(id)
 			if e, err := again.next(); e.name != "reset" || !strings.Contains(e.data, want[0]) {

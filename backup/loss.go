@@ -19,7 +19,8 @@ type lossReport struct {
 	after uint64   // index of the checkpoint
 	lost  []string // for people, one loss each
 
-	strict bool // replay as a start does, which makes up for nothing that is missing
+	lastMs uint64 // the time of the last frame
+	strict bool   // replay as a start does, which makes up for nothing that is missing
 }
 
 func newLossReport(checkpoint uint64, payload []byte) (*lossReport, error) {
@@ -105,6 +106,7 @@ func describeLoss(copies []repair.BackupFile, index uint64) ([]string, error) {
 }
 
 func (t *lossReport) frame(f record.Frame) error {
+	t.lastMs = max(t.lastMs, f.TimeMs)
 	if err := t.state.NotePresent(f); err != nil || f.Index <= t.after {
 		return err
 	}

@@ -246,6 +246,11 @@ func (w *repairJob) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: loses, Damaged: report.Damage}); err != nil {
 		return false, err
 	}
+	if loses {
+		if err := noteRestoredTo(w.dir, s.End, max(t.lastMs, t.state.Shard(0).TimeMs())); err != nil {
+			return false, err
+		}
+	}
 	if report, err = w.check(); err != nil {
 		return false, w.printf("damage: the repaired log cannot be checked: %v", err)
 	}

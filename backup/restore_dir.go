@@ -150,7 +150,8 @@ func isFetched(name string) bool {
 
 // isMadeByRestore reports whether a restore makes files of this name, apart from the marker and the lock.
 func isMadeByRestore(name string) bool {
-	return aof.Owns(name) || isFetched(name) || repair.IsJournal(name) || name == "log.reserve" || name == OriginName
+	return aof.Owns(name) || isFetched(name) || repair.IsJournal(name) || name == "log.reserve" ||
+		name == OriginName || strings.HasPrefix(name, restoredToName)
 }
 
 // removeIf durably removes the files in dir whose names match.

@@ -143,7 +143,7 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 				missing = i
 			}
 		} else {
-			refusal = inOp(i, op.resolve(l.broker, a.Turn))
+			refusal = inOp(i, op.resolve(l.broker, r, a.Turn))
 		}
 	}
 	if refusal == nil && missing < 0 {

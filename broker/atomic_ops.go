@@ -50,6 +50,7 @@ type Op struct {
 	OrEnd      bool   // an Offset that is one past the end of the partition means the end
 	Member     []byte // if not nil, it must own the partition in Generation
 	Generation uint64
+	History    History // of Offset; may be zero
 
 	Receipt engine.Receipt // of an ack
 
@@ -96,7 +97,7 @@ func (op *Op) checkRights(r *Request) error {
 }
 
 // resolve finds the operation's stream, from what any loop may read.
-func (op *Op) resolve(b *Broker, turn uint32) error {
+func (op *Op) resolve(b *Broker, r *Request, turn uint32) error {
 	if op.Namespace != nil {
 		op.stream = engine.KVStream(op.Key.Bucket)
 		return nil
@@ -118,10 +119,18 @@ func (op *Op) resolve(b *Broker, turn uint32) error {
 	case op.Kind == OpProduce:
 		n = turn % t.Partitions()
 	}
-	if op.partition, err = PartitionOf(t, n); err == nil {
-		op.stream = op.partition.Stream()
+	if op.partition, err = PartitionOf(t, n); err != nil {
+		return err
 	}
-	return err
+	op.stream = op.partition.Stream()
+	if op.Kind != OpCommit {
+		return nil
+	}
+	progress := Progress{Group: op.Group, Partition: op.partition, Offset: op.Offset, History: op.History}
+	if op.Member != nil {
+		progress.Generation = &op.Generation
+	}
+	return b.CheckProgress(r, progress)
 }
 
 // refusalInNewTopic is what a produce would get if its topic were created for it.

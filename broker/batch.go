@@ -173,10 +173,14 @@ func (bs *batcher) openBatch(refuseAt aof.Shortage, size int) (*pendingBatch, er
 		return nil, err
 	case shortage >= refuseAt:
 		return nil, problem.DiskFull
-	case !bs.reserveLogSpace(size):
+	case shortage == aof.NoShortage && bs.loop.mustAwaitEpoch(), !bs.reserveLogSpace(size):
 		return nil, ErrStall
 	}
-	return bs.openAdmitted(shortage), nil
+	p := bs.openAdmitted(shortage)
+	if shortage == aof.NoShortage && bs.loop.index == engine.CatalogueShard { // A full disk takes no messages.
+		bs.loop.addEpoch(p.batch)
+	}
+	return p, nil
 }
 
 func (bs *batcher) openAdmitted(shortage aof.Shortage) *pendingBatch {

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
 	"runtime"
 	"slices"
 	"sync"
@@ -34,7 +35,11 @@ type Broker struct {
 
 	coordinator Coordinator // may be nil
 	supervisor  supervisor
-	epoch       atomic.Pointer[ownEpoch] // nil between terms
+
+	epoch  atomic.Pointer[ownEpoch]  // nil between terms
+	epochs atomic.Pointer[epochList] // see loggedEpochs
+	forks  forkSearches
+	reads  groupReads
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
@@ -74,6 +79,7 @@ func New(o Options) *Broker {
 	b.responseMemory, b.uploads = budget.NewSemaphore(ResponseMemoryBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
 	b.claims.byGroup = map[string][]*GroupClaim{}
+	b.reads.seed, b.reads.most = maphash.MakeSeed(), o.Memory.Share(groupReadsMax)
 	b.supervisor.runners = map[[2]string]*Runner{}
 	b.LeaderChanged()
 	b.clock.source = o.Clock

@@ -4,12 +4,14 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
+	"math"
+	"slices"
 	"sync/atomic"
-	"time"
 
+	"ayder/aof"
 	"ayder/engine"
-	"ayder/internal/backoff"
+	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 const (
@@ -18,6 +20,9 @@ const (
 
 	epochsName = "/runs" // of the definition that lists them; stored and sent names call an epoch a run
 	epochsMax  = 100     // that the log remembers
+
+	epochNumbersFromMs = 1_767_225_600_000 // 2026, from which on numbers count seconds
+	epochNumbersSkip   = 1000              // at a restore, for lost epochs whose numbers were ahead of the clock
 )
 
 // LogEpoch is the frames that one process has written in one term. It is like Kafka's leader epoch (KIP-101), but its
@@ -26,75 +31,193 @@ const (
 type LogEpoch struct {
 	ID      string `json:"id"`
 	AfterMs uint64 `json:"after_ms"` // its frames are later than this, and those of earlier epochs are not
+
+	// These are missing until every member knows a History. A leader of 0.4.0 drops them from the whole list.
+	AfterIndex uint64 `json:"after_index,omitempty"` // of the last frame before it
+	Number     int32  `json:"number,omitempty"`      // higher than the last one's, and than those that a restore lost
+	Branch     string `json:"branch,omitempty"`      // the id of the first epoch since the last restore
+	RestoredMs uint64 `json:"restored_ms,omitempty"` // when it began, if that was after a restore or a repair's cut
+}
+
+// Start is where the epoch before it has ended.
+func (e *LogEpoch) Start() Fork { return Fork{e.AfterIndex, e.AfterMs} }
+
+// following returns e with its number and branch, as the successor of the epochs before.
+func (e LogEpoch) following(before []LogEpoch, wallMs uint64) LogEpoch {
+	number := (max(wallMs, epochNumbersFromMs) - epochNumbersFromMs) / 1000
+	e.Branch = e.ID
+	if len(before) > 0 {
+		last := before[len(before)-1]
+		number = max(number, uint64(last.Number)+1)
+		if e.RestoredMs == 0 {
+			e.Branch = last.Branch
+		}
+	}
+	if e.RestoredMs != 0 {
+		number += epochNumbersSkip
+	}
+	e.Number = int32(min(max(number, 1), math.MaxInt32))
+	return e
+}
+
+// epochList is the definition that lists the epochs, decoded. It never changes.
+type epochList struct {
+	source   *engine.Definitions
+	stored   *engine.Definition
+	all      []LogEpoch // the oldest first
+	numbered []LogEpoch // the latest of those, as far as they have numbers
+}
+
+// loggedEpochs returns the epochs that this node has applied.
+func (b *Broker) loggedEpochs() *epochList {
+	source, known := b.Engine().Definitions(), b.epochs.Load()
+	if known != nil && known.source == source {
+		return known
+	}
+	list := &epochList{source: source, stored: source.Find(SiteKind, epochsName)}
+	switch {
+	case known != nil && known.stored == list.stored:
+		list.all = known.all
+	case list.stored != nil && json.Unmarshal(list.stored.Body, &list.all) != nil:
+		list.all = nil // Readers then start over, and links stop, where they would have needed the earlier ones.
+	}
+	first := len(list.all)
+	for first > 0 && len(list.all[first-1].Branch) == EpochIDBytes {
+		first--
+	}
+	list.all = slices.Clip(list.all)
+	list.numbered = list.all[first:]
+	b.epochs.Store(list)
+	return list
+}
+
+// NumberedEpochs returns the logged epochs that have numbers, the oldest first. There are none until every member
+// knows a History. Any goroutine may ask, and none may change the list.
+func (b *Broker) NumberedEpochs() []LogEpoch { return b.loggedEpochs().numbered }
+
+// endsWith reports whether e is the last of the epochs.
+func endsWith(epochs []LogEpoch, e *ownEpoch) bool {
+	return len(epochs) > 0 && epochs[len(epochs)-1].ID == e.ID
 }
 
 // ownEpoch is the epoch of this node's present term.
 type ownEpoch struct {
-	LogEpoch
-	logged atomic.Pointer[[]LogEpoch] // all epochs up to this one, once the log has it; the list never changes
+	LogEpoch             // with the number and the branch that it has once every member knows of them
+	wanted   atomic.Bool // somebody waits for the catalogue's loop to log it
 }
 
-var errEpochOver = errors.New("the log epoch is over")
-
-// beginEpoch is called before a term's first write, with the time of the last frame. A server that has a site id logs
-// the epoch at once: without that, its messages would later pass for those of the epoch before.
+// beginEpoch is called before a term's first write, with the time of the last frame.
+//
+// A single node logs the epoch with that write, so a start without writes leaves the log as it was. Followers and
+// Kafka's clients know only of logged epochs, and must hear at once of a new leader or a restore.
 func (b *Broker) beginEpoch(afterMs uint64) {
 	var random [EpochIDBytes]byte
 	rand.Read(random[:])
-	e := &ownEpoch{LogEpoch: LogEpoch{base64.RawURLEncoding.EncodeToString(random[:])[:EpochIDBytes], afterMs}}
+	epoch := LogEpoch{
+		ID: base64.RawURLEncoding.EncodeToString(random[:])[:EpochIDBytes], AfterMs: afterMs, AfterIndex: b.Applied(),
+	}
+	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
+		epoch.AfterIndex, epoch.RestoredMs = end.Index, b.clock.now()
+	}
+	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
+	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
 	b.epoch.Store(e)
-	if b.Engine().Definitions().Find(SiteKind, "") == nil {
+	b.wakeOwners()
+}
+
+// wakeOwners has the loops try the writes again that have stalled for an epoch.
+func (b *Broker) wakeOwners() { postAll(b.owners, func(*Loop) {}) }
+
+// unloggedEntry returns what the log still has to say of e, if it can.
+func (b *Broker) unloggedEntry(e *ownEpoch) (_ LogEpoch, due bool) {
+	switch list := b.loggedEpochs(); {
+	case endsWith(list.numbered, e):
+		return LogEpoch{}, false
+	case len(list.numbered) > 0 || b.options.allSupport(raftlog.FeatureHistory):
+		return e.LogEpoch, true
+	default:
+		due = !endsWith(list.all, e) && b.options.allSupport(raftlog.FeatureRunners)
+		return LogEpoch{ID: e.ID, AfterMs: e.AfterMs}, due
+	}
+}
+
+// mustAwaitEpoch reports that l must not open a batch until the epoch is logged. A frame before that entry would
+// pass for one of the epoch before. A loop that owns all shards need not wait, since the entry opens its next batch.
+func (l *Loop) mustAwaitEpoch() bool {
+	b := l.broker
+	e := b.epoch.Load()
+	if e == nil {
+		return true // The term is about to begin, or to end.
+	}
+	if _, due := b.unloggedEntry(e); !due || len(b.owners) == 1 {
+		return false
+	}
+	if !e.wanted.Swap(true) {
+		b.wakeOwners()
+	}
+	return true
+}
+
+// logWantedEpoch gives the epoch's entry a batch of its own. It is called at the end of each turn.
+func (l *Loop) logWantedEpoch() {
+	e, bs := l.broker.epoch.Load(), &l.batches
+	if l.index != engine.CatalogueShard || e == nil || !e.wanted.Load() {
 		return
 	}
-	b.clock.passBeyond(afterMs)
-	go func() {
-		pauses := backoff.Exponential{Min: restartPauseMin, Max: restartPauseMax}
-		for b.epoch.Load() == e {
-			leader := b.NextLeaderChange()
-			if b.logEpoch(e) == nil {
-				return
-			}
-			select {
-			case <-b.lifetime.Done():
-				return
-			case <-leader.Done():
-			case <-time.After(pauses.Next()):
-			}
-		}
-	}()
-}
-
-func (b *Broker) logEpoch(e *ownEpoch) error {
-	own, cancel := b.OwnCall()
-	defer cancel()
-	b.clock.passBeyond(e.AfterMs)
-	var epochs []LogEpoch
-	_, _, err := own.Define(SiteKind, epochsName, func(old *engine.Definition) (*engine.Definition, error) {
-		if b.epoch.Load() != e {
-			return nil, errEpochOver
-		}
-		epochs = nil
-		if old != nil && json.Unmarshal(old.Body, &epochs) != nil {
-			epochs = nil // links then stop where they would have needed the earlier ones
-		}
-		if len(epochs) == 0 || epochs[len(epochs)-1] != e.LogEpoch {
-			epochs = append(epochs[max(len(epochs)+1-epochsMax, 0):], e.LogEpoch)
-		}
-		body, err := json.Marshal(epochs)
-		return &engine.Definition{Body: body}, err
-	})
-	if err == nil {
-		e.logged.Store(&epochs)
+	if _, due := l.broker.unloggedEntry(e); !due {
+		e.wanted.Store(false)
+		l.broker.wakeOwners()
+		return
 	}
-	return err
+	if bs.held || bs.failed != nil || l.shard.Catalogue().Defining() != nil {
+		return
+	}
+	bs.submitNow()
+	if shortage, err := bs.admit(); err == nil && shortage == aof.NoShortage && bs.reserveLogSpace(0) {
+		l.addEpoch(bs.openAdmitted(shortage).batch)
+		bs.submitNow()
+	}
 }
 
-// LogEpochs returns the latest epochs, with the present one last. It returns none while that cannot be logged, as on a
-// full disk. The list must not be changed.
+// addEpoch begins an empty batch of the catalogue's loop with the epoch's entry, if that is due.
+func (l *Loop) addEpoch(to *record.Batch) {
+	b, e := l.broker, l.broker.epoch.Load()
+	if e == nil || l.shard.Catalogue().Defining() != nil {
+		return
+	}
+	entry, due := b.unloggedEntry(e)
+	if !due {
+		return
+	}
+	before := b.loggedEpochs().all
+	if endsWith(before, e) { // it was logged without a number
+		before = before[:len(before)-1]
+	}
+	before = before[max(len(before)+1-epochsMax, 0):]
+	body, _ := json.Marshal(append(slices.Clip(before), entry)) // It has only texts and numbers.
+	b.clock.passBeyond(e.AfterMs)
+	b.clock.advance(to)
+	open := func(int) (*record.Batch, error) { return to, nil }
+	_, _ = l.shard.Catalogue().Define(open, &engine.Definition{Kind: SiteKind, Name: epochsName, Body: body})
+}
+
+// LogEpochs returns the latest epochs, with the present one last. It returns none on a follower, or while that cannot
+// be logged, as on a full disk. The list must not be changed.
 func (c *Call) LogEpochs() []LogEpoch {
-	e := c.broker.epoch.Load()
-	if e == nil || (e.logged.Load() == nil && c.broker.logEpoch(e) != nil) {
+	b, e := c.broker, c.broker.epoch.Load()
+	if e == nil {
 		return nil
 	}
-	return *e.logged.Load()
+	if _, due := b.unloggedEntry(e); due {
+		own, cancel := b.OwnCall() // the caller may be a reader
+		defer cancel()
+		_ = own.write(Catalogue, func(l *Loop) (command, error) { // The list shows whether it has worked.
+			_, err := l.batches.batchFor(aof.NoData, 0)
+			return command{batch: l.shard.Catalogue().Defining(), shared: true}, err
+		})
+	}
+	if all := b.loggedEpochs().all; endsWith(all, e) {
+		return all
+	}
+	return nil
 }

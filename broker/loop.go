@@ -93,6 +93,7 @@ func (l *Loop) Shard() *engine.Shard { return l.shard }
 // EndTurn commits the turn's writes and notifies the waiters. It must be called before the loop waits.
 func (l *Loop) EndTurn() {
 	l.batches.log.Deliver()
+	l.logWantedEpoch()
 	l.batches.upkeep = true
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
 	l.keys.expire()

@@ -252,6 +252,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 			offset = min(max(offset, p.Floor()), p.Next())
 		}
 		offsets[p.Stream().Partition] = offset
+		l.broker.NoteRead([]byte(to.Group), p)
 		return open.batch, 0, offsetError(l.shard.Offsets().Reset(open.batch, p, []byte(to.Group), offset), p)
 	})
 }

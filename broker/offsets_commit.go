@@ -21,12 +21,14 @@ type PartitionOffset struct {
 	Topic     string
 	Partition uint32
 	Offset    uint64
+	History   History // may be zero
 }
 
 // CommitOffsets moves a group's committed offsets forward. It writes nothing if a partition is unknown or the member is
-// fenced from one. After another error some offsets may be committed, and calling it again does no harm.
+// fenced from one, or an offset is of another history. After another error some offsets may be committed, and calling
+// it again does no harm.
 func (c *Call) CommitOffsets(q GroupCommit) error {
-	offsets, err := find(c, func() (map[*engine.Partition]PartitionOffset, error) { return q.byPartition(c.broker) })
+	offsets, err := find(c, func() (map[*engine.Partition]PartitionOffset, error) { return q.byPartition(c) })
 	if err != nil {
 		return err
 	}
@@ -53,11 +55,15 @@ func (c *Call) CommitOffsets(q GroupCommit) error {
 	})
 }
 
-func (q *GroupCommit) byPartition(b *Broker) (map[*engine.Partition]PartitionOffset, error) {
+func (q *GroupCommit) byPartition(c *Call) (map[*engine.Partition]PartitionOffset, error) {
+	b := c.broker
 	offsets := make(map[*engine.Partition]PartitionOffset, len(q.Offsets))
 	for _, to := range q.Offsets {
 		p, err := b.Partition([]byte(to.Topic), to.Partition)
 		if err = cmp.Or(err, b.CheckUnclaimed(q.Group, to.Topic)); err != nil {
+			return nil, err
+		}
+		if err := q.checkProgress(c, p, to); err != nil {
 			return nil, err
 		}
 		if to.Offset >= offsets[p].Offset {
@@ -65,4 +71,15 @@ func (q *GroupCommit) byPartition(b *Broker) (map[*engine.Partition]PartitionOff
 		}
 	}
 	return offsets, nil
+}
+
+func (q *GroupCommit) checkProgress(c *Call, p *engine.Partition, to PartitionOffset) error {
+	if c.adopting { // A move has translated the offset itself.
+		return nil
+	}
+	progress := Progress{Group: []byte(q.Group), Partition: p, Offset: to.Offset, History: to.History}
+	if q.Member != "" {
+		progress.Generation = &q.Generation
+	}
+	return c.broker.CheckProgress(&c.Request, progress)
 }

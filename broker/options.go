@@ -18,12 +18,13 @@ import (
 
 // Options are a broker's dependencies and settings. All fields are required unless stated otherwise.
 type Options struct {
-	Engine    *engine.Engine // its shards belong to the first loops, one each
-	Loops     int            // 0: as many as there are shards
-	Recovered uint64         // index of the checkpoint that Engine was restored from; 0: none
-	Logger    *slog.Logger
-	Clock     clock.Clock // nil: the machine's
-	Slow      *slow.Log   // nil: one that nobody runs
+	Engine     *engine.Engine // its shards belong to the first loops, one each
+	Loops      int            // 0: as many as there are shards
+	Recovered  uint64         // index of the checkpoint that Engine was restored from; 0: none
+	RestoredTo *Fork          // where a restore or a repair's cut has once left the log; may be nil
+	Logger     *slog.Logger
+	Clock      clock.Clock // nil: the machine's
+	Slow       *slow.Log   // nil: one that nobody runs
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop that owns a shard
 	NewReader func() Reader

@@ -149,6 +149,6 @@ func (e *Engine) partitionToChange(sec *section) (*Partition, error) {
 		return nil, nil
 	}
 	p.beforeChange()
-	p.asOf = sec.index
+	p.asOf.Store(sec.index)
 	return p, nil
 }

@@ -105,7 +105,7 @@ func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
 				c.next = p.stream
 				return piece, false
 			}
-			if !c.includes(p.owner) || p.asOf == t.created {
+			if !c.includes(p.owner) || p.ChangedAt() == t.created {
 				continue
 			}
 			state, changed := c.early[p]
@@ -143,7 +143,7 @@ func (p *Partition) beforeChange() {
 }
 
 func (p *Partition) capture() captured {
-	c := captured{stream: p.stream, asOf: p.asOf, floor: p.floor.Load(), next: p.next.Load(), size: p.bytes.Load()}
+	c := captured{stream: p.stream, asOf: p.ChangedAt(), floor: p.Floor(), next: p.Next(), size: p.Bytes()}
 	if p.rocket != nil { // what is in memory is no part of the state
 		c.floor = p.rocket.ranges << rangeBits
 		c.next = p.rocket.ranges << rangeBits

@@ -158,7 +158,7 @@ func (e *Engine) restorePartition(d *codec.Reader) error {
 		return errShort
 	case p == nil:
 		return fmt.Errorf("stream %v does not exist", stream)
-	case p.asOf != p.skipTo || p.next.Load() != 0 || asOf <= p.skipTo:
+	case p.ChangedAt() != p.skipTo || p.next.Load() != 0 || asOf <= p.skipTo:
 		return fmt.Errorf("stream %v as of %d, created at %d: duplicate or too early", stream, asOf, p.skipTo)
 	case floor > next:
 		return fmt.Errorf("stream %v: floor %d above end %d", stream, floor, next)
@@ -168,7 +168,7 @@ func (e *Engine) restorePartition(d *codec.Reader) error {
 			return fmt.Errorf("stream %v: offsets %d to %d are not the end of a range", stream, floor, next)
 		}
 	}
-	p.asOf = asOf
+	p.asOf.Store(asOf)
 	p.skipTo = asOf
 	p.assigned = next
 	p.floor.Store(floor)

@@ -10,9 +10,10 @@ import (
 	"ayder/internal/record"
 )
 
+// Other shards wait for a definition, because it may name the log epoch of the frames that follow.
 var definitionKind = stateKind{
 	name:        "definitions",
-	sections:    []handler{onCatalogueShard(record.SectionDefinition, (*Engine).applyDefinition, needsNothing)},
+	sections:    []handler{inCatalogue(record.SectionDefinition, (*Engine).applyDefinition, needsNothing)},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.definitions.pending = nil }),
 	dropDeleted: nothingToDrop,
 	checkpoint:  &extension{definitionsTag, captureDefinitions, restoreDefinitions},

@@ -28,8 +28,8 @@ type Partition struct {
 	gone  atomic.Uint64 // index of the frame that deleted its topic, 0: it is there; written by the catalogue's shard
 	index *sparseIndex  // where bytes and times are, nil while nothing was ever written
 
-	asOf   uint64 // index of the last frame that changed this partition
-	skipTo uint64 // asOf when the partition was created or restored: replay leaves frames up to here out
+	asOf   atomic.Uint64 // index of the last frame that changed this partition; as floor
+	skipTo uint64        // asOf when the partition was created or restored: replay leaves frames up to here out
 	groups map[string]*group
 	window *dedupe.Window
 	rocket *rocket           // nil: the messages are in the log. Set before anybody else knows the partition
@@ -61,6 +61,9 @@ func (p *Partition) Shard() int { return p.owner.number }
 // DeletedAt is the index of the frame that deleted the partition's topic, 0 while it exists. What was written in a
 // later frame is nowhere. Any goroutine may ask.
 func (p *Partition) DeletedAt() uint64 { return p.gone.Load() }
+
+// ChangedAt is the index of the last frame that has changed the partition, or is changing it. Any goroutine may ask.
+func (p *Partition) ChangedAt() uint64 { return p.asOf.Load() }
 
 // Floor is the first offset that is kept.
 func (p *Partition) Floor() uint64 { return p.floor.Load() }

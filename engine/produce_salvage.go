@@ -15,7 +15,7 @@ func (v *Salvager) skip(p *Partition, next uint64) {
 		p.openIndex(p.owner.timeMs)
 		p.next.Store(next)
 		p.assigned = next
-		p.asOf = v.index
+		p.asOf.Store(v.index)
 		v.skipped[p] = true
 	}
 }

@@ -116,7 +116,7 @@ func restoreQueues(e *Engine, d *codec.Reader) error {
 		case d.Failed():
 			return errShort
 		case e.catalogue.deleted(s.Topic):
-		case host == nil || host.rocket != nil || host.queues[s.Name] != nil || s.ID == 0 || host.asOf == 0:
+		case host == nil || host.rocket != nil || host.queues[s.Name] != nil || s.ID == 0 || host.ChangedAt() == 0:
 			return fmt.Errorf("queue group %q of topic %d is impossible", s.Name, s.Topic)
 		default:
 			host.openQueue(s.Name).create(s)

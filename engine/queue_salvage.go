@@ -50,7 +50,7 @@ func (v *Salvager) prepareQueue(host *Partition, sec *section) error {
 	if q.state.ID == 0 { // its creation is missing
 		settings := DefaultQueueSettings(v.TopicByID(host.stream.Topic).Name(), name)
 		q.create(QueueState{Name: name, Topic: host.stream.Topic, ID: sec.Base, Settings: settings})
-		host.asOf = v.index
+		host.asOf.Store(v.index)
 	}
 	if sec.Type != record.SectionQueueChanges {
 		return nil
@@ -63,7 +63,7 @@ func (v *Salvager) prepareQueue(host *Partition, sec *section) error {
 		if err == nil {
 			err = q.state.apply(&c)
 		}
-		host.asOf = v.index
+		host.asOf.Store(v.index)
 		if err != nil && err != errTooFarAhead {
 			failed = err
 		}

@@ -320,7 +320,8 @@ func (e *Engine) appendPartitions(list []*Partition, t *Topic, count uint32) []*
 		p := &made[i]
 		p.stream = record.Stream{Topic: t.id, Partition: from + uint32(i)}
 		p.owner = e.shards[e.ShardOf(p.stream)]
-		p.asOf, p.skipTo = t.created, t.created
+		p.asOf.Store(t.created)
+		p.skipTo = t.created
 		if t.spec.Mode == Rocket {
 			p.rocket = newRocket(e, t.Policy())
 		}

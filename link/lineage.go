@@ -7,9 +7,7 @@ import (
 	"strings"
 
 	"ayder/broker"
-	"ayder/broker/eval"
 	"ayder/engine"
-	"ayder/internal/record"
 )
 
 // lineage says which epochs of the source have stored the messages before a position. An epoch (broker.LogEpoch) is
@@ -111,50 +109,10 @@ func (all epochs) divergesFromPosition(at Position) bool {
 	return all.divergesFrom(parseLineage(at.Lineage))
 }
 
-// partitionReader searches a range of offsets by the times of their frames, like Kafka's LogAppendTime.
-type partitionReader struct {
-	call   *broker.Call
-	reader broker.Reader
-	stream record.Stream
-	Range
-}
-
-func newPartitionReader(c *broker.Call, r broker.Reader, p *engine.Partition, offsets Range) partitionReader {
-	return partitionReader{c, r, p.Stream(), offsets}
-}
-
-// firstMessageFrom skips the offsets that compaction or a repair has emptied. It returns Next if no message follows.
-func (p partitionReader) firstMessageFrom(offset uint64) (found, frameMs uint64, err error) {
-	found = max(offset, p.Earliest)
-	if found >= p.Next {
-		return p.Next, 0, nil
+func storedRange(c *broker.Call, r broker.Reader, p *engine.Partition, offsets Range) broker.StoredRange {
+	return broker.StoredRange{
+		Broker: c.Broker(), Reader: r, Stream: p.Stream(), Earliest: offsets.Earliest, Next: offsets.Next,
 	}
-	seen := false
-	_, err = p.reader.Read(p.stream, found, p.Next, true, func(sec record.Section) bool {
-		if eval.IsGap(&sec) {
-			found = min(max(found, sec.Base), p.Next)
-			return true
-		}
-		seen, frameMs = sec.Base <= found, sec.FrameMs
-		return false
-	})
-	if err == nil && !seen && found < p.Next {
-		err = p.call.Broker().WhyMissing(p.stream, found)
-	}
-	return found, frameMs, err
-}
-
-// offsetForTime returns the offset from which on all messages were stored at a time or later.
-func (p partitionReader) offsetForTime(ms uint64) (offset uint64, err error) {
-	n := sort.Search(int(p.Next-p.Earliest), func(i int) bool {
-		if err != nil {
-			return true
-		}
-		var found, frameMs uint64
-		found, frameMs, err = p.firstMessageFrom(p.Earliest + uint64(i))
-		return found == p.Next || frameMs >= ms
-	})
-	return p.Earliest + uint64(n), err
 }
 
 // fork is the position at which the source's log diverges from the one that was copied.
@@ -166,7 +124,7 @@ type fork struct {
 // findFork returns nil unless the position's lineage proves where the fork is. As in Kafka's truncation by leader
 // epoch, it is where the latest epoch that both sides know has ended, on the side where that is earlier.
 // lacksLastMessage says that the source is known to lack the message before the position.
-func (all epochs) findFork(p partitionReader, at Position, lacksLastMessage bool) (*fork, error) {
+func (all epochs) findFork(p broker.StoredRange, at Position, lacksLastMessage bool) (*fork, error) {
 	l := parseLineage(at.Lineage)
 	if len(l.entries) == 0 || len(all) == 0 {
 		return nil, nil
@@ -180,20 +138,20 @@ func (all epochs) findFork(p partitionReader, at Position, lacksLastMessage bool
 		offset = min(offset, l.entries[0].startOffset)
 	}
 	if common >= 0 && common < len(all)-1 {
-		end, err := p.offsetForTime(all[common+1].AfterMs + 1)
+		end, err := p.OffsetForTime(all[common+1].AfterMs + 1)
 		if err != nil {
 			return nil, err
 		}
 		offset = min(offset, end)
 	}
-	last, lastMs, err := p.firstMessageFrom(max(offset, 1) - 1)
+	last, lastMs, err := p.FirstMessageFrom(max(offset, 1) - 1)
 	if err != nil {
 		return nil, err
 	}
 	if last >= offset {
 		lastMs = 0
 	}
-	next, nextMs, err := p.firstMessageFrom(offset)
+	next, nextMs, err := p.FirstMessageFrom(offset)
 	f := &fork{Position{Next: offset, Lost: at.Lost}, len(all) - 1}
 	if next < p.Next {
 		f.epochIndex = all.indexAt(nextMs)

@@ -70,7 +70,7 @@ func TestAForkIsProvedOrUnknown(t *testing.T) {
 		"deleted":           {once, then("s", 10), frames{10, 20, 30}, frames{10, 40, 41}, 2, 2},
 	} {
 		at, got := c.copied.copied(c.copiedFrom), unknown
-		partition := partitionReader{reader: c.source, Range: Range{c.floor, uint64(len(c.source))}}
+		partition := broker.StoredRange{Reader: c.source, Earliest: c.floor, Next: uint64(len(c.source))}
 		f, err := c.sourceHas.findFork(partition, at, true)
 		if f != nil {
 			got = int(f.Next)

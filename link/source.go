@@ -86,7 +86,8 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 func (l Local) describe(pg *Page, t *engine.Topic, all epochs, sinceMs *uint64) error {
 	pg.Compaction = compactionOf(t)
 	if len(all) > 0 {
-		pg.Epoch = &all[len(all)-1]
+		current := all[len(all)-1]
+		pg.Epoch = &broker.LogEpoch{ID: current.ID, AfterMs: current.AfterMs} // The protocol has no more.
 	}
 	if sinceMs == nil {
 		return nil
@@ -103,8 +104,8 @@ func (l Local) describe(pg *Page, t *engine.Topic, all epochs, sinceMs *uint64) 
 	}
 	return l.call.Offload(func(r broker.Reader) (err error) {
 		for n := 0; n < len(pg.Ranges) && err == nil; n++ {
-			partition := newPartitionReader(l.call, r, t.Partition(uint32(n)), pg.Ranges[n])
-			pg.Ranges[n].Earliest, err = partition.offsetForTime(*sinceMs)
+			partition := storedRange(l.call, r, t.Partition(uint32(n)), pg.Ranges[n])
+			pg.Ranges[n].Earliest, err = partition.OffsetForTime(*sinceMs)
 		}
 		return err
 	})
@@ -201,7 +202,7 @@ func (s *scan) flush() {
 func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 	pg := s.page
 	pg.Diverged = append(pg.Diverged, n)
-	partition := newPartitionReader(s.call, r, s.topic.Partition(n), pg.Ranges[n])
+	partition := storedRange(s.call, r, s.topic.Partition(n), pg.Ranges[n])
 	f, err := s.epochs.findFork(partition, s.at[n], lacksLastMessage)
 	if f == nil {
 		return err

@@ -44,6 +44,8 @@ const (
 	FeatureSkips        Feature = transport.MinorReaders // an older leader would tick while a schedule's group is busy
 	FeatureMoves        Feature = transport.MinorReaders
 	FeatureTags         Feature = transport.MinorReaders // an older node would give the topic another id for Kafka
+
+	FeatureHistory Feature = transport.MinorHistory // an older node would refuse the cursors that this one hands out
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

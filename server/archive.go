@@ -16,6 +16,7 @@ import (
 	"ayder/aof/repair"
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/broker"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
@@ -181,4 +182,16 @@ func (a archived) Current() bool {
 	}
 	s := a.cluster.Status()
 	return s.FreshQuorum && s.CaughtUp
+}
+
+// restoredTo returns where a restore or a repair's cut has left the log, or nil.
+func (st *store) restoredTo() *broker.Fork {
+	index, timeMs, found, err := backup.RestoredTo(st.o.FS, st.o.Config.DataDir)
+	if err != nil {
+		st.o.Logger.Warn("cannot read restored.to; a commit without a history may skip messages", "error", err)
+	}
+	if !found {
+		return nil
+	}
+	return &broker.Fork{Index: index, TimeMs: timeMs}
 }

@@ -154,7 +154,7 @@ func (s *Server) brokerOptions() broker.Options {
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
-		TagTopics: s.servesKafka(),
+		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(),
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,

@@ -221,12 +221,13 @@ func (q *put) read(op *broker.Op) error {
 
 // Commit is an operation, and also the body of POST /broker/commit.
 type Commit struct {
-	Topic      string  `json:"topic"`
-	Group      string  `json:"group"`
-	Partition  *uint32 `json:"partition"`
-	Offset     *uint64 `json:"offset"`
-	Member     *string `json:"member"` // of a coordinated group, with
-	Generation *uint64 `json:"generation"`
+	Topic      string         `json:"topic"`
+	Group      string         `json:"group"`
+	Partition  *uint32        `json:"partition"`
+	Offset     *uint64        `json:"offset"`
+	Member     *string        `json:"member"` // of a coordinated group, with
+	Generation *uint64        `json:"generation"`
+	History    broker.History `json:"history"`
 }
 
 func (q *Commit) read(op *broker.Op, last wire.CommitIsLast) error {
@@ -238,6 +239,7 @@ func (q *Commit) read(op *broker.Op, last wire.CommitIsLast) error {
 	op.Group = []byte(q.Group)
 	op.Partition = q.Partition
 	op.Offset, op.OrEnd = last.In(*q.Offset), bool(last)
+	op.History = q.History
 	if q.Member != nil {
 		op.Member, op.Generation = []byte(*q.Member), *q.Generation
 	}

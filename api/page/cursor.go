@@ -4,16 +4,19 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"math"
+
+	"ayder/broker"
 )
 
 // TopicCursor is the position of a reader of a whole topic.
 type TopicCursor struct {
 	Topic   uint32
 	Offsets []uint64 // by partition
+	History broker.History
 }
 
 // String encodes the topic, the number of partitions and their offsets, each as a varint of its difference from the
-// number before. In decimal, a thousand offsets would not fit a request line.
+// number before. In decimal, a thousand offsets would not fit a request line. The history follows.
 func (c TopicCursor) String() string { return string(c.appendTo(nil)) }
 
 func (c TopicCursor) appendTo(text []byte) []byte {
@@ -23,7 +26,7 @@ func (c TopicCursor) appendTo(text []byte) []byte {
 			b, last = binary.AppendVarint(b, int64(n-last)), n
 		}
 	}
-	return base64.RawURLEncoding.AppendEncode(text, b)
+	return c.History.AppendSuffix(base64.RawURLEncoding.AppendEncode(text, b))
 }
 
 // AppendEventID ends a block of an event stream with c as its id.
@@ -33,6 +36,10 @@ func (c TopicCursor) AppendEventID(b []byte) []byte {
 
 // ParseTopicCursor is the reverse of String.
 func ParseTopicCursor(text []byte) (TopicCursor, bool) {
+	text, history, ok := broker.CutHistory(text)
+	if !ok {
+		return TopicCursor{}, false
+	}
 	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
 	var numbers []uint64
 	for last := int64(0); len(b) > 0; {
@@ -46,5 +53,5 @@ func ParseTopicCursor(text []byte) (TopicCursor, bool) {
 	if err != nil || len(numbers) < 3 || numbers[0] > math.MaxUint32 || numbers[1] != uint64(len(numbers)-2) {
 		return TopicCursor{}, false
 	}
-	return TopicCursor{uint32(numbers[0]), numbers[2:]}, true
+	return TopicCursor{uint32(numbers[0]), numbers[2:], history}, true
 }

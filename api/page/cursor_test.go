@@ -17,7 +17,8 @@ func TestTopicCursorFitsARequestLine(t *testing.T) {
 }
 
 func FuzzTopicCursor(f *testing.F) {
-	f.Add(TopicCursor{3, []uint64{9, 0, 1<<63 - 1}}.String())
+	f.Add(TopicCursor{Topic: 3, Offsets: []uint64{9, 0, 1<<63 - 1}}.String())
+	f.Add(TopicCursor{Topic: 3, Offsets: []uint64{9}}.String() + ".iq8zk.5.3.abcde-_012")
 	f.Add("________________")
 	f.Fuzz(func(t *testing.T, text string) {
 		c, ok := ParseTopicCursor([]byte(text))

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"ayder/broker"
 	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
@@ -77,13 +78,13 @@ func (s *Source) AppendCheckpoint(b []byte, offset uint64) []byte {
 	if s.Dialect == FeedV1 {
 		b = append(strconv.AppendUint(append(b, `"partition":`...), uint64(s.Stream.Partition), 10), ',')
 	}
-	return append(AppendCursor(append(b, `"cursor":"`...), s.Stream, offset), "\"}\n"...)
+	return append(AppendCursor(append(b, `"cursor":"`...), s.Stream, offset, s.History), "\"}\n"...)
 }
 
 // AppendCursor appends the cursor of an offset.
-func AppendCursor(b []byte, s record.Stream, offset uint64) []byte {
+func AppendCursor(b []byte, s record.Stream, offset uint64, h broker.History) []byte {
 	for _, n := range [...]uint64{uint64(s.Topic), uint64(s.Partition)} {
 		b = append(strconv.AppendUint(b, n, 10), '-')
 	}
-	return strconv.AppendUint(b, offset, 10)
+	return h.AppendSuffix(strconv.AppendUint(b, offset, 10))
 }

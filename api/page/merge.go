@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/eval"
 	"ayder/internal/budget"
@@ -205,7 +206,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 
 // interleave puts the rendered messages into the page, as far as they fit.
 func (m *Merge) interleave(order []*Part, texts []byte) {
-	pg, at := &m.Page, TopicCursor{Topic: m.From.Topic}
+	pg, at := &m.Page, TopicCursor{Topic: m.From.Topic, History: m.From.History}
 	if pg.Form == Events && len(order) > 0 {
 		at.Offsets = slices.Clone(m.From.Offsets)
 		for _, p := range m.Parts {
@@ -272,7 +273,7 @@ func (m *Merge) Finish() []byte {
 		return b
 	}
 	b = append(jsonscan.AppendUintMember(append(b, ']'), "count", uint64(pg.Count)), `,"next_offsets":{`...)
-	next, truncated := TopicCursor{Topic: m.Parts[0].Stream.Topic}, false
+	next, truncated := TopicCursor{Topic: m.Parts[0].Stream.Topic, History: pg.History}, false
 	for i, p := range m.Parts {
 		if i > 0 {
 			b = append(b, ',')
@@ -283,5 +284,6 @@ func (m *Merge) Finish() []byte {
 	}
 	b = append(append(b, `},"cursor":"`...), next.String()...)
 	b = strconv.AppendBool(append(b, `","truncated":`...), truncated)
+	b = wire.AppendResets(pg.History.AppendMember(b), pg.Resets)
 	return append(AppendFollower(b, pg.Follower), '}')
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
@@ -92,9 +93,9 @@ func AppendBytes(b []byte, name string, v []byte, b64 bool) []byte {
 	return jsonscan.AppendString(b, v)
 }
 
-// pageEndBytes is the most that finishNative appends.
-const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,` +
-	`"truncated":false` + followerMember + "}\n")
+// pageEndBytes is the most that finishNative appends, apart from resets.
+const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,`+
+	`"truncated":false,"history":""`+followerMember+"}\n") + broker.HistoryBytesMax
 
 // finishNative closes the page.
 func (pg *Page) finishNative() []byte {
@@ -111,6 +112,7 @@ func (pg *Page) finishNative() []byte {
 	} else {
 		b = append(b, `,"truncated":false`...)
 	}
+	b = wire.AppendResets(pg.History.AppendMember(b), pg.Resets)
 	return append(AppendFollower(b, pg.Follower), '}')
 }
 
@@ -125,16 +127,19 @@ func AppendFollower(b []byte, follower bool) []byte {
 }
 
 // tagVersion changes whenever pages are rendered differently.
-const tagVersion = 'c'
+const tagVersion = 'd'
 
-// Tag is the strong entity tag of a Native page that has messages. The messages at an offset never change, so the
-// page's bytes are determined by the request and a few numbers. The tag of a page at the end changes when the partition
-// grows, which lets a client ask "anything new?" for the price of a head.
+// Tag is the strong entity tag of a Native page that has messages. Within a log epoch the message at an offset never
+// changes, so the request and a few numbers determine the page, except that its history may reach further. The tag of a
+// page at the end changes when the partition grows, which lets a client ask "anything new?" for the price of a head.
 func (pg *Page) Tag() string {
 	b := append(make([]byte, 0, 96), '"', tagVersion)
 	topic, partition := uint64(pg.Stream.Topic), uint64(pg.Stream.Partition)
 	for _, n := range [...]uint64{topic, partition, pg.First, pg.Next, pg.Committed, uint64(pg.Count)} {
 		b = append(strconv.AppendUint(b, n, 36), '.')
+	}
+	if epoch := pg.History.EpochID(); !pg.History.IsZero() {
+		b = append(append(b, epoch[:]...), '.')
 	}
 	if pg.Next < pg.End {
 		b = append(b, 't')

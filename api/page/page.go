@@ -9,6 +9,7 @@ import (
 	"ayder/api/internal/cloudevent"
 	"ayder/broker"
 	"ayder/broker/eval"
+	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -48,6 +49,7 @@ type Source struct {
 	Topic   string   // its name; in the Native dialect only if each message is to say it
 	Headers [][]byte // names of those that a feed's client wants
 	Filter  *Filter
+	History broker.History // covers the messages that are shown
 }
 
 // Limiter is asked before each message is rendered whether the text may grow to a size. It may also pause a worker.
@@ -70,17 +72,19 @@ func Grow(b []byte, estimate int) []byte {
 // the messages if they are not in memory.
 type Page struct {
 	Source
-	First, End uint64  // the offsets that may be shown
-	FromFloor  bool    // the client has no position of its own, so First may rise with the floor
-	Since      uint64  // skip to the first message that is not older, in milliseconds; 0 once that is found
-	Limit      int     // messages
-	Bytes      int     // of Out; the first message may exceed it
-	Committed  uint64  // the group's offset, as the client counts
-	NoCommit   bool    // Committed is shown as null
-	Follower   bool    // this node does not lead
-	Query      []byte  // what a link to the next page repeats of the request
-	Marked     bool    // stop at a gap, and fill Ends
-	Limiter    Limiter // ends the page, even before its first message; may be nil
+	First, End uint64          // the offsets that may be shown
+	Reached    uint64          // where the reader was, which is below First if it skips messages
+	FromFloor  bool            // the client has no position of its own, so First may rise with the floor
+	Since      uint64          // skip to the first message that is not older, in milliseconds; 0 once that is found
+	Limit      int             // messages
+	Bytes      int             // of Out; the first message may exceed it
+	Committed  uint64          // the group's offset, as the client counts
+	NoCommit   bool            // Committed is shown as null
+	Follower   bool            // this node does not lead
+	Query      []byte          // what a link to the next page repeats of the request
+	Marked     bool            // stop at a gap, and fill Ends
+	Resets     []problem.Reset // what the reader skips, which a Native page says at its end
+	Limiter    Limiter         // ends the page, even before its first message; may be nil
 
 	Out     []byte
 	Next    uint64 // after the last message in Out
@@ -212,8 +216,7 @@ func (pg *Page) open(b []byte, offset uint64) []byte {
 //
 // An event's id is its offset, which programs parse as a number. A block without data follows. It is not an event, but
 // sets the id that an EventSource resumes from (HTML standard, section 9.2.6). That id is a cursor, which also
-// identifies the topic among those that have had its name. It is written without a space, so scripts that look for "id:
-// " find only offsets.
+// names its topic and its history. It is written without a space, so scripts that look for "id: " find only offsets.
 func (pg *Page) close(b []byte, offset uint64) []byte {
 	switch pg.Form {
 	case Events:
@@ -226,7 +229,7 @@ func (pg *Page) close(b []byte, offset uint64) []byte {
 
 // AppendEventID ends a block of an event stream with the id that resumes at an offset.
 func (s *Source) AppendEventID(b []byte, offset uint64) []byte {
-	return append(AppendCursor(append(b, "id:"...), s.Stream, offset), '\n', '\n')
+	return append(AppendCursor(append(b, "id:"...), s.Stream, offset, s.History), '\n', '\n')
 }
 
 func (pg *Page) appendOne(b []byte, offset uint64, m *record.Record) []byte {

@@ -55,9 +55,10 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 
 // Offsets is the list in the body of a group's commit or poll. Each is the next offset to read.
 type Offsets []struct {
-	Topic     string  `json:"topic"`
-	Partition *uint32 `json:"partition"`
-	Offset    *uint64 `json:"offset"`
+	Topic     string         `json:"topic"`
+	Partition *uint32        `json:"partition"`
+	Offset    *uint64        `json:"offset"`
+	History   broker.History `json:"history"`
 }
 
 // Check returns the offsets, unless one is incomplete.
@@ -68,7 +69,7 @@ func (list Offsets) Check() ([]broker.PartitionOffset, error) {
 		if o.Topic == "" || o.Partition == nil || o.Offset == nil || *o.Offset >= 1<<63 {
 			return nil, problem.BadJSON.With(incomplete, i)
 		}
-		checked[i] = broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset}
+		checked[i] = broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset, History: o.History}
 	}
 	return checked, nil
 }

@@ -21,7 +21,7 @@ var statuses = map[int][]*problem.Error{
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
 		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
-		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
+		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.Diverged, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
 		problem.ScheduleBusy,

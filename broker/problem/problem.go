@@ -19,6 +19,7 @@ type Error struct {
 	Offsets  *Offsets // where the client may read or write instead
 	CAS      *uint64  // the key's current version, 0 if there is no such key
 	Position *string  // where the writer is
+	Resets   []Reset  // where the reader must go on
 	Acked    int      // voters that have a write which is committed but not everywhere
 }
 

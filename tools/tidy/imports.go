@@ -65,7 +65,7 @@ var arrows = map[string][]string{
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
 	},
 	"api/page": {
-		"internal/headerjson",
+		"internal/headerjson", "api/wire", "broker/problem",
 		"broker", "broker/eval", "internal/budget", "api/internal/cloudevent", "internal/jsonscan", "internal/record",
 	},
 	"api/ndjson": {

@@ -1,0 +1,218 @@
+package broker
+
+import (
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// forkOffsetsMax is how many offsets the broker remembers of its searches.
+const forkOffsetsMax = 1 << 16
+
+// Fork is the last frame that this log shares with another history. The zero value means that they share none.
+type Fork struct {
+	Index  uint64
+	TimeMs uint64 // later frames of this log have a later time
+}
+
+// FindFork judges a history. It returns nil if this log has all of it, and otherwise where the two part. It reads no
+// disk, and any goroutine may call it. A follower may merely be behind, so it returns ErrNotLeader instead of a fork.
+// A leader must be certain that it leads, or have the refusal confirmed.
+func (b *Broker) FindFork(r *Request, h History) (*Fork, error) {
+	if h.IsZero() {
+		return nil, nil
+	}
+	list := b.loggedEpochs()
+	epochs := list.numbered
+	if own := b.epoch.Load(); own != nil && !endsWith(epochs, own) {
+		epochs = append(epochs, own.LogEpoch)
+	}
+	isEpoch := func(e LogEpoch) bool { return e.ID == string(h.epoch[:]) }
+	fork, diverged := h.forkIn(epochs)
+	switch {
+	case !diverged:
+		return nil, nil
+	case slices.ContainsFunc(list.all[:len(list.all)-len(list.numbered)], isEpoch):
+		return nil, nil // An older release has dropped where that epoch ends.
+	case r.Follower:
+		return nil, ErrNotLeader
+	}
+	return new(fork), nil
+}
+
+// forkIn is FindFork for a log that has these epochs.
+func (h History) forkIn(epochs []LogEpoch) (_ Fork, diverged bool) {
+	last := len(epochs) - 1
+	for i := last; i >= 0; i-- {
+		if epochs[i].ID != string(h.epoch[:]) {
+			continue
+		}
+		if i == last || h.index <= epochs[i+1].AfterIndex {
+			return Fork{}, false
+		}
+		return epochs[i+1].Start(), true
+	}
+	for i := last; i >= 0; i-- {
+		switch e := &epochs[i]; {
+		case e.Branch != string(h.branch[:]):
+		case e.Number <= h.number:
+			return epochs[min(i+1, last)].Start(), true
+		case i == 0: // The list has dropped the epoch, because it is old.
+			return e.Start(), h.index > e.AfterIndex
+		}
+	}
+	return Fork{}, true
+}
+
+// Judge returns nil if a reader that has seen h may go on at an offset of p, and otherwise where it must go on instead.
+// Its errors are those of FindFork and ForkOffset.
+func (b *Broker) Judge(r *Request, p *engine.Partition, offset uint64, h History) (*problem.Reset, error) {
+	t := b.Engine().TopicByID(p.Stream().Topic)
+	if h.IsZero() || t == nil { // whoever goes on finds that the topic is gone
+		return nil, nil
+	}
+	fork, err := b.FindFork(r, h)
+	switch {
+	case err != nil:
+		return nil, err
+	case h.topic > t.ID() && r.Follower: // it may be this node that still has the deleted one
+		return nil, ErrNotLeader
+	case h.topic != t.ID() || (fork != nil && fork.Index < t.Created()):
+		return new(b.NewReset(p.Stream(), problem.ReasonRecreated, offset, p.Floor())), nil
+	case fork == nil:
+		return nil, nil
+	}
+	end, err := b.ForkOffset(p, *fork)
+	floor := p.Floor()
+	certain := end > floor || floor == 0 || p.ChangedAt() <= fork.Index // or else the fork may lie below the floor
+	if err != nil || (offset <= end && certain) {
+		return nil, err
+	}
+	return new(b.NewReset(p.Stream(), problem.ReasonRestored, offset, max(end, floor))), nil
+}
+
+// ForkOffset returns where p ended at a fork, as far as its messages still show: never above the truth, unless the
+// floor is. Any goroutine of the leader may call it. It returns a *Wait for as long as a search must read the disk.
+func (b *Broker) ForkOffset(p *engine.Partition, at Fork) (uint64, error) {
+	next, t := p.Next(), b.Engine().TopicByID(p.Stream().Topic)
+	switch {
+	case t == nil || p.ChangedAt() <= at.Index:
+		return next, nil
+	case p.Rocket() || at.Index < t.Created():
+		return p.Floor(), nil
+	}
+	s := b.forks.searchOf(t, at)
+	switch ends, n := s.ends.Load(), int(p.Stream().Partition); {
+	case ends == nil:
+		return 0, &Wait{read: func(r Reader) { s.once.Do(func() { s.run(b, r, t, at) }) }}
+	case n < len(*ends):
+		return (*ends)[n], nil
+	}
+	return 0, nil // The partition was added after the search, and so after the fork.
+}
+
+// ForkOffset is Broker.ForkOffset, and waits for the search.
+func (c *Call) ForkOffset(p *engine.Partition, at Fork) (uint64, error) {
+	return find(c, func() (uint64, error) { return c.broker.ForkOffset(p, at) })
+}
+
+// forkSearches are the recent searches. After a restore all readers of a topic ask the same.
+type forkSearches struct {
+	mu      sync.Mutex
+	byTopic map[forkInTopic]*forkSearch
+	offsets int
+}
+
+type forkInTopic struct {
+	topic uint32
+	at    Fork
+}
+
+// forkSearch finds where each partition of a topic ended at a fork.
+type forkSearch struct {
+	once sync.Once
+	ends atomic.Pointer[[]uint64]
+}
+
+func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	key := forkInTopic{t.ID(), at}
+	if s := f.byTopic[key]; s != nil {
+		return s
+	}
+	if f.byTopic == nil || f.offsets >= forkOffsetsMax {
+		f.byTopic, f.offsets = map[forkInTopic]*forkSearch{}, 0
+	}
+	const entry = 16 // what a search takes besides its offsets, in their size
+	f.byTopic[key] = new(forkSearch)
+	f.offsets += entry + int(t.Partitions())
+	return f.byTopic[key]
+}
+
+func (s *forkSearch) run(b *Broker, r Reader, t *engine.Topic, at Fork) {
+	var ends []uint64
+	for _, p := range Partitions(t) {
+		held := p.Stats()
+		end := held.Next
+		// A fork is mostly near the end, where messages are in memory. An error only makes the reader go back further.
+		for back := uint64(1); p.ChangedAt() > at.Index; back *= 16 {
+			from := held.Next - min(back, held.Next-held.Floor)
+			end, _ = StoredRange{b, r, p.Stream(), from, held.Next}.OffsetForTime(at.TimeMs + 1)
+			if end > from || from == held.Floor {
+				break
+			}
+		}
+		ends = append(ends, end)
+	}
+	s.ends.Store(&ends)
+}
+
+// StoredRange searches a range of offsets by the times of their frames, like Kafka's LogAppendTime. It blocks.
+type StoredRange struct {
+	Broker         *Broker
+	Reader         Reader
+	Stream         record.Stream
+	Earliest, Next uint64
+}
+
+// FirstMessageFrom skips the offsets that compaction or a repair has emptied. It returns Next if no message follows.
+func (s StoredRange) FirstMessageFrom(offset uint64) (found, frameMs uint64, err error) {
+	found = max(offset, s.Earliest)
+	if found >= s.Next {
+		return s.Next, 0, nil
+	}
+	seen := false
+	_, err = s.Reader.Read(s.Stream, found, s.Next, true, func(sec record.Section) bool {
+		if eval.IsGap(&sec) {
+			found = min(max(found, sec.Base), s.Next)
+			return true
+		}
+		seen, frameMs = sec.Base <= found, sec.FrameMs
+		return false
+	})
+	if err == nil && !seen && found < s.Next {
+		err = s.Broker.WhyMissing(s.Stream, found)
+	}
+	return found, frameMs, err
+}
+
+// OffsetForTime returns the offset from which on all messages were stored at a time or later. Beside an error, the
+// offset may be too low.
+func (s StoredRange) OffsetForTime(ms uint64) (offset uint64, err error) {
+	n := sort.Search(int(s.Next-s.Earliest), func(i int) bool {
+		if err != nil {
+			return true
+		}
+		var found, frameMs uint64
+		found, frameMs, err = s.FirstMessageFrom(s.Earliest + uint64(i))
+		return err != nil || found == s.Next || frameMs >= ms
+	})
+	return s.Earliest + uint64(n), err
+}

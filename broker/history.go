@@ -1,0 +1,126 @@
+package broker
+
+import (
+	"bytes"
+	"errors"
+	"sort"
+	"strconv"
+
+	"ayder/engine"
+)
+
+// History stands for the log up to an index, as a client has seen it. The client keeps it with a position, so that
+// FindFork can tell whether the position still means the same (docs/decisions/0036-positions-name-their-history.md).
+// The zero value says nothing, and is always valid.
+type History struct {
+	index         uint64
+	topic         uint32 // 0: it is of no topic
+	number        int32  // of the epoch that has written the index, or of a later one
+	branch, epoch [EpochIDBytes]byte
+}
+
+// HistoryBytesMax is the most that History.AppendTo appends.
+const HistoryBytesMax = 64
+
+// HistoryAt returns the history up to an index that this node has applied. It is zero until every member knows of
+// histories. Like all that return one, it may be called by any goroutine, and allocates nothing.
+func (b *Broker) HistoryAt(index uint64) History {
+	epochs := b.NumberedEpochs()
+	if len(epochs) == 0 {
+		return History{}
+	}
+	later := sort.Search(len(epochs), func(i int) bool { return epochs[i].AfterIndex >= index })
+	e := &epochs[max(later, 1)-1] // Every log that has the oldest epoch has what came before it.
+	h := History{index: index, number: e.Number}
+	copy(h.branch[:], e.Branch)
+	copy(h.epoch[:], e.ID)
+	return h
+}
+
+// HistoryOf returns a history that covers the offsets in p that the caller has read before.
+func (b *Broker) HistoryOf(p *engine.Partition) History {
+	h := b.HistoryAt(p.ChangedAt())
+	if !h.IsZero() {
+		h.topic = p.Stream().Topic
+	}
+	return h
+}
+
+// IsZero reports that h says nothing.
+func (h History) IsZero() bool { return h.number == 0 }
+
+// OrLater returns the one of two histories that reaches further. This log must have both, or come to have them.
+func (h History) OrLater(other History) History {
+	if other.index > h.index {
+		return other
+	}
+	return h
+}
+
+// EpochID is the id of the log epoch that h names. Its bytes are zero if h is.
+func (h History) EpochID() [EpochIDBytes]byte { return h.epoch }
+
+// AppendTo appends NUMBER.INDEX.TOPIC.BRANCHEPOCH, with the numbers in base 36. That needs no escaping in a URL or in
+// JSON. h must not be zero.
+func (h History) AppendTo(b []byte) []byte {
+	for _, n := range [...]uint64{uint64(h.number), h.index, uint64(h.topic)} {
+		b = append(strconv.AppendUint(b, n, 36), '.')
+	}
+	return append(append(b, h.branch[:]...), h.epoch[:]...)
+}
+
+// AppendSuffix ends a cursor, or the like, with a dot and h. If h is zero it appends nothing.
+func (h History) AppendSuffix(b []byte) []byte {
+	if h.IsZero() {
+		return b
+	}
+	return h.AppendTo(append(b, '.'))
+}
+
+// AppendMember appends h to a JSON object that has a member already. If h is zero it appends nothing.
+func (h History) AppendMember(b []byte) []byte {
+	if h.IsZero() {
+		return b
+	}
+	return append(h.AppendTo(append(b, `,"history":"`...)), '"')
+}
+
+// ParseHistory is the reverse of AppendTo.
+func ParseHistory(text []byte) (History, bool) {
+	var numbers [3]uint64
+	for i, bits := range [...]int{31, 63, 32} {
+		field, rest, _ := bytes.Cut(text, []byte("."))
+		n, err := strconv.ParseUint(string(field), 36, bits)
+		if err != nil {
+			return History{}, false
+		}
+		numbers[i], text = n, rest
+	}
+	if numbers[0] == 0 || len(text) != 2*EpochIDBytes {
+		return History{}, false
+	}
+	h := History{number: int32(numbers[0]), index: numbers[1], topic: uint32(numbers[2])}
+	copy(h.branch[:], text)
+	copy(h.epoch[:], text[EpochIDBytes:])
+	return h, true
+}
+
+// UnmarshalText reads a history in a request's body. An empty one says nothing.
+func (h *History) UnmarshalText(text []byte) error {
+	parsed, ok := ParseHistory(text)
+	if !ok && len(text) > 0 {
+		return errors.New("history is truncated or did not come from a response")
+	}
+	*h = parsed
+	return nil
+}
+
+// CutHistory is the reverse of AppendSuffix, for a text that has no dot of its own.
+func CutHistory(text []byte) (before []byte, h History, ok bool) {
+	before, suffix, has := bytes.Cut(text, []byte("."))
+	if !has {
+		return text, History{}, true
+	}
+	h, ok = ParseHistory(suffix)
+	return before, h, ok
+}
