@@ -1,9 +1,8 @@
 package api
 
 import (
-	"strconv"
-
 	"ayder/api/page"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/jsonscan"
 )
@@ -26,7 +25,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 	x.conn.memory.beginOnLoop(l)
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
 	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.Keys().TimeMs(&x.Request), pg.add)
-	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)
+	l.body = pg.finish(l.engine.KVEnd(at.Bucket), l.server.broker.HistoryOfKeys(at.Bucket))
 	return reply{status: 200, body: l.body}, nil
 }
 
@@ -64,11 +63,11 @@ func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 	return true
 }
 
-// finish closes the page; last is the number of the last change that it knows of.
-func (pg *kvPage) finish(last int64) []byte {
+// finish closes the page; it knows of the changes below end.
+func (pg *kvPage) finish(end uint64, history broker.History) []byte {
 	b := jsonscan.AppendUintMember(append(pg.out, ']'), "count", uint64(pg.count))
 	b = append(b, `,"last_event_id":"`...)
-	b = append(strconv.AppendInt(b, last, 10), '"')
+	b = append(appendWatchID(b, end, history), '"')
 	if !pg.more {
 		b = append(b, `,"truncated":false`...)
 		return append(page.AppendFollower(b, pg.x.Follower), '}')

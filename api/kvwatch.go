@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"strconv"
 
 	"ayder/api/page"
@@ -16,7 +15,7 @@ import (
 )
 
 // kvWatcher streams the changes of a namespace as events: put, delete, expire. An event's id is the change's offset in
-// its bucket's stream. A list's last_event_id is one too, so a watch can follow a list without a gap.
+// its bucket's stream, with a history. A list's last_event_id is one too, so a watch can follow a list without a gap.
 //
 // Overwritten values are eventually reclaimed. A watch that needs one sends the current state instead: a reset event, a
 // put without an id for every key, and a synced event with the id to resume from. A client that disconnects in between
@@ -29,7 +28,7 @@ type kvWatcher struct {
 	ns           []byte
 	prefix       []byte // with the namespace, as the stream has keys
 	next         uint64 // offset of the change to look at next
-	restored     bool   // the client came with an id that no change has had yet
+	restored     bool   // the client came with an id that is not of this log
 	state        *kvState
 }
 
@@ -48,24 +47,61 @@ func (kv *keyValues) watch(x *exchange) (reply, error) {
 	}
 	w := &kvWatcher{bucket: engine.KVBucketOf(a.namespace), ns: bytes.Clone(a.namespace)}
 	w.prefix = engine.AppendKVKey(nil, a.namespace, a.prefix)
-	w.next = l.engine.KVEnd(w.bucket)
-	if id := x.req.LastEventID; len(id) > 0 && string(id) != "-1" {
-		last, ok := parseUint(id, 1<<63-1)
-		if !ok {
-			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not a valid event id", id)
-		}
-		w.next = last + 1
-	} else if len(id) > 0 {
-		w.next = 0
-	}
 	x.Stream = engine.KVStream(w.bucket)
-	if w.restored = w.next > l.engine.KVEnd(w.bucket) && !x.Follower; w.restored { // a follower may just be behind
-		absent := &problem.Absent{Err: problem.OffsetOutOfRange, Shard: l.engine.ShardOf(x.Stream)}
-		if wait := l.catchUp(x, absent); wait != nil {
-			return reply{}, wait
+	w.next = l.engine.KVEnd(w.bucket)
+	if len(x.req.LastEventID) > 0 {
+		if err := w.resume(l, x); err != nil {
+			return reply{}, err
 		}
 	}
 	return l.beginStream(x, true, w), nil
+}
+
+// resume moves w, which is at the end, to the request's Last-Event-ID.
+func (w *kvWatcher) resume(l *loop, x *exchange) error {
+	next, seen, ok := parseWatchID(x.req.LastEventID)
+	if !ok {
+		return wire.ErrBadParameter.With("Last-Event-ID %q is not a valid event id", x.req.LastEventID)
+	}
+	fork, err := l.server.broker.FindFork(&x.Request, seen)
+	ahead := next > w.next
+	switch {
+	case err != nil:
+		return err
+	case ahead && x.Follower && !seen.IsZero(): // it may be behind, or have yet to hear of a restore
+		return broker.ErrNotLeader
+	}
+	w.next, w.restored = next, fork != nil || (ahead && !x.Follower)
+	if w.restored {
+		absent := &problem.Absent{Err: problem.OffsetOutOfRange, Shard: l.engine.ShardOf(x.Stream)}
+		if wait := l.catchUp(x, absent); wait != nil {
+			return wait
+		}
+	}
+	return nil
+}
+
+// appendWatchID appends the id that stands for the changes below next. Having seen none needs no history.
+func appendWatchID(b []byte, next uint64, history broker.History) []byte {
+	if next == 0 {
+		return append(b, "-1"...)
+	}
+	return history.AppendSuffix(strconv.AppendUint(b, next-1, 10))
+}
+
+// parseWatchID is the reverse.
+func parseWatchID(id []byte) (next uint64, _ broker.History, ok bool) {
+	if string(id) == "-1" {
+		return 0, broker.History{}, true
+	}
+	offset, history, ok := broker.CutHistory(id)
+	last, isOffset := parseUint(offset, 1<<63-1)
+	return last + 1, history, ok && isOffset
+}
+
+// history covers the changes that w has read. Any goroutine may ask.
+func (w *kvWatcher) history() broker.History {
+	return w.stream.conn.loop.server.broker.HistoryOfKeys(w.bucket)
 }
 
 // begin sends an id, so that a client can resume if it is disconnected before the first change.
@@ -76,7 +112,11 @@ func (w *kvWatcher) begin(l *loop, s *eventStream) {
 		w.next = 0 // the client must forget its id, which in time will stand for another change
 		w.reset(l, problem.ReasonRestored)
 	}
-	s.write(fmt.Appendf(nil, "id:%d\n\n", int64(w.next)-1))
+	var history broker.History
+	if w.next <= l.engine.KVEnd(w.bucket) { // else the client is ahead of this follower, and has named no history
+		history = w.history()
+	}
+	s.write(append(appendWatchID([]byte("id:"), w.next, history), "\n\n"...))
 }
 
 // more sends what there is.
@@ -226,13 +266,14 @@ func (p *kvChunk) section(s *record.Section) bool {
 		offset = p.next
 	}
 	var m record.Record
+	history := p.w.history()
 	for offset < p.end && it.Read(&m) {
 		if c, ok := engine.ReadKVChange(&m); ok && bytes.HasPrefix(m.Key, p.w.prefix) {
 			if !p.fits(len(m.Key) + len(m.Value)) {
 				return false
 			}
 			p.out = append(p.out, "id: "...)
-			p.out = strconv.AppendUint(p.out, offset, 10)
+			p.out = appendWatchID(p.out, offset+1, history)
 			p.out = append(p.out, '\n')
 			p.out = p.w.appendEvent(p.out, &c)
 		}
@@ -290,7 +331,7 @@ func (p *kvChunk) readState(r broker.Reader) (err error) {
 	})
 	if p.done && err == nil {
 		p.out = append(p.out, "id: "...)
-		p.out = strconv.AppendInt(p.out, int64(p.next)-1, 10)
+		p.out = appendWatchID(p.out, p.next, w.history())
 		p.out = append(p.out, "\nevent: synced\ndata: {}\n\n"...)
 	}
 	return err

@@ -53,7 +53,8 @@ func (s *live) nextOfWatch() kvEvent {
 		Value []byte
 	}
 	testkit.Must(s.t, cmp.Or(err, json.Unmarshal([]byte(e.data), &data)))
-	return kvEvent{e.id, e.name, data.Key, data.CAS, string(data.Value)}
+	offset, _, _ := strings.Cut(e.id, ".")
+	return kvEvent{offset, e.name, data.Key, data.CAS, string(data.Value)}
 }
 
 func wantEvents(t *testing.T, next func() kvEvent, want ...string) {
@@ -80,7 +81,7 @@ func TestKVWatch(t *testing.T) {
 		wantEvents(t, some, "2 put b/1=2@1", "4 put b/2=3@1", "5 expire b/2=@2")
 		wantEvents(t, f.watch("ns?watch=1", "2"), "3 delete a=@3", "4 put b/2=3@1")
 		wantEvents(t, f.watch("ns?watch=1", "-1"), "0 put a=before@1", "1 put a=1@2")
-		m := f.kv("GET", "ns", "", 200, "count", 1, "last_event_id", 5)
+		m := f.kv("GET", "ns", "", 200, "count", 1)
 		behind := f.watch("ns?watch=1", m["last_event_id"].(string))
 		f.kv("PUT", "ns/c", "4", 200)
 		wantEvents(t, behind, "6 put c=4@1")

@@ -37,6 +37,11 @@ func KeyOf(buf, namespace, key []byte) Key {
 	return Key{engine.KVBucketOf(namespace), engine.AppendKVKey(buf[:0], namespace, key)}
 }
 
+// HistoryOfKeys returns a history that covers what the caller has read of a bucket before.
+func (b *Broker) HistoryOfKeys(bucket uint32) History {
+	return b.HistoryAt(b.Engine().KVChangedAt(bucket))
+}
+
 // Route encodes a key into buf, and routes r to its bucket.
 func (ks *Keys) Route(r *Request, buf, namespace, key []byte) (Key, error) {
 	k := KeyOf(buf, namespace, key)

@@ -2370,13 +2370,13 @@ paths:
       summary: List a namespace's keys in byte order, or watch it
       description: |
         With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `expiry_ms` and
-        base64 value; `delete` and `expire` have the key and cas. `id` is the change's number. The stream starts with an id
-        without data, for resuming.
+        base64 value; `delete` and `expire` have the key and cas. `id` is the change's number, and after a dot its history. The
+        stream starts with an id without data, for resuming.
 
         A watch starts with the next change, or after `Last-Event-ID`, which is an event's id or a list's `last_event_id`. If the
         changes since then are no longer stored, it sends `reset`, a `put` without an id for every key, and `synced`, and then
-        continues. The reset's `reason` is `compacted`, or `restored` if the id is higher than any that the leader or single
-        server has. A follower waits for such an id.
+        continues. The reset's `reason` is `compacted`, or `restored` if a restore has taken the id's change back, or the id is of
+        another server. An id without a history counts as that only while it is higher than any that the leader has.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'

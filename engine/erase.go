@@ -48,7 +48,7 @@ func (e *Engine) applyForget(sec section) error {
 	}
 	k := &e.kv[sec.Stream.Partition]
 	for !sec.alreadyRestored(k.skipTo) && k.dead > 0 && k.dropTombstone(sec.Base) {
-		k.asOf = sec.index
+		k.asOf.Store(sec.index)
 	}
 	return nil
 }

@@ -77,13 +77,13 @@ type kvBucket struct {
 	stream   record.Stream
 	next     uint64 // one above the last applied offset
 	assigned uint64 // the offset that the next change gets. Invariant: next <= assigned
-	asOf     uint64 // index of the last frame that changed this bucket
 	skipTo   uint64 // asOf when it was restored: replay leaves frames up to here out
 	base     uint64 // the highest cas of a deleted key that was dropped
 	dead     int    // deleted keys in the tree
 	tree     btree.Tree
 	keys     atomic.Int64  // that live; written by the owner alone
 	end      atomic.Uint64 // next, for other goroutines; written by the owner alone
+	asOf     atomic.Uint64 // index of the last frame that changed this bucket; the owner writes it before end
 }
 
 // KVBucketOf returns the bucket that a namespace's keys are in.
@@ -178,6 +178,9 @@ func (kv *KV) Pending(full []byte) bool {
 
 // KVEnd is the end of what was applied of a bucket's stream. Any goroutine may ask.
 func (e *Engine) KVEnd(bucket uint32) uint64 { return e.kv[bucket].end.Load() }
+
+// KVChangedAt is the index of the last frame that has changed a bucket. Any goroutine may ask.
+func (e *Engine) KVChangedAt(bucket uint32) uint64 { return e.kv[bucket].asOf.Load() }
 
 // List shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order,
 // until fn returns false. Live is false for those that are deleted, or due at now and not being renewed. Key is valid

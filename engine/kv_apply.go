@@ -61,7 +61,7 @@ func (e *Engine) applyKV(sec section) error {
 	if it.Err() != nil || k.next != end {
 		return fmt.Errorf("%d changes expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
 	}
-	k.asOf = sec.index
+	k.asOf.Store(sec.index)
 	k.end.Store(end)
 	k.assigned = max(k.assigned, end)
 	return nil

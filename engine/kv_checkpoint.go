@@ -23,7 +23,7 @@ type capturedKV struct {
 func captureKV(c *Capture) encoder {
 	var all []capturedKV
 	for i := range c.engine.kv {
-		if k := &c.engine.kv[i]; c.includes(k.owner.shard) && k.asOf > 0 {
+		if k := &c.engine.kv[i]; c.includes(k.owner.shard) && k.asOf.Load() > 0 {
 			all = append(all, k.capture())
 		}
 	}
@@ -35,7 +35,7 @@ func captureKV(c *Capture) encoder {
 
 func (k *kvBucket) capture() capturedKV {
 	return capturedKV{
-		number: k.stream.Partition, asOf: k.asOf, next: k.next, base: k.base,
+		number: k.stream.Partition, asOf: k.asOf.Load(), next: k.next, base: k.base,
 		keys: uint64(k.keys.Load()) + uint64(k.dead), tree: k.tree.Snapshot(),
 	}
 }
@@ -115,7 +115,7 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 	switch {
 	case d.Failed() || keys > uint64(d.Len())/kvKeyBytesMin:
 		return errShort
-	case k.asOf != 0 || asOf == 0 || next == 0:
+	case k.asOf.Load() != 0 || asOf == 0 || next == 0:
 		return fmt.Errorf("as of %d, ends at %d: duplicate or empty", asOf, next)
 	}
 	r := kvRestorer{next: next}
@@ -124,7 +124,7 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 			return fmt.Errorf("key %d of %d: %w", i, keys, err)
 		}
 	}
-	k.asOf = asOf
+	k.asOf.Store(asOf)
 	k.skipTo = asOf
 	k.next = next
 	k.assigned = next

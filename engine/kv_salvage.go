@@ -74,7 +74,8 @@ func (k *kvBucket) keysNotIn(held []Range) map[string]btree.Item {
 // resumes runs into it and gets the present state.
 func (k *kvBucket) resetWatchers(index uint64) {
 	k.next += 1 << 32
-	k.assigned, k.asOf = k.next, index
+	k.assigned = k.next
+	k.asOf.Store(index)
 	k.end.Store(k.next)
 }
 

@@ -37,7 +37,8 @@ type kvWatcher struct {
 	dial   func(string) (*testkit.Client, error)
 	random *rand.Rand
 	events []kvEvent
-	last   atomic.Int64 // id of the last event, -1: before all; others wait for it
+	resume string       // id of the last event
+	last   atomic.Int64 // its number, -1: before all; others wait for it
 	reset  atomic.Bool  // it has fallen behind
 	broken int          // streams that ended
 }
@@ -68,7 +69,7 @@ func (w *kvWatcher) follow(address string, done <-chan struct{}, until int64) er
 	}
 	defer c.Close()
 	c.Timeout = requestWait
-	c.Header += "Last-Event-ID: " + strconv.FormatInt(w.last.Load(), 10) + "\r\n"
+	c.Header += "Last-Event-ID: " + w.resume + "\r\n"
 	if err := c.Send(c.AppendRequest(nil, "GET", "/kv/"+group+"?watch=1", nil)); err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func (w *kvWatcher) follow(address string, done <-chan struct{}, until int64) er
 
 // event reads one event, or a comment.
 func (w *kvWatcher) event(r *bufio.Reader) error {
-	e := kvEvent{id: -1}
+	e, id := kvEvent{id: -1}, w.resume
 	for {
 		line, err := r.ReadString('\n')
 		if err != nil {
@@ -111,9 +112,10 @@ func (w *kvWatcher) event(r *bufio.Reader) error {
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 		switch name {
 		case "id":
-			if e.id, err = strconv.ParseInt(value, 10, 64); err != nil {
+			if e.id, err = changeNumber(value); err != nil {
 				return err
 			}
+			id = value
 		case "event":
 			e.name = value
 		case "data":
@@ -121,9 +123,16 @@ func (w *kvWatcher) event(r *bufio.Reader) error {
 				return err
 			}
 		case "":
+			w.resume = id
 			return w.take(e)
 		}
 	}
+}
+
+// changeNumber drops the history from an event's id.
+func changeNumber(id string) (int64, error) {
+	number, _, _ := strings.Cut(id, ".")
+	return strconv.ParseInt(number, 10, 64)
 }
 
 func (w *kvWatcher) data(e *kvEvent, text string) error {
@@ -164,7 +173,7 @@ func (w *kvWatcher) take(e kvEvent) error {
 
 // newKVWatcher begins before everything.
 func newKVWatcher(w *world, dial func(string) (*testkit.Client, error), random *rand.Rand) *kvWatcher {
-	k := &kvWatcher{world: w, dial: dial, random: random}
+	k := &kvWatcher{world: w, dial: dial, random: random, resume: "-1"}
 	k.last.Store(-1)
 	return k
 }
@@ -182,7 +191,7 @@ func (r *trial) lastChange() (last int64, err error) {
 	}) {
 		return 0, errors.New("the keys are not listed")
 	}
-	last, err = strconv.ParseInt(list.Last, 10, 64)
+	last, err = changeNumber(list.Last)
 	if err != nil || last < 0 {
 		return 0, fmt.Errorf("last_event_id %q: %w", list.Last, err)
 	}
