@@ -49,6 +49,7 @@ type args struct {
 	limit, maxBytes             int
 	streamLimit                 int // limit as it was given: only pages have a maximum
 	waitMs, readTimeoutMs       int64
+	maxAgeMs                    int64
 	prefix, after, member       []byte
 
 	// Of durable streams.

@@ -199,6 +199,8 @@ type fakeCluster struct {
 	status  raftlog.Status
 	leading bool
 	leased  bool
+	age     time.Duration
+	ageless bool // the age is unknown
 	hold    bool
 	asked   []func(error) // barriers that are held
 	refusal error         // of barriers
@@ -236,6 +238,12 @@ func (c *fakeCluster) Leading() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leading
+}
+
+func (c *fakeCluster) Age() (time.Duration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.age, !c.ageless
 }
 
 func (c *fakeCluster) Leased() bool {

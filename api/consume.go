@@ -124,6 +124,9 @@ func (a *args) repeated() (query []byte) {
 	if a.has(pWait) {
 		query = fmt.Appendf(query, "&wait_ms=%d", a.waitMs)
 	}
+	if a.has(pMaxAge) {
+		query = fmt.Appendf(query, "&max_age_ms=%d", a.maxAgeMs)
+	}
 	if a.has(pConsistency) {
 		query = append(query, "&consistency=leader"...)
 	}

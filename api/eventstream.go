@@ -73,6 +73,8 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 	case x.flags&isHead != 0 || c.gone():
 		source.gone(l)
 		l.responder.finish(c, &x.meta, 0, &r)
+	case followsLog(source) && l.sendOnIfBehind(x):
+		source.gone(l)
 	default:
 		l.openStream(&eventStream{
 			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, chunked: x.flags&isHTTP10 == 0,
@@ -229,16 +231,19 @@ func (s *eventStream) end() {
 
 // fail is end after an event, or a line, that says why.
 func (s *eventStream) fail(err error) {
-	var b []byte
-	if s.sse {
+	s.write(appendFailure(nil, err, s.sse))
+	s.end()
+}
+
+func appendFailure(b []byte, err error, sse bool) []byte {
+	if sse {
 		b = append(b, "event: error\ndata: "...)
 	}
 	b = append(wire.From(err).AppendJSON(b), '\n')
-	if s.sse {
+	if sse {
 		b = append(b, '\n')
 	}
-	s.write(b)
-	s.end()
+	return b
 }
 
 // close is the end, on our side of the connection.

@@ -60,6 +60,7 @@ type meta struct {
 	started   int64             // handler began,
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
+	age       readAge           // of the follower, when it read
 	route     uint16
 	flags     metaFlags
 	queued    slow.Wait // what it last waited for before it started
@@ -118,6 +119,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		l.decode(x)
 		x.started = now()
 		x.flags &^= relayed
+		x.age = 0
 	}
 	l.used = invariant.Enabled
 	if err := l.resolve(x); err != nil {
@@ -145,8 +147,11 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		if err := x.readClusterFields(); err != nil {
 			return nil, err
 		}
+		if r := &x.wait.routing; r.fromEnd && x.args.waitMs > 0 && l.behindFor(x) { // this node's end is not the log's
+			r.leaderOnly = true
+		}
 	}
-	x.Consistent = x.args.has(pConsistency) || x.wait.routing.leaderOnly
+	x.Consistent = x.args.has(pConsistency) || x.wait.routing.leaderOnly || l.server.tooOldFor(x)
 	if x.wait.routing.answerLocally {
 		x.Access, x.Consistent = broker.Local, false
 	}
@@ -179,6 +184,8 @@ func (x *exchange) Try(b *broker.Loop) error {
 	}
 	if x.Access == broker.LeaderOnly || x.Access == broker.Coordinated || x.Consistent {
 		x.flags |= hasBatch
+	} else if x.Follower {
+		x.age = l.server.readAge()
 	}
 	r, err := l.inflate(x) // always on the connection's loop, which has the memory for uploads
 	if err != nil || r.later {
@@ -239,7 +246,7 @@ func (l *loop) refuse(x *exchange, err error) {
 func (l *loop) fail(x *exchange, err error) {
 	if err == errNoMemory && !x.wait.memoryTimedOut && !l.draining {
 		l.longPolls.awaitMemory(x)
-	} else if !l.outlastElection(x, err) {
+	} else if !l.keepReconnecting(x, err) {
 		l.responder.finishError(x.conn, &x.meta, err)
 	}
 }

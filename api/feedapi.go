@@ -29,7 +29,7 @@ const (
 // the topic grows or is recreated. A page has one cursor, at its end: one per event would add a third to its size.
 func feedAPI(l *loop, x *exchange) (reply, error) {
 	a := &x.args
-	if a.set.with(pConsistency) == accepts(pConsistency) {
+	if a.set.with(pConsistency, pMaxAge) == accepts(pConsistency, pMaxAge) {
 		return l.discover(x)
 	}
 	return feedEvents(l, x)

@@ -29,7 +29,7 @@ func TestMetricsHAOfASingleNode(t *testing.T) {
 	for _, line := range []string{
 		"ramforge_ha_role 0", "ramforge_ha_term 1", "ramforge_ha_fresh_quorum 1", "ramforge_ha_commit_index 2",
 		"ramforge_ha_applied_index 2",
-		"ramforge_ha_lag 0", "ramforge_ha_caught_up 1", "ramforge_ha_write_concern 1",
+		"ramforge_ha_lag 0", "ramforge_ha_caught_up 1", "ramforge_ha_age_seconds 0", "ramforge_ha_write_concern 1",
 		`ramforge_ha_leader_info{node="single",http_addr=""} 1`, `ramforge_ha_peer_match_index{node="single"} 2`,
 	} {
 		if !strings.Contains(string(text), "\n"+line+"\n") {
@@ -162,7 +162,7 @@ func TestMetricsHAAsJSON(t *testing.T) {
 			"ok": true, "node_id": "n1", "role": "follower", "role_code": 1.0, "term": 1.0, "fresh_quorum": true,
 			"leader":       map[string]any{"node_id": "n2", "http_addr": leaderAddr, "https_addr": "n2.example:443"},
 			"commit_index": 90.0, "applied_index": 80.0, "last_index": 0.0, "lag": 20.0, "caught_up": true,
-			"lost_index": 0.0, "write_concern": 2.0, "peers": m["peers"],
+			"age_ms": 0.0, "lost_index": 0.0, "write_concern": 2.0, "peers": m["peers"],
 		}
 		if !reflect.DeepEqual(m, want) {
 			t.Errorf("%s: %v", accept, m)

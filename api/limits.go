@@ -41,6 +41,14 @@ const (
 // its timeouts by up to as much again, and a split vote needs a second round.
 const ElectionRounds = 3
 
+// Limits of a follower's age (behind.go).
+const (
+	behindAfterMin   = 5 * time.Second // at which it lets nobody wait,
+	behindElections  = 2               // unless so many elections take longer
+	behindCheckEvery = time.Second     // at most, while anybody waits
+	maxAgeMsMax      = 30 * 24 * 3600 * 1000
+)
+
 // Limits of finding a request's cluster (forward_cluster.go).
 const (
 	inlineNamesBytes     = 4 << 10                 // a larger body is searched for names off the loop

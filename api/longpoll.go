@@ -137,6 +137,9 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 
 // begin reruns x when there is a message at the cursor, or something new for its poll or merge.
 func (ps *longPolls) begin(x *exchange, at cursor) reply {
+	if ps.loop.sendOnIfBehind(x) {
+		return reply{later: true}
+	}
 	lp := ps.add(x, at, true)
 	var positions []position
 	if x.poll != nil {

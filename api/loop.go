@@ -38,6 +38,9 @@ type loop struct {
 	events     eventWriter
 	kv         keyValues
 
+	ageTimer   broker.Timer // see watchAge
+	watchesAge bool
+
 	draining bool
 	drainAt  int64
 	lastCall int64 // until when idle connections stay open while draining

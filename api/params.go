@@ -50,6 +50,7 @@ const (
 	pMaxBytes
 	pEncoding
 	pConsistency
+	pMaxAge
 	pWait
 	pSince
 	pReadTimeout
@@ -142,6 +143,7 @@ var paramTable = [paramCount]struct {
 	pMaxBytes:    {"max_bytes", asSize(consumeBytesMax, func(a *args, n uint64) { a.maxBytes = int(n) })},
 	pEncoding:    {"encoding", asWord("b64", func(a *args, _ []byte) { a.b64 = true })},
 	pConsistency: {"consistency", asWord("leader", nil)},
+	pMaxAge:      {"max_age_ms", asDuration(0, maxAgeMsMax, func(a *args, ms uint64) { a.maxAgeMs = int64(ms) })},
 	pWait:        {"wait_ms", asDuration(0, waitMsMax, func(a *args, ms uint64) { a.waitMs = int64(ms) })},
 	pSince:       {"from_ts_ms", asUnixMs(1<<63-1, func(a *args, ms uint64) { a.sinceMs = ms })},
 	pReadTimeout: {

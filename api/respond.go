@@ -150,6 +150,9 @@ func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []b
 	if m.flags&hasBatch != 0 {
 		dst = w.appendBatch(dst, r)
 	}
+	if m.age != 0 && m.flags&relayed == 0 && r.status != 307 {
+		dst = m.age.appendHeader(dst)
+	}
 	switch {
 	case m.flags&wantsClose != 0:
 		dst = append(dst, "Connection: close\r\n"...)

@@ -323,6 +323,9 @@ var methods = map[string]httpparse.Method{
 func hot(pattern string, h handler, role auth.Role, a broker.Access, params paramSet, flags ...routeFlag) route {
 	method, path, _ := strings.Cut(pattern, " ")
 	r := route{method: methods[method], path: path, handler: h, role: role, access: a, params: params}
+	if params.has(pConsistency) { // both say whether a follower may serve the read
+		r.params.add(pMaxAge)
+	}
 	for _, f := range flags {
 		r.flags |= f
 	}

@@ -43,6 +43,7 @@ type Broker struct {
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
+	startedEmpty   bool
 
 	leaders  changeSignals // see NextLeaderChange
 	progress changeSignals // one is given when a loop has applied committed frames
@@ -74,7 +75,8 @@ func New(o Options) *Broker {
 	shards := o.Engine.Config().Shards
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]
-	b.lacksLog.Store(o.Cluster != nil && b.Applied() == 0)
+	b.startedEmpty = b.Applied() == 0
+	b.lacksLog.Store(o.Cluster != nil)
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.responseMemory, b.uploads = budget.NewSemaphore(ResponseMemoryBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))

@@ -161,6 +161,8 @@ type Cluster interface {
 	Leading() bool
 	// Leased: besides, no other node can have become leader by now.
 	Leased() bool
+	// Age is how long ago this node last had all that was committed, or else how long ago it started.
+	Age() (_ time.Duration, known bool)
 	// ReadBarrier returns nil when this node is known to have been the leader after the call began, and ApplyCommitted
 	// has returned for everything that was committed by then.
 	ReadBarrier(ctx context.Context) error

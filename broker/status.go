@@ -37,7 +37,7 @@ func (b *Broker) Status() *Status {
 		return b.singleNodeStatus()
 	}
 	st := &Status{Status: *c.Status()}
-	if st.CaughtUp && b.lacksLog.Load() {
+	if b.lacksLog.Load() && (st.CaughtUp || (!st.Filling && !b.startedEmpty)) {
 		b.lacksLog.Store(false)
 	}
 	if st.Role == raftlog.RoleLeader && !c.Leading() {
@@ -80,14 +80,23 @@ var (
 	errFirstLog = problem.Starting.With("This node is still receiving the cluster's log; use another node")
 )
 
-// CheckHasLog refuses the reads of a node that started empty and has not caught up since, because it would deny what
-// the cluster has. A node that has had the log answers from it, however long it has been cut off.
+// Age is how long ago this node last had all that was committed. If it has not since its start, the age is unknown, and
+// the time since then is returned.
+func (b *Broker) Age() (_ time.Duration, known bool) {
+	if b.options.Cluster == nil {
+		return 0, true
+	}
+	return b.options.Cluster.Age()
+}
+
+// CheckHasLog refuses the reads of a node that began empty and has never caught up, because it would deny what the
+// cluster has. A node that has had the log answers from it, however long it has been cut off.
 func (b *Broker) CheckHasLog() error {
 	if !b.lacksLog.Load() {
 		return nil
 	}
 	switch st := b.Status(); {
-	case st.CaughtUp:
+	case !b.lacksLog.Load():
 		return nil
 	case st.Leader == "" || st.Leader == st.NodeID:
 		return errNoLog
@@ -101,9 +110,11 @@ func (st *Status) Lag() uint64 {
 }
 
 // removed reports that this node is not among the members. While a leader sends it entries it is being added.
+// One that has never caught up may know only the members from before it was added.
 func (st *Status) removed() bool {
 	self := func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID }
-	return st.Leader == "" && (st.Removed || (len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self)))
+	missing := len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self)
+	return st.Leader == "" && !st.Filling && (st.Removed || missing)
 }
 
 // NotReadyReason says why writes are not accepted, or nothing.

@@ -29,6 +29,11 @@ info:
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
     `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node.
 
+    A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that node last had all that was committed, or
+    `unknown` if it has not since its start, or for nine hours. From 5 s on, a follower lets nobody wait for messages. It ends its streams with the
+    error `no_leader`, and forwards long polls and new streams to the leader. Without one it answers 503 `no_leader`; an
+    `EventSource` gets a stream with that error instead, so that it keeps reconnecting.
+
     With `--routes-file`, a request goes to the cluster of the names in its path or body, and the response of another cluster has
     the header `Ayder-Cluster`. As a request header, that chooses the cluster for a call that names no topic, namespace or
     stream. `Ayder-Topic` does so by the name of a topic. `/docs/scale-out` has the rules.
@@ -230,6 +235,7 @@ paths:
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream at this cursor; overrides the position in the query, schema: {type: string}}
       responses:
@@ -289,6 +295,7 @@ paths:
         - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
@@ -342,6 +349,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Query'}}}}
       responses:
@@ -367,6 +375,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       requestBody:
         required: true
@@ -452,6 +461,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Join'}}}}
       responses:
@@ -492,6 +502,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
@@ -525,6 +536,7 @@ paths:
       parameters:
         - {name: schema, in: path, required: true, description: its id, schema: {type: integer, format: int64, minimum: 1}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
@@ -1191,6 +1203,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - $ref: '#/components/parameters/clusters'
       responses:
@@ -1217,6 +1230,7 @@ paths:
       parameters:
         - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
@@ -1275,6 +1289,7 @@ paths:
         - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - $ref: '#/components/parameters/clusters'
       responses:
@@ -1294,6 +1309,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {type: boolean, const: true}, role: {const: follower}}}]}}}}
@@ -1549,6 +1565,7 @@ paths:
         - {name: limit, in: query, description: capped at 1000, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: after, in: query, description: '`next` of the previous page', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Jobs'}}}}
@@ -1719,6 +1736,7 @@ paths:
         - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - $ref: '#/components/parameters/clusters'
       responses:
@@ -1734,6 +1752,7 @@ paths:
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/group'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The group, content: {application/json: {schema: {$ref: '#/components/schemas/Group'}}}}
@@ -2018,6 +2037,7 @@ paths:
         - $ref: '#/components/parameters/list_offset'
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - $ref: '#/components/parameters/clusters'
       responses:
@@ -2058,6 +2078,7 @@ paths:
         - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
@@ -2327,6 +2348,7 @@ paths:
         - $ref: '#/components/parameters/kv_key'
         - {name: raw, in: query, description: 'return the raw bytes, with an `ETag`; supports `If-None-Match`', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The value, content: {application/json: {schema: {$ref: '#/components/schemas/KVValue'}}, application/octet-stream: {schema: {type: string, format: binary}}}}
@@ -2359,6 +2381,7 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: It exists, content: {application/json: {schema: {$ref: '#/components/schemas/KVMeta'}}}}
@@ -2385,6 +2408,7 @@ paths:
         - {name: after, in: query, description: "list only keys after this one: the previous page's `next_after`", schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: A page; it can be truncated even with fewer than `limit` keys, content: {application/json: {schema: {$ref: '#/components/schemas/KVPage'}}, text/event-stream: {}}}
@@ -2605,6 +2629,7 @@ paths:
         - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, format: int64, minimum: 0}}
         - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
@@ -2654,6 +2679,7 @@ paths:
         - {name: 'n', in: query, description: 'version 1: the number of partitions in the feed', schema: {type: integer, format: int64, minimum: 1}}
         - {name: cursor0, in: query, description: 'version 1: `cursor0`, `cursor1` and so on, one for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
@@ -3255,6 +3281,7 @@ components:
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
+    max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
     min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: integer, format: int64, minimum: 0}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
@@ -4539,6 +4566,7 @@ components:
         last_index: {type: integer, format: int64}
         lag: {type: integer, format: int64, description: committed entries that this node has not applied yet}
         caught_up: {type: boolean}
+        age_ms: {type: integer, format: int64, description: since this node last had all that was committed; absent if it has not since its start}
         lost_index: {type: integer, format: int64, description: 'after damage, the index up to which the node must fetch entries again; otherwise 0'}
         write_concern: {type: integer, format: int64}
         peers: {type: array, items: {$ref: '#/components/schemas/Peer'}}

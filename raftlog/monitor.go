@@ -28,6 +28,7 @@ func (n *Node) monitor() {
 		n.ticks.Add(1)
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
 		n.timeouts.adapt()
+		n.updateAge()
 		if n.hasCapacity() || n.Shortage() != aof.NoShortage {
 			n.proposers.wakeRefused()
 		}

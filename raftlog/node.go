@@ -47,6 +47,7 @@ type Node struct {
 	leadership leadership
 	handover   handover
 	leaders    leaderHistory
+	age        age
 	identity   *identity
 	healing    *healing
 	refilling  refilling
@@ -61,6 +62,9 @@ type Node struct {
 	caughtUp atomic.Bool
 	ticks    atomic.Int64 // of the monitor
 	diskHung atomic.Int64 // see DiskHung
+
+	startedFilling bool          // see filling.go
+	justCaughtUp   chan struct{} // closed when caughtUp is set
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier
 	stopping atomic.Bool   // stop is closed, or is being
@@ -86,6 +90,7 @@ func Start(o Options) (*Node, error) {
 	n.tasks.Go(n.leadership.sendHeartbeats)
 	n.tasks.Go(n.refilling.run)
 	n.tasks.Go(n.exchangeHellos)
+	n.tasks.Go(n.endFilling)
 	return n, nil
 }
 
@@ -94,8 +99,9 @@ func newNode(o Options) *Node {
 	o.setDefaults()
 	n := &Node{
 		o: o, proposals: newProposals(), peers: newKnownPeers(o.NodeID, o.Peers),
-		started: make(chan struct{}), stop: make(chan struct{}),
+		started: make(chan struct{}), stop: make(chan struct{}), justCaughtUp: make(chan struct{}),
 	}
+	n.age.started = time.Now()
 	n.members = membership{node: n, changeLock: make(chan struct{}, 1)}
 	n.leadership = leadership{node: n, notify: make(chan bool, 64), resumed: make(chan struct{}, 1)}
 	n.handover = handover{node: n}
@@ -159,6 +165,9 @@ func (n *Node) prepare() error {
 		return err
 	}
 	n.identity.load() // a cluster may have been founded
+	if err := n.beginFilling(); err != nil {
+		return err
+	}
 	n.stable.mayVote, n.stable.fatal = n.mayVote, n.fatal
 	return n.leases.awaitOldLeases(fresh)
 }
@@ -266,6 +275,13 @@ func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 func (n *Node) onLeaderContact(h *transport.Hello) {
 	n.peers.update(h)
 	n.identity.noteLeader()
+	if !n.running() {
+		return
+	}
+	if commit, _ := n.transport.LeaderCommit(); commit > 0 { // a leader that has committed nothing gives no measure
+		n.age.mark(time.Now(), commit)
+		n.age.reach(n.Applied())
+	}
 }
 
 // commitIndex is what others may be told (gate R2).

@@ -15,7 +15,7 @@ import (
 	"ayder/aof"
 )
 
-// state is what a node must remember besides the log. It changes only at elections and membership changes.
+// state is what a node must remember besides the log. It changes seldom, mostly at elections.
 type state struct {
 	Format             int               `json:"format"`
 	Cluster            string            `json:"cluster,omitempty"` // 32 hexadecimal digits; empty until it is known
@@ -23,6 +23,7 @@ type state struct {
 	Incarnation        string            `json:"incarnation"` // of this data directory
 	Founding           bool              `json:"founding,omitempty"`
 	FoundedEmpty       bool              `json:"founded_empty,omitempty"` // while Founding: it brought no log along
+	Filling            bool              `json:"filling,omitempty"`       // it has never caught up (filling.go)
 	Term               uint64            `json:"term"`
 	VoteTerm           uint64            `json:"vote_term"`
 	VoteFor            string            `json:"vote_for"`

@@ -40,6 +40,7 @@ type Status struct {
 	LastIndex    uint64
 	LeaderCommit uint64 // the leader's commit index as last heard
 	CaughtUp     bool   // since its start, this node has once applied everything that the leader had committed
+	Filling      bool   // it began without a log, and has caught up neither in this process nor in an earlier one
 	DiskFull     bool   // there is no space for another segment
 	Removed      bool   // others have a later configuration without this node
 	Lost         uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
@@ -91,9 +92,13 @@ func (n *Node) Status() *Status {
 	// A leader that has committed nothing yet, like a founder whose files are being fetched, gives no measure.
 	known := s.LeaderCommit > 0 && (s.Role == RoleLeader || heard)
 	if s.Leader != "" && s.FreshQuorum && known && s.AppliedIndex >= s.LeaderCommit {
-		n.caughtUp.Store(true)
+		n.age.reach(s.AppliedIndex)
+		if !n.caughtUp.Swap(true) {
+			close(n.justCaughtUp)
+		}
 	}
 	s.CaughtUp = n.caughtUp.Load()
+	s.Filling = n.startedFilling && !s.CaughtUp
 	n.addMembers(s)
 	return s
 }

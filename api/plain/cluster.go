@@ -46,6 +46,7 @@ type clusterAnswer struct {
 	LastIndex     uint64         `json:"last_index"`
 	Lag           uint64         `json:"lag"`
 	CaughtUp      bool           `json:"caught_up"`
+	AgeMs         *int64         `json:"age_ms,omitempty"`
 	LostIndex     uint64         `json:"lost_index"`
 	WriteConcern  int            `json:"write_concern"`
 	Peers         []node         `json:"peers"`
@@ -123,6 +124,9 @@ func ClusterMetrics(r *Request) (_ any, err error) {
 		CaughtUp: st.CaughtUp, LostIndex: st.Lost, WriteConcern: st.WriteDisks, Peers: nodesOf(st),
 		LeaderChanges: leaderChangesOf(st), ClusterID: st.Cluster,
 	}
+	if age, known := r.Server.Broker.Age(); known {
+		a.AgeMs = new(age.Milliseconds())
+	}
 	if st.Leader != "" {
 		a.Leader = &leader{st.Leader, st.LeaderHTTP, st.LeaderHTTPS}
 	}
@@ -171,6 +175,9 @@ func (a *clusterAnswer) text() (b []byte) {
 	value("last_index", "Last index of this node's log.", a.LastIndex)
 	value("lag", "Committed entries not yet applied on this node.", a.Lag)
 	value("caught_up", "Whether this node has caught up since it started.", bit(a.CaughtUp))
+	if a.AgeMs != nil {
+		value("age_seconds", "Time since this node last had all that was committed.", float64(*a.AgeMs)/1000)
+	}
 	value("lost_index", "Index up to which this node must recover entries lost to damage; 0 if none.",
 		a.LostIndex)
 	value("write_concern", "Default number of disks that a write waits for.", a.WriteConcern)
