@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/raftlog"
 )
 
 // fallBehind gives the node an age, and has its loops look at that.
@@ -143,4 +144,19 @@ func TestPlainReadsSayTheirAge(t *testing.T) {
 	f.cluster.set(func(c *fakeCluster) { c.ageless = false })
 	f.lead()
 	want("/kv/n/k?max_age_ms=0", 404, "")
+}
+
+// It has some of the log from before its restart, and in that the members from before it was added.
+func TestAHalfFilledNodeDeniesNothing(t *testing.T) {
+	cluster := &fakeCluster{status: raftlog.Status{
+		NodeID: "n1", Role: raftlog.RoleLearner, Filling: true,
+		Members: []raftlog.MemberStatus{{Peer: raftlog.Peer{ID: "n2"}, Voter: true}},
+	}}
+	f := newFixture(t, "auto", func(o *settings) { o.Cluster, o.Recovered = cluster, 20 })
+	f.refuses(503, "no_leader", "GET", "/broker/topics/t", "")
+	cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
+	f.refuses(503, "starting", "GET", "/broker/topics/t", "")
+	f.follow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "0").ended("") // so it reconnects
+	cluster.set(func(c *fakeCluster) { c.status.Filling, c.status.CaughtUp = false, true })
+	f.refuses(404, "unknown_topic", "GET", "/broker/topics/t", "")
 }

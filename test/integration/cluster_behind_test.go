@@ -12,6 +12,7 @@ import (
 // What a node says to readers when it lacks some of the log.
 
 func TestANodeThatIsRestartedHalfFilledDeniesNothing(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	c.ProduceCounted("history", 0, 200, 20_000)
@@ -51,13 +52,14 @@ func TestAWatchLeavesAFollowerThatIsCutOff(t *testing.T) {
 	c := startThree(t, keepingTheLeader)
 	follower := c.Follower()
 	others := c.Others(follower)
+	c.MustAllHold("t", 0, c.more("t", nil, 1))
 	ctx, library := library(t, nil, follower.Addr(), others[0].Addr(), others[1].Addr())
 	next, _ := pulling(t, library.KV("n").Watch(ctx, ""))
 	for next().Kind != ayder.Synced {
 	}
 	c.Isolate(follower)
 	c.await(follower, "/kv/n/k?max_age_ms=100", 503, "no_leader")
-	c.await(others[0], "/ready", 200)
+	c.await(follower, "/broker/consume/t/g/0?offset=1&wait_ms=1000", 503, "is behind")
 	if r, err := c.Ask(c.Leader(follower), "PUT", "/kv/n/k", []byte("v")); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
