@@ -127,11 +127,12 @@ func (s *eventStream) endIfBehind() {
 	}
 	l := s.conn.loop
 	x := &exchange{conn: s.conn, head: s.head, owned: true}
+	x.Stream = s.of
 	l.decode(x)
 	if l.resolve(x) == nil {
 		_ = l.decodeQuery(x) // it was valid before
 	}
-	switch x.Stream = s.of; {
+	switch {
 	case !l.behindFor(x):
 	case x.args.watch && x.optsOutOfCompat(): // "ayder kv watch" exits at an error event, but moves on after a 503
 		s.end()

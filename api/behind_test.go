@@ -38,7 +38,7 @@ func TestANodeThatIsBehindTellsThoseWhoWait(t *testing.T) {
 			polls := map[string]string{
 				"/broker/consume/t/g/1?wait_ms=30000":               "503 no_leader",
 				"/broker/consume/t/g?wait_ms=30000":                 "503 no_leader",
-				"/broker/consume/t/g/1?wait_ms=30000&offset=latest": `200 "next_offset":0`, // it must learn its position
+				"/broker/consume/t/g/1?wait_ms=30000&offset=latest": `200 "next_offset":0`, // to tell its position
 			}
 			var answers []func()
 			for path, want := range polls {
@@ -57,9 +57,10 @@ func TestANodeThatIsBehindTellsThoseWhoWait(t *testing.T) {
 			}
 			for line := ""; !strings.Contains(line, "no_leader"); { // after its cursor
 				e, err := events.next()
-				if line = e.data; err != nil {
+				if err != nil {
 					t.Fatal(err)
 				}
+				line = e.data
 			}
 			library.ended("")
 			for _, answer := range answers {

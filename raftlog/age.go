@@ -68,7 +68,8 @@ func (n *Node) Age() (_ time.Duration, known bool) {
 // updateAge is the monitor's. It covers a leader, which gets no heartbeats, and raft's own entries.
 func (n *Node) updateAge() {
 	commit := n.commitIndex()
-	if term := n.leadership.term.Load(); n.Leading() {
+	if n.Leading() {
+		term := n.leadership.term.Load()
 		if agreed := n.transport.Matches().AgreedSince(); !agreed.IsZero() && n.leadership.leadsIn(term) {
 			n.age.mark(agreed, commit)
 		}
