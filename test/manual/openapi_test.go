@@ -599,8 +599,9 @@ func (d *documentTest) call(q documentCall) {
 		d.Errorf("%s %s is not documented", q.method, path)
 		return
 	}
-	if strings.Contains(query, "consistency=leader") { // the same calls take both
+	if strings.Contains(query, "consistency=leader") { // the same calls take all three
 		q.header = strings.TrimSuffix("Ayder-Min-Batch-Id: 1; "+q.header, "; ")
+		q.path, query = q.path+"&max_age_ms=1000", query+"&max_age_ms=1000"
 	}
 	d.noteParameters(name, op, query, q.header)
 	d.judge(q, name, op, d.send(q.method, q.path, q.body, q.header))
