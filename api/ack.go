@@ -185,7 +185,7 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 		return reply{status: a.status, contentType: a.contentType, header: a.header}
 	}
 	if a.kind == ackQueue {
-		return a.queueReply()
+		return a.queueReply(o)
 	}
 	b := append(a.loop.body[:0], `{"ok":true`...)
 	switch a.kind {

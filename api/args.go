@@ -7,7 +7,6 @@ import (
 	"ayder/api/durable"
 	"ayder/api/wire"
 	"ayder/broker"
-	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/fileformat"
 )
@@ -58,7 +57,7 @@ type args struct {
 
 	// Of queue groups.
 	delayMs, deliverAtMs, leaseMs uint64
-	receipt                       engine.Receipt
+	receipt                       broker.Receipt
 	reason                        []byte
 
 	// Of feeds.

@@ -96,6 +96,9 @@ func (a *ack) appendAtomic(b []byte, o broker.Outcome) []byte {
 		o.Index = 0
 	}
 	b = jsonscan.AppendUintMember(b, "batch_id", o.Index)
+	if slices.ContainsFunc(a.atomic.Ops, func(op broker.Op) bool { return op.Result.CAS != 0 }) {
+		b = a.appendHistory(b, o)
+	}
 	if a.atomic.Key != nil {
 		b = append(b, `,"duplicate":false`...)
 	}

@@ -108,10 +108,10 @@ func (sub *durableSubscriber) read() {
 		return
 	}
 	if sub.lookBack {
-		sub.findPendingText(w.streams.PageBefore(s, w.at.Position, durable.PendingTextBytesMax))
+		sub.findPendingText(w.streams.PageBefore(w.path, s, w.at.Position, durable.PendingTextBytesMax))
 		return
 	}
-	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
+	p, _ := w.streams.Page(w.path, s, w.at) // the offset is this stream's own
 	sub.owner.at(sub.connLoop, func() { sub.make(p) })
 }
 
@@ -171,7 +171,7 @@ func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) d
 	if body.Appends == 0 && sub.stream.conn.memory.need > 0 {
 		return durableChunk{awaitsMemory: p}
 	}
-	const controlBytes = 192
+	const controlBytes = 192 + broker.HistoryBytesMax
 	data := body.Finish()
 	events, pending := make([]byte, 0, len(data)+controlBytes), sub.pending
 	if body.Appends > 0 {

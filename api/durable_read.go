@@ -64,10 +64,11 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	q, waited := &x.args.read, x.wait.read.durable
-	from := q.Offset
+	from := q.Offset.StreamOffset
 	switch {
 	case x.flags&isHead != 0:
-		return reply{status: 200, contentType: s.ContentType(), header: durable.Described(s)}, nil
+		header := durable.Described(s, streams.Tail(x.args.stream, s))
+		return reply{status: 200, contentType: s.ContentType(), header: header}, nil
 	case waited != nil && waited.id != s.ID:
 		return reply{}, problem.UnknownStream.With("the stream was deleted")
 	case waited != nil:
@@ -75,7 +76,10 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	case q.Now:
 		from = s.Tail()
 	}
-	p, err := streams.Page(s, from)
+	if err := streams.CheckHistory(x.args.stream, s, q.Offset); err != nil {
+		return reply{}, err
+	}
+	p, err := streams.Page(x.args.stream, s, from)
 	if err != nil {
 		return reply{}, err
 	}

@@ -18,7 +18,7 @@ type durableProgress struct {
 
 // createStream serves PUT.
 func createStream(l *loop, x *exchange) (reply, error) {
-	spec, err := durable.ParseCreate(x.req)
+	spec, at, err := durable.ParseCreate(x.req)
 	if err != nil {
 		return reply{}, err
 	}
@@ -29,6 +29,9 @@ func createStream(l *loop, x *exchange) (reply, error) {
 	source, err := x.forkSource(streams, spec.Source)
 	if err != nil {
 		return reply{}, err
+	}
+	if err := streams.CheckHistory(spec.Source, source, at); err != nil {
+		return reply{}, problem.BadStreamOffset.With("%s", problem.From(err).Message) // as for any offset of a fork
 	}
 	if spec.Cut > 0 && x.durable.cutOf != source.ID {
 		return l.checkCut(x, streams, source, &spec)
@@ -43,7 +46,7 @@ func createStream(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	r := reply{contentType: got.ContentType}
-	r.status, r.header = durable.Created(&got.StreamResult, x.req, x.conn.net.Secure())
+	r.status, r.header = durable.Created(&got, x.req, x.conn.net.Secure())
 	return l.streamChanged(x, &got, r)
 }
 
@@ -72,7 +75,7 @@ func (l *loop) checkCut(
 	if spec.At == nil {
 		return reply{}, tooFar
 	}
-	p, err := streams.Page(source, *spec.At)
+	p, err := streams.Page(spec.Source, source, *spec.At)
 	if err != nil {
 		return reply{}, tooFar
 	}
@@ -142,7 +145,7 @@ func appendStream(l *loop, x *exchange) (reply, error) {
 	}
 	got.Refusal = durable.Refused(&got, &w)
 	r := reply{contentType: got.ContentType}
-	r.status, r.header = durable.Appended(&got.StreamResult, &w)
+	r.status, r.header = durable.Appended(&got, &w)
 	return l.streamChanged(x, &got, r)
 }
 

@@ -67,17 +67,18 @@ type meta struct {
 	origin    uint8     // which of the configured origins it comes from (cors.go)
 }
 
-type metaFlags uint8
+type metaFlags uint16
 
 const (
 	isHead metaFlags = 1 << iota
 	isHTTP10
 	wantsClose
 	wantsTiming
-	inParts  // it is written in several commits (split.go)
-	likeC    // it is answered as by the C program (compat.go)
-	hasBatch // its response has Ayder-Batch-Id (ownwrites.go)
-	relayed  // another node serves it (relay.go)
+	inParts      // it is written in several commits (split.go)
+	likeC        // it is answered as by the C program (compat.go)
+	hasBatch     // its response has Ayder-Batch-Id (ownwrites.go)
+	relayed      // another node serves it (relay.go)
+	wantsHistory // in Ayder-Batch-Id
 )
 
 // execute runs a request for the first time; from here on its response is pending.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ayder/api/page"
-	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -31,7 +30,7 @@ func kvPut(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.broker.Keys().Put(key, x.body, x.args.kvOptions(), condition(x.req))
+	got, err := l.broker.Keys().Put(key, x.body, x.args.kvOptions(), l.kv.condition(x))
 	if err != nil {
 		return reply{}, err
 	}
@@ -45,7 +44,7 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.broker.Keys().Delete(key, x.args.kvOptions(), condition(x.req))
+	got, err := l.broker.Keys().Delete(key, x.args.kvOptions(), l.kv.condition(x))
 	if err != nil {
 		return reply{}, err
 	}
@@ -84,7 +83,15 @@ func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
 		}
 	}
 	b = append(jsonscan.AppendUintMember(b, "cas", a.offset), durability(false, o)...)
-	return jsonscan.AppendUintMember(b, "batch_id", o.Index)
+	return a.appendHistory(jsonscan.AppendUintMember(b, "batch_id", o.Index), o)
+}
+
+// appendHistory adds the history of the cas values that a write has made, if its frame is known.
+func (a *ack) appendHistory(b []byte, o broker.Outcome) []byte {
+	if o.Index == 0 {
+		return b
+	}
+	return a.loop.server.broker.HistoryOfWrite(o.Index).AppendMember(b)
 }
 
 // find looks the request's key up.
@@ -97,7 +104,7 @@ func (kv *keyValues) find(x *exchange) (key broker.Key, e engine.KVEntry, err er
 
 // kvMeta tells what is known of a key besides its value.
 func kvMeta(l *loop, x *exchange) (reply, error) {
-	_, e, err := l.kv.find(x)
+	key, e, err := l.kv.find(x)
 	if err != nil {
 		return reply{}, err
 	}
@@ -105,6 +112,7 @@ func kvMeta(l *loop, x *exchange) (reply, error) {
 	b = strconv.AppendUint(b, e.CAS, 10)
 	b = l.kv.appendTTL(b, x, e.Expiry)
 	b = jsonscan.AppendUintMember(b, "size", uint64(e.Size))
+	b = l.server.broker.HistoryOfKeys(key.Bucket).AppendMember(b)
 	l.body = append(page.AppendFollower(b, x.Follower), '}')
 	return reply{status: 200, body: l.body}, nil
 }
@@ -121,11 +129,12 @@ func (kv *keyValues) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 // kvGet answers with a key's value.
 func kvGet(l *loop, x *exchange) (reply, error) {
 	key, e, err := l.kv.find(x)
+	history := l.server.broker.HistoryOfKeys(key.Bucket)
 	switch memory := x.conn.memory.begin(l); {
 	case err != nil:
 		return reply{}, err
-	case x.args.raw && x.req.IfNoneMatch != nil && wire.NotModified(x.req.IfNoneMatch, kvTag(e.CAS)):
-		return reply{status: 304, header: etag(e.CAS)}, nil
+	case x.args.raw && l.kv.notModified(x, e.CAS):
+		return reply{status: 304, header: versionHeader(e.CAS, history)}, nil
 	case memory.Fits(page.Estimate(int(e.Size))):
 	case memory.offLoop:
 		return l.kv.getCold(x, key, e)
@@ -133,7 +142,7 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 		return reply{}, errNoMemory
 	}
 	v := &l.kv.value
-	v.begin(&key, e, x.args.raw)
+	v.begin(&key, e, history, x.args.raw)
 	v.out = l.body[:0]
 	switch err := v.read(l.broker.Reader(), false); {
 	case err != nil && !errors.Is(err, broker.ErrCold):
@@ -150,7 +159,7 @@ func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (rep
 	l := kv.loop
 	k, v := l.detach(x), new(kvValue)
 	key.Full = bytes.Clone(key.Full)
-	v.begin(&key, e, x.args.raw)
+	v.begin(&key, e, l.server.broker.HistoryOfKeys(key.Bucket), x.args.raw)
 	text := renderJob{&v.out, page.Estimate(int(e.Size)), v.find}
 	return reply{later: true}, k.conn.memory.offload(l, text, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
@@ -170,20 +179,22 @@ func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (rep
 
 // kvValue is a single-value response under construction.
 type kvValue struct {
-	stream record.Stream
-	full   []byte
-	entry  engine.KVEntry
-	raw    bool
-	found  bool
-	out    []byte
-	record record.Record
-	visit  func(record.Section) bool // section, made once
+	stream  record.Stream
+	full    []byte
+	entry   engine.KVEntry
+	history broker.History
+	raw     bool
+	found   bool
+	out     []byte
+	record  record.Record
+	visit   func(record.Section) bool // section, made once
 }
 
-func (v *kvValue) begin(at *broker.Key, e engine.KVEntry, raw bool) {
+func (v *kvValue) begin(at *broker.Key, e engine.KVEntry, history broker.History, raw bool) {
 	v.stream = engine.KVStream(at.Bucket)
 	v.full = at.Full
 	v.entry = e
+	v.history = history
 	v.raw = raw
 	v.found = false
 	if v.visit == nil {
@@ -228,7 +239,7 @@ func (v *kvValue) section(s record.Section) bool {
 	v.out = append(page.Grow(v.out, page.Estimate(len(m.Value))), `{"value":"`...)
 	v.out = page.AppendBase64(v.out, m.Value)
 	v.out = append(v.out, `","cas":`...)
-	v.out = strconv.AppendUint(v.out, v.entry.CAS, 10)
+	v.out = v.history.AppendMember(strconv.AppendUint(v.out, v.entry.CAS, 10))
 	return false
 }
 
@@ -243,5 +254,6 @@ func (v *kvValue) reply(body []byte) reply {
 	if !v.raw {
 		return reply{status: 200, body: body}
 	}
-	return reply{status: 200, contentType: "application/octet-stream", header: etag(v.entry.CAS), body: body}
+	header := versionHeader(v.entry.CAS, v.history)
+	return reply{status: 200, contentType: "application/octet-stream", header: header, body: body}
 }

@@ -68,6 +68,7 @@ func (pg *kvPage) finish(end uint64, history broker.History) []byte {
 	b := jsonscan.AppendUintMember(append(pg.out, ']'), "count", uint64(pg.count))
 	b = append(b, `,"last_event_id":"`...)
 	b = append(appendWatchID(b, end, history), '"')
+	b = history.AppendMember(b)
 	if !pg.more {
 		b = append(b, `,"truncated":false`...)
 		return append(page.AppendFollower(b, pg.x.Follower), '}')

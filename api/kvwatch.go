@@ -302,7 +302,7 @@ func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 		}
 		b = append(page.Grow(b, page.Estimate(len(c.Value))), `,"value":"`...)
 		b = page.AppendBase64(b, c.Value)
-		b = append(b, '"')
+		b = w.history().AppendMember(append(b, '"'))
 	}
 	return append(b, '}', '\n', '\n')
 }

@@ -15,6 +15,9 @@ import (
 // index that covers whatever the request has written or seen. A connection remembers that of its last forwarded write,
 // and a client may name one in Ayder-Min-Batch-Id. A read then waits until this node has applied so much. A follower
 // that is too far behind for that leaves the read to the leader.
+//
+// A restore gives indexes out again. So a client that keeps an id for long asks for its history too, with the header
+// Ayder-Batch-History. The responses to all others stay short.
 
 // unknownBatch stands for the index of a write whose response had none: the leader is of an older version, or has not
 // waited for the commit. The connection's reads go to the leader until one of them returns an index.
@@ -24,11 +27,16 @@ const unknownBatch = math.MaxUint64
 type freshness struct {
 	named uint64 // by the client
 	wrote uint64 // on its connection
+
+	history broker.History // of named
 }
 
 // readClusterFields reads the header fields that say where and when x may be served, on its first run.
 func (x *exchange) readClusterFields() error {
 	x.wait.since = x.complete
+	if string(x.req.Lookup("ayder-batch-history")) == "on" {
+		x.flags |= wantsHistory
+	}
 	if x.Access == broker.Anywhere || (x.Access == broker.LeaderOnly && x.args.waitMs == 0) {
 		return nil
 	}
@@ -43,10 +51,12 @@ func (x *exchange) readClusterFields() error {
 		return nil
 	}
 	if v := x.req.Lookup("ayder-min-batch-id"); v != nil {
-		var ok bool
-		if x.fresh.named, ok = parseUint(v, 1<<63-1); !ok {
+		index, history, hasValidEnd := broker.CutHistory(v)
+		named, ok := parseUint(index, 1<<63-1)
+		if !ok || !hasValidEnd {
 			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q: want a batch_id", v)
 		}
+		x.fresh.named, x.fresh.history = named, history
 	}
 	x.fresh.wrote, x.wait.routing.leaderOnly = client.Wrote, forwarded || client.Wrote == unknownBatch
 	return nil
@@ -54,10 +64,12 @@ func (x *exchange) readClusterFields() error {
 
 // awaitWrites returns true if x is run again later, because this node lacks a write that it must see.
 func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
+	b := l.server.broker
+	reached, change := b.HasApplied(max(x.fresh.named, x.fresh.wrote))
 	if x.wait.routing.leaderOnly { // so this is the leader
 		later, err = x.awaitCommit(l)
-	} else if reached, change := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
-		if !l.held.add(x, change, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
+	} else if !reached || b.HasLost(x.fresh.history) { // only the leader can be certain of a loss
+		if reached || !l.held.add(x, change, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
 			k := l.detach(x)
 			k.wait.routing.leaderOnly = true
 			l.rerun(k)
@@ -79,6 +91,9 @@ func (x *exchange) awaitCommit(l *loop) (later bool, err error) {
 		index = max(index, x.fresh.wrote)
 	}
 	switch reached, change := b.HasApplied(index); {
+	case b.HasLost(x.fresh.history):
+		return false, wire.ErrUnknownBatch.With("the batch in Ayder-Min-Batch-Id belongs to another server, " +
+			"or was lost to a restore, or to a failover before its commit")
 	case reached:
 		return false, nil
 	case index > last:
@@ -123,7 +138,7 @@ func (a *ack) batch(o broker.Outcome) uint64 {
 }
 
 // appendBatch appends Ayder-Batch-Id, unless the request has come to no decision.
-func (w *responder) appendBatch(dst []byte, r *reply) []byte {
+func (w *responder) appendBatch(dst []byte, m *meta, r *reply) []byte {
 	batch := r.batch
 	if r.endless || r.status == 307 || r.status >= 500 || batch == unknownBatch {
 		return dst
@@ -131,5 +146,9 @@ func (w *responder) appendBatch(dst []byte, r *reply) []byte {
 	if batch == 0 {
 		batch = w.loop.server.broker.Applied()
 	}
-	return append(strconv.AppendUint(append(dst, "Ayder-Batch-Id: "...), batch, 10), '\r', '\n')
+	dst = strconv.AppendUint(append(dst, "Ayder-Batch-Id: "...), batch, 10)
+	if m.flags&wantsHistory != 0 {
+		dst = w.loop.server.broker.HistoryOfWrite(batch).AppendSuffix(dst)
+	}
+	return append(dst, '\r', '\n')
 }

@@ -164,7 +164,7 @@ func asLimit() paramForm {
 
 func asReceipt() paramForm {
 	return as("the receipt of a message that a take has returned", func(a *args, v []byte) (ok bool) {
-		a.receipt, ok = engine.ParseReceipt(v)
+		a.receipt, ok = broker.ParseReceipt(v)
 		return ok
 	})
 }

@@ -18,6 +18,9 @@ const takenStart = `{"ok":true,"messages":[`
 var (
 	nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
 	noTopicYet   = []byte(`{"ok":true,"messages":[],"count":0,"warning":"the topic does not exist yet"}`)
+
+	// historyRoom ends each receipt of a take until the commit, which gives the leases their index. JSON has no zeros.
+	historyRoom = make([]byte, broker.HistoryBytesMax)
 )
 
 // worker is a request to a queue group, for one run on the group's loop.
@@ -108,7 +111,7 @@ func (w *worker) lease() (broker.Taken, error) {
 		if b[len(b)-1] != '[' {
 			b = append(b, ',')
 		}
-		b = page.AppendDelivery(b, d, a.b64)
+		b = appendDelivery(b, d, a.b64)
 	})
 	b = jsonscan.AppendUintMember(append(b, ']'), "count", uint64(got.Count))
 	if got.Count > 0 {
@@ -122,6 +125,24 @@ func (w *worker) lease() (broker.Taken, error) {
 	}
 	l.body = append(b, '}')
 	return got, err
+}
+
+// appendDelivery leaves historyRoom in the receipt, which is the last member.
+func appendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
+	const end = `"}`
+	b = page.AppendDelivery(b, d, b64)
+	return append(append(b[:len(b)-len(end)], historyRoom...), end...)
+}
+
+// completeReceipts replaces each historyRoom in place. A history is always shorter, even with its dot.
+func completeReceipts(body []byte, history broker.History) []byte {
+	done, rest, found := bytes.Cut(body, historyRoom)
+	for found {
+		var between []byte
+		between, rest, found = bytes.Cut(rest, historyRoom)
+		done = append(history.AppendSuffix(done), between...)
+	}
+	return done
 }
 
 // handOut sends what lease has rendered once b is committed. partial says that it has written to an earlier batch.
@@ -145,7 +166,7 @@ func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
 	return func(r broker.Reader) ([]byte, error) {
 		body := nothingTaken // if it has been deleted since
 		err := d.Load(r, func(d *broker.Delivery) {
-			body = append(page.AppendDelivery(append(make([]byte, 0, size), takenStart...), d, b64), end...)
+			body = append(appendDelivery(append(make([]byte, 0, size), takenStart...), d, b64), end...)
 		})
 		return body, err
 	}
@@ -155,7 +176,7 @@ func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
 // continues as a plain take once the acknowledgement is committed.
 func (w worker) ackAndTake() (reply, error) {
 	x := w.x
-	batch, stale, err := w.queue.ApplyVerdict([]engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
+	batch, stale, err := w.queue.ApplyVerdict([]broker.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
 	if err != nil || len(stale) > 0 {
 		return w.answerVerdict(batch, 0, stale, err)
 	}
@@ -170,7 +191,7 @@ func (w worker) ackAndTake() (reply, error) {
 func verdict(kind engine.VerdictKind) handler {
 	return func(l *loop, x *exchange) (reply, error) {
 		a := &x.args
-		var one [1]engine.Receipt
+		var one [1]broker.Receipt
 		receipts, err := x.receipts(one[:0])
 		if err != nil {
 			return reply{}, err
@@ -189,7 +210,7 @@ func verdict(kind engine.VerdictKind) handler {
 }
 
 // answerVerdict responds with the result of Queue.ApplyVerdict. Without a batch every receipt was stale.
-func (w worker) answerVerdict(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
+func (w worker) answerVerdict(batch *record.Batch, count int, stale []broker.Receipt, err error) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
@@ -202,7 +223,7 @@ func (w worker) answerVerdict(batch *record.Batch, count int, stale []engine.Rec
 
 // receipts appends those of the request: one in the query, or a list in the body. One that occurs twice counts once.
 // A reason in the body goes into the args.
-func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
+func (x *exchange) receipts(dst []broker.Receipt) ([]broker.Receipt, error) {
 	a := &x.args
 	if len(x.body) == 0 {
 		if !a.has(pReceipt) {
@@ -232,9 +253,9 @@ func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
 	if n := len(q.Receipts); n == 0 || n > consumeLimitMax {
 		return nil, problem.BadJSON.With("receipts must be a list of 1 to %d", consumeLimitMax)
 	}
-	seen := make(map[engine.Receipt]bool, len(q.Receipts))
+	seen := make(map[broker.Receipt]bool, len(q.Receipts))
 	for _, text := range q.Receipts {
-		r, ok := engine.ParseReceipt([]byte(text))
+		r, ok := broker.ParseReceipt([]byte(text))
 		if !ok {
 			return nil, wire.ErrBadReceipt.With("%.100q is not a receipt; nothing was done", text)
 		}
@@ -245,7 +266,7 @@ func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
 	return dst, nil
 }
 
-func staleReceipts(stale []engine.Receipt, others uint32) error {
+func staleReceipts(stale []broker.Receipt, others uint32) error {
 	b := append(jsonscan.AppendUintMember(nil, "count", uint64(others)), `,"stale":[`...)
 	for _, r := range stale {
 		b = append(r.AppendTo(append(b, '"')), '"', ',')
@@ -257,9 +278,10 @@ func staleReceipts(stale []engine.Receipt, others uint32) error {
 }
 
 // queueReply is the response to a take or a verdict.
-func (a *ack) queueReply() reply {
+func (a *ack) queueReply(o broker.Outcome) reply {
 	if a.body != nil {
-		return reply{status: 200, body: a.body, owned: true}
+		body := completeReceipts(a.body, a.loop.server.broker.HistoryOfWrite(o.Index))
+		return reply{status: 200, body: body, owned: true}
 	}
 	b := append(a.loop.body[:0], `{"ok":true`...)
 	a.loop.body = append(jsonscan.AppendUintMember(b, "count", uint64(a.count)), '}')

@@ -148,7 +148,7 @@ func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []b
 	dst = append(dst, w.loop.server.cors.header(m.origin)...)
 	dst = append(dst, r.header...)
 	if m.flags&hasBatch != 0 {
-		dst = w.appendBatch(dst, r)
+		dst = w.appendBatch(dst, m, r)
 	}
 	if m.age != 0 && m.flags&relayed == 0 && r.status != 307 {
 		dst = m.age.appendHeader(dst)

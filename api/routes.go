@@ -33,7 +33,7 @@ var (
 	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)
 	feedParams      = accepts(pToken, pPartition, pCursor, pCursorOf, pPageSize, pStream, pCount, pHeaders, pWait,
 		pConsistency, pTypes, pSkipTypes)
-	kvWriteParams = accepts(pCAS, pTimeout, pTiming, pConcern)
+	kvWriteParams = accepts(pCAS, pHistory, pTimeout, pTiming, pConcern)
 	listParams    = accepts(pLimit, pAfter, pOffset, pSort, pSearch, pConsistency)
 )
 
@@ -66,7 +66,7 @@ func dataRoutes() []route {
 		hot("GET /feed/{topic}/events", feedEvents, read, localOrConfirmed, feedParams),
 		hot("POST /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
 		hot("PUT /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
-		hot("GET /kv/{ns}/{key...}", kvGet, read, localOrConfirmed, accepts(pRaw, pConsistency)),
+		hot("GET /kv/{ns}/{key...}", kvGet, read, localOrConfirmed, accepts(pRaw, pHistory, pConsistency)),
 		hot("DELETE /kv/{ns}/{key...}", kvDelete, write, leader, kvWriteParams, pipelined),
 		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, localOrConfirmed, accepts(pConsistency)),
 		hot("GET /kv/{ns}", kvList, read, localOrConfirmed, accepts(pPrefix, pLimit, pAfter, pWatch, pConsistency)),

@@ -50,9 +50,10 @@ type Op struct {
 	OrEnd      bool   // an Offset that is one past the end of the partition means the end
 	Member     []byte // if not nil, it must own the partition in Generation
 	Generation uint64
-	History    History // of Offset; may be zero
 
 	Receipt engine.Receipt // of an ack
+
+	History History // of Offset, Options.CAS or Receipt; may be zero
 
 	write func(Appender) // of opMessages
 
@@ -237,6 +238,8 @@ func (op *Op) check(l *Loop, c *pendingBatch) error {
 	}
 	kv := l.shard.KV()
 	switch cas := kv.Current(c.batch, op.Key.Bucket, op.Key.Full); {
+	case l.broker.HasLost(op.History):
+		return LostCAS(cas)
 	case op.Options.HasCAS && op.Options.CAS != cas:
 		return problem.CASMismatch.WithCAS(cas)
 	case op.Kind != OpPut:
@@ -293,7 +296,7 @@ func (op *Op) checkAck(l *Loop) error {
 	if err := l.queues.of(group).prepare(); err != nil {
 		return err
 	}
-	if group.Dispatcher().Stale(op.Receipt) {
+	if group.Dispatcher().Stale(op.Receipt) || l.broker.HasLost(op.History) {
 		return problem.StaleReceipt
 	}
 	return nil

@@ -46,6 +46,12 @@ func (b *Broker) FindFork(r *Request, h History) (*Fork, error) {
 	return new(fork), nil
 }
 
+// HasLost is FindFork for a caller that does not care where the two part. Only on the leader is true certain.
+func (b *Broker) HasLost(h History) bool {
+	fork, _ := b.FindFork(&Request{}, h) // That request is no follower's, so there is no error.
+	return fork != nil
+}
+
 // forkIn is FindFork for a log that has these epochs.
 func (h History) forkIn(epochs []LogEpoch) (_ Fork, diverged bool) {
 	last := len(epochs) - 1

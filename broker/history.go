@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"ayder/engine"
+	"ayder/raftlog"
 )
 
 // History stands for the log up to an index, as a client has seen it. The client keeps it with a position, so that
@@ -24,13 +25,34 @@ const HistoryBytesMax = 64
 
 // HistoryAt returns the history up to an index that this node has applied. It is zero until every member knows of
 // histories. Like all that return one, it may be called by any goroutine, and allocates nothing.
-func (b *Broker) HistoryAt(index uint64) History {
-	epochs := b.NumberedEpochs()
+func (b *Broker) HistoryAt(index uint64) History { return historyIn(b.NumberedEpochs(), index) }
+
+// HistoryOfWrite is HistoryAt for an index that this node may have written without having applied it yet.
+func (b *Broker) HistoryOfWrite(index uint64) History {
+	if own := b.comingEpoch(); own != nil && index > own.AfterIndex {
+		return own.historyAt(index)
+	}
+	return b.HistoryAt(index)
+}
+
+// comingEpoch returns the present epoch if it is numbered in the log, or will be before its first write.
+func (b *Broker) comingEpoch() *LogEpoch {
+	own := b.epoch.Load()
+	if own == nil || (len(b.NumberedEpochs()) == 0 && !b.options.allSupport(raftlog.FeatureHistory)) {
+		return nil
+	}
+	return &own.LogEpoch
+}
+
+func historyIn(epochs []LogEpoch, index uint64) History {
 	if len(epochs) == 0 {
 		return History{}
 	}
 	later := sort.Search(len(epochs), func(i int) bool { return epochs[i].AfterIndex >= index })
-	e := &epochs[max(later, 1)-1] // Every log that has the oldest epoch has what came before it.
+	return epochs[max(later, 1)-1].historyAt(index) // Every log that has the oldest epoch has what came before it.
+}
+
+func (e *LogEpoch) historyAt(index uint64) History {
 	h := History{index: index, number: e.Number}
 	copy(h.branch[:], e.Branch)
 	copy(h.epoch[:], e.ID)
@@ -96,7 +118,7 @@ func ParseHistory(text []byte) (History, bool) {
 		}
 		numbers[i], text = n, rest
 	}
-	if numbers[0] == 0 || len(text) != 2*EpochIDBytes {
+	if numbers[0] == 0 || len(text) != 2*EpochIDBytes || !engine.ValidName(text) { // responses repeat it unescaped
 		return History{}, false
 	}
 	h := History{number: int32(numbers[0]), index: numbers[1], topic: uint32(numbers[2])}

@@ -119,6 +119,12 @@ func (ks *Keys) batchFor(refused aof.Shortage, k Key, valueBytes int, condition 
 	return c, err
 }
 
+// LostCAS refuses a cas whose history this log has lost. The key may have the same number again, with another value.
+func LostCAS(current uint64) error {
+	return problem.CASMismatch.With("the cas was read before a restore, or from another server; read the key again").
+		WithCAS(current)
+}
+
 func kvError(err error, current uint64) error {
 	switch {
 	case errors.Is(err, engine.ErrCAS):

@@ -37,6 +37,8 @@ type LogEpoch struct {
 	Number     int32  `json:"number,omitempty"`      // higher than the last one's, and than those that a restore lost
 	Branch     string `json:"branch,omitempty"`      // the id of the first epoch since the last restore
 	RestoredMs uint64 `json:"restored_ms,omitempty"` // when it began, if that was after a restore or a repair's cut
+
+	StreamsFrom uint64 `json:"streams_from,omitempty"` // its first offset in engine.StreamLog; missing like those above
 }
 
 // Start is where the epoch before it has ended.
@@ -116,6 +118,7 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	epoch := LogEpoch{
 		ID: base64.RawURLEncoding.EncodeToString(random[:])[:EpochIDBytes], AfterMs: afterMs, AfterIndex: b.Applied(),
 	}
+	epoch.StreamsFrom = b.Engine().StreamsEnd()
 	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
 		epoch.AfterIndex, epoch.RestoredMs = end.Index, b.clock.now()
 	}

@@ -291,12 +291,10 @@ func (q *Queue) changeUnless(
 
 // ApplyVerdict acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The
 // result is final once the returned batch is committed, or at once if that is nil.
-func (q *Queue) ApplyVerdict(
-	receipts []engine.Receipt, v engine.Verdict,
-) (_ *record.Batch, stale []engine.Receipt, err error) {
+func (q *Queue) ApplyVerdict(receipts []Receipt, v engine.Verdict) (_ *record.Batch, stale []Receipt, err error) {
 	_, err = q.change(engine.QueueChangesBytes(len(receipts), len(v.Reason)), func(d *engine.Dispatcher, nowMs uint64) {
 		for _, receipt := range receipts {
-			if !d.ApplyVerdict(receipt, v, nowMs) {
+			if q.loop.broker.HasLost(receipt.History) || !d.ApplyVerdict(receipt.Receipt, v, nowMs) {
 				stale = append(stale, receipt)
 			}
 		}

@@ -48,7 +48,11 @@ type StreamChange struct {
 	engine.StreamResult
 	Batch   *record.Batch // Park on it before answering; nil: answer now
 	Refusal error
+	History History // of Tail
 }
+
+// Next is the offset at which the stream goes on.
+func (c *StreamChange) Next() StreamOffset { return StreamOffset{c.Tail, c.History} }
 
 // Create makes sure that a stream exists as spec says.
 func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
@@ -124,7 +128,11 @@ func (s *Streams) changed(c *pendingBatch, w *engine.StreamWrite, got engine.Str
 	case !got.Changed && refusal == nil: // a repeat is a use, too
 		l.shard.Streams().Renew(c.batch, w.Path, w.NowMs)
 	}
-	return StreamChange{got, l.LastBatch(), streamProblem(refusal)}
+	var history History
+	if got.Tail != (engine.StreamOffset{}) {
+		history = l.broker.historyOfStreamRecord(l.shard.Streams().RecordBefore(w.Path, got.Tail.Position, true))
+	}
+	return StreamChange{got, l.LastBatch(), streamProblem(refusal), history}
 }
 
 func streamProblem(err error) error {

@@ -94,28 +94,42 @@ type StreamPage struct {
 	End    engine.StreamOffset  // behind what was read
 	Fits   func(size int) bool  // if set, Read stops before an append for which it returns false
 	parts  []engine.StreamPart  // still to be read
+	broker *Broker
+	record uint64 // in engine.StreamLog, of the change that has made End
 }
 
-// Page begins a page at an offset of a stream that Open has just returned.
-func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (*StreamPage, error) {
-	shard := s.loop.shard
-	first, err := shard.Streams().Position(stream, from)
+// Page begins a page at an offset of the stream that Open has just returned for a path.
+func (s *Streams) Page(path []byte, stream *engine.DurableStream, from engine.StreamOffset) (*StreamPage, error) {
+	first, err := s.loop.shard.Streams().Position(stream, from)
 	if err != nil {
 		return nil, streamProblem(err)
 	}
-	parts := shard.Streams().Parts(stream, first, streamPageAppends)
-	return &StreamPage{*stream, first, shard.Streams().OffsetAt(stream, first), nil, parts}, nil
+	return s.page(path, stream, first, streamPageAppends), nil
 }
 
 // PageBefore is a page of the last appends before a position.
-func (s *Streams) PageBefore(stream *engine.DurableStream, position, appends uint64) *StreamPage {
-	streams, first := s.loop.shard.Streams(), position-min(position, appends)
-	parts := streams.Parts(stream, first, int(position-first))
-	return &StreamPage{*stream, first, streams.OffsetAt(stream, first), nil, parts}
+func (s *Streams) PageBefore(path []byte, stream *engine.DurableStream, position, appends uint64) *StreamPage {
+	appends = min(position, appends)
+	return s.page(path, stream, position-appends, int(appends))
+}
+
+func (s *Streams) page(path []byte, stream *engine.DurableStream, first uint64, appends int) *StreamPage {
+	streams := s.loop.shard.Streams()
+	return &StreamPage{
+		Stream: *stream, First: first, End: streams.OffsetAt(stream, first),
+		parts: streams.Parts(stream, first, appends), broker: s.loop.broker,
+		record: streams.RecordBefore(path, first, false),
+	}
+}
+
+// Next is End with its history.
+func (p *StreamPage) Next() StreamOffset {
+	return StreamOffset{p.End, p.broker.historyOfStreamRecord(p.record)}
 }
 
 // Skip passes over an append.
 func (p *StreamPage) Skip() {
+	p.record = max(p.parts[0].Offset, p.parts[0].ID-1) // behind a cut, the position was made with the fork
 	p.parts, p.End = p.parts[1:], engine.StreamOffset{ID: p.parts[0].ID, Position: p.End.Position + 1}
 }
 
@@ -229,7 +243,7 @@ func (c *Call) ReadStream(
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		stream, err := l.streams.Open([]byte(path), false)
 		if err == nil {
-			p, err = l.streams.Page(stream, l.shard.Streams().OffsetAt(stream, position))
+			p, err = l.streams.Page([]byte(path), stream, l.shard.Streams().OffsetAt(stream, position))
 		}
 		return command{}, err
 	})

@@ -106,7 +106,9 @@ func AckOp(j Job) Op {
 func keyFields(namespace, key string, options ...KeyOption) object {
 	fields := object{"namespace": namespace, "key_b64": []byte(key)}
 	for _, o := range options {
-		fields[o.name] = number(o.value)
+		if o.value != "" {
+			fields[o.name] = number(o.value)
+		}
 	}
 	return fields
 }

@@ -27,6 +27,8 @@ func (c *Client) KV(namespace string) KV { return KV{c, "/kv/" + url.PathEscape(
 type Entry struct {
 	Value []byte
 	CAS   uint64 // grows with every change
+
+	History string // of CAS, for [WithHistory]; empty from older servers
 }
 
 // KeyOption changes one write of a key.
@@ -34,6 +36,10 @@ type KeyOption struct{ name, value string }
 
 // IfCAS makes a write fail with [ErrCASMismatch] unless the key has this CAS. A key that does not exist has 0.
 func IfCAS(cas uint64) KeyOption { return KeyOption{"cas", strconv.FormatUint(cas, 10)} }
+
+// WithHistory makes [IfCAS] also fail if a restore has taken back what an [Entry] showed, because the key may have
+// reached the same CAS again with another value. An empty history changes nothing.
+func WithHistory(history string) KeyOption { return KeyOption{"history", history} }
 
 // TTL makes the key expire.
 func TTL(d time.Duration) KeyOption { return KeyOption{"ttl_ms", millis(d)} }
@@ -67,7 +73,7 @@ func (kv KV) Update(ctx context.Context, key string, change func([]byte) ([]byte
 		if err != nil {
 			return err
 		}
-		_, err = kv.Put(ctx, key, value, append(slices.Clip(options), IfCAS(e.CAS))...)
+		_, err = kv.Put(ctx, key, value, append(slices.Clip(options), IfCAS(e.CAS), WithHistory(e.History))...)
 		if !errors.Is(err, ErrCASMismatch) {
 			return err
 		}
@@ -81,7 +87,9 @@ func (kv KV) do(ctx context.Context, method, key string, body []byte, options []
 	}
 	q := Request{Method: method, Path: kv.path + "/" + url.PathEscape(key), Query: url.Values{}, Body: body}
 	for _, o := range options {
-		q.Query.Set(o.name, o.value)
+		if o.value != "" {
+			q.Query.Set(o.name, o.value)
+		}
 	}
 	err = kv.client.DoJSON(ctx, q, &e)
 	return e, err

@@ -227,6 +227,31 @@ func (st *Streams) OffsetAt(stream *DurableStream, position uint64) StreamOffset
 	return stream.offsetAt(&st.table, position)
 }
 
+// RecordBefore returns the offset in StreamLog of the change that has given the stream at path a position: an append,
+// or a creation. With inFlight it counts the changes in flight, and returns the first one's offset for any of them.
+func (st *Streams) RecordBefore(path []byte, position uint64, inFlight bool) uint64 {
+	var set streamSet = &st.table
+	if inFlight {
+		set = decidedStreams{st}
+	}
+	s := set.get(path)
+	for s.fork != nil && position <= s.fork.position {
+		path = []byte(s.fork.source)
+		s = set.get(path)
+	}
+	switch applied := st.table.get(path); {
+	case applied == nil || applied.ID != s.ID || position > applied.Length:
+		return st.next
+	case position <= applied.inherited():
+		return applied.ID - 1
+	default:
+		return applied.appends.at(position - 1 - applied.inherited())
+	}
+}
+
+// StreamsEnd is the end of what was applied of StreamLog. Any goroutine may ask while no loop applies anything.
+func (e *Engine) StreamsEnd() uint64 { return e.streams.next }
+
 // Parts returns where up to most appends of an applied stream are, from a position on.
 func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamPart {
 	end := min(stream.Length, from+uint64(most))

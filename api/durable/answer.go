@@ -45,8 +45,8 @@ func NextCursor(sent uint64) uint64 {
 }
 
 // AppendOffset renders an offset so that later ones sort after it.
-func AppendOffset(dst []byte, o engine.StreamOffset) []byte {
-	return appendDigits(append(appendDigits(dst, o.ID), '_'), o.Position)
+func AppendOffset(dst []byte, o broker.StreamOffset) []byte {
+	return o.History.AppendSuffix(appendDigits(append(appendDigits(dst, o.ID), '_'), o.Position))
 }
 
 func appendDigits(dst []byte, n uint64) []byte {
@@ -57,7 +57,7 @@ func appendDigits(dst []byte, n uint64) []byte {
 	return append(dst, digits[:]...)
 }
 
-func appendTail(dst []byte, o engine.StreamOffset, closed bool) []byte {
+func appendTail(dst []byte, o broker.StreamOffset, closed bool) []byte {
 	dst = append(AppendOffset(append(dst, "Stream-Next-Offset: "...), o), "\r\n"...)
 	if closed {
 		dst = append(dst, "Stream-Closed: true\r\n"...)
@@ -70,8 +70,8 @@ func appendNumber(dst []byte, name string, n uint64) []byte {
 }
 
 // Created is the status and the header of the answer to a PUT.
-func Created(got *engine.StreamResult, r *httpparse.Request, secure bool) (status int, header string) {
-	h := appendTail([]byte(Safety), got.Tail, got.Closed)
+func Created(got *broker.StreamChange, r *httpparse.Request, secure bool) (status int, header string) {
+	h := appendTail([]byte(Safety), got.Next(), got.Closed)
 	if !got.Changed {
 		return 200, string(h)
 	}
@@ -91,9 +91,9 @@ func Location(r *httpparse.Request, secure bool) string {
 }
 
 // Appended is the same for a POST.
-func Appended(got *engine.StreamResult, w *engine.StreamWrite) (status int, header string) {
+func Appended(got *broker.StreamChange, w *engine.StreamWrite) (status int, header string) {
 	var buf [256]byte
-	h := appendTail(append(buf[:0], Safety...), got.Tail, got.Closed)
+	h := appendTail(append(buf[:0], Safety...), got.Next(), got.Closed)
 	if len(w.Producer.ID) == 0 {
 		return 204, string(h)
 	}
@@ -109,7 +109,7 @@ func Refused(got *broker.StreamChange, w *engine.StreamWrite) error {
 	var h []byte
 	switch err := got.Refusal; {
 	case errors.Is(err, problem.StreamClosed):
-		h = appendTail(h, got.Tail, true)
+		h = appendTail(h, got.Next(), true)
 	case errors.Is(err, problem.StaleEpoch):
 		h = appendNumber(h, "Producer-Epoch", got.Epoch)
 	case errors.Is(err, problem.SequenceGap):
@@ -123,8 +123,8 @@ func Refused(got *broker.StreamChange, w *engine.StreamWrite) error {
 }
 
 // Described is the header of the answer to a HEAD.
-func Described(s *engine.DurableStream) string {
-	h := appendTail([]byte(Safety+noStore), s.Tail(), s.Closed)
+func Described(s *engine.DurableStream, tail broker.StreamOffset) string {
+	h := appendTail([]byte(Safety+noStore), tail, s.Closed)
 	if s.Sliding {
 		h = appendNumber(h, "Stream-TTL", s.TTLMs/1000)
 	} else if s.ExpiryMs != 0 {
@@ -139,7 +139,8 @@ func Ended(p *broker.StreamPage) bool { return p.AtTail() && p.Stream.Closed }
 
 // Read returns the status and headers of the response for a page. known is the request's If-None-Match.
 func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header string) {
-	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), p.End, Ended(p))
+	next := p.Next()
+	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), next, Ended(p))
 	if p.AtTail() {
 		h = append(h, "Stream-Up-To-Date: true\r\n"...)
 	}
@@ -162,7 +163,7 @@ func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header stri
 	} else if !p.AtTail() {
 		state = ":more"
 	}
-	tag := fmt.Sprintf(`"%d:%d:%d%s"`, p.Stream.ID, p.First, p.End.Position, state)
+	tag := fmt.Sprintf(`"%d:%d:%d%s%s"`, p.Stream.ID, p.First, p.End.Position, next.History.AppendSuffix(nil), state)
 	h = append(append(append(h, "ETag: "...), tag...), "\r\n"...)
 	if wire.NotModified(known, tag) {
 		return 304, string(h)
@@ -181,7 +182,7 @@ func EventsHeader(contentType string) string {
 
 // AppendControlEvent tells an event reader its position after a page.
 func AppendControlEvent(dst []byte, p *broker.StreamPage, cursor uint64) []byte {
-	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.End)
+	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.Next())
 	if Ended(p) {
 		dst = append(dst, `","streamClosed":true`...)
 	} else {

@@ -36,7 +36,7 @@ func FuzzQuery(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, query []byte) {
 		q, err := ParseQuery(query)
-		if err != nil || q.Offset == (engine.StreamOffset{}) {
+		if err != nil || q.Offset.StreamOffset == (engine.StreamOffset{}) {
 			return
 		}
 		if again, ok := parseOffset(AppendOffset(nil, q.Offset)); !ok || again != q.Offset {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
 )
@@ -41,7 +42,7 @@ const (
 
 // Query is what a read asks for.
 type Query struct {
-	Offset engine.StreamOffset
+	Offset broker.StreamOffset
 	Now    bool // from the tail, instead of Offset
 	Live   Live
 	Cursor uint64
@@ -95,16 +96,18 @@ func once(name, before, v []byte) ([]byte, error) {
 	return decoded, nil
 }
 
-func parseOffset(v []byte) (o engine.StreamOffset, ok bool) {
+func parseOffset(v []byte) (o broker.StreamOffset, ok bool) {
 	if string(v) == "-1" {
 		return o, true
 	}
-	if len(v) != 2*offsetDigits+1 || v[offsetDigits] != '_' {
+	v, o.History, ok = broker.CutHistory(v)
+	if !ok || len(v) != 2*offsetDigits+1 || v[offsetDigits] != '_' {
 		return o, false
 	}
 	id, err1 := strconv.ParseUint(string(v[:offsetDigits]), 10, 64)
 	position, err2 := strconv.ParseUint(string(v[offsetDigits+1:]), 10, 64)
-	return engine.StreamOffset{ID: id, Position: position}, err1 == nil && err2 == nil
+	o.ID, o.Position = id, position
+	return o, err1 == nil && err2 == nil
 }
 
 // parseNumber takes digits without a sign or a leading zero.
@@ -162,20 +165,23 @@ func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 	return cmp.Or(checkText("Producer-Id", id), badEpoch, badSeq)
 }
 
-// ParseCreate reads the head of a PUT. Inherit completes the result.
-func ParseCreate(r *httpparse.Request) (spec engine.StreamSpec, err error) {
+// ParseCreate reads the head of a PUT. Inherit completes the result. at is spec.At with its history.
+func ParseCreate(r *httpparse.Request) (spec engine.StreamSpec, at broker.StreamOffset, err error) {
 	if spec.ContentType = string(r.ContentType); spec.ContentType != "" {
 		if err := checkText("Content-Type", r.ContentType); err != nil {
-			return spec, err
+			return spec, at, err
 		}
 		if _, _, err := mime.ParseMediaType(spec.ContentType); err != nil {
-			return spec, wire.ErrStreamHeader.With("Content-Type %q is not a media type", spec.ContentType)
+			return spec, at, wire.ErrStreamHeader.With("Content-Type %q is not a media type", spec.ContentType)
 		}
 	}
 	if err = parseExpiry(r, &spec); err == nil {
-		err = parseFork(r, &spec)
+		at.History, err = parseFork(r, &spec)
 	}
-	return spec, err
+	if spec.At != nil {
+		at.StreamOffset = *spec.At
+	}
+	return spec, at, err
 }
 
 func parseExpiry(r *httpparse.Request, spec *engine.StreamSpec) error {
@@ -199,32 +205,33 @@ func parseExpiry(r *httpparse.Request, spec *engine.StreamSpec) error {
 	return nil
 }
 
-func parseFork(r *httpparse.Request, spec *engine.StreamSpec) (err error) {
+func parseFork(r *httpparse.Request, spec *engine.StreamSpec) (h broker.History, err error) {
 	from := r.Lookup("stream-forked-from")
 	at := r.Lookup("stream-fork-offset")
 	cut := r.Lookup("stream-fork-sub-offset")
 	if from == nil {
 		if at != nil || cut != nil {
-			return wire.ErrStreamHeader.With("Stream-Fork-Offset and Stream-Fork-Sub-Offset need Stream-Forked-From")
+			return h, wire.ErrStreamHeader.With("Stream-Fork-Offset and Stream-Fork-Sub-Offset need Stream-Forked-From")
 		}
-		return nil
+		return h, nil
 	}
 	path, below := bytes.CutPrefix(from, []byte(Root))
 	if spec.Source, err = httpparse.UnescapePath(nil, path); err != nil || !below || len(path) == 0 {
-		return wire.ErrStreamHeader.With("Stream-Forked-From must be a stream's URL path, %sNAME, not %q", Root, from)
+		return h, wire.ErrStreamHeader.With(
+			"Stream-Forked-From must be a stream's URL path, %sNAME, not %q", Root, from)
 	}
 	if at != nil {
 		offset, ok := parseOffset(at)
 		if !ok {
-			return wire.ErrStreamHeader.With(
+			return h, wire.ErrStreamHeader.With(
 				"Stream-Fork-Offset must be a Stream-Next-Offset of the source, not %q", at)
 		}
-		spec.At = &offset
+		spec.At, h = new(offset.StreamOffset), offset.History
 	}
 	if cut != nil {
 		spec.Cut, err = number("Stream-Fork-Sub-Offset", cut)
 	}
-	return err
+	return h, err
 }
 
 // Inherit fills in what a request left unset, from the source of a fork if there is one, and otherwise with defaults.

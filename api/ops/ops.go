@@ -165,10 +165,11 @@ func stamp(m *record.Record, to broker.Appender) {
 }
 
 type key struct {
-	Namespace string  `json:"namespace"`
-	Key       *string `json:"key"`
-	KeyB64    *string `json:"key_b64"`
-	CAS       *uint64 `json:"cas"`
+	Namespace string         `json:"namespace"`
+	Key       *string        `json:"key"`
+	KeyB64    *string        `json:"key_b64"`
+	CAS       *uint64        `json:"cas"`
+	History   broker.History `json:"history"`
 }
 
 func (q *key) read(op *broker.Op, kind broker.OpKind) error {
@@ -186,6 +187,9 @@ func (q *key) read(op *broker.Op, kind broker.OpKind) error {
 		return wire.ErrBadKey.With("a key must be 1 to %d bytes long", engine.KVKeyBytesMax)
 	case q.CAS != nil:
 		op.Options.CAS, op.Options.HasCAS = *q.CAS, true
+		op.History = q.History
+	case !q.History.IsZero():
+		return problem.BadJSON.With("history belongs to a cas, so give that too")
 	}
 	op.Key = broker.KeyOf(make([]byte, len(q.Namespace)+1+len(name)), []byte(q.Namespace), name)
 	op.Kind, op.Namespace = kind, op.Key.Full[:len(q.Namespace)]
@@ -197,13 +201,14 @@ type put struct {
 	Key       *string         `json:"key"`
 	KeyB64    *string         `json:"key_b64"`
 	CAS       *uint64         `json:"cas"`
+	History   broker.History  `json:"history"`
 	Value     json.RawMessage `json:"value"`
 	ValueB64  *string         `json:"value_b64"`
 	TTLMs     uint64          `json:"ttl_ms"`
 }
 
 func (q *put) read(op *broker.Op) error {
-	if err := (&key{q.Namespace, q.Key, q.KeyB64, q.CAS}).read(op, broker.OpPut); err != nil {
+	if err := (&key{q.Namespace, q.Key, q.KeyB64, q.CAS, q.History}).read(op, broker.OpPut); err != nil {
 		return err
 	}
 	m, err := (&ndjson.Envelope{Value: q.Value, ValueB64: q.ValueB64}).Record()
@@ -272,7 +277,7 @@ type ack struct {
 }
 
 func (q *ack) read(op *broker.Op) error {
-	receipt, ok := engine.ParseReceipt([]byte(q.Receipt))
+	receipt, ok := broker.ParseReceipt([]byte(q.Receipt))
 	switch {
 	case !engine.ValidName(q.Group):
 		return problem.BadGroup.With("a queue group's name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
@@ -282,6 +287,6 @@ func (q *ack) read(op *broker.Op) error {
 	op.Kind = broker.OpAck
 	op.Topic = []byte(q.Topic)
 	op.Group = []byte(q.Group)
-	op.Receipt = receipt
+	op.Receipt, op.History = receipt.Receipt, receipt.History
 	return nil
 }

@@ -137,7 +137,8 @@ var respell = map[string]string{"Etag": "ETag", "Www-Authenticate": "WWW-Authent
 
 func answerOf(r *http.Response) *Answer {
 	a := &Answer{Status: r.StatusCode, ContentType: r.Header.Get("Content-Type"), Stream: len(r.TransferEncoding) > 0}
-	a.BatchID, _ = strconv.ParseUint(r.Header.Get("Ayder-Batch-Id"), 10, 63)
+	index, _, _ := strings.Cut(r.Header.Get("Ayder-Batch-Id"), ".") // a history may follow
+	a.BatchID, _ = strconv.ParseUint(index, 10, 63)
 	for name, values := range r.Header {
 		switch {
 		case name == "Date", name == "Server-Timing", name == "Connection", name == "Vary", name == "Content-Type",

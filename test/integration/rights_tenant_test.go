@@ -75,7 +75,7 @@ func init() {
 	field := func(g guard, request, pattern string) nameKind {
 		return nameKind{g, func(t *party, _ string) string { return t.must("%s", request).find(pattern) }}
 	}
-	const nextOffset = `Stream-Next-Offset: (\w+)`
+	const nextOffset = `Stream-Next-Offset: ([\w.-]+)`
 	nameKinds = map[string]nameKind{
 		"topic":          {byPrefix, makeTopic},
 		"topic2":         {byPrefix, makeTopic},

@@ -245,22 +245,35 @@ class Calls:
             if error.code != "unknown_key":
                 raise
             return None
-        return Entry(b64decode(entry["value"]), entry["cas"])
+        found = Entry(b64decode(entry["value"]), entry["cas"])
+        found.history = entry.get("history")
+        return found
 
     async def put(
-        self, namespace: str, key: bytes | str, value: bytes | str, *, cas: int | None = None, ttl: float | None = None
+        self,
+        namespace: str,
+        key: bytes | str,
+        value: bytes | str,
+        *,
+        cas: int | None = None,
+        history: str | None = None,
+        ttl: float | None = None,
     ) -> int:
         """Sets a key and returns its new cas. With `cas`, the key must have that one, or for 0 must not exist.
 
+        With the entry's `history` it also fails if a restore has taken that entry back, whatever the cas is now.
         A lost response raises UncertainError: a repeat could undo another's write, or mismatch with its own.
         """
-        query = {"cas": cas, "ttl_ms": to_ms(ttl)}
+        query = {"cas": cas, "history": history, "ttl_ms": to_ms(ttl)}
         call = Call("PUT", path_of("kv", namespace, key), query, to_bytes(value), idempotent=False, write=True)
         return int((await self._transport.do(call))["cas"])
 
-    async def delete(self, namespace: str, key: bytes | str, *, cas: int | None = None) -> None:
-        """Deletes a key if it exists. `cas` is as in put."""
-        call = Call("DELETE", path_of("kv", namespace, key), {"cas": cas}, idempotent=False, write=True)
+    async def delete(
+        self, namespace: str, key: bytes | str, *, cas: int | None = None, history: str | None = None
+    ) -> None:
+        """Deletes a key if it exists. `cas` and `history` are as in put."""
+        query = {"cas": cas, "history": history}
+        call = Call("DELETE", path_of("kv", namespace, key), query, idempotent=False, write=True)
         await self._transport.do(call)
 
     async def atomic(self, ops: Sequence[Op], *, idempotency_key: str | None = None) -> Outcome:

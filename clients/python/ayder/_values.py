@@ -93,11 +93,15 @@ class Outcome(NamedTuple):
     results: list[dict[str, Any]]
 
 
-class Entry(NamedTuple):
-    """A key's value, and the cas with which to change it."""
-
+class _ValueAndCas(NamedTuple):
     value: bytes
     cas: int
+
+
+class Entry(_ValueAndCas):
+    """A key's value, and the cas with which to change it."""
+
+    history: str | None = None  # To pass along with the cas. Programs unpack an entry, so this is no item of it.
 
     @property
     def text(self) -> str:

@@ -18,20 +18,26 @@ def produce(
 
 
 def put(
-    namespace: str, key: bytes | str, value: bytes | str, *, cas: int | None = None, ttl: float | None = None
+    namespace: str,
+    key: bytes | str,
+    value: bytes | str,
+    *,
+    cas: int | None = None,
+    history: str | None = None,
+    ttl: float | None = None,
 ) -> Op:
     """Sets a key. With `cas`, the key must have that one, or for 0 must not exist."""
-    return {"put": {**_key(namespace, key, cas), "value_b64": to_base64(value), "ttl_ms": to_ms(ttl)}}
+    return {"put": {**_key(namespace, key, cas, history), "value_b64": to_base64(value), "ttl_ms": to_ms(ttl)}}
 
 
-def delete(namespace: str, key: bytes | str, *, cas: int | None = None) -> Op:
+def delete(namespace: str, key: bytes | str, *, cas: int | None = None, history: str | None = None) -> Op:
     """Deletes a key if it exists."""
-    return {"delete": _key(namespace, key, cas)}
+    return {"delete": _key(namespace, key, cas, history)}
 
 
-def check(namespace: str, key: bytes | str, cas: int) -> Op:
+def check(namespace: str, key: bytes | str, cas: int, *, history: str | None = None) -> Op:
     """Requires that a key has this cas, or for 0 that it does not exist."""
-    return {"check": _key(namespace, key, cas)}
+    return {"check": _key(namespace, key, cas, history)}
 
 
 def commit(group: str, record: Record) -> Op:
@@ -45,5 +51,6 @@ def ack(job: Job) -> Op:
     return {"ack": {"topic": job.topic, "group": job.group, "receipt": job.receipt}}
 
 
-def _key(namespace: str, key: bytes | str, cas: int | None) -> dict[str, Any]:
-    return {"namespace": namespace, "key_b64": to_base64(key, "a key"), "cas": cas}
+def _key(namespace: str, key: bytes | str, cas: int | None, history: str | None) -> dict[str, Any]:
+    fields = {"namespace": namespace, "key_b64": to_base64(key, "a key"), "cas": cas}
+    return {**fields, "history": history} if history else fields  # Older servers refuse even a null.

@@ -30,6 +30,8 @@ export interface FollowOptions extends Abortable {
 export interface PutOptions extends Abortable {
   /** The key must have this cas, or for 0n must not exist. */
   cas?: bigint;
+  /** That of the entry with `cas`. The write then also fails if a restore has taken that entry back. */
+  history?: string;
   ttlMs?: number;
 }
 
@@ -206,15 +208,16 @@ export class Client {
    * Sets a key and returns its new cas. A lost response throws UncertainError: a repeat could undo another's write, or
    * mismatch with its own.
    */
-  async put(namespace: string, key: string, value: Data, { cas, ttlMs, signal }: PutOptions = {}): Promise<bigint> {
-    const path = pathOf(["kv", namespace, key], { cas, ttl_ms: ttlMs && Math.ceil(ttlMs) });
+  async put(namespace: string, key: string, value: Data, options: PutOptions = {}): Promise<bigint> {
+    const { cas, history, ttlMs, signal } = options;
+    const path = pathOf(["kv", namespace, key], { cas, history, ttl_ms: ttlMs && Math.ceil(ttlMs) });
     const call = { method: "POST", path, body: wire.toBytes(value), write: true, once: true, signal };
     return this.#transport.do(call, (entry: wire.WireEntry) => BigInt(entry.cas));
   }
 
   /** Deletes a key if it exists. */
-  async delete(namespace: string, key: string, { cas, signal }: Omit<PutOptions, "ttlMs"> = {}): Promise<void> {
-    await this.request("DELETE", pathOf(["kv", namespace, key], { cas }), undefined, { signal });
+  async delete(namespace: string, key: string, { cas, history, signal }: Omit<PutOptions, "ttlMs"> = {}): Promise<void> {
+    await this.request("DELETE", pathOf(["kv", namespace, key], { cas, history }), undefined, { signal });
   }
 
   /**

@@ -13,22 +13,29 @@ export function produce(
   return { produce: { topic, partition, expected_offset: expectedOffset, ...envelopeFields({ ...options, value }) } };
 }
 
+/** A key's cas, and the history of the entry that had it. */
+type Version = { cas?: bigint; history?: string };
+
+/** Older servers refuse a history, even if it is null. */
+const historyField = (history?: string) => (history ? { history } : {});
+
 /** Sets a key. With `cas`, the key must have that one, or for 0n must not exist. */
-export function put(namespace: string, key: string, value: Data, options: { cas?: bigint; ttlMs?: number } = {}): Op {
-  const { cas, ttlMs } = options;
-  return { put: { namespace, key, value_b64: toBase64(value), cas, ttl_ms: ttlMs && Math.ceil(ttlMs) } };
+export function put(namespace: string, key: string, value: Data, options: Version & { ttlMs?: number } = {}): Op {
+  const { cas, history, ttlMs } = options;
+  const fields = { namespace, key, value_b64: toBase64(value), cas, ttl_ms: ttlMs && Math.ceil(ttlMs) };
+  return { put: { ...fields, ...historyField(history) } };
 }
 
 /** Deletes a key if it exists. */
-function remove(namespace: string, key: string, { cas }: { cas?: bigint } = {}): Op {
-  return { delete: { namespace, key, cas } };
+function remove(namespace: string, key: string, { cas, history }: Version = {}): Op {
+  return { delete: { namespace, key, cas, ...historyField(history) } };
 }
 
 export { remove as delete };
 
 /** Requires that a key has this cas, or for 0n that it does not exist. */
-export function check(namespace: string, key: string, cas: bigint): Op {
-  return { check: { namespace, key, cas } };
+export function check(namespace: string, key: string, cas: bigint, { history }: Omit<Version, "cas"> = {}): Op {
+  return { check: { namespace, key, cas, ...historyField(history) } };
 }
 
 /** Moves a group's offset past a record. */

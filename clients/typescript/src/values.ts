@@ -67,6 +67,8 @@ export interface Entry {
   value: Uint8Array;
   readonly text: string;
   cas: bigint;
+  /** To pass along with `cas`. Older servers give none. */
+  readonly history?: string;
   /** Parses the value. */
   json<T = unknown>(): T;
 }
@@ -88,6 +90,7 @@ export interface WireKey {
 export interface WireEntry {
   value: string;
   cas: Int64;
+  history?: string;
 }
 
 export interface WireRecord extends WireKey {
@@ -340,7 +343,9 @@ export function makeEntry<T extends EntryFields>(fields: T): Omit<T, keyof Entry
 /** `more` are the other fields of a change. */
 export function toEntry<T extends object>(wire: WireEntry, more?: T): T & Entry {
   // The empty text keeps its place among the fields.
-  return makeEntry({ ...more, value: fromBase64(wire.value), text: "", cas: BigInt(wire.cas) }) as T & Entry;
+  const entry = makeEntry({ ...more, value: fromBase64(wire.value), text: "", cas: BigInt(wire.cas) }) as T & Entry;
+  // It is not enumerable, because programs compare and print entries.
+  return Object.defineProperty(entry, "history", { value: wire.history });
 }
 
 export function toChange(kind: Change["kind"], wire: WireKey & WireEntry): Change {

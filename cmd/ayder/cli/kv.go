@@ -72,8 +72,13 @@ func kvMeta(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
+func historyOfCAS(f *pflag.FlagSet) *string {
+	return f.String("history", "", "the history that came with --cas, so that a version from before a restore fails")
+}
+
 func kvPut(f *pflag.FlagSet) func(*session, []string) error {
 	cas := f.Uint64("cas", 0, "only if the key has this version; 0: only if it does not exist")
+	history := historyOfCAS(f)
 	ttl := ageFlag(f, "ttl", "expire the key after this long")
 	file := f.String("file", "", "read the value from this file")
 	return func(s *session, args []string) error {
@@ -84,6 +89,9 @@ func kvPut(f *pflag.FlagSet) func(*session, []string) error {
 		query := url.Values{}
 		if f.Changed("cas") {
 			query.Set("cas", strconv.FormatUint(*cas, 10))
+		}
+		if *history != "" {
+			query.Set("history", *history)
 		}
 		if *ttl > 0 {
 			query.Set("ttl_ms", strconv.FormatInt(ttl.Milliseconds(), 10))
@@ -107,10 +115,14 @@ func (s *session) value(args []string, file string) ([]byte, error) {
 
 func kvDelete(f *pflag.FlagSet) func(*session, []string) error {
 	cas := f.Uint64("cas", 0, "only if the key has this version")
+	history := historyOfCAS(f)
 	return func(s *session, args []string) error {
 		query := url.Values{}
 		if f.Changed("cas") {
 			query.Set("cas", strconv.FormatUint(*cas, 10))
+		}
+		if *history != "" {
+			query.Set("history", *history)
 		}
 		return s.printAnswer(call{method: http.MethodDelete, path: keyPath(args[0], args[1]), query: query})
 	}

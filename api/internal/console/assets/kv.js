@@ -104,7 +104,7 @@ async function showKey({ main, signal, say }, namespace, key) {
     notice.clear();
     try {
       const [value, meta] = await Promise.all([get(path, { signal }), get(`${path}/meta`, { signal })]);
-      entry = { base64: value.value, cas: value.cas, ttl: meta.ttl_ms };
+      entry = { base64: value.value, cas: value.cas, history: value.history, ttl: meta.ttl_ms };
       showValue(shown, entry, meta.size);
     } catch (e) {
       if (signal.aborted) return;
@@ -158,8 +158,8 @@ async function write(path, { encoding, value, ttl, guard }, entry) {
       throw new Error('The value is not base64.');
     }
   }
-  const cas = { cas: entry?.cas, new: 0, any: undefined }[guard.value];
-  return inWords(() => call('PUT', path, { query: { cas, ttl_ms: ttl.value ? Math.round(Number(ttl.value) * 1000) : undefined }, body }));
+  const condition = { cas: { cas: entry?.cas, history: entry?.history }, new: { cas: 0 }, any: {} }[guard.value];
+  return inWords(() => call('PUT', path, { query: { ...condition, ttl_ms: ttl.value ? Math.round(Number(ttl.value) * 1000) : undefined }, body }));
 }
 
 // inWords says what a conflict means.
@@ -178,7 +178,7 @@ async function inWords(change) {
 async function remove({ key, path, entry, say, list }) {
   const gone = await confirm({
     title: 'Delete this key?', name: key, action: 'Delete the key', text: 'It is deleted only if nobody has changed it since it was shown.',
-    submit: () => inWords(() => call('DELETE', path, { query: { cas: entry.cas } })),
+    submit: () => inWords(() => call('DELETE', path, { query: { cas: entry.cas, history: entry.history } })),
   });
   if (!gone) return;
   location.hash = list;
