@@ -27,7 +27,8 @@ info:
 
     The response to a write, or to a read that only the leader serves, has the header `Ayder-Batch-Id`: a log index that covers
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
-    `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node.
+    `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node. A restore gives indexes out again. With the
+    request header `Ayder-Batch-History: on`, the index is followed by a dot and its history, and is refused once that is lost.
 
     A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that node last had all that was committed, or
     `unknown` if it has not since its start, or for nine hours. From 5 s on, a follower lets nobody wait for messages. It ends its streams with the
@@ -2297,7 +2298,8 @@ paths:
       operationId: setKey
       summary: Set a key to the request body, of at most 1 MiB
       description: |
-        Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice. The key is
+        Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice, unless a
+        restore takes changes back: `history` guards against that. The key is
         the rest of the path, percent-decoded: 1 to 1024 bytes, which may include `/`. A trailing `/meta` is a different call, so
         write `%2Fmeta` for a key that ends that way. Values are written whole, and `Content-Range` gets 400.
 
@@ -2307,6 +2309,7 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
@@ -2326,6 +2329,7 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
@@ -2346,7 +2350,8 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: raw, in: query, description: 'return the raw bytes, with an `ETag`; supports `If-None-Match`', schema: {type: boolean, default: false}}
+        - {name: raw, in: query, description: 'return the raw bytes, with an `ETag` and `Ayder-History`; supports `If-None-Match`', schema: {type: boolean, default: false}}
+        - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -2363,6 +2368,7 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
@@ -2392,7 +2398,7 @@ paths:
       operationId: listKeys
       summary: List a namespace's keys in byte order, or watch it
       description: |
-        With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `expiry_ms` and
+        With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `history`, `expiry_ms` and
         base64 value; `delete` and `expire` have the key and cas. `id` is the change's number, and after a dot its history. The
         stream starts with an id without data, for resuming.
 
@@ -2474,7 +2480,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/stream'
-        - {name: offset, in: query, description: '`-1` (the start, and the default unless live), `now`, or a `Stream-Next-Offset`', schema: {type: string}}
+        - {name: offset, in: query, description: '`-1` (the start, and the default unless live), `now`, or a `Stream-Next-Offset`. One that a restore has taken back, or that is of another server, gets 410', schema: {type: string}}
         - {name: live, in: query, schema: {enum: [long-poll, sse]}}
         - {name: cursor, in: query, description: the last `Stream-Cursor`; it keeps caches from repeating a response, schema: {type: string}}
       responses:
@@ -3267,6 +3273,7 @@ components:
     read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit, so that messages that arrive together on one connection stay together', schema: {type: integer, format: int64, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
+    key_history: {name: history, in: query, description: 'the `history` that came with the version in `cas`, `If-Match` or a read''s `If-None-Match`. If a restore has taken it back, or it is of another server, the key counts as changed', schema: {type: string, maxLength: 64}}
     if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or for `*` must exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Each partition knows only its own keys. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
@@ -3282,7 +3289,7 @@ components:
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
     max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
-    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: integer, format: int64, minimum: 0}}
+    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: string}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
@@ -3791,6 +3798,7 @@ components:
         If `Accept` asks for JSON lines and the evaluation takes over a second: a line
         `{"progress":{"scanned":1,"total":9,"elapsed_ms":1000}}` every second, then the result or an error as the last line.
         Check that line's `ok`, because the status has already been sent. If it never comes, the server stopped or the token was revoked.
+    KeyHistory: {type: string, maxLength: 64, description: 'opaque; send it back beside `cas`, which a restore may give out again. Absent in a mixed cluster, and before the commit'}
     KVChanged:
       type: object
       required: [ok]
@@ -3798,6 +3806,7 @@ components:
         ok: {type: boolean, const: true}
         deleted: {type: boolean, description: of a DELETE}
         cas: {type: integer, format: int64}
+        history: {$ref: '#/components/schemas/KeyHistory'}
         sealed: {type: boolean, const: true}
         durable: {type: boolean}
         mode: {const: sealed}
@@ -3815,12 +3824,14 @@ components:
       properties:
         value: {type: string, contentEncoding: base64}
         cas: {type: integer, format: int64}
+        history: {$ref: '#/components/schemas/KeyHistory'}
         role: {const: follower}
     KVMeta:
       type: object
       required: [cas, ttl_ms, size]
       properties:
         cas: {type: integer, format: int64}
+        history: {$ref: '#/components/schemas/KeyHistory'}
         ttl_ms: {type: [integer, 'null'], format: int64, description: the time remaining}
         size: {type: integer, format: int64, description: of the value in bytes}
         role: {const: follower}
@@ -3840,6 +3851,7 @@ components:
               ttl_ms: {type: [integer, 'null'], format: int64}
               size: {type: integer, format: int64}
         count: {type: integer, format: int64}
+        history: {$ref: '#/components/schemas/KeyHistory'}
         last_event_id: {type: string, description: pass it as Last-Event-ID to watch for changes made after this page}
         truncated: {type: boolean, description: more may follow}
         next_after: {type: string}
@@ -4155,7 +4167,7 @@ components:
                 required: [attempt, receipt]
                 properties:
                   attempt: {type: integer, format: int64, description: 'how many times it has been delivered and not released, including this time'}
-                  receipt: {type: string, description: identifies this delivery; opaque and URL-safe}
+                  receipt: {type: string, description: 'identifies this delivery; opaque and URL-safe. It is stale if a restore has taken its lease back'}
         count: {type: integer, format: int64}
         lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
         limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
@@ -4450,6 +4462,7 @@ components:
             key: {type: string}
             key_b64: {type: string, contentEncoding: base64}
             cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+            history: {$ref: '#/components/schemas/KeyHistory'}
             value: {description: 'a string is stored as its text, any other JSON as it is'}
             value_b64: {type: string, contentEncoding: base64}
             ttl_ms: {type: integer, format: int64, minimum: 0}
@@ -4462,6 +4475,7 @@ components:
             key: {type: string}
             key_b64: {type: string, contentEncoding: base64}
             cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+            history: {$ref: '#/components/schemas/KeyHistory'}
         check:
           type: object
           additionalProperties: false
@@ -4471,6 +4485,7 @@ components:
             key: {type: string}
             key_b64: {type: string, contentEncoding: base64}
             cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+            history: {$ref: '#/components/schemas/KeyHistory'}
         commit:
           type: object
           additionalProperties: false
@@ -4497,6 +4512,7 @@ components:
         ok: {type: boolean, const: true}
         durable: {type: boolean, const: true}
         batch_id: {type: integer, format: int64, description: 'of a duplicate, that of the first attempt; 0 if there was nothing to write'}
+        history: {$ref: '#/components/schemas/KeyHistory'}
         duplicate: {type: boolean, description: with an idempotency key}
         results:
           type: array
