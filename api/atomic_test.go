@@ -105,7 +105,8 @@ func TestAtomicWritesOneFrame(t *testing.T) {
 			`{"commit":{"topic":"t","group":"g","partition":0,"offset":1}}`))
 		mustBeJSON(t, m, fmt.Sprintf(`{"ok":true,"durable":true,"batch_id":%d,"results":[{},{"cas":1},{"cas":1},`+
 			`{"deleted":true,"cas":2},{"deleted":false},{},{"partition":1,"offset":0},{"partition":1,"offset":1},`+
-			`{"partition":2,"offset":0},{"partition":2,"offset":1},{}]}`, before+1))
+			`{"partition":2,"offset":0},{"partition":2,"offset":1},{}],"history":%q}`, before+1,
+			f.broker.HistoryAt(uint64(before+1)).AppendTo(nil)))
 		if n := f.frameCount() - before; n != 1 {
 			t.Errorf("%d frames", n)
 		}

@@ -34,8 +34,11 @@ func TestKVLife(t *testing.T) {
 		f.kv("GET", "ns/k", "", 404, "error", "unknown_key")
 		f.kv("GET", "ns/k/meta", "", 404, "error", "unknown_key")
 		f.kv("DELETE", "ns/k", "", 200, "ok", true, "deleted", false)
-		f.kv("POST", "ns/k?cas=0", "one", 200, "ok", true, "cas", 1, "sealed", true, "durable", true, "mode", "sealed",
-			"synced", true, "batch_id", 1)
+		first := f.kv("POST", "ns/k?cas=0", "one", 200, "ok", true, "cas", 1, "sealed", true, "durable", true,
+			"mode", "sealed", "synced", true)
+		if first["batch_id"] != float64(f.frameCount()) {
+			t.Fatal(first)
+		}
 		f.kv("POST", "ns/k?cas=0", "x", 409, "error", "cas_mismatch", "current", 1)
 		f.kv("PUT", "ns/k?cas=1", "two", 200, "cas", 2)
 		f.kv("GET", "ns/k", "", 200, "value", b64("two"), "cas", 2)

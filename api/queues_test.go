@@ -389,7 +389,7 @@ func TestTakeIsAnsweredOnlyWhenItsLeaseIsCommitted(t *testing.T) {
 func TestQueuesWaitForEveryMemberOnce(t *testing.T) {
 	var known atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return feature != raftlog.FeatureQueues || known.Load() }
+		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureQueues || known.Load() }
 	})
 	f.create(1)
 	try := func(status int) {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"sort"
 	"strconv"
@@ -127,11 +128,15 @@ func ParseHistory(text []byte) (History, bool) {
 	return h, true
 }
 
-// UnmarshalText reads a history in a request's body. An empty one says nothing.
-func (h *History) UnmarshalText(text []byte) error {
-	parsed, ok := ParseHistory(text)
-	if !ok && len(text) > 0 {
-		return errors.New("history is truncated or did not come from a response")
+// UnmarshalJSON reads a history in a request's body. One that is empty or null says nothing.
+func (h *History) UnmarshalJSON(value []byte) error {
+	var text string
+	if json.Unmarshal(value, &text) != nil {
+		return errors.New("must be a string")
+	}
+	parsed, ok := ParseHistory([]byte(text))
+	if !ok && text != "" {
+		return errors.New("is truncated or did not come from a response")
 	}
 	*h = parsed
 	return nil
