@@ -92,9 +92,14 @@ func CheckOp(namespace, key string, cas uint64) Op {
 	return newOp("check", keyFields(namespace, key, IfCAS(cas)))
 }
 
-// CommitOp moves a group's offset past a record.
+// CommitOp moves a group's offset past a record. It fails with [ErrDiverged] if a restore has taken the record back, or
+// its topic was made anew.
 func CommitOp(group string, r Record) Op {
-	return newOp("commit", object{"topic": r.Topic, "group": group, "partition": r.Partition, "offset": r.Offset + 1})
+	fields := object{"topic": r.Topic, "group": group, "partition": r.Partition, "offset": r.Offset + 1}
+	if r.History != "" {
+		fields["history"] = r.History
+	}
+	return newOp("commit", fields)
 }
 
 // AckOp finishes a job, and fails with [ErrStaleReceipt] if that is no longer this worker's. So the other operations

@@ -25,6 +25,9 @@ type Group struct {
 	UntilEnd bool
 	// ManualCommit leaves all commits to [Consumer.Commit], or to [CommitOp].
 	ManualCommit bool
+	// OnReset is told when the member does not go on where it was, before the records that follow. It is called on the
+	// goroutine of the loop or of [Consumer.Commit], after [Options.OnWarning] has been told.
+	OnReset func(OffsetReset)
 }
 
 // Start is where a new group begins. The zero value is the oldest message.
@@ -92,8 +95,8 @@ func (c *Consumer) Batches(ctx context.Context, size int, wait time.Duration) it
 // Commit commits all that the latest loop has yielded, including the current message or batch. Call it in the body, or
 // after the loop. It goes on for up to 5 seconds after ctx has ended.
 //
-// If partitions have gone to another member since the last commit, the error matches [ErrFenced]. Their messages are
-// then delivered again, and the loop can go on.
+// If partitions have gone to another member since the last commit, or a restore has taken their messages back, the
+// error matches [ErrFenced]. The loop can go on, and then reads from the group's offsets.
 func (c *Consumer) Commit(ctx context.Context) error {
 	if c.member == nil {
 		return nil

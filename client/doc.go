@@ -5,7 +5,7 @@
 //
 //   - [Client.Produce] and [Client.ProduceBatch] store messages once and wait for them. A [Producer] batches a stream.
 //   - [Client.Consume] and [Client.Batches] share topics among the members of a group. A [Consumer] can also commit by
-//     itself. [Client.Read] follows one partition.
+//     itself. [Client.Read] and [Client.ReadFrom] follow one partition. An [OffsetReset] tells of a restore or a loss.
 //   - [Client.Work] runs the jobs of a queue.
 //   - [Client.KV] has keys with compare-and-set and watches.
 //   - [Client.Do] and [Client.Stream] reach every other route.

@@ -32,6 +32,7 @@ const (
 	ErrCASMismatch  Code = "cas_mismatch"
 	ErrStaleReceipt Code = "stale_receipt"
 	ErrFenced       Code = "fenced"
+	ErrDiverged     Code = "diverged"
 )
 
 // Error returns the code.
@@ -39,13 +40,14 @@ func (c Code) Error() string { return string(c) }
 
 // Error is a response that is not a success.
 type Error struct {
-	Status  int         `json:"-"`
-	Code    string      `json:"error"` // empty if the response is not Ayder's, but a proxy's
-	Message string      `json:"message"`
-	Reason  string      `json:"reason"` // why the server is not ready
-	Index   *int        `json:"index"`  // of the operation that [Client.Atomic] was refused for, if it was one
-	Header  http.Header `json:"-"`
-	Body    []byte      `json:"-"` // the response, for the fields that only some codes have
+	Status  int           `json:"-"`
+	Code    string        `json:"error"` // empty if the response is not Ayder's, but a proxy's
+	Message string        `json:"message"`
+	Reason  string        `json:"reason"` // why the server is not ready
+	Index   *int          `json:"index"`  // of the operation that [Client.Atomic] was refused for, if it was one
+	Resets  []OffsetReset `json:"resets"` // why a position is not valid
+	Header  http.Header   `json:"-"`
+	Body    []byte        `json:"-"` // the response, for the fields that only some codes have
 }
 
 // Error returns the server's message, with status and code.

@@ -31,6 +31,7 @@ type member struct {
 	topicsWithOffset []string // the topics in which the group is known to have an offset
 	lost             error    // why it has to join again, if the caller's commit has shown that
 	forgotten        bool     // messages were yielded that the caller's next commit can no longer cover
+	resets           map[topicPartition]*resetState
 
 	batching
 	open     []Record    // the batch that is filling
@@ -61,16 +62,27 @@ type pollResponse struct {
 		topicPartition
 		Next      uint64 `json:"next_offset"`
 		Committed uint64 `json:"committed_offset"` // only a lower bound, because --commit-is last takes 1 off
+		History   string
 	}
+	Resets     []OffsetReset
 	Truncated  bool
 	Generation uint64
 	Revoked    []topicPartition
+}
+
+func (p *pollResponse) histories() map[topicPartition]string {
+	all := make(map[topicPartition]string, len(p.Partitions))
+	for _, end := range p.Partitions {
+		all[end.topicPartition] = end.History
+	}
+	return all
 }
 
 func newMember(c *Client, g Group) *member {
 	m := &member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
 	m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
 	m.pageSize, m.progress = newPageSize(m.Session), map[topicPartition]*progress{}
+	m.resets = map[topicPartition]*resetState{}
 	if len(g.Topics) > 0 {
 		m.header = http.Header{topicHeader: {url.PathEscape(g.Topics[0])}}
 	}
@@ -100,9 +112,13 @@ func (m *member) run(ctx context.Context, b batching) (err error) {
 	return err
 }
 
-// lostPartitions reports whether some have gone to another member, or with their topic.
+// lostPartitions reports whether some have gone to another member, or with their topic or its history. A server that
+// was downgraded refuses the field history.
 func lostPartitions(err error) bool {
-	codes := []Code{ErrFenced, "unknown_member", "unknown_group", ErrUnknownTopic, "unknown_partition"}
+	codes := []Code{
+		ErrFenced, ErrDiverged, "unknown_member", "unknown_group", ErrUnknownTopic, "unknown_partition",
+		"unknown_field",
+	}
 	return err != nil && slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
 }
 
@@ -152,10 +168,13 @@ func (m *member) page(ctx context.Context) error {
 	if err != nil || p == nil {
 		return err
 	}
+	if err := m.noteResets(ctx, p); err != nil {
+		return err
+	}
 	m.ends = ends                     // They are whole only if it was a member then, which the poll has shown.
 	if p.Generation != m.generation { // A partition may now be another of the same name.
 		m.generation = p.Generation
-		maps.DeleteFunc(m.progress, func(_ topicPartition, at *progress) bool { return at.read <= at.committed })
+		maps.DeleteFunc(m.progress, func(_ topicPartition, at *progress) bool { return at.read.offset <= at.committed })
 		m.topicsWithOffset = nil
 		for held := range m.progress { // commitFirstOffsets would commit what it holds.
 			m.topicsWithOffset = append(m.topicsWithOffset, held.Topic)
@@ -164,12 +183,13 @@ func (m *member) page(ctx context.Context) error {
 	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
 		return m.releaseRevoked(ctx, p.Revoked)
 	}
-	if err := m.commitFirstOffsets(ctx, p); err != nil {
+	histories := p.histories()
+	if err := m.commitFirstOffsets(ctx, p, histories); err != nil {
 		return err
 	}
 	taken := 0
 	for taken < len(p.Messages) && (taken == 0 || !m.heartbeats.hasGenerationAfter(m.generation)) {
-		m.take(&p.Messages[taken])
+		m.take(&p.Messages[taken], histories)
 		taken++
 		if len(m.open) == m.size {
 			if err := m.deliver(ctx); err != nil || m.stopped {
@@ -210,7 +230,7 @@ func (m *member) poll(ctx context.Context) (*pollResponse, error) {
 	q.Query.Set("member", m.Member)
 	q.Query.Set("generation", strconv.FormatUint(m.generation, 10))
 	m.pageSize.limit(&q)
-	if ahead := m.uncommitted(func(at *progress) uint64 { return at.read }); len(ahead) > 0 {
+	if ahead := m.uncommitted(func(at *progress) historyOffset { return at.read }); len(ahead) > 0 {
 		q.Method, q.ReadOnly = http.MethodPost, true
 		q.Body, _ = json.Marshal(object{"offsets": ahead}) // These types cannot fail.
 	}
@@ -218,6 +238,7 @@ func (m *member) poll(ctx context.Context) (*pollResponse, error) {
 	p := new(pollResponse)
 	switch err := m.client.DoJSON(ctx, q, p); {
 	case !errors.Is(err, Code("method_not_allowed")):
+		m.report(resetsOf(err)...)
 		return p, err
 	case len(m.open) == 0 || m.wait == 0:
 		return nil, fmt.Errorf("reading on without a commit needs a server of version 0.4.0 or newer: %w", err)
@@ -228,15 +249,17 @@ func (m *member) poll(ctx context.Context) (*pollResponse, error) {
 }
 
 // take adds a message to the open batch.
-func (m *member) take(e *envelope) {
+func (m *member) take(e *envelope, histories map[topicPartition]string) {
 	if len(m.open) == 0 && m.wait > 0 {
 		m.openedAt = time.Now()
 	}
-	at := m.progressIn(topicPartition{e.Topic, e.Partition})
-	if at.read == at.yielded {
+	p := topicPartition{e.Topic, e.Partition}
+	at, history := m.progressIn(p), histories[p]
+	if at.read.offset == at.yielded.offset {
 		m.inOpen = append(m.inOpen, at)
 	}
-	at.read, m.open = e.Offset+1, append(m.open, e.record(e.Topic))
+	at.read = historyOffset{e.Offset + 1, history}
+	m.open = append(m.open, e.record(e.Topic, history))
 }
 
 // deliver yields the open batch, if there is one.

@@ -10,9 +10,9 @@ import (
 
 // progress is how far a member has come in one partition. Each offset is that of the next message.
 type progress struct {
-	read      uint64 // into a batch
-	yielded   uint64
-	handled   uint64 // the loop has asked for more
+	read      historyOffset // into a batch
+	yielded   historyOffset
+	handled   historyOffset // the loop has asked for more
 	committed uint64
 }
 
@@ -21,6 +21,7 @@ type partitionOffset struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
 	Offset    uint64 `json:"offset"`
+	History   string `json:"history,omitempty"`
 }
 
 func (m *member) progressIn(p topicPartition) *progress {
@@ -33,10 +34,10 @@ func (m *member) progressIn(p topicPartition) *progress {
 }
 
 // uncommitted lists one of the offsets of each partition, where that is beyond the commit.
-func (m *member) uncommitted(offset func(*progress) uint64) (list []partitionOffset) {
+func (m *member) uncommitted(stage func(*progress) historyOffset) (list []partitionOffset) {
 	for p, at := range m.progress {
-		if offset(at) > at.committed {
-			list = append(list, partitionOffset{p.Topic, p.Partition, offset(at)})
+		if next := stage(at); next.offset > at.committed {
+			list = append(list, partitionOffset{p.Topic, p.Partition, next.offset, next.history})
 		}
 	}
 	return list
@@ -46,7 +47,7 @@ func (m *member) uncommitted(offset func(*progress) uint64) (list []partitionOff
 func (m *member) forget(partitions []topicPartition) (repeats bool) {
 	for _, p := range partitions {
 		at := m.progressIn(p)
-		repeats = repeats || at.yielded > at.committed
+		repeats = repeats || at.yielded.offset > at.committed
 		delete(m.progress, p)
 	}
 	m.forgotten = m.forgotten || (repeats && m.ManualCommit && m.lost == nil)
@@ -58,23 +59,24 @@ func (m *member) skipGaps(p *pollResponse) {
 	for _, end := range p.Partitions {
 		at := m.progressIn(end.topicPartition)
 		at.committed = max(at.committed, end.Committed)
-		if !m.ManualCommit && at.handled == at.read {
-			at.read = end.Next
-			at.yielded = end.Next
-			at.handled = end.Next
+		if !m.ManualCommit && at.handled.offset == at.read.offset {
+			at.read = historyOffset{end.Next, end.History}
+			at.yielded = at.read
+			at.handled = at.read
 		}
 	}
 }
 
 // commitFirstOffsets commits the offset of the first message of each topic. In one that has appeared since the join,
 // the group has no offset, so if the caller failed at that message, the Start of its next run would skip it.
-func (m *member) commitFirstOffsets(ctx context.Context, p *pollResponse) error {
+func (m *member) commitFirstOffsets(ctx context.Context, p *pollResponse, histories map[topicPartition]string) error {
 	if m.Start == (Start{}) {
 		return nil
 	}
 	for i := range p.Messages {
 		if e := &p.Messages[i]; !slices.Contains(m.topicsWithOffset, e.Topic) {
-			if err := m.commit(ctx, []partitionOffset{{e.Topic, e.Partition, e.Offset}}); err != nil {
+			first := partitionOffset{e.Topic, e.Partition, e.Offset, histories[topicPartition{e.Topic, e.Partition}]}
+			if err := m.commit(ctx, []partitionOffset{first}); err != nil {
 				return err
 			}
 			m.topicsWithOffset = append(m.topicsWithOffset, e.Topic)
@@ -88,10 +90,10 @@ func (m *member) commitHandled(ctx context.Context) error {
 	if m.ManualCommit || m.lost != nil {
 		return nil
 	}
-	err := m.commit(ctx, m.uncommitted(func(at *progress) uint64 { return at.handled }))
+	err := m.commit(ctx, m.uncommitted(func(at *progress) historyOffset { return at.handled }))
 	if err != nil { // The end of the loop is not to spend as long on it again.
 		for _, at := range m.progress {
-			at.handled = 0
+			at.handled = historyOffset{}
 		}
 	}
 	return err
@@ -101,7 +103,7 @@ func (m *member) commitHandled(ctx context.Context) error {
 func (m *member) commitYielded(ctx context.Context) error {
 	err := m.lost
 	if err == nil {
-		err = m.commit(ctx, m.uncommitted(func(at *progress) uint64 { return at.yielded }))
+		err = m.commit(ctx, m.uncommitted(func(at *progress) historyOffset { return at.yielded }))
 	}
 	switch {
 	case lostPartitions(err):
@@ -123,17 +125,20 @@ func (m *member) commit(ctx context.Context, offsets []partitionOffset) error {
 	ctx, cancel := outlast(ctx, cleanupTimeout)
 	defer cancel()
 	body := object{"offsets": offsets}
-	if m.joined { // After the loop nothing is left to fence, and a commit never moves back what another has committed.
+	if m.joined { // After the loop only histories are checked. No commit moves back what another has committed.
 		body["member"], body["generation"] = m.Member, m.generation
 	}
 	switch err := m.client.post(ctx, m.request("/commit"), body, nil); {
 	case err != nil && ctx.Err() != nil: // This must not pass for the quiet end that the caller has asked for.
 		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
 	case err != nil:
+		m.report(resetsOf(err)...)
 		return err
 	}
 	for _, o := range offsets {
-		m.progressIn(topicPartition{o.Topic, o.Partition}).committed = o.Offset
+		p := topicPartition{o.Topic, o.Partition}
+		m.progressIn(p).committed = o.Offset
+		m.resetStateIn(p).noteCommit(historyOffset{o.Offset, o.History})
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (m *member) stopWithOthers(ctx context.Context, p *pollResponse) error {
 		delete(others, own.topicPartition)
 	}
 	m.othersLeft = false
-	if len(others) > 0 && len(m.uncommitted(func(at *progress) uint64 { return at.yielded })) == 0 {
+	if len(others) > 0 && len(m.uncommitted(func(at *progress) historyOffset { return at.yielded })) == 0 {
 		partitions, err := m.describe(ctx)
 		if err != nil {
 			return err
@@ -89,7 +89,7 @@ func gapsLeft(p *pollResponse, partitions []groupPartition) (list []partitionOff
 	}
 	for _, own := range p.Partitions {
 		if own.Next > committed[own.topicPartition] {
-			list = append(list, partitionOffset{own.Topic, own.Partition, own.Next})
+			list = append(list, partitionOffset{own.Topic, own.Partition, own.Next, own.History})
 		}
 	}
 	return list

@@ -336,7 +336,7 @@ func TestAFlushThatGivesUpIsUncertain(t *testing.T) {
 
 func TestRecordsAndJobsPrintAsText(t *testing.T) {
 	m := Message{Key: []byte("k"), Value: []byte("é\xff"), Headers: map[string]string{"h": "1"}}
-	r := Record{"t", Position{1, 7}, m}
+	r := Record{Topic: "t", Position: Position{1, 7}, Message: m}
 	got := fmt.Sprint(r, "; ", Job{Record: Record{Topic: "t", Message: Message{Null: true}}, Attempt: 2})
 	if want := `t/1@7 key="k" headers=["h":"1"] value="é\xff"; t/0@0 value=null attempt=2`; got != want {
 		t.Errorf("%s, want %s", got, want)
@@ -355,7 +355,7 @@ func TestAGroupWithAStartHasAnOffsetBeforeItsFirstMessage(t *testing.T) {
 		return respond(200, `{"messages":[{"topic":"t"},{"topic":"t","offset":1},{"topic":"u","offset":7}]}`)
 	}, func(t *testing.T, c *Client) {
 		for _, err := range c.Consume(t.Context(), Group{Topics: []string{"t", "u"}, Start: AtEnd()}) {
-			if want := []partitionOffset{{"t", 0, 0}, {"u", 0, 7}}; err != nil || !slices.Equal(commits, want) {
+			if want := []partitionOffset{{"t", 0, 0, ""}, {"u", 0, 7, ""}}; err != nil || !slices.Equal(commits, want) {
 				t.Errorf("commits %v, want %v: %v", commits, want, err)
 			}
 			break
@@ -390,7 +390,7 @@ func TestAGroupWithAStartHasAnOffsetInATopicMadeAnew(t *testing.T) {
 				break
 			}
 		}
-		if want := []partitionOffset{{"t", 0, 7}, {"t", 0, 9}, {"t", 0, 0}}; !slices.Equal(commits, want) {
+		if want := []partitionOffset{{"t", 0, 7, ""}, {"t", 0, 9, ""}, {"t", 0, 0, ""}}; !slices.Equal(commits, want) {
 			t.Errorf("commits %v, want %v", commits, want)
 		}
 	})

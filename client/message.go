@@ -33,6 +33,10 @@ type Record struct {
 	Topic string
 	Position
 	Message
+	// History names the log that the offset belongs to. Store it with the offset, for [Reader.History] and
+	// [Client.CheckOffset]. It is opaque, and may differ when a message is read again. Jobs and older servers have
+	// none.
+	History string `json:",omitempty"`
 }
 
 // String shows where a record is and what it holds, with its key and value as quoted text.
@@ -100,9 +104,9 @@ type envelope struct {
 	Receipt string
 }
 
-func (e *envelope) record(topic string) Record {
+func (e *envelope) record(topic, history string) Record {
 	m := Message{Key: e.Key, Value: e.Value, Null: e.Null, Headers: e.headers(), Time: time.UnixMilli(e.TimeMs)}
-	return Record{topic, e.Position, m}
+	return Record{topic, e.Position, m, history}
 }
 
 // headers decodes binary values, which come in base64: in pairs, or with _b64 after the name.

@@ -4,7 +4,7 @@ from . import op
 from ._async import AsyncClient, AsyncConsumer
 from ._blocking import Client, Consumer
 from ._errors import AyderError, CasMismatchError, ClosedError, Reject, ServerError, UnavailableError, UncertainError
-from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Topic
+from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Reset, Topic
 
 __all__ = [
     "AsyncClient",
@@ -23,6 +23,7 @@ __all__ = [
     "Position",
     "Record",
     "Reject",
+    "Reset",
     "ServerError",
     "Topic",
     "UnavailableError",

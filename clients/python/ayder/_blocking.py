@@ -110,7 +110,7 @@ class Client:
     After a fork it opens new connections, and its iterators stay with the parent. To trust your own authority, pass
     `tls=ssl.create_default_context(cafile=...)`. Proxy variables are ignored.
 
-    The logger "ayder" warns of failed jobs and of work that will be repeated, and has each retry at level INFO.
+    The logger "ayder" warns of failed jobs, resets and work that will be repeated, and has each retry at level INFO.
     """
 
     def __init__(
@@ -142,6 +142,7 @@ class Client:
     consume = _consuming(Calls._consume)
     batches = _consuming(Calls._batches)
     follow = _streaming(Calls._follow)
+    check_offset = _blocking(Calls.check_offset)
     get = _blocking(Calls.get)
     put = _blocking(Calls.put)
     atomic = _blocking(Calls.atomic)

@@ -16,6 +16,7 @@ from ._group import Member, Start, Subscription
 from ._http import Server
 from ._io import IO
 from ._queue import Worker
+from ._resets import Offset, OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._streams import Event, Stream
 from ._transport import Call, Transport, path_of
@@ -28,6 +29,7 @@ from ._values import (
     Partition,
     Position,
     Record,
+    Reset,
     Topic,
     bytes_field,
     envelope,
@@ -163,6 +165,7 @@ class Calls:
         start: Start = "earliest",
         until_end: bool = False,
         auto_commit: bool = True,
+        on_reset: OnReset | None = None,
     ) -> Member[Record]:
         """Joins a group, and yields the messages of this member's partitions at least once.
 
@@ -172,8 +175,11 @@ class Calls:
         `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
         group has read what was there at its beginning. Only one process at a time may use a `member`'s name. A topic
         that appears while the loop runs is read from its beginning.
+
+        If the member does not go on where it was, as after a restore, it logs a warning. It then passes a Reset to
+        `on_reset`, before the records that follow. An AsyncClient awaits what that returns.
         """
-        asked = Subscription(topics, group, session, member, start, until_end, auto_commit)
+        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset)
         return Member(self._transport, asked, itemgetter(0))
 
     def _batches(
@@ -188,12 +194,13 @@ class Calls:
         start: Start = "earliest",
         until_end: bool = False,
         auto_commit: bool = True,
+        on_reset: OnReset | None = None,
     ) -> Member[list[Record]]:
         """Is like consume, but yields lists that count as handled together. If the loop fails, a list comes again.
 
         A list is never empty. It is yielded when it has `size` records, or `wait` after its first one came.
         """
-        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, size, wait, page_size=None)
+        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset, size, wait, None)
         return Member(self._transport, asked, list)
 
     def _follow(
@@ -205,21 +212,38 @@ class Calls:
         key: bytes | str | None = None,
         key_prefix: bytes | str | None = None,
         header: str | None = None,
+        on_reset: OnReset | None = None,
     ) -> Stream[Record]:
         """Yields a whole topic from `start`, or after a message's `cursor`. The filter `header` is "name:value".
 
         The topic must exist. Nothing is committed, and a lost connection is resumed. If the next messages are gone, it
-        raises ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its `details`.
+        raises ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its `details`. After a restore
+        or a repair it goes on by itself. `on_reset` is as in consume, and is told in all these cases.
         """
 
-        def to_record(event: Event) -> Record:
-            if event.name == "reset":
-                message = f"the position in {topic} is gone ({event.data['reason']})"
-                raise ServerError(410, {"error": "cursor_gone", "message": message, "earliest_cursor": event.cursor})
-            return Record(cursor=event.cursor, **record_fields(topic, event.data))
+        async def to_record(event: Event) -> Record | None:
+            if event.name != "reset":
+                history = (event.cursor or "").partition(".")[2] or None
+                return Record(cursor=event.cursor, history=history, **record_fields(topic, event.data))
+            resets = resets_in(event.data)
+            for reset in resets:
+                await tell_reset(reset, on_reset, "follow")
+            if resets and all(reset.reason in ("restored", "repaired") for reset in resets):
+                return None
+            message = f"the position in {topic} is gone ({event.data['reason']})"
+            gone = {"error": "cursor_gone", "message": message, "earliest_cursor": event.cursor}
+            raise ServerError(410, event.data | gone)
 
         query = {"offset": start, "key": key, "key_prefix": key_prefix, "header": header}
         return Stream(self._transport, path_of("broker", "consume", topic, "follow"), query, cursor, to_record)
+
+    async def check_offset(self, topic: str, partition: int, offset: int, history: str | None) -> Reset | None:
+        """Is for programs that store offsets. It takes the offset after a record, and the record's history.
+
+        It returns None unless a restore has taken that record back, or its topic was made anew: then other messages
+        get the offsets from `to_offset` on. Without a history, it always returns None.
+        """
+        return await check_offset(self._transport, topic, partition, Offset(offset, history))
 
     async def work(
         self,
@@ -294,7 +318,7 @@ class Calls:
     def _watch(self, namespace: str, *, prefix: bytes | str | None = None) -> Stream[Change]:
         """Yields the keys that exist, between a "reset" and a "synced", and then every change."""
 
-        def to_change(event: Event) -> Change:
+        async def to_change(event: Event) -> Change:
             value = b64decode(event.data["value"]) if event.name == "put" else None
             return Change(event.name, bytes_field(event.data, "key") or b"", value, event.data.get("cas", 0))
 

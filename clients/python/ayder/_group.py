@@ -16,16 +16,25 @@ from urllib.parse import quote
 
 from ._errors import AyderError, ClosedError, ServerError, log
 from ._io import Signal, Task
+from ._resets import GroupResets, Offset, OnReset, resets_in
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
 from ._values import Record, record_fields, to_ms
 
-PARTITIONS_LOST = ("fenced", "unknown_member", "unknown_group", "unknown_topic", "unknown_partition")
+PARTITIONS_LOST = (
+    "fenced",
+    "diverged",
+    "unknown_member",
+    "unknown_group",
+    "unknown_topic",
+    "unknown_partition",
+    "unknown_field",  # A server that was downgraded refuses histories.
+)
 PAGE_MESSAGES, PAGE_MESSAGES_MAX = 100, 1000
 PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 1 << 20
 END_POLL_SECONDS = 0.2  # A member that waits for others to reach the end asks this often.
 
 Start = Literal["earliest", "latest"] | datetime
-Offsets = dict[tuple[str, int], int]  # It has the next offset to read, by topic and partition.
+Offsets = dict[tuple[str, int], Offset]  # Its keys are a topic and a partition.
 T = TypeVar("T")
 
 
@@ -40,6 +49,7 @@ class Subscription:
     start: Start
     until_end: bool
     auto_commit: bool
+    on_reset: OnReset | None
     size: int = 1
     wait: float = 0
     page_size: int | None = PAGE_MESSAGES  # With None, a page is what a batch still lacks.
@@ -76,9 +86,10 @@ class Member(Generic[T]):
         self._page, self._page_bytes = Page(), PAGE_BYTES_FIRST
         self._current: Offsets = {}  # This is what was yielded last, unless it is committed.
         self._handled: Offsets = {}  # This is what was yielded before that, unless it is committed.
-        self._committed_ends: Offsets = {}
+        self._committed_ends: dict[tuple[str, int], int] = {}
+        self._resets = GroupResets(transport, subscription.group, subscription.on_reset)
         self._refusal: ServerError | None = None  # The next commit() owes the program this.
-        self._end_offsets: Offsets | None = None  # until_end reads up to here.
+        self._end_offsets: dict[tuple[str, int], int] | None = None  # until_end reads up to here.
 
         self._stop, self._left = Signal(), Signal()
         self._leaving = threading.Lock()  # Whoever gets it first leaves, and it is never released.
@@ -142,8 +153,10 @@ class Member(Generic[T]):
         while True:
             while self._page.messages and len(records) < self._subscription.size:
                 fields = self._page.messages.popleft()
-                records.append(Record(**record_fields(fields["topic"], fields)))
-                reached[fields["topic"], fields["partition"]] = fields["offset"] + 1
+                place = fields["topic"], fields["partition"]
+                history = self._page.ends[place].history
+                records.append(Record(history=history, **record_fields(fields["topic"], fields)))
+                reached[place] = Offset(fields["offset"] + 1, history)
             if records:
                 due = min(due, monotonic() + self._subscription.wait)
                 if (
@@ -207,6 +220,7 @@ class Member(Generic[T]):
         try:
             page = await self._transport.do(call)
         except ServerError as error:
+            await self._resets.report(resets_in(error.details))
             if error.status != 405 or not held:
                 raise
             if reached:
@@ -216,10 +230,11 @@ class Member(Generic[T]):
         if page["generation"] != self._generation:
             self._mark_topics_without_offset(held)
         self._generation, self._renewed_at = page["generation"], max(self._renewed_at, sent_at)
-        ends = {_topic_partition(p): p["next_offset"] for p in page["partitions"]}
+        ends = {_topic_partition(p): Offset(p["next_offset"], p.get("history")) for p in page["partitions"]}
         revoked = list(map(_topic_partition, page["revoked"]))
         self._page = Page(revoked=revoked)  # If the commit fails, the messages are fetched again.
-        await self._commit_first_offsets(page["messages"])
+        await self._resets.note_page(page, stop=self._stop, budget=self._budget)
+        await self._commit_first_offsets(page["messages"], ends)
         self._page = Page(deque(page["messages"]), ends, revoked, page["truncated"], polled=True)
         return True
 
@@ -228,11 +243,12 @@ class Member(Generic[T]):
         if self._subscription.start != "earliest":
             self._topics_without_offset |= set(self._topics) - {topic for topic, _ in held}
 
-    async def _commit_first_offsets(self, messages: list[Any]) -> None:
+    async def _commit_first_offsets(self, messages: list[Any], ends: Offsets) -> None:
         """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""
         for fields in messages:
             if fields["topic"] in self._topics_without_offset:
-                await self._commit({_topic_partition(fields): fields["offset"]})
+                place = _topic_partition(fields)
+                await self._commit({place: Offset(fields["offset"], ends[place].history)})
                 self._topics_without_offset.remove(fields["topic"])
 
     def _fit_pages(self, size: int, seconds: float) -> None:
@@ -246,7 +262,7 @@ class Member(Generic[T]):
         page, goal = self._page, self._end_offsets
         if goal is None or not page.polled or page.revoked:
             return False
-        return not page.truncated or all(end >= goal.get(place, 0) for place, end in page.ends.items())
+        return not page.truncated or all(end.offset >= goal.get(place, 0) for place, end in page.ends.items())
 
     async def _is_at_end(self) -> bool:
         if not self._end_offsets:
@@ -257,11 +273,14 @@ class Member(Generic[T]):
         # Members that commit only after their loops would wait for each other.
         if not others or self._handled:
             return True
-        committed = {_topic_partition(p): p["next_offset"] - p["lag"] for p in await self._describe()}
-        if all(offset >= others.get(place, 0) for place, offset in committed.items()):
+        partitions = await self._describe()
+        committed = {_topic_partition(p): p["next_offset"] - p["lag"] for p in partitions}
+        lagging = [_topic_partition(p) for p in partitions if p["lag"]]  # A restore may have moved an end back.
+        if all(committed[place] >= others.get(place, 0) for place in lagging):
             return True
         # All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
-        await self._commit({place: end for place, end in self._page.ends.items() if end > committed.get(place, 0)})
+        ends = self._page.ends
+        await self._commit({place: end for place, end in ends.items() if end.offset > committed.get(place, 0)})
         return False
 
     async def _describe(self) -> list[Any]:
@@ -294,9 +313,9 @@ class Member(Generic[T]):
         """A page can end beyond its last message, as in a compacted topic."""
         if self._subscription.auto_commit:
             ends = self._page.ends
-            moved = {place: end for place, end in ends.items() if end != self._committed_ends.get(place, 0)}
+            moved = {place: end for place, end in ends.items() if end.offset != self._committed_ends.get(place, 0)}
             await self._commit(self._handled | moved)
-            self._committed_ends = ends or self._committed_ends
+            self._committed_ends = {place: end.offset for place, end in ends.items()} or self._committed_ends
 
     async def _commit(self, offsets: Offsets, **how: Any) -> None:
         if not offsets:
@@ -304,10 +323,15 @@ class Member(Generic[T]):
         call = self._call("commit", {"generation": self._generation, "offsets": _offset_list(offsets)})
         if self._left.is_set:  # The loop has ended. No commit moves a group back, so this harms no other member.
             call.body = json.dumps({"offsets": _offset_list(offsets)}).encode()
-        await self._transport.do(replace(call, **how))
-        for held in (self._handled, self._current):
-            for place, offset in offsets.items():
-                if held.get(place, math.inf) <= offset:
+        try:
+            await self._transport.do(replace(call, **how))
+        except ServerError as error:
+            await self._resets.report(resets_in(error.details))
+            raise
+        for place, committed in offsets.items():
+            self._resets.note_commit(place, committed)
+            for held in (self._handled, self._current):
+                if held.get(place, committed).offset <= committed.offset:
                     held.pop(place, None)
 
     def _forget(self, places: list[tuple[str, int]], why: ServerError) -> None:
@@ -347,4 +371,7 @@ def _topic_partition(fields: Any) -> tuple[str, int]:
 
 
 def _offset_list(offsets: Offsets) -> list[dict[str, object]]:
-    return [{"topic": topic, "partition": number, "offset": offset} for (topic, number), offset in offsets.items()]
+    return [
+        {"topic": topic, "partition": number, "offset": offset, **({"history": history} if history else {})}
+        for (topic, number), (offset, history) in offsets.items()
+    ]

@@ -2,7 +2,7 @@
 
 import json
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -24,7 +24,10 @@ class Event(NamedTuple):
 
 
 class Stream(Generic[T]):
-    """Server-sent events without end. After a failure it resumes behind the last whole one."""
+    """Server-sent events without end. After a failure it resumes behind the last whole one.
+
+    An event that `convert` turns into None is left out.
+    """
 
     def __init__(
         self,
@@ -32,13 +35,13 @@ class Stream(Generic[T]):
         path: str,
         query: Mapping[str, object],
         cursor: str | None,
-        convert: Callable[[Event], T],
+        convert: Callable[[Event], Awaitable[T | None]],
     ) -> None:
         # A follower that is cut off would keep the stream open and empty.
         self._call = Call("GET", path, {**query, "consistency": "leader"}, wait=HEARTBEAT_SECONDS, budget=Budget())
         self._transport, self._attempts, self._convert = transport, Attempts(transport, self._call), convert
         self._first = self._cursor = cursor
-        self._resetting = False  # A reset that is interrupted has to start over.
+        self._resetting = False  # A reset without an id has to start over if it is interrupted.
         self._conn: Connection | None = None
         self._whole: deque[bytes] = deque()
         self._rest = b""
@@ -54,8 +57,8 @@ class Stream(Generic[T]):
                     await self.close()
                     await self._attempts.failed(error)
                 else:
-                    if event:
-                        return self._convert(event)
+                    if event and (item := await self._convert(event)) is not None:
+                        return item
         return None
 
     async def close(self) -> None:
@@ -85,5 +88,5 @@ class Stream(Generic[T]):
             self._attempts.progressed()
         self._cursor = fields.get("id", self._cursor)
         if name in ("reset", "synced"):
-            self._resetting = name == "reset"
+            self._resetting = name == "reset" and "id" not in fields
         return None if data is None else Event(name, data, self._cursor)

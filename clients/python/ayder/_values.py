@@ -8,6 +8,13 @@ from dataclasses import KW_ONLY, dataclass, field
 from typing import Any, Literal, NamedTuple
 
 SHOWN_LENGTH_MAX = 200
+RESET_CAUSES = {
+    "restored": "the log was restored to an earlier state",
+    "recreated": "the topic was made anew",
+    "deleted": "unread messages were deleted",
+    "repaired": "unread messages were lost in a repair",
+    "rewound": "the group's offset has gone back",
+}
 
 
 @dataclass(frozen=True)
@@ -30,7 +37,11 @@ class Position(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True, repr=False)
 class Record:
-    """A stored message. Of a repeated header it has the last value. Only `follow` sets `cursor`."""
+    """A stored message. Of a repeated header it has the last value. Only `follow` sets `cursor`.
+
+    `history` names the log that the offset belongs to: store it with the offset, for `check_offset`. It is opaque, and
+    may differ when a message is read again. Jobs and older servers have none.
+    """
 
     topic: str
     partition: int
@@ -40,6 +51,7 @@ class Record:
     value: bytes | None
     headers: dict[str, bytes]
     cursor: str | None = None
+    history: str | None = field(default=None, compare=False)
 
     @property
     def text(self) -> str:
@@ -83,6 +95,27 @@ class Job(Record):
 
     def __repr__(self) -> str:
         return f"{super().__repr__()[:-1]} attempt={self.attempt}>"
+
+
+@dataclass(frozen=True)
+class Reset:
+    """A reader that was at `from_offset` goes on at `to_offset`. The reason is one of these:
+
+    restored: the log went back to `to_offset`, and other messages get the offsets from there on.
+    recreated: the position is of another topic, and `to_offset` is this one's earliest.
+    deleted, repaired: retention or a deletion, or a repair, took the messages in between.
+    rewound: the group's offset went back, and the log is not known to have changed.
+    """
+
+    topic: str
+    partition: int
+    reason: str
+    from_offset: int
+    to_offset: int
+
+    def __str__(self) -> str:
+        effect = f"reading goes on at offset {self.to_offset} instead of {self.from_offset}"
+        return f"{self.topic}/{self.partition}: {RESET_CAUSES.get(self.reason, self.reason)}, so {effect}"
 
 
 class Outcome(NamedTuple):

@@ -41,9 +41,10 @@ def check(namespace: str, key: bytes | str, cas: int, *, history: str | None = N
 
 
 def commit(group: str, record: Record) -> Op:
-    """Moves a group's offset past a record."""
+    """Moves a group's offset past a record. It is refused with diverged if that is no longer in the log's history."""
     position = {"partition": record.partition, "offset": record.offset + 1}
-    return {"commit": {"topic": record.topic, "group": group, **position}}
+    history = {"history": record.history} if record.history else {}
+    return {"commit": {"topic": record.topic, "group": group, **position, **history}}
 
 
 def ack(job: Job) -> Op:

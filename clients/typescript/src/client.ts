@@ -2,6 +2,7 @@ import { type BatchOptions, type ConsumeOptions, type Consumer, consumer, inBatc
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Op } from "./op.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
+import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
 import type { Abortable, Change, Data, Entry, Message, Outcome, Position, StoredRecord } from "./values.js";
@@ -16,7 +17,7 @@ export interface ProduceOptions extends Abortable {
   idempotencyKey?: string;
 }
 
-export interface FollowOptions extends Abortable {
+export interface FollowOptions extends Abortable, ResetOptions {
   /** The default is "earliest". */
   start?: "earliest" | "latest";
   /** Continues after the record that had it. */
@@ -169,19 +170,38 @@ export class Client {
   /**
    * Yields an existing topic without a group, each message once, and resumes after a lost connection. If the next
    * messages are gone, it throws ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its details.
+   * After a restore or a repair it goes on by itself. `onReset` is told in all these cases.
    */
   async *follow(topic: string, options: FollowOptions = {}): AsyncGenerator<StoredRecord & { cursor: string }, void> {
     const { start = "earliest", key, keyPrefix, header, signal } = options;
     const query = { offset: start, key, key_prefix: keyPrefix, header };
     const path = ["broker", "consume", topic, "follow"];
-    const events = this.#transport.events<wire.WireRecord & { reason?: string }>(path, query, options.cursor, signal);
+    type Event = wire.WireRecord & WireResets & { reason?: string };
+    const events = this.#transport.events<Event>(path, query, options.cursor, signal);
     for await (const { name, data, cursor } of events) {
-      if (name === "reset") {
-        const message = `the position in ${topic} is gone (${data.reason})`;
-        throw new ServerError(410, { error: "cursor_gone", message, earliest_cursor: cursor });
+      if (name !== "reset") {
+        yield Object.assign(wire.toRecord(topic, data, /\.(.*)/.exec(cursor)?.[1]), { cursor });
+        continue;
       }
-      yield Object.assign(wire.toRecord(topic, data), { cursor });
+      const resets = resetsIn(data);
+      for (const reset of resets) await tell(this.#transport, "follow", reset, options);
+      if (resets.length > 0 && resets.every(({ reason }) => reason === "restored" || reason === "repaired")) continue;
+      const message = `the position in ${topic} is gone (${data.reason})`;
+      throw new ServerError(410, { ...data, error: "cursor_gone", message, earliest_cursor: cursor });
     }
+  }
+
+  /**
+   * Is for programs that store offsets. It takes the offset after a record, and the record's history. It returns
+   * nothing unless a restore has taken that record back, or its topic was made anew: then other messages get the
+   * offsets from `to` on. Without a history, it always returns nothing.
+   */
+  checkOffset(
+    topic: string,
+    next: Position & { history?: string },
+    { signal }: Abortable = {},
+  ): Promise<Reset | undefined> {
+    return checkOffset(this.#transport, { ...next, topic }, signal);
   }
 
   /**

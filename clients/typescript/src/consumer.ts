@@ -3,6 +3,7 @@ import { onAbort, outlast } from "./abort.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import { type JoinRequest, Member, type Page } from "./member.js";
 import { nameOf, type Offset, Progress } from "./progress.js";
+import type { ResetOptions } from "./resets.js";
 import { cleanupMs, type Transport } from "./transport.js";
 import { type Abortable, randomID, type StoredRecord, wrongType } from "./values.js";
 
@@ -12,17 +13,19 @@ const pageLimit = 1000;
 const checksPerSession = 10;
 /** A consumer that is to end looks this often whether the other members are done. */
 const endCheckMs = 200;
-/** With these codes the server says that partitions have gone to another member, or with their topic. */
+/** With these codes the server says that partitions have gone to another member, or with their topic or history. */
 const partitionsLost = [
   "fenced",
+  "diverged",
   "unknown_member",
   "unknown_group",
   "unknown_topic",
   "unknown_partition",
   "offset_out_of_range",
+  "unknown_field", // A server that was downgraded refuses histories.
 ];
 
-export interface ConsumeOptions extends Abortable {
+export interface ConsumeOptions extends Abortable, ResetOptions {
   /** How long a member that has died keeps its partitions. The default is 10 seconds. */
   sessionMs?: number;
   /** A name that is unique in the group. A program that restarts under it gets its partitions back at once. */
@@ -85,7 +88,7 @@ export function consumer<T>(
   if (typeof options !== "object") throw wrongType("the options", "an object", options);
   const { member = randomID(), sessionMs = 10_000, start } = options; // An id of its own makes a join safe to repeat.
   const joinRequest = { member, topics: [topics].flat(), session_ms: sessionMs, start: toStart(start) };
-  const reader = new Reader(new Member(transport, group, joinRequest), options, batching);
+  const reader = new Reader(new Member(transport, group, joinRequest, options), options, batching);
   const items = reader.items();
   const finish = items.return.bind(items);
   const close: typeof finish = (value) => {
@@ -148,7 +151,7 @@ class Reader<T> {
   }
 
   async commit(): Promise<void> {
-    if (this.#refusal) throw this.#refusal; // After the loop nothing would fence it, even in a topic made anew.
+    if (this.#refusal) throw this.#refusal; // After the loop, an older server would accept it in a topic made anew.
     const offsets = this.#progress.uncommitted("yielded");
     const missed = this.#missed;
     this.#missed = undefined;
@@ -253,10 +256,11 @@ class Reader<T> {
    * Commits the offset of the first message of each topic. In one that has appeared since the join, the group has no
    * offset, so if the caller failed at that message, the start of its next run would skip it.
    */
-  async #commitFirstOffsets({ messages }: Page): Promise<void> {
+  async #commitFirstOffsets({ messages, partitions }: Page): Promise<void> {
     for (const { topic, partition, offset } of messages) {
       if (!this.#topicsWithoutOffset.has(topic)) continue;
-      await this.member.commit([{ topic, partition, offset: BigInt(offset) }], { signal: this.stop.signal });
+      const history = partitions.find((p) => p.topic === topic && p.partition === partition)?.history;
+      await this.member.commit([{ topic, partition, offset: BigInt(offset), history }], { signal: this.stop.signal });
       this.#topicsWithoutOffset.delete(topic);
     }
   }
@@ -304,7 +308,7 @@ class Reader<T> {
     // All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
     const committed = new Map(groupOffsets.map((p) => [nameOf(p), p.committed]));
     const gaps = partitions
-      .map(({ topic, partition, next_offset }) => ({ topic, partition, offset: BigInt(next_offset) }))
+      .map(({ topic, partition, next_offset, history }) => ({ topic, partition, offset: BigInt(next_offset), history }))
       .filter((end) => end.offset > (committed.get(nameOf(end)) ?? 0n));
     if (gaps.length > 0) await this.member.commit(gaps, { signal: this.stop.signal });
     return false;

@@ -4,6 +4,7 @@ export type { BatchOptions, ConsumeOptions, Consumer } from "./consumer.js";
 export { AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError } from "./errors.js";
 export * as op from "./op.js";
 export type { Handler, WorkOptions } from "./queue.js";
+export type { Reset } from "./resets.js";
 export type { Topic, TopicOptions } from "./topics.js";
 export type { ClientOptions } from "./transport.js";
 export type { Abortable, Change, Data, Entry, Job, Message, Outcome, Position, StoredRecord } from "./values.js";

@@ -1,5 +1,6 @@
 import { AyderError, hasCode } from "./errors.js";
 import type { Messages, Offset, TopicPartition } from "./progress.js";
+import { GroupResets, type ResetOptions, resetsOf, type WireResets } from "./resets.js";
 import { type Budget, type Call, pathOf, pollMs, type Query, type Transport } from "./transport.js";
 import { type Int64, toBody } from "./values.js";
 
@@ -16,7 +17,7 @@ export interface Assignment {
   revoked?: TopicPartition[];
 }
 
-export interface Page extends Assignment, Messages {
+export interface Page extends Assignment, Messages, WireResets {
   truncated: boolean;
 }
 
@@ -42,12 +43,16 @@ export class Member {
   #heartbeatTimer?: ReturnType<typeof setInterval>;
   readonly #heartbeats: AbortController[] = [];
   #pageBytes = pageBytesFirst;
+  readonly #resets: GroupResets;
 
   constructor(
     readonly transport: Transport,
     readonly group: string,
     readonly joinRequest: JoinRequest,
-  ) {}
+    options: ResetOptions,
+  ) {
+    this.#resets = new GroupResets(transport, group, options);
+  }
 
   /** From 1 on, the partitions may be another member's. */
   get sessionUsed(): number {
@@ -89,7 +94,7 @@ export class Member {
     const query = { member: this.joinRequest.member, generation: this.generation, limit, wait_ms: waitMs };
     const path = () => this.#path(["poll"], { ...query, max_bytes: this.#pageBytes });
     const sentAt = performance.now();
-    const page = await this.transport.do<Page>({
+    const polling = this.transport.do<Page>({
       ...this.#common,
       ...(offsets.length > 0 ? { method: "POST", body: toBody({ offsets }) } : { method: "GET" }),
       get path() {
@@ -99,8 +104,15 @@ export class Member {
       signal,
       onBody: (bytes, ms, whole) => this.#fitPages(bytes, ms, whole),
     });
+    const page = await polling.catch((error) => this.#reportAndThrow(error));
     this.#renewedAt = Math.max(this.#renewedAt, sentAt);
+    await this.#resets.notePage(page, signal);
     return page;
+  }
+
+  async #reportAndThrow(error: unknown): Promise<never> {
+    await this.#resets.report(resetsOf(error));
+    throw error;
   }
 
   #fitPages(bytes: number, ms: number, whole: boolean): void {
@@ -113,7 +125,8 @@ export class Member {
   /** Once it has left, it commits as anybody may, which never moves an offset back. */
   async commit(offsets: Offset[], call: Pick<Call, "signal" | "write">): Promise<void> {
     const fence = this.generation === undefined ? { member: undefined } : { generation: BigInt(this.generation) };
-    await this.#post("commit", { ...fence, offsets }, call);
+    await this.#post("commit", { ...fence, offsets }, call).catch((error) => this.#reportAndThrow(error));
+    for (const at of offsets) this.#resets.noteCommit(at);
   }
 
   /** Returns the end of each partition of its topics, and how far the group has committed there. */

@@ -38,9 +38,10 @@ export function check(namespace: string, key: string, cas: bigint, { history }: 
   return { check: { namespace, key, cas, ...historyField(history) } };
 }
 
-/** Moves a group's offset past a record. */
-export function commit(group: string, { topic, partition, offset }: Position & { topic: string }): Op {
-  return { commit: { topic, group, partition, offset: offset + 1n } };
+/** Moves a group's offset past a record. It is refused with diverged if that is no longer in the log's history. */
+export function commit(group: string, record: Position & { topic: string; history?: string }): Op {
+  const { topic, partition, offset, history } = record;
+  return { commit: { topic, group, partition, offset: offset + 1n, ...(history && { history }) } };
 }
 
 /** Finishes a job, unless it is no longer this worker's. So the other operations take effect once for each job. */

@@ -5,20 +5,24 @@ export interface TopicPartition {
   partition: number;
 }
 
-export interface Offset extends TopicPartition {
+/** The offset of the next message, with the history of the page that it came from. */
+interface Next {
   offset: bigint;
+  history?: string;
 }
+
+export type Offset = TopicPartition & Next;
 
 /** What a poll has brought. Its committed_offset is only a lower bound, because --commit-is last takes 1 off. */
 export interface Messages {
   messages: (WireRecord & TopicPartition)[];
-  partitions: (TopicPartition & { next_offset: Int64; committed_offset: Int64 | null })[];
+  partitions: (TopicPartition & { next_offset: Int64; committed_offset: Int64 | null; history?: string })[];
 }
 
 type Stage = "fetched" | "yielded" | "handled";
 
 /** Each is the offset after the last message that has got so far. */
-type PartitionOffsets = TopicPartition & Record<Stage | "committed", bigint>;
+type PartitionOffsets = TopicPartition & Record<Stage, Next> & { committed: bigint };
 
 export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
@@ -28,7 +32,7 @@ export function nameOf({ topic, partition }: TopicPartition): string {
 export class Progress {
   readonly #partitions = new Map<string, PartitionOffsets>();
   /** These are fetched and not yielded yet. The next is the last. */
-  #held: { record: StoredRecord; offsets: PartitionOffsets }[] = [];
+  #held: { record: StoredRecord; next: Next; offsets: PartitionOffsets }[] = [];
   /** Here more may be yielded than is handled. */
   readonly #unhandled = new Set<PartitionOffsets>();
 
@@ -38,18 +42,20 @@ export class Progress {
 
   /** With `allGaps`, it also passes the gaps of partitions from which it has had no message. */
   add(page: Messages, allGaps: boolean): void {
+    const histories = new Map(page.partitions.map((p) => [nameOf(p), p.history]));
     const added = page.messages.map((wire) => {
-      const record = toRecord(wire.topic, wire);
+      const record = toRecord(wire.topic, wire, histories.get(nameOf(wire)));
       const offsets = this.#offsetsOf(record);
-      offsets.fetched = record.offset + 1n;
-      return { record, offsets };
+      offsets.fetched = { offset: record.offset + 1n, history: record.history };
+      return { record, next: offsets.fetched, offsets };
     });
     this.#held = added.reverse().concat(this.#held);
     // A page can end beyond its last message, as in a compacted topic.
     for (const p of page.partitions) {
       let offsets = this.#partitions.get(nameOf(p));
       if (allGaps) offsets ??= this.#offsetsOf({ ...p, offset: BigInt(p.committed_offset ?? 0) });
-      if (offsets && BigInt(p.next_offset) > offsets.fetched) offsets.fetched = BigInt(p.next_offset);
+      const end = { offset: BigInt(p.next_offset), history: p.history };
+      if (offsets && end.offset > offsets.fetched.offset) offsets.fetched = end;
     }
     this.#skipGaps();
   }
@@ -67,7 +73,8 @@ export class Progress {
     const name = nameOf({ topic, partition });
     let offsets = this.#partitions.get(name);
     if (!offsets || offset < offsets.committed) {
-      offsets = { topic, partition, fetched: offset, yielded: offset, handled: offset, committed: offset };
+      const first = { offset };
+      offsets = { topic, partition, fetched: first, yielded: first, handled: first, committed: offset };
       this.#partitions.set(name, offsets);
     }
     return offsets;
@@ -76,8 +83,8 @@ export class Progress {
   /** Removes the records that are to be yielded next. */
   take(count: number): StoredRecord[] {
     const taken = this.#held.splice(-count).reverse();
-    for (const { record, offsets } of taken) {
-      offsets.yielded = record.offset + 1n;
+    for (const { next, offsets } of taken) {
+      offsets.yielded = next;
       this.#unhandled.add(offsets);
     }
     this.#skipGaps();
@@ -92,8 +99,8 @@ export class Progress {
 
   /** Returns the offsets of a stage that are not committed. */
   uncommitted(stage: Stage): Offset[] {
-    const ahead = [...this.#partitions.values()].filter((offsets) => offsets[stage] > offsets.committed);
-    return ahead.map((offsets) => ({ topic: offsets.topic, partition: offsets.partition, offset: offsets[stage] }));
+    const ahead = [...this.#partitions.values()].filter((offsets) => offsets[stage].offset > offsets.committed);
+    return ahead.map((offsets) => ({ topic: offsets.topic, partition: offsets.partition, ...offsets[stage] }));
   }
 
   committed(commits: Offset[]): void {
@@ -112,7 +119,7 @@ export class Progress {
   /** Forgets the partitions in which all is committed. Their names may come to mean another topic's. */
   prune(): void {
     for (const [name, offsets] of this.#partitions) {
-      if (offsets.fetched <= offsets.committed) this.#partitions.delete(name);
+      if (offsets.fetched.offset <= offsets.committed) this.#partitions.delete(name);
     }
   }
 
@@ -123,7 +130,7 @@ export class Progress {
     for (const name of partitions.map(nameOf)) {
       const offsets = this.#partitions.get(name);
       if (!offsets) continue;
-      if (offsets.yielded > offsets.committed) repeated.push(`${name} from offset ${offsets.committed}`);
+      if (offsets.yielded.offset > offsets.committed) repeated.push(`${name} from offset ${offsets.committed}`);
       this.#partitions.delete(name);
       this.#unhandled.delete(offsets);
     }

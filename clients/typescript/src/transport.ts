@@ -40,7 +40,7 @@ export interface ClientOptions {
   retryForMs?: number;
   /** Is told why a call is about to be retried. */
   onRetry?: (error: unknown) => void;
-  /** Is told of work that will be repeated, and of calls that keep failing. The default is console.warn. */
+  /** Is told of resets, of work that will be repeated, and of calls that keep failing. The default is console.warn. */
   onWarning?: (message: string, cause?: unknown) => void;
   /** If false, calls for other clusters keep going through the given servers. */
   learnRoutes?: boolean;
@@ -252,7 +252,7 @@ export class Transport {
     let cursor = first;
     let resetting = false;
     for (;;) {
-      if (resetting) cursor = first; // A reset that was interrupted has to start over.
+      if (resetting) cursor = first; // A reset without an id has to start over if it is interrupted.
       const headers = this.#headers({ Accept: "text/event-stream", ...(cursor && { "Last-Event-ID": cursor }) });
       const server = await attempts.choose().catch(() => undefined);
       if (!server) return;
@@ -260,7 +260,7 @@ export class Transport {
         for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, headers, attempts))) {
           if (signal?.aborted) return;
           if (event === "error" && data) throw refusal(streamEndings[JSON.parse(data).error] ?? 503, data);
-          if (event === "reset" || event === "synced") resetting = event === "reset";
+          if (event === "reset" || event === "synced") resetting = event === "reset" && id === undefined;
           if (!retry) attempts.progressed(); // A node without a leader sends that field too.
           cursor = id ?? cursor;
           if (data) yield { name: event, data: parseJSON<T>(data), cursor };

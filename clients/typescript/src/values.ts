@@ -30,6 +30,11 @@ export interface StoredRecord extends Position {
   value: Uint8Array | null;
   /** Of a repeated header, the last value. */
   headers: Record<string, Uint8Array>;
+  /**
+   * Names the log that the offset belongs to: store it with the offset, for `checkOffset`. It is opaque, and may differ
+   * when a message is read again. Jobs and older servers have none.
+   */
+  history?: string;
   /** The value as UTF-8, and empty for a tombstone. */
   readonly text: string;
   /** The key as UTF-8. */
@@ -257,8 +262,9 @@ class ReceivedRecord implements StoredRecord {
   headers: Record<string, Uint8Array>;
   /** It is the record's own field, so that a copy has it too. */
   declare readonly text: string;
+  declare history?: string;
 
-  constructor(topic: string, wire: WireRecord) {
+  constructor(topic: string, wire: WireRecord, history?: string) {
     this.topic = topic;
     this.partition = wire.partition;
     this.offset = BigInt(wire.offset);
@@ -266,6 +272,7 @@ class ReceivedRecord implements StoredRecord {
     this.key = bytesField(wire.key, wire.key_b64);
     this.value = bytesField(wire.value, wire.value_b64);
     this.headers = wire.headers || wire.header_pairs ? toHeaders(wire) : {};
+    if (history) this.history = history;
     if (wire.value != null) this.text = wire.value;
     else Object.defineProperty(this, "text", lazyText);
   }
@@ -288,7 +295,7 @@ class ReceivedRecord implements StoredRecord {
   }
 
   toJSON(): Record<string, unknown> {
-    const { text: _, ...fields } = this;
+    const { text, history, ...fields } = this;
     return mapValues(fields as Record<string, unknown>, plain);
   }
 
@@ -311,8 +318,8 @@ function toHeaders(wire: WireRecord): Record<string, Uint8Array> {
   );
 }
 
-export function toRecord(topic: string, wire: WireRecord): StoredRecord {
-  return new ReceivedRecord(topic, wire);
+export function toRecord(topic: string, wire: WireRecord, history?: string): StoredRecord {
+  return new ReceivedRecord(topic, wire, history);
 }
 
 /** What a record is made of. Its other members follow from these. */

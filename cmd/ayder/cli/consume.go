@@ -61,6 +61,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	group := f.String("group", "", "start at the committed offsets of the group with this `name`")
 	from := f.String("offset", "", "earliest, latest, an offset, "+
 		"or -N for the last N of each partition (default earliest, or the committed offsets with --group)")
+	history := f.String("history", "", "the history that was stored with --offset, so that a restore since is noticed")
 	since := f.String("since", "", "begin at "+units.TimeForms)
 	limit := f.Int64("limit", 0, "print at most this many messages")
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
@@ -87,7 +88,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if *limit == 0 {
 			c.left.Store(1<<63 - 1)
 		}
-		if err := cmp.Or(err, c.prepare(*from, *since), filter(c.query)); err != nil {
+		if err := cmp.Or(err, c.prepare(*from, *since), c.setHistory(*history, f), filter(c.query)); err != nil {
 			return err
 		}
 		if s.json && *format == "" && s.output != "json" {
@@ -165,6 +166,17 @@ func (c *consumer) prepare(from, since string) error {
 	}
 	c.query.Set("encoding", "b64")
 	c.query.Set("max_bytes", strconv.Itoa(pageBytes))
+	return nil
+}
+
+func (c *consumer) setHistory(history string, f *pflag.FlagSet) error {
+	if history == "" {
+		return nil
+	}
+	if _, err := strconv.ParseUint(c.query.Get("offset"), 10, 64); err != nil || !f.Changed("partition") {
+		return usagef("--history needs --partition, and an offset in --offset")
+	}
+	c.query.Set("history", history)
 	return nil
 }
 
@@ -246,6 +258,7 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 // beginAtEarliest ignores --offset for partitions that are created later, since all their messages are new.
 func (c *consumer) beginAtEarliest() {
 	c.tail = 0
+	c.query.Del("history")
 	if c.query.Has("offset") {
 		c.query.Set("offset", "earliest")
 	}
@@ -271,14 +284,17 @@ func ignoreLimit(err error) error {
 
 // page is one answer.
 type page struct {
-	Messages  []message `json:"messages"`
-	Next      uint64    `json:"next_offset"`
-	Truncated bool      `json:"truncated"` // under a filter, even an empty page may be
+	Messages  []message           `json:"messages"`
+	Next      uint64              `json:"next_offset"`
+	Truncated bool                `json:"truncated"` // under a filter, even an empty page may be
+	History   string              `json:"history"`
+	Resets    []ayder.OffsetReset `json:"resets"`
 	body      []byte
 }
 
 // read prints a partition's messages until its end or the limit, or indefinitely. It owns query.
 func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) error {
+	var told uint64 // losses up to this offset are reported
 	for q := c.pageCall(partition, query); ; {
 		var pg page
 		var err error
@@ -290,17 +306,31 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 			query.Set("consistency", "leader") // this node may be behind the one that gave the last page
 			continue
 		}
+		if refusal(err).Code == "unknown_parameter" && query.Has("history") { // the server was downgraded
+			query.Del("history")
+			continue
+		}
 		if err == nil {
+			told = c.warnOfLosses(pg.Resets, told)
 			err = c.show(ctx, &pg)
 		}
 		if errors.Is(err, errLongPage) {
 			pg.Next, err = pg.Messages[0].Offset, nil
+		}
+		if e := refusal(err); e.Code == "diverged" && len(e.Resets) > 0 { // of the read, or of the commit
+			c.warnOf(e.Resets[0])
+			pg, told = page{Next: e.Resets[0].To, Truncated: true}, 0
+			err = c.checkLimit()
 		}
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", partition, err)
 		}
 		query.Del("from_ts_ms")
 		query.Set("offset", strconv.FormatUint(pg.Next, 10))
+		query.Del("history")
+		if pg.History != "" {
+			query.Set("history", pg.History)
+		}
 		if len(pg.Messages) == 0 && !pg.Truncated {
 			if !c.follow {
 				return nil
@@ -309,6 +339,30 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 			query.Set("wait_ms", strconv.FormatInt(followWait.Milliseconds(), 10))
 		}
 	}
+}
+
+// warnOfLosses reports those that end after told, and returns where the last one ends.
+func (c *consumer) warnOfLosses(resets []ayder.OffsetReset, told uint64) uint64 {
+	for _, r := range resets {
+		if r.To > told {
+			c.warnOf(r)
+			told = r.To
+		}
+	}
+	return told
+}
+
+func (c *consumer) warnOf(r ayder.OffsetReset) {
+	c.print.Lock()
+	defer c.print.Unlock()
+	c.s.warn("%v", r)
+}
+
+func (c *consumer) checkLimit() error {
+	if c.left.Load() <= 0 {
+		return errLimitReached
+	}
+	return nil
 }
 
 func (c *consumer) pageCall(partition uint32, query url.Values) call {
@@ -322,7 +376,7 @@ func (c *consumer) show(ctx context.Context, pg *page) error {
 	}
 	printed, err := c.write(ctx, pg)
 	if n := len(printed); n > 0 && c.commit {
-		if err := c.commitPast(&printed[n-1]); err != nil {
+		if err := c.commitPast(&printed[n-1], pg.History); err != nil {
 			return fmt.Errorf("offsets %d to %d were printed; commit: %w", printed[0].Offset, printed[n-1].Offset, err)
 		}
 	}
@@ -332,9 +386,9 @@ func (c *consumer) show(ctx context.Context, pg *page) error {
 // commitPast commits the group's offset past m. A server expects either the next offset or, with --commit-is=last,
 // m's own, and does not say which. Sending the lower one skips nothing in either case, and the resulting position shows
 // whether it was enough.
-func (c *consumer) commitPast(m *message) error {
+func (c *consumer) commitPast(m *message, history string) error {
 	if !c.commitIsNext.Load() {
-		if err := c.commitOffset(m.Partition, m.Offset); err != nil {
+		if err := c.commitOffset(m.Partition, m.Offset, history); err != nil {
 			return err
 		}
 		var pg page
@@ -347,11 +401,11 @@ func (c *consumer) commitPast(m *message) error {
 		}
 		c.commitIsNext.Store(true)
 	}
-	return c.commitOffset(m.Partition, m.Offset+1)
+	return c.commitOffset(m.Partition, m.Offset+1, history)
 }
 
-func (c *consumer) commitOffset(partition uint32, offset uint64) error {
-	q, err := commitCall(c.group, c.topic, partition, offset)
+func (c *consumer) commitOffset(partition uint32, offset uint64, history string) error {
+	q, err := commitCall(c.group, c.topic, partition, offset, history)
 	if err == nil {
 		_, err = c.s.doUninterrupted(q)
 	}
@@ -375,10 +429,8 @@ func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err 
 			c.progress.add(n, len(pg.body))
 		}
 	}
-	if c.left.Add(-int64(len(printed))) <= 0 {
-		err = errLimitReached
-	}
-	return printed, err
+	c.left.Add(-int64(len(printed)))
+	return printed, cmp.Or(c.checkLimit(), err)
 }
 
 func (c *consumer) writeEach(ctx context.Context, messages []message) (printed []message, err error) {

@@ -32,7 +32,11 @@ func (c *consumer) asMember() error {
 	}
 	ctx, stop := context.WithCancel(c.s.ctx)
 	defer stop()
-	for r, err := range api.Consume(ctx, ayder.Group{Name: c.group, Topics: []string{c.topic}}) {
+	group := ayder.Group{Name: c.group, Topics: []string{c.topic}}
+	if c.s.quiet { // which hides the library's own warnings
+		group.OnReset = c.warnOf
+	}
+	for r, err := range api.Consume(ctx, group) {
 		if err == nil {
 			err = c.format(messageOf(&r))
 		}

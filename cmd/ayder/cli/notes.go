@@ -27,6 +27,9 @@ topic that does not exist yet. Filters run on the server, and both --offset -N a
 count the messages that they skip. With --commit, messages are read from the leader, and the
 server's AYDER_COMMIT_IS makes no difference.
 
+After a restore, or in a topic that was made anew, it goes back to the first message that it has
+not printed. It warns of that and of unread messages that are gone, even with --quiet.
+
 With --join there is no filter or start position, and the output lacks deliver_at_ms and
 repeated headers.
 `
