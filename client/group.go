@@ -147,6 +147,9 @@ func (m *member) join(ctx context.Context) error {
 	}
 	m.joined, m.generation = true, joined.Generation
 	m.heartbeats.setRenewedAt(sentAt)
+	for _, s := range m.resets {
+		s.rejoined = true
+	}
 	return nil
 }
 

@@ -9,6 +9,8 @@ import (
 // resetState is what a member needs to report each reset of a partition once. Unlike progress, it outlasts a join.
 type resetState struct {
 	committed historyOffset // the group's highest offset that the member knows of
+	read      historyOffset // the end of the last page
+	rejoined  bool          // since that page
 	skippedTo uint64        // losses up to here are reported
 	wentBack  bool          // that is reported, and no page has come since
 }
@@ -46,8 +48,7 @@ func (m *member) report(resets ...OffsetReset) {
 	}
 }
 
-// noteResets reports a page's resets, and the partitions in which it begins below the group's offset. The server does
-// not know of those: a member that has committed everything sends no position.
+// noteResets reports those that a page names or shows.
 func (m *member) noteResets(ctx context.Context, p *pollResponse) error {
 	firsts := map[topicPartition]uint64{}
 	for i := range slices.Backward(p.Messages) {
@@ -59,32 +60,40 @@ func (m *member) noteResets(ctx context.Context, p *pollResponse) error {
 		if !ok {
 			first = end.Next
 		}
-		s := m.resetStateIn(end.topicPartition)
-		if first < s.committed.offset {
-			r, err := m.whyBack(ctx, end.topicPartition, s.committed, first)
-			if err != nil {
-				return err
-			}
-			m.report(r)
+		if err := m.checkBeginning(ctx, end.topicPartition, first); err != nil {
+			return err
 		}
 		if at := m.progress[end.topicPartition]; at != nil && first < at.committed {
 			delete(m.progress, end.topicPartition)
 		}
-		s.wentBack = false
+		s := m.resetStateIn(end.topicPartition)
+		s.read = historyOffset{end.Next, end.History}
+		s.rejoined, s.wentBack = false, false
 		s.noteCommit(historyOffset{end.Committed, end.History})
 	}
 	m.report(p.Resets...)
 	return nil
 }
 
-// whyBack asks whether the log has gone back too, or only the group's offset.
-func (m *member) whyBack(ctx context.Context, p topicPartition, from historyOffset, to uint64) (OffsetReset, error) {
-	r, err := m.client.CheckOffset(ctx, p.Topic, Position{p.Partition, from.offset}, from.history)
-	if r != nil {
-		return *r, nil
+// checkBeginning reports a page that begins below the group's offset, or below a lost offset of an earlier membership.
+// The server cannot: it hears of no position if all is committed, and judges none of a member that it does not know.
+func (m *member) checkBeginning(ctx context.Context, p topicPartition, first uint64) error {
+	s := m.resetStateIn(p)
+	was := s.committed
+	if s.rejoined && s.read.offset > was.offset {
+		was = s.read
 	}
-	if _, refused := errors.AsType[*Error](err); refused {
-		err = nil
+	if first >= was.offset {
+		return nil
 	}
-	return OffsetReset{p.Topic, p.Partition, ResetRewound, from.offset, to}, err
+	r, err := m.client.CheckOffset(ctx, p.Topic, Position{p.Partition, was.offset}, was.history)
+	switch _, refused := errors.AsType[*Error](err); {
+	case err != nil && !refused:
+		return err
+	case r != nil:
+		m.report(*r)
+	case first < s.committed.offset:
+		m.report(OffsetReset{p.Topic, p.Partition, ResetRewound, s.committed.offset, first})
+	}
+	return nil
 }

@@ -79,6 +79,7 @@ func TestReadersAreToldOfResets(t *testing.T) {
 		for _, mode := range []string{"group", "follow"} {
 			run(mode, func(s restorable, launch func() *program) { restoreTwice(s, launch(), mode == "group") })
 		}
+		run("group", restoreBeforeTheJoin)
 		run("manual", deleteUnread)
 		run("late", recreateBeforeTheCommit)
 	}
@@ -104,6 +105,17 @@ func restoreTwice(s restorable, p *program, commits bool) {
 	s.produce(0, "g")
 	p.gets("a,b,c,wait,restored 4 2,d,e,f,restored 5 2,g")
 	p.warned("the log was restored", 2)
+}
+
+func restoreBeforeTheJoin(s restorable, launch func() *program) {
+	saved := s.Disk().Clone()
+	s.produce(0, "wait")
+	p := launch()
+	p.gets("a,b,wait")
+	s.restore(saved)
+	s.produce(0, "c")
+	p.say("")
+	p.gets("a,b,wait,restored 3 2,a,b,c")
 }
 
 // Without a commit, each of the pages has the notice.

@@ -116,6 +116,17 @@ func TestLibraryMemberSaysWhenOnlyItsCommitIsLost(t *testing.T) {
 	read("rewound 2 0", "a", "b")
 }
 
+func TestLibraryMemberIsToldOfARestoreThatForgetsIt(t *testing.T) {
+	r := newResetting(t)
+	saved := r.server.Disk().Clone()
+	r.produce(0, "c")
+	read := r.reading(r.Consume(r.ctx, r.group()))
+	read("a", "b", "c")
+	r.restore(saved)
+	r.produce(0, "d")
+	read("restored 3 2", "a", "b", "d")
+}
+
 func TestLibraryPollsWithTheHistoryOfWhatItHolds(t *testing.T) {
 	r := newResetting(t)
 	g := r.group()

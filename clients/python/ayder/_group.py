@@ -196,6 +196,7 @@ class Member(Generic[T]):
         self._generation = self._newest_generation = joined["generation"]
         self._start, self._renewed_at = {}, sent_at
         self._joined = True
+        self._resets.note_join()
         if self._subscription.until_end and self._end_offsets is None:
             partitions = await self._describe()
             await self._heartbeat()  # They are whole only if it was a member then.

@@ -23,7 +23,7 @@ class Offset(NamedTuple):
     history: str | None = None
 
 
-NO_COMMIT = Offset(0)
+NO_OFFSET = Offset(0)
 
 
 def resets_in(fields: Mapping[str, Any]) -> list[Reset]:
@@ -55,7 +55,9 @@ async def check_offset(transport: Transport, topic: str, partition: int, at: Off
 
 @dataclass
 class PartitionState:
-    committed: Offset = NO_COMMIT  # This is the group's highest offset that the member knows of.
+    committed: Offset = NO_OFFSET  # This is the group's highest offset that the member knows of.
+    read: Offset = NO_OFFSET  # The last page has ended here.
+    rejoined: bool = False  # The member has joined since that page.
     skipped_to: int = 0  # Losses up to here are reported.
     went_back: bool = False  # That is reported, and no page has come since.
 
@@ -84,18 +86,34 @@ class GroupResets:
                 continue
             await tell_reset(replace(reset, from_offset=from_offset), self._on_reset, f"group {self._group}")
 
+    def note_join(self) -> None:
+        for state in self._partitions.values():
+            state.rejoined = True
+
     async def note_page(self, page: Any, **how: Any) -> None:
-        """Also finds the partitions that begin below the group's offset, for which the member has sent no position."""
+        """Reports the resets that a page names or shows."""
         firsts = {(m["topic"], m["partition"]): m["offset"] for m in reversed(page["messages"])}
         for end in page["partitions"]:
             place = end["topic"], end["partition"]
-            first, committed = firsts.get(place, end["next_offset"]), self._partitions[place].committed
-            if first < committed.offset:
-                try:
-                    reset = await check_offset(self._transport, *place, committed, **how)
-                except ServerError:
-                    reset = None
-                await self.report([reset or Reset(*place, "rewound", committed.offset, first)])
-            self._partitions[place].went_back = False
+            await self._check_beginning(place, firsts.get(place, end["next_offset"]), **how)
+            state = self._partitions[place]
+            state.read = Offset(end["next_offset"], end.get("history"))
+            state.rejoined = state.went_back = False
             self.note_commit(place, Offset(end.get("committed_offset") or 0, end.get("history")))
         await self.report(resets_in(page))
+
+    async def _check_beginning(self, place: tuple[str, int], first: int, **how: Any) -> None:
+        """Reports a page that begins below the group's offset, or below a lost offset of an earlier membership.
+
+        The server cannot: it hears of no position if all is committed, and judges none of an unknown member.
+        """
+        state = self._partitions[place]
+        was = state.read if state.rejoined and state.read.offset > state.committed.offset else state.committed
+        if first >= was.offset:
+            return
+        try:
+            reset = await check_offset(self._transport, *place, was, **how)
+        except ServerError:
+            reset = None
+        if reset or first < state.committed.offset:
+            await self.report([reset or Reset(*place, "rewound", state.committed.offset, first)])

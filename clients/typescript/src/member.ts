@@ -67,6 +67,7 @@ export class Member {
       throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
     }
     this.joinRequest.start = undefined; // A topic that has appeared since must be read from its beginning.
+    this.#resets.noteJoin();
     this.#heartbeatTimer ??= setInterval(
       () => this.#startHeartbeat(),
       this.joinRequest.session_ms / heartbeatsPerSession,

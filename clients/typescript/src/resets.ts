@@ -70,6 +70,10 @@ export async function checkOffset(transport: Transport, at: Offset, signal?: Abo
 interface PartitionState {
   /** This is the group's highest offset that the member knows of. */
   committed?: Offset;
+  /** The last page has ended here. */
+  read?: Offset;
+  /** The member has joined since that page. */
+  rejoined?: boolean;
   /** Losses up to here are reported. */
   skippedTo: bigint;
   /** That is reported, and no page has come since. */
@@ -107,35 +111,41 @@ export class GroupResets {
         state.skippedTo = reset.to;
       } else {
         if (state.wentBack) continue;
-        Object.assign(state, { committed: undefined, skippedTo: 0n, wentBack: true });
+        Object.assign(state, { committed: undefined, read: undefined, skippedTo: 0n, wentBack: true });
       }
       await tell(this.transport, `a member of ${this.group}`, reset, this.options);
     }
   }
 
-  /** Also finds the partitions that begin below the group's offset, for which the member has sent no position. */
+  noteJoin(): void {
+    for (const state of this.#partitions.values()) state.rejoined = true;
+  }
+
+  /** Reports the resets that a page names or shows. */
   async notePage(page: Messages & WireResets, signal: AbortSignal): Promise<void> {
     const firsts = new Map(page.messages.map((m) => [nameOf(m), m.offset] as const).reverse());
     for (const { topic, partition, next_offset, committed_offset, history } of page.partitions) {
-      const state = this.#stateOf({ topic, partition });
-      const first = BigInt(firsts.get(nameOf({ topic, partition })) ?? next_offset);
-      if (state.committed && first < state.committed.offset) {
-        await this.report([await this.#whyBack(state.committed, first, signal)]);
-      }
-      state.wentBack = false;
-      this.noteCommit({ topic, partition, offset: BigInt(committed_offset ?? 0), history });
+      const read = { topic, partition, offset: BigInt(next_offset), history };
+      const state = this.#stateOf(read);
+      await this.#checkBeginning(state, BigInt(firsts.get(nameOf(read)) ?? next_offset), signal);
+      Object.assign(state, { read, rejoined: false, wentBack: false });
+      this.noteCommit({ ...read, offset: BigInt(committed_offset ?? 0) });
     }
     await this.report(resetsIn(page));
   }
 
-  /** Asks whether the log has gone back too, or only the group's offset. */
-  async #whyBack(at: Offset, to: bigint, signal: AbortSignal): Promise<Reset> {
-    try {
-      const reset = await checkOffset(this.transport, at, signal);
-      if (reset) return reset;
-    } catch (error) {
+  /**
+   * Reports a page that begins below the group's offset, or below a lost offset of an earlier membership. The server
+   * cannot: it hears of no position if all is committed, and judges none of a member that it does not know.
+   */
+  async #checkBeginning(state: PartitionState, first: bigint, signal: AbortSignal): Promise<void> {
+    const from = state.committed?.offset ?? 0n;
+    const was = state.rejoined && state.read && state.read.offset > from ? state.read : state.committed;
+    if (!was || first >= was.offset) return;
+    const reset = await checkOffset(this.transport, was, signal).catch((error) => {
       if (!(error instanceof ServerError)) throw error;
-    }
-    return serialisable({ topic: at.topic, partition: at.partition, reason: "rewound", from: at.offset, to });
+    });
+    const rewound: Reset = { topic: was.topic, partition: was.partition, reason: "rewound", from, to: first };
+    if (reset || first < from) await this.report([reset ?? serialisable(rewound)]);
   }
 }
