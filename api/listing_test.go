@@ -38,8 +38,8 @@ func TestListsAreSearchedAndSorted(t *testing.T) {
 			}
 		}
 		for query, want := range map[string]string{
-			"sort=-lag&limit=2": "g3 3 g2 2 of 4", "sort=-lag&limit=1&whole_topics=1": "g3 13 of 4",
-			"topic=c": "g2 2 of <nil>", "search=1": "g1 1 of 1", "limit=1": "g0 0 of <nil>",
+			"sort=-lag&limit=2": "g3 13 g2 12 of 4", "sort=-lag&limit=1&whole_topics=1": "g3 13 of 4",
+			"topic=c": "g2 12 of <nil>", "search=1": "g1 11 of 1", "limit=1": "g0 10 of <nil>",
 		} {
 			if got := f.listed("/broker/groups?"+query, "groups", "group", "lag"); got != want {
 				t.Errorf("groups?%s: %s, want %s", query, got, want)

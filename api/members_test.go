@@ -328,10 +328,11 @@ func TestListAndDescribeGroups(t *testing.T) {
 		f.join("h", "a", "t")
 		_, m := f.call("GET", "/broker/groups", "")
 		want := `{"count":4,"groups":[` +
-			`{"group":"g0","lag":3,"members":0,"partitions":2,"state":"empty","topics":["allowed.u","t"]},` +
-			`{"group":"g1","lag":2,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
-			`{"group":"g2","lag":1,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
-			`{"group":"h","lag":12,"members":1,"partitions":4,"state":"stable","topics":["t"]}],` +
+			`{"at_risk":0,"group":"g0","lag":12,"lost":0,"members":0,"partitions":5,"state":"empty",` +
+			`"topics":["allowed.u","t"]},` +
+			`{"at_risk":0,"group":"g1","lag":11,"lost":0,"members":0,"partitions":4,"state":"empty","topics":["t"]},` +
+			`{"at_risk":0,"group":"g2","lag":10,"lost":0,"members":0,"partitions":4,"state":"empty","topics":["t"]},` +
+			`{"at_risk":0,"group":"h","lag":12,"lost":0,"members":1,"partitions":4,"state":"stable","topics":["t"]}],` +
 			`"ok":true,"truncated":false}`
 		if text, _ := json.Marshal(m); string(text) != want {
 			t.Fatalf("got  %s\nwant %s", text, want)
@@ -363,10 +364,10 @@ func TestListAndDescribeGroups(t *testing.T) {
 			t.Fatal(m)
 		}
 		text, _ := json.Marshal(parts[:2])
-		if string(text) != `[{"committed_offset":null,"earliest_offset":0,"lag":3,"member":"a","next_offset":3,`+
-			`"partition":0,"topic":"t"},`+
-			`{"committed_offset":2,"earliest_offset":0,"lag":1,"member":"a","next_offset":3,"partition":1,`+
-			`"topic":"t"}]` {
+		if string(text) != `[{"at_risk":0,"committed_offset":null,"earliest_offset":0,"lag":3,"lost":0,"member":"a",`+
+			`"next_offset":3,"partition":0,"topic":"t"},`+
+			`{"at_risk":0,"committed_offset":2,"earliest_offset":0,"lag":1,"lost":0,"member":"a","next_offset":3,`+
+			`"partition":1,"topic":"t"}]` {
 			t.Fatalf("%s", text)
 		}
 	})

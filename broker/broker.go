@@ -16,6 +16,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
 	"ayder/netpoll"
+	"ayder/raftlog"
 )
 
 // Broker is the state shared by all loops. Any goroutine may use it.
@@ -241,6 +242,9 @@ func (b *Broker) Capture(done func([]*engine.Capture)) {
 	begin := func(l *Loop) *engine.Capture {
 		l.batches.log.Deliver() // applies what is durable
 		c := l.shard.BeginCapture()
+		if !b.options.allSupport(raftlog.FeatureWriters) {
+			c.OmitLosses()
+		}
 		complete[l.index] = c.Collect(captureSteps)
 		return c
 	}

@@ -66,6 +66,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	l.shard.Floors().SetWritten(b.clock.written)
 	l.shard.Floors().SetNeeds(b.options.Needs)
 	l.checkMembership()
+	l.shard.TakeLosses() // those of the replay were logged when they happened
 	l.retention.start(l)
 	l.pipelines.reconcileIn(pipelineLeadEvery)
 	l.keys.checkBy(n.Now())

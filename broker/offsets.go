@@ -80,7 +80,11 @@ type Position struct {
 	Group, Topic string
 	Partition    *engine.Partition
 	Committed    uint64
-	HasCommitted bool // if not, a member handles the partition
+	HasCommitted bool
+
+	// Only Backlogs sets these.
+	Lost, LostAtMs uint64 // see engine.Loss
+	AtRisk         uint64 // unread messages that retention will soon delete; 0 while the group is below the floor
 }
 
 // Lag is how many messages the group has yet to read.
@@ -94,6 +98,19 @@ func (p *Position) Lag() uint64 {
 //
 // The loops only copy positions. visit runs on the caller's goroutine, so it may take its time.
 func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membership, error) {
+	return c.positions(c.allPartitions, group, false, visit)
+}
+
+// Backlogs is Positions with what the groups have lost. It also visits the partitions where a group has neither a
+// commit nor a member but a lag or a loss, if it has committed elsewhere in the topic. For all groups at once, that is
+// limited to those of engine.Partition.EachUncommitted.
+func (c *Call) Backlogs(group string, visit func(Position)) ([]*engine.Membership, error) {
+	return c.positions(c.allPartitions, group, true, visit)
+}
+
+func (c *Call) positions(
+	partitions iter.Seq[*engine.Partition], group string, backlogs bool, visit func(Position),
+) ([]*engine.Membership, error) {
 	var memberships []*engine.Membership // they never change, so anybody may read them
 	err := c.on(c.broker.owner(Catalogue), func(l *Loop) {
 		if group == "" {
@@ -115,9 +132,12 @@ func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membersh
 	read := func(p *engine.Partition) (steps int) {
 		before, handling := len(found), byTopic[p.Stream().Topic]
 		found = appendPositions(found, p, group, handling)
+		if backlogs {
+			found = c.broker.loops[p.Shard()].addBacklog(found, before, p, group)
+		}
 		return len(found) - before + len(handling)
 	}
-	return memberships, c.broker.inTurns(c.allPartitions, func(l *Loop, left []*engine.Partition) (int, error) {
+	return memberships, c.broker.inTurns(partitions, func(l *Loop, left []*engine.Partition) (int, error) {
 		n, err := visitSome(c, l, left, read)
 		if err != nil {
 			return 0, err
@@ -169,7 +189,7 @@ func (c *Call) CheckNotSubscribed(group, topic string) error {
 func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition]) (found bool, err error) {
 	name := []byte(group)
 	remove := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
-		if !p.HasGroup(name) {
+		if !p.KnowsGroup(name) {
 			return nil, 0, nil
 		}
 		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)

@@ -77,7 +77,7 @@ func (b *Broker) SweepGroups() error {
 		expired[name] = b.groups.all()[name]
 	}
 	return c.writeEach(c.allPartitions, func(l *Loop, p *engine.Partition) (last *record.Batch, steps int, err error) {
-		p.EachGroup(func(name string, _ uint64) {
+		expire := func(name string, _ uint64) {
 			steps++
 			if age := expired[name]; err != nil || age == nil || age.Load() <= groupTicks { // it may be back by now
 				return
@@ -87,7 +87,9 @@ func (b *Broker) SweepGroups() error {
 				l.shard.Offsets().Delete(open.batch, p, []byte(name))
 				last, open.expires = open.batch, true
 			}
-		})
+		}
+		p.EachGroup(expire)
+		p.EachStart(expire)
 		return last, steps, err
 	})
 }

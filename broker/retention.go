@@ -31,6 +31,8 @@ type retention struct {
 	timer   Timer
 	bucket  uint32 // of keys, with which freeMemory goes on
 	applied uint64 // the broker's index at the last check
+
+	logsFrom int64 // before which no loss is logged
 }
 
 func (r *retention) start(l *Loop) {
@@ -41,6 +43,7 @@ func (r *retention) start(l *Loop) {
 func (r *retention) retain(now int64) {
 	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
+	r.logLosses(now)
 	relieved := r.freeMemory()
 	l.broker.clock.updateLead()
 	pause := l.broker.options.retentionEvery()
@@ -85,6 +88,7 @@ func (r *retention) retainSome() (done bool) {
 	}
 	_, leadMs := l.broker.clock.nowAndLead()
 	l.shard.Floors().SetLead(leadMs)
+	l.shard.Floors().SetMarksStarts(l.broker.mayMarkStarts())
 	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it
 	return done
@@ -221,7 +225,8 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 
 func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes uint64, err error) {
 	err = c.write(p.Stream(), func(l *Loop) (command, error) {
-		if l.engine.Partition(p.Stream()) == nil {
+		t := l.engine.TopicByID(p.Stream().Topic)
+		if t == nil {
 			return command{}, errPartitionChanged
 		}
 		if p.Rocket() {
@@ -230,9 +235,19 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
-		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
+		size := commandBytes
+		// What a move trims was deleted in the old topic, perhaps before the groups came.
+		marks := to.Offset > p.Floor() && t.Partitions() > 1 && t.HasReaders() && l.broker.mayMarkStarts() &&
+			!MoveOf(t.Spec().Configs).Arriving
+		if marks {
+			size += engine.StartsBytesMax
+		}
+		open, err := l.batches.batchFor(aof.NoWrites, size)
 		if err != nil {
 			return command{}, err
+		}
+		if marks {
+			l.shard.Floors().MarkStarts(open.batch, t, p)
 		}
 		cut, err := l.shard.Floors().CutBefore(open.batch, p, to)
 		if err != nil {

@@ -1729,7 +1729,7 @@ paths:
       description: A token with a prefix sees only what concerns its topics.
       x-role: read
       parameters:
-        - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, lag, -lag, members, -members]}}
+        - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, lag, -lag, lost, -lost, members, -members]}}
         - {name: topic, in: query, description: 'only the groups that read this topic, with their lag in it', schema: {$ref: '#/components/schemas/Name'}}
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/list_search'
@@ -1747,7 +1747,7 @@ paths:
   /broker/groups/{group}:
     get:
       operationId: getGroup
-      summary: Show a group's offsets, lag and members
+      summary: Show a group's offsets, lag, losses and members
       x-role: read
       parameters:
         - $ref: '#/components/parameters/whole_topics'
@@ -2928,6 +2928,7 @@ paths:
         `repeated_commit` needs `AYDER_COMMIT_IS=last`, and ten atomic requests in a row with `Ayder-Compat: off` that produce or put,
         and commit only offsets that the group already has. It ends when such a request moves the offset, or three minutes after
         the last one. A group that then commits the partition's end is not reported there again.
+        `group_loss` lasts an hour from when a group was overtaken, or committed past a loss. `group_at_risk` goes by a group's `at_risk`.
       x-role: read
       parameters:
         - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
@@ -2953,7 +2954,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, repeated_commit,
-                            edge, move, mixed_versions or unchecked. Later versions may add some.
+                            group_loss, group_at_risk, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3285,7 +3286,7 @@ components:
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
     list_search: {name: search, in: query, description: 'only names that contain this, case-insensitive', schema: {type: string, minLength: 1, maxLength: 249}}
     list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, format: int64, minimum: 0}}
-    whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
+    whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit, a member, a lag or a loss", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
     max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
@@ -3895,6 +3896,14 @@ components:
         generation: {type: integer, format: int64}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
+    GroupLost:
+      type: integer
+      format: int64
+      description: Messages that retention, a deletion or a repair took before the group had committed them. It stays until the group is deleted. Rocket topics are not counted.
+    GroupAtRisk:
+      type: integer
+      format: int64
+      description: Unread messages that have used up four fifths of the age or size that retention allows. It is 0 in a partition where the group is below the earliest offset.
     Groups:
       type: object
       required: [ok, groups, count, truncated]
@@ -3911,8 +3920,10 @@ components:
               state: {$ref: '#/components/schemas/GroupState'}
               topics: {type: array, items: {type: string}, description: the first 64}
               members: {type: integer, format: int64}
-              partitions: {type: integer, format: int64, description: partitions with a commit or a member}
+              partitions: {type: integer, format: int64, description: 'partitions with a commit, a member, a lag or a loss'}
               lag: {type: integer, format: int64, description: 'unread messages in those partitions; without a commit, all that are stored'}
+              lost: {$ref: '#/components/schemas/GroupLost'}
+              at_risk: {$ref: '#/components/schemas/GroupAtRisk'}
         count: {type: integer, format: int64}
         total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
@@ -3940,7 +3951,7 @@ components:
               revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
         partitions:
           type: array
-          description: those with a commit or a member; the first 10000
+          description: those with a commit, a member, a lag or a loss; the first 10000
           items:
             type: object
             required: [topic, partition, committed_offset, earliest_offset, next_offset, lag, member]
@@ -3951,8 +3962,12 @@ components:
               earliest_offset: {type: integer, format: int64}
               next_offset: {type: integer, format: int64}
               lag: {type: integer, format: int64}
+              lost: {$ref: '#/components/schemas/GroupLost'}
+              at_risk: {$ref: '#/components/schemas/GroupAtRisk'}
               member: {type: [string, 'null'], description: its owner}
         lag: {type: integer, format: int64}
+        lost: {$ref: '#/components/schemas/GroupLost'}
+        at_risk: {$ref: '#/components/schemas/GroupAtRisk'}
         truncated: {type: boolean}
         role: {const: follower}
     TopicSettings:

@@ -212,6 +212,7 @@ func (p *Partition) restoreGroups(d *codec.Reader, groups uint32) error {
 		before = string(name)
 		noteGroupName(p.owner.engine, name)
 		p.group(name).commit(offset)
+		p.countReader(name, 1)
 	}
 	return nil
 }

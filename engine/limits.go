@@ -38,6 +38,13 @@ const (
 	rememberKeys        = 16        // keys whose slots are fetched from memory together
 )
 
+// Limits of counting what groups lose.
+const (
+	partialReadersMax = 64 // groups of a topic that are followed in the partitions where they have no commit
+	lossesNotedMax    = 16 // that a shard keeps for TakeLosses
+	expiringDivisor   = 5  // a message is about to expire in this last part of what a policy allows
+)
+
 // Limits of coordinated groups.
 const (
 	groupMembersMax      = 256       // members of one group

@@ -152,6 +152,9 @@ func (p *Partition) applyCommit(sec section) error {
 	}
 	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
+	if !g.applied || sec.Base > g.committed {
+		p.beforeOffset(g, &sec)
+	}
 	g.commit(sec.Base)
 	if g.batch == nil {
 		delete(p.owner.offsets.pending, g)
@@ -183,7 +186,7 @@ func (o *Offsets) Reset(b *record.Batch, p *Partition, name []byte, offset uint6
 // Delete forgets what a group has committed in a partition with a command in b. False: it has nothing there.
 func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
 	o.shard.mustOwn(p)
-	if p.groups[string(name)] == nil {
+	if !p.KnowsGroup(name) {
 		return false
 	}
 	b.AppendCommand(record.SectionGroupDelete, p.stream, 0, name)
@@ -192,6 +195,11 @@ func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
 
 // HasGroup reports whether a group has committed in the partition, or is about to.
 func (p *Partition) HasGroup(name []byte) bool { return p.groups[string(name)] != nil }
+
+// KnowsGroup reports whether Delete has anything to do: the group has an offset, or a loss without one.
+func (p *Partition) KnowsGroup(name []byte) bool {
+	return p.HasGroup(name) || p.groupWriter(startWriter, string(name)).Position != ""
+}
 
 // GroupCount is how many groups HasGroup reports.
 func (p *Partition) GroupCount() int { return len(p.groups) }
@@ -205,6 +213,7 @@ func (p *Partition) applyReset(sec section) error {
 	}
 	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
+	p.beforeOffset(g, &sec)
 	g.applied = true
 	g.committed = sec.Base
 	g.metadata = ""
@@ -216,7 +225,12 @@ func (p *Partition) applyDelete(sec section) error {
 	if !ValidGroup(sec.Body) {
 		return fmt.Errorf("deletion of group %q: %w", sec.Body, record.ErrMalformed)
 	}
+	p.deleteGroupWriter(lostWriter, string(sec.Body))
+	p.deleteGroupWriter(startWriter, string(sec.Body))
 	g := p.groups[string(sec.Body)]
+	if g != nil && g.applied {
+		p.countReader(sec.Body, -1)
+	}
 	switch {
 	case g == nil:
 	case g.batch == nil:

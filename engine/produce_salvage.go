@@ -41,7 +41,7 @@ func (v *Salvager) giveUpMessages() {
 		sound, doubt := v.intactOffsets(p)
 		for _, g := range p.Except(sound) {
 			v.reportLoss("%s offsets %d to %d%s", p.name(), g.First, g.Next-1, doubt)
-			v.addGap(p.stream, Gap(g))
+			v.loseToGap(p, Gap(g))
 		}
 		open, lostMax := v.unknownEnd(p)
 		if open || v.damage.EndUnknown {
@@ -50,7 +50,7 @@ func (v *Salvager) giveUpMessages() {
 		g := (Gap{p.Next(), p.Next() + lostMax})
 		if lostMax > 0 {
 			v.skip(p, g.Next)
-			v.addGap(p.stream, g)
+			v.loseToGap(p, g)
 		}
 	}
 }

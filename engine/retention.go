@@ -239,9 +239,13 @@ func (fl *Floors) SetWritten(w Written) { fl.written = w }
 // SetLead tells Retain how far the log's time is ahead of the wall's, for the messages that wait for a date.
 func (fl *Floors) SetLead(ms uint64) { fl.leadMs = ms }
 
+// SetMarksStarts says whether Retain calls MarkStarts.
+func (fl *Floors) SetMarksStarts(on bool) { fl.marksStarts = on }
+
 // Retain adds commands to b that move the floors of this shard's partitions as their policies require. Each call
 // handles some topics and resumes where the last one stopped; done reports that it reached the end, and the next call
-// starts over. It adds at most commandsMax commands, plus those of one more topic.
+// starts over. It adds at most commandsMax commands, plus those of one more topic. Those of MarkStarts take at
+// most one and a half times StartsBytesMax.
 //
 // Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
 // them and logs the result as a floor (retention_floor.go). A message's age is measured from its frame's time, not from
@@ -249,6 +253,7 @@ func (fl *Floors) SetLead(ms uint64) { fl.leadMs = ms }
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)
 	list, every := e.catalogue.topics(), e.DefaultPolicy() != (Policy{})
+	fl.starts = 0
 	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
 		fl.cursor++
 		if fl.cursor > list.last {
@@ -261,6 +266,10 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 				h = e.holds.refresh(fl.shard, t)
 			}
 			commands += fl.retainTopic(b, t, now, h)
+			if fl.starts >= partialReadersMax { // the next call does the rest of the topic
+				fl.cursor--
+				return commands, false
+			}
 			looked += len(t.partitions) * (1 + h.holders)
 		}
 	}
@@ -285,11 +294,19 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSumm
 		if offset <= p.Floor() || offset <= fl.pending[p].at.Offset {
 			continue
 		}
+		if fl.marksStarts {
+			n := fl.MarkStarts(b, t, p)
+			commands += n
+			fl.starts += n
+		}
 		// Between two marks the size is not known without reading, so those bytes count until the next one is passed.
 		if _, err := fl.CutBefore(b, p, Mark{offset, p.MarkBelow(offset).Bytes}); err != nil {
 			panic("bug: a partition's own mark is above its end")
 		}
 		commands++
+		if fl.starts >= partialReadersMax {
+			break
+		}
 	}
 	return commands
 }

@@ -20,6 +20,9 @@ type Floors struct {
 	pending  map[*Partition]pendingFloor
 	excesses map[*Partition]excess
 	cursor   uint32 // id of the last topic that Retain looked at
+
+	marksStarts bool // see SetMarksStarts
+	starts      int  // commands of MarkStarts in this call of Retain
 }
 
 // Floors returns the floors of the shard's partitions.
@@ -100,6 +103,7 @@ func (p *Partition) applyFloor(sec section) error {
 		return fmt.Errorf("floor at offset %d with %d bytes below it, of %d messages: %w",
 			at.Offset, at.Bytes, p.next.Load(), ErrDiverged)
 	}
+	p.overtake(at.Offset, sec.timeMs)
 	p.owner.engine.freed.Add(at.Bytes - l.floor.bytes)
 	timeMs := l.below(at.Offset).timeMs
 	if at.Offset == p.next.Load() {

@@ -35,6 +35,10 @@ type sparseIndex struct {
 	lastMs uint64 // time of the newest message's frame
 
 	delays []delaySpan // in order, and at most one between two marks
+
+	// lowestCommit spares a floor the look at every group: none has its offset from the floor up to here. It is not
+	// stored, because 0 is always right.
+	lowestCommit uint64
 }
 
 // openIndex returns the partition's sparse index, made if need be.

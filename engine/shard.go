@@ -34,6 +34,8 @@ type Shard struct {
 	queues    Queues
 	steps     Steps
 	kv        KV
+
+	losses []GroupIn // see TakeLosses
 }
 
 func newShard(e *Engine, number int) *Shard {

@@ -111,6 +111,7 @@ type Topic struct {
 	own        map[uint32]Policy // of single partitions, what is set; never changes
 	former     []formerSize      // oldest first; never changes
 	owner      string            // see Engine.Owner
+	readers    *topicReaders     // shared by all copies of the topic
 
 	compactionAt uint64 // index of the frame that last changed spec.Compaction, 0: none has
 }
@@ -305,7 +306,7 @@ func (c *Catalogue) skipTo(id uint32) { c.list.Store(c.topics().with(id, nil)) }
 
 // newTopic makes a topic with empty partitions, not yet in the catalogue.
 func (e *Engine) newTopic(id uint32, spec TopicSpec, created uint64) *Topic {
-	t := &Topic{id: id, spec: spec, created: created}
+	t := &Topic{id: id, spec: spec, created: created, readers: new(topicReaders)}
 	t.partitions = e.appendPartitions(nil, t, spec.Partitions)
 	return t
 }

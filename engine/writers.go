@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
+	"strings"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -82,10 +84,11 @@ func (p *Partition) Writers() []Writer {
 	return t.list
 }
 
-// WriterCount is at least how many writers there will be once the moves in flight are applied, without EdgeWriters.
+// WriterCount is at least how many writers there will be once the moves in flight are applied, without those
+// of edges and of losses.
 func (p *Partition) WriterCount() int {
 	if t := p.owner.writers[p]; t != nil {
-		return len(t.list) - len(t.edges()) + len(t.moves)
+		return len(t.list) + len(t.moves) - len(t.with(EdgeWriter)) - len(t.with(lostWriter)) - len(t.with(startWriter))
 	}
 	return 0
 }
@@ -93,19 +96,23 @@ func (p *Partition) WriterCount() int {
 // EdgeWriter begins the names of the writers in which a centre keeps the last contacts of its edges.
 const EdgeWriter = "edge:"
 
-func (t *writerTable) edges() []Writer {
-	first, _ := t.find(EdgeWriter)
-	end, _ := t.find(EdgeWriter + "\xff")
-	return t.list[first:end]
+// with returns the writers whose names begin with prefix.
+func (t *writerTable) with(prefix string) []Writer {
+	first, _ := t.find(prefix)
+	rest := t.list[first:]
+	return rest[:sort.Search(len(rest), func(i int) bool { return !strings.HasPrefix(rest[i].Name, prefix) })]
 }
 
-// EdgeWriters returns a copy of the applied writers whose names begin with EdgeWriter.
-func (p *Partition) EdgeWriters() []Writer {
+// writersWith returns the applied writers whose names begin with prefix. The list is valid until one changes.
+func (p *Partition) writersWith(prefix string) []Writer {
 	if t := p.owner.writers[p]; t != nil {
-		return slices.Clone(t.edges())
+		return t.with(prefix)
 	}
 	return nil
 }
+
+// EdgeWriters returns a copy of the applied writers whose names begin with EdgeWriter.
+func (p *Partition) EdgeWriters() []Writer { return slices.Clone(p.writersWith(EdgeWriter)) }
 
 // Position returns what a writer's next move starts from, and the batch that must commit for that to hold, if any.
 func (p *Partition) Position(name string) (string, *record.Batch) {
@@ -171,6 +178,9 @@ func (s *Shard) dropDeletedWriters() {
 func (c *Capture) appendWriters(dst []byte) []byte {
 	for p := range c.eachPartition {
 		for _, w := range p.writers {
+			if c.omitsLosses && (strings.HasPrefix(w.Name, lostWriter) || strings.HasPrefix(w.Name, startWriter)) {
+				continue
+			}
 			dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), w.TimeMs)
 			dst = appendPrefixed(dst, w.Name, w.Position)
 		}

@@ -27,7 +27,20 @@ type groupSummary struct {
 	Topics     []string `json:"topics"`
 	Members    int      `json:"members"`
 	Partitions int      `json:"partitions"`
-	Lag        uint64   `json:"lag"`
+	backlog
+}
+
+// backlog is what a group has yet to read, and what it never will.
+type backlog struct {
+	Lag    uint64 `json:"lag"`
+	Lost   uint64 `json:"lost"`
+	AtRisk uint64 `json:"at_risk"`
+}
+
+func (b *backlog) add(lag uint64, p *broker.Position) {
+	b.Lag += lag
+	b.Lost += p.Lost
+	b.AtRisk += p.AtRisk
 }
 
 // addTopic keeps the first few by name.
@@ -39,6 +52,7 @@ func (s *groupSummary) addTopic(name string) {
 
 var groupFigures = map[string]func(*groupSummary) uint64{
 	"lag":     func(g *groupSummary) uint64 { return g.Lag },
+	"lost":    func(g *groupSummary) uint64 { return g.Lost },
 	"members": func(g *groupSummary) uint64 { return uint64(g.Members) },
 }
 
@@ -58,7 +72,7 @@ func ListGroups(r *Request) (any, error) {
 	memberships, err := r.positions("", func(p broker.Position) {
 		if s := found.add(p.Group, p.Topic); s != nil {
 			s.Partitions++
-			s.Lag += p.Lag()
+			s.add(p.Lag(), &p)
 		}
 	})
 	r.GroupMembers("", memberships, func(m broker.GroupMember) {
@@ -108,18 +122,17 @@ func (s *groupSet) add(group, topic string) *groupSummary {
 	return g
 }
 
-// positions is like Positions. With whole_topics it also visits partitions where a group has neither a commit nor a
-// member, if it reads others of that topic: a consumer may have died before it reached them.
+// positions is like Backlogs. With whole_topics it visits every partition of the topics that a group reads.
 func (r *Request) positions(group string, visit func(broker.Position)) ([]*engine.Membership, error) {
 	if !r.flag("whole_topics") {
-		return r.Positions(group, visit)
+		return r.Backlogs(group, visit)
 	}
 	type reading struct {
 		group string
 		topic uint32
 	}
 	seen := map[reading][]uint32{}
-	memberships, err := r.Positions(group, func(p broker.Position) {
+	memberships, err := r.Backlogs(group, func(p broker.Position) {
 		stream := p.Partition.Stream()
 		of := reading{p.Group, stream.Topic}
 		seen[of] = append(seen[of], stream.Partition)
@@ -162,8 +175,8 @@ type groupAnswer struct {
 	Generation *uint64          `json:"generation,omitempty"`
 	Members    []groupMember    `json:"members"`
 	Partitions []groupPartition `json:"partitions"`
-	Lag        uint64           `json:"lag"`
-	Truncated  bool             `json:"truncated"`
+	backlog
+	Truncated bool `json:"truncated"`
 	role
 }
 
@@ -179,8 +192,8 @@ type groupPartition struct {
 	Committed *uint64 `json:"committed_offset"`
 	Earliest  uint64  `json:"earliest_offset"`
 	Next      uint64  `json:"next_offset"`
-	Lag       uint64  `json:"lag"`
-	Member    *string `json:"member"`
+	backlog
+	Member *string `json:"member"`
 }
 
 // DescribeGroup returns a group's position in every partition, and its members.
@@ -221,13 +234,14 @@ func DescribeGroup(r *Request) (any, error) {
 	a.Truncated = first.total > first.most || min(sharesLeft, topicsLeft) < 0
 	for _, p := range first.sorted() {
 		stream, s := p.Partition.Stream(), p.Partition.Stats()
-		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next, Lag: p.Lag()}
+		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next}
+		row.add(p.Lag(), &p)
 		if p.HasCommitted {
 			row.Committed = r.committed(p.Committed)
 		}
 		row.Member = orNull(owners[row.place])
 		a.Partitions = append(a.Partitions, row)
-		a.Lag += row.Lag
+		a.add(row.Lag, &p)
 	}
 	return a, nil
 }

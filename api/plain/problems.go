@@ -38,6 +38,8 @@ type problemChecks struct {
 
 	routes   atomic.Pointer[[]health.Problem] // what the last check of the other clusters has found
 	routesAt atomic.Pointer[time.Time]        // when that began, or else the first scrape
+
+	losses lossCheck
 }
 
 // Problems lists what is wrong on every node, or with local what this one knows without asking the others.
@@ -158,6 +160,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	}
 	r.YieldTurn(func() {
 		awaitLoops := startCheck(ctx, &s.checks, b.LoopProblems)
+		awaitLosses := startCheck(ctx, &s.checks, func() bool { return s.checks.losses.run(b) })
 		awaitSelf := startCheck(ctx, &s.checks, func() (self Self) {
 			if s.Self != nil {
 				self = s.Self()
@@ -179,6 +182,9 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 			stalled(fmt.Sprintf("a write has been waiting for its commit for %v", loops.CommitWait.Round(time.Second)))
 		}
 		r.addPipelines(own, loops.Pipelines)
+		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
+			r.addLosses(own)
+		}
 	})
 	r.addRunners(own)
 	r.addLinks(own)

@@ -93,12 +93,19 @@ func observeLoops(r *Request, s *metrics.Sample) error {
 
 func observeGroups(r *Request, s *metrics.Sample) error {
 	worst := smallest[metrics.GroupLag]{most: metrics.GroupLagsMax, compare: byLag, pace: &r.pace}
-	members := map[string]int{}
-	memberships, err := r.Positions("", func(p broker.Position) {
+	members, losses := map[string]int{}, broker.LossSums{}
+	memberships, err := r.Backlogs("", func(p broker.Position) {
+		losses.Add(p)
 		n := p.Partition.Stream().Partition
 		worst.add(metrics.GroupLag{Group: p.Group, Topic: p.Topic, Partition: n, Messages: p.Lag()})
 	})
 	s.GroupLags, s.GroupLagsTotal = worst.sorted(), worst.total
+	for _, g := range losses.Sorted() {
+		if g.LostAtMs != 0 {
+			g.LostAtMs = r.Server.Broker.DateMs(g.LostAtMs)
+		}
+		s.GroupLosses = append(s.GroupLosses, metrics.GroupLoss(g))
+	}
 	for _, lag := range s.GroupLags { // so that an alert can tell a group that has lost its members
 		members[lag.Group] = 0
 	}

@@ -87,6 +87,22 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and the lag is growing"
           description: Its consumers are gone or too slow. Retention may delete what they have not read.
 
+      # The count of an abandoned group grows for ever, so this goes by the time, which does not.
+      - alert: AyderGroupLostMessages
+        expr: max by (group, topic) (ayder_group_lost_messages_total) and time() - max by (group, topic) (ayder_group_last_loss_timestamp_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has lost {{ $value }} messages of {{ $labels.topic }} in all"
+          description: Retention, a deletion or a repair took them before the group had read them. The command ayder group describe shows where.
+
+      - alert: AyderGroupAtRisk
+        expr: max by (group, topic) (ayder_group_at_risk_messages and on (job, instance) ayder_ready == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention will soon delete {{ $value }} messages of {{ $labels.topic }} that group {{ $labels.group }} has not read"
+          description: Start or add consumers, or keep messages longer.
+
       - alert: AyderDiskFilling
         expr: ayder_disk_free_bytes / ayder_disk_size_bytes < 0.1 or predict_linear(ayder_disk_free_bytes[1h], 4 * 3600) < 0
         for: 5m

@@ -181,6 +181,31 @@ tests:
               summary: Group g is 132000 messages behind in t, and the lag is growing
               description: Its consumers are gone or too slow. Retention may delete what they have not read.
 
+  - name: a group is overtaken, and never comes back
+    interval: 1m
+    input_series:
+      - {series: 'ayder_ready', values: '1x100'}
+      - {series: 'ayder_group_at_risk_messages{group="g",topic="t"}', values: '50x9 stale'}
+      - {series: 'ayder_group_lost_messages_total{group="g",topic="t"}', values: '_x10 100+100x90'}
+      - {series: 'ayder_group_last_loss_timestamp_seconds{group="g",topic="t"}', values: '_x10 600x90'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: AyderGroupAtRisk
+        exp_alerts:
+          - exp_labels: {severity: warning, group: g, topic: t}
+            exp_annotations:
+              summary: Retention will soon delete 50 messages of t that group g has not read
+              description: Start or add consumers, or keep messages longer.
+      - eval_time: 12m
+        alertname: AyderGroupLostMessages
+        exp_alerts:
+          - exp_labels: {severity: warning, group: g, topic: t}
+            exp_annotations:
+              summary: Group g has lost 300 messages of t in all
+              description: Retention, a deletion or a repair took them before the group had read them. The command ayder group describe shows where.
+      - {eval_time: 75m, alertname: AyderGroupLostMessages}
+      - {eval_time: 75m, alertname: AyderGroupAtRisk}
+
   - name: the disk
     interval: 1m
     input_series:

@@ -37,6 +37,8 @@ const (
 	Pipeline       Kind = "pipeline"
 	RepeatedCommit Kind = "repeated_commit"
 	Link           Kind = "link"
+	GroupLoss      Kind = "group_loss"
+	GroupAtRisk    Kind = "group_at_risk"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
 	MixedVersions  Kind = "mixed_versions"
@@ -86,8 +88,10 @@ var Kinds = []KindInfo{
 	{Pipeline, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
-	{Edge, Notice, ScopeOther, false}, // edges are built for lines that are often down
-	{Move, Notice, ScopeOther, false}, // a large one takes hours
+	{GroupLoss, Warning, ScopeOther, false},
+	{GroupAtRisk, Notice, ScopeOther, false}, // every new group that begins at the oldest message is, for a moment
+	{Edge, Notice, ScopeOther, false},        // edges are built for lines that are often down
+	{Move, Notice, ScopeOther, false},        // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},
 	{Unchecked, Notice, ScopeOther, false},
 }

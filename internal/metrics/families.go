@@ -309,6 +309,12 @@ var families = []family{
 		func(p *Partition) uint64 { return p.Bytes }),
 	labelled("group_lag_messages", "Messages that a group has not committed yet.", collectGroupLags,
 		"group", "topic", "partition"),
+	perGroupLoss("group_lost_messages_total", "Messages that were deleted before the group had committed them.",
+		prometheus.CounterValue, func(g *GroupLoss) float64 { return float64(g.Lost) }),
+	perGroupLoss("group_last_loss_timestamp_seconds", "When the group was last overtaken, or committed past a loss.",
+		prometheus.GaugeValue, func(g *GroupLoss) float64 { return float64(g.LostAtMs) / 1e3 }),
+	perGroupLoss("group_at_risk_messages", "Messages that the group has not committed, and that will soon be deleted.",
+		prometheus.GaugeValue, func(g *GroupLoss) float64 { return float64(g.AtRisk) }),
 	labelled("group_members", "Members of a group, over HTTP or Kafka's protocol.", collectGroupMembers, "group"),
 	gauge("group_lags_omitted", "Group partitions omitted from the metrics because there are too many.",
 		func(s *Sample) float64 {

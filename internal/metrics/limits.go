@@ -8,7 +8,7 @@ const (
 	// GroupLagsMax is how many of the places at which groups read get a series of their own.
 	GroupLagsMax = 2000
 
-	// GroupsMax is how many groups get a series for their members.
+	// GroupsMax is how many groups get a series for their members, and for their losses in a topic.
 	GroupsMax = 2000
 
 	// QueueGroupsMax is how many queue groups get series of their own, eleven each.

@@ -48,6 +48,9 @@ type Sample struct {
 	// GroupLagsTotal is how many of them there are, if that is more than GroupLags holds.
 	GroupLagsTotal int
 
+	// GroupLosses has the most urgent first; more than GroupsMax are not shown.
+	GroupLosses []GroupLoss
+
 	// GroupMembers counts the members of either protocol by group, for at most GroupsMax groups.
 	GroupMembers map[string]int
 

@@ -158,7 +158,7 @@ func TestClientShowsTablesOnlyToPeople(t *testing.T) {
 	u.pipe(`{"name":"p","query":{"source":{"topic":"t"}},"into":"u"}`, "pipeline create -")
 	for _, c := range []struct{ command, piped, shown string }{
 		{"topic list", "TOPIC", "t 1 sealed (604800000 1000000000|7d 953.7MiB) 3 "},
-		{"group list", "{", `^GROUP STATE MEMBERS PARTITIONS LAG TOPICS g \w+ 0 1 2 t$`},
+		{"group list", "{", `^GROUP STATE MEMBERS PARTITIONS LAG LOST TOPICS g \w+ 0 1 2 0 t$`},
 		{"group describe g", "{", "NEXT_OFFSET LAG MEMBER t 0 1 3 2 -$"},
 		{"pipeline list", "{", "^NAME STATE LAG ROWS REASON p "},
 		{"pipeline describe p", "{", `^NAME .* SPEC \{"into":"u"`},

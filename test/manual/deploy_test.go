@@ -62,6 +62,13 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	if r, err := c.Post("/broker/queues/t/g/take", nil); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"small","partitions":1,"max_bytes":100000}`)
+	for range 18 {
+		c.MustProduce(t, "small", 0, make([]byte, 5000))
+	}
+	c.MustDo(t, "POST", "/broker/commit", `{"topic":"small","group":"overtaken","partition":0,"offset":0}`)
+	c.MustDo(t, "POST", "/broker/commit", `{"topic":"small","group":"at-risk","partition":0,"offset":1}`)
+	c.MustDo(t, "POST", "/broker/delete-before", `{"topic":"small","partition":0,"before_offset":1}`)
 	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
 	c.MustDo(t, "PUT", "/broker/links/l", `{"remote":"r","push":"t","paused":true}`)
 	c.MustDo(t, "POST", "/broker/topics/t/link-open", `{"link":"l","history":"h","partitions":1}`)

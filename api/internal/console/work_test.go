@@ -145,6 +145,11 @@ func TestGroups(t *testing.T) {
 	p.fill("Type payers to confirm", "payers")
 	p.press("Delete the group")
 	p.column("Groups", 0, "team")
+
+	post(t, s, "/broker/commit", `{"topic":"bills","group":"late","partition":1,"offset":2}`)
+	post(t, s, "/broker/delete-before", `{"topic":"bills","partition":1,"before_offset":5}`)
+	p.view("#/groups/late")
+	p.column("Lag per partition", 6, "3 0")
 	p.mustBeClean()
 }
 

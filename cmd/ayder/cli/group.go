@@ -14,7 +14,7 @@ var groupCommands = []command{
 	{name: "group list", count: [2]int{0, 0}, help: "List the groups", build: groupList},
 	{
 		name: "group describe", args: "GROUP", count: [2]int{1, 1}, build: groupDescribe,
-		help: "Show a group's committed offsets, lag and members",
+		help: "Show a group's committed offsets, lag, losses and members",
 	},
 	{
 		name: "group commit", args: "GROUP TOPIC PARTITION OFFSET", count: [2]int{4, 4}, build: groupCommit,
@@ -27,13 +27,13 @@ var groupCommands = []command{
 	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Delete a group", build: groupDelete},
 }
 
-var groupList = listing{view: view{"groups", "group state members partitions lag topics"}, key: "group"}.build
+var groupList = listing{view: view{"groups", "group state members partitions lag lost topics"}, key: "group"}.build
 
 func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
 		return s.show("/broker/groups/"+segment(args[0]),
-			view{"", "group state generation lag"},
-			view{"partitions", "topic partition committed_offset next_offset lag member"},
+			view{"", "group state generation lag lost at_risk"},
+			view{"partitions", "topic partition committed_offset next_offset lag lost at_risk member"},
 			view{"members", "member session_ms topics"})
 	}
 }

@@ -18,7 +18,7 @@ func TestGroupListFollowsPages(t *testing.T) {
 	defer server.Close()
 	for output, want := range map[string]string{
 		"json":  `{"ok":true,"groups":[{"group":"a"},{"group":"b"},{"group":"c"}],"count":3,"truncated":false}`,
-		"table": "GROUP STATE MEMBERS PARTITIONS LAG TOPICS a - - - - - b - - - - - c - - - - -",
+		"table": "GROUP STATE MEMBERS PARTITIONS LAG LOST TOPICS a - - - - - - b - - - - - - c - - - - - -",
 	} {
 		out, code := run(t, server.URL, "group", "list", "-o", output)
 		if code != 0 || strings.Join(strings.Fields(out), " ") != want {

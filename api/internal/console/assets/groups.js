@@ -6,14 +6,14 @@ import { pagedList } from './list.js';
 import { columns } from './lag.js';
 import { showGroup } from './group.js';
 
-const sorts = [['-lag', 'largest lag'], ['name', 'name'], ['-members', 'most members']];
+const sorts = [['-lag', 'largest lag'], ['-lost', 'most lost'], ['name', 'name'], ['-members', 'most members']];
 const topicsNamed = 3;
 
 export async function show(context) {
   if (context.args[1]) return showGroup(context, context.args[1]);
   const notice = new Notice();
   const topics = { name: 'Topics', text: (g) => g.topics.slice(0, topicsNamed).join(', ') + (g.topics.length > topicsNamed ? ', …' : '') };
-  const table = new Table('Groups', [columns.group, columns.state, topics, columns.members, columns.lagAndCourse],
+  const table = new Table('Groups', [columns.group, columns.state, topics, columns.members, columns.lagAndCourse, columns.lost],
     (g) => g.group, 'No group has committed anything yet, and none has members.');
   const list = pagedList(context, { path: '/broker/groups', query: { whole_topics: 1 }, noun: 'group', sorts, table, notice });
   context.main.append(h('h1', {}, 'Groups'), notice.node, ...list.nodes);

@@ -1,0 +1,76 @@
+package plain
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/broker"
+	"ayder/internal/health"
+	"ayder/raftlog"
+)
+
+// A check of the groups that takes long is not repeated until a multiple of that time has passed.
+const (
+	lossCheckLong = 50 * time.Millisecond
+	lossCheckRest = 20
+)
+
+// lossCheck finds the groups that have lost messages or are about to, for all requests.
+type lossCheck struct {
+	running sync.Mutex
+	restsTo time.Time                          // under running
+	found   atomic.Pointer[[]broker.GroupLoss] // by the last check
+}
+
+// run checks again, unless a check is under way or rests. It reports whether this node lists the groups' problems.
+// Every node could, so only the leader does.
+func (c *lossCheck) run(b *broker.Broker) bool {
+	if b.Status().Role != raftlog.RoleLeader {
+		return false
+	}
+	if !c.running.TryLock() {
+		return true
+	}
+	defer c.running.Unlock()
+	began := time.Now()
+	if began.Before(c.restsTo) {
+		return true
+	}
+	if found, err := b.Losses(); err == nil {
+		c.found.Store(&found)
+	}
+	if took := time.Since(began); took > lossCheckLong {
+		c.restsTo = time.Now().Add(lossCheckRest * min(took, reportTimeout))
+	}
+	return true
+}
+
+func (r *Request) addLosses(l *health.List) {
+	found := r.Server.checks.losses.found.Load()
+	if found == nil {
+		return
+	}
+	nowMs := r.Server.Broker.NowMs()
+	for _, g := range *found {
+		switch {
+		case !r.CanAccess(g.Topic):
+		case g.Recent(nowMs):
+			l.Add(health.Problem{
+				Kind: health.GroupLoss, Subject: g.Group,
+				Reason: fmt.Sprintf("the group %s has lost messages of the topic %s that it had not read: %d in all",
+					g.Group, g.Topic, g.Lost),
+				Advice: "ayder group describe shows the partitions; start or add consumers, keep messages longer " +
+					"(ayder topic retention), or delete the group if nobody needs it",
+			})
+		case g.AtRisk > 0:
+			l.Add(health.Problem{
+				Kind: health.GroupAtRisk, Subject: g.Group,
+				Reason: fmt.Sprintf("retention will soon delete messages of the topic %s that the group %s has not "+
+					"read: %d", g.Topic, g.Group, g.AtRisk),
+				Advice: "start or add consumers, or keep messages longer (ayder topic retention)",
+			})
+		}
+	}
+}
