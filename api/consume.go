@@ -95,6 +95,8 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		pg.Reached = committed
 	} else if a.has(pSince) {
 		pg.Reached = pg.End // It has not asked for what the search passes.
+	} else if start, has := p.Start(a.group); has && fromCommit {
+		pg.Reached = start
 	}
 	pg.First = x.wait.read.resumeAt(p, pg.First, a.start == startLatest)
 	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.wait.read.at == cursor{}

@@ -43,7 +43,7 @@ func TestALossIsShownEverywhere(t *testing.T) {
 			t.Error(got)
 		}
 		f.awaitProblems("group_loss", 1.0)
-		f.answersWith("GET /admin/problems", 200, "the group g has lost messages of the topic t that it had not read: 7")
+		f.answersWith("GET /admin/problems", 200, "group g has lost messages of the topic t that it had not read: 7")
 
 		f.expect(200, "DELETE", "/broker/groups/g", "")
 		f.expect(200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":10}`)
@@ -71,4 +71,24 @@ func TestAGroupNearTheEdgeIsAtRisk(t *testing.T) {
 	f.awaitProblems("group_at_risk", 1.0)
 	f.expect(200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":3}`)
 	f.awaitProblems("group_at_risk", nil)
+}
+
+func TestALossWithoutACommitIsAnnounced(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(2)
+		f.put(1, numbered(0, 10)...)
+		f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
+		f.expect(200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":0}`)
+		f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":4}`)
+		f.join("g", "a", "t")
+		for _, path := range []string{"consume/t/g/1", "consume/t/g", "groups/g/poll?member=a"} {
+			f.answersWith("GET /broker/"+path, 200,
+				`"resets":[{"topic":"t","partition":1,"reason":"deleted","from":1,"to":4}]`)
+		}
+		for _, path := range []string{"consume/t/new/1", "consume/t/g/1?offset=earliest"} {
+			if got := f.expect(200, "GET", "/broker/"+path, ""); got["resets"] != nil {
+				t.Errorf("%s: %v", path, got)
+			}
+		}
+	})
 }

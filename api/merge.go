@@ -272,7 +272,7 @@ func (m *merge) skipped(l *loop, below func(i int) uint64) (resets []problem.Res
 	for i := 0; i < len(m.positions) && !m.searches; i++ {
 		p := &m.positions[i]
 		from := p.reached()
-		if !p.has { // It is refused or reset if its own position is gone.
+		if !p.has && !p.hasStart { // It is refused or reset if its own position is gone.
 			from = max(from, p.floor)
 		}
 		resets = l.server.broker.AppendSkipped(resets, p.stream, from, p.floor, below(i))

@@ -43,17 +43,22 @@ type position struct {
 	committed uint64
 	from      uint64 // a member has read up to here
 	has       bool   // the group has committed something
+	start     uint64 // where it would have begun, if it has committed only in other partitions
+	hasStart  bool
 	next      uint64
 	floor     uint64         // as of first
 	history   broker.History // that covers end
 }
 
-// reached is where the group was. One that is new to the partition begins at the floor, and has lost nothing.
+// reached is where the group was. One that is new to the topic begins at the floor, and has lost nothing.
 func (p *position) reached() uint64 {
-	if !p.has && p.from == 0 {
-		return p.floor
+	switch {
+	case p.has || p.from != 0:
+		return max(p.committed, p.from)
+	case p.hasStart:
+		return p.start
 	}
-	return max(p.committed, p.from)
+	return p.floor
 }
 
 // poll is a heartbeat that also returns messages from the member's partitions. Uncommitted messages are delivered
@@ -193,6 +198,9 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 		for _, i := range share {
 			if p := l.engine.Partition(list[i].stream); p != nil {
 				list[i].committed, list[i].has = p.Committed(group)
+				if !list[i].has {
+					list[i].start, list[i].hasStart = p.Start(group)
+				}
 				list[i].assigned = p.Assigned()
 			}
 		}

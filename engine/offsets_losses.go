@@ -66,6 +66,14 @@ func (p *Partition) ReadsFrom(group string) (uint64, bool) {
 	return start, t != nil && t.ReadBy(group)
 }
 
+// Start is ReadsFrom for a group that has no offset in the partition. It allocates nothing while no group has a start.
+func (p *Partition) Start(group []byte) (uint64, bool) {
+	if len(p.writersWith(startWriter)) == 0 {
+		return 0, false
+	}
+	return p.ReadsFrom(string(group))
+}
+
 // EachUncommitted calls visit for the groups that have committed in other partitions of t, but not in p. They are its
 // PartialReaders, and those that were among them when p's floor moved.
 func (p *Partition) EachUncommitted(t *Topic, visit func(group string)) {
@@ -149,7 +157,8 @@ func (p *Partition) beforeOffset(g *group, sec *section) {
 	if !g.applied {
 		start, has := p.start(group)
 		p.deleteGroupWriter(startWriter, group)
-		if from = start; !has {
+		from = start
+		if !has {
 			from = sec.Base
 			p.deleteGroupWriter(lostWriter, group) // an earlier release may have deleted a group of that name
 		}

@@ -125,7 +125,12 @@ func (s *groupSet) add(group, topic string) *groupSummary {
 // positions is like Backlogs. With whole_topics it visits every partition of the topics that a group reads.
 func (r *Request) positions(group string, visit func(broker.Position)) ([]*engine.Membership, error) {
 	if !r.flag("whole_topics") {
-		return r.Backlogs(group, visit)
+		return r.Backlogs(group, func(p broker.Position) {
+			// Programs may rely on Kafka's members adding no partitions, since no release has listed theirs.
+			if p.HasCommitted || p.Lost+p.AtRisk > 0 || r.Server.Broker.CheckUnclaimed(p.Group, p.Topic) == nil {
+				visit(p)
+			}
+		})
 	}
 	type reading struct {
 		group string
