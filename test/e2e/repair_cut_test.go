@@ -190,3 +190,20 @@ func TestStreamsGoOnAfterTheirLastRecordIsCut(t *testing.T) {
 		t.Errorf("%s", got.Body)
 	}
 }
+
+func TestCutCountsWhatAGroupLoses(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a")
+	r.must("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`)
+	r.put("b c d")
+	r.stopped()
+	r.rot("a c")
+	r.repair(0, "lost: topic t partition 0 offsets 2 to 2", "--cut")
+	r.start()
+	r.must("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":4}`)
+	for path, want := range map[string]string{"/broker/groups/g": `"lost":1,`, "/admin/problems": `"group_loss":1`} {
+		if a := r.must("GET", path, ""); !bytes.Contains(a.Body, []byte(want)) {
+			t.Errorf("%s: %s", path, a.Body)
+		}
+	}
+}

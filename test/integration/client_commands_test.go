@@ -151,7 +151,7 @@ func TestClientJoinsAGroup(t *testing.T) {
 	u.pipe(`{"key":"k","null":true}`+"\n"+`{"value":""}`+"\n"+`{"value":"left"}`, "produce t --envelope --partition 0")
 	want := u.pipe("", "consume t --group g --limit 2 -o json")
 	mustBeSameLines(t, u.pipe("", "consume t --group g --join --limit 2 -o json"), want)
-	u.shows("group list", "g empty 0 2 1 t$")
+	u.shows("group list", "g empty 0 2 1 0 t$")
 	u.refuses("consume t --join", 2, "needs --group")
 	u.refuses(member+" --key k", 2, "--join and --key")
 }

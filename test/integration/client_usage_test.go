@@ -159,7 +159,7 @@ func TestClientShowsTablesOnlyToPeople(t *testing.T) {
 	for _, c := range []struct{ command, piped, shown string }{
 		{"topic list", "TOPIC", "t 1 sealed (604800000 1000000000|7d 953.7MiB) 3 "},
 		{"group list", "{", `^GROUP STATE MEMBERS PARTITIONS LAG LOST TOPICS g \w+ 0 1 2 0 t$`},
-		{"group describe g", "{", "NEXT_OFFSET LAG MEMBER t 0 1 3 2 -$"},
+		{"group describe g", "{", "NEXT_OFFSET LAG LOST AT_RISK MEMBER t 0 1 3 2 0 0 -$"},
 		{"pipeline list", "{", "^NAME STATE LAG ROWS REASON p "},
 		{"pipeline describe p", "{", `^NAME .* SPEC \{"into":"u"`},
 		{"kv put n k v --ttl 1d -q", "{", "^$"},
