@@ -233,6 +233,13 @@ func TestClientKeepsKeysAndValues(t *testing.T) {
 	if code != 5 || !strings.Contains(out, "cas_mismatch") {
 		t.Errorf("another version: exit status %d: %s", code, out)
 	}
+	for _, command := range []string{"put", "delete"} {
+		out, code := clitest.Run(t, u.addr, "", "kv", command, "n", "many/\xff0001", "--cas=1",
+			"--history=1.1.0.otherother")
+		if code != 5 {
+			t.Errorf("%s with another history: exit status %d: %s", command, code, out)
+		}
+	}
 	u.pipe("", "kv delete n many/\xff0001")
 	if out, code := clitest.Run(t, u.addr, "", "kv", "get", "n", "many/\xff0001"); code != 4 {
 		t.Errorf("a deleted key: exit status %d: %s", code, out)

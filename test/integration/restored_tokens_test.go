@@ -64,7 +64,8 @@ func (a asker) watchUntil(kind, id string) (kinds, last string) {
 		case "id":
 			last = value
 		case "event":
-			if kinds += value + " "; value == kind || value == "delete" {
+			kinds += value + " "
+			if value == kind || value == "delete" {
 				return strings.TrimSpace(kinds), last
 			}
 		}

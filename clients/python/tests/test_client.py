@@ -149,6 +149,20 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(next(changes), ayder.Change("delete", key.encode(), None, cas + 1))
         self.assertEqual(self.client.get("huge", "k"), (b"", HUGE))
 
+    def test_a_cas_of_another_history_mismatches(self) -> None:
+        cas, lost = self.client.put("history", "k", "v"), "1.1.0.otherother"
+        self.assertRaises(ayder.CasMismatchError, self.client.put, "history", "k", "x", cas=cas, history=lost)
+        self.assertRaises(ayder.CasMismatchError, self.client.delete, "history", "k", cas=cas, history=lost)
+        for op in (
+            ayder.op.put("history", "k", "x", cas=cas, history=lost),
+            ayder.op.delete("history", "k", cas=cas, history=lost),
+            ayder.op.check("history", "k", cas, history=lost),
+        ):
+            self.assertRaises(ayder.CasMismatchError, self.client.atomic, [op])
+        entry = self.client.get("history", "k")
+        assert entry and entry.history
+        self.client.delete("history", "k", cas=entry.cas, history=entry.history)
+
     def test_atomic(self) -> None:
         message = ayder.Message(BINARY, key="k", headers={"h": "1"})
         ops = [ayder.op.produce("whole", message, partition=1), ayder.op.put("whole", BINARY, "v", cas=0, ttl=900)]

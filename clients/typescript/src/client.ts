@@ -236,7 +236,11 @@ export class Client {
   }
 
   /** Deletes a key if it exists. */
-  async delete(namespace: string, key: string, { cas, history, signal }: Omit<PutOptions, "ttlMs"> = {}): Promise<void> {
+  async delete(
+    namespace: string,
+    key: string,
+    { cas, history, signal }: Omit<PutOptions, "ttlMs"> = {},
+  ): Promise<void> {
     await this.request("DELETE", pathOf(["kv", namespace, key], { cas, history }), undefined, { signal });
   }
 

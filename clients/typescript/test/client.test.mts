@@ -234,6 +234,19 @@ test("keys", async () => {
   assert.deepEqual(await take(changes, 1), [{ kind: "delete", key, cas: cas + 1n }]);
 });
 
+test("a cas of another history mismatches", async () => {
+  const lost = { cas: await client.put("history", "k", "v"), history: "1.1.0.otherother" };
+  await assert.rejects(client.put("history", "k", "x", lost), CasMismatchError);
+  await assert.rejects(client.delete("history", "k", lost), CasMismatchError);
+  const check = op.check("history", "k", lost.cas, lost);
+  for (const one of [op.put("history", "k", "x", lost), op.delete("history", "k", lost), check]) {
+    await assert.rejects(client.atomic([one]), CasMismatchError);
+  }
+  const entry = await client.get("history", "k");
+  assert.ok(entry?.history);
+  await client.delete("history", "k", { cas: entry.cas, history: entry.history });
+});
+
 test("atomic", async () => {
   const ops = [
     op.produce("whole", binary(256), { partition: 1, expectedOffset: 0n, headers: { h: "1" } }),
