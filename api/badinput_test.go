@@ -109,7 +109,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 		if !slices.Contains([]string{
 			"ok", "error", "message", "docs", "earliest_offset", "next_offset", "leader", "committed", "acked_nodes",
 			"leader_url",
-			"current", "rejoin", "stale", "count", "index",
+			"current", "rejoin", "stale", "count", "index", "resets",
 		}, name) {
 			f.t.Errorf("%s: member %q in %s", what, name, text)
 		}
@@ -289,6 +289,7 @@ var badValues = map[string][]string{
 	"seconds":         {"", "0", "-1", "301", "1s", "NaN", "Inf"},
 	"debug":           {"", "3", "-1"},
 	"gc":              {"", "2"},
+	"history":         {"", "1", "0.1.1.aaaaabbbbb", "1.1.1.aaaaabbbb", "1.-1.1.aaaaabbbbb"},
 	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1,5"},
 	"wait_ms":         {"", "-1", "30001", "1y", "18446744073709551616"},
 	"max_age_ms":      {"", "-1", "1y", "2592000001"},
@@ -374,7 +375,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
-				"dates":   "dmy",
+				"dates": "dmy", "history": "1.1.1.aaaaabbbbb",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
 			}[name]
 			if good == "" {

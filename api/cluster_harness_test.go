@@ -442,6 +442,20 @@ func (f *clusterFixture) sync(n int) {
 
 // lead makes this node the leader.
 func (f *clusterFixture) lead() {
+	f.t.Helper()
+	before, waiting := len(f.broker.NumberedEpochs()), f.rep.proposed()
+	f.beginTerm()
+	waitFor(f.t, "the term's epoch", func() bool {
+		manual := false
+		f.rep.with(func() { manual = f.rep.manual })
+		if manual && f.rep.proposed() > waiting {
+			f.commit(-1)
+		}
+		return len(f.broker.NumberedEpochs()) > before
+	})
+}
+
+func (f *clusterFixture) beginTerm() {
 	f.raft.Lock()
 	defer f.raft.Unlock()
 	f.broker.BeginTerm()

@@ -170,9 +170,9 @@ func TestAnswersFollowOneThatTrails(t *testing.T) {
 		t.Fatal(status, m)
 	}
 	f.reach(first)
-	expect(t, r, `200 "offset":0,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed",`+
+	expect(t, r, `200 "offset":0,"partition":0,"batch_id":3,"sealed":true,"durable":true,"mode":"sealed",`+
 		`"synced":true,"acked_nodes":3}`,
-		`200 "offset":1,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed","synced":true}`)
+		`200 "offset":1,"partition":0,"batch_id":3,"sealed":true,"durable":true,"mode":"sealed","synced":true}`)
 	f.reach(f.last())
 	expect(t, r, `200 "offset":2,`, `200 "offset":3,`, `200 {"ok":true}`, `200 "offset":4,`, `200 "duplicate":true`)
 	if n := f.parked(); n != 0 {

@@ -48,7 +48,7 @@ func TestPagesAtEveryBoundary(t *testing.T) {
 			for _, limit := range []int{1, 2, 3, 4, 9, 10, 11, len(values) - 1, len(values), 1000} {
 				_, text, _ := f.raw("GET",
 					fmt.Sprintf("/broker/consume/t/g/0?offset=%d&limit=%d&encoding=b64", offset, limit), "")
-				if got, want := string(text), pageOf(values, offset, limit); stripTimes(got) != want {
+				if got, want := withoutHistories(text), pageOf(values, offset, limit); stripTimes(got) != want {
 					t.Fatalf("cold %d, offset %d, limit %d:\ngot  %s\nwant %s", cold, offset, limit, got, want)
 				}
 			}

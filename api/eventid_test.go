@@ -22,9 +22,15 @@ func (f *fixture) lastEventID(path string) (id string) {
 func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		for _, path := range []string{"/broker/consume/t/g/1?offset=0", "/cloudevents/t?partition=1"} {
-			resumes := func(id, want string) {
+			resumes := func(id, want string, reasons ...string) {
 				t.Helper()
-				if e, err := f.follow(path, wire.EventsType, "Last-Event-ID", id).next(); err != nil || e.id != want {
+				s := f.follow(path, wire.EventsType, "Last-Event-ID", id)
+				for _, reason := range reasons {
+					if e, err := s.next(); e.name != "reset" || !strings.Contains(e.data, reason) {
+						t.Errorf("%s after %s: %+v, %v; want a reset", path, id, e, err)
+					}
+				}
+				if e, err := s.next(); err != nil || e.id != want {
 					t.Errorf("%s after %s: %+v, %v; want offset %s", path, id, e, err, want)
 				}
 			}
@@ -35,11 +41,12 @@ func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 			f.call("DELETE", "/broker/topics/t", "")
 			f.create(2)
 			f.put(1, strings.Split("01234", "")...)
-			resumes(third, "0")
-			resumes(tenth, "0")
+			resumes(third, "0", "recreated")
+			resumes(tenth, "0", "recreated")
+			resumes(withoutHistories(tenth), "0")
 			resumes("2", "3")
 			f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
-			resumes(tenth, "1")
+			resumes(tenth, "1", "recreated")
 			for _, bad := range []string{"1-0-1", "1-1", "1-1-x"} {
 				if s := f.tryFollow(path, wire.EventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
 					t.Error(bad, s.resp.Status)

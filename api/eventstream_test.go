@@ -451,7 +451,7 @@ func TestStreamHeartbeatAndStall(t *testing.T) {
 		f.put(0, "x")
 		s.message(0)
 		tick(16 * time.Second)
-		if got := line() + line() + line() + line(); got != "id:1-0-1\n\n:\n\n" {
+		if got := line() + line() + line() + line(); withoutHistories(got) != "id:1-0-1\n\n:\n\n" {
 			t.Fatalf("%q instead of a comment", got)
 		}
 		tick(2 * time.Minute) // an idle stream that took everything lives

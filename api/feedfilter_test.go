@@ -38,7 +38,7 @@ func TestFeedFiltersByType(t *testing.T) {
 			for _, e := range events {
 				got += string(e.Data)
 			}
-			if got != want || cursor != "1-0-3" {
+			if got != want || withoutHistories(cursor) != "1-0-3" {
 				t.Errorf("%s: %s up to %s", query, got, cursor)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 func TestNewGroupNamesWaitForEveryMember(t *testing.T) {
 	var known atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return feature != raftlog.FeatureGroups || known.Load() }
+		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureGroups || known.Load() }
 	})
 	f.create(1)
 	try := func(status int, name string) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -114,16 +115,16 @@ func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 		for _, c := range script() {
 			status, body, h := several.raw(c.method, c.path, c.body, c.header...)
 			wantStatus, want, wantHeader := one.raw(c.method, c.path, c.body, c.header...)
-			got, expected := batchID.ReplaceAllString(string(body), `"batch_id":1`),
-				batchID.ReplaceAllString(string(want), `"batch_id":1`)
+			got, expected := batchID.ReplaceAllString(withoutHistories(body), `"batch_id":1`),
+				batchID.ReplaceAllString(withoutHistories(want), `"batch_id":1`)
 			if status != wantStatus || got != expected {
 				t.Fatalf("%d loops: %s %s: %d %.500s\none: %d %.500s", loops, c.method, c.path, status, got,
 					wantStatus, expected)
 			}
 			for name := range wantHeader {
-				if h[name] == nil ||
-					(name != "Date" && name != "Server-Timing" && name != "Content-Length" &&
-						h.Get(name) != wantHeader.Get(name)) {
+				// Several loops log the epoch in a frame of its own, and its id is random.
+				varies := []string{"Date", "Server-Timing", "Content-Length", "Ayder-Batch-Id", "Etag"}
+				if h[name] == nil || (!slices.Contains(varies, name) && h.Get(name) != wantHeader.Get(name)) {
 					t.Errorf("%d loops: %s %s: %s is %q", loops, c.method, c.path, name, h.Get(name))
 				}
 			}

@@ -153,7 +153,7 @@ func (m *merge) add(l *loop, x *exchange, p *engine.Partition, offset uint64, se
 func (m *merge) startOver(l *loop, t *engine.Topic, c page.TopicCursor) {
 	*m = merge{topic: t.ID()}
 	reason := problem.ReasonRecreated
-	if c.History.IsZero() || len(c.Offsets) > int(t.Partitions()) && c.Topic == t.ID() {
+	if c.History.IsZero() || (len(c.Offsets) > int(t.Partitions()) && c.Topic == t.ID()) {
 		reason = problem.ReasonRestored
 	}
 	for n, p := range broker.Partitions(t) {

@@ -215,7 +215,7 @@ func TestFeedWithSeveralCursors(t *testing.T) {
 		f.putTimed(2, 4, "c")
 		const path = "/feed/t?n=3&cursor2=_first&"
 		_, text, h := f.raw("GET", path+"cursor0=1-0-0&pagesizehint=2", "")
-		if h.Get("Content-Type") != feedV1Type || string(text) != `{"partition":2,"data":"a"}
+		if h.Get("Content-Type") != feedV1Type || withoutHistories(text) != `{"partition":2,"data":"a"}
 {"partition":0,"data":"b"}
 {"partition":0,"cursor":"1-0-1"}
 {"partition":2,"cursor":"1-2-1"}

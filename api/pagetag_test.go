@@ -89,10 +89,10 @@ func TestTagsTellPagesApart(t *testing.T) {
 					continue
 				}
 				key := path + tag
-				if before, ok := seen[key]; ok && before != string(body) {
+				if before, ok := seen[key]; ok && before != withoutHistories(body) {
 					t.Errorf("%s: the tag %s names\n%s\nand\n%s", path, tag, before, body)
 				}
-				seen[key] = string(body)
+				seen[key] = withoutHistories(body)
 			}
 		}
 	}

@@ -26,6 +26,7 @@ func TestProduceThenConsume(t *testing.T) {
 			}
 		}
 		_, m := f.call("GET", "/broker/consume/t/g/1?limit=2", "")
+		delete(m, "history")
 		want := `map[committed_offset:0 count:2 messages:[map[headers:map[Trace:abc] ` +
 			`key:k 1 offset:0 partition:1 ts_ms:77 value:v0] map[headers:map[Trace:abc] ` +
 			`key:k 1 offset:1 partition:1 ts_ms:77 value:v1]] next_offset:2 truncated:true]`

@@ -4,18 +4,40 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 
 	"ayder/api/wire"
 )
 
-// expect reads exactly this text.
+// histories matches one as a suffix, a member or a parameter.
+var histories = regexp.MustCompile(`(\.|,"history":"|&history=)(\w+\.){3}[\w-]{10}`)
+
+// withoutHistories is for tests of the rest of a text, since a history is random.
+func withoutHistories[T string | []byte](text T) string {
+	bare := histories.ReplaceAllStringFunc(string(text), func(h string) string {
+		if h[0] == ',' {
+			return "\x00"
+		}
+		return ""
+	})
+	return strings.ReplaceAll(bare, "\x00\"", "")
+}
+
+// expect reads exactly this text, apart from histories.
 func (s *live) expect(want string) {
 	s.t.Helper()
-	got := make([]byte, len(want))
-	if _, err := io.ReadFull(s.r, got); err != nil || string(got) != want {
-		s.t.Fatalf("%q, %v; want %q", got, err, want)
+	for line := range strings.Lines(want) {
+		got, err := make([]byte, len(line)), error(nil)
+		if strings.HasSuffix(line, "\n") {
+			got, err = s.r.ReadBytes('\n')
+		} else {
+			_, err = io.ReadFull(s.r, got)
+		}
+		if err != nil || withoutHistories(got) != line {
+			s.t.Fatalf("%q, %v; want %q of %q", got, err, line, want)
+		}
 	}
 }
 
@@ -64,18 +86,20 @@ func TestStreamResetsAtAnIDThatIsGone(t *testing.T) {
 		f.put(1, "0", "1", "2")
 		f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":2}`)
 		for _, tt := range []struct {
-			id, reason string
-			ofLines    int
+			id, reason    string
+			from, ofLines int
 		}{
-			{"1-1-1", "deleted", 410},
-			{"0", "deleted", 410},
-			{"1-1-4", "restored", 416},
-			{"3", "restored", 416},
-			{"9-1-3", "restored", 400},
+			{"1-1-1", "deleted", 1, 410},
+			{"0", "deleted", 1, 410},
+			{"1-1-4", "restored", 4, 416},
+			{"3", "restored", 4, 416},
+			{"9-1-3", "restored", 3, 400},
 		} {
 			for _, path := range []string{"/broker/consume/t/g/1?offset=latest", "/cloudevents/t?partition=1"} {
 				s := f.follow(path, wire.EventsType, "Last-Event-ID", tt.id)
-				s.expect(resetText(tt.reason) + "id:1-1-2\n\nid: 2\n")
+				const data = `{"reason":%q,"resets":[{"topic":"t","partition":1,"reason":%[1]q,"from":%d,"to":2}]}`
+				s.expect(retryText + "event: reset\ndata: " + fmt.Sprintf(data, tt.reason, tt.from))
+				s.expect("\nid:1-1-2\n\nid: 2\n")
 			}
 			s := f.tryFollow("/broker/consume/t/g/1", wire.LinesType, "Last-Event-ID", tt.id)
 			if s.resp.StatusCode != tt.ofLines {
@@ -156,7 +180,8 @@ func TestLinkRepeatsTheRequest(t *testing.T) {
 			"from_ts_ms=9000000000000": "offset=2&from_ts_ms=9000000000000",
 		} {
 			_, _, h := f.raw("GET", "/cloudevents/t?partition=1&"+query, "")
-			if got := h.Get("Link"); got != fmt.Sprintf(`</cloudevents/t?partition=1&%s>; rel="next"`, want) {
+			got := withoutHistories(h.Get("Link"))
+			if got != fmt.Sprintf(`</cloudevents/t?partition=1&%s>; rel="next"`, want) {
 				t.Errorf("%s: %s", query, got)
 			}
 		}

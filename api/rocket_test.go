@@ -83,7 +83,7 @@ func TestRocketMessagesAreAnsweredFromMemory(t *testing.T) {
 						sections += fmt.Sprint(s.Type, " ")
 					}
 				}
-				if sections != "2 14 14 14 3 " {
+				if sections != "40 2 14 14 14 3 " {
 					t.Errorf("the log has sections of types %s", sections)
 				}
 			})

@@ -84,7 +84,11 @@ func TestTopicStreamOutlastsChangesOfTheTopic(t *testing.T) {
 		f.awaitNoSubscriptions()
 		f.create(1)
 		f.putTimed(0, 1, "anew")
-		f.resumeTopic(id).values("anew")
+		anew := f.resumeTopic(id)
+		if e, err := anew.next(); e.name != "reset" || !strings.Contains(e.data, problem.ReasonRecreated) {
+			t.Fatal(e, err)
+		}
+		anew.values("anew")
 	})
 }
 
@@ -184,7 +188,7 @@ func TestHeartbeatMovesTheIDPastFilteredMessages(t *testing.T) {
 				return true
 			})
 		})
-		if text, err := io.ReadAll(s.r); !strings.Contains(string(text), want) {
+		if text, err := io.ReadAll(s.r); !strings.Contains(withoutHistories(text), want) {
 			t.Errorf("%s: %q %v", path, text, err)
 		}
 	}

@@ -51,4 +51,7 @@ func (b *Broker) NextLeaderChange() *ChangeSignal { return b.leaders.current() }
 func (b *Broker) LeaderChanged() {
 	b.options.Slow.LeaderChanged()
 	b.leaders.advance(newChangeSignal())
+	if e := b.epoch.Load(); e != nil && e.wanted.Load() { // The log may admit it now.
+		b.wakeOwners()
+	}
 }

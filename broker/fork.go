@@ -67,7 +67,7 @@ func (h History) forkIn(epochs []LogEpoch) (_ Fork, diverged bool) {
 	for i := last; i >= 0; i-- {
 		switch e := &epochs[i]; {
 		case e.Branch != string(h.branch[:]):
-		case e.Number <= h.number:
+		case e.BeganMs <= h.beganMs:
 			return epochs[min(i+1, last)].Start(), true
 		case i == 0: // The list has dropped the epoch, because it is old.
 			return e.Start(), h.index > e.AfterIndex

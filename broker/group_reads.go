@@ -143,7 +143,7 @@ func (b *Broker) possibleFork(q Progress) *Fork {
 			return new(e.Start())
 		}
 	}
-	// A directory that was copied back looks like any other start. But a single node has served all of a member's polls.
+	// A directory that was copied back looks like any other start. But a single node serves all of a member's polls.
 	if own != nil && b.options.Cluster == nil && q.Generation != nil && *q.Generation <= own.AfterIndex {
 		return new(own.Start())
 	}

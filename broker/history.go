@@ -16,8 +16,8 @@ import (
 // The zero value says nothing, and is always valid.
 type History struct {
 	index         uint64
+	beganMs       uint64 // of the epoch that has written the index, or of a later one
 	topic         uint32 // 0: it is of no topic
-	number        int32  // of the epoch that has written the index, or of a later one
 	branch, epoch [EpochIDBytes]byte
 }
 
@@ -54,7 +54,7 @@ func historyIn(epochs []LogEpoch, index uint64) History {
 }
 
 func (e *LogEpoch) historyAt(index uint64) History {
-	h := History{index: index, number: e.Number}
+	h := History{index: index, beganMs: e.BeganMs}
 	copy(h.branch[:], e.Branch)
 	copy(h.epoch[:], e.ID)
 	return h
@@ -70,7 +70,7 @@ func (b *Broker) HistoryOf(p *engine.Partition) History {
 }
 
 // IsZero reports that h says nothing.
-func (h History) IsZero() bool { return h.number == 0 }
+func (h History) IsZero() bool { return h.beganMs == 0 }
 
 // OrLater returns the one of two histories that reaches further. This log must have both, or come to have them.
 func (h History) OrLater(other History) History {
@@ -83,10 +83,10 @@ func (h History) OrLater(other History) History {
 // EpochID is the id of the log epoch that h names. Its bytes are zero if h is.
 func (h History) EpochID() [EpochIDBytes]byte { return h.epoch }
 
-// AppendTo appends NUMBER.INDEX.TOPIC.BRANCHEPOCH, with the numbers in base 36. That needs no escaping in a URL or in
+// AppendTo appends BEGAN.INDEX.TOPIC.BRANCHEPOCH, with the numbers in base 36. That needs no escaping in a URL or in
 // JSON. h must not be zero.
 func (h History) AppendTo(b []byte) []byte {
-	for _, n := range [...]uint64{uint64(h.number), h.index, uint64(h.topic)} {
+	for _, n := range [...]uint64{h.beganMs, h.index, uint64(h.topic)} {
 		b = append(strconv.AppendUint(b, n, 36), '.')
 	}
 	return append(append(b, h.branch[:]...), h.epoch[:]...)
@@ -111,7 +111,7 @@ func (h History) AppendMember(b []byte) []byte {
 // ParseHistory is the reverse of AppendTo.
 func ParseHistory(text []byte) (History, bool) {
 	var numbers [3]uint64
-	for i, bits := range [...]int{31, 63, 32} {
+	for i, bits := range [...]int{63, 63, 32} {
 		field, rest, _ := bytes.Cut(text, []byte("."))
 		n, err := strconv.ParseUint(string(field), 36, bits)
 		if err != nil {
@@ -122,7 +122,7 @@ func ParseHistory(text []byte) (History, bool) {
 	if numbers[0] == 0 || len(text) != 2*EpochIDBytes || !engine.ValidName(text) { // responses repeat it unescaped
 		return History{}, false
 	}
-	h := History{number: int32(numbers[0]), index: numbers[1], topic: uint32(numbers[2])}
+	h := History{beganMs: numbers[0], index: numbers[1], topic: uint32(numbers[2])}
 	copy(h.branch[:], text)
 	copy(h.epoch[:], text[EpochIDBytes:])
 	return h, true

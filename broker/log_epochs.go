@@ -34,7 +34,8 @@ type LogEpoch struct {
 
 	// These are missing until every member knows a History. A leader of 0.4.0 drops them from the whole list.
 	AfterIndex uint64 `json:"after_index,omitempty"` // of the last frame before it
-	Number     int32  `json:"number,omitempty"`      // higher than the last one's, and than those that a restore lost
+	BeganMs    uint64 `json:"began_ms,omitempty"`    // the log's time then, which orders it among the epochs of other logs
+	Number     int32  `json:"number,omitempty"`      // that order in the 31 bits of Kafka's leader epoch
 	Branch     string `json:"branch,omitempty"`      // the id of the first epoch since the last restore
 	RestoredMs uint64 `json:"restored_ms,omitempty"` // when it began, if that was after a restore or a repair's cut
 
@@ -117,10 +118,11 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	rand.Read(random[:])
 	epoch := LogEpoch{
 		ID: base64.RawURLEncoding.EncodeToString(random[:])[:EpochIDBytes], AfterMs: afterMs, AfterIndex: b.Applied(),
+		BeganMs: max(b.clock.now(), afterMs+1),
 	}
 	epoch.StreamsFrom = b.Engine().StreamsEnd()
 	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
-		epoch.AfterIndex, epoch.RestoredMs = end.Index, b.clock.now()
+		epoch.AfterIndex, epoch.RestoredMs = end.Index, epoch.BeganMs
 	}
 	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
 	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)

@@ -72,16 +72,16 @@ func TestFailingRunnerStartsAgain(t *testing.T) {
 		return s.State == RunnerFailing && s.Reason == problem.DiskFull.Message && s.Failures > 0
 	})
 	obsolete.Store(true)
-	testkit.Eventually(t, "its deletion", func() bool { return len(f.Engine().Definitions().All()) == 0 })
+	testkit.Eventually(t, "its deletion", func() bool { return f.Engine().Definitions().Find(d.Kind, d.Name) == nil })
 }
 
 func TestDefinitionsHaveALimit(t *testing.T) {
 	f := supervising(t, func(*Runner) error { return nil })
 	for i := range 5 { // the fifth replaces the first
-		_, err := f.define(fmt.Sprint(i%4), bytes.Repeat([]byte{byte(i)}, 1<<20))
+		_, err := f.define(fmt.Sprint(i%4), bytes.Repeat([]byte{byte(i)}, 1<<20-64))
 		testkit.Must(t, err)
 	}
-	if _, err := f.define("more", []byte("x")); !errors.Is(err, problem.LimitReached) {
+	if _, err := f.define("more", make([]byte, 256)); !errors.Is(err, problem.LimitReached) {
 		t.Error(err)
 	}
 }

@@ -212,8 +212,8 @@ paths:
         partition.
 
         A cursor is valid on every node, after restarts, and after partitions are added. 410 `cursor_gone` means that it belongs
-        to another topic, or that a partition no longer has its position. In the second case, `earliest_cursor` continues from the
-        floor of those partitions and keeps its position in the others.
+        to another topic, or that a partition no longer has its position, because of retention or a restore. In the second case,
+        `earliest_cursor` continues where `resets` say, and keeps its position in the other partitions.
 
         `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
         `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second. It merges up to 64
@@ -263,16 +263,14 @@ paths:
         overtaken the reader. `wait_ms` and `max_bytes` apply only to pages. A client that half-closes its connection counts as
         disconnected, for streams and long polls.
 
-        Each event is followed by an id without data, such as `id:7-0-3`, which `EventSource` resumes from. Unlike an offset, it
-        distinguishes the topic from an earlier one with the same name. A stream also starts with one, unless it first searches
+        Each event is followed by an id without data, which `EventSource` resumes from. It is opaque, and unlike an offset it
+        names its topic and its history. A stream also starts with one, unless it first searches
         for `from_ts_ms`. Libraries that ignore such ids (npm's `eventsource` 4.1) resume by offset, in whichever topic has the
-        name now. If resuming needs a leader and there is none, the response is an empty event stream rather than 503.
+        name now, and may miss a restore. If resuming needs a leader and there is none, the response is an empty event stream rather than 503.
 
         If the position in `Last-Event-ID` is not in the log, an NDJSON stream is refused, and an event stream sends `event:
-        reset` and continues from the floor. Its `reason` is `deleted` if retention, or a rocket topic's restart or failover,
-        removed unread messages. It is `restored` if the client has seen more than the server has; messages may then repeat. A
-        restore goes unnoticed if the partition has since grown past that position, or on a follower, which assumes it is behind
-        and waits. `consistency=leader` avoids the latter.
+        reset`, with a `reason` and `resets`, and continues where those say. It also begins with that event if its group's unread
+        messages were deleted, or if a repair has taken some that lie ahead. A rocket topic's restart or failover counts as `deleted`.
 
         An idle stream sends a heartbeat every 15 s: a comment between events, or a space before the next NDJSON line. If the
         server ends the stream after a space, that line is the error `stream_ended`.
@@ -285,6 +283,7 @@ paths:
           in: query
           description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
           schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
         - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
@@ -1662,7 +1661,7 @@ paths:
     post:
       operationId: commit
       summary: Durably commit a group's offset, the next one to read
-      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message; a higher one gets 416. `committed_offset` is then null until the group has processed a message.
+      description: An offset at or below the committed one changes nothing. One of another history gets 409 `diverged`, or `fenced` with `member`. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message; a higher one gets 416. `committed_offset` is then null until the group has processed a message.
       x-role: read
       parameters:
         - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
@@ -1679,6 +1678,7 @@ paths:
                 group: {$ref: '#/components/schemas/GroupName'}
                 partition: {type: integer, format: int64, minimum: 0}
                 offset: {type: integer, format: int64, minimum: 0}
+                history: {$ref: '#/components/schemas/History'}
                 member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns the partition, otherwise 409 `fenced`. Also counts as a heartbeat'}
                 generation: {type: integer, format: int64, minimum: 0, description: the generation that the member is acting on; use with `member`}
       responses:
@@ -1776,7 +1776,7 @@ paths:
     post:
       operationId: commitOffsets
       summary: Durably commit a group's offsets in several partitions
-      description: Each offset is the next one to read, whatever `AYDER_COMMIT_IS` says. One at or below the committed one changes nothing. Nothing is committed if a partition is unknown, or the member does not own one. After another error some offsets may be committed, and it is safe to repeat the request.
+      description: Each offset is the next one to read, whatever `AYDER_COMMIT_IS` says. One at or below the committed one changes nothing. Nothing is committed if a partition is unknown, the member does not own one, or an offset is of another history. After another error some offsets may be committed, and it is safe to repeat the request.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -1800,6 +1800,7 @@ paths:
                       topic: {$ref: '#/components/schemas/Name'}
                       partition: {type: integer, format: int64, minimum: 0}
                       offset: {type: integer, format: int64, minimum: 0}
+                      history: {$ref: '#/components/schemas/History'}
                 member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns all the partitions, otherwise 409 `fenced`. Also counts as a heartbeat'}
                 generation: {type: integer, format: int64, minimum: 0, description: the generation that the member is acting on; use with `member`}
       responses:
@@ -1997,6 +1998,7 @@ paths:
                       topic: {$ref: '#/components/schemas/Name'}
                       partition: {type: integer, format: int64, minimum: 0}
                       offset: {type: integer, format: int64, minimum: 0, description: the next one to read}
+                      history: {$ref: '#/components/schemas/History'}
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -2630,6 +2632,7 @@ paths:
           in: query
           description: 'inclusive. Default: the floor'
           schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
         - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, format: int64, minimum: 0}}
@@ -2665,8 +2668,8 @@ paths:
 
         The token identifies the topic and its partitions. If partitions are added or the topic is recreated, streams end and
         requests get 409 `stale_token`; run discovery again. Cursors survive restarts, failovers and added partitions. 410
-        `cursor_gone` means that the topic was deleted, or that retention has passed the cursor, in which case `earliest_cursor`
-        is the new start. A cursor from another partition gets 400 `bad_cursor`. Following the cursors delivers every stored
+        `cursor_gone` means that the topic was deleted, or that retention or a restore has taken the cursor's place, in which case
+        `earliest_cursor` continues. A cursor from another partition gets 400 `bad_cursor`. Following the cursors delivers every stored
         message once. `exactlyOnce` is false for rocket topics, whose messages may vanish before they are read.
 
         Linearizable on a cluster's leader. A follower returns what it has, which excludes rocket topics.
@@ -3891,7 +3894,9 @@ components:
               partition: {type: integer, format: int64}
               next_offset: {type: integer, format: int64, description: commit this when the messages are handled}
               committed_offset: {type: [integer, 'null'], format: int64}
+              history: {$ref: '#/components/schemas/History'}
         truncated: {type: boolean, description: more messages are available}
+        resets: {$ref: '#/components/schemas/Resets'}
         heartbeat_ms: {type: integer, format: int64}
         generation: {type: integer, format: int64}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
@@ -4243,6 +4248,24 @@ components:
         deliver_at_ms: {type: integer, format: int64, description: 'for a delayed message, when queue groups start handing it out'}
         headers: {type: object, additionalProperties: {type: string}, description: 'a value that is not UTF-8 comes in base64, with _b64 appended to its name'}
         header_pairs: {type: array, items: {type: array, items: {type: string}}, description: 'every header as its name and its value in base64; only if there are over 32, or a name is empty, repeated or ends in _b64'}
+    History:
+      type: string
+      maxLength: 64
+      description: Opaque. It names the log in which a position was reached. Keep it with the position, and send both back. It is missing until every node is upgraded and something was written.
+    Resets:
+      type: array
+      description: where a reader does not go on as it would have
+      items:
+        type: object
+        required: [topic, partition, reason, from, to]
+        properties:
+          topic: {type: string}
+          partition: {type: integer, format: int64}
+          reason:
+            enum: [restored, recreated, deleted, repaired]
+            description: '`restored`: the log went back to `to`. `recreated`: the position is of another topic. `deleted`, `repaired`: the messages in between are gone'
+          from: {type: integer, format: int64, description: where the reader was}
+          to: {type: integer, format: int64, description: where it goes on}
     TopicPage:
       type: object
       required: [messages, count, next_offsets, cursor, truncated]
@@ -4254,6 +4277,8 @@ components:
         next_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: 'the next offset to read, by partition'}
         cursor: {type: string, description: 'the same, for the next request'}
         truncated: {type: boolean, description: more messages are available}
+        history: {$ref: '#/components/schemas/History'}
+        resets: {$ref: '#/components/schemas/Resets'}
         role: {const: follower, description: a follower served this response}
     Page:
       type: object
@@ -4266,6 +4291,8 @@ components:
         next_offset: {type: integer, format: int64, description: the offset after the last message in this response}
         committed_offset: {type: [integer, 'null'], format: int64, description: "the group's offset; if it has none, 0, or null with `AYDER_COMMIT_IS=last`"}
         truncated: {type: boolean, description: more messages are available}
+        history: {$ref: '#/components/schemas/History'}
+        resets: {$ref: '#/components/schemas/Resets'}
         role: {const: follower, description: a follower served this response}
     RegistrySchema:
       type: object
@@ -4332,6 +4359,7 @@ components:
             - unknown_group # 404
             - unknown_member # 409
             - fenced # 409
+            - diverged # 409
             - group_active # 409
             - unauthorized # 401
             - forbidden # 403
@@ -4431,6 +4459,7 @@ components:
         attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
         index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch. Of an atomic request: that of the operation"}
         earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}
+        resets: {$ref: '#/components/schemas/Resets', description: 'with `diverged`, and with `fenced` and `cursor_gone` if the position is the reason'}
         next_offset: {type: integer, format: int64, description: 'with 410, 412 and 416'}
         position: {type: string, description: 'with 409 `position_mismatch`: where the writer is; empty if it is new'}
         current: {type: integer, format: int64, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
@@ -4510,6 +4539,7 @@ components:
             group: {$ref: '#/components/schemas/GroupName'}
             partition: {type: integer, format: int64, minimum: 0}
             offset: {type: integer, format: int64, minimum: 0, description: 'the next one to read. With `AYDER_COMMIT_IS=last` the last one processed, unless the request has `Ayder-Compat: off` and `AYDER_ATOMIC_COMMIT_IS_LAST` is off'}
+            history: {$ref: '#/components/schemas/History'}
             member: {$ref: '#/components/schemas/Name', description: must own the partition in `generation`}
             generation: {type: integer, format: int64, minimum: 0}
         ack:

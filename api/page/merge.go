@@ -282,7 +282,7 @@ func (m *Merge) Finish() []byte {
 		b = strconv.AppendUint(append(b, `":`...), p.Next, 10)
 		next.Offsets, truncated = append(next.Offsets, p.Next), truncated || p.Next < p.End
 	}
-	b = append(append(b, `},"cursor":"`...), next.String()...)
+	b = next.appendTo(append(b, `},"cursor":"`...))
 	b = strconv.AppendBool(append(b, `","truncated":`...), truncated)
 	b = wire.AppendResets(pg.History.AppendMember(b), pg.Resets)
 	return append(AppendFollower(b, pg.Follower), '}')

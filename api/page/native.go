@@ -138,7 +138,8 @@ func (pg *Page) Tag() string {
 	for _, n := range [...]uint64{topic, partition, pg.First, pg.Next, pg.Committed, uint64(pg.Count)} {
 		b = append(strconv.AppendUint(b, n, 36), '.')
 	}
-	if epoch := pg.History.EpochID(); !pg.History.IsZero() {
+	if !pg.History.IsZero() {
+		epoch := pg.History.EpochID()
 		b = append(append(b, epoch[:]...), '.')
 	}
 	if pg.Next < pg.End {

@@ -69,7 +69,9 @@ func (list Offsets) Check() ([]broker.PartitionOffset, error) {
 		if o.Topic == "" || o.Partition == nil || o.Offset == nil || *o.Offset >= 1<<63 {
 			return nil, problem.BadJSON.With(incomplete, i)
 		}
-		checked[i] = broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset, History: o.History}
+		checked[i] = broker.PartitionOffset{
+			Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset, History: o.History,
+		}
 	}
 	return checked, nil
 }

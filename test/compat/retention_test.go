@@ -17,6 +17,7 @@ func TestDelaysRollBackToAnOldReleaseAndRetainWaits(t *testing.T) {
 	g := cluster.Prepare(t, 3, proc.Options{
 		Args: []string{cluster.IgnorePriorities}, Env: []string{cluster.Redirecting},
 	})
+	g.Nodes[1].Options.Bin = older // A finished upgrade would log an epoch, which it cannot read.
 	g.Start(g.Nodes...)
 	g.Lead(g.Nodes[0])
 	g.MustDo("POST", "/broker/topics/t/produce?partition=0&delay_ms=86400000&idempotency_key=k", "later")

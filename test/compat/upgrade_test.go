@@ -28,7 +28,11 @@ func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
 			older := r.Binary(t)
 			c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
 			load := c.Load("upgrade", 4)
-			for _, bin := range testkit.BriefOrLong([]string{newer}, []string{newer, older}) {
+			steps := []string{newer}
+			if testkit.Long() && knowsEpochs(r) {
+				steps = append(steps, older)
+			}
+			for _, bin := range steps {
 				for _, n := range c.Nodes {
 					replaceProgram(t, c, load, n, bin)
 				}
@@ -37,6 +41,9 @@ func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
 		})
 	}
 }
+
+// knowsEpochs reports whether a release can open a log that only newer nodes have written.
+func knowsEpochs(r *proc.Release) bool { return r != proc.V01 && r != proc.V02 }
 
 func replaceProgram(t *testing.T, c *cluster.Fixture, load *cluster.Load, n *cluster.Node, bin string) {
 	load.More(20)
@@ -74,15 +81,20 @@ func TestFilesTravelToAndFromAnOldRelease(t *testing.T) {
 		for name, bins := range map[string][2]string{"from ": {older, newer}, "to ": {newer, older}} {
 			t.Run(name+r.Version, func(t *testing.T) {
 				t.Parallel()
-				catchUpAcrossVersions(t, bins[0], bins[1])
+				catchUpAcrossVersions(t, bins[0], bins[1], bins[1] == older && !knowsEpochs(r))
 			})
 		}
 	}
 }
 
-func catchUpAcrossVersions(t *testing.T, leaders, follower string) {
-	c := cluster.Run(t, 3, proc.Options{Bin: leaders, Args: []string{cluster.IgnorePriorities}})
-	away := c.Follower()
+func catchUpAcrossVersions(t *testing.T, leaders, follower string, mixedAtFirst bool) {
+	c := cluster.Prepare(t, 3, proc.Options{Bin: leaders, Args: []string{cluster.IgnorePriorities}})
+	away := c.Nodes[2]
+	if mixedAtFirst {
+		away.Options.Bin = follower
+	}
+	c.Start(c.Nodes...)
+	c.Lead(c.Nodes[0])
 	var want [][]byte
 	write := func(rounds int) { // five of them fill a segment
 		for range rounds {

@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"math"
+	"strings"
+	"testing"
+)
+
+func TestWhereHistoriesFork(t *testing.T) {
+	id := func(letter string) string { return strings.Repeat(letter, EpochIDBytes) }
+	epoch := func(name, branch string, beganMs, after uint64) LogEpoch {
+		return LogEpoch{ID: id(name), Branch: id(branch), BeganMs: beganMs, AfterIndex: after, AfterMs: 10 * after}
+	}
+	// The list has dropped the epoch a. A restore went back into c, and began the branch r.
+	log := []LogEpoch{epoch("b", "a", 2, 10), epoch("c", "a", 4, 20), epoch("r", "r", 9, 30), epoch("s", "r", 11, 40)}
+	const valid = math.MaxUint64
+	for name, c := range map[string]struct {
+		epoch, branch        string
+		beganMs, index, want uint64
+	}{
+		"the present epoch":                  {"s", "r", 11, 99, valid},
+		"an epoch's last frame":              {"c", "a", 4, 30, valid},
+		"a frame that was taken back":        {"c", "a", 4, 31, 30},
+		"an epoch that was taken back":       {"d", "a", 5, 25, 30},
+		"a clone that is still running":      {"e", "a", 12, 50, 30},
+		"a directory that was copied back":   {"f", "a", 3, 22, 20},
+		"a copy with a clock that is behind": {"g", "r", 12, 50, 40},
+		"another restore":                    {"x", "x", 7, 25, 0},
+		"an epoch that is too old":           {"a", "a", 1, 10, valid},
+		"what that one has lost":             {"a", "a", 1, 11, 10},
+	} {
+		h := History{index: c.index, beganMs: c.beganMs}
+		copy(h.epoch[:], id(c.epoch))
+		copy(h.branch[:], id(c.branch))
+		fork, diverged := h.forkIn(log)
+		if diverged != (c.want != valid) || (diverged && fork != Fork{c.want, 10 * c.want}) {
+			t.Errorf("%s: %v, %v", name, fork, diverged)
+		}
+	}
+}
+
+func TestEpochNumbersGrowAcrossARestore(t *testing.T) {
+	for _, wallMs := range []uint64{1, epochNumbersFromMs + 5e9} { // a clock that was never set, or that stands still
+		var log []LogEpoch
+		for _, id := range []string{"first", "lost1", "lost2"} {
+			log = append(log, LogEpoch{ID: id}.following(log, wallMs))
+		}
+		restored := LogEpoch{ID: "again", RestoredMs: 1}.following(log[:1], wallMs)
+		if log[2].Number != log[0].Number+2 || log[2].Branch != "first" ||
+			restored.Number <= log[2].Number || restored.Branch != "again" {
+			t.Errorf("%+v, then %+v", log, restored)
+		}
+	}
+}
+
+func FuzzHistory(f *testing.F) {
+	f.Add("zik0zj.1y2p0ij32e8e7.1z141z3.abcde-_012")
+	f.Add("1.1.1.")
+	f.Fuzz(func(t *testing.T, text string) {
+		h, ok := ParseHistory([]byte(text))
+		written := h.AppendTo(nil)
+		if again, _ := ParseHistory(written); ok && (again != h || len(written) > HistoryBytesMax) {
+			t.Errorf("%q came back as %q", text, written)
+		}
+	})
+}
