@@ -207,6 +207,29 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	}
 }
 
+// A read's history and the note of it are no objects of their own.
+func TestReadsAllocateFewObjects(t *testing.T) {
+	if !ownProcess(t) {
+		return
+	}
+	f := newFixture(t, readsOn(t), diskLog(t))
+	f.create(8)
+	f.put(0, "a")
+	f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
+	c := f.rawClient(4)
+	for path, objectsMax := range map[string]float64{
+		"/broker/groups/g/poll?member=m": 0, "/broker/consume/t/g/0": 0, "/broker/consume/t/g": 0,
+	} {
+		objects := math.Inf(1)
+		for i := 0; i < measurementsMax && objects > objectsMax+0.5; i++ {
+			objects, _ = c.measure([]byte(get(path)), 1, 50)
+		}
+		if objects > objectsMax+0.5 && !invariant.Enabled {
+			t.Errorf("%s allocates %.2f objects", path, objects)
+		}
+	}
+}
+
 // measurementsMax is how often a test measures before it takes allocations for more than buffers that still grow.
 const measurementsMax = 20
 

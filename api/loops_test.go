@@ -103,7 +103,7 @@ func script() (calls []scripted) {
 	return calls
 }
 
-var batchID = regexp.MustCompile(`"batch_id":[1-9]\d*`)
+var batchID = regexp.MustCompile(`"(created_)?batch_id":[1-9]\d*`)
 
 func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 	one := newFixture(t, "auto")

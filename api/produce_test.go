@@ -34,6 +34,7 @@ func TestProduceThenConsume(t *testing.T) {
 			t.Fatalf("got  %s\nwant %s", got, want)
 		}
 		_, m = f.call("GET", "/broker/consume/t/g/1?offset=2&encoding=b64", "")
+		delete(m, "history")
 		got := fmt.Sprint(m)
 		if got != `map[committed_offset:0 count:1 messages:[map[headers:map[Trace:abc] `+
 			`key_b64:ayAx offset:2 partition:1 ts_ms:77 value_b64:djI=]] next_offset:3 truncated:false]` {

@@ -232,5 +232,5 @@ func (r *Restored) replay(dir string, index uint64) (err error) {
 			r.Messages += g.Next - g.First
 		}
 	}
-	return noteRestoredTo(dir, index, max(r.TimeMs, o.state.Shard(0).TimeMs()))
+	return noteRestoredTo(aof.OS(), dir, index, max(r.TimeMs, o.state.Shard(0).TimeMs()))
 }

@@ -12,8 +12,8 @@ import (
 // restoredToName is the file in which a restore, or a repair's cut, notes where the log then ended.
 const restoredToName = "restored.to"
 
-func noteRestoredTo(dir string, index, timeMs uint64) error {
-	return aof.WriteAtomically(aof.OS(), filepath.Join(dir, restoredToName), fmt.Appendf(nil, "%d %d\n", index, timeMs))
+func noteRestoredTo(files aof.FS, dir string, index, timeMs uint64) error {
+	return aof.WriteAtomically(files, filepath.Join(dir, restoredToName), fmt.Appendf(nil, "%d %d\n", index, timeMs))
 }
 
 // RestoredTo returns the index and the time at which the last restore or cut has left the log in dir. Readers may have
