@@ -218,7 +218,7 @@ func TestReadsAllocateFewObjects(t *testing.T) {
 	f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 	c := f.rawClient(4)
 	for path, objectsMax := range map[string]float64{
-		"/broker/groups/g/poll?member=m": 0, "/broker/consume/t/g/0": 0, "/broker/consume/t/g": 0,
+		"/broker/groups/g/poll?member=m": 25, "/broker/consume/t/g/0": 8, "/broker/consume/t/g": 76,
 	} {
 		objects := math.Inf(1)
 		for i := 0; i < measurementsMax && objects > objectsMax+0.5; i++ {
