@@ -46,6 +46,12 @@ func (c *Call) SetOffsets(
 	})
 }
 
+// CheckProgress is Broker.CheckProgress, and waits for its search.
+func (c *Call) CheckProgress(q Progress) error {
+	_, err := find(c, func() (struct{}, error) { return struct{}{}, c.broker.CheckProgress(&c.Request, q) })
+	return err
+}
+
 func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committed) error {
 	if err := l.checkOpen(p); err != nil && !c.adopting {
 		return err

@@ -76,7 +76,10 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 		}
 	}
 	if leader >= 0 {
-		view.leader, view.epoch = &view.nodes[leader], int32((st.Term-1)&math.MaxInt32)
+		view.leader, view.epoch = &view.nodes[leader], int32((st.Term-1)&math.MaxInt32) // below any log epoch's number
+		if epochs := leaderEpochs(c.server.broker.NumberedEpochs()); len(epochs) > 0 {
+			view.epoch = epochs.present()
+		}
 	}
 	return view
 }
@@ -152,8 +155,17 @@ func allTopics(req *kmsg.MetadataRequest) bool {
 	return req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 }
 
+// isArriving reports that t is still being moved here. No member is assigned its partitions until then, because one
+// that waits for their offsets reads no other topic either.
+func isArriving(t *engine.Topic) bool { return broker.CheckArrived(t) != nil }
+
+var errNotArrived = refuse(leaderNotAvailable, "the topic is still being moved here")
+
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
+	if view.leader != nil && view.leader.self {
+		view.epoch = max(view.epoch, c.leaderEpochs().present())
+	}
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
 	view.operations = math.MinInt32
 	if req.IncludeTopicAuthorizedOperations {
@@ -168,7 +180,9 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	}
 	if allTopics(req) {
 		for t := range c.Topics {
-			resp.Topics = append(resp.Topics, view.describe(t))
+			if !isArriving(t) {
+				resp.Topics = append(resp.Topics, view.describe(t))
+			}
 		}
 		return
 	}
@@ -180,6 +194,9 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	}
 	for _, asked := range distinct(req.Topics, key) {
 		t, err := c.metadataTopic(asked, req.Version < 4 || req.AllowAutoTopicCreation)
+		if err == nil && isArriving(t) {
+			err = errNotArrived
+		}
 		if err == nil {
 			resp.Topics = append(resp.Topics, view.describe(t))
 			continue

@@ -33,7 +33,7 @@ func comparePartitions(a, b assignedPartition) int {
 	return slices.Compare(a.id[:], b.id[:])
 }
 
-// topicMetadata is zero for a topic that does not exist.
+// topicMetadata is zero for a topic that does not exist, or is still being moved here.
 type topicMetadata struct {
 	id         [16]byte
 	partitions int32

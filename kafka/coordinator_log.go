@@ -38,6 +38,7 @@ func (co *coordinator) attach(b *broker.Broker, o Options) {
 	co.engine = b.Engine()
 	co.mayLog = b.KeepsKafkaGroups
 	co.hasOldNode = b.MemberLacksConsumers
+	co.restoredTo = b.RestoredTo
 	co.joinDelay = o.JoinDelay
 	co.session = o.Session
 	co.countExpired = b.CountExpiredMembers
@@ -67,6 +68,7 @@ func (co *coordinator) BeginTerm() {
 		co.updateGroup(co.load(from, now))
 	}
 	co.recoverConsumers(now)
+	co.expelRestored(now)
 }
 
 func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {

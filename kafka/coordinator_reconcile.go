@@ -87,7 +87,7 @@ func (g *group) updateState() {
 }
 
 func topicMetadataOf(e *engine.Engine, topic string) topicMetadata {
-	if t := e.Topic([]byte(topic)); t != nil {
+	if t := e.Topic([]byte(topic)); t != nil && !isArriving(t) {
 		return topicMetadata{topicID(t), int32(t.Partitions())}
 	}
 	return topicMetadata{}

@@ -30,8 +30,8 @@
 // DescribeAcls answers SECURITY_DISABLED, and ListPartitionReassignments finds none. DescribeLogDirs names one
 // directory, with the bytes of each partition's records. DescribeQuorum describes the Raft log, which here holds the
 // records too. An assignment of replicas must name existing nodes, and only sets the number of partitions. A topic
-// config is described as it was set, and deleting one always succeeds. A commit's leader epoch and retention time are
-// ignored.
+// config is described as it was set, and deleting one always succeeds. A commit's retention time is ignored. Its leader
+// epoch is not stored: OffsetFetch gives that of the record before the offset, if the request names its partitions.
 //
 // An unknown config, message.timestamp.type=LogAppendTime and remote.storage.enable=true get INVALID_CONFIG.
 // max.message.bytes limits a batch as it is sent. A record outside a topic's limits on timestamps, of which there are
@@ -56,9 +56,13 @@
 // UNKNOWN_TOPIC_ID. A topic's id can recur in another log if the topic was created without a Kafka listener, or before
 // the leader had heard from every node.
 //
-// Fetches have no sessions. Records carry no leader epoch, and the one that a client sends is not checked. A fetch
-// shares its bytes among its partitions; without room for responses it returns less, or waits. An empty batch crosses
-// the gap that a repair has left at a partition's end, but only from version 11 on, because it breaks older clients.
+// Fetches have no sessions. A fetch shares its bytes among its partitions; without room for responses it returns less,
+// or waits. An empty batch crosses the gap that a repair has left at a partition's end, but only from version 11 on,
+// because it breaks older clients.
+//
+// All partitions have the same leader epoch, which rises with each start and each election (epochs.go). Fetch and
+// OffsetForLeaderEpoch check the one that a client sends. ListOffsets does not, since its answer names its own. A
+// fetch's last fetched epoch, which only Kafka's replicas send, is ignored.
 //
 // The leader gives consumers with a rack to its followers in turn (KIP-392), each about once a minute at most, and
 // serves them in between. Their groups and commits stay with the leader. Consumers return if their follower dies, falls
@@ -71,6 +75,9 @@
 // restart; if it misses a rebalance, it stays until its session ends. While the log takes no change of a group, its
 // members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
 // memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
+//
+// A restore expels all members (restore.go). A topic that is still being moved here is assigned to nobody: Metadata
+// leaves it out, or answers LEADER_NOT_AVAILABLE if it is asked for.
 //
 // While Kafka members read a topic in a group, HTTP gets 409 group_active. While HTTP members do, a join gets
 // INCONSISTENT_GROUP_PROTOCOL and a commit UNKNOWN_MEMBER_ID. A member of Kafka's other group protocol gets

@@ -58,6 +58,8 @@ const (
 	nonEmptyGroup                      = 68
 	groupIDNotFound                    = 69
 	fetchSessionIDNotFound             = 70
+	fencedLeaderEpoch                  = 74
+	unknownLeaderEpoch                 = 75
 	memberIDRequired                   = 79
 	groupMaxSizeReached                = 81
 	fencedInstanceID                   = 82
@@ -118,6 +120,7 @@ var codes = []struct {
 	{problem.RoutesDiffer, leaderNotAvailable},
 	{problem.OffsetGone, offsetOutOfRange},
 	{problem.OffsetOutOfRange, offsetOutOfRange},
+	{problem.Diverged, illegalGeneration},
 	{problem.GroupActive, nonEmptyGroup},
 	{problem.TooLarge, messageTooLarge},
 	{broker.ErrSequence, outOfOrderSequenceNumber},

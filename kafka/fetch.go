@@ -67,6 +67,7 @@ type fetch struct {
 type read struct {
 	requestedPartition
 	maxBytes int32
+	epoch    int32 // that the client takes for the leader's
 	offset   uint64
 
 	name         string // of its topic; empty until its id has been found
@@ -116,6 +117,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 			f.reads = append(f.reads, read{
 				requestedPartition: requestedPartition{requestedTopic{t.Topic, t.TopicID}, p.Partition},
 				maxBytes:           p.PartitionMaxBytes, offset: uint64(p.FetchOffset), name: t.Topic,
+				epoch: p.CurrentLeaderEpoch,
 			})
 		}
 	}
@@ -215,13 +217,16 @@ func (f *fetch) open(r *read) (err error) {
 	if err := f.find(r); err != nil {
 		return err
 	}
-	switch r.stats = r.partition.Stats(); {
+	r.stats = r.partition.Stats()
+	switch wrongEpoch := f.checkEpoch(r); {
 	case r.partition.DeletedAt() != 0 && f.byID():
 		return errUnknownTopicID
 	case r.partition.DeletedAt() != 0:
 		return errUnknownPartition
 	case !l.broker.Leads(r.partition.Stream()) && (!f.request.Follower || r.partition.Rocket()):
 		return broker.ErrNotLeader
+	case wrongEpoch != nil:
+		return wrongEpoch
 	case r.offset < r.stats.Floor:
 		return problem.OffsetGone
 	case r.offset > r.stats.Next && f.request.Follower:
@@ -460,9 +465,11 @@ func (f *fetch) collectFrom(
 ) (next uint64, full bool, err error) {
 	var m record.Record
 	next = r.offset
+	epochs := leaderEpochs(f.conn.loop.server.broker.NumberedEpochs()).of(r.partition)
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
 			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {
+				w.SetEpoch(epochs.present())
 				w.SkipTo(next) // no record follows that would take the consumer across it
 			} else if next == r.stats.Next {
 				w.StretchTo(next)
@@ -470,6 +477,9 @@ func (f *fetch) collectFrom(
 		}
 		if sec.Base > next { // the floor has overtaken this reader
 			return false
+		}
+		if sec.Count > 0 {
+			w.SetEpoch(epochs.ofFrame(sec.FrameMs))
 		}
 		it, before := sec.Records(), len(w.Out)
 		for it.Skip(int(next - sec.Base)); next < r.stats.Next && it.Read(&m); next++ {

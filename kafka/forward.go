@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/netpoll"
 )
 
 // A follower has the leader serve what clients ask of any node although it changes something, as Kafka's brokers do
@@ -35,11 +36,18 @@ func (c *call) forwards(req kmsg.Request, st *broker.Status) bool {
 			}
 			return c.server.broker.Engine().Topic([]byte(*t.Topic)) == nil
 		}
-		return c.mayBeStale(st) || slices.ContainsFunc(req.Topics, missing)
+		return c.mayBeStale(st) || c.mayLackEpoch() || slices.ContainsFunc(req.Topics, missing)
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:
 		return false
 	}
 	return true
+}
+
+// mayLackEpoch reports whether the leader is so new that this node may not have applied its epoch. A client that got
+// the one before would be fenced, and some wait for seconds before they ask again.
+func (c *call) mayLackEpoch() bool {
+	b := c.server.broker
+	return len(b.NumberedEpochs()) > 0 && netpoll.Now()-b.NextLeaderChange().Began < int64(followerLagMax)
 }
 
 // mayBeStale reports whether this node may lack what a forwarded request has changed or seen.

@@ -68,6 +68,13 @@ const (
 	groupsCheckLate  = time.Second // by which a check is late only if the node was paused
 )
 
+// Limits of the members that find no commit after a restore.
+const (
+	rejoinsAfterRestore = 15 * time.Minute // a group that is new within this time also begins at the restore
+	offsetResetTakes    = 10 * time.Second // from a member's OffsetFetch to its ListOffsets
+	offsetResetsMax     = 1 << 16
+)
+
 // The pace of consumers. A change reaches a member with its next heartbeat, which costs no write.
 const (
 	heartbeatInterval     = time.Second

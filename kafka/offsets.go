@@ -41,7 +41,10 @@ func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsRe
 			if !repeated || err != nil {
 				r.Default()
 				if err == nil {
-					r.Offset, r.Timestamp, err = c.offsetAt(p, asked.Timestamp)
+					var found listedOffset
+					found, err = c.offsetAt(p, asked.Timestamp)
+					r.Offset, r.Timestamp = found.offset, found.timeMs
+					r.LeaderEpoch = found.epoch
 				}
 				r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
 				done[search{p, asked.Timestamp}] = r
@@ -52,51 +55,45 @@ func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsRe
 	}
 }
 
-// offsetAt finds the first record that is not older than a time, or that has the highest, and returns its time too.
-func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, err error) {
+// listedOffset is an answer of ListOffsets.
+type listedOffset struct {
+	offset, timeMs int64
+	epoch          int32
+}
+
+var noOffset = listedOffset{none, none, none}
+
+// offsetAt finds the first record that is not older than a time, or that has the highest.
+func (c *call) offsetAt(p *engine.Partition, atMs int64) (listedOffset, error) {
 	stats := p.Stats()
-	switch {
-	case atMs == latest:
-		return int64(stats.Next), none, nil
-	case atMs == earliest:
-		return int64(stats.Floor), none, nil
+	epochs := leaderEpochs(c.server.broker.NumberedEpochs()).of(p)
+	switch atMs {
+	case earliest: // No epoch ends below the floor, so the oldest will do.
+		return listedOffset{int64(stats.Floor), none, epochs.number(-1)}, nil
+	case latest:
+		return c.latestOffset(p, epochs)
 	}
-	var found struct{ offset, timeMs uint64 } // the job may outlive a call that is cancelled
-	err = c.Offload(func(r broker.Reader) (err error) {
+	found := noOffset // the job may outlive a call that is cancelled
+	err := c.Offload(func(r broker.Reader) (err error) {
+		var offset, timeMs uint64
 		if atMs == newest {
-			found.offset, found.timeMs, err = broker.Newest(r, p.Stream(), stats.Floor, stats.Next)
+			offset, timeMs, err = broker.Newest(r, p.Stream(), stats.Floor, stats.Next)
 		} else {
-			found.offset, found.timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
+			offset, timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
 		}
 		if err != nil {
 			return problem.Damaged.With("%v", err)
 		}
+		if offset < stats.Next {
+			epoch := epochs.epochAt(c.storedRange(r, p), offset)
+			found = listedOffset{int64(offset), int64(min(timeMs, math.MaxInt64)), epoch}
+		}
 		return nil
 	})
-	if err != nil || found.offset >= stats.Next {
-		return none, none, err
+	if err != nil {
+		return noOffset, err
 	}
-	return int64(found.offset), int64(min(found.timeMs, math.MaxInt64)), nil
-}
-
-// offsetForLeaderEpoch lets a consumer find out whether a new leader lacks what it has read. Consumers see only what
-// is committed, so every epoch is said to reach to the partition's end.
-func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
-	failed, epoch := c.Confirm(), c.cluster().epoch
-	for _, t := range req.Topics {
-		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
-		for _, asked := range t.Partitions {
-			p, err := find(asked.Partition)
-			r := kmsg.OffsetForLeaderEpochResponseTopicPartition{
-				Partition: asked.Partition, ErrorCode: codeOf(err), LeaderEpoch: none, EndOffset: none,
-			}
-			if err == nil && asked.LeaderEpoch >= 0 {
-				r.LeaderEpoch, r.EndOffset = min(asked.LeaderEpoch, epoch), int64(p.Next())
-			}
-			topic.Partitions = append(topic.Partitions, r)
-		}
-		resp.Topics = append(resp.Topics, topic)
-	}
+	return found, nil
 }
 
 // beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
@@ -165,6 +162,9 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 			case len(metadata) > broker.MetadataBytesMax:
 				err = errMetadata
 			}
+			if err == nil && asked.Offset >= 0 {
+				err = c.checkProgress(req, p, asked)
+			}
 			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)
 			if err == nil && asked.Offset >= 0 { // some clients commit -1 for what they have not read yet
 				offsets[p] = broker.Committed{Offset: uint64(asked.Offset), Metadata: metadata}
@@ -206,7 +206,7 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition{
-				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: none, Metadata: p.Metadata,
+				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata,
 				ErrorCode: p.ErrorCode,
 			})
 		}
@@ -249,10 +249,10 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 			at, has := committed[t.Topic][index]
 			offset := int64(at.Offset)
 			if !has {
-				offset = none
+				offset, at.epoch = none, none
 			}
 			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-				Partition: index, Offset: offset, LeaderEpoch: none, Metadata: &at.Metadata, ErrorCode: code,
+				Partition: index, Offset: offset, LeaderEpoch: at.epoch, Metadata: &at.Metadata, ErrorCode: code,
 			})
 		}
 		g.Topics = append(g.Topics, topic)
@@ -264,7 +264,12 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 var errArriving = refuse(coordinatorLoadInProgress, "the topic is still being moved here")
 
 // commits is a group's, by topic and partition.
-type commits map[string]map[int32]broker.Committed
+type commits map[string]map[int32]commit
+
+type commit struct {
+	broker.Committed
+	epoch int32
+}
 
 func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 	topics := map[*engine.Partition]string{}
@@ -275,7 +280,7 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 		}
 	}
 	for _, t := range asked.Topics {
-		if c.CanAccess(t.Topic) && broker.CheckArrived(c.server.broker.Engine().Topic([]byte(t.Topic))) != nil {
+		if c.CanAccess(t.Topic) && isArriving(c.server.broker.Engine().Topic([]byte(t.Topic))) {
 			return nil, errArriving
 		}
 		for _, index := range t.Partitions {
@@ -285,12 +290,40 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 		}
 	}
 	all, group := commits{}, []byte(asked.Group)
-	return all, c.Visit(slices.Collect(maps.Keys(topics)), func(p *engine.Partition) {
+	err := c.Visit(slices.Collect(maps.Keys(topics)), func(p *engine.Partition) {
 		if offset, has := p.Committed(group); has {
 			if all[topics[p]] == nil {
-				all[topics[p]] = map[int32]broker.Committed{}
+				all[topics[p]] = map[int32]commit{}
 			}
-			all[topics[p]][int32(p.Stream().Partition)] = broker.Committed{Offset: offset, Metadata: p.Metadata(group)}
+			at := broker.Committed{Offset: offset, Metadata: p.Metadata(group)}
+			all[topics[p]][int32(p.Stream().Partition)] = commit{at, none}
 		}
+	})
+	if err == nil && asked.Topics != nil { // Consumers name their partitions, and only they need the rest.
+		c.noteResumed(asked.Group, topics, all)
+		err = c.findEpochs(topics, all)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// findEpochs gives each commit the epoch of the record before it. With an earlier one a client would see a truncation,
+// and with a later one librdkafka would commit nothing until it has read records of that epoch.
+func (c *call) findEpochs(topics map[*engine.Partition]string, all commits) error {
+	epochs := leaderEpochs(c.server.broker.NumberedEpochs())
+	if len(epochs) == 0 || len(all) == 0 {
+		return nil
+	}
+	return c.Offload(func(r broker.Reader) error {
+		for p, topic := range topics {
+			index := int32(p.Stream().Partition)
+			if at, has := all[topic][index]; has {
+				at.epoch = epochs.of(p).epochAt(c.storedRange(r, p), max(at.Offset, 1)-1)
+				all[topic][index] = at
+			}
+		}
+		return nil
 	})
 }

@@ -1,6 +1,7 @@
 package recordbatch
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 	"math"
@@ -12,14 +13,23 @@ import (
 // OverheadBytes is about what a batch with one record takes besides that record's size in the log.
 const OverheadBytes = headerBytes + 16
 
-// Writer appends records to Out, as uncompressed batches without a producer or a leader epoch.
+// Writer appends records to Out, as uncompressed batches without a producer.
 type Writer struct {
 	Out []byte
 
 	start         int // of the open batch in Out
 	count         int // 0: none is open
+	epoch         int32
 	base          uint64
 	baseMs, maxMs int64
+}
+
+// SetEpoch gives a leader epoch to what is added from now on. Below 1, as at first, there is none.
+func (w *Writer) SetEpoch(epoch int32) {
+	if epoch = max(epoch, 0); epoch != w.epoch {
+		w.Finish()
+		w.epoch = epoch
+	}
 }
 
 // Add appends m as the record at offset, unless Out would become longer than limit.
@@ -86,7 +96,7 @@ func (w *Writer) seal(lastDelta uint64) {
 	be, b := binary.BigEndian, w.Out[w.start:]
 	be.PutUint64(b, w.base)
 	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
-	be.PutUint32(b[12:], math.MaxUint32)
+	be.PutUint32(b[12:], uint32(cmp.Or(w.epoch, -1)))
 	b[magicAt] = magic
 	be.PutUint32(b[23:], uint32(lastDelta))
 	be.PutUint64(b[27:], uint64(w.baseMs))

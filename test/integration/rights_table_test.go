@@ -291,7 +291,7 @@ var kafkaRights = []expectation{
 		}
 	}),
 	request("read", 0, func(n names) kmsg.Request {
-		partitions := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{}}
+		partitions := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}}
 		return &kmsg.OffsetForLeaderEpochRequest{
 			Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: n("topic"), Partitions: partitions}},
 		}

@@ -241,6 +241,13 @@ func segmentMember(addr, topic, group string) {
 		MaxWait: often,
 	})
 	for {
-		fmt.Println(string(get(r.ReadMessage(ctx)).Value))
+		m, err := r.FetchMessage(ctx)
+		if err == nil {
+			fmt.Println(string(m.Value))
+			err = r.CommitMessages(ctx, m)
+		}
+		if err != nil { // It does not hide that the server has restarted.
+			log.Print(err)
+		}
 	}
 }

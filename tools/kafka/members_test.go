@@ -71,8 +71,9 @@ func startDriver(t *testing.T, client string, addrs ...string) *driver {
 // group is what the members of one group have said. It fails its test if a partition ever has two owners.
 type group struct {
 	program
-	driver *driver
-	name   string
+	driver  *driver
+	name    string
+	mayLose bool // its members may be expelled, and then read on for a moment
 
 	mu      sync.Mutex
 	owners  map[string]string // by partition
@@ -94,7 +95,7 @@ func (d *driver) group(t *testing.T, name string) *group {
 	t.Cleanup(func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if len(g.faults) > 0 || t.Failed() {
+		if (len(g.faults) > 0 && !g.mayLose) || t.Failed() {
 			t.Errorf("%s: %.2000q\n%.10000s", g.name, g.faults, strings.Join(g.history, "\n"))
 		}
 	})
@@ -268,6 +269,9 @@ func franzOptions(config map[string]string, say func(format string, args ...any)
 		kgo.OnPartitionsRevoked(tell("revoked")), kgo.OnPartitionsLost(tell("lost")))
 	if config["group.protocol"] == incremental {
 		options = append(options, kgo.ServerSideBalancer())
+	}
+	if config["auto.offset.reset"] == "latest" {
+		options = append(options, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	}
 	if config["group.remote.assignor"] == "range" {
 		options = append(options, kgo.Balancers(kgo.RangeBalancer()))

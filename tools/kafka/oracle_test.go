@@ -28,7 +28,7 @@ import (
 var differences = []struct{ field, why string }{
 	{`ErrorMessage$`, "texts for people"},
 	{`(Port|Dir|ClusterID|TopicID.*|ProducerID|MemberID|LeaderID)$`, "each server has its own"},
-	{`^(list offsets|offset fetch).*LeaderEpoch$`, "the log keeps no epoch with an offset"},
+	{`LeaderEpoch$`, "Ayder's leader epochs follow the clock"},
 	{`^fetch.*\.NullHeader$`, "nor the difference between a null and an empty value of a header"},
 	{`^commit beyond the end.*ErrorCode$`, "Kafka takes any number"},
 	{`^batch (1|3|10) .*LogAppendTime$`, "to a duplicate Kafka gives its create time"},
@@ -352,8 +352,10 @@ func (s *script) records() {
 	s.ask("list offsets of the highest time too early", kmsg.ListOffsets, 6, offsetAt, "t", 0, -3)
 	s.ask("list offsets of nothing", kmsg.ListOffsets, 1, offsetAt, "t", 1, s.now)
 	s.ask("list offsets of a missing topic", kmsg.ListOffsets, 6, offsetAt, "u", 0, -1)
+	present := s.exchange(s.request(kmsg.Metadata, 12, `{"Topics":[{"Topic":"t"}]}`)).(*kmsg.MetadataResponse)
 	s.ask("epoch", kmsg.OffsetForLeaderEpoch, 4,
-		`{"ReplicaID":-1,"Topics":[{"Topic":"t","Partitions":[{"CurrentLeaderEpoch":0,"LeaderEpoch":0}]}]}`)
+		`{"ReplicaID":-1,"Topics":[{"Topic":"t","Partitions":[{"CurrentLeaderEpoch":-1,"LeaderEpoch":%d}]}]}`,
+		present.Topics[0].Partitions[0].LeaderEpoch)
 }
 
 func (s *script) producers() {

@@ -60,7 +60,8 @@ public record Members(String name, Map<String, Object> config) implements Consum
     }
 
     void consume(List<String> topics) {
-        config.putAll(Map.of("auto.offset.reset", "earliest", "auto.commit.interval.ms", "500"));
+        config.putIfAbsent("auto.offset.reset", "earliest");
+        config.put("auto.commit.interval.ms", "500");
         try (var c = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
             if (topics.get(0).startsWith("^")) {
                 c.subscribe(new SubscriptionPattern(topics.get(0)), this);

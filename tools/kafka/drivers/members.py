@@ -19,7 +19,7 @@ def consume(name, config, topics):
     def tell(what):
         return lambda _, partitions: [say(name, what, f"{p.topic}/{p.partition}") for p in partitions]
 
-    c = Consumer({**config, "auto.offset.reset": "earliest", "auto.commit.interval.ms": 500})
+    c = Consumer({"auto.offset.reset": "earliest", **config, "auto.commit.interval.ms": 500})
     c.subscribe(topics, on_assign=tell("assigned"), on_revoke=tell("revoked"), on_lost=tell("lost"))
     while name in running:
         m = c.poll(0.1)

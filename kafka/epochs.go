@@ -1,0 +1,159 @@
+package kafka
+
+import (
+	"sort"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// The number of a log epoch is the leader epoch of all partitions (KIP-320). A consumer keeps the epoch of its last
+// record. When a fetch is fenced it asks where that epoch has ended, and goes back there if it has read further.
+
+var (
+	errFencedLeaderEpoch  = refuse(fencedLeaderEpoch, "the leader has a later epoch")
+	errUnknownLeaderEpoch = refuse(unknownLeaderEpoch,
+		"the client knows a later leader epoch than this log has: if that lasts, restart the client")
+)
+
+// leaderEpochs is Broker.NumberedEpochs. While there are none, records have no epoch and no request's is checked.
+type leaderEpochs []broker.LogEpoch
+
+// leaderEpochs returns the epochs once the present one is among them, if this node leads and can log it.
+func (c *call) leaderEpochs() leaderEpochs {
+	b := c.server.broker
+	// A node that has just been elected has no epoch until it has applied the earlier terms.
+	if c.LogEpochs() == nil && len(b.NumberedEpochs()) > 0 && c.Confirm() == nil {
+		c.LogEpochs()
+	}
+	return b.NumberedEpochs()
+}
+
+// number returns that of an epoch. All that was written before the oldest counts as one more, with the index -1.
+func (e leaderEpochs) number(index int) int32 {
+	switch {
+	case len(e) == 0:
+		return none
+	case index < 0:
+		return e[0].Number - 1
+	}
+	return e[index].Number
+}
+
+func (e leaderEpochs) present() int32 { return e.number(len(e) - 1) }
+
+// ofFrame returns the epoch that has written a frame.
+func (e leaderEpochs) ofFrame(timeMs uint64) int32 {
+	return e.number(sort.Search(len(e), func(i int) bool { return e[i].AfterMs >= timeMs }) - 1)
+}
+
+// of returns the epochs of a partition's records. Those of a rocket topic are in no frame, so they have none.
+func (e leaderEpochs) of(p *engine.Partition) leaderEpochs {
+	if p.Rocket() {
+		return nil
+	}
+	return e
+}
+
+// check compares the epoch that a client takes for the present one.
+func (e leaderEpochs) check(current int32) error {
+	switch {
+	case len(e) == 0 || current < 0 || current == e.present():
+		return nil
+	case current < e.present():
+		return errFencedLeaderEpoch
+	}
+	return errUnknownLeaderEpoch
+}
+
+// checkEpoch must follow the look at the partition's end, so that no record of a later epoch is served.
+func (f *fetch) checkEpoch(r *read) error {
+	b := f.conn.loop.server.broker
+	epochs := leaderEpochs(b.NumberedEpochs())
+	err := epochs.check(r.epoch)
+	switch {
+	case err == errUnknownLeaderEpoch && !f.request.Follower && !b.EpochIsDue():
+		f.conn.warn("epoch", "Fetch: "+err.Error())
+	case err == nil && r.epoch == epochs.present() && len(epochs) > 0 && r.offset > r.stats.Next && b.EpochIsDue():
+		// This start may have lost the epoch's end. If the offset were out of range, the client might skip to the end.
+		return errFencedLeaderEpoch
+	}
+	return err
+}
+
+// storedRange is all that p has now.
+func (c *call) storedRange(r broker.Reader, p *engine.Partition) broker.StoredRange {
+	held := p.Stats()
+	return broker.StoredRange{
+		Broker: c.server.broker, Reader: r, Stream: p.Stream(), Earliest: held.Floor, Next: held.Next,
+	}
+}
+
+// epochAt returns the epoch of the record at an offset, or else of the next that is or will be there.
+func (e leaderEpochs) epochAt(stored broker.StoredRange, offset uint64) int32 {
+	if len(e) == 0 {
+		return none
+	}
+	switch found, frameMs, err := stored.FirstMessageFrom(offset); {
+	case err != nil:
+		return none
+	case found < stored.Next:
+		return e.ofFrame(frameMs)
+	}
+	return e.present()
+}
+
+// offsetForLeaderEpoch tells a consumer how far this log has what it has read.
+func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	failed, epochs := c.Confirm(), leaderEpochs(nil)
+	if failed == nil {
+		epochs = c.leaderEpochs()
+	}
+	for _, t := range req.Topics {
+		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
+		for _, asked := range t.Partitions {
+			r := kmsg.OffsetForLeaderEpochResponseTopicPartition{
+				Partition: asked.Partition, LeaderEpoch: none, EndOffset: none,
+			}
+			p, err := find(asked.Partition)
+			if err == nil {
+				err = epochs.check(asked.CurrentLeaderEpoch)
+			}
+			if err == nil && asked.LeaderEpoch >= 0 {
+				r.LeaderEpoch, r.EndOffset, err = c.endOfEpoch(epochs.of(p), p, asked.LeaderEpoch)
+			}
+			r.ErrorCode = codeOf(err)
+			topic.Partitions = append(topic.Partitions, r)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}
+
+// endOfEpoch returns the highest known epoch that is not above the one asked for, and where it has ended. It never says
+// that there is none, because clients would then follow auto.offset.reset, which skips by default.
+func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epoch int32, end int64, err error) {
+	if len(e) == 0 {
+		return asked, int64(p.Next()), nil
+	}
+	later := sort.Search(len(e), func(i int) bool { return e[i].Number > asked })
+	if later == len(e) {
+		return e.present(), int64(p.Next()), nil
+	}
+	fork, err := c.ForkOffset(p, e[later].Start())
+	var first uint64 // the job may outlive a call that is cancelled
+	if err == nil {
+		// A consumer may have read records that compaction has removed since. It must not take that for a truncation.
+		err = c.Offload(func(r broker.Reader) (err error) {
+			if first, _, err = c.storedRange(r, p).FirstMessageFrom(fork); err != nil {
+				first = max(fork, p.Floor()) // a fetch will tell of the damage, if the consumer has yet to read there
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return none, none, err
+	}
+	return min(asked, e.number(later-1)), int64(first), nil
+}

@@ -1,0 +1,113 @@
+package kafka
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// Not every client knows leader epochs. So after a restore the members of all groups are expelled: they join again, and
+// go on from the offsets that the restored log has.
+
+// expelRestored removes the members of a log in which no group has changed since a restore.
+func (co *coordinator) expelRestored(now time.Time) {
+	if index, restored := co.restoredTo(); !restored || co.engine.KafkaGroups().ChangedAt() > index {
+		return
+	}
+	co.graceUntil = time.Time{}
+	for _, g := range slices.Collect(co.each) {
+		g.remove(func(*member) bool { return true }, now)
+		co.updateGroup(g)
+	}
+	co.saveInBackground()
+}
+
+func (co *coordinator) hasMembers(name string) bool {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	return slices.ContainsFunc(co.groups[name], func(g *group) bool { return len(g.members) > 0 })
+}
+
+// checkProgress refuses a commit without a member if it may be of records that a restore has taken back. An earlier
+// leader epoch does not prove that, since some clients always repeat the one that OffsetFetch has given them.
+func (c *call) checkProgress(
+	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
+) error {
+	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
+	if restore == nil || req.Generation >= 0 || asked.LeaderEpoch >= restore.Number {
+		return nil
+	}
+	return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
+}
+
+// noteResumed records that a client has asked where a group goes on in these partitions.
+func (c *call) noteResumed(group string, topics map[*engine.Partition]string, committed commits) {
+	b := c.server.broker
+	if b.RestoreWithin(broker.RestoreRemembered) == nil {
+		return
+	}
+	rejoins := b.RestoreWithin(rejoinsAfterRestore) != nil && c.server.groups.hasMembers(group)
+	for p, topic := range topics {
+		b.NoteRead([]byte(group), p)
+		if _, has := committed[topic][int32(p.Stream().Partition)]; rejoins && !has && !p.Rocket() {
+			c.server.resets.add(offsetReset{c.host, c.client, p}, time.Now())
+		}
+	}
+}
+
+// latestOffset is the end of p. For a member that has just found no commit in a restored log, it is the end at the
+// restore: with auto.offset.reset=latest that member would skip what was written while it was joining again.
+func (c *call) latestOffset(p *engine.Partition, epochs leaderEpochs) (listedOffset, error) {
+	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
+	if restore == nil || !c.server.resets.has(offsetReset{c.host, c.client, p}, time.Now()) {
+		return listedOffset{int64(p.Next()), none, epochs.present()}, nil
+	}
+	end, err := c.ForkOffset(p, restore.Start())
+	if err != nil {
+		return noOffset, err
+	}
+	return listedOffset{int64(max(end, p.Floor())), none, restore.Number}, nil
+}
+
+// offsetReset is a client that is about to follow auto.offset.reset. ListOffsets names no group, and comes on another
+// connection than OffsetFetch, so this is all that the two have in common.
+type offsetReset struct {
+	host, client string
+	partition    *engine.Partition
+}
+
+// offsetResets are those of the last offsetResetTakes.
+type offsetResets struct {
+	mu    sync.Mutex
+	until map[offsetReset]time.Time
+	swept time.Time
+}
+
+func (s *offsetResets) add(r offsetReset, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.until == nil {
+		s.until = map[offsetReset]time.Time{}
+	}
+	if now.Sub(s.swept) > offsetResetTakes {
+		maps.DeleteFunc(s.until, func(_ offsetReset, until time.Time) bool { return now.After(until) })
+		s.swept = now
+	}
+	r.client = shortClientID(r.client)
+	if len(s.until) < offsetResetsMax {
+		s.until[r] = now.Add(offsetResetTakes)
+	}
+}
+
+func (s *offsetResets) has(r offsetReset, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.client = shortClientID(r.client)
+	return now.Before(s.until[r])
+}

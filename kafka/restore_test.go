@@ -1,0 +1,188 @@
+package kafka_test
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+)
+
+const (
+	illegalGeneration  = 22
+	fencedLeaderEpoch  = 74
+	unknownLeaderEpoch = 75
+)
+
+func (p peer) leaderEpoch() int32 { return p.metadata(false, "t").Topics[0].Partitions[0].LeaderEpoch }
+
+// fetchInEpoch fetches from partition 0 of "t" as a client that knows this leader epoch.
+func (p peer) fetchInEpoch(epoch int32, offset int64) kmsg.FetchResponseTopicPartition {
+	req := fetching("t", 0, offset, 0)
+	req.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch
+	return ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions[0]
+}
+
+// batchesOf lists the first offset and the epoch of each batch.
+func batchesOf(t *testing.T, encoded []byte) string {
+	var all []int64
+	for len(encoded) > 0 {
+		var b kmsg.RecordBatch
+		testkit.Must(t, b.ReadFrom(encoded))
+		all = append(all, b.FirstOffset, int64(b.PartitionLeaderEpoch))
+		encoded = encoded[12+b.Length:]
+	}
+	return fmt.Sprint(all)
+}
+
+func (p peer) wantEpochEnd(what string, asked, epoch int32, end int64) {
+	p.t.Helper()
+	got := ask[*kmsg.OffsetForLeaderEpochResponse](p, &kmsg.OffsetForLeaderEpochRequest{
+		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{
+			Topic:      "t",
+			Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: asked}},
+		}},
+	}).Topics[0].Partitions[0]
+	want(p.t, what, fmt.Sprint(got.ErrorCode, got.LeaderEpoch, got.EndOffset), fmt.Sprint(0, epoch, end))
+}
+
+// offsetAndEpoch asks ListOffsets about partition 0 of "t".
+func (p peer) offsetAndEpoch(atMs int64) string {
+	got := ask[*kmsg.ListOffsetsResponse](p, &kmsg.ListOffsetsRequest{Topics: []kmsg.ListOffsetsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: atMs}}},
+	}}).Topics[0].Partitions[0]
+	return fmt.Sprint(got.Offset, got.LeaderEpoch)
+}
+
+// commitAndEpoch asks OffsetFetch about partition 0 of "t".
+func (p peer) commitAndEpoch(group string) string {
+	got := ask[*kmsg.OffsetFetchResponse](p, &kmsg.OffsetFetchRequest{
+		Version: 7, Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+	}).Topics[0].Partitions[0]
+	return fmt.Sprint(got.Offset, got.LeaderEpoch)
+}
+
+func (s server) restart(t *testing.T) peer {
+	testkit.Must(t, s.Kill())
+	s.Start()
+	return dial(t, s.kafka)
+}
+
+// backUp returns a function that takes the node back to now.
+func (s server) backUp(t *testing.T) (restore func() peer) {
+	copied, restored := t.TempDir(), t.TempDir()
+	clitest.Must(t, s.Addr, "", "backup", copied)
+	return func() peer {
+		testkit.Must(t, s.Kill())
+		_, err := backup.Restore(copied, restored, backup.Target{})
+		testkit.Must(t, err)
+		s.LoadDir(os.DirFS(restored))
+		s.Start()
+		return dial(t, s.kafka)
+	}
+}
+
+func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a", "b"), 0)
+	want(t, "a commit", p.commit("g", "t", 2), 0)
+	first, restore := p.leaderEpoch(), s.backUp(t)
+	p.wantOffset("a write that will be lost", values("c"), 2)
+
+	p = s.restart(t)
+	lost := p.leaderEpoch()
+	p.wantOffset("another", values("d"), 3)
+	p.wantEpochEnd("the end of an epoch after a restart", first, first, 3)
+
+	p = restore()
+	p.wantOffset("a write after the restore", values("C", "D", "E"), 2)
+	now := p.leaderEpoch()
+	want(t, "epochs rise", 0 < first && first < lost && lost < now, true)
+	want(t, "a fetch in a lost epoch", p.fetchInEpoch(lost, 4).ErrorCode, fencedLeaderEpoch)
+	want(t, "a fetch in a later one", p.fetchInEpoch(now+1, 4).ErrorCode, unknownLeaderEpoch)
+	want(t, "batches", batchesOf(t, p.fetchInEpoch(now, 0).RecordBatches), fmt.Sprint([]int32{0, first, 2, now}))
+	p.wantEpochEnd("an epoch that was cut", first, first, 2)
+	p.wantEpochEnd("an epoch that was lost", lost, first, 2)
+	p.wantEpochEnd("the present epoch", now, now, 5)
+	p.wantEpochEnd("an epoch before all", 0, 0, 0)
+	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(5, now))
+	want(t, "an offset by its time", p.offsetAndEpoch(1), fmt.Sprint(0, first))
+
+	want(t, "a commit of lost records", p.commit("g", "t", 4), illegalGeneration)
+	want(t, "the group's offset", p.commitAndEpoch("g"), fmt.Sprint(2, first))
+	want(t, "a commit of one who has asked for that", p.commit("g", "t", 4), 0)
+
+	ask[*kmsg.DeleteRecordsResponse](p, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}},
+	}})
+	p.wantEpochEnd("an epoch whose end is deleted", lost, first, 3)
+}
+
+// OFFSET_OUT_OF_RANGE would have the consumer follow auto.offset.reset.
+func TestAConsumerBeyondTheEndOfACopiedDirectoryIsFenced(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	epoch := p.leaderEpoch()
+	p = s.restart(t)
+	want(t, "a fetch before any write", p.fetchInEpoch(epoch, 2).ErrorCode, fencedLeaderEpoch)
+	want(t, "one in the new epoch", p.fetchInEpoch(p.leaderEpoch(), 2).ErrorCode, offsetOutOfRange)
+	p.wantEpochEnd("the end", epoch, epoch, 1)
+}
+
+func TestRecordsThatAreGoneFromAnEpochsEndAreNoTruncation(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("word-0"), 0)
+	p.wantOffset("the epoch's last", values("word-1"), 1)
+	epoch := p.leaderEpoch()
+	p = s.restart(t)
+	p.wantOffset("the next epoch's first", values("word-2"), 2)
+	testkit.Must(t, p.Close())
+	testkit.Must(t, s.Stop())
+	s.rot("word-1")
+	s.repair(t, backup.Repair{Cut: true, Apply: true})
+	s.Start()
+	dial(t, s.kafka).wantEpochEnd("the end", epoch, epoch, 2)
+}
+
+func TestARestoreExpelsMembersOnce(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	m, err := p.enter(600_000)
+	testkit.Must(t, err)
+	p = s.backUp(t)()
+	p.wantOffset("a write after the restore", values("b", "c"), 1)
+	restored := p.leaderEpoch()
+
+	p = s.restart(t)
+	stale := ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
+		Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 2}}},
+		},
+	})
+	want(t, "a commit", stale.Topics[0].Partitions[0].ErrorCode, unknownMemberID)
+	want(t, "a heartbeat", p.beat(m), unknownMemberID)
+	m, err = p.enter(600_000)
+	testkit.Must(t, err)
+	now := p.leaderEpoch()
+	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(3, now))
+	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
+	want(t, "the latest for a member that has found none", p.offsetAndEpoch(-1), fmt.Sprint(1, restored))
+	want(t, "a heartbeat after another restart", s.restart(t).beat(m), 0)
+}
