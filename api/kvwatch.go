@@ -15,7 +15,7 @@ import (
 )
 
 // kvWatcher streams the changes of a namespace as events: put, delete, expire. An event's id is the change's offset in
-// its bucket's stream, with a history. A list's last_event_id is one too, so a watch can follow a list without a gap.
+// its bucket's stream. A list's last_event_id is one too, so a watch can follow a list without a gap.
 //
 // Overwritten values are eventually reclaimed. A watch that needs one sends the current state instead: a reset event, a
 // put without an id for every key, and a synced event with the id to resume from. A client that disconnects in between
@@ -26,9 +26,10 @@ type kvWatcher struct {
 	subscription broker.Subscription
 	bucket       uint32
 	ns           []byte
-	prefix       []byte // with the namespace, as the stream has keys
-	next         uint64 // offset of the change to look at next
-	restored     bool   // the client came with an id that is not of this log
+	prefix       []byte         // with the namespace, as the stream has keys
+	next         uint64         // offset of the change to look at next
+	restored     bool           // the client came with an id that is not of this log
+	seen         broker.History // that came with it
 	state        *kvState
 }
 
@@ -64,14 +65,11 @@ func (w *kvWatcher) resume(l *loop, x *exchange) error {
 		return wire.ErrBadParameter.With("Last-Event-ID %q is not a valid event id", x.req.LastEventID)
 	}
 	fork, err := l.server.broker.FindFork(&x.Request, seen)
-	ahead := next > w.next
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case ahead && x.Follower && !seen.IsZero(): // it may be behind, or have yet to hear of a restore
-		return broker.ErrNotLeader
 	}
-	w.next, w.restored = next, fork != nil || (ahead && !x.Follower)
+	w.next, w.restored = next, fork != nil || (next > w.next && !x.Follower) // a follower may just be behind
+	w.seen = seen
 	if w.restored {
 		absent := &problem.Absent{Err: problem.OffsetOutOfRange, Shard: l.engine.ShardOf(x.Stream)}
 		if wait := l.catchUp(x, absent); wait != nil {
@@ -89,7 +87,18 @@ func appendWatchID(b []byte, next uint64, history broker.History) []byte {
 	return history.AppendSuffix(strconv.AppendUint(b, next-1, 10))
 }
 
-// parseWatchID is the reverse.
+// appendEventNumber appends the id of the event before next, which programs parse as a number.
+func appendEventNumber(b []byte, next uint64) []byte {
+	return appendWatchID(append(b, "id: "...), next, broker.History{})
+}
+
+// appendResumeID appends a block without data, as a partition's stream does after each event. It is no event, but
+// gives the id to resume from its history.
+func appendResumeID(b []byte, next uint64, history broker.History) []byte {
+	return append(appendWatchID(append(b, "id:"...), next, history), '\n', '\n')
+}
+
+// parseWatchID is the reverse of appendWatchID.
 func parseWatchID(id []byte) (next uint64, _ broker.History, ok bool) {
 	if string(id) == "-1" {
 		return 0, broker.History{}, true
@@ -112,11 +121,11 @@ func (w *kvWatcher) begin(l *loop, s *eventStream) {
 		w.next = 0 // the client must forget its id, which in time will stand for another change
 		w.reset(l, problem.ReasonRestored)
 	}
-	var history broker.History
-	if w.next <= l.engine.KVEnd(w.bucket) { // else the client is ahead of this follower, and has named no history
+	history := w.seen // for as long as the client is ahead of this follower
+	if w.next <= l.engine.KVEnd(w.bucket) {
 		history = w.history()
 	}
-	s.write(append(appendWatchID([]byte("id:"), w.next, history), "\n\n"...))
+	s.write(appendResumeID(nil, w.next, history))
 }
 
 // more sends what there is.
@@ -272,10 +281,8 @@ func (p *kvChunk) section(s *record.Section) bool {
 			if !p.fits(len(m.Key) + len(m.Value)) {
 				return false
 			}
-			p.out = append(p.out, "id: "...)
-			p.out = appendWatchID(p.out, offset+1, history)
-			p.out = append(p.out, '\n')
-			p.out = p.w.appendEvent(p.out, &c)
+			p.out = append(appendEventNumber(p.out, offset+1), '\n')
+			p.out = appendResumeID(p.w.appendEvent(p.out, &c), offset+1, history)
 		}
 		offset++
 		p.next = offset
@@ -330,9 +337,8 @@ func (p *kvChunk) readState(r broker.Reader) (err error) {
 		return err == nil
 	})
 	if p.done && err == nil {
-		p.out = append(p.out, "id: "...)
-		p.out = appendWatchID(p.out, p.next, w.history())
-		p.out = append(p.out, "\nevent: synced\ndata: {}\n\n"...)
+		p.out = append(appendEventNumber(p.out, p.next), "\nevent: synced\ndata: {}\n\n"...)
+		p.out = appendResumeID(p.out, p.next, w.history())
 	}
 	return err
 }

@@ -53,8 +53,7 @@ func (s *live) nextOfWatch() kvEvent {
 		Value []byte
 	}
 	testkit.Must(s.t, cmp.Or(err, json.Unmarshal([]byte(e.data), &data)))
-	offset, _, _ := strings.Cut(e.id, ".")
-	return kvEvent{offset, e.name, data.Key, data.CAS, string(data.Value)}
+	return kvEvent{e.id, e.name, data.Key, data.CAS, string(data.Value)}
 }
 
 func wantEvents(t *testing.T, next func() kvEvent, want ...string) {

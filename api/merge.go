@@ -223,6 +223,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	if !some && mayWait {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
+	mp.Parts = make([]page.Part, 0, len(m.positions))
 	for _, p := range m.positions {
 		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}

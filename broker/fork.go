@@ -28,6 +28,9 @@ func (b *Broker) FindFork(r *Request, h History) (*Fork, error) {
 	if h.IsZero() {
 		return nil, nil
 	}
+	if r.Follower && h.index > b.Applied() { // The epoch that follows a restore may be among what it lacks.
+		return nil, ErrNotLeader
+	}
 	list := b.loggedEpochs()
 	epochs := list.numbered
 	if own := b.epoch.Load(); own != nil && !endsWith(epochs, own) {

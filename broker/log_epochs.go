@@ -34,7 +34,7 @@ type LogEpoch struct {
 
 	// These are missing until every member knows a History. A leader of 0.4.0 drops them from the whole list.
 	AfterIndex uint64 `json:"after_index,omitempty"` // of the last frame before it
-	BeganMs    uint64 `json:"began_ms,omitempty"`    // the log's time then, which orders it among the epochs of other logs
+	BeganMs    uint64 `json:"began_ms,omitempty"`    // in the log's time; orders it among the epochs of other logs
 	Number     int32  `json:"number,omitempty"`      // that order in the 31 bits of Kafka's leader epoch
 	Branch     string `json:"branch,omitempty"`      // the id of the first epoch since the last restore
 	RestoredMs uint64 `json:"restored_ms,omitempty"` // when it began, if that was after a restore or a repair's cut

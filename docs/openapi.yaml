@@ -2401,8 +2401,8 @@ paths:
       summary: List a namespace's keys in byte order, or watch it
       description: |
         With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `history`, `expiry_ms` and
-        base64 value; `delete` and `expire` have the key and cas. `id` is the change's number, and after a dot its history. The
-        stream starts with an id without data, for resuming.
+        base64 value; `delete` and `expire` have the key and cas. `id` is the change's number. The stream starts with an id
+        without data, and one follows each event. Those are opaque, and name the history: resume from the last id of either kind.
 
         A watch starts with the next change, or after `Last-Event-ID`, which is an event's id or a list's `last_event_id`. If the
         changes since then are no longer stored, it sends `reset`, a `put` without an id for every key, and `synced`, and then

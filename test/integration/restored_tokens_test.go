@@ -50,7 +50,7 @@ func (a asker) text(member, request string) string {
 	return string(found[1])
 }
 
-// watchUntil resumes a watch of the namespace n. It returns the events up to one of a kind, and that one's id.
+// watchUntil resumes a watch of the namespace n. It returns the events up to one of a kind, and the id after it.
 func (a asker) watchUntil(kind, id string) (kinds, last string) {
 	a.t.Helper()
 	request, err := http.NewRequest("GET", "http://:dev@"+a.addr+"/kv/n?watch=1", nil)
@@ -59,15 +59,14 @@ func (a asker) watchUntil(kind, id string) (kinds, last string) {
 	response, err := (&http.Client{Timeout: testkit.HangGuard}).Do(request)
 	testkit.Must(a.t, err)
 	defer response.Body.Close()
+	found := false
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-		switch name, value, _ := strings.Cut(lines.Text(), ": "); name {
-		case "id":
-			last = value
-		case "event":
-			kinds += value + " "
-			if value == kind || value == "delete" {
-				return strings.TrimSpace(kinds), last
-			}
+		switch name, value, _ := strings.Cut(lines.Text(), ":"); {
+		case name == "id" && found:
+			return strings.TrimSpace(kinds), value
+		case name == "event":
+			kinds += value
+			found = value == " "+kind || value == " delete"
 		}
 	}
 	a.t.Fatalf("the watch from %s has ended after %q", id, kinds)
