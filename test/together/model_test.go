@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 )
 
@@ -211,4 +212,20 @@ func (h *history) asOf(index uint64) *model {
 		}
 	}
 	return m
+}
+
+// save returns the writes so far. The index of each must be known.
+func (h *history) save() []write {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.writes)
+}
+
+// goBack forgets all but the writes that were saved, and returns their model.
+func (h *history) goBack(saved []write) *model {
+	last := saved[len(saved)-1].last
+	h.mu.Lock()
+	h.writes, h.last = slices.Clone(saved), last
+	h.mu.Unlock()
+	return h.asOf(last)
 }

@@ -23,6 +23,7 @@ import (
 type node struct {
 	*cluster.Node
 	machine     *servertest.Server
+	kafkaAddr   string
 	every       time.Duration // --backup-every
 	earlierRuns testkit.Output
 
@@ -43,7 +44,9 @@ const (
 )
 
 func (tr *trial) newNode(member *cluster.Node) *node {
-	n := &node{Node: member, machine: tr.cluster.Machine(member)}
+	kafkaAddr, err := testkit.FreeAddr()
+	testkit.Must(tr.t, err)
+	n := &node{Node: member, machine: tr.cluster.Machine(member), kafkaAddr: kafkaAddr}
 	n.every = pick(tr.random, 2*time.Second, 5*time.Second)
 	own := []string{
 		"--backup-every=" + n.every.String(), "--backup-keep=" + tr.keep.String(),
@@ -53,7 +56,9 @@ func (tr *trial) newNode(member *cluster.Node) *node {
 	if testkit.LoopsFlag() == nil {
 		own = append(own, "--loops="+pick(tr.random, "1", "2", "3"))
 	}
-	n.Options.Args = slices.Concat(commonFlags, own, []string{"--backup-to", servertest.BackupDir})
+	n.Options.Args = slices.Concat(commonFlags, own, []string{
+		"--backup-to", servertest.BackupDir, "--kafka-listen", kafkaAddr, "--kafka-join-delay=0",
+	})
 	tr.event("%s has %v", n.ID, own)
 	tr.giveNewBackups(n)
 	return n

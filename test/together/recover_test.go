@@ -14,6 +14,7 @@ import (
 func (tr *trial) recover() {
 	tr.event("all disturbances end")
 	tr.cluster.Heal()
+	tr.releaseReaders()
 	for _, n := range tr.nodes {
 		n.place.behave()
 	}
@@ -31,6 +32,7 @@ func (tr *trial) recover() {
 		tr.followNewLog(n)
 		tr.awaitHealthyBackup(n)
 	}
+	tr.auditReaders()
 }
 
 // revive starts the nodes that are down. One may still end because its disk was full.
@@ -113,8 +115,11 @@ func (tr *trial) checkNode(n *node) {
 	tr.counts.add("nodes compared", 1)
 }
 
-// verify checks every node and its continuous backup, and for one of them also earlier states and ayder backup.
+// verify checks the readers, every node and its continuous backup, and for one node also earlier states and ayder
+// backup.
 func (tr *trial) verify() {
+	tr.recover()
+	tr.settleReaders()
 	tr.recover()
 	tr.event("all is verified")
 	for _, n := range tr.nodes {

@@ -46,6 +46,9 @@ var disturbances = []disturbance{
 	{"erase", everyday, (*trial).eraseUnderLoad},
 	{"clock", 0, (*trial).jumpClock},
 
+	{"restore", everyday, (*trial).goBack},
+	{"outrun", everyday, (*trial).outrunReaders},
+
 	{"killed", everyday, (*trial).copyKilledNode},
 	{"survivor", bestOnCluster | everyday, (*trial).copySurvivor},
 
@@ -77,8 +80,9 @@ func run(t *testing.T, voters int) {
 	length := durationOf(t, "TOGETHER_FOR", testkit.BriefOrLong(0, longForm))
 	chosen, counts := choose(t, voters, length == 0), &counts{of: map[string]int{}}
 	defer func() { t.Logf("done and checked:\n%s", counts) }()
+	programs := choosePrograms(t, length == 0)
 	if length == 0 {
-		tr := begin(t, voters, chosen, counts)
+		tr := begin(t, voters, chosen, programs, counts)
 		for _, i := range tr.random.Perm(len(chosen)) {
 			tr.disturb(chosen[i], chosen[i].traits&everyday == 0)
 		}
@@ -87,7 +91,7 @@ func run(t *testing.T, voters int) {
 	}
 	for i, end := 1, time.Now().Add(length); time.Now().Before(end); i++ {
 		t.Run(fmt.Sprint("trial", i), func(t *testing.T) {
-			tr := begin(t, voters, chosen, counts)
+			tr := begin(t, voters, chosen, programs, counts)
 			for done := 0; done < trialLength && time.Now().Before(end); done += verifyEvery {
 				for range verifyEvery {
 					tr.disturb(pick(tr.random, chosen...), true)
@@ -102,6 +106,7 @@ func (tr *trial) disturb(d disturbance, thenRestore bool) {
 	n := tr.anyNode()
 	tr.during(d.name)
 	tr.counts.add("disturbances: "+d.name, 1)
+	pick(tr.random, tr.readers...).hold() // until the trial recovers
 	d.do(tr, n)
 	if thenRestore {
 		tr.checkBackup(n)

@@ -19,7 +19,8 @@ var commonFlags = []string{
 	"--commit-timeout=1s",
 }
 
-// trial is one life of a server or a cluster. It belongs to the test's goroutine; writers use only its report.
+// trial is one life of a server or a cluster. It belongs to the test's goroutine; writers and readers use only its
+// report.
 type trial struct {
 	*report
 	random   *rand.Rand
@@ -31,6 +32,10 @@ type trial struct {
 	standby *node              // nil if there is to be none; it is one of nodes once it has joined
 	spare   *servertest.Server // serves what was restored
 	load    *load
+	readers []*reader
+
+	saved []*savepoint // of the surviving history, oldest first
+	fork  *fork        // nil until the nodes have been restored
 
 	keep       time.Duration // --backup-keep
 	began      time.Time
@@ -43,8 +48,8 @@ type trial struct {
 	rot    bitrot.Rot
 }
 
-// begin starts the nodes and the writers.
-func begin(t *testing.T, voters int, chosen []disturbance, counts *counts) *trial {
+// begin starts the nodes, the writers and the readers.
+func begin(t *testing.T, voters int, chosen []disturbance, programs []program, counts *counts) *trial {
 	tr := &trial{
 		report: newReport(t, counts), random: testkit.Random(t), dir: t.TempDir(), began: time.Now(),
 		patience: durationOf(t, "TOGETHER_PATIENCE", testkit.HangGuard), sloppy: includes(chosen, "late"),
@@ -72,6 +77,7 @@ func begin(t *testing.T, voters int, chosen []disturbance, counts *counts) *tria
 	}
 	tr.load = startLoad(tr)
 	tr.withinPatience(tr.load.setUp)
+	tr.startReaders(programs)
 	tr.work(60)
 	tr.recover()
 	counts.add("trials", 1)

@@ -6,13 +6,15 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
 )
 
 const (
-	bulkBytes    = 600_000 // that the topic "bulk" keeps
+	bulkBytes    = 600_000          // that the topic "bulk" keeps
+	briefTTL     = 20 * time.Second // of the topic "brief"
 	largestBytes = 450 << 10
 	graveMs      = 100 * 24 * 60 * 60 * 1000 // longer than any trial, and shorter than the clock's jump
 )
@@ -78,7 +80,7 @@ func (w *writer) setUp() {
 	w.create("keep", 2, keepsAll, "")
 	w.create("done", 1, keepsAll, "")
 	w.create("bulk", 1, bySize, fmt.Sprintf(`,"max_bytes":%d`, bulkBytes))
-	w.create("brief", 1, byAge, `,"ttl_ms":20000`)
+	w.create("brief", 1, byAge, fmt.Sprintf(`,"ttl_ms":%d`, briefTTL.Milliseconds()))
 	w.create("jobs", 1, finishedJobs, `,"retain":"unfinished"`)
 	w.do("PUT", "/broker/queues/"+w.name("jobs")+"/q", `{"lease_ms":3000,"max_attempts":0,"backoff_ms":1}`,
 		func(m *model) { m.hasQueue = true })
@@ -246,7 +248,11 @@ func (w *writer) finishJobs() {
 
 func (w *writer) deleteBefore(topic string, i int) {
 	p := w.now.partition(topic, i)
-	if floor := p.floor + (len(p.messages)-p.floor)/3; floor > p.floor {
+	w.deleteUpTo(topic, i, p.floor+(len(p.messages)-p.floor)/3)
+}
+
+func (w *writer) deleteUpTo(topic string, i, floor int) {
+	if floor > w.now.partition(topic, i).floor {
 		body := fmt.Sprintf(`{"topic":%q,"partition":%d,"before_offset":%d}`, w.name(topic), i, floor)
 		w.do("POST", "/broker/delete-before", body, func(m *model) { m.partition(topic, i).floor = floor })
 	}

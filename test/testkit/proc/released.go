@@ -16,7 +16,7 @@ import (
 type Release struct {
 	Version, Commit string
 
-	source, binary made
+	source, libraries, binary made
 }
 
 // made is a file or directory that is made once.
@@ -57,10 +57,11 @@ func (r *Release) Source(tb testing.TB) string {
 	if out, err := exec.Command("git", "cat-file", "-e", r.Commit).CombinedOutput(); err != nil {
 		tb.Skipf("needs git and a clone that has release %s, commit %.7s: %v %s", r.Version, r.Commit, err, out)
 	}
-	return r.source.get(tb, r.extract)
+	return r.source.get(tb, func() (string, error) { return r.extract(r.Version) })
 }
 
-func (r *Release) extract() (string, error) {
+// extract puts some paths of the release, or all, into a directory of that name in Scratch.
+func (r *Release) extract(name string, paths ...string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
 		return "", err
@@ -69,9 +70,9 @@ func (r *Release) extract() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	source := filepath.Join(dir, r.Version)
-	err = command("git", "-C", root, "archive", "--prefix", r.Version+"/", "-o", source+".tar", r.Commit)
-	if err != nil {
+	source := filepath.Join(dir, name)
+	archive := []string{"git", "-C", root, "archive", "--prefix", name + "/", "-o", source + ".tar", r.Commit}
+	if err := command(append(archive, paths...)...); err != nil {
 		return "", err
 	}
 	return source, command("tar", "-C", dir, "-xf", source+".tar")
