@@ -75,7 +75,7 @@ func (tr *trial) startReader(name string, can abilities, topics []string, read f
 func (r *reader) newClient(addrs []string) *client.Client {
 	c, err := client.New(strings.Join(addrs, ","), client.Options{
 		Token: "dev", Transport: withoutIdleConns,
-		OnWarning: func(err error) { r.note(arrival{Resets: resetsIn(err)}) },
+		OnWarning: func(err error) { r.event("%s warns: %.200v", r.name, err) },
 	})
 	if err != nil {
 		panic(fmt.Sprint("bug: ", err))
@@ -83,12 +83,13 @@ func (r *reader) newClient(addrs []string) *client.Client {
 	return c
 }
 
-func resetsIn(error) []reset { return nil }
-
 // consume is testdata/group with today's library.
 func (r *reader) consume(addrs, topics []string) {
 	c := r.newClient(addrs)
 	g := client.Group{Name: "today", Topics: topics, Member: "only", Session: 5 * time.Minute}
+	g.OnReset = func(n client.OffsetReset) {
+		r.note(arrival{Resets: []reset{{n.Topic, string(n.Reason), n.Partition, int(n.From), int(n.To)}}})
+	}
 	for ok := true; ok; ok = r.again() {
 		for m, err := range c.Consume(r.ctx, g) {
 			if err != nil {
