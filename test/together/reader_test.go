@@ -3,6 +3,7 @@ package together
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 )
@@ -66,6 +67,9 @@ func (r *reader) locked(f func()) {
 func (r *reader) note(a arrival) {
 	switch {
 	case r.ctx.Err() != nil:
+		return
+	case strings.Contains(a.Error, "(400 "): // Beginning again would hide that it never commits.
+		r.failf("%s has sent what the server does not understand: %s", r.name, a.Error)
 		return
 	case a.Error != "": // It goes on, and has to get everything all the same.
 		r.event("%s fails: %.200s", r.name, a.Error)
