@@ -56,6 +56,7 @@ func (s *eventSource) connect(r *reader, addr string) io.ReadCloser {
 		return nil
 	}
 	if resp.StatusCode == http.StatusOK {
+		r.event("%s is served by %s, after the id %q", r.name, addr, s.lastID)
 		return resp.Body
 	}
 	defer resp.Body.Close()

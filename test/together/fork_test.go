@@ -106,7 +106,7 @@ func (tr *trial) forkModel(s *savepoint) {
 	tr.fork = &fork{before: tr.followedWriter().now, ends: map[partitionID]int{}, again: s.used}
 	s.used = true
 	for i, w := range tr.load.writers {
-		w.now = w.history.goBack(s.writes[i])
+		w.now, w.restored = w.history.goBack(s.writes[i]), true
 	}
 	now := tr.followedWriter().now
 	for _, p := range partitionsOf(now, followed) {

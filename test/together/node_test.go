@@ -59,7 +59,7 @@ func (tr *trial) newNode(member *cluster.Node) *node {
 	n.Options.Args = slices.Concat(commonFlags, own, []string{
 		"--backup-to", servertest.BackupDir, "--kafka-listen", kafkaAddr, "--kafka-join-delay=0",
 	})
-	tr.event("%s has %v", n.ID, own)
+	tr.event("%s is at %s, and has %v", n.ID, n.Addr(), own)
 	tr.giveNewBackups(n)
 	return n
 }

@@ -30,6 +30,7 @@ type writer struct {
 	now     *model
 
 	seq, keysUsed, scratch int
+	restored               bool // the nodes have gone back
 }
 
 // change is an operation of an atomic request.
@@ -55,6 +56,10 @@ func (w *writer) do(method, target, body string, apply func(*model)) (r testkit.
 		var err error
 		r, err = w.client.Try(method, target, []byte(body))
 		tries++
+		if err == nil && w.restored && r.ErrorCode() == "diverged" {
+			w.readAsGroup()
+			return false
+		}
 		return err == nil
 	}) != nil {
 		return r, false
@@ -215,6 +220,12 @@ func (w *writer) commit() change {
 	text := fmt.Sprintf(`{"commit":{"topic":%q,"group":%q,"partition":1,"offset":%d}}`,
 		w.name("keep"), w.name("group"), offset)
 	return change{text, func(m *model) { m.committed = offset }}
+}
+
+// readAsGroup lets commit succeed after a restore. A group that has read nothing on a node may not commit beyond that.
+func (w *writer) readAsGroup() {
+	target := fmt.Sprintf("/broker/consume/%s/%s/1?limit=1&consistency=leader", w.name("keep"), w.name("group"))
+	_, _ = w.client.Try("GET", target, nil) // if it fails, the commit is refused again
 }
 
 // bury writes a tombstone that must stay.
