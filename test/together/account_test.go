@@ -180,7 +180,8 @@ func (a audit) partition(p partitionID) (lacks error) {
 			a.fail("has skipped %s, at offset %d of %s, which is still there: it has read on to offset %d",
 				m.mark(), at, p, a.reached[p])
 		case gone && !a.reader.can(toldOfLosses):
-			if a.settled[m] = passed; passed { // until then, a restore may bring it back
+			if passed { // until then, a restore may bring it back
+				a.settled[m] = true
 				a.counts.add("messages that the floor had passed, for readers without notices", 1)
 			}
 		case lacks == nil:

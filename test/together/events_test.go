@@ -22,20 +22,35 @@ type block struct {
 	hasID       bool
 }
 
-// follow calls visit for each block, until the trial is over. If that returns true, a reader that is held goes away.
-func (s *eventSource) follow(r *reader, visit func(block) (mayLeave bool)) {
+// follow calls visit for each event, until the trial is over. After one that is news, a reader that is held goes away.
+func (s *eventSource) follow(r *reader, visit func(block) (isNews bool)) {
 	for i := 0; i == 0 || r.again(); i++ {
-		body := s.connect(r, s.addrs[i%len(s.addrs)])
-		if body == nil {
+		if body := s.connect(r, s.addrs[i%len(s.addrs)]); body != nil {
+			s.read(r, body, visit)
+		}
+	}
+}
+
+func (s *eventSource) read(r *reader, body io.ReadCloser, visit func(block) bool) {
+	leave := func() { _ = body.Close() } // nothing is written
+	defer leave()
+	lines, hasNews := bufio.NewReader(body), false
+	for {
+		b, err := s.next(lines)
+		if err != nil {
+			return
+		}
+		if b.data != "" && visit(b) {
+			hasNews = true
+		}
+		// If an event's id is a bare number, the id to resume from follows in the same write.
+		if _, err := strconv.Atoi(s.lastID); err == nil || !b.hasID || !hasNews {
 			continue
 		}
-		leave := func() { _ = body.Close() } // nothing is written
-		for lines := bufio.NewReader(body); ; {
-			if b, err := s.next(lines); err != nil || (visit(b) && r.waitIfHeld(leave)) {
-				break
-			}
+		if r.waitIfHeld(leave) {
+			return
 		}
-		leave()
+		hasNews = false
 	}
 }
 
@@ -78,7 +93,8 @@ func (s *eventSource) next(lines *bufio.Reader) (b block, _ error) {
 			return b, nil
 		}
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
-		switch value = strings.TrimPrefix(value, " "); name {
+		value = strings.TrimPrefix(value, " ")
+		switch name {
 		case "id":
 			id, b.hasID = value, true
 		case "event":
@@ -96,28 +112,16 @@ func (r *reader) decode(text string, v any) {
 }
 
 func (r *reader) followTopic(s *eventSource, topic string) {
-	hasNews := false
 	s.follow(r, func(b block) bool {
-		if b.data != "" {
-			a := arrival{Topic: topic}
-			r.decode(b.data, &a)
-			r.note(a)
-			hasNews = hasNews || a.Value != ""
-		}
-		// A partition's event has a bare offset for its id, and the id to resume from follows in the same write.
-		if _, err := strconv.Atoi(s.lastID); err == nil || !b.hasID || !hasNews {
-			return false
-		}
-		hasNews = false
-		return true
+		a := arrival{Topic: topic}
+		r.decode(b.data, &a)
+		r.note(a)
+		return a.Value != ""
 	})
 }
 
 func (r *reader) followKeys(s *eventSource) {
 	s.follow(r, func(b block) bool {
-		if b.data == "" {
-			return false
-		}
 		var data struct {
 			Key, Reason, Error string
 			Value              []byte
@@ -125,6 +129,6 @@ func (r *reader) followKeys(s *eventSource) {
 		r.decode(b.data, &data)
 		r.note(arrival{Reason: data.Reason, Error: data.Error})
 		r.change(b.event, data.Key, data.Value)
-		return b.hasID
+		return true
 	})
 }
