@@ -217,6 +217,9 @@ func (r *responseMemory) pageRenderJob(pg *page.Page) renderJob {
 // saves only bandwidth.
 func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 	pg.Resets = l.skipped(pg, pg.Next)
+	if pg.Dialect == page.Feed && pg.Count > 0 && pg.LastFrameMs <= l.server.broker.Upgrade().TimeMs {
+		pg.History = broker.History{} // A page that could be read before the upgrade stays the same, byte for byte.
+	}
 	r := reply{status: 200, body: pg.Finish()}
 	switch {
 	case pg.Dialect == page.Feed:

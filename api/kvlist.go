@@ -67,7 +67,12 @@ func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 func (pg *kvPage) finish(end uint64, history broker.History) []byte {
 	b := jsonscan.AppendUintMember(append(pg.out, ']'), "count", uint64(pg.count))
 	b = append(b, `,"last_event_id":"`...)
-	b = append(appendWatchID(b, end, history), '"')
+	if history.Within(pg.loop.server.broker.Upgrade()) { // The answer stays what it was before the upgrade.
+		b = appendWatchID(b, end, broker.History{})
+	} else {
+		b = appendWatchID(b, end, history)
+	}
+	b = append(b, '"')
 	b = history.AppendMember(b)
 	if !pg.more {
 		b = append(b, `,"truncated":false`...)

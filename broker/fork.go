@@ -32,12 +32,8 @@ func (b *Broker) FindFork(r *Request, h History) (*Fork, error) {
 		return nil, ErrNotLeader
 	}
 	list := b.loggedEpochs()
-	epochs := list.numbered
-	if own := b.epoch.Load(); own != nil && !endsWith(epochs, own) {
-		epochs = append(epochs, own.LogEpoch)
-	}
 	isEpoch := func(e LogEpoch) bool { return e.ID == string(h.epoch[:]) }
-	fork, diverged := h.forkIn(epochs)
+	fork, diverged := h.forkIn(b.epochsWithOwn())
 	switch {
 	case !diverged:
 		return nil, nil

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"hash/maphash"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,8 +13,8 @@ const (
 	// groupReadsMax is how many reads are remembered at least. Twice as many take about 5 MB.
 	groupReadsMax = 1 << 16
 
-	// restoreRemembered is how long after a restore a commit may still be of the messages that it took back.
-	restoreRemembered = 24 * time.Hour
+	// RestoreRemembered is how long after a restore a commit may still be of the messages that it took back.
+	RestoreRemembered = 24 * time.Hour
 
 	// refusalsLast is how long a group's commits are refused if it reads nothing here. It may be reading elsewhere.
 	refusalsLast = 30 * time.Second
@@ -133,16 +132,10 @@ func (b *Broker) judgeByReads(q Progress) (*problem.Reset, error) {
 // possibleFork returns the latest point beyond which a group that has read nothing here can have come only in another
 // history, or nil.
 func (b *Broker) possibleFork(q Progress) *Fork {
-	epochs, own := b.NumberedEpochs(), b.epoch.Load()
-	if own != nil && !endsWith(epochs, own) {
-		epochs = append(epochs, own.LogEpoch)
+	if restore := b.RestoreWithin(RestoreRemembered); restore != nil {
+		return new(restore.Start())
 	}
-	now := b.clock.now()
-	for _, e := range slices.Backward(epochs) {
-		if e.RestoredMs != 0 && now < e.RestoredMs+uint64(restoreRemembered.Milliseconds()) {
-			return new(e.Start())
-		}
-	}
+	own := b.epoch.Load()
 	// A directory that was copied back looks like any other start. But a single node serves all of a member's polls.
 	if own != nil && b.options.Cluster == nil && q.Generation != nil && *q.Generation <= own.AfterIndex {
 		return new(own.Start())

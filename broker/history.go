@@ -80,6 +80,9 @@ func (h History) OrLater(other History) History {
 	return h
 }
 
+// Within reports whether h ends at or before a frame of this log.
+func (h History) Within(end Fork) bool { return h.index <= end.Index }
+
 // EpochID is the id of the log epoch that h names. Its bytes are zero if h is.
 func (h History) EpochID() [EpochIDBytes]byte { return h.epoch }
 

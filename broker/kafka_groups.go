@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"slices"
-	"time"
-
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -47,41 +44,6 @@ func (b *Broker) MemberLacksConsumers() bool {
 // CountExpiredMembers adds Kafka members whose sessions have ended to the metric that has the HTTP members. That is
 // rare enough to write a loop's counter from another thread.
 func (b *Broker) CountExpiredMembers(n int) { b.loops[0].counters.MembersExpired.Add(uint64(n)) }
-
-// RestoreRemembered is how long after a restore CheckProgress doubts a commit that has no history.
-const RestoreRemembered = restoreRemembered
-
-// RestoreWithin returns the epoch that began with the last restore, or nil if there was none in so long.
-func (b *Broker) RestoreWithin(d time.Duration) *LogEpoch {
-	epochs := b.NumberedEpochs()
-	for i := range slices.Backward(epochs) {
-		if e := &epochs[i]; e.RestoredMs != 0 && b.clock.now() < e.RestoredMs+uint64(d.Milliseconds()) {
-			return e
-		}
-	}
-	return nil
-}
-
-// RestoredTo returns the index at which the last restore has left the log. It knows before the epoch is logged.
-func (b *Broker) RestoredTo() (index uint64, restored bool) {
-	if end := b.options.RestoredTo; end != nil {
-		index, restored = end.Index, true
-	}
-	for _, e := range b.NumberedEpochs() {
-		if e.RestoredMs != 0 {
-			index, restored = max(index, e.AfterIndex), true
-		}
-	}
-	return index, restored
-}
-
-// EpochIsDue reports that this node leads in an epoch which it has yet to log.
-func (b *Broker) EpochIsDue() (due bool) {
-	if e := b.epoch.Load(); e != nil {
-		_, due = b.unloggedEntry(e)
-	}
-	return due
-}
 
 // CommandBytesMax is the size of the largest command that fits a frame.
 func (b *Broker) CommandBytesMax() int { return b.options.FrameBytesMax - batchOverheadMax }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"ayder/aof"
 	"ayder/engine"
@@ -18,8 +19,7 @@ const (
 	// EpochIDBytes is the length of a log epoch's id. It is short because a writer's position has to hold several.
 	EpochIDBytes = 5
 
-	epochsName = "/runs" // of the definition that lists them; stored and sent names call an epoch a run
-	epochsMax  = 100     // that the log remembers
+	epochsMax = 100 // that the log remembers
 
 	epochNumbersFromMs = 1_767_225_600_000 // 2026, from which on numbers count seconds
 	epochNumbersSkip   = 1000              // at a restore, for lost epochs whose numbers were ahead of the clock
@@ -77,7 +77,7 @@ func (b *Broker) loggedEpochs() *epochList {
 	if known != nil && known.source == source {
 		return known
 	}
-	list := &epochList{source: source, stored: source.Find(SiteKind, epochsName)}
+	list := &epochList{source: source, stored: source.Find(SiteKind, engine.EpochsName)}
 	switch {
 	case known != nil && known.stored == list.stored:
 		list.all = known.all
@@ -97,6 +97,35 @@ func (b *Broker) loggedEpochs() *epochList {
 // NumberedEpochs returns the logged epochs that have numbers, the oldest first. There are none until every member
 // knows a History. Any goroutine may ask, and none may change the list.
 func (b *Broker) NumberedEpochs() []LogEpoch { return b.loggedEpochs().numbered }
+
+// epochsWithOwn is the numbered epochs, and the present one even if it is not logged yet.
+func (b *Broker) epochsWithOwn() []LogEpoch {
+	epochs := b.NumberedEpochs()
+	if own := b.epoch.Load(); own != nil && !endsWith(epochs, own) {
+		return append(epochs, own.LogEpoch)
+	}
+	return epochs
+}
+
+// RestoreWithin returns the epoch that began with the last restore, or nil if there was none in so long.
+func (b *Broker) RestoreWithin(d time.Duration) *LogEpoch {
+	epochs := b.epochsWithOwn()
+	for i := range slices.Backward(epochs) {
+		if e := &epochs[i]; e.RestoredMs != 0 && b.clock.now() < e.RestoredMs+uint64(d.Milliseconds()) {
+			return e
+		}
+	}
+	return nil
+}
+
+// Upgrade is the last frame that an earlier release has written. It is zero if the log has always had histories, or
+// no longer knows.
+func (b *Broker) Upgrade() Fork {
+	if list := b.loggedEpochs(); len(list.numbered) > 0 && len(list.numbered) < epochsMax {
+		return list.numbered[0].Start()
+	}
+	return Fork{}
+}
 
 // endsWith reports whether e is the last of the epochs.
 func endsWith(epochs []LogEpoch, e *ownEpoch) bool {
@@ -144,6 +173,14 @@ func (b *Broker) unloggedEntry(e *ownEpoch) (_ LogEpoch, due bool) {
 		due = !endsWith(list.all, e) && b.options.allSupport(raftlog.FeatureRunners)
 		return LogEpoch{ID: e.ID, AfterMs: e.AfterMs}, due
 	}
+}
+
+// EpochIsDue reports that this node leads in an epoch which it has yet to log.
+func (b *Broker) EpochIsDue() (due bool) {
+	if e := b.epoch.Load(); e != nil {
+		_, due = b.unloggedEntry(e)
+	}
+	return due
 }
 
 // mustAwaitEpoch reports that l must not open a batch until the epoch is logged. A frame before that entry would
@@ -203,7 +240,7 @@ func (l *Loop) addEpoch(to *record.Batch) {
 	b.clock.passBeyond(e.AfterMs)
 	b.clock.advance(to)
 	open := func(int) (*record.Batch, error) { return to, nil }
-	_, _ = l.shard.Catalogue().Define(open, &engine.Definition{Kind: SiteKind, Name: epochsName, Body: body})
+	_, _ = l.shard.Catalogue().Define(open, &engine.Definition{Kind: SiteKind, Name: engine.EpochsName, Body: body})
 }
 
 // LogEpochs returns the latest epochs, with the present one last. It returns none on a follower, or while that cannot

@@ -8,7 +8,7 @@ import (
 
 // SiteKind is the kind of the definitions that have no runner, and that no client sees. The one without a name holds
 // the site id. The others belong to links, to the log epochs and to the routes.
-const SiteKind = "site"
+const SiteKind = engine.EpochsKind
 
 // RoutesName is that of the record of the routes. No other definition can have it.
 const RoutesName = "/routes"

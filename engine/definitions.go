@@ -28,6 +28,12 @@ const (
 	definitionsBytesMax = 4 << 20 // of all bodies together, which are in memory and in every checkpoint
 )
 
+// The kind and the name of the definition that lists the log epochs. Stored and sent names call an epoch a run.
+const (
+	EpochsKind = "site"
+	EpochsName = "/runs"
+)
+
 // ErrDefinitionLimit refuses a definition that would exceed a limit.
 var ErrDefinitionLimit = fmt.Errorf("a server has at most %d runners, whose definitions take at most %d MiB; "+
 	"tokens with a prefix may fill three quarters of that", definitionsMax, definitionsBytesMax>>20)

@@ -3,6 +3,7 @@ package engine
 import (
 	"iter"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -22,6 +23,9 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 		return false // only numbers
 	case record.SectionSchema:
 		return false // never deleted
+	case record.SectionDefinition: // Each start writes the epochs, which are only numbers and random ids.
+		r := codec.NewReader(sec.Body)
+		return string(r.Prefixed()) != EpochsKind || string(r.Prefixed()) != EpochsName
 	}
 	return true // members, queues' reasons and pipelines' states come and go, and a new type is safe here
 }

@@ -92,13 +92,10 @@ type KafkaGroups struct {
 func (e *Engine) KafkaGroups() *KafkaGroups { return &e.kafkaGroups }
 
 // InUse reports whether the log has ever had a group, which proves that every node can apply the commands.
-func (k *KafkaGroups) InUse() bool { return k.ChangedAt() > 0 }
-
-// ChangedAt is the index of the last command about any group.
-func (k *KafkaGroups) ChangedAt() uint64 {
+func (k *KafkaGroups) InUse() bool {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	return k.asOf
+	return k.asOf > 0
 }
 
 // Of returns the groups of a name.

@@ -159,8 +159,6 @@ func allTopics(req *kmsg.MetadataRequest) bool {
 // that waits for their offsets reads no other topic either.
 func isArriving(t *engine.Topic) bool { return broker.CheckArrived(t) != nil }
 
-var errNotArrived = refuse(leaderNotAvailable, "the topic is still being moved here")
-
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
 	if view.leader != nil && view.leader.self {
@@ -194,11 +192,12 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	}
 	for _, asked := range distinct(req.Topics, key) {
 		t, err := c.metadataTopic(asked, req.Version < 4 || req.AllowAutoTopicCreation)
-		if err == nil && isArriving(t) {
-			err = errNotArrived
-		}
 		if err == nil {
-			resp.Topics = append(resp.Topics, view.describe(t))
+			described := view.describe(t)
+			if isArriving(t) {
+				described.Partitions = nil
+			}
+			resp.Topics = append(resp.Topics, described)
 			continue
 		}
 		missing := kmsg.NewMetadataResponseTopic()

@@ -32,7 +32,6 @@ type coordinator struct {
 	engine         *engine.Engine
 	mayLog         func() bool // see Broker.KeepsKafkaGroups
 	hasOldNode     func() bool // see Broker.MemberLacksConsumers
-	restoredTo     func() (index uint64, restored bool)
 	countExpired   func(members int)
 	ownCall        func() (log groupLog, cancel func())
 	joinDelay      time.Duration // for which a new group waits for more members

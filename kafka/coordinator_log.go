@@ -38,7 +38,6 @@ func (co *coordinator) attach(b *broker.Broker, o Options) {
 	co.engine = b.Engine()
 	co.mayLog = b.KeepsKafkaGroups
 	co.hasOldNode = b.MemberLacksConsumers
-	co.restoredTo = b.RestoredTo
 	co.joinDelay = o.JoinDelay
 	co.session = o.Session
 	co.countExpired = b.CountExpiredMembers
@@ -68,7 +67,7 @@ func (co *coordinator) BeginTerm() {
 		co.updateGroup(co.load(from, now))
 	}
 	co.recoverConsumers(now)
-	co.expelRestored(now)
+	co.markLoaded()
 }
 
 func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {

@@ -59,6 +59,7 @@ type member struct {
 	lastHeard           time.Time
 	assignment          []byte
 	inGeneration        bool   // it has been in a generation, so it belongs in the log
+	loaded              bool   // the log had it when this term began
 	written             bool   // a command has added it under this id
 	dirty               bool   // the log does not have it like this
 	canSkipAssignment   bool   // it knows how to lead without assigning (KIP-814)

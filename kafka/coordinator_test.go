@@ -46,7 +46,6 @@ const firstJoinDelay = time.Minute // which no slow machine lets pass by itself
 // newScene has a coordinator in a half-upgraded cluster.
 func newScene(t *testing.T) *scene {
 	s := &scene{t: t}
-	s.restoredTo = func() (uint64, bool) { return 0, false }
 	s.engine, s.mayLog = engine.New(engine.Config{}), func() bool { return false }
 	s.joinDelay = firstJoinDelay
 	s.bytesMax = groupBytesMax

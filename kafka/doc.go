@@ -76,8 +76,8 @@
 // members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
 // memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
 //
-// A restore expels all members (restore.go). A topic that is still being moved here is assigned to nobody: Metadata
-// leaves it out, or answers LEADER_NOT_AVAILABLE if it is asked for.
+// A restore can expel a member (restore.go). A topic that is still being moved here is assigned to nobody: Metadata
+// leaves it out, or lists no partitions if it is asked for.
 //
 // While Kafka members read a topic in a group, HTTP gets 409 group_active. While HTTP members do, a join gets
 // INCONSISTENT_GROUP_PROTOCOL and a commit UNKNOWN_MEMBER_ID. A member of Kafka's other group protocol gets

@@ -41,14 +41,16 @@ func TestAGroupWaitsForTheOffsetsOfAnArrivingTopic(t *testing.T) {
 	got := ask[*kmsg.OffsetFetchResponse](dial(t, s.kafka), &kmsg.OffsetFetchRequest{
 		Version: 7, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "u", Partitions: []int32{0}}},
 	})
-	const leaderNotAvailable, coordinatorLoadInProgress = 5, 14
+	const coordinatorLoadInProgress = 14
 	want(t, "the answer", got.ErrorCode, coordinatorLoadInProgress)
 
 	// So a member must not be assigned the topic, or it would read no other.
 	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	want(t, "topics that a pattern can match", len(p.metadata(false).Topics), 1)
-	want(t, "the topic by its name", p.metadata(true, "u").Topics[0].ErrorCode, leaderNotAvailable)
+	named := p.metadata(true, "u").Topics[0]
+	want(t, "the topic by its name", named.ErrorCode, 0)
+	want(t, "its partitions", len(named.Partitions), 0)
 	joined := ask[*kmsg.ConsumerGroupHeartbeatResponse](p, &kmsg.ConsumerGroupHeartbeatRequest{
 		Group: "g", MemberID: "m", RebalanceTimeoutMillis: 60_000, SubscribedTopicNames: []string{"t", "u"},
 		Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},

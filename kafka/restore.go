@@ -12,20 +12,30 @@ import (
 	"ayder/engine"
 )
 
-// Not every client knows leader epochs. So after a restore the members of all groups are expelled: they join again, and
-// go on from the offsets that the restored log has.
+// Not every client knows leader epochs. So a member that commits across a restore without one is expelled: it joins
+// again, and goes on from the offsets that the restored log has.
 
-// expelRestored removes the members of a log in which no group has changed since a restore.
-func (co *coordinator) expelRestored(now time.Time) {
-	if index, restored := co.restoredTo(); !restored || co.engine.KafkaGroups().ChangedAt() > index {
-		return
+// markLoaded notes the members that the log had when this term began. Only they can have read another history.
+func (co *coordinator) markLoaded() {
+	for g := range co.each {
+		for _, m := range g.members {
+			m.loaded = true
+		}
 	}
-	co.graceUntil = time.Time{}
-	for _, g := range slices.Collect(co.each) {
-		g.remove(func(*member) bool { return true }, now)
-		co.updateGroup(g)
+}
+
+// withLoaded calls f with the lock, if the log had this member when the term began.
+func (co *coordinator) withLoaded(name string, who identity, f func(*group, *member)) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	for _, g := range co.groups[name] {
+		for _, m := range g.members {
+			if m.loaded && m.id == who.id && m.prefix == who.prefix {
+				f(g, m)
+				return
+			}
+		}
 	}
-	co.saveInBackground()
 }
 
 func (co *coordinator) hasMembers(name string) bool {
@@ -34,16 +44,43 @@ func (co *coordinator) hasMembers(name string) bool {
 	return slices.ContainsFunc(co.groups[name], func(g *group) bool { return len(g.members) > 0 })
 }
 
-// checkProgress refuses a commit without a member if it may be of records that a restore has taken back. An earlier
-// leader epoch does not prove that, since some clients always repeat the one that OffsetFetch has given them.
+// checkProgress refuses a commit if it may be of records that a restore has taken back. An earlier leader epoch does
+// not prove that, since some clients always repeat the one that OffsetFetch has given them.
 func (c *call) checkProgress(
 	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
 ) error {
 	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
-	if restore == nil || req.Generation >= 0 || asked.LeaderEpoch >= restore.Number {
+	switch {
+	case restore == nil || asked.LeaderEpoch >= restore.Number:
+		return nil
+	case req.Generation < 0:
+		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
+	}
+	co, who := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}
+	loaded := false
+	co.withLoaded(req.Group, who, func(*group, *member) { loaded = true })
+	if !loaded {
 		return nil
 	}
-	return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
+	if crosses, err := c.crosses(restore.Start(), req.Group, p, uint64(asked.Offset)); !crosses {
+		return err
+	}
+	co.withLoaded(req.Group, who, func(g *group, stale *member) {
+		g.remove(func(m *member) bool { return m == stale }, time.Now())
+		co.updateGroup(g)
+	})
+	return c.afterSave(req.Group, errUnknownMember)
+}
+
+// crosses reports whether a commit would be the group's first beyond a fork.
+func (c *call) crosses(at broker.Fork, group string, p *engine.Partition, offset uint64) (bool, error) {
+	end, err := c.ForkOffset(p, at)
+	if err != nil || offset <= end {
+		return false, err
+	}
+	var committed uint64
+	err = c.Visit([]*engine.Partition{p}, func(p *engine.Partition) { committed, _ = p.Committed([]byte(group)) })
+	return err == nil && committed <= end, err
 }
 
 // noteResumed records that a client has asked where a group goes on in these partitions.

@@ -158,7 +158,7 @@ func TestRecordsThatAreGoneFromAnEpochsEndAreNoTruncation(t *testing.T) {
 	dial(t, s.kafka).wantEpochEnd("the end", epoch, epoch, 2)
 }
 
-func TestARestoreExpelsMembersOnce(t *testing.T) {
+func TestAMemberThatCommitsAcrossARestoreIsExpelled(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
 	p := dial(t, s.kafka)
@@ -171,12 +171,15 @@ func TestARestoreExpelsMembersOnce(t *testing.T) {
 	restored := p.leaderEpoch()
 
 	p = s.restart(t)
-	stale := ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
-		Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
-			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 2}}},
-		},
-	})
-	want(t, "a commit", stale.Topics[0].Partitions[0].ErrorCode, unknownMemberID)
+	commit := func(offset int64) int16 {
+		return ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
+			Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
+				{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}},
+			},
+		}).Topics[0].Partitions[0].ErrorCode
+	}
+	want(t, "a heartbeat before the commit", p.beat(m), 0)
+	want(t, "a commit", commit(2), unknownMemberID)
 	want(t, "a heartbeat", p.beat(m), unknownMemberID)
 	m, err = p.enter(600_000)
 	testkit.Must(t, err)
@@ -184,5 +187,7 @@ func TestARestoreExpelsMembersOnce(t *testing.T) {
 	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(3, now))
 	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
 	want(t, "the latest for a member that has found none", p.offsetAndEpoch(-1), fmt.Sprint(1, restored))
-	want(t, "a heartbeat after another restart", s.restart(t).beat(m), 0)
+	want(t, "a commit of the member that has joined again", commit(2), 0)
+	p = s.restart(t)
+	want(t, "its next, after another restart", commit(3), 0)
 }

@@ -86,11 +86,12 @@ type Page struct {
 	Resets     []problem.Reset // what the reader skips, which a Native page says at its end
 	Limiter    Limiter         // ends the page, even before its first message; may be nil
 
-	Out     []byte
-	Next    uint64 // after the last message in Out
-	Count   int
-	Payload int    // bytes of values and keys
-	Ends    []Mark // one for each message
+	Out         []byte
+	Next        uint64 // after the last message in Out
+	Count       int
+	Payload     int    // bytes of values and keys
+	LastFrameMs uint64 // the time of the frame with the last message in Out
+	Ends        []Mark // one for each message
 
 	skipped       int    // bytes of the messages that Filter has left out
 	partitionText []byte // `,"partition":N,`
@@ -167,7 +168,7 @@ func (pg *Page) section(s record.Section) bool {
 			return false
 		}
 		offset++
-		pg.Next = offset
+		pg.Next, pg.LastFrameMs = offset, s.FrameMs
 	}
 	return true
 }

@@ -543,7 +543,7 @@ func (a answer) find(pattern string) string {
 }
 
 var passing = regexp.MustCompile(`(?m)^(Date|Content-Length|Server-Timing|Ayder-Batch-Id): .*$|` +
-	`"(oldest_ms|took_ms|last_event_id)":"?[\w.-]+|ticket=[\w-]+`)
+	`"(oldest_ms|took_ms|last_event_id|history)":"?[\w.-]+|ticket=[\w-]+`)
 
 // asRoot prepares or observes something, at the leader.
 func (w *walk) asRoot(e expectation, n names) answer {
