@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -37,21 +38,30 @@ func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error
 		q := pollRequest(partitionPath(r.Topic, r.From.Partition))
 		q.Budget = new(Budget)
 		q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
-		for next := (historyOffset{r.From.Offset, r.History}); ; {
+		q.Query.Del("wait_ms")               // It waits only behind a page, whose history shows a restore meanwhile.
+		next := historyOffset{r.From.Offset, r.History}
+		next.setFirstIn(q.Query)
+		for {
 			var page struct {
 				Messages []envelope
 				Next     uint64 `json:"next_offset"`
 				History  string
 				Resets   []OffsetReset
 			}
-			next.setIn(q.Query)
 			switch err := c.DoJSON(ctx, q, &page); {
+			case err == nil:
+				q.Query.Set("wait_ms", millis(pollWait))
 			case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
 				page.Resets = resetsOf(err)
 				page.Next = page.Resets[0].To
+				q.Query.Del("wait_ms")
+			case next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
+				page.Next = earliestIn(err)
+				page.Resets = []OffsetReset{{r.Topic, r.From.Partition, ResetDeleted, 0, page.Next}}
+				q.Query.Del("wait_ms")
 			case errors.Is(err, errUnknownParameter) && next.history != "":
 				page.Next = next.offset
-			case err != nil:
+			default:
 				return err
 			}
 			for _, reset := range page.Resets {
@@ -66,8 +76,20 @@ func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error
 				}
 			}
 			next = historyOffset{page.Next, page.History}
+			next.setIn(q.Query)
 		}
 	})
+}
+
+// earliestIn returns the earliest offset that an offset_gone names, and otherwise 0.
+func earliestIn(err error) uint64 {
+	var fields struct {
+		Earliest uint64 `json:"earliest_offset"`
+	}
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == "offset_gone" {
+		_ = json.Unmarshal(e.Body, &fields) // Its code was read from there.
+	}
+	return fields.Earliest
 }
 
 // CheckOffset is for programs that store offsets. It takes the offset after a record, and the record's history. The
@@ -79,7 +101,7 @@ func (c *Client) CheckOffset(ctx context.Context, topic string, next Position, h
 	}
 	q := Request{Path: partitionPath(topic, next.Partition)}
 	q.Query = url.Values{"limit": {"1"}, "consistency": {"leader"}}
-	historyOffset{next.Offset, history}.setIn(q.Query)
+	historyOffset{next.Offset, history}.setFirstIn(q.Query)
 	switch _, err := c.Do(ctx, q); {
 	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
 		return &resetsOf(err)[0], nil
@@ -99,12 +121,17 @@ type historyOffset struct {
 	history string
 }
 
-func (at historyOffset) setIn(query url.Values) {
-	query.Del("history")
+// setFirstIn is setIn for a program's offset, where 0 stands for the oldest message that is left.
+func (at historyOffset) setFirstIn(query url.Values) {
 	if at.offset == 0 { // Nothing comes before it that a restore could take back.
 		query.Set("offset", "earliest")
 		return
 	}
+	at.setIn(query)
+}
+
+func (at historyOffset) setIn(query url.Values) {
+	query.Del("history")
 	query.Set("offset", strconv.FormatUint(at.offset, 10))
 	if at.history != "" {
 		query.Set("history", at.history)

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // resetting is a topic "t" of two partitions, with the messages a and b in the first, on a server that can be restored.
@@ -205,6 +208,63 @@ func TestReadersWithoutAGroupGoBackAfterARestore(t *testing.T) {
 	out := clitest.Must(t, r.addr, "", "consume", "t", "--partition=0", "--offset=3", "--history", last.History)
 	if out != "d\ne\n" {
 		t.Errorf("ayder consume has printed %q", out)
+	}
+}
+
+func TestReadFromAnEmptyPartitionIsToldOfALoss(t *testing.T) {
+	r := newResetting(t)
+	var requests atomic.Int32
+	proxy := reverseproxy.Start(t, r.addr, func(w http.ResponseWriter, q *http.Request, server http.Handler) {
+		if query := q.URL.Query(); query.Has("offset") {
+			query.Del("wait_ms")
+			q.URL.RawQuery = query.Encode()
+			if requests.Add(1) == 2 {
+				r.produce(1, "w\nx\ny\nz")
+				r.post("/broker/delete-before", `{"topic":"t","partition":1,"before_offset":2}`)
+			}
+		}
+		server.ServeHTTP(w, q)
+	})
+	_, c := library(t, nil, proxy)
+	empty := ayder.Reader{Topic: "t", From: ayder.Position{Partition: 1}, OnReset: r.onReset}
+	r.reading(c.ReadFrom(r.ctx, empty))("deleted 0 2", "y")
+}
+
+// restoringTwice returns the URL of a proxy. There a reader of a, b, c and d waits during two restores, of which the
+// second goes back further, and is followed by e, f and g.
+func (r *resetting) restoringTwice() string {
+	early := r.server.Disk().Clone()
+	r.produce(0, "c")
+	late := r.server.Disk().Clone()
+	r.produce(0, "d")
+	var waits atomic.Int32
+	return reverseproxy.Start(r.T, r.addr, func(w http.ResponseWriter, q *http.Request, server http.Handler) {
+		if query := q.URL.Query(); query.Has("wait_ms") && query.Get("offset") != "earliest" {
+			switch waits.Add(1) {
+			case 1:
+				r.restore(late)
+			case 2:
+				r.restore(early)
+				r.produce(0, "e\nf\ng")
+			}
+		}
+		server.ServeHTTP(w, q)
+	})
+}
+
+func TestReadFromGoesBackTwice(t *testing.T) {
+	r := newResetting(t)
+	_, c := library(t, nil, r.restoringTwice())
+	read := r.reading(c.ReadFrom(r.ctx, ayder.Reader{Topic: "t", OnReset: r.onReset}))
+	read("a", "b", "c", "d")
+	read("restored 4 3", "restored 3 2", "e")
+}
+
+func TestConsumeCommandGoesBackTwice(t *testing.T) {
+	r := newResetting(t)
+	out := clitest.Must(t, r.restoringTwice(), "", "consume", "t", "--partition=0", "-f", "--limit=5")
+	if out != "a\nb\nc\nd\ne\n" {
+		t.Errorf("it has printed %q", out)
 	}
 }
 

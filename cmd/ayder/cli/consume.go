@@ -321,6 +321,7 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 			c.warnOf(e.Resets[0])
 			pg, told = page{Next: e.Resets[0].To, Truncated: true}, 0
 			err = c.checkLimit()
+			query.Del("wait_ms") // until a page has brought a history, which shows another restore
 		}
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", partition, err)
