@@ -87,7 +87,7 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 	}
 	add := func(group string) {
 		if !slices.ContainsFunc(dst[handled:known], func(at Position) bool { return at.Group == group }) &&
-			(p.Floor() < p.Next() || p.Loss(group).Messages > 0) {
+			(p.Floor() < p.Next() || (p.Loss(group).Messages > 0 && !l.hasMoved(p))) {
 			dst = append(dst, Position{Group: group, Partition: p})
 		}
 	}
@@ -96,7 +96,7 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 	} else if known == first && t.ReadBy(group) {
 		add(group)
 	}
-	if len(dst) == first {
+	if len(dst) == first || l.hasMoved(p) {
 		return dst
 	}
 	expiring := l.shard.Floors().Expiring(t, p, l.broker.NowMs())
@@ -115,6 +115,9 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 	return dst
 }
 
+// hasMoved reports that p's groups go on in another topic. Their offsets here stand still, so they show no loss.
+func (l *Loop) hasMoved(p *engine.Partition) bool { return l.marked(p, movedLine) != nil }
+
 // mayMarkStarts reports whether the log may take the writers of engine.Floors.MarkStarts.
 func (b *Broker) mayMarkStarts() bool {
 	return b.options.allSupport(raftlog.FeatureWriters) && b.MayGrow() == nil
@@ -128,7 +131,8 @@ func (r *retention) logLosses(now int64) {
 	}
 	for _, at := range l.shard.TakeLosses() {
 		stream, lost := at.Partition.Stream(), at.Partition.Loss(at.Group).Messages
-		if t := l.engine.TopicByID(stream.Topic); t != nil && lost > 0 && l.leading() {
+		if t := l.engine.TopicByID(stream.Topic); t != nil && lost > 0 && l.leading() &&
+			!l.hasMoved(at.Partition) {
 			r.logsFrom = now + int64(lossesLogEvery)
 			l.broker.options.Logger.Warn("a group has lost messages that it had not read",
 				"group", at.Group, "topic", t.Name(), "partition", stream.Partition, "lost", lost)

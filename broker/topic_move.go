@@ -22,6 +22,7 @@ const (
 
 	closedLine   = closedConfig + "=" // which comes first, so a write need not search for it
 	arrivingLine = closedLine + "arriving"
+	movedLine    = closedLine + "moved"
 )
 
 // MoveLink is the name of the link as which a move writes. Only a topic that is arriving takes its pages.

@@ -26,3 +26,16 @@ func TestEveryNodeCountsAGroupsLoss(t *testing.T) {
 		t.Errorf("the problem is not listed once: %s", r.Body)
 	}
 }
+
+func TestAGroupLosesNothingInATopicThatHasMoved(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a b c")
+	s.commit("t", "g", 1)
+	s.move(0, "", "t", "u")
+	s.commit("u", "g", 3)
+	s.must("POST", "/delete-before", `{"topic":"t","partition":0,"before_offset":3}`)
+	if g := s.must("GET", "/groups/g", ""); g["lost"] != 0.0 {
+		t.Errorf("it has read everything, in the new topic: %v", g)
+	}
+}
