@@ -29,7 +29,7 @@ func restoreOwner(dir string) error {
 	entries, err := fs.ReadDir(root.FS(), ".")
 	for _, e := range entries {
 		ours := aof.Owns(e.Name()) ||
-			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName}, e.Name())
+			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName, restoredToName}, e.Name())
 		if ours && (e.IsDir() || e.Type().IsRegular()) {
 			err = errors.Join(err, chown(root, e.Name(), statOf(info)))
 		}

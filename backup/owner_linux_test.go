@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/aof"
 )
 
 const serviceUser = 65534
@@ -36,6 +38,17 @@ func TestHandOverLeavesLinksAlone(t *testing.T) {
 		if info, err := os.Stat(path); err != nil || statOf(info).Uid != want {
 			t.Errorf("%s does not belong to user %d: %v", path, want, err)
 		}
+	}
+}
+
+// With a strict umask the server could not read it, and would not know of the restore.
+func TestTheNoteOfARestoreIsHandedOver(t *testing.T) {
+	dir, _ := serviceDir(t)
+	if err := errors.Join(noteRestoredTo(aof.OS(), dir, 1, 1), restoreOwner(dir)); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(filepath.Join(dir, restoredToName)); err != nil || statOf(info).Uid != serviceUser {
+		t.Error("it does not belong to the directory's owner", err)
 	}
 }
 
