@@ -206,7 +206,11 @@ func (m *merge) cursor() page.TopicCursor {
 func (m *merge) cursorGone() error {
 	e := wire.ErrCursorGone.With("partition %d no longer has the data at the cursor; continue from earliest_cursor",
 		m.resets[0].Partition)
-	e.Fields = `,"earliest_cursor":"` + m.cursor().String() + `"` + string(wire.AppendResets(nil, m.resets))
+	c := m.cursor()
+	for i, p := range m.positions { // It stays before a gap, so that the next page tells of that.
+		c.Offsets[i] = min(p.first, max(p.from, p.floor))
+	}
+	e.Fields = `,"earliest_cursor":"` + c.String() + `"` + string(wire.AppendResets(nil, m.resets))
 	return e
 }
 
@@ -284,6 +288,10 @@ func (m *merge) skipped(l *loop, below func(i int) uint64) (resets []problem.Res
 func (m *merge) reply(l *loop, mp *page.Merge) reply {
 	mp.Page.History = m.history
 	mp.Page.Resets = m.skipped(l, func(i int) uint64 { return mp.Parts[i].Next })
+	for i := 0; i < len(mp.Parts) && m.searches; i++ {
+		p := &mp.Parts[i]
+		mp.Page.Resets = l.server.broker.AppendSkipped(mp.Page.Resets, p.Stream, p.Found, 0, p.Next)
+	}
 	l.consumed(mp.Page.Count, mp.Page.Payload)
 	r := reply{status: 200, body: mp.Finish()}
 	if mp.Page.Dialect == page.FeedV1 {

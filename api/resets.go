@@ -34,6 +34,13 @@ func resetEvent(resets []problem.Reset) []byte {
 	return appendReset(nil, reason, resets...)
 }
 
+// announceGaps tells an EventSource of the gaps that lie ahead of where its search by time has ended.
+func (s *eventStream) announceGaps(resets []problem.Reset) {
+	if s.sse && len(resets) > 0 {
+		s.write(append(resetEvent(resets), '\n'))
+	}
+}
+
 // judge checks that pg may begin at First for a client that has seen a history.
 func (l *loop) judge(x *exchange, p *engine.Partition, pg *page.Page, seen broker.History) (*problem.Reset, error) {
 	reset, err := l.server.broker.Judge(&x.Request, p, pg.First, seen)

@@ -173,6 +173,9 @@ func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
 
 // send writes a chunk whose read ended with err.
 func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
+	if sub.since != 0 && pg.Since == 0 {
+		sub.stream.announceGaps(l.skipped(pg, pg.End))
+	}
 	switch err = sub.stream.conn.memory.check(pg.Count, err); {
 	case err == errNoMemory:
 		sub.next, sub.since = pg.Next, pg.Since

@@ -175,13 +175,18 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 		s.fail(err)
 		return
 	}
+	var gaps []problem.Reset
 	for _, p := range mp.Parts {
+		if pg.Since != 0 {
+			gaps = l.server.broker.AppendSkipped(gaps, p.Stream, p.Found, 0, p.End)
+		}
 		sub.cursor.Offsets[p.Stream.Partition] = p.Next
 		sub.markDue(p.Stream.Partition)
 		if pg.Count > 0 || p.Next < p.End {
 			sub.since = 0
 		}
 	}
+	s.announceGaps(gaps)
 	if err == nil {
 		sub.behind += len(pg.Out)
 		write(pg.Out)

@@ -30,6 +30,7 @@ type Merge struct {
 type Part struct {
 	Stream     record.Stream
 	First, End uint64 // the offsets that may be shown
+	Found      uint64 // where a search by time has ended, or else First
 	Next       uint64 // where the next page begins
 
 	entries []entry // of its messages from Next on
@@ -63,7 +64,7 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 			}
 		}
 		p.entries = nil
-		p.scanned = p.Next
+		p.Found, p.scanned = p.Next, p.Next
 		p.chosen = 0
 	}
 	order, size, err := m.choose(r, block)

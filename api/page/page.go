@@ -73,7 +73,7 @@ func Grow(b []byte, estimate int) []byte {
 type Page struct {
 	Source
 	First, End uint64          // the offsets that may be shown
-	Reached    uint64          // where the reader was, which is below First if it skips messages
+	Reached    uint64          // where the reader was, which may be below First; or where the search has ended
 	FromFloor  bool            // the client has no position of its own, so First may rise with the floor
 	Since      uint64          // skip to the first message that is not older, in milliseconds; 0 once that is found
 	Limit      int             // messages
@@ -131,7 +131,7 @@ func (pg *Page) Read(r broker.Reader, block bool) error {
 		if pg.Next, err = broker.SeekTime(r, pg.Stream, pg.Next, pg.End, pg.Since); err != nil || pg.Next == pg.End {
 			return err
 		}
-		pg.Since = 0
+		pg.Since, pg.Reached = 0, pg.Next
 	}
 	pg.namePartition()
 	_, err := r.Read(pg.Stream, pg.Next, pg.End, block, pg.section)
