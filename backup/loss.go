@@ -20,6 +20,7 @@ type lossReport struct {
 	lost  []string // for people, one loss each
 
 	lastMs uint64 // the time of the last frame
+	intact uint64 // the last index, not counting a hole at the end, whose offsets may be given out again
 	strict bool   // replay as a start does, which makes up for nothing that is missing
 }
 
@@ -119,8 +120,12 @@ func (t *lossReport) frame(f record.Frame) error {
 // finish describes what is lost and removes it from the state. end and endUnknown are as in repair.Salvage.
 func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) (err error) {
 	d := engine.Damage{Checkpoint: t.after, End: end, EndUnknown: endUnknown}
+	t.intact = end
 	for _, h := range holes {
 		d.Holes = append(d.Holes, engine.Hole(h))
+		if h.Last == end {
+			t.intact = h.First - 1
+		}
 	}
 	ahead := aheadOfLog(t.state.Engine, end)
 	t.lost, err = t.state.Finish(d)

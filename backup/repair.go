@@ -247,7 +247,7 @@ func (w *repairJob) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 		return false, err
 	}
 	if loses {
-		if err := noteRestoredTo(w.FS, w.dir, s.End, max(t.lastMs, t.state.Shard(0).TimeMs())); err != nil {
+		if err := noteRestoredTo(w.FS, w.dir, t.intact, max(t.lastMs, t.state.Shard(0).TimeMs())); err != nil {
 			return false, err
 		}
 	}

@@ -133,7 +133,7 @@ func (r *Restored) salvage(dir string, find func() (*repair.Salvage, *lossReport
 		return err
 	}
 	r.Lost = t.lost
-	return r.replay(dir, s.End)
+	return r.replay(dir, s.End, t.intact)
 }
 
 // planTo finds what is to be restored.
@@ -201,7 +201,7 @@ func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(st
 	if err := aof.OS().SyncDir(dir); err != nil {
 		return err
 	}
-	return r.replay(dir, w.index)
+	return r.replay(dir, w.index, w.index)
 }
 
 // asSingleNode makes a frame one of a single node's.
@@ -210,8 +210,8 @@ func asSingleNode(f *record.Frame) {
 	raftlog.EraseMembership(f)
 }
 
-// replay replays the log, which must reach index, and notes what is in it.
-func (r *Restored) replay(dir string, index uint64) (err error) {
+// replay replays the log, which must reach index, and notes what is in it. Its frames after intact are lost.
+func (r *Restored) replay(dir string, index, intact uint64) (err error) {
 	o := &Offline{dir: dir}
 	if err := o.open(); err != nil {
 		return err
@@ -232,5 +232,5 @@ func (r *Restored) replay(dir string, index uint64) (err error) {
 			r.Messages += g.Next - g.First
 		}
 	}
-	return noteRestoredTo(aof.OS(), dir, index, max(r.TimeMs, o.state.Shard(0).TimeMs()))
+	return noteRestoredTo(aof.OS(), dir, intact, max(r.TimeMs, o.state.Shard(0).TimeMs()))
 }

@@ -88,7 +88,8 @@ func (b *Broker) Judge(r *Request, p *engine.Partition, offset uint64, h History
 		return nil, err
 	case h.topic > t.ID() && r.Follower: // it may be this node that still has the deleted one
 		return nil, ErrNotLeader
-	case h.topic != t.ID() || (fork != nil && fork.Index < t.Created()):
+	case h.topic != t.ID(), fork != nil && fork.Index < t.Created(),
+		h.index < t.Created(): // A repair has taken all of a topic that had this number.
 		return new(b.NewReset(p.Stream(), problem.ReasonRecreated, offset, p.Floor())), nil
 	case fork == nil:
 		return nil, nil

@@ -26,7 +26,15 @@ const HistoryBytesMax = 64
 
 // HistoryAt returns the history up to an index that this node has applied. It is zero until every member knows of
 // histories. Like all that return one, it may be called by any goroutine, and allocates nothing.
-func (b *Broker) HistoryAt(index uint64) History { return historyIn(b.NumberedEpochs(), index) }
+func (b *Broker) HistoryAt(index uint64) History {
+	epochs := b.NumberedEpochs()
+	// A full disk takes commits and deletions, but not the present epoch. They must not pass for lost frames of the one
+	// before. No message is among them.
+	if own := b.epoch.Load(); own != nil && len(epochs) > 0 && own.Number > epochs[len(epochs)-1].Number {
+		index = min(index, own.AfterIndex)
+	}
+	return historyIn(epochs, index)
+}
 
 // HistoryOfWrite is HistoryAt for an index that this node may have written without having applied it yet.
 func (b *Broker) HistoryOfWrite(index uint64) History {

@@ -72,8 +72,9 @@ func (r historyRig) commit(want, group string, offset int, more string) {
 
 // events returns an event stream up to its first message.
 func (r historyRig) events(m int, path, lastID string) string {
-	request, err := http.NewRequest("GET", "http://"+r.machines[m].Addr+path+"?limit=1", nil)
+	request, err := http.NewRequest("GET", "http://"+r.machines[m].Addr+path, nil)
 	testkit.Must(r.t, err)
+	request.URL.RawQuery = strings.TrimPrefix(request.URL.RawQuery+"&limit=1", "&")
 	request.SetBasicAuth("", "dev")
 	request.Header.Set("Accept", "text/event-stream")
 	request.Header.Set("Last-Event-ID", lastID)
