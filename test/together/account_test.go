@@ -29,15 +29,15 @@ func partitionsOf(m *model, topics []string) (all []partitionID) {
 
 // account is what one reader has had. Messages count by their content, because a restore gives offsets out again.
 type account struct {
-	settled map[message]bool     // it has got them, or has missed them by right
-	reached map[partitionID]int  // behind the last message that it has got of the surviving history
-	latest  partitionID          // of its last message
-	owed    map[partitionID]bool // the notice of a restore
-	crosses bool                 // it has not caught up since the last restore
+	settled map[message]bool    // it has got them, or has missed them by right
+	reached map[partitionID]int // behind the last message that it has got of the surviving history
+	latest  partitionID         // of its last message
+	owed    map[partitionID]int // the positions for which it is owed the notice of a restore
+	crosses bool                // it has not caught up since the last restore
 }
 
 func newAccount() account {
-	return account{settled: map[message]bool{}, reached: map[partitionID]int{}, owed: map[partitionID]bool{}}
+	return account{settled: map[message]bool{}, reached: map[partitionID]int{}, owed: map[partitionID]int{}}
 }
 
 // audit judges what one reader has got so far. The load must be idle, and every node must run.
@@ -135,8 +135,10 @@ func (a audit) notice(n reset) {
 			a.fail("is told of a restore, but none has taken its position back: %+v", n)
 		}
 		// A reader of a branch that the restored log has never heard of is not told where the two have parted.
-		if a.reader.can(toldExactly) && n.To != a.fork.ends[p] && (n.To > a.fork.ends[p] || !a.fork.again) {
-			a.fail("is told %+v, but the log went back to offset %d", n, a.fork.ends[p])
+		if end := a.fork.ends[p]; n.To > end && n.To <= a.floor(p) {
+			a.lose(p, end, n) // The server cannot search below the floor, so it names that.
+		} else if a.reader.can(toldExactly) && n.To != end && (n.To > end || !a.fork.again) {
+			a.fail("is told %+v, but the log went back to offset %d", n, end)
 		}
 		delete(a.owed, p)
 	case "recreated":
@@ -189,7 +191,10 @@ func (a audit) partition(p partitionID) (lacks error) {
 				"and it has read on to offset %d", m.mark(), at, p, a.floor(p), a.reached[p])
 		}
 	}
-	if lacks == nil && a.owed[p] {
+	if a.owed[p] > 0 && !a.reader.can(toldExactly) && a.owed[p] <= a.floor(p) {
+		delete(a.owed, p) // To a Kafka client, an epoch that ends at the floor has lost nothing below that.
+	}
+	if lacks == nil && a.owed[p] > 0 {
 		return fmt.Errorf("it has not been told that %s went back to offset %d", p, a.fork.ends[p])
 	}
 	return lacks

@@ -116,7 +116,7 @@ func (tr *trial) forkModel(s *savepoint) {
 			a := &r.account
 			hasPosition := r.can(keepsPosition) || (r.isWaiting() && a.latest == p)
 			if a.reached[p] > end && hasPosition && r.can(toldOfRestores) {
-				a.owed[p] = true
+				a.owed[p] = a.reached[p]
 			}
 			a.reached[p], a.crosses = min(a.reached[p], end), true
 		}
