@@ -43,13 +43,24 @@ func TestEpochNumbersGrowAcrossARestore(t *testing.T) {
 	for _, wallMs := range []uint64{1, epochNumbersFromMs + 5e9} { // a clock that was never set, or that stands still
 		var log []LogEpoch
 		for _, id := range []string{"first", "lost1", "lost2"} {
-			log = append(log, LogEpoch{ID: id}.following(log, wallMs))
+			log = append(log, LogEpoch{ID: id, BeganMs: wallMs}.following(log))
 		}
-		restored := LogEpoch{ID: "again", RestoredMs: 1}.following(log[:1], wallMs)
+		restored := LogEpoch{ID: "again", BeganMs: wallMs, RestoredMs: wallMs}.following(log[:1])
 		if log[2].Number != log[0].Number+2 || log[2].Branch != "first" ||
 			restored.Number <= log[2].Number || restored.Branch != "again" {
 			t.Errorf("%+v, then %+v", log, restored)
 		}
+	}
+}
+
+func TestTwoRestoresOfOneBackupGetDifferentNumbers(t *testing.T) {
+	restore := func(before []LogEpoch, afterMs uint64) LogEpoch {
+		ms := epochNumbersFromMs + afterMs
+		return LogEpoch{BeganMs: ms, RestoredMs: ms}.following(before)
+	}
+	backup := []LogEpoch{restore(nil, 1000)}
+	if first, second := restore(backup, 5000), restore(backup, 6000); second.Number <= first.Number {
+		t.Errorf("%d, then %d", first.Number, second.Number)
 	}
 }
 

@@ -45,13 +45,15 @@ type LogEpoch struct {
 // Start is where the epoch before it has ended.
 func (e *LogEpoch) Start() Fork { return Fork{e.AfterIndex, e.AfterMs} }
 
-// following returns e with its number and branch, as the successor of the epochs before.
-func (e LogEpoch) following(before []LogEpoch, wallMs uint64) LogEpoch {
-	number := (max(wallMs, epochNumbersFromMs) - epochNumbersFromMs) / 1000
+// following returns e with its number and branch, as the successor of the epochs before. Numbers that are ahead of the
+// clock still grow with it, so that two restores of one backup get different ones.
+func (e LogEpoch) following(before []LogEpoch) LogEpoch {
+	seconds := func(ms uint64) int64 { return int64(max(ms, epochNumbersFromMs)-epochNumbersFromMs) / 1000 }
+	number := seconds(e.BeganMs)
 	e.Branch = e.ID
 	if len(before) > 0 {
 		last := before[len(before)-1]
-		number = max(number, uint64(last.Number)+1)
+		number = int64(last.Number) + max(number-seconds(last.BeganMs), 1)
 		if e.RestoredMs == 0 {
 			e.Branch = last.Branch
 		}
@@ -153,7 +155,7 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
 		epoch.AfterIndex, epoch.RestoredMs = end.Index, epoch.BeganMs
 	}
-	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
+	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs())}
 	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
 	b.epoch.Store(e)
 	b.wakeOwners()
