@@ -217,7 +217,8 @@ func (r *responseMemory) pageRenderJob(pg *page.Page) renderJob {
 // saves only bandwidth.
 func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 	pg.Resets = l.skipped(pg, pg.Next)
-	if pg.Dialect == page.Feed && pg.Count > 0 && pg.LastFrameMs <= l.server.broker.Upgrade().TimeMs {
+	logged := pg.Count > 0 && pg.LastFrameMs != 0 // A rocket topic's messages are in no frame.
+	if pg.Dialect == page.Feed && logged && pg.LastFrameMs <= l.server.broker.Upgrade().TimeMs {
 		pg.History = broker.History{} // A page that could be read before the upgrade stays the same, byte for byte.
 	}
 	r := reply{status: 200, body: pg.Finish()}

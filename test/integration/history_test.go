@@ -260,3 +260,12 @@ func TestAGroupsNextReadSaysWhatWasDeleted(t *testing.T) {
 	r.commit("", "g", 3, "")
 	r.want("d", "GET", onePartition, "")
 }
+
+// Its messages are in no frame, so they have no time by which to tell that they are from after the upgrade.
+func TestARocketTopicsFeedHasAHistory(t *testing.T) {
+	r := startHistoryRig(t, 1)
+	r.must("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
+	r.must("POST", "/broker/topics/r/produce?partition=0", "a")
+	history := r.want("a", "GET", "/broker/consume/r/g/0", "").History
+	r.wantText("/feed/r?token=2-1&partition=0&cursor=_first", "."+history+`"`)
+}
