@@ -151,7 +151,7 @@ func describeQuorum(c *call, _ *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQ
 	st, r := c.server.broker.Status(), kmsg.NewDescribeQuorumResponseTopicPartition()
 	view, ids := c.clusterOf(st), nodeIDs(st)
 	r.LeaderID = view.leaderID()
-	r.LeaderEpoch = view.epoch
+	r.LeaderEpoch = view.epochOf(0)
 	r.HighWatermark = int64(st.CommitIndex) + 1
 	if st.Leader != st.NodeID {
 		r.ErrorCode = notLeaderOrFollower

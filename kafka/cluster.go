@@ -22,10 +22,12 @@ type cluster struct {
 	id       string
 	nodes    []node // those that it can reach, by the kind of listener that it came to
 	leader   *node  // nil: there is none among them
-	epoch    int32  // of the leader
+	term     int32  // of the leader
 	replicas []int32
 	inSync   []int32
 	offline  []int32
+
+	log []broker.LogEpoch // empty while there is no leader; see Broker.NumberedEpochs
 
 	operations int32 // that the token may do with a topic, if it has asked
 }
@@ -44,7 +46,7 @@ const noNode = -1
 func (c *call) cluster() *cluster { return c.clusterOf(c.server.broker.Status()) }
 
 func (c *call) clusterOf(st *broker.Status) *cluster {
-	view := &cluster{id: cmp.Or(st.Cluster, "ayder"), epoch: noNode, offline: []int32{}}
+	view := &cluster{id: cmp.Or(st.Cluster, "ayder"), term: noNode, offline: []int32{}}
 	ids, leader := nodeIDs(st), -1
 	// Only the leader hears from all. If it hears from nobody it is about to step down, and clients need the others.
 	knows := false
@@ -76,10 +78,8 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 		}
 	}
 	if leader >= 0 {
-		view.leader, view.epoch = &view.nodes[leader], int32((st.Term-1)&math.MaxInt32) // below any log epoch's number
-		if epochs := leaderEpochs(c.server.broker.NumberedEpochs()); len(epochs) > 0 {
-			view.epoch = epochs.present()
-		}
+		view.leader, view.term = &view.nodes[leader], int32((st.Term-1)&math.MaxInt32)
+		view.log = c.server.broker.NumberedEpochs()
 	}
 	return view
 }
@@ -108,6 +108,14 @@ func (view *cluster) leaderID() int32 {
 		return noNode
 	}
 	return view.leader.id
+}
+
+// epochOf returns a topic's present leader epoch.
+func (view *cluster) epochOf(topic uint32) int32 {
+	if len(view.log) == 0 {
+		return view.term // which is below any log epoch's number
+	}
+	return leaderEpochs{view.log, topic}.present()
 }
 
 // topicID is unique among the topics that a cluster has ever had. It follows from the log alone, and must not change:
@@ -155,14 +163,10 @@ func allTopics(req *kmsg.MetadataRequest) bool {
 	return req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 }
 
-// isArriving reports that t is still being moved here. No member is assigned its partitions until then, because one
-// that waits for their offsets reads no other topic either.
-func isArriving(t *engine.Topic) bool { return broker.CheckArrived(t) != nil }
-
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
 	if view.leader != nil && view.leader.self {
-		view.epoch = max(view.epoch, c.leaderEpochs().present())
+		view.log = c.numberedEpochs()
 	}
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
 	view.operations = math.MinInt32
@@ -193,11 +197,7 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	for _, asked := range distinct(req.Topics, key) {
 		t, err := c.metadataTopic(asked, req.Version < 4 || req.AllowAutoTopicCreation)
 		if err == nil {
-			described := view.describe(t)
-			if isArriving(t) {
-				described.Partitions = nil
-			}
-			resp.Topics = append(resp.Topics, described)
+			resp.Topics = append(resp.Topics, view.describe(t))
 			continue
 		}
 		missing := kmsg.NewMetadataResponseTopic()
@@ -238,7 +238,7 @@ func (view *cluster) describe(t *engine.Topic) kmsg.MetadataResponseTopic {
 	topic.Topic = new(t.Name())
 	topic.TopicID = topicID(t)
 	topic.AuthorizedOperations = view.operations
-	p.Leader, p.LeaderEpoch = view.leaderID(), view.epoch
+	p.Leader, p.LeaderEpoch = view.leaderID(), view.epochOf(t.ID())
 	p.Replicas = view.replicas
 	p.ISR = view.inSync
 	p.OfflineReplicas = view.offline

@@ -56,6 +56,8 @@ type coordinator struct {
 	saving      bool // saveInBackground is at work
 	closed      bool
 	graceUntil  time.Time // see checkCommit
+
+	expelled map[string]time.Time // by group: when a member last committed across a restore in this term
 }
 
 // identity is who a request says that it comes from.
@@ -270,7 +272,9 @@ func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAss
 	for _, a := range assigned {
 		byID[a.MemberID] = a.MemberAssignment
 	}
+	g.awaited = nil
 	for _, m := range g.members {
+		byID[m.id] = co.withholdArriving(g, m, byID[m.id])
 		size, largest = size+len(byID[m.id]), max(largest, m.loggedBytes(byID[m.id]))
 	}
 	switch {
@@ -287,6 +291,9 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	g, _, err := co.member(name, who, generation)
+	if err == nil {
+		co.checkArrivals(g)
+	}
 	if err == nil && g.state == statePreparing {
 		return errRebalance
 	}

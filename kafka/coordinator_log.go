@@ -100,6 +100,7 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		g.enter(statePreparing, now)
 	}
 	g.logged.head = g.head()
+	co.recoverAwaited(g)
 	return g
 }
 

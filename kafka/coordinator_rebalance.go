@@ -38,6 +38,7 @@ type group struct {
 	members                []*member            // the first is the leader
 	pendingMembers         map[string]time.Time // ids that were given and have not joined yet, until when they may
 	assignments            *assignmentState     // nil in the classic protocol
+	awaited                []string             // arriving topics that were taken out of the assignments
 
 	joinDelay           time.Duration
 	generations         *engine.Generations // the coordinator's

@@ -60,9 +60,9 @@
 // or waits. An empty batch crosses the gap that a repair has left at a partition's end, but only from version 11 on,
 // because it breaks older clients.
 //
-// All partitions have the same leader epoch, which rises with each start and each election (epochs.go). Fetch and
-// OffsetForLeaderEpoch check the one that a client sends. ListOffsets does not, since its answer names its own. A
-// fetch's last fetched epoch, which only Kafka's replicas send, is ignored.
+// A topic's partitions have one leader epoch, which rises with each start and each election, and when the topic is made
+// anew (epochs.go). Fetch and OffsetForLeaderEpoch check the one that a client sends. ListOffsets does not, since its
+// answer names its own. A fetch's last fetched epoch, which only Kafka's replicas send, is ignored.
 //
 // The leader gives consumers with a rack to its followers in turn (KIP-392), each about once a minute at most, and
 // serves them in between. Their groups and commits stay with the leader. Consumers return if their follower dies, falls
@@ -76,8 +76,8 @@
 // members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
 // memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
 //
-// A restore can expel a member (restore.go). A topic that is still being moved here is assigned to nobody: Metadata
-// leaves it out, or lists no partitions if it is asked for.
+// A restore can expel a member (restore.go). A topic that is still being moved here is assigned to nobody
+// (coordinator_arriving.go), and Metadata lists it only by its name or id.
 //
 // While Kafka members read a topic in a group, HTTP gets 409 group_active. While HTTP members do, a join gets
 // INCONSISTENT_GROUP_PROTOCOL and a commit UNKNOWN_MEMBER_ID. A member of Kafka's other group protocol gets

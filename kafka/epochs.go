@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"math"
 	"sort"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,8 +10,16 @@ import (
 	"ayder/engine"
 )
 
-// The number of a log epoch is the leader epoch of all partitions (KIP-320). A consumer keeps the epoch of its last
+// A leader epoch (KIP-320) is the number of a log epoch plus the topic's. A consumer keeps the epoch of its last
 // record. When a fetch is fenced it asks where that epoch has ended, and goes back there if it has read further.
+//
+// A topic that is made anew has a higher number. So the epochs of its predecessor pass for those of an earlier log
+// epoch, which ended before the topic was created, and their consumers go back to its start.
+
+// leaderEpoch returns what a log epoch's number is in a topic.
+func leaderEpoch(number int32, topic uint32) int32 {
+	return int32(min(int64(number)+int64(topic), math.MaxInt32))
+}
 
 var (
 	errFencedLeaderEpoch  = refuse(fencedLeaderEpoch, "the leader has a later epoch")
@@ -18,11 +27,22 @@ var (
 		"the client knows a later leader epoch than this log has: if that lasts, restart the client")
 )
 
-// leaderEpochs is Broker.NumberedEpochs. While there are none, records have no epoch and no request's is checked.
-type leaderEpochs []broker.LogEpoch
+// leaderEpochs are those of a topic. While there are none, records have no epoch and no request's is checked.
+type leaderEpochs struct {
+	log   []broker.LogEpoch // see Broker.NumberedEpochs
+	topic uint32
+}
 
-// leaderEpochs returns the epochs once the present one is among them, if this node leads and can log it.
-func (c *call) leaderEpochs() leaderEpochs {
+// epochsOfRecords returns the epochs of p's records. Those of a rocket topic are in no frame, so they have none.
+func epochsOfRecords(log []broker.LogEpoch, p *engine.Partition) leaderEpochs {
+	if p.Rocket() {
+		return leaderEpochs{}
+	}
+	return leaderEpochs{log, p.Stream().Topic}
+}
+
+// numberedEpochs returns the log's epochs once the present one is among them, if this node leads and can log it.
+func (c *call) numberedEpochs() []broker.LogEpoch {
 	b := c.server.broker
 	// A node that has just been elected has no epoch until it has applied the earlier terms.
 	if c.LogEpochs() == nil && len(b.NumberedEpochs()) > 0 && c.Confirm() == nil {
@@ -34,33 +54,25 @@ func (c *call) leaderEpochs() leaderEpochs {
 // number returns that of an epoch. All that was written before the oldest counts as one more, with the index -1.
 func (e leaderEpochs) number(index int) int32 {
 	switch {
-	case len(e) == 0:
+	case len(e.log) == 0:
 		return none
 	case index < 0:
-		return e[0].Number - 1
+		return leaderEpoch(e.log[0].Number-1, e.topic)
 	}
-	return e[index].Number
+	return leaderEpoch(e.log[index].Number, e.topic)
 }
 
-func (e leaderEpochs) present() int32 { return e.number(len(e) - 1) }
+func (e leaderEpochs) present() int32 { return e.number(len(e.log) - 1) }
 
 // ofFrame returns the epoch that has written a frame.
 func (e leaderEpochs) ofFrame(timeMs uint64) int32 {
-	return e.number(sort.Search(len(e), func(i int) bool { return e[i].AfterMs >= timeMs }) - 1)
-}
-
-// of returns the epochs of a partition's records. Those of a rocket topic are in no frame, so they have none.
-func (e leaderEpochs) of(p *engine.Partition) leaderEpochs {
-	if p.Rocket() {
-		return nil
-	}
-	return e
+	return e.number(sort.Search(len(e.log), func(i int) bool { return e.log[i].AfterMs >= timeMs }) - 1)
 }
 
 // check compares the epoch that a client takes for the present one.
 func (e leaderEpochs) check(current int32) error {
 	switch {
-	case len(e) == 0 || current < 0 || current == e.present():
+	case len(e.log) == 0 || current < 0 || current == e.present():
 		return nil
 	case current < e.present():
 		return errFencedLeaderEpoch
@@ -71,12 +83,12 @@ func (e leaderEpochs) check(current int32) error {
 // checkEpoch must follow the look at the partition's end, so that no record of a later epoch is served.
 func (f *fetch) checkEpoch(r *read) error {
 	b := f.conn.loop.server.broker
-	epochs := leaderEpochs(b.NumberedEpochs())
+	epochs := leaderEpochs{b.NumberedEpochs(), r.partition.Stream().Topic}
 	err := epochs.check(r.epoch)
 	switch {
 	case err == errUnknownLeaderEpoch && !f.request.Follower && !b.EpochIsDue():
 		f.conn.warn("epoch", "Fetch: "+err.Error())
-	case err == nil && r.epoch == epochs.present() && len(epochs) > 0 && r.offset > r.stats.Next && b.EpochIsDue():
+	case err == nil && r.epoch == epochs.present() && r.epoch >= 0 && r.offset > r.stats.Next && b.EpochIsDue():
 		// This start may have lost the epoch's end. If the offset were out of range, the client might skip to the end.
 		return errFencedLeaderEpoch
 	}
@@ -93,7 +105,7 @@ func (c *call) storedRange(r broker.Reader, p *engine.Partition) broker.StoredRa
 
 // epochAt returns the epoch of the record at an offset, or else of the next that is or will be there.
 func (e leaderEpochs) epochAt(stored broker.StoredRange, offset uint64) int32 {
-	if len(e) == 0 {
+	if len(e.log) == 0 {
 		return none
 	}
 	switch found, frameMs, err := stored.FirstMessageFrom(offset); {
@@ -107,9 +119,9 @@ func (e leaderEpochs) epochAt(stored broker.StoredRange, offset uint64) int32 {
 
 // offsetForLeaderEpoch tells a consumer how far this log has what it has read.
 func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
-	failed, epochs := c.Confirm(), leaderEpochs(nil)
+	failed, log := c.Confirm(), []broker.LogEpoch(nil)
 	if failed == nil {
-		epochs = c.leaderEpochs()
+		log = c.numberedEpochs()
 	}
 	for _, t := range req.Topics {
 		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
@@ -119,10 +131,10 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 			}
 			p, err := find(asked.Partition)
 			if err == nil {
-				err = epochs.check(asked.CurrentLeaderEpoch)
+				err = leaderEpochs{log, p.Stream().Topic}.check(asked.CurrentLeaderEpoch)
 			}
 			if err == nil && asked.LeaderEpoch >= 0 {
-				r.LeaderEpoch, r.EndOffset, err = c.endOfEpoch(epochs.of(p), p, asked.LeaderEpoch)
+				r.LeaderEpoch, r.EndOffset, err = c.endOfEpoch(epochsOfRecords(log, p), p, asked.LeaderEpoch)
 			}
 			r.ErrorCode = codeOf(err)
 			topic.Partitions = append(topic.Partitions, r)
@@ -134,14 +146,14 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 // endOfEpoch returns the highest known epoch that is not above the one asked for, and where it has ended. It never says
 // that there is none, because clients would then follow auto.offset.reset, which skips by default.
 func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epoch int32, end int64, err error) {
-	if len(e) == 0 {
+	if len(e.log) == 0 {
 		return asked, int64(p.Next()), nil
 	}
-	later := sort.Search(len(e), func(i int) bool { return e[i].Number > asked })
-	if later == len(e) {
+	later := sort.Search(len(e.log), func(i int) bool { return e.number(i) > asked })
+	if later == len(e.log) {
 		return e.present(), int64(p.Next()), nil
 	}
-	fork, err := c.ForkOffset(p, e[later].Start())
+	fork, err := c.ForkOffset(p, e.log[later].Start())
 	var first uint64 // the job may outlive a call that is cancelled
 	if err == nil {
 		// A consumer may have read records that compaction has removed since. It must not take that for a truncation.

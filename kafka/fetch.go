@@ -465,7 +465,7 @@ func (f *fetch) collectFrom(
 ) (next uint64, full bool, err error) {
 	var m record.Record
 	next = r.offset
-	epochs := leaderEpochs(f.conn.loop.server.broker.NumberedEpochs()).of(r.partition)
+	epochs := epochsOfRecords(f.conn.loop.server.broker.NumberedEpochs(), r.partition)
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
 			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {

@@ -8,6 +8,7 @@ import (
 	"ayder/broker"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/engine"
+	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -50,10 +51,45 @@ func TestAGroupWaitsForTheOffsetsOfAnArrivingTopic(t *testing.T) {
 	want(t, "topics that a pattern can match", len(p.metadata(false).Topics), 1)
 	named := p.metadata(true, "u").Topics[0]
 	want(t, "the topic by its name", named.ErrorCode, 0)
-	want(t, "its partitions", len(named.Partitions), 0)
+	want(t, "its partitions", len(named.Partitions), 1)
 	joined := ask[*kmsg.ConsumerGroupHeartbeatResponse](p, &kmsg.ConsumerGroupHeartbeatRequest{
 		Group: "g", MemberID: "m", RebalanceTimeoutMillis: 60_000, SubscribedTopicNames: []string{"t", "u"},
 		Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 	})
 	want(t, "topics that a consumer is assigned", len(joined.Assignment.Topics), 1)
+}
+
+func TestAClassicMemberGetsAnArrivingTopicAfterTheMove(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	step := func(name string) {
+		s.Connect(t).MustDo(t, "POST", "/broker/topics/u/move",
+			`{"step":"`+name+`","from":"old","settings":{"partitions":1,"own_retention":[{}]},"shifts":[0]}`)
+	}
+	step("create")
+	p, m := dial(t, s.kafka), &kmsg.HeartbeatRequest{Group: "g"}
+	want(t, "creation", p.create("t", 1), 0)
+	join := func() (topics int) {
+		req := kafka.Joining(m.MemberID, "t", "u")
+		req.InstanceID = new("host")
+		joined := ask[*kmsg.JoinGroupResponse](p, req)
+		m.MemberID, m.Generation = joined.MemberID, joined.Generation
+		share := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+			{Topic: "t", Partitions: []int32{0}}, {Topic: "u", Partitions: []int32{0}},
+		}}
+		testkit.Must(t, share.ReadFrom(ask[*kmsg.SyncGroupResponse](p, &kmsg.SyncGroupRequest{
+			Group: "g", MemberID: m.MemberID, Generation: m.Generation,
+			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
+				{MemberID: m.MemberID, MemberAssignment: share.AppendTo(nil)},
+			},
+		}).MemberAssignment))
+		return len(share.Topics)
+	}
+	want(t, "its topics during the move", join(), 1)
+	p = s.restart(t)
+	want(t, "a heartbeat", p.beat(m), 0)
+	step("finish")
+	want(t, "a heartbeat after the move", p.beat(m), rebalanceInProgress)
+	want(t, "its topics then", join(), 2)
+	want(t, "a heartbeat after another restart", s.restart(t).beat(m), 0)
 }

@@ -66,7 +66,7 @@ var noOffset = listedOffset{none, none, none}
 // offsetAt finds the first record that is not older than a time, or that has the highest.
 func (c *call) offsetAt(p *engine.Partition, atMs int64) (listedOffset, error) {
 	stats := p.Stats()
-	epochs := leaderEpochs(c.server.broker.NumberedEpochs()).of(p)
+	epochs := epochsOfRecords(c.server.broker.NumberedEpochs(), p)
 	switch atMs {
 	case earliest: // No epoch ends below the floor, so the oldest will do.
 		return listedOffset{int64(stats.Floor), none, epochs.number(-1)}, nil
@@ -312,15 +312,15 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 // findEpochs gives each commit the epoch of the record before it. With an earlier one a client would see a truncation,
 // and with a later one librdkafka would commit nothing until it has read records of that epoch.
 func (c *call) findEpochs(topics map[*engine.Partition]string, all commits) error {
-	epochs := leaderEpochs(c.server.broker.NumberedEpochs())
-	if len(epochs) == 0 || len(all) == 0 {
+	log := c.server.broker.NumberedEpochs()
+	if len(log) == 0 || len(all) == 0 {
 		return nil
 	}
 	return c.Offload(func(r broker.Reader) error {
 		for p, topic := range topics {
 			index := int32(p.Stream().Partition)
 			if at, has := all[topic][index]; has {
-				at.epoch = epochs.of(p).epochAt(c.storedRange(r, p), max(at.Offset, 1)-1)
+				at.epoch = epochsOfRecords(log, p).epochAt(c.storedRange(r, p), max(at.Offset, 1)-1)
 				all[topic][index] = at
 			}
 		}

@@ -17,6 +17,7 @@ import (
 
 // markLoaded notes the members that the log had when this term began. Only they can have read another history.
 func (co *coordinator) markLoaded() {
+	co.expelled = map[string]time.Time{}
 	for g := range co.each {
 		for _, m := range g.members {
 			m.loaded = true
@@ -38,10 +39,13 @@ func (co *coordinator) withLoaded(name string, who identity, f func(*group, *mem
 	}
 }
 
-func (co *coordinator) hasMembers(name string) bool {
+// mayRejoin reports whether a group's members may have joined again because of a restore. In a quiet topic the commit
+// that expels one comes long after that.
+func (co *coordinator) mayRejoin(name string, justRestored bool) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	return slices.ContainsFunc(co.groups[name], func(g *group) bool { return len(g.members) > 0 })
+	return (justRestored || time.Since(co.expelled[name]) < rejoinsAfterRestore) &&
+		slices.ContainsFunc(co.groups[name], func(g *group) bool { return len(g.members) > 0 })
 }
 
 // checkProgress refuses a commit if it may be of records that a restore has taken back. An earlier leader epoch does
@@ -51,7 +55,7 @@ func (c *call) checkProgress(
 ) error {
 	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
 	switch {
-	case restore == nil || asked.LeaderEpoch >= restore.Number:
+	case restore == nil || asked.LeaderEpoch >= leaderEpoch(restore.Number, p.Stream().Topic):
 		return nil
 	case req.Generation < 0:
 		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
@@ -67,6 +71,7 @@ func (c *call) checkProgress(
 	}
 	co.withLoaded(req.Group, who, func(g *group, stale *member) {
 		g.remove(func(m *member) bool { return m == stale }, time.Now())
+		co.expelled[g.name] = time.Now()
 		co.updateGroup(g)
 	})
 	return c.afterSave(req.Group, errUnknownMember)
@@ -89,7 +94,7 @@ func (c *call) noteResumed(group string, topics map[*engine.Partition]string, co
 	if b.RestoreWithin(broker.RestoreRemembered) == nil {
 		return
 	}
-	rejoins := b.RestoreWithin(rejoinsAfterRestore) != nil && c.server.groups.hasMembers(group)
+	rejoins := c.server.groups.mayRejoin(group, b.RestoreWithin(rejoinsAfterRestore) != nil)
 	for p, topic := range topics {
 		b.NoteRead([]byte(group), p)
 		if _, has := committed[topic][int32(p.Stream().Partition)]; rejoins && !has && !p.Rocket() {
@@ -109,7 +114,7 @@ func (c *call) latestOffset(p *engine.Partition, epochs leaderEpochs) (listedOff
 	if err != nil {
 		return noOffset, err
 	}
-	return listedOffset{int64(max(end, p.Floor())), none, restore.Number}, nil
+	return listedOffset{int64(max(end, p.Floor())), none, leaderEpoch(restore.Number, p.Stream().Topic)}, nil
 }
 
 // offsetReset is a client that is about to follow auto.offset.reset. ListOffsets names no group, and comes on another

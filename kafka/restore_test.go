@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -67,6 +68,15 @@ func (p peer) commitAndEpoch(group string) string {
 	return fmt.Sprint(got.Offset, got.LeaderEpoch)
 }
 
+// commitWithoutEpoch commits in partition 0 of "t" as a member of "g" that knows no leader epochs.
+func (p peer) commitWithoutEpoch(m *kmsg.HeartbeatRequest, offset int64) int16 {
+	return ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
+		Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}},
+		},
+	}).Topics[0].Partitions[0].ErrorCode
+}
+
 func (s server) restart(t *testing.T) peer {
 	testkit.Must(t, s.Kill())
 	s.Start()
@@ -126,6 +136,25 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 	p.wantEpochEnd("an epoch whose end is deleted", lost, first, 3)
 }
 
+func TestTheEpochsOfADeletedTopicEndAtTheStartOfItsSuccessor(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	old := p.leaderEpoch()
+	clitest.Must(t, s.Addr, "", "topic", "delete", "t")
+	want(t, "the next creation", p.create("t", 1), 0)
+	p.wantOffset("a write beyond the consumer's offset", values("A", "B"), 0)
+	now := p.leaderEpoch()
+	want(t, "a fetch in the deleted topic's epoch", p.fetchInEpoch(old, 1).ErrorCode, fencedLeaderEpoch)
+	p.wantEpochEnd("that epoch", old, old, 0)
+
+	p = s.restart(t)
+	p.wantEpochEnd("that epoch after a restart", old, old, 0)
+	p.wantEpochEnd("the new topic's first", now, now, 2)
+}
+
 // OFFSET_OUT_OF_RANGE would have the consumer follow auto.offset.reset.
 func TestAConsumerBeyondTheEndOfACopiedDirectoryIsFenced(t *testing.T) {
 	t.Parallel()
@@ -171,15 +200,8 @@ func TestAMemberThatCommitsAcrossARestoreIsExpelled(t *testing.T) {
 	restored := p.leaderEpoch()
 
 	p = s.restart(t)
-	commit := func(offset int64) int16 {
-		return ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
-			Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
-				{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}},
-			},
-		}).Topics[0].Partitions[0].ErrorCode
-	}
 	want(t, "a heartbeat before the commit", p.beat(m), 0)
-	want(t, "a commit", commit(2), unknownMemberID)
+	want(t, "a commit", p.commitWithoutEpoch(m, 2), unknownMemberID)
 	want(t, "a heartbeat", p.beat(m), unknownMemberID)
 	m, err = p.enter(600_000)
 	testkit.Must(t, err)
@@ -187,7 +209,26 @@ func TestAMemberThatCommitsAcrossARestoreIsExpelled(t *testing.T) {
 	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(3, now))
 	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
 	want(t, "the latest for a member that has found none", p.offsetAndEpoch(-1), fmt.Sprint(1, restored))
-	want(t, "a commit of the member that has joined again", commit(2), 0)
+	want(t, "a commit of the member that has joined again", p.commitWithoutEpoch(m, 2), 0)
 	p = s.restart(t)
-	want(t, "its next, after another restart", commit(3), 0)
+	want(t, "its next, after another restart", p.commitWithoutEpoch(m, 3), 0)
+}
+
+// A quiet partition has its first commit, and so its member's expulsion, long after the restore.
+func TestAMemberThatIsExpelledLateBeginsAtTheRestore(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	m, err := p.enter(600_000)
+	testkit.Must(t, err)
+	p = s.backUp(t)()
+	p.wantOffset("a write after the restore", values("b", "c"), 1)
+	s.Pass(time.Hour)
+	want(t, "a commit", p.commitWithoutEpoch(m, 3), unknownMemberID)
+	_, err = p.enter(600_000)
+	testkit.Must(t, err)
+	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
+	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(1, p.leaderEpoch()))
 }
