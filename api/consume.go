@@ -201,6 +201,7 @@ func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block boo
 		switch p := r.conn.loop.engine.Partition(pg.Stream); {
 		case pg.FromFloor && p != nil && p.Floor() > pg.Next:
 			pg.First, pg.End = p.Floor(), p.Next()
+			pg.History = pg.History.OrLater(r.conn.loop.server.broker.HistoryOf(p))
 		case block:
 			return nil
 		default:

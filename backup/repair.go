@@ -243,13 +243,13 @@ func (w *repairJob) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 	case loses:
 		done = "cut: the log has a new id; back it up into an empty directory"
 	}
-	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: loses, Damaged: report.Damage}); err != nil {
-		return false, err
-	}
-	if loses {
+	if loses { // This comes first, since a rebuild that is interrupted is finished without a look at what it loses.
 		if err := noteRestoredTo(w.FS, w.dir, t.intact, max(t.lastMs, t.state.Shard(0).TimeMs())); err != nil {
 			return false, err
 		}
+	}
+	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: loses, Damaged: report.Damage}); err != nil {
+		return false, err
 	}
 	if report, err = w.check(); err != nil {
 		return false, w.printf("damage: the repaired log cannot be checked: %v", err)
