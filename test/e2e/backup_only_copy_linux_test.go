@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -35,8 +36,8 @@ func TestARollingUpdateLosesNoWriteOfTheNewServer(t *testing.T) {
 	awaitBackup(t, old)
 	next := proc.Run(t, onlyCopy(dest, "24h"))
 	next.Connect(t).MustProduce(t, "t", 0, []byte("new"))
-	old.Connect(t).MustProduce(t, "t", 0, []byte("too late"))
-	mustEndWith(t, old, 1, "lacks the writes from index 3 to 3")
+	late := old.Connect(t).MustProduce(t, "t", 0, []byte("too late"))
+	mustEndWith(t, old, 1, fmt.Sprintf("lacks the writes from index %d to %[1]d", late.BatchID))
 
 	again := proc.Begin(t, proc.Options{Dir: old.Dir, Args: old.Args})
 	mustEndWith(t, again, 1, "no write of this server would be saved")
@@ -54,7 +55,7 @@ func TestAStopThatLeavesWritesUnsavedFails(t *testing.T) {
 	o.Args = append(o.Args, "--shutdown-timeout", "300ms")
 	s := proc.Run(t, o)
 	testkit.Must(t, os.Rename(dest, dest+".away"))
-	s.Connect(t).MustProduce(t, "t", 0, []byte("unsaved"))
+	unsaved := s.Connect(t).MustProduce(t, "t", 0, []byte("unsaved"))
 	testkit.Must(t, s.Signal(os.Interrupt))
-	mustEndWith(t, s, 1, "may lack any of the writes up to index 2")
+	mustEndWith(t, s, 1, fmt.Sprint("may lack any of the writes up to index ", unsaved.BatchID))
 }

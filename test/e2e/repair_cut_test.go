@@ -103,6 +103,16 @@ func TestCutNamesALostSchema(t *testing.T) {
 	r.crashAndCut("Order", "lost: schema 1;")
 }
 
+// newest returns the path of the file of that pattern that has the highest index.
+func newest(t *testing.T, dir, pattern string) string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, pattern))
+	if len(paths) == 0 {
+		t.Fatalf("no %s in %s: %v", pattern, dir, err)
+	}
+	return paths[len(paths)-1]
+}
+
 // The frames that a cut adds must not be older than the state that they carry, or they look like another history.
 func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
 	r := newRepairTest(t)
@@ -112,7 +122,7 @@ func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
 	r.stopped()
 	r.rot("b")
 	r.repair(0, "offsets 1 to 1", "--cut")
-	added := filepath.Join(r.server.Dir, "00000000000000000004.aof")
+	added := newest(t, r.server.Dir, "*.aof")
 	r.start()
 	r.put("c d e")
 	r.backup()
@@ -127,7 +137,7 @@ func TestADamagedCheckpointShowsThatTheLogWasLonger(t *testing.T) {
 	r.put("a b")
 	r.stopped()
 	r.rot("b")
-	flipBit(t, filepath.Join(r.server.Dir, "checkpoint-00000000000000000003.ckp"), 70)
+	flipBit(t, newest(t, r.server.Dir, "*.ckp"), 70)
 	if _, err := aof.OpenOffline(aof.Options{Dir: r.server.Dir}, nil); !errors.Is(err, aof.ErrDamaged) {
 		t.Fatal("a server would start: ", err)
 	}
@@ -146,8 +156,8 @@ func TestACheckpointOfAnotherLogShowsNoLoss(t *testing.T) {
 	other.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	other.put("x y")
 	other.stopped()
-	const name = "checkpoint-00000000000000000003.ckp"
-	testkit.Must(t, os.Rename(filepath.Join(s.Dir, name), filepath.Join(r.server.Dir, name)))
+	foreign := newest(t, s.Dir, "*.ckp")
+	testkit.Must(t, os.Rename(foreign, filepath.Join(r.server.Dir, filepath.Base(foreign))))
 	r.repair(0, "nothing is lost")
 	r.start()
 	r.has(r.c, "0a")

@@ -411,8 +411,8 @@ func TestEraseOnEachNode(t *testing.T) {
 	mustHaveTheRest(t, c.Machine(c.Leader()))
 }
 
-// A leader writes nothing for erasing until it knows the version of every member. A follower must then refuse by
-// itself: the leader's answer to the same request would say nothing about the follower's files.
+// The leader's answer to the same request would say nothing about a follower's files. A member that is down is no
+// obstacle, since the logged epochs prove that it knows of erasing.
 func TestEraseIsNeverForwarded(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
@@ -423,9 +423,10 @@ func TestEraseIsNeverForwarded(t *testing.T) {
 	}
 	c.Start(c.Nodes[:2]...)
 	c.Lead(c.Nodes[0])
-	for i, want := range []string{"not_upgraded", "erase_unfinished"} {
-		if r, err := c.Machine(c.Nodes[i]).Connect(t).Post("/admin/erase", nil); err != nil || r.ErrorCode() != want {
-			t.Errorf("want %s: %s, %v", want, &r, err)
+	for _, n := range c.Nodes[:2] {
+		r := c.Machine(n).Connect(t).MustDo(t, "POST", "/admin/erase", "")
+		if !strings.Contains(string(r.Body), `"complete":true,"segments":1`) {
+			t.Errorf("%s has rewritten no segment of its own: %s", n.ID, &r)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 		{"group commit any a.t 0 2"},
 		{"group describe a.g", "", `"committed_offset":3`},
 		{"group describe any --cluster a", "", `"committed_offset":2`},
-		{"group list --all-clusters -o table", "", "any empty 0 1 1 a.t a"},
+		{"group list --all-clusters -o table", "", "any empty 0 1 1 0 a.t a"},
 		{"group delete any --cluster a"},
 		{"queue set a.t q --max-attempts 2"},
 		{"queue take a.t q --limit 1", "", "receipt"},
