@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -35,6 +36,26 @@ func TestWhereHistoriesFork(t *testing.T) {
 		fork, diverged := h.forkIn(log)
 		if diverged != (c.want != valid) || (diverged && fork != Fork{c.want, 10 * c.want}) {
 			t.Errorf("%s: %v, %v", name, fork, diverged)
+		}
+	}
+}
+
+// With --restore-if-empty every start begins a branch, so the log forgets one with each epoch.
+func TestWhatIsGivenForOldDataOutlastsTheNextStarts(t *testing.T) {
+	var log []LogEpoch
+	for n := range uint64(2 * epochsMax) {
+		e := LogEpoch{ID: fmt.Sprintf("%05d", n), BeganMs: n + 1, RestoredMs: n + 1, AfterIndex: n, StreamsFrom: n}
+		log = append(log, e.following(log))
+	}
+	now, later := log[:epochsMax], log[epochsGiven:][:epochsMax]
+	for index := range uint64(epochsMax) {
+		if _, diverged := historyIn(now, index).forkIn(later); diverged {
+			t.Fatalf("the history of index %d is lost", index)
+		}
+		if h := streamHistoryIn(givenEpochs(now), index); !h.IsZero() {
+			if _, diverged := h.forkIn(later); diverged {
+				t.Fatalf("the history of the stream record %d is lost", index)
+			}
 		}
 	}
 }

@@ -53,12 +53,16 @@ func (b *Broker) comingEpoch() *LogEpoch {
 	return &own.LogEpoch
 }
 
+// givenEpochs leaves out the epochs that the log will soon forget. It may forget their branch with them, and a history
+// that named one would then pass for another server's, however recently its client had got it.
+func givenEpochs(epochs []LogEpoch) []LogEpoch { return epochs[max(len(epochs)-epochsGiven, 0):] }
+
 func historyIn(epochs []LogEpoch, index uint64) History {
-	if len(epochs) == 0 {
+	if epochs = givenEpochs(epochs); len(epochs) == 0 {
 		return History{}
 	}
 	later := sort.Search(len(epochs), func(i int) bool { return epochs[i].AfterIndex >= index })
-	return epochs[max(later, 1)-1].historyAt(index) // Every log that has the oldest epoch has what came before it.
+	return epochs[max(later, 1)-1].historyAt(index) // Every log that has an epoch has what came before it.
 }
 
 func (e *LogEpoch) historyAt(index uint64) History {

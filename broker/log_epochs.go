@@ -19,7 +19,8 @@ const (
 	// EpochIDBytes is the length of a log epoch's id. It is short because a writer's position has to hold several.
 	EpochIDBytes = 5
 
-	epochsMax = 100 // that the log remembers
+	epochsMax   = 100           // that the log remembers
+	epochsGiven = epochsMax / 2 // of those, that a new history may name
 
 	epochNumbersFromMs = 1_767_225_600_000 // 2026, from which on numbers count seconds
 	epochNumbersSkip   = 1000              // at a restore, for lost epochs whose numbers were ahead of the clock

@@ -17,15 +17,24 @@ type StreamOffset struct {
 var errLostOffset = problem.StreamGone.With("a restore has taken this offset back, or it is of another server")
 
 // historyOfStreamRecord returns a history that ends with the first frame of the epoch that has written an offset of
-// engine.StreamLog. It is zero if that is older than the numbered epochs. Any goroutine may ask.
+// engine.StreamLog. It is zero if that is older than the givenEpochs. Any goroutine may ask.
 func (b *Broker) historyOfStreamRecord(offset uint64) History {
+	return b.historyOfStreamRecordIn(givenEpochs(b.NumberedEpochs()), offset)
+}
+
+// historyOfStreamRecordIn is historyOfStreamRecord for the present epoch and these.
+func (b *Broker) historyOfStreamRecordIn(epochs []LogEpoch, offset uint64) History {
 	if offset == engine.LostAppend {
 		return History{}
 	}
 	if own := b.comingEpoch(); own != nil && offset >= own.StreamsFrom {
 		return own.historyAt(own.AfterIndex + 1)
 	}
-	for _, e := range slices.Backward(b.NumberedEpochs()) {
+	return streamHistoryIn(epochs, offset)
+}
+
+func streamHistoryIn(epochs []LogEpoch, offset uint64) History {
+	for _, e := range slices.Backward(epochs) {
 		if offset >= e.StreamsFrom {
 			return e.historyAt(e.AfterIndex + 1)
 		}
@@ -49,7 +58,7 @@ func (s *Streams) CheckHistory(path []byte, stream *engine.DurableStream, o Stre
 	lost := b.HasLost(o.History) || (o.ID == stream.ID && o.Position > stream.Length)
 	if position, err := streams.Position(stream, o.StreamOffset); err == nil && !lost {
 		// This log may have only the beginning of the client's epoch, and have reached the position in a later one.
-		own := b.historyOfStreamRecord(streams.RecordBefore(path, position, false))
+		own := b.historyOfStreamRecordIn(b.NumberedEpochs(), streams.RecordBefore(path, position, false))
 		lost = !own.IsZero() && own.epoch != o.History.epoch
 	}
 	if lost {
