@@ -31,6 +31,7 @@ type ack struct {
 	// Of a take.
 	body  []byte
 	large func(broker.Reader) ([]byte, error) // if set, it makes the body
+	bare  bool                                // its receipts get no history
 
 	atomic *broker.Atomic // of ackAtomic
 

@@ -74,11 +74,12 @@ const (
 	isHTTP10
 	wantsClose
 	wantsTiming
-	inParts      // it is written in several commits (split.go)
-	likeC        // it is answered as by the C program (compat.go)
-	hasBatch     // its response has Ayder-Batch-Id (ownwrites.go)
-	relayed      // another node serves it (relay.go)
-	wantsHistory // in Ayder-Batch-Id
+	inParts       // it is written in several commits (split.go)
+	likeC         // it is answered as by the C program (compat.go)
+	hasBatch      // its response has Ayder-Batch-Id (ownwrites.go)
+	relayed       // another node serves it (relay.go)
+	wantsHistory  // in Ayder-Batch-Id
+	routedByOlder // see proxy.RoutedByOlder
 )
 
 // execute runs a request for the first time; from here on its response is pending.

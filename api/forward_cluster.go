@@ -35,6 +35,9 @@ func (l *loop) routeToCluster(x *exchange) error {
 	case router == nil:
 		return nil
 	}
+	if mark != nil && proxy.RoutedByOlder(x.req) {
+		x.flags |= routedByOlder
+	}
 	h := clusterResolver{router: router, view: router.View()}
 	if mark != nil && !x.owned && string(mark) != routing.Mark(h.view.Self, h.view.Hash) {
 		return problem.RoutesDiffer.With("the request was forwarded to the cluster and routes %q, but this node has "+

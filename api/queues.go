@@ -150,7 +150,7 @@ func (w worker) handOut(b *record.Batch, partial bool) (reply, error) {
 	l, waiter := w.loop, w.queue.Waiter()
 	waiter.Partial = partial
 	waiter.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
-	a := ack{kind: ackQueue, body: bytes.Clone(l.body)}
+	a := ack{kind: ackQueue, body: bytes.Clone(l.body), bare: w.x.flags&routedByOlder != 0}
 	if w.large != nil {
 		l.exclude(w.x.conn)
 		a.large = w.renderLarge(a.body[len(takenStart):])
@@ -280,8 +280,11 @@ func staleReceipts(stale []broker.Receipt, others uint32) error {
 // queueReply is the response to a take or a verdict.
 func (a *ack) queueReply(o broker.Outcome) reply {
 	if a.body != nil {
-		body := completeReceipts(a.body, a.loop.server.broker.HistoryOfWrite(o.Index))
-		return reply{status: 200, body: body, owned: true}
+		var history broker.History
+		if !a.bare {
+			history = a.loop.server.broker.HistoryOfWrite(o.Index)
+		}
+		return reply{status: 200, body: completeReceipts(a.body, history), owned: true}
 	}
 	b := append(a.loop.body[:0], `{"ok":true`...)
 	a.loop.body = append(jsonscan.AppendUintMember(b, "count", uint64(a.count)), '}')

@@ -21,6 +21,12 @@ import (
 // makes only one hop within a cluster.
 func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
 
+// RoutedByOlder reports that r has come through another cluster's node that knows no histories. That node checks
+// parameters and atomic writes before it forwards them, so it would refuse a history that the client sends back.
+func RoutedByOlder(r *httpparse.Request) bool {
+	return r.Lookup("ayder-routed") != nil && r.Lookup("ayder-routed-history") == nil
+}
+
 // WaitedMax is more than any long poll waits.
 const WaitedMax = (1<<31 - 1) * time.Millisecond
 
@@ -96,7 +102,7 @@ func IsHopField(name []byte) bool {
 func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c Client) *Request {
 	onward := "Ayder-Forward: 0"
 	if c.Routed != "" {
-		onward = "Ayder-Routed: " + c.Routed
+		onward = "Ayder-Routed: " + c.Routed + "\r\nAyder-Routed-History: on"
 	}
 	head := fmt.Appendf(make([]byte, 0, r.HeadSize+128),
 		"%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\nContent-Length: %d\r\n",

@@ -349,3 +349,28 @@ func TestRoutesOfASingleNode(t *testing.T) {
 	at.want(200, "GET /kv/shop.n/k")
 	at.want(503, "GET /kv/shop.m/k", "cluster_unreachable")
 }
+
+// A node of 0.4.0 checks a request before it forwards it, and refuses a receipt or an atomic commit with a history.
+func TestRoutesGiveNoHistoryThatAnOlderClusterWouldRefuse(t *testing.T) {
+	t.Parallel()
+	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
+	main, a := firstOf(t, r, "main"), firstOf(t, r, "a")
+	main.want(200, "POST /broker/topics/shop.t/produce job")
+	report := strings.Fields(a.want(200, "GET /leader").Header.Get("Ayder-Routes"))
+	asOlder := "\nAyder-Routed: " + report[0] + " " + report[1]
+	for name, c := range map[string]struct {
+		asker
+		header  string
+		history bool
+	}{"direct": {a, "", true}, "routed": {main, "", true}, "older": {a, asOlder, false}} {
+		taken := c.want(200, "POST /broker/queues/shop.t/"+name+"/take"+c.header, `"receipt"`)
+		group := "/broker/groups/shop." + name
+		c.want(200, "POST "+group+`/join {"member":"m","topics":["shop.t"]}`+c.header)
+		polled := c.want(200, "GET "+group+"/poll?member=m"+c.header, `"next_offset":1`)
+		_, receipt, _ := strings.Cut(string(taken.Body), `"receipt"`)
+		hasHistory := strings.Contains(string(polled.Body), `"history"`)
+		if strings.Contains(receipt, ".") != c.history || hasHistory != c.history {
+			t.Errorf("%s: %s, %s", name, taken.Body, polled.Body)
+		}
+	}
+}
