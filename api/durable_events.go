@@ -21,6 +21,7 @@ const eventsLast = time.Minute
 type durableSubscriber struct {
 	connLoop, owner *loop
 	cursor          uint64
+	bare            bool // its offsets get no history
 
 	// Of the connection's loop.
 	stream  *eventStream
@@ -51,6 +52,7 @@ type durableChunk struct {
 func (l *loop) followStream(x *exchange, contentType string) reply {
 	sub := &durableSubscriber{
 		connLoop: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.wait.read.durable,
+		bare: x.flags&routedByOlder != 0,
 	}
 	sub.next, sub.lookBack = sub.wait.at, durable.HasPendingText(contentType) && sub.wait.at.Position > 0
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
@@ -112,6 +114,7 @@ func (sub *durableSubscriber) read() {
 		return
 	}
 	p, _ := w.streams.Page(w.path, s, w.at) // the offset is this stream's own
+	p.Bare = sub.bare
 	sub.owner.at(sub.connLoop, func() { sub.make(p) })
 }
 

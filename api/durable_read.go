@@ -67,8 +67,9 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	from := q.Offset.StreamOffset
 	switch {
 	case x.flags&isHead != 0:
-		header := durable.Described(s, streams.Tail(x.args.stream, s))
-		return reply{status: 200, contentType: s.ContentType(), header: header}, nil
+		tail := streams.Tail(x.args.stream, s)
+		tail.History = x.given(tail.History)
+		return reply{status: 200, contentType: s.ContentType(), header: durable.Described(s, tail)}, nil
 	case waited != nil && waited.id != s.ID:
 		return reply{}, problem.UnknownStream.With("the stream was deleted")
 	case waited != nil:
@@ -83,6 +84,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	p.Bare = x.flags&routedByOlder != 0
 	if q.Live == durable.Events || (p.AtTail() && !s.Closed && l.longPolls.mayWait(x)) {
 		x.wait.read.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
 		if q.Live == durable.Events {

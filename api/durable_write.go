@@ -45,6 +45,7 @@ func createStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	got.History = x.given(got.History)
 	r := reply{contentType: got.ContentType}
 	r.status, r.header = durable.Created(&got, x.req, x.conn.net.Secure())
 	return l.streamChanged(x, &got, r)
@@ -143,6 +144,7 @@ func appendStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	got.History = x.given(got.History)
 	got.Refusal = durable.Refused(&got, &w)
 	r := reply{contentType: got.ContentType}
 	r.status, r.header = durable.Appended(&got, &w)

@@ -82,6 +82,14 @@ const (
 	routedByOlder // see proxy.RoutedByOlder
 )
 
+// given returns h, unless the client could not send it back the way that the request has come.
+func (m *meta) given(h broker.History) broker.History {
+	if m.flags&routedByOlder != 0 {
+		return broker.History{}
+	}
+	return h
+}
+
 // execute runs a request for the first time; from here on its response is pending.
 func (l *loop) execute(x *exchange) {
 	x.conn.addPending()

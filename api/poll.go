@@ -354,10 +354,7 @@ func (pp *pollPage) finish(l *loop) []byte {
 		} else {
 			b = append(b, `,"committed_offset":null`...)
 		}
-		if pp.x.flags&routedByOlder != 0 { // A library would put the history into its atomic commits.
-			p.history = broker.History{}
-		}
-		b, truncated = append(p.history.AppendMember(b), '}'), truncated || p.next < p.end
+		b, truncated = append(pp.x.given(p.history).AppendMember(b), '}'), truncated || p.next < p.end
 		resets = l.server.broker.AppendSkipped(resets, p.stream, p.reached(), p.floor, p.next)
 	}
 	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), truncated), resets)

@@ -93,6 +93,7 @@ type StreamPage struct {
 	First  uint64               // position
 	End    engine.StreamOffset  // behind what was read
 	Fits   func(size int) bool  // if set, Read stops before an append for which it returns false
+	Bare   bool                 // Next has no history
 	parts  []engine.StreamPart  // still to be read
 	broker *Broker
 	record uint64 // in engine.StreamLog, of the change that has made End
@@ -124,6 +125,9 @@ func (s *Streams) page(path []byte, stream *engine.DurableStream, first uint64, 
 
 // Next is End with its history.
 func (p *StreamPage) Next() StreamOffset {
+	if p.Bare {
+		return StreamOffset{StreamOffset: p.End}
+	}
 	return StreamOffset{p.End, p.broker.historyOfStreamRecord(p.record)}
 }
 

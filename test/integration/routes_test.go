@@ -350,7 +350,7 @@ func TestRoutesOfASingleNode(t *testing.T) {
 	at.want(503, "GET /kv/shop.m/k", "cluster_unreachable")
 }
 
-// A node of 0.4.0 checks a request before it forwards it, and refuses a receipt or an atomic commit with a history.
+// A node of 0.4.0 checks a request before it forwards it, and refuses these if they have a history.
 func TestRoutesGiveNoHistoryThatAnOlderClusterWouldRefuse(t *testing.T) {
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
@@ -371,6 +371,13 @@ func TestRoutesGiveNoHistoryThatAnOlderClusterWouldRefuse(t *testing.T) {
 		hasHistory := strings.Contains(string(polled.Body), `"history"`)
 		if strings.Contains(receipt, ".") != c.history || hasHistory != c.history {
 			t.Errorf("%s: %s, %s", name, taken.Body, polled.Body)
+		}
+		stream, header := " /v1/stream/shop."+name, "\nContent-Type: text/plain"+c.header
+		for _, request := range []string{"PUT" + stream, "POST" + stream + " x", "GET" + stream, "HEAD" + stream} {
+			offset := c.ask(request + header).Header.Get("Stream-Next-Offset")
+			if offset == "" || strings.Contains(offset, ".") != c.history {
+				t.Errorf("%s: %q", request, offset)
+			}
 		}
 	}
 }
