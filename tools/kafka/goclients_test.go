@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"slices"
@@ -178,7 +179,10 @@ func saramaMember(addr, topic, group string) {
 	config.Consumer.Group.Session.Timeout, config.Consumer.Group.Heartbeat.Interval = session, often
 	config.Consumer.Offsets.Initial, config.Consumer.Offsets.AutoCommit.Interval = sarama.OffsetOldest, often
 	for g := get(sarama.NewConsumerGroup([]string{addr}, group, config)); ; {
-		check(g.Consume(ctx, []string{topic}, saramaPrinter{}))
+		// It gives up if the server stays away for a second, and leaves it to the program to try again.
+		if err := g.Consume(ctx, []string{topic}, saramaPrinter{}); !errors.Is(err, sarama.ErrOutOfBrokers) {
+			check(err)
+		}
 	}
 }
 
