@@ -45,7 +45,7 @@ func TestWhatIsGivenForOldDataOutlastsTheNextStarts(t *testing.T) {
 	var log []LogEpoch
 	for n := range uint64(2 * epochsMax) {
 		e := LogEpoch{ID: fmt.Sprintf("%05d", n), BeganMs: n + 1, RestoredMs: n + 1, AfterIndex: n, StreamsFrom: n}
-		log = append(log, e.following(log))
+		log = append(log, e.following(log, 0))
 	}
 	now, later := log[:epochsMax], log[epochsGiven:][:epochsMax]
 	for index := range uint64(epochsMax) {
@@ -64,9 +64,9 @@ func TestEpochNumbersGrowAcrossARestore(t *testing.T) {
 	for _, wallMs := range []uint64{1, epochNumbersFromMs + 5e9} { // a clock that was never set, or that stands still
 		var log []LogEpoch
 		for _, id := range []string{"first", "lost1", "lost2"} {
-			log = append(log, LogEpoch{ID: id, BeganMs: wallMs}.following(log))
+			log = append(log, LogEpoch{ID: id, BeganMs: wallMs}.following(log, wallMs))
 		}
-		restored := LogEpoch{ID: "again", BeganMs: wallMs, RestoredMs: wallMs}.following(log[:1])
+		restored := LogEpoch{ID: "again", BeganMs: wallMs, RestoredMs: wallMs}.following(log[:1], wallMs)
 		if log[2].Number != log[0].Number+2 || log[2].Branch != "first" ||
 			restored.Number <= log[2].Number || restored.Branch != "again" {
 			t.Errorf("%+v, then %+v", log, restored)
@@ -74,14 +74,22 @@ func TestEpochNumbersGrowAcrossARestore(t *testing.T) {
 	}
 }
 
-func TestTwoRestoresOfOneBackupGetDifferentNumbers(t *testing.T) {
-	restore := func(before []LogEpoch, afterMs uint64) LogEpoch {
-		ms := epochNumbersFromMs + afterMs
-		return LogEpoch{BeganMs: ms, RestoredMs: ms}.following(before)
-	}
-	backup := []LogEpoch{restore(nil, 1000)}
-	if first, second := restore(backup, 5000), restore(backup, 6000); second.Number <= first.Number {
-		t.Errorf("%d, then %d", first.Number, second.Number)
+func TestTheSecondRestoreOfABackupHasTheHighestNumber(t *testing.T) {
+	const year = 365 * 24 * 3600e3
+	for _, backupMs := range []uint64{epochNumbersFromMs + 1000, epochNumbersFromMs + year} {
+		restore := func(before []LogEpoch, afterMs uint64) LogEpoch {
+			wallMs := epochNumbersFromMs + afterMs
+			ms := max(wallMs, backupMs)
+			return LogEpoch{BeganMs: ms, RestoredMs: ms}.following(before, wallMs)
+		}
+		backup := []LogEpoch{restore(nil, 1000)}
+		lost := []LogEpoch{restore(backup, 5000)}
+		for range 3 { // starts within one second
+			lost = append(lost, LogEpoch{BeganMs: lost[0].BeganMs}.following(lost, 0))
+		}
+		if second := restore(backup, 7000); second.Number <= lost[3].Number {
+			t.Errorf("%d, then %d", lost[3].Number, second.Number)
+		}
 	}
 }
 

@@ -46,21 +46,29 @@ type LogEpoch struct {
 // Start is where the epoch before it has ended.
 func (e *LogEpoch) Start() Fork { return Fork{e.AfterIndex, e.AfterMs} }
 
-// following returns e with its number and branch, as the successor of the epochs before. Numbers that are ahead of the
-// clock still grow with it, so that two restores of one backup get different ones.
-func (e LogEpoch) following(before []LogEpoch) LogEpoch {
+// following returns e with its number and branch, as the successor of the epochs before.
+//
+// Two restores of one backup must get different numbers, and the second should be above all that followed the first.
+// So a restore counts the seconds since the last epoch twice. If the log's time is ahead of the wall's, it goes on from
+// the backup's end each time, and only the time of day tells the two apart.
+func (e LogEpoch) following(before []LogEpoch, wallMs uint64) LogEpoch {
+	const day = 24 * 60 * 60
 	seconds := func(ms uint64) int64 { return int64(max(ms, epochNumbersFromMs)-epochNumbersFromMs) / 1000 }
-	number := seconds(e.BeganMs)
+	number, since := seconds(e.BeganMs), int64(0)
 	e.Branch = e.ID
 	if len(before) > 0 {
 		last := before[len(before)-1]
-		number = int64(last.Number) + max(number-seconds(last.BeganMs), 1)
+		since = max(number-seconds(last.BeganMs), 1)
+		number = int64(last.Number) + since
 		if e.RestoredMs == 0 {
 			e.Branch = last.Branch
 		}
 	}
 	if e.RestoredMs != 0 {
-		number += epochNumbersSkip
+		if e.BeganMs > wallMs+jumpMsMin {
+			since = 2 * int64(wallMs/1000%day)
+		}
+		number += epochNumbersSkip + min(since, 2*day)
 	}
 	e.Number = int32(min(max(number, 1), math.MaxInt32))
 	return e
@@ -156,7 +164,7 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
 		epoch.AfterIndex, epoch.RestoredMs = end.Index, epoch.BeganMs
 	}
-	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs())}
+	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
 	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
 	b.epoch.Store(e)
 	b.wakeOwners()

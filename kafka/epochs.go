@@ -149,17 +149,25 @@ func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epo
 	if len(e.log) == 0 {
 		return asked, int64(p.Next()), nil
 	}
-	later := sort.Search(len(e.log), func(i int) bool { return e.number(i) > asked })
+	later := e.after(asked, c.server.broker.RestoreWithin(broker.RestoreRemembered))
 	if later == len(e.log) {
 		return e.present(), int64(p.Next()), nil
 	}
-	fork, err := c.ForkOffset(p, e.log[later].Start())
+	next := &e.log[later]
+	fork, err := c.ForkOffset(p, next.Start())
 	var first uint64 // the job may outlive a call that is cancelled
 	if err == nil {
 		// A consumer may have read records that compaction has removed since. It must not take that for a truncation.
-		err = c.Offload(func(r broker.Reader) (err error) {
-			if first, _, err = c.storedRange(r, p).FirstMessageFrom(fork); err != nil {
-				first = max(fork, p.Floor()) // a fetch will tell of the damage, if the consumer has yet to read there
+		err = c.Offload(func(r broker.Reader) error {
+			stored := c.storedRange(r, p)
+			found, frameMs, damage := stored.FirstMessageFrom(fork)
+			switch {
+			case damage == nil && (found == stored.Next || frameMs > next.AfterMs):
+				first = found
+			case next.RestoredMs != 0: // A fetch will tell of the damage, if the consumer has yet to read there.
+				first = max(fork, p.Floor())
+			default: // Damage has misled the search, and is no sign of a truncation either.
+				first = stored.Next
 			}
 			return nil
 		})
@@ -168,4 +176,14 @@ func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epo
 		return none, none, err
 	}
 	return min(asked, e.number(later-1)), int64(first), nil
+}
+
+// after returns the index of the first epoch that a consumer cannot have read, if it has read the one asked for.
+func (e leaderEpochs) after(asked int32, restore *broker.LogEpoch) int {
+	later := sort.Search(len(e.log), func(i int) bool { return e.number(i) > asked })
+	if restore == nil || later == 0 || e.number(later-1) == asked {
+		return later
+	}
+	// An unknown epoch that is above a recent restore's is of another restore, which this one has taken back.
+	return min(later, sort.Search(len(e.log), func(i int) bool { return e.log[i].Number >= restore.Number }))
 }

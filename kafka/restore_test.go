@@ -121,6 +121,7 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 	want(t, "batches", batchesOf(t, p.fetchInEpoch(now, 0).RecordBatches), fmt.Sprint([]int32{0, first, 2, now}))
 	p.wantEpochEnd("an epoch that was cut", first, first, 2)
 	p.wantEpochEnd("an epoch that was lost", lost, first, 2)
+	p.wantEpochEnd("an epoch of another restore", now+7, first, 2)
 	p.wantEpochEnd("the present epoch", now, now, 5)
 	p.wantEpochEnd("an epoch before all", 0, 0, 0)
 	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(5, now))
