@@ -256,7 +256,9 @@ func TestRootLeavesFilesToTheDirectorysOwner(t *testing.T) {
 		}); i >= 0 {
 			t.Errorf("%s leaves %s to root", args[0], entries[i].Name())
 		}
-		flipBit(t, filepath.Join(dir, "00000000000000000001.aof"), 4300)
+		if args[0] == "restore" {
+			flipBit(t, filepath.Join(dir, "00000000000000000001.aof"), 4300)
+		}
 	}
 }
 
