@@ -66,13 +66,15 @@ func TestACentreListsItsEdges(t *testing.T) {
 			}
 		}
 		testkit.Must(t, r.edge.machines[0].PowerCut())
-		testkit.Eventually(t, "the edge is silent", func() bool {
-			r.centre.machines[0].Pass(6 * time.Minute) // its last request may still be on its way
-			return strings.Contains(string(r.centre.must("GET", "/broker/edges", "").Body), "silent")
-		})
 		labels := fmt.Sprintf(`{direction=%q,name="l",topic=%q}`, direction, edge.Topic)
-		r.centre.wantText("/metrics", "ayder_edge_silent"+labels+" 1")
-		r.centre.wantText("/admin/problems", "the edge l of topic "+edge.Topic+" has been silent")
+		shows := func(path, text string) bool {
+			return strings.Contains(string(r.centre.must("GET", path, "").Body), text)
+		}
+		testkit.Eventually(t, "the list, the metrics and the problems show the edge as silent", func() bool {
+			r.centre.machines[0].Pass(6 * time.Minute) // its last request may arrive at any of these steps
+			return shows("/broker/edges", "silent") && shows("/metrics", "ayder_edge_silent"+labels+" 1") &&
+				shows("/admin/problems", "the edge l of topic "+edge.Topic+" has been silent")
+		})
 		clitest.Must(t, addr, "", "link", "forget", "l", edge.Topic)
 		r.centre.awaitEdges("")
 	}
