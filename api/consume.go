@@ -12,7 +12,24 @@ import (
 )
 
 // consume responds with a page of a partition's messages for a group, or starts streaming them.
-func consume(l *loop, x *exchange) (reply, error) { return l.consume(x, x.nativeSource()) }
+func consume(l *loop, x *exchange) (reply, error) {
+	source := x.nativeSource()
+	if x.wantsBinary() {
+		source.Form = page.Binary
+	}
+	return l.consume(x, source)
+}
+
+func (x *exchange) wantsBinary() bool { return wire.Preferred(x.req.Accept) == wire.PageType }
+
+// limitOf is how many messages a page may have. A binary one costs so little for each that a thousand would leave its
+// reader waiting for round trips.
+func (a *args) limitOf(form page.Form) int {
+	if form == page.Binary {
+		return max(a.limit, min(a.streamLimit, binaryLimitMax))
+	}
+	return a.limit
+}
 
 var errPagesOnly = wire.ErrBadParameter.With("wait_ms and max_bytes do not apply when Accept requests a stream")
 
@@ -48,7 +65,7 @@ func consumeCloudEvents(l *loop, x *exchange) (reply, error) {
 }
 
 func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
-	a, streams := &x.args, source.Form != page.JSON
+	a, streams := &x.args, source.Form.Streams()
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
@@ -68,8 +85,8 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	l.server.broker.UseGroup(a.group)
 	committed, hasCommitted := p.Committed(a.group)
 	pg := &page.Page{
-		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limit, Bytes: a.maxBytes,
-		Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,
+		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limitOf(source.Form),
+		Bytes: a.maxBytes, Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,
 		NoCommit: l.server.options.CommitIsLast.Null(committed),
 	}
 	pg.History = l.server.broker.HistoryOf(p)
@@ -194,7 +211,9 @@ func (l *loop) searchOn(k detachedRequest, pg *page.Page) {
 func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block bool) error {
 	for {
 		pg.Reset(pg.Out)
-		if err := pg.Read(reader, block); err != nil || r.need > 0 || !pg.Missing() {
+		err := pg.Read(reader, block)
+		pg.EndMessages()
+		if err != nil || r.need > 0 || !pg.Missing() {
 			return err
 		}
 		// Going back to the owner would not do: a full rocket topic may move its floor during every such trip.
@@ -222,7 +241,7 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 	if pg.Dialect == page.Feed && logged && pg.LastFrameMs <= l.server.broker.Upgrade().TimeMs {
 		pg.History = broker.History{} // A page that could be read before the upgrade stays the same, byte for byte.
 	}
-	r := reply{status: 200, body: pg.Finish()}
+	r := reply{status: 200, contentType: pg.ContentType(), body: pg.Finish()}
 	switch {
 	case pg.Dialect == page.Feed:
 		r.contentType = wire.LinesType

@@ -95,11 +95,15 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, body: l.body}, nil
 }
 
-// appendAssignment tells a member when to call again, and which partitions to handle.
-func appendAssignment(b []byte, a broker.Assignment) []byte {
+// appendGeneration tells a member when to call again, and with which generation.
+func appendGeneration(b []byte, a broker.Assignment) []byte {
 	b = jsonscan.AppendUintMember(b, "heartbeat_ms", a.HeartbeatMs())
-	b = jsonscan.AppendUintMember(b, "generation", a.Group.Generation())
-	b = appendShares(append(b, `,"assigned":[`...), a.Group, a.Index, true)
+	return jsonscan.AppendUintMember(b, "generation", a.Group.Generation())
+}
+
+// appendAssignment also tells it which partitions to handle.
+func appendAssignment(b []byte, a broker.Assignment) []byte {
+	b = appendShares(append(appendGeneration(b, a), `,"assigned":[`...), a.Group, a.Index, true)
 	b = appendShares(append(b, `],"revoked":[`...), a.Group, a.Index, false)
 	return append(b, ']')
 }

@@ -67,6 +67,7 @@ const (
 const (
 	consumeLimit    = 100      // messages in a page unless asked otherwise
 	consumeLimitMax = 1000     // messages in a page at most
+	binaryLimitMax  = 16 << 10 // and in a binary one
 	consumeBytesMax = 16 << 20 // bytes of a page at most
 	waitMsMax       = 30_000   // wait_ms
 	feedPage        = 1000     // events in a page of a feed unless asked otherwise
@@ -76,6 +77,13 @@ const (
 	typeListMax     = 4 << 10  // bytes of the event types that it wants, or does not
 	kvScanMax       = 20_000   // keys that a page of a list looks at
 	kvFindTries     = 10       // how often a value is looked for that should be there
+)
+
+// Limits of the series of polls (poll_series.go).
+const (
+	seriesBytesMax       = 64 << 20 // of all together
+	seriesPartitionBytes = 1 << 10  // counted for each series and each partition in it, with their subscriptions
+	seriesCheckEvery     = 3 * time.Second
 )
 
 // Limits of rendering (wait_memory.go).

@@ -142,9 +142,12 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	}
 	lp := ps.add(x, at, true)
 	var positions []position
-	if x.poll != nil {
+	switch {
+	case x.poll != nil && x.poll.series != nil:
+		x.poll.series.waiting = lp
+	case x.poll != nil:
 		positions = x.poll.positions
-	} else if x.wait.read.merge != nil {
+	case x.wait.read.merge != nil:
 		positions = x.wait.read.merge.positions
 	}
 	streams := []record.Stream{at.stream}
@@ -222,6 +225,9 @@ func (lp *longPoll) end() bool {
 	delete(l.longPolls.waiting, lp)
 	if w := lp.wait.read.durable; w != nil {
 		w.leave(l.broker)
+	}
+	if lp.poll != nil && lp.poll.series != nil && lp.poll.series.waiting == lp {
+		lp.poll.series.waiting = nil
 	}
 	l.broker.StopTimer(&lp.timer)
 	lp.taker.Cancel()

@@ -33,6 +33,7 @@ type loop struct {
 	movedConns atomic.Int32 // connections that have moved here; their loops count them, so the limit is not exact
 	rendered   int          // bytes of large responses in this turn
 	longPolls  longPolls
+	series     allSeries
 	held       heldRequests
 	tails      tails
 	events     eventWriter
@@ -84,6 +85,7 @@ func newLoop(s *Server, index int) *loop {
 	l.held = heldRequests{loop: l, waiting: map[*heldRequest]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
+	l.series = newAllSeries(l)
 	return l
 }
 
@@ -111,6 +113,7 @@ func (l *loop) endTurn() {
 // TermEnded implements broker.Frontend.
 func (l *loop) TermEnded() {
 	l.endStreams((*eventStream).lostLeader)
+	l.series.endAll()
 	l.longPolls.wakeAll(false)
 }
 

@@ -31,6 +31,11 @@ type assignmentAnswer struct {
 		Committed *uint64 `json:"committed_offset"`
 	}
 	Truncated bool
+	Page      string
+	Resets    []struct {
+		Reason   string
+		From, To uint64
+	}
 }
 
 type place struct {

@@ -2,17 +2,13 @@ package api
 
 import (
 	"cmp"
-	"errors"
 	"slices"
-	"strconv"
 
-	"ayder/api/page"
 	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
 
@@ -27,6 +23,7 @@ type memberPoll struct {
 	waitMaxMs int64              // a third of its session, which must not end while it waits
 	group     *engine.Membership // that positions are of
 	positions []position
+	series    *pollSeries // that it continues; positions then has only the partitions with news
 
 	from []broker.PartitionOffset // where the member continues, although it has not committed that
 	body []byte                   // of a poll that waits, and may have to be passed on to the next leader
@@ -46,6 +43,8 @@ type position struct {
 	start     uint64 // where it would have begun, if it has committed only in other partitions
 	hasStart  bool
 	next      uint64
+	count     int32          // of its messages in a poll's page
+	slot      int32          // among the partitions of a pollSeries
 	floor     uint64         // as of first
 	history   broker.History // that covers end
 }
@@ -62,7 +61,8 @@ func (p *position) reached() uint64 {
 }
 
 // poll is a heartbeat that also returns messages from the member's partitions. Uncommitted messages are delivered
-// again, because the server tracks only the committed position, unless the body says how far the member has read.
+// again, because the server tracks only the committed position, unless the body says how far the member has read,
+// or the poll continues a series.
 //
 // A member that knows its partitions and finds nothing may wait until messages arrive or the group changes. It waits
 // for at most a third of its session, because it sends no heartbeat in the meantime.
@@ -83,6 +83,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if !a.has(pMember) {
 		return reply{}, wire.ErrBadParameter.With("member is required")
 	}
+	continues := a.has(pAfter) && string(a.after) != seriesStart
+	if continues && (len(a.after) == 0 || len(x.poll.from) > 0) {
+		return reply{}, wire.ErrBadParameter.With("after must be start, or the last response's page without offsets")
+	}
 	from, err := l.checkPollOffsets(x) // first, so that a refusal is no heartbeat
 	if err != nil {
 		return reply{}, err
@@ -94,30 +98,36 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	if continues {
+		if x.poll.series, err = l.series.resume(mine, x.poll.known, a.after); err != nil {
+			return reply{}, err
+		}
+	}
 	generation := mine.Group.Generation()
 	if x.poll.group == nil || x.poll.group.Generation() != generation {
-		mine.Group.Assigned(mine.Index, func(_ string, s record.Stream, _ bool) {
-			err = cmp.Or(err, broker.CheckArrived(l.engine.TopicByID(s.Topic)))
-		})
-		if err != nil || l.locate(x, mine, from) {
-			return reply{later: err == nil}, err
+		if later, err := l.locate(x, mine, from); later || err != nil {
+			return reply{later: later}, err
 		}
 	}
 	x.poll.waitMaxMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.waitMaxMs)
 	if some := x.poll.refresh(l.server.broker, a.group); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
-		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
+		return l.awaitMessages(x)
 	}
-	pp := &pollPage{x: l.detach(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
-	pp.page.Base64 = a.b64
-	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
-	list := x.poll.positions
-	if len(list) > 0 {
-		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
-		pp.list = slices.Concat(list[at:], list[:at])
-	}
-	l.at(x.conn.loop, pp.make)
+	l.at(x.conn.loop, l.newPollPage(x, mine).make)
 	return reply{later: true}, nil
+}
+
+// awaitMessages makes a poll wait that has found nothing in its positions.
+func (l *loop) awaitMessages(x *exchange) (reply, error) {
+	if s := x.poll.series; s != nil {
+		s.noteEmpty(x.poll.positions)
+		if s.hasMessages() { // They have come while other loops were asked.
+			x.poll.group = nil
+			return poll(l, x)
+		}
+	}
+	return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 }
 
 // readPollOffsets sets x.poll.from. If it returns reply.later, that happens off the loop and x is rerun.
@@ -172,17 +182,25 @@ func (l *loop) checkPollOffsets(x *exchange) (map[record.Stream]uint64, error) {
 	return from, nil
 }
 
-// locate finds the member's partitions and the group's committed offsets in them. It returns true if x will be rerun
-// for that.
-func (l *loop) locate(x *exchange, mine broker.Assignment, from map[record.Stream]uint64) (later bool) {
+// locate finds the partitions that a poll reads, and the group's committed offsets in them. It returns true if x will
+// be rerun for that.
+func (l *loop) locate(x *exchange, mine broker.Assignment, from map[record.Stream]uint64) (later bool, err error) {
 	var list []position
-	mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
-		if kept {
-			list = append(list, position{topic: topic, stream: s, from: from[s]})
-		}
-	})
+	if s := x.poll.series; s != nil {
+		list = s.news(x.args.waitMs > 0)
+	} else {
+		mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
+			err = cmp.Or(err, broker.CheckArrived(l.engine.TopicByID(s.Topic)))
+			if kept {
+				list = append(list, position{topic: topic, stream: s, from: from[s]})
+			}
+		})
+	}
+	if err != nil {
+		return false, err
+	}
 	x.poll.group, x.poll.positions = mine.Group, list
-	return l.askOwners(x, []byte(mine.Group.Name()), list)
+	return len(list) > 0 && l.askOwners(x, []byte(mine.Group.Name()), list), nil
 }
 
 // askOwners fills in what only a partition's own loop may read. It returns true if x will be rerun once the other loops
@@ -249,114 +267,5 @@ func (mp *memberPoll) ready(l *loop) bool {
 }
 
 func hasMessages(e *engine.Engine, list []position) bool {
-	return slices.ContainsFunc(list, func(p position) bool {
-		at := e.Partition(p.stream)
-		return at != nil && at.Next() > p.first
-	})
-}
-
-// pollPage is the response to a poll under construction, on or off the connection's loop.
-type pollPage struct {
-	x            detachedRequest
-	assignment   broker.Assignment
-	page         page.Page
-	list         []position // in the order in which they are read
-	limit, bytes int
-}
-
-func (pp *pollPage) make() {
-	l := pp.x.conn.loop
-	memory := pp.x.conn.memory.begin(l)
-	pp.page.Limiter, pp.page.Out = memory, l.body
-	err := pp.read(l.broker.Reader(), false)
-	l.body, err = pp.page.Out, memory.check(pp.page.Count, err)
-	if err == broker.ErrCold {
-		err = memory.offload(l, renderJob{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
-			if err = cmp.Or(memory.check(pp.page.Count, err), pp.damage(l)); err != nil {
-				l.refuseDetached(pp.x, err)
-			} else {
-				l.finishRendered(pp.x, reply{status: 200, body: pp.finish(l)})
-			}
-		})
-	} else if err == nil {
-		l.body = pp.finish(l)
-		l.responder.finish(pp.x.conn, &pp.x.meta, 0, &reply{status: 200, body: l.body})
-	}
-	if err != nil {
-		l.refuseDetached(pp.x, err)
-	}
-}
-
-// read shares the page among the partitions that have messages.
-func (pp *pollPage) read(r broker.Reader, block bool) error {
-	pg, left := &pp.page, 0
-	pg.Reset(pg.Out)
-	for _, p := range pp.list {
-		if p.first < p.end {
-			left++
-		}
-	}
-	for i := range pp.list {
-		p := &pp.list[i]
-		p.next = p.first
-		if p.first >= p.end || pg.Count >= pp.limit {
-			continue
-		}
-		pg.Stream = p.stream
-		pg.Topic = p.topic
-		pg.Next = p.first
-		pg.End = p.end
-		pg.Limit = pg.Count + (pp.limit-pg.Count+left-1)/left
-		pg.Bytes = len(pg.Out) + (pp.bytes-len(pg.Out)+left-1)/left
-		left--
-		if err := pg.Read(r, block); err != nil {
-			return err
-		}
-		p.next = pg.Next
-	}
-	pg.Bytes = pp.bytes
-	if !block && pp.x.conn.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
-		return broker.ErrCold // only a read that may block can tell that a message is missing
-	}
-	return nil
-}
-
-// stuck reports that the page is empty although p has messages. So damage does not hold up other partitions.
-func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end }
-
-// damage is why the page is empty, unless its messages were deleted meanwhile. The member would poll in vain for ever.
-func (pp *pollPage) damage(l *loop) error {
-	for _, p := range pp.list {
-		if !pp.stuck(p) {
-			continue
-		}
-		if err := l.server.broker.WhyMissing(p.stream, p.next); errors.Is(err, problem.Damaged) {
-			return err
-		}
-	}
-	return nil
-}
-
-// finish ends the page with the member's position in each partition, and returns it.
-func (pp *pollPage) finish(l *loop) []byte {
-	pg := &pp.page
-	l.consumed(pg.Count, pg.Payload)
-	b := append(jsonscan.AppendUintMember(append(pg.Out, ']'), "count", uint64(pg.Count)), `,"partitions":[`...)
-	truncated := false
-	var resets []problem.Reset
-	for i, p := range pp.list {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = jsonscan.AppendUintMember(appendPlace(append(b, '{'), p.topic, p.stream.Partition), "next_offset", p.next)
-		if p.has && !l.server.options.CommitIsLast.Null(p.committed) {
-			b = jsonscan.AppendUintMember(b, "committed_offset", l.server.options.CommitIsLast.Out(p.committed))
-		} else {
-			b = append(b, `,"committed_offset":null`...)
-		}
-		b, truncated = append(pp.x.given(p.history).AppendMember(b), '}'), truncated || p.next < p.end
-		resets = l.server.broker.AppendSkipped(resets, p.stream, p.reached(), p.floor, p.next)
-	}
-	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), truncated), resets)
-	return append(appendAssignment(b, pp.assignment), '}')
+	return slices.ContainsFunc(list, func(p position) bool { return reachesBeyond(e, p.stream, p.first) })
 }

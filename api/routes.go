@@ -27,7 +27,7 @@ var (
 	lineParams    = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
 		pKey, pKeyPrefix, pHeader)
-	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait)
+	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
 	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)

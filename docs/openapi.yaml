@@ -284,7 +284,7 @@ paths:
           description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
           schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
         - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
-        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
@@ -303,6 +303,7 @@ paths:
           description: A page or a stream
           content:
             application/json: {schema: {$ref: '#/components/schemas/Page'}}
+            application/vnd.ayder.page: {schema: {$ref: '#/components/schemas/BinaryPage'}}
             text/event-stream: {schema: {type: string}}
             application/x-ndjson: {schema: {type: string}}
         '304': {description: The page matches `If-None-Match`. Every page with messages has an `ETag`}
@@ -1956,12 +1957,17 @@ paths:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/after_page'
+        - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       responses:
-        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
+        '200':
+          description: A page
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Polled'}}
+            application/vnd.ayder.page: {schema: {$ref: '#/components/schemas/BinaryPage'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     post:
@@ -1975,7 +1981,8 @@ paths:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/after_page'
+        - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
@@ -2000,7 +2007,11 @@ paths:
                       offset: {type: integer, format: int64, minimum: 0, description: the next one to read}
                       history: {$ref: '#/components/schemas/History'}
       responses:
-        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
+        '200':
+          description: A page
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Polled'}}
+            application/vnd.ayder.page: {schema: {$ref: '#/components/schemas/BinaryPage'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics:
@@ -3243,6 +3254,14 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    after_page:
+      name: after
+      in: query
+      description: |
+        `start` begins a series of polls. The `page` of its last response goes on after that page, whatever has been committed, and takes no `offsets`.
+        If a response is lost, send the same value again. 409 `page_unknown` says that the series has ended, with its generation, its leader,
+        or a whole session without a poll: begin another, with `offsets` for what you have read but not committed.
+      schema: {type: string, minLength: 1}
     clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
@@ -3876,8 +3895,10 @@ components:
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that it must stop handling before it acknowledges this generation}
     Polled:
       type: object
-      required: [messages, count, partitions, truncated, heartbeat_ms, generation, assigned, revoked]
+      required: [messages, count, partitions, truncated, heartbeat_ms, generation]
+      description: A page that continues a series lists only the `partitions` whose `next_offset` has moved. All other pages list each of the member's, and have `assigned` and `revoked`.
       properties:
+        page: {type: string, description: 'send it as `after`. It is there if the poll had `after`, unless the server has no memory for another series'}
         messages:
           type: array
           items:
@@ -3901,6 +3922,16 @@ components:
         generation: {type: integer, format: int64}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
+    BinaryPage:
+      type: string
+      contentMediaType: application/vnd.ayder.page
+      description: |
+        A page without JSON or base64 around its messages, for a client whose `Accept` prefers this type. Numbers are little-endian. In order:
+
+        1. `u32` count of messages, and `u32` size of the next part.
+        2. Each message's key, value and extra, with nothing between them. Extra is empty, or a JSON object with the members `deliver_at_ms`, `headers` and `header_pairs`, as in a JSON page.
+        3. A row of 32 bytes for each message: `u64` offset, `u64` ts_ms, the `u32` lengths of key, value and extra, and `u32` flags. Flag 1 says that it has a key, and flag 2 that its value is null. Ignore other flags.
+        4. Up to the end of the body, the JSON page without `messages`. In a poll's, each entry of `partitions` has the `count` of its messages, which come in the order of those entries.
     GroupLost:
       type: integer
       format: int64
@@ -4359,6 +4390,7 @@ components:
             - unknown_group # 404
             - unknown_member # 409
             - fenced # 409
+            - page_unknown # 409
             - diverged # 409
             - group_active # 409
             - unauthorized # 401

@@ -33,13 +33,18 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 		b = AppendBytes(b, "key", m.Key, pg.Base64)
 	}
 	b = append(b, pg.timeMember(m.TimeMs)...)
+	return append(appendExtra(b, m), '}')
+}
+
+// appendExtra appends the members that most messages lack.
+func appendExtra(b []byte, m *record.Record) []byte {
 	if m.DeliverAtMs != 0 {
 		b = jsonscan.AppendUintMember(b, "deliver_at_ms", m.DeliverAtMs)
 	}
 	if len(m.Headers) > 0 {
 		b = headerjson.Append(b, m.Headers)
 	}
-	return append(b, '}')
+	return b
 }
 
 // AppendDelivery renders a message that a queue group hands out: as in a page, with its attempt and receipt.
@@ -97,11 +102,26 @@ func AppendBytes(b []byte, name string, v []byte, b64 bool) []byte {
 const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,`+
 	`"truncated":false,"history":""`+followerMember+"}\n") + broker.HistoryBytesMax
 
+// WithCount returns the messages, and the first of the members that follow them.
+func (pg *Page) WithCount() []byte {
+	opening := `],"count":`
+	if pg.Form == Binary {
+		opening = `{"count":`
+	}
+	return strconv.AppendInt(append(pg.Out, opening...), int64(pg.Count), 10)
+}
+
+// ContentType is that of a Native page. It is empty for JSON, which is the default.
+func (pg *Page) ContentType() string {
+	if pg.Form == Binary {
+		return wire.PageType
+	}
+	return ""
+}
+
 // finishNative closes the page.
 func (pg *Page) finishNative() []byte {
-	b := append(pg.Out, `],"count":`...)
-	b = strconv.AppendInt(b, int64(pg.Count), 10)
-	b = jsonscan.AppendUintMember(b, "next_offset", pg.Next)
+	b := jsonscan.AppendUintMember(pg.WithCount(), "next_offset", pg.Next)
 	if pg.NoCommit {
 		b = append(b, `,"committed_offset":null`...)
 	} else {
@@ -150,6 +170,9 @@ func (pg *Page) Tag() string {
 	}
 	if pg.Follower {
 		b = append(b, 'f')
+	}
+	if pg.Form == Binary {
+		b = append(b, 'b')
 	}
 	return string(append(b, '"'))
 }

@@ -1,5 +1,6 @@
-// Package page renders stored messages for consumers: as one response or as a chunk of a stream, in Ayder's own JSON,
-// as CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times slower.
+// Package page renders stored messages for consumers: as one response or as a chunk of a stream, in Ayder's own JSON
+// or binary form, as CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times
+// slower.
 package page
 
 import (
@@ -22,7 +23,11 @@ const (
 	JSON   Form = iota // one JSON value
 	Events             // server-sent events
 	Lines              // a JSON value per line
+	Binary             // see binary.go; only for the Native dialect, and one partition at a time
 )
+
+// Streams reports whether an answer in this form has no end of its own.
+func (f Form) Streams() bool { return f == Events || f == Lines }
 
 // Dialect is how a message looks, and how an answer ends.
 type Dialect uint8
@@ -93,10 +98,11 @@ type Page struct {
 	LastFrameMs uint64 // the time of the frame with the last message in Out
 	Ends        []Mark // one for each message
 
-	skipped       int    // bytes of the messages that Filter has left out
-	partitionText []byte // `,"partition":N,`
-	timeMs        uint64 // what timeText says
-	timeText      []byte // `,"ts_ms":N`
+	skipped       int     // bytes of the messages that Filter has left out
+	partitionText []byte  // `,"partition":N,`
+	timeMs        uint64  // what timeText says
+	timeText      []byte  // `,"ts_ms":N`
+	table         *[]byte // of a Binary page, until EndMessages
 	scanner       *jsonscan.Scanner
 	message       record.Record
 }
@@ -112,6 +118,8 @@ func (pg *Page) Reset(buf []byte) {
 	pg.Payload = 0
 	pg.skipped = 0
 	switch {
+	case pg.Form == Binary:
+		pg.beginBinary()
 	case pg.Form != JSON:
 	case pg.Dialect == CloudEvents:
 		pg.Out = append(pg.Out, '[')
@@ -177,6 +185,9 @@ func (pg *Page) section(s record.Section) bool {
 func (pg *Page) append(offset uint64, m *record.Record) bool {
 	if !pg.Filter.passes(m) {
 		return pg.skip(m)
+	}
+	if pg.Form == Binary {
+		return pg.appendBinary(offset, m)
 	}
 	if pg.Count > 0 && pg.Bytes < len(pg.Out)+len(m.Key)+len(m.Value)+pageEndBytes {
 		return false // in any encoding; whether it fits in this one is known once it is rendered

@@ -12,6 +12,7 @@ const (
 	JSONType   = "application/json"
 	EventsType = "text/event-stream"
 	LinesType  = "application/x-ndjson"
+	PageType   = "application/vnd.ayder.page"
 )
 
 // weighted yields the elements of a list such as Accept, each with its quality in thousandths.
@@ -26,13 +27,13 @@ func weighted(field []byte) iter.Seq2[[]byte, int] {
 	}
 }
 
-// Preferred returns whichever of the three media types an Accept field ranks highest, the first listed on a tie (RFC
+// Preferred returns whichever of those media types an Accept field ranks highest, the first listed on a tie (RFC
 // 9110 section 12.5.1). A stream goes only to a client that names its type: one that sends "*/*" expects a response
 // that ends. All others get JSON, because a 406 helps nobody.
 func Preferred(accept []byte) string {
 	best, quality := JSONType, 0
 	for name, q := range weighted(accept) {
-		for _, offered := range [...]string{JSONType, EventsType, LinesType} {
+		for _, offered := range [...]string{JSONType, EventsType, LinesType, PageType} {
 			if q > quality && httpparse.EqualFold(name, offered) {
 				best, quality = offered, q
 			}

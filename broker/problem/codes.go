@@ -59,6 +59,7 @@ var (
 	StaleReceipt = fromState("stale_receipt",
 		"The job has had a verdict already, or has since been handed out again, given up or cancelled")
 	Fenced           = fromState("fenced", "The partition is not assigned to this member in that generation")
+	PageUnknown      = fromState("page_unknown", "The series of polls has ended; begin another with after=start")
 	Diverged         = fromState("diverged", "The position is from before a restore, or of another topic; see resets")
 	GroupActive      = fromState("group_active", "The group has live members")
 	FewerPartitions  = fromState("fewer_partitions", "A topic's partition count cannot be reduced")

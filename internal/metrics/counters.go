@@ -25,10 +25,12 @@ type Counters struct {
 	MembersExpired   atomic.Uint64 // members of groups that were not heard of for too long
 	AtomicRequests   atomic.Uint64 // atomic requests whose conditions held
 	AtomicRounds     atomic.Uint64 // times that loops were held to write one frame together
+	SeriesRefused    atomic.Uint64 // polls that began no series, for lack of memory
 
 	Streams atomic.Int64 // answers without an end that are open
 	Waiting atomic.Int64 // long-polls that wait for messages
 	Held    atomic.Int64 // requests that wait for a leader, or for a write that they must see
+	Series  atomic.Int64 // series of polls
 
 	// requests counts answers, route-major: route*statusKinds + kind of status.
 	requests []atomic.Uint64

@@ -1,0 +1,170 @@
+package api
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/internal/jsonscan"
+)
+
+// pollPage is the response to a poll under construction, on or off the connection's loop.
+type pollPage struct {
+	x            detachedRequest
+	assignment   broker.Assignment
+	page         page.Page
+	list         []position // in the order in which they are read
+	limit, bytes int
+	inSeries     *seriesPage // nil: the poll has asked for none, or there is no memory for it
+	onlyNews     bool        // the member has the rest from an earlier page
+}
+
+// newPollPage runs on the Catalogue's loop.
+func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
+	a, series := &x.args, x.poll.series
+	pp := &pollPage{x: l.detach(x), assignment: mine, bytes: l.pageBytes(a.maxBytes), onlyNews: series != nil}
+	pp.page.Base64 = a.b64
+	if x.wantsBinary() {
+		pp.page.Form = page.Binary
+	}
+	pp.limit = a.limitOf(pp.page.Form)
+	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
+	if list := x.poll.positions; len(list) > 0 {
+		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
+		pp.list = slices.Concat(list[at:], list[:at])
+	}
+	if series == nil && a.has(pAfter) {
+		series = l.series.begin(mine, pp.list)
+	}
+	if series != nil {
+		pp.inSeries = series.nextPage(pp.list)
+	}
+	return pp
+}
+
+func (pp *pollPage) make() {
+	l := pp.x.conn.loop
+	memory := pp.x.conn.memory.begin(l)
+	pp.page.Limiter, pp.page.Out = memory, l.body
+	err := pp.read(l.broker.Reader(), false)
+	l.body, err = pp.page.Out, memory.check(pp.page.Count, err)
+	if err == broker.ErrCold {
+		err = memory.offload(l, renderJob{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
+			if err = cmp.Or(memory.check(pp.page.Count, err), pp.damage(l)); err != nil {
+				l.refuseDetached(pp.x, err)
+			} else {
+				l.finishRendered(pp.x, pp.finish(l))
+			}
+		})
+	} else if err == nil {
+		r := pp.finish(l)
+		l.body = r.body
+		l.responder.finish(pp.x.conn, &pp.x.meta, 0, &r)
+	}
+	if err != nil {
+		l.refuseDetached(pp.x, err)
+	}
+}
+
+// read shares the page among the partitions that have messages.
+func (pp *pollPage) read(r broker.Reader, block bool) error {
+	pg, left := &pp.page, 0
+	pg.Reset(pg.Out)
+	defer pg.EndMessages()
+	for _, p := range pp.list {
+		if p.first < p.end {
+			left++
+		}
+	}
+	for i := range pp.list {
+		p := &pp.list[i]
+		p.next, p.count = p.first, 0
+		if p.first >= p.end || pg.Count >= pp.limit {
+			continue
+		}
+		pg.Stream = p.stream
+		pg.Topic = p.topic
+		pg.Next = p.first
+		pg.End = p.end
+		pg.Limit = pg.Count + (pp.limit-pg.Count+left-1)/left
+		pg.Bytes = pg.Size() + (pp.bytes-pg.Size()+left-1)/left
+		left--
+		before := pg.Count
+		if err := pg.Read(r, block); err != nil {
+			return err
+		}
+		p.next, p.count = pg.Next, int32(pg.Count-before)
+	}
+	pg.Bytes = pp.bytes
+	if !block && pp.x.conn.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
+		return broker.ErrCold // only a read that may block can tell that a message is missing
+	}
+	return nil
+}
+
+// stuck reports that the page is empty although p has messages. So damage does not hold up other partitions.
+func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end }
+
+// damage is why the page is empty, unless its messages were deleted meanwhile. The member would poll in vain for ever.
+func (pp *pollPage) damage(l *loop) error {
+	for _, p := range pp.list {
+		if !pp.stuck(p) {
+			continue
+		}
+		if err := l.server.broker.WhyMissing(p.stream, p.next); errors.Is(err, problem.Damaged) {
+			return err
+		}
+	}
+	return nil
+}
+
+// finish ends the page with the member's position in each partition.
+func (pp *pollPage) finish(l *loop) reply {
+	pg := &pp.page
+	l.consumed(pg.Count, pg.Payload)
+	b := append(pg.WithCount(), `,"partitions":[`...)
+	truncated, empty := false, len(b)
+	var resets []problem.Reset
+	for i := range pp.list {
+		p := &pp.list[i]
+		truncated = truncated || p.next < p.end
+		if pp.onlyNews && p.next <= p.from {
+			continue
+		}
+		if len(b) > empty {
+			b = append(b, ',')
+		}
+		b = pp.appendPosition(b, p, l.server.options.CommitIsLast)
+		resets = l.server.broker.AppendSkipped(resets, p.stream, p.reached(), p.floor, p.next)
+	}
+	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), truncated), resets)
+	if pp.inSeries != nil {
+		b = append(append(append(b, `,"page":"`...), pp.inSeries.token...), '"')
+		pp.inSeries.sent.Store(true)
+	}
+	if pp.onlyNews {
+		b = appendGeneration(b, pp.assignment)
+	} else {
+		b = appendAssignment(b, pp.assignment)
+	}
+	return reply{status: 200, contentType: pg.ContentType(), body: append(b, '}')}
+}
+
+func (pp *pollPage) appendPosition(b []byte, p *position, commits wire.CommitIsLast) []byte {
+	b = appendPlace(append(b, '{'), p.topic, p.stream.Partition)
+	if pp.page.Form == page.Binary {
+		b = jsonscan.AppendUintMember(b, "count", uint64(p.count))
+	}
+	b = jsonscan.AppendUintMember(b, "next_offset", p.next)
+	if p.has && !commits.Null(p.committed) {
+		b = jsonscan.AppendUintMember(b, "committed_offset", commits.Out(p.committed))
+	} else {
+		b = append(b, `,"committed_offset":null`...)
+	}
+	return append(pp.x.given(p.history).AppendMember(b), '}')
+}

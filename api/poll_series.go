@@ -1,0 +1,203 @@
+package api
+
+import (
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// seriesStart is the value of after that begins a series.
+const seriesStart = "start"
+
+// pollSeries lets each poll of a member go on after the last page, so that neither the request, the response nor the
+// work between them concerns a partition without news (docs/decisions/0037-commits-leave-the-path-of-a-message.md).
+//
+// It is only a cache of what the member knows, and lives on the Catalogue's loop, for one generation and one term. So
+// its offsets need no history.
+type pollSeries struct {
+	all        *allSeries
+	key        seriesKey
+	generation uint64
+	partitions []broker.Watched[seriesPartition]
+	watch      broker.Watch[seriesPartition]
+
+	after   string      // the token of the page that partitions are after; empty before the second poll
+	latest  *seriesPage // which the member may or may not have got; may be nil
+	waiting *longPoll
+
+	usedAt, idleMax int64
+	timer           broker.Timer
+}
+
+// seriesKey has the keys of membership and member.
+type seriesKey struct{ group, member string }
+
+type seriesPartition struct {
+	position        // only its names, slot and from
+	emptyTo  uint64 // no message for the member is below this, which the group's offset or a gap may put beyond from
+}
+
+// seriesPage is where a page ends. Another goroutine fills in list, and then sets sent.
+type seriesPage struct {
+	token string
+	list  []position
+	sent  atomic.Bool
+}
+
+// allSeries are those of one loop.
+type allSeries struct {
+	loop       *loop
+	byMember   map[seriesKey]*pollSeries
+	partitions int    // of all together
+	tokens     uint64 // the last one
+}
+
+func newAllSeries(l *loop) allSeries {
+	// A token of another node, or from before a restart, must not pass for one of these.
+	return allSeries{loop: l, byMember: map[seriesKey]*pollSeries{}, tokens: rand.Uint64()}
+}
+
+func seriesKeyOf(mine broker.Assignment) seriesKey {
+	return seriesKey{mine.Group.Key(), mine.Member.ID}
+}
+
+// begin replaces a member's series by one over these positions. It returns nil if there is no memory for that.
+func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries {
+	l, key := all.loop, seriesKeyOf(mine)
+	if old := all.byMember[key]; old != nil {
+		old.end()
+	}
+	most := l.server.broker.Options().Memory.Share(seriesBytesMax) / seriesPartitionBytes
+	if all.partitions+len(all.byMember)+len(list) >= most {
+		l.counters.SeriesRefused.Add(1)
+		return nil
+	}
+	s := &pollSeries{
+		all: all, key: key, generation: mine.Group.Generation(), usedAt: l.net.Now(),
+		idleMax: int64(mine.Member.SessionMs) * 1e6, partitions: make([]broker.Watched[seriesPartition], len(list)),
+	}
+	s.watch = broker.Watch[seriesPartition]{Loop: l.broker, Notify: s.notify}
+	for i := range list {
+		p := &list[i]
+		p.slot = int32(i)
+		s.partitions[i].Value.position = position{topic: p.topic, stream: p.stream, slot: p.slot, from: p.from}
+		s.watch.Add(&s.partitions[i], p.stream)
+	}
+	all.byMember[key] = s
+	all.partitions += len(list)
+	l.counters.Series.Add(1)
+	s.check(s.usedAt)
+	return s
+}
+
+// resume returns a member's series, moved to the end of the page with that token. The token before the latest is valid
+// too, because a response may have been lost.
+func (all *allSeries) resume(mine broker.Assignment, known uint64, token []byte) (*pollSeries, error) {
+	s := all.byMember[seriesKeyOf(mine)]
+	switch {
+	case s == nil || s.generation != mine.Group.Generation() || s.generation != known:
+		return nil, problem.PageUnknown
+	case s.latest != nil && s.latest.token == string(token) && s.latest.sent.Load():
+		for i := range s.latest.list {
+			p := &s.latest.list[i]
+			at := &s.partitions[p.slot].Value
+			at.from = max(at.from, p.next)
+		}
+		s.after, s.latest = s.latest.token, nil
+	case s.after != string(token):
+		return nil, problem.PageUnknown
+	}
+	s.usedAt = all.loop.net.Now()
+	return s, nil
+}
+
+func (all *allSeries) endAll() {
+	for _, s := range all.byMember {
+		s.end()
+	}
+}
+
+// news returns the partitions that have grown beyond the last page. The watch may hear of a message a few turns after
+// its producer has, which only a poll that waits can afford.
+func (s *pollSeries) news(waits bool) (list []position) {
+	e := s.all.loop.engine
+	for i := 0; !waits && i < len(s.partitions); i++ {
+		if p := &s.partitions[i]; reachesBeyond(e, p.Value.stream, p.Value.from) {
+			s.watch.List(p)
+		}
+	}
+	s.watch.Sift(func(p *seriesPartition) bool {
+		grown := reachesBeyond(e, p.stream, p.from)
+		if grown {
+			list = append(list, p.position)
+		}
+		return grown
+	})
+	return list
+}
+
+// noteEmpty keeps partitions that have grown, but have nothing for the member, from ending its wait.
+func (s *pollSeries) noteEmpty(list []position) {
+	for i := range list {
+		s.partitions[list[i].slot].Value.emptyTo = list[i].first
+	}
+}
+
+func (s *pollSeries) hasMessages() (some bool) {
+	s.watch.Sift(func(p *seriesPartition) bool {
+		some = some || s.hasMessagesIn(p)
+		return true
+	})
+	return some
+}
+
+func (s *pollSeries) hasMessagesIn(p *seriesPartition) bool {
+	return reachesBeyond(s.all.loop.engine, p.stream, max(p.from, p.emptyTo))
+}
+
+func (s *pollSeries) notify(p *seriesPartition) {
+	if s.waiting != nil && s.hasMessagesIn(p) {
+		s.waiting.wake(false)
+	}
+}
+
+// reachesBeyond reports whether a partition's end is above an offset. A deleted one has no end.
+func reachesBeyond(e *engine.Engine, s record.Stream, offset uint64) bool {
+	at := e.Partition(s)
+	return at != nil && at.Next() > offset
+}
+
+// nextPage notes the page that is about to be made of list.
+func (s *pollSeries) nextPage(list []position) *seriesPage {
+	s.all.tokens++
+	s.latest = &seriesPage{token: strconv.FormatUint(s.all.tokens, 16), list: list}
+	return s.latest
+}
+
+// check ends a series that cannot go on, or is not used.
+func (s *pollSeries) check(at int64) {
+	l := s.all.loop
+	m := l.broker.Shard().Memberships().Get([]byte(s.key.group))
+	if m == nil || m.Generation() != s.generation || at-s.usedAt > s.idleMax {
+		s.end()
+		return
+	}
+	l.broker.SetTimer(&s.timer, at+int64(seriesCheckEvery), s.check)
+}
+
+// end frees the series. A poll that still waits in it is answered when its time is up.
+func (s *pollSeries) end() {
+	all := s.all
+	delete(all.byMember, s.key)
+	all.partitions -= len(s.partitions)
+	all.loop.counters.Series.Add(-1)
+	all.loop.broker.StopTimer(&s.timer)
+	for i := range s.partitions {
+		s.watch.Remove(&s.partitions[i])
+	}
+}
