@@ -23,6 +23,7 @@ type ack struct {
 	offset        uint64 // of a key: its cas
 	formatWarning string // about the format of its body
 	refusal       error  // the answer, if the batch that it counts on is committed
+	lingerUntil   int64  // of ackCommit: see broker.Waiter
 
 	// Of ackDurable, whose answer is known beforehand.
 	status              int
@@ -102,6 +103,9 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	parked.conn = x.conn
 	parked.appended = now()
 	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackSplit || x.flags&inParts != 0
+	if a.lingerUntil != 0 {
+		w.LingerUntil = &parked.lingerUntil
+	}
 	l.broker.Park(b, w)
 	return reply{later: true}, nil
 }
@@ -137,6 +141,10 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
 	if err == nil {
 		err = a.refusal
+	}
+	if a.lingerUntil > a.appended {
+		a.appended = min(a.lingerUntil, now())
+		a.leaveOutWait(a.appended)
 	}
 	if render := a.large; err == nil && render != nil {
 		a.large = nil

@@ -31,7 +31,7 @@ type args struct {
 
 	// Of writes.
 	key, idem, textColumns       []byte
-	timeoutMs                    int64
+	timeoutMs, lingerMs          int64
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool

@@ -16,6 +16,7 @@ type call struct {
 	x            detachedRequest
 	cancel       func()
 	waits        bool        // it is a long poll
+	lingerNs     int64       // how long it has lingered; of a relay, how long it may
 	profiles     bool        // it records the process, so it must not run twice, nor hold up a shutdown
 	lines        bool        // the client accepts lines of progress
 	streaming    bool        // some have been sent
@@ -84,6 +85,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 			l.calls--
 			c.x.conn.memory.adopt(claim) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
+			c.lingerNs = r.LingerNs
 			c.finish(l, &response, r.CommitNs, err)
 		})
 	}()
@@ -116,12 +118,14 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	}
 }
 
-// leaveOutWait keeps a long poll's wait out of the timings.
+// leaveOutWait keeps a long poll's wait, or a commit's linger, out of the timings.
 func (c *call) leaveOutWait() {
 	x := c.x
 	at := now()
 	if c.waits {
 		x.leaveOutWait(at)
+	} else if c.lingerNs > 0 {
+		x.leaveOutWait(min(x.started+c.lingerNs, at))
 	}
 }
 

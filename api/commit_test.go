@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"ayder/test/testkit"
 )
 
 func TestCommitOfSeveralPartitions(t *testing.T) {
@@ -73,4 +76,32 @@ func TestCommitOfTheLargestTopic(t *testing.T) {
 		offsets = append(offsets, fmt.Sprintf(`{"topic":%q,"partition":%d,"offset":0}`, topic, p))
 	}
 	f.expect(200, "POST", "/broker/groups/g/commit", `{"offsets":[`+strings.Join(offsets, ",")+`]}`)
+}
+
+func TestALingerIsWaitedForAndNotTimed(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		const linger = 50 * time.Millisecond
+		f.create(2)
+		offset := 0
+		for path, body := range map[string]string{
+			"/broker/commit":          `{"group":"g","topic":"t","partition":1,"offset":%d}`,
+			"/broker/groups/g/commit": `{"offsets":[{"topic":"t","partition":1,"offset":%d}]}`,
+		} {
+			testkit.Eventually(t, path+" to take longer than its linger, and be timed as shorter", func() bool {
+				f.put(1, "a")
+				offset++
+				began := time.Now()
+				_, _, header := f.raw("POST", path+"?linger_ms=50", fmt.Sprintf(body, offset))
+				took, timed := time.Since(began), time.Duration(0)
+				f.answersWith("GET /broker/consume/t/g/1", 200, fmt.Sprint(`"committed_offset":`, offset))
+				for stage := range strings.SplitSeq(header.Get("Server-Timing"), ",") {
+					_, ms, _ := strings.Cut(stage, ";dur=")
+					d, err := time.ParseDuration(ms + "ms")
+					testkit.Must(t, err)
+					timed += d
+				}
+				return timed < linger && linger <= took
+			})
+		}
+	})
 }

@@ -57,7 +57,11 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	if got.Changed {
 		w.Concern = l.broker.CommandConcern()
 	}
-	return l.acks.acknowledge(x, got.Batch, &ack{kind: ackCommit, duplicate: !got.Changed}, w)
+	a := ack{kind: ackCommit, duplicate: !got.Changed}
+	if x.args.lingerMs > 0 {
+		a.lingerUntil = x.complete + x.args.lingerMs*1e6
+	}
+	return l.acks.acknowledge(x, got.Batch, &a, w)
 }
 
 // commitRequest reads and checks the body.

@@ -70,6 +70,7 @@ const (
 	binaryLimitMax  = 16 << 10 // and in a binary one
 	consumeBytesMax = 16 << 20 // bytes of a page at most
 	waitMsMax       = 30_000   // wait_ms
+	lingerMsMax     = 1000     // linger_ms
 	feedPage        = 1000     // events in a page of a feed unless asked otherwise
 	feedPageMax     = 10_000   // events in a page of a feed at most
 	cursorBytesMax  = 128      // a feed's token or cursor

@@ -33,6 +33,7 @@ const (
 	pDelay
 	pDeliverAt
 	pDedupe
+	pLinger
 
 	pEnvelope
 	pRoute
@@ -121,6 +122,7 @@ var paramTable = [paramCount]struct {
 	pDelay:     {"delay_ms", as(wantDuration(0, wire.DelayMsMax), (*args).putDelay)},
 	pDeliverAt: {"deliver_at_ms", asUnixMs(wire.DeliverAtMsMax, func(a *args, ms uint64) { a.deliverAtMs = ms })},
 	pDedupe:    {"dedupe", asBool(func(a *args, on bool) { a.dedupe = on })},
+	pLinger:    {"linger_ms", asDuration(0, lingerMsMax, func(a *args, ms uint64) { a.lingerMs = int64(ms) })},
 
 	// Of batches of lines, and their writers.
 	pEnvelope: {"envelope", asBool(func(a *args, on bool) { a.envelope = on })},

@@ -91,6 +91,7 @@ func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	x.conn.memory.release() // nothing is held while the leader works
 	r.x = l.detach(x)
 	r.waits = x.args.waitMs > 0
+	r.lingerNs = x.args.lingerMs * 1e6
 	r.chunkTaken = make(chan struct{}, 1)
 	r.x.flags |= relayed
 	client.Waited = time.Duration(now() - x.wait.since)

@@ -20,6 +20,7 @@ import (
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
 // if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also batch_linger.go).
+// A batch with nothing but offset commits may wait for another write (batch_commits.go).
 type batcher struct {
 	loop   *Loop
 	log    Log
@@ -35,6 +36,7 @@ type batcher struct {
 	begun           uint32          // batches, for round robin
 	begunAt         int64           // when the last began, by the loop's clock
 	oldestPendingMs atomic.Uint64   // read by workers: see Broker.visibleBeforeMs
+	holdsSpace      atomic.Bool     // a batch may be lingering; other loops clear it: see hurryOthers
 
 	linger      linger
 	clients     closedLoop
@@ -87,8 +89,9 @@ type pendingBatch struct {
 	closedMs    uint64 // the batch's time when it was closed
 	messages    int
 	upkeepBytes int // that were added since it was full
+	lingering   lingeringCommits
 
-	// As of when it was opened.
+	// As of when it was opened, or renewed.
 	wallMs   uint64 // the default timestamp of messages
 	opened   int64  // by the loop's clock
 	term     uint32
@@ -126,6 +129,10 @@ func (bs *batcher) batchFor(refuseAt aof.Shortage, size int) (*pendingBatch, err
 	case bs.held:
 		return nil, ErrStall
 	case p == nil:
+	case p.mayHaveLingered() && !bs.readmit(p):
+		if !bs.submit() {
+			return nil, ErrStall
+		}
 	case p.shortage >= refuseAt:
 		return nil, problem.DiskFull
 	case p.fits(size):
@@ -184,23 +191,34 @@ func (bs *batcher) openBatch(refuseAt aof.Shortage, size int) (*pendingBatch, er
 }
 
 func (bs *batcher) openAdmitted(shortage aof.Shortage) *pendingBatch {
-	l, p := bs.loop, bs.newBatch()
+	p := bs.newBatch()
 	p.shortage = shortage
-	p.term = l.term.number
+	p.term = bs.loop.term.number
 	p.upkeepBytes = 0
+	p.lingering = lingeringCommits{}
+	bs.renew(p)
+	bs.open = p
+	return p
+}
+
+// renew gives a batch without messages the time of now.
+func (bs *batcher) renew(p *pendingBatch) {
+	l := bs.loop
 	p.wallMs, p.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(p.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
 		l.concern = concernOf(disks, l.replicas.ReplicaCount(0))
 	}
-	bs.open = p
-	return p
 }
 
 // reserveLogSpace makes sure that the log has space for an open batch of size bytes. It asks in steps, so that most
 // requests take no lock.
 func (bs *batcher) reserveLogSpace(size int) bool {
-	return bs.shared == nil || bs.shared.ReserveSpace((size/batchOverheadMax+2)*batchOverheadMax)
+	if bs.shared == nil || bs.shared.ReserveSpace((size/batchOverheadMax+2)*batchOverheadMax) {
+		return true
+	}
+	bs.hurryOthers()
+	return false
 }
 
 // fits reports whether a request of size bytes may still go into p.
@@ -265,7 +283,7 @@ func (bs *batcher) newBatch() *pendingBatch {
 // inFlightMax is how many batches may be under way for p to follow them at once. A batch that nobody
 // waits for gains nothing from overlapping another: it goes on filling, which costs fewer commits.
 func (bs *batcher) inFlightMax(p *pendingBatch) int {
-	if len(p.waiters) == 0 && p.batch.Fits(0, BatchBytes) {
+	if p.clients() == 0 && len(p.waiters) < waitersMax && p.batch.Fits(0, BatchBytes) {
 		return 1
 	}
 	return bs.loop.broker.options.CommitsInFlight
@@ -305,9 +323,15 @@ func (bs *batcher) closeOpen() *record.Batch {
 		bs.idle = append(bs.idle, p)
 		return nil
 	}
+	if p.mayHaveLingered() {
+		bs.renew(p) // or Broker.visibleBeforeMs would step back
+	}
 	bs.loop.broker.clock.advance(p.batch) // idempotency keys and retention count from the frame's time
 	p.closedMs = p.batch.TimeMs
 	p.submitted = netpoll.Now()
+	if p.lingering.waiters > 0 {
+		p.endLinger()
+	}
 	bs.inFlight = append(bs.inFlight, p)
 	return p.batch
 }

@@ -39,14 +39,14 @@ func (c *closedLoop) wrote(now int64) {
 // observeClients takes the end of a commit, and decides whether the next one waits for its clients.
 func (bs *batcher) observeClients(done *pendingBatch, at int64) {
 	c, took := &bs.clients, at-done.submitted
-	waiters := len(done.waiters)
+	waiters := done.clients()
 	for next := range bs.uncommitted {
-		waiters += len(next.waiters)
+		waiters += next.clients()
 	}
 	same := waiters == c.waiters
 	c.waiters, c.until = waiters, 0
 	if c.trying {
-		c.check(same && waiters == len(done.waiters) && c.heldNs <= int64(waiters)*took/2)
+		c.check(same && waiters == done.clients() && c.heldNs <= int64(waiters)*took/2)
 	}
 	if c.pause > 0 {
 		c.pause--
@@ -72,10 +72,10 @@ func (c *closedLoop) check(hit bool) {
 
 // holds reports whether the open batch waits for more of the clients. A write with ConcernAsync is never held.
 func (c *closedLoop) holds(open *pendingBatch, now int64) bool {
-	if open == nil || len(open.waiters) == 0 || now >= c.until {
+	if open == nil || open.clients() == 0 || now >= c.until {
 		return false
 	}
-	if len(open.waiters) >= c.waiters || open.batch.Synced != nil || open.batch.Size() > closedLoopBytesMax {
+	if open.clients() >= c.waiters || open.batch.Synced != nil || open.batch.Size() > closedLoopBytesMax {
 		c.until = 0
 		return false
 	}

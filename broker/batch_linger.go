@@ -13,7 +13,10 @@ type linger struct {
 
 // lingerAfter begins to linger when c has been committed.
 func (bs *batcher) lingerAfter(c *pendingBatch, at int64) {
-	bs.linger = linger{expected: len(c.waiters) + bs.openWaiters(), until: at + (at - c.submitted)}
+	if c.lingering.waiters > 0 && c.clients() == 0 { // it says nothing about those who are in a hurry
+		return
+	}
+	bs.linger = linger{expected: c.clients() + bs.openWaiters(), until: at + (at - c.submitted)}
 	bs.observeClients(c, at)
 }
 
@@ -21,7 +24,7 @@ func (bs *batcher) openWaiters() int {
 	if bs.open == nil {
 		return 0
 	}
-	return len(bs.open.waiters)
+	return bs.open.clients()
 }
 
 // continues reports whether a batch with that many waiters stays open for another turn.
@@ -44,9 +47,12 @@ func (bs *batcher) submitUnlessLingering() {
 		l.net.WakeAt(l.net.Now())
 		return
 	}
-	if len(l.waits.retries) == 0 && bs.clients.holds(bs.open, l.net.Now()) {
+	switch {
+	case bs.awaitsWrite():
+		l.net.WakeAt(bs.open.lingering.until)
+	case len(l.waits.retries) == 0 && bs.clients.holds(bs.open, l.net.Now()):
 		l.net.WakeAt(bs.clients.until)
-	} else {
+	default:
 		bs.submitAndRetry()
 	}
 	if bs.shared != nil {
@@ -75,5 +81,5 @@ func (bs *batcher) worthSubmitting() bool {
 	case l.replicas != nil && l.replicas.Held():
 		return false
 	}
-	return n < l.broker.options.CommitsInFlight-1 || bs.openWaiters() >= len(bs.inFlight[n-1].waiters)
+	return n < l.broker.options.CommitsInFlight-1 || bs.openWaiters() >= bs.inFlight[n-1].clients()
 }

@@ -20,7 +20,7 @@ func (bs *batcher) pollDeadline() int64 {
 	if most == 0 || bs.slowCommits == slowCommitsMax || len(bs.inFlight) == 0 {
 		return 0
 	}
-	if n := len(bs.inFlight[0].waiters); n == 0 || n > pollWaitersMax {
+	if n := bs.inFlight[0].clients(); n == 0 || n > pollWaitersMax {
 		return 0
 	}
 	return bs.inFlight[0].submitted + most

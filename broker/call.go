@@ -20,6 +20,7 @@ import (
 type Call struct {
 	Request
 	CommitNs int64 // how long it has waited for commits
+	LingerNs int64 // and before that, for another write to share
 
 	BodyBytes int    // of the request, which it keeps while it waits
 	Waits     func() // is called when it begins to wait for response memory; may be nil
@@ -30,6 +31,8 @@ type Call struct {
 	memory *budget.Claim // for its answer, or nil
 	turn   *budget.Claim // in its lane, or nil; given up while a step waits for the log or for other nodes
 	first  firstWrite    // since destroy began
+
+	lingerUntil int64 // for its writes: see Waiter.LingerUntil; 0: they do not linger
 }
 
 // NewCall takes over a request that has passed CheckCanServe. cancel must be called when the call is over, or earlier
@@ -190,16 +193,25 @@ func (t *stepTask) conclude(l *Loop, cmd command, err error) {
 	if first {
 		t.call.first.timeMs = cmd.batch.Tag.(*pendingBatch).timeMs()
 	}
+	var lingerUntil *int64
+	if err == nil && t.call.lingerUntil != 0 {
+		lingerUntil = new(t.call.lingerUntil)
+	}
 	told := func(o Outcome, failed error) {
 		if first {
 			t.call.first.index = o.Index
 		}
-		t.call.CommitNs += netpoll.Now() - parked
+		waited, lingered := netpoll.Now()-parked, int64(0)
+		if lingerUntil != nil {
+			lingered = min(max(*lingerUntil-parked, 0), waited)
+		}
+		t.call.LingerNs += lingered
+		t.call.CommitNs += waited - lingered
 		t.done(cmd.finish(cmp.Or(failed, err)))
 	}
 	l.Park(cmd.batch, Waiter{
 		To: outcomeFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
-		Partial: cmd.shared || cmd.repeatable,
+		Partial: cmd.shared || cmd.repeatable, LingerUntil: lingerUntil,
 	})
 }
 

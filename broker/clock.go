@@ -218,7 +218,7 @@ func (bs *batcher) publishOldestPending() {
 	switch {
 	case len(bs.inFlight) > 0:
 		bs.oldestPendingMs.Store(bs.inFlight[0].wallMs)
-	case bs.open != nil:
+	case bs.open != nil && !bs.open.mayHaveLingered(): // which is renewed before it takes a message
 		bs.oldestPendingMs.Store(bs.open.wallMs)
 	default:
 		bs.oldestPendingMs.Store(0)

@@ -28,7 +28,12 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err != nil {
 		return Write{}, err
 	}
-	switch got, err := l.shard.Offsets().Commit(c.batch, p, group, offset); {
+	onlyOffsets := c.hasOnlyOffsets()
+	got, err := l.shard.Offsets().Commit(c.batch, p, group, offset)
+	if onlyOffsets {
+		c.lingering.bytes = c.batch.Size()
+	}
+	switch {
 	case err != nil:
 		return Write{}, offsetError(err, p)
 	case got.Changed:

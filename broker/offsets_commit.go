@@ -3,6 +3,8 @@ package broker
 import (
 	"cmp"
 	"maps"
+	"slices"
+	"sync"
 
 	"ayder/engine"
 	"ayder/internal/record"
@@ -14,6 +16,8 @@ type GroupCommit struct {
 	Member     string // if not empty, it must own every partition in Generation
 	Generation uint64
 	Offsets    []PartitionOffset // at least one
+
+	LingerUntil int64 // by netpoll.Now: so long it may wait for other writes to share; 0: not at all
 }
 
 // PartitionOffset is the next offset to read in a partition.
@@ -45,14 +49,45 @@ func (c *Call) CommitOffsets(q GroupCommit) error {
 			return err
 		}
 	}
-	return c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+	put := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		to := offsets[p]
 		if err := c.broker.CheckUnclaimed(q.Group, to.Topic); err != nil {
 			return nil, 0, err
 		}
-		_, err := l.CommitOffset(&c.Request, p, group, to.Offset)
+		request := c.Request // which several loops may use at once
+		_, err := l.CommitOffset(&request, p, group, to.Offset)
 		return l.LastBatch(), 0, err // a repeat's own batch may be older than that of the partition before it
-	})
+	}
+	if q.LingerUntil == 0 || len(offsets) > walkSteps {
+		return c.writeEach(maps.Keys(offsets), put)
+	}
+	shares := map[int][]*engine.Partition{}
+	for p := range offsets {
+		shares[p.Shard()] = append(shares[p.Shard()], p)
+	}
+	return c.writeLingering(slices.Collect(maps.Values(shares)), q.LingerUntil, put)
+}
+
+// writeLingering is writeEach for the partitions of each shard, all at once. If they went one after the other, an
+// offset could reach its shard long after it has passed the fence, and undo a reset that came in between.
+func (c *Call) writeLingering(shares [][]*engine.Partition, until int64, put putFunc) error {
+	parts, errs := make([]Call, len(shares)), make([]error, len(shares))
+	var all sync.WaitGroup
+	for i, share := range shares {
+		parts[i] = Call{Request: c.Request, broker: c.broker, home: c.home, ctx: c.ctx, lingerUntil: until}
+		all.Go(func() { errs[i] = parts[i].writeEach(slices.Values(share), put) })
+	}
+	all.Wait()
+	var waited, lingered int64
+	for i := range parts {
+		waited, lingered = max(waited, parts[i].LingerNs+parts[i].CommitNs), max(lingered, parts[i].LingerNs)
+		if errs[i] != nil {
+			c.Stream = parts[i].Stream
+		}
+	}
+	c.LingerNs += lingered
+	c.CommitNs += waited - lingered
+	return cmp.Or(errs...)
 }
 
 func (q *GroupCommit) byPartition(c *Call) (map[*engine.Partition]PartitionOffset, error) {

@@ -17,6 +17,10 @@ type Waiter struct {
 	Soft     bool // at the deadline report how far the write has come, instead of problem.CommitTimeout
 	Partial  bool // some of the request may be in an earlier batch, so "it was not stored" cannot be promised
 	Receipt  bool // in a cluster only: wait for this node's disk too, until the deadline, and say which disks have it
+
+	// LingerUntil, unless nil, lets an offset commit wait until then for another write to share. The time is lowered to
+	// when that wait has ended. The wait is added to Deadline.
+	LingerUntil *int64
 }
 
 // Receiver is notified of a write's outcome once, on the waiter's loop. at is the time by netpoll.Now.
@@ -74,6 +78,11 @@ type waits struct {
 // If Trails, b may be nil for the repeat of a committed write. Nobody remembers that write's index, so w waits until
 // the disks that it asks for have everything that is committed now.
 func (l *Loop) Park(b *record.Batch, w Waiter) {
+	if w.LingerUntil != nil && b == nil {
+		*w.LingerUntil = 0
+	} else if w.LingerUntil != nil {
+		w.Deadline += max(*w.LingerUntil-l.net.Now(), 0)
+	}
 	l.waits.scanBy(w.Deadline)
 	if b == nil {
 		t := trailing{Waiter: w, index: l.replicas.CommitIndex()}
@@ -85,7 +94,11 @@ func (l *Loop) Park(b *record.Batch, w Waiter) {
 	}
 	c := b.Tag.(*pendingBatch)
 	c.waiters = append(c.waiters, w)
-	l.batches.clients.wrote(l.net.Now())
+	if w.LingerUntil != nil {
+		l.batches.addLingering(c, w.LingerUntil)
+	} else {
+		l.batches.clients.wrote(l.net.Now())
+	}
 	if w.Concern == ConcernAsync {
 		b.Synced = c.onSynced
 	}

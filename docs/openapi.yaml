@@ -1666,6 +1666,7 @@ paths:
       x-role: read
       parameters:
         - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
+        - $ref: '#/components/parameters/linger_ms'
       requestBody:
         required: true
         content:
@@ -1781,6 +1782,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/linger_ms'
       requestBody:
         required: true
         content:
@@ -3308,6 +3310,7 @@ components:
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
     list_search: {name: search, in: query, description: 'only names that contain this, case-insensitive', schema: {type: string, minLength: 1, maxLength: 249}}
     list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, format: int64, minimum: 0}}
+    linger_ms: {name: linger_ms, in: query, description: 'wait up to this long for another write, and share its sync. The response still means that the commit is durable, and a timeout counts from the end of the wait', schema: {type: integer, format: int64, minimum: 0, maximum: 1000, default: 0}}
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit, a member, a lag or a loss", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}

@@ -18,6 +18,9 @@ func CommitOffsets(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if ms := r.number("linger_ms", 0); ms > 0 && r.Began != 0 {
+		q.LingerUntil = r.Began + int64(ms)*1e6
+	}
 	return struct {
 		OK ok `json:"ok"`
 	}{}, r.CommitOffsets(q)
