@@ -217,15 +217,16 @@ func TestReadsAllocateFewObjects(t *testing.T) {
 	f.put(0, "a")
 	f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 	c := f.rawClient(4)
-	for path, objectsMax := range map[string]float64{
-		"/broker/groups/g/poll?member=m": 25, "/broker/consume/t/g/0": 8, "/broker/consume/t/g": 76,
-	} {
+	for _, read := range []struct { // The shortest response comes first, so that none finds a larger one's buffer.
+		path       string
+		objectsMax float64
+	}{{"/broker/consume/t/g/0", 8}, {"/broker/consume/t/g", 76}, {"/broker/groups/g/poll?member=m", 25}} {
 		objects := math.Inf(1)
-		for i := 0; i < measurementsMax && objects > objectsMax+0.5; i++ {
-			objects, _ = c.measure([]byte(get(path)), 1, 50)
+		for i := 0; i < measurementsMax && objects > read.objectsMax+0.5; i++ {
+			objects, _ = c.measure([]byte(get(read.path)), 1, 50)
 		}
-		if objects > objectsMax+0.5 && !invariant.Enabled {
-			t.Errorf("%s allocates %.2f objects", path, objects)
+		if objects > read.objectsMax+0.5 && !invariant.Enabled {
+			t.Errorf("%s allocates %.2f objects", read.path, objects)
 		}
 	}
 }

@@ -179,7 +179,11 @@ func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 		l.searchOn(l.detach(x), pg)
 		return reply{later: true}, nil
 	}
-	return l.pageReply(pg, x.req.IfNoneMatch), nil
+	r := l.pageReply(pg, x.req.IfNoneMatch)
+	if cap(r.body) > cap(l.body) { // The page's end has made it grow, which the next need not repeat.
+		l.body = r.body
+	}
+	return r, nil
 }
 
 func (l *loop) makePageOffLoop(x *exchange, pg *page.Page) (reply, error) {
