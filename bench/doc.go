@@ -11,6 +11,7 @@
 //	queues/        queue groups: rate beside NATS and Redis, and a large backlog
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
+//	backlog/       the Go clients of ayder, NATS and Kafka with a backlog, a module of its own
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
 //	chart/         latency by percentile, as SVG

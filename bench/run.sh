@@ -114,7 +114,8 @@ get_library_loads() {
 	bin/clients/bin/pip install -q --target "$to" -r bench/suite/libraries/requirements.txt || return
 	cp bench/suite/libraries/package.json "$BIN" || return
 	npm install --silent --no-audit --ignore-scripts --prefix "$BIN" || return # Node also looks in the directory above.
-	cp bench/suite/libraries/load.* "$to"
+	go build -C bench/backlog -buildvcs=false -o "$to/" . || return
+	cp bench/suite/libraries/load.* bench/suite/libraries/backlog.* "$to"
 	cp bench/suite/libraries/load.py "$to/0.3.0"
 }
 

@@ -14,7 +14,7 @@
 //	machine.go  the limits of the disk and of loopback; goals.go holds builds against them
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
-//	libraries/  the programs in Python and JavaScript that part_libraries.go runs
+//	libraries/  the programs in Python and JavaScript that the part libraries runs
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
 //	peers.go    the other systems in the page's table of throughput

@@ -158,8 +158,27 @@ func TestPageShowsSlowerLibraries(t *testing.T) {
 		consumes("Python, ayder", 10), consumes("Python, nats.py", 20),
 		consumes("Node, ayder", 50), consumes("Node, kafkajs", 40),
 	}}}})
-	checkText(t, text, true, "- Consuming is faster with nats.py than with [our libraries]")
-	checkText(t, text, false, "Producing is")
+	checkText(t, text, true, "- Consuming small batches is faster with nats.py than with [our libraries]")
+	checkText(t, text, false, "Producing is", "a backlog")
+}
+
+func TestBacklogsAreJudgedInEachLanguage(t *testing.T) {
+	reads := func(name string, rate float64) sample {
+		return sample{librariesPart, name, backlogLoad, 0, &result.Result{MessagesPerS: rate}}
+	}
+	r := &record{Parts: map[string]partRecord{librariesPart: {
+		Facts: result.Facts{backlogFacts + " " + uring: {1000}},
+		Runs: []sample{
+			reads("Go, ayder", 100), reads("Go, nats.go", 50), reads("Go, franz-go", 200),
+			reads("Node, ayder", 30), reads("Node, kafkajs", 10),
+		},
+	}}}
+	checkText(t, pageOf(t, r), true, "- Consuming a backlog is faster with franz-go than with")
+	checkText(t, r.figures().report(), true,
+		"| a backlog in Go: ayder ÷ nats.go | ≥ 1.00 | 2.00 | met |",
+		"| a backlog in Go: ayder ÷ franz-go | ≥ 1.00 | 0.50 | **missed** |",
+		"| a backlog in Node: ayder ÷ nats.js | ≥ 1.00 | – | – |",
+		"| a backlog in Node: ayder ÷ kafkajs | ≥ 1.00 | 3.00 | met |")
 }
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -33,7 +34,8 @@ const kafkaSyncing = "kafka, syncing"
 
 // libraryLoad is a run of a program in the directory libraries. Its arguments are the way, the server's address, a new
 // topic, the size of a batch, and the seconds to warm up and to produce. It prints a libraryFigure for "produce" and
-// one for "consume", and fails unless it has consumed exactly what it has produced.
+// one for "consume", and fails unless it has consumed exactly what it has produced. Those of
+// backlogReaders have other arguments, and neither a way nor a size here.
 type libraryLoad struct {
 	name        string
 	script      string // It finds its libraries beside itself.
@@ -66,17 +68,28 @@ var (
 )
 
 func runLibraries(l *lab) error {
-	others := func(round int) error {
+	fresh := func(round int) error {
 		return errors.Join(
 			l.withFresh(uring, func() error { return l.runLibrariesOn(uring, round) }),
 			l.withFresh(nats, func() error { return l.runLibrariesOn(nats, round) }),
 		)
 	}
+	all := func() error {
+		if err := l.libraryRounds(librariesPart, l.runLibrariesOn, fresh); err != nil {
+			return err
+		}
+		return l.runBacklogs()
+	}
+	if l.kafka == "" {
+		return all()
+	}
+	return withKafka(l, kafkaSyncing, all)
+}
+
+// libraryRounds is warmRounds, or measures only the others if there is no Kafka.
+func (l *lab) libraryRounds(facts string, on func(server string, round int) error, others func(round int) error) error {
 	if l.kafka != "" {
-		theirs := func(round int) error { return l.runLibrariesOn(kafkaSyncing, round) }
-		return withKafka(l, kafkaSyncing, func() error {
-			return warmRounds(l, librariesPart, kafkaSyncing, theirs, others)
-		})
+		return warmRounds(l, facts, kafkaSyncing, func(round int) error { return on(kafkaSyncing, round) }, others)
 	}
 	for round := range l.rounds {
 		if err := others(round); err != nil {
@@ -104,9 +117,7 @@ func (l *lab) runLibrariesOn(server string, round int) error {
 }
 
 func (l *lab) runLibrary(c libraryLoad, round int) error {
-	script := filepath.Join(l.tools, "libraries", c.script)
-	if contents(script) == "" {
-		fmt.Fprintf(l.log, "%s is not here and is left out\n", c.name)
+	if !l.hasLibraryProgram(c) {
 		return nil
 	}
 	if c.server == uring {
@@ -114,12 +125,32 @@ func (l *lab) runLibrary(c libraryLoad, round int) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, librariesMax)
-	defer cancel()
 	l.starts++
 	topic := fmt.Sprint("t", l.starts)
-	args := words(script, c.way, l.firstAddr(c.server), topic, c.size, l.warmup.Seconds(), l.duration.Seconds())
-	cmd := exec.CommandContext(ctx, map[string]string{".py": "python3", ".mjs": "node"}[filepath.Ext(script)], args...)
+	args := words(c.way, l.firstAddr(c.server), topic, c.size, l.warmup.Seconds(), l.duration.Seconds())
+	return l.runLibraryProgram(c, round, args...)
+}
+
+func (l *lab) libraryProgram(c libraryLoad) string {
+	return filepath.Join(l.tools, "libraries", c.script)
+}
+
+// hasLibraryProgram says in the log if it has not.
+func (l *lab) hasLibraryProgram(c libraryLoad) bool {
+	_, err := os.Stat(l.libraryProgram(c))
+	if err != nil {
+		fmt.Fprintf(l.log, "%s is not here and is left out\n", c.name)
+	}
+	return err == nil
+}
+
+// runLibraryProgram keeps the figures that the program prints.
+func (l *lab) runLibraryProgram(c libraryLoad, round int, args ...string) error {
+	ctx, cancel := context.WithTimeout(l.ctx, librariesMax)
+	defer cancel()
+	interpreter := map[string][]string{".py": {"python3"}, ".mjs": {"node"}}[filepath.Ext(c.script)]
+	argv := slices.Concat(interpreter, []string{l.libraryProgram(c)}, args)
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -148,8 +179,11 @@ func (f libraryFigure) result() *result.Result {
 // fasterLibraries names the other clients that have a higher rate than ours of the same language.
 func fasterLibraries(l *lab, load string) string {
 	var names []string
-	ours := 0.0
-	for _, c := range batchLoads {
+	ours, loads := 0.0, batchLoads
+	if load == backlogLoad {
+		loads = backlogReaders
+	}
+	for _, c := range loads {
 		rate := l.find(librariesPart, c.name, load).messagesPerS
 		name := strings.Split(c.name, ", ")[1]
 		if c.server == uring {
@@ -187,5 +221,6 @@ func reportLibraries(l *lab, b *strings.Builder) {
 	}
 	table(b, []string{"a lone, blocking produce", "µs", "CPU"}, rows)
 	gain := ratio(find(loneProduces[1], "produce").messagesPerS, find(loneProduces[0], "produce").messagesPerS)
-	targets(b, []target{{text: "lone produces from Python ÷ those of 0.3.0", value: gain, limit: 1, decimal: 2}})
+	lone := target{text: "lone produces from Python ÷ those of 0.3.0", value: gain, limit: 1, decimal: 2}
+	targets(b, append(reportBacklogs(l, b), lone))
 }

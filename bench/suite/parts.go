@@ -30,7 +30,7 @@ func parts() []part {
 		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
-		{librariesPart, "Python and Node", librariesAbout, runLibraries, reportLibraries},
+		{librariesPart, "Libraries beside their peers", librariesAbout, runLibraries, reportLibraries},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
 		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
 		{"routes", "Several clusters", routesAbout, runRoutes, reportRoutes},

@@ -66,7 +66,7 @@ func TestRealCluster(t *testing.T) {
 	}
 }
 
-// TestRealLibraries runs our own libraries from their sources. The peers and their clients are not installed for tests.
+// TestRealLibraries runs our own libraries from their sources. The peers are not installed for tests.
 func TestRealLibraries(t *testing.T) {
 	testkit.LongOnly(t)
 	clients, _ := filepath.Abs("../../clients")
@@ -81,7 +81,13 @@ func TestRealLibraries(t *testing.T) {
 	if text, err := exec.Command("go", "build", "-o", bin+"/", "../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
-	l := testLab(t, settings{ayder: bin + "/ayder", tools: bin, rounds: 1, duration: 50 * time.Millisecond})
+	build := exec.Command("go", "build", "-C", "../backlog", "-buildvcs=false", "-o", bin+"/libraries/")
+	if text, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, text)
+	}
+	l := testLab(t, settings{
+		ayder: bin + "/ayder", tools: bin, rounds: 1, shrink: 100, duration: 50 * time.Millisecond,
+	})
 	p, _ := findPart(librariesPart)
 	testkit.Must(t, l.runPart(p))
 	for _, name := range []string{"Python, today", "Python, ayder", "Node, ayder"} {
@@ -89,6 +95,11 @@ func TestRealLibraries(t *testing.T) {
 			if l.find(librariesPart, name, load).messagesPerS == 0 {
 				t.Errorf("not measured: %s, %s", name, load)
 			}
+		}
+	}
+	for _, c := range backlogReaders {
+		if c.server == uring && l.find(librariesPart, c.name, backlogLoad).messagesPerS == 0 {
+			t.Errorf("not measured: %s, %s", c.name, backlogLoad)
 		}
 	}
 }

@@ -204,7 +204,8 @@ var modules = map[string][]string{
 	"github.com/yuin/goldmark":         {"docs"}, // the guide
 	"github.com/hanwen/go-fuse/v2":     {"bench/slowdisk"},
 	"go.etcd.io/etcd/client/v3":        {"bench/..."},
-	"github.com/twmb/franz-go":         {"bench/kafka"}, // Kafka's clients, in a module of their own
+	"github.com/twmb/franz-go":         {"bench/kafka", "bench/backlog"}, // in modules of their own
+	"github.com/nats-io/nats.go":       {"bench/backlog"},
 	"github.com/IBM/sarama":            {},
 	"github.com/segmentio/kafka-go":    {},
 

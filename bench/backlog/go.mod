@@ -1,0 +1,24 @@
+// The Go clients of NATS and Kafka beside ours, kept out of the product's go.mod.
+module ayder/bench/backlog
+
+go 1.26.0
+
+replace ayder => ../..
+
+require (
+	ayder v0.0.0-00010101000000-000000000000
+	github.com/nats-io/nats.go v1.56.0
+	github.com/twmb/franz-go v1.22.4
+	github.com/twmb/franz-go/pkg/kadm v1.20.1
+)
+
+require (
+	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // indirect
+	github.com/klauspost/compress v1.20.5 // indirect
+	github.com/nats-io/nkeys v0.4.16 // indirect
+	github.com/nats-io/nuid v1.0.1 // indirect
+	github.com/pierrec/lz4/v4 v4.2.0 // indirect
+	github.com/twmb/franz-go/pkg/kmsg v1.15.3 // indirect
+	golang.org/x/crypto v0.57.0 // indirect
+	golang.org/x/sys v0.49.0 // indirect
+)
