@@ -1,6 +1,9 @@
 package aof
 
-import "ayder/internal/record"
+import (
+	"ayder/internal/record"
+	"ayder/internal/slow"
+)
 
 // What the tests, which are in package aof_test because aoftest imports this package, reach of the inside.
 
@@ -149,6 +152,9 @@ func (l *Log) FreeGently() { l.o.manual = false }
 
 // Erasing reports whether a call that erases has begun.
 func (l *Log) Erasing() bool { return l.reclaimer.erasing.Load() > 0 }
+
+// Urgent reports whether the budget is told that a task must not rest.
+func (l *Log) Urgent(task slow.Task) bool { return l.urgent(task) }
 
 // DropsAtOnce is how many segments are removed before Reclaim looks again.
 const DropsAtOnce = dropsAtOnce
