@@ -60,9 +60,9 @@ func (s *Server) end(cut func(*simnet.Host), lose func(*aoftest.MemFS)) error {
 		lose(disk)
 		return nil
 	}
+	disk.Pace(n.holdWrites())
 	n.killed.Store(true)
 	s.leaders.remove(n)
-	disk.Pace(func(int) { <-n.isolated })
 	if n.host != nil {
 		cut(n.host)
 	}
@@ -73,6 +73,25 @@ func (s *Server) end(cut func(*simnet.Host), lose func(*aoftest.MemFS)) error {
 	}
 	close(n.isolated)
 	return n.wait()
+}
+
+// syncsHeldMax bounds how long an end holds syncs. It waits for the loops, and a loop that saves a jump of the clock
+// waits for its syncs. If they go on, the end merely comes a little later.
+const syncsHeldMax = 250 * time.Millisecond
+
+// holdWrites returns a pace for the disk of a node that is about to be isolated.
+func (n *node) holdWrites() func(bytes int) {
+	syncsFrom := time.Now().Add(syncsHeldMax)
+	return func(bytes int) {
+		var released <-chan time.Time
+		if bytes == 0 {
+			released = time.After(time.Until(syncsFrom))
+		}
+		select {
+		case <-n.isolated:
+		case <-released:
+		}
+	}
 }
 
 func (n *node) wait() error {

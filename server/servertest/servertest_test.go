@@ -72,6 +72,33 @@ func TestAKillComesInTheMiddleOfAWrite(t *testing.T) {
 	}
 }
 
+func TestAKillComesWhileALoopSavesAJumpOfTheClock(t *testing.T) {
+	t.Parallel()
+	s := Start(t, Options{})
+	c := s.Connect(t)
+	c.MustProduce(t, "t", 0, []byte("first"))
+	s.HoldBackground() // so that only a loop writes the file
+	n, disk := s.running(), s.Disk()
+	saving := func() bool {
+		_, begun := disk.Get(Dir + "/clock.json.tmp")
+		return begun
+	}
+	disk.Pace(func(int) {
+		if saving() {
+			testkit.Within(testkit.HangGuard, n.killed.Load)
+		}
+	})
+	s.SetClock(s.Now().Add(time.Hour))
+	testkit.Must(t, c.Send(c.AppendRequest(nil, "POST", "/broker/topics/t/produce?partition=0", []byte("x"))))
+	testkit.Eventually(t, "the loop is at the first of its two syncs", saving)
+	testkit.Must(t, s.Kill())
+	if r, err := c.Receive("POST"); err == nil {
+		t.Errorf("a killed server responded %s", &r)
+	}
+	s.Start()
+	s.Connect(t).MustFind(t, "t", 0, 0, []byte("first"))
+}
+
 func TestTimePassesForTheClockTheTimersAndTheBackground(t *testing.T) {
 	t.Parallel()
 	s := Start(t, Options{})
