@@ -58,6 +58,10 @@ func (c *call) checkProgress(
 	case restore == nil || asked.LeaderEpoch >= leaderEpoch(restore.Number, p.Stream().Topic):
 		return nil
 	case req.Generation < 0:
+		// A fetch names no group. After a restart, only a group's last commit shows that it reads the restored log.
+		if crosses, err := c.crosses(restore.Start(), req.Group, p, uint64(asked.Offset)); !crosses {
+			return err
+		}
 		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
 	}
 	co, who := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}

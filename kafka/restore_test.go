@@ -137,6 +137,26 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 	p.wantEpochEnd("an epoch whose end is deleted", lost, first, 3)
 }
 
+// A consumer that assigns partitions itself fetches its offsets only once, and no node knows of that after a restart.
+func TestAGroupWithoutMembersIsRefusedOnlyAtItsFirstCommitBeyondARestore(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	p = s.backUp(t)()
+	p.wantOffset("a write after the restore", values("b", "c"), 1)
+	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
+	want(t, "a commit beyond the restore", p.commit("g", "t", 2), 0)
+	want(t, "another group's, up to the restore", p.commit("other", "t", 1), 0)
+
+	p = s.restart(t)
+	want(t, "the next commit, after a restart", p.commit("g", "t", 3), 0)
+	want(t, "the other group's first beyond the restore", p.commit("other", "t", 3), illegalGeneration)
+	s.Pass(time.Minute)
+	want(t, "the same, when it has read nothing for long", p.commit("other", "t", 3), 0)
+}
+
 func TestTheEpochsOfADeletedTopicEndAtTheStartOfItsSuccessor(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{})
