@@ -158,8 +158,12 @@ func (o *owned) fetched(partition, at int, got *kmsg.FetchResponseTopicPartition
 	return cmp.Or(wantCode("a fetch", got.ErrorCode, 0), err, o.compare(partition, at, messages))
 }
 
-// commit may also move the group back, as far as the floor, which a commit over HTTP does not.
+// commit may also move the group back, as far as the floor, which a commit over HTTP does not. Like a consumer, it has
+// fetched the group's offset before: after a restore, the server refuses the commit otherwise.
 func (k *kafkaClient) commit(partition int) error {
+	if err := k.compareCommit(partition); err != nil {
+		return err
+	}
 	p := &k.parts[partition]
 	offset := k.random.IntN(p.sure + 1)
 	if offset < p.committed {

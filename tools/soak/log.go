@@ -273,7 +273,12 @@ func (l *logClient) await(partition int) error {
 	return l.compare(partition, int(page.Next)-page.Count, page.Messages)
 }
 
+// commit reads first. In a topic that was made anew, or after a restore, the server refuses a commit without a history
+// until the group has read the partition.
 func (l *logClient) commit(partition int) error {
+	if err := l.consume(partition); err != nil {
+		return err
+	}
 	p := &l.parts[partition]
 	offset := l.random.IntN(p.sure + 1)
 	_, err := l.do(post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`,
