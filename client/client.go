@@ -161,10 +161,11 @@ type Request struct {
 	// Budget, if set, is shared with the other requests of the same task.
 	Budget *Budget
 
-	name     string    // a topic or namespace of the call, for choosing its cluster
-	pageSize *pageSize // that is told how fast the response arrives
-	produces bool
-	begun    *directConn // on which produceQuickly has sent the first attempt
+	name      string    // a topic or namespace of the call, for choosing its cluster
+	pageSize  *pageSize // that is told how fast the response arrives
+	produces  bool
+	readsPage bool
+	begun     *directConn // on which produceQuickly has sent the first attempt
 }
 
 func (q *Request) writes() bool {

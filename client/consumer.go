@@ -25,6 +25,9 @@ type Group struct {
 	UntilEnd bool
 	// ManualCommit leaves all commits to [Consumer.Commit], or to [CommitOp].
 	ManualCommit bool
+	// CommitEachPage commits after each page of up to 1,000 messages, and waits for that, instead of committing in the
+	// background. A crash then repeats at most that page. It is slower, and costs the server a write for each page.
+	CommitEachPage bool
 	// OnReset is told when the member does not go on where it was, before the records that follow. It is called on the
 	// goroutine of the loop or of [Consumer.Commit], after [Options.OnWarning] has been told.
 	OnReset func(OffsetReset)
@@ -44,10 +47,10 @@ func AtTime(t time.Time) Start { return Start{time: t} }
 
 // Consume joins a group and yields the messages of its share of the partitions, each at least once and in order.
 //
-// A message counts as handled when the loop asks for the next. Handled messages are committed after each page, and
-// when the loop ends. So if the body breaks, returns or panics, its message is delivered again; to stop after a
-// message, cancel ctx or use [Consumer.Commit]. A body that only collects messages would lose them if it failed later:
-// use [Client.Batches].
+// A message counts as handled when the loop asks for the next. Handled messages are committed in the background within
+// about 0.2 seconds, before a partition goes to another member, and when the loop ends. So if the body breaks, returns
+// or panics, its message is delivered again; to stop after a message, cancel ctx or use [Consumer.Commit]. A body that
+// only collects messages would lose them if it failed later: use [Client.Batches].
 //
 // The body may take any time, because the session is renewed in the background. If the commit after the end of ctx
 // fails, the loop gets that error. [Options.OnWarning] hears of any other commit that fails without ending the loop.
@@ -77,7 +80,7 @@ func (c *Client) NewConsumer(g Group) *Consumer { return &Consumer{client: c, gr
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
 		c.member = newMember(c.client, c.group)
-		return c.member.run(ctx, batching{size: 1, yield: func(one []Record) bool { return yield(one[0]) }})
+		return c.member.run(ctx, yielding{yieldRecord: yield})
 	})
 }
 
@@ -88,7 +91,7 @@ func (c *Consumer) Batches(ctx context.Context, size int, wait time.Duration) it
 			return errors.New("the size of a batch must be at least 1")
 		}
 		c.member = newMember(c.client, c.group)
-		return c.member.run(ctx, batching{size: size, wait: wait, yield: yield, whole: true})
+		return c.member.run(ctx, yielding{yieldBatch: yield, size: size, wait: wait})
 	})
 }
 

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// directConn carries small produces on the caller's goroutine. An http.Transport passes each request through two more
-// goroutines, which both have to be woken.
+// directConn carries small produces and the reads of pages on the caller's goroutine. An http.Transport passes each
+// request through two more goroutines, which both have to be woken.
 //
 // No goroutine watches an idle one, so it may turn out closed. That is why it is only for requests that are retried.
 type directConn struct {
@@ -28,7 +28,8 @@ type directConn struct {
 
 func (c *Client) goesDirect(q *Request) bool {
 	o := &c.options
-	return q.produces && q.Idempotent && len(q.Body) <= directBytesMax && o.Transport == nil && o.RetryFor > 0
+	urgent := (q.produces && q.Idempotent) || q.readsPage
+	return urgent && len(q.Body) <= directBytesMax && o.Transport == nil && o.RetryFor > 0
 }
 
 // sendDirect is like send.
@@ -43,35 +44,43 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 	_ = conn.SetDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	if q.begun == nil {
-		conn.post(uri, c.options.Token, q.Body)
+		conn.write(cmp.Or(q.Method, http.MethodGet), uri, c.options.Token, q.Header, q.Body)
 	}
 	q.begun = nil
-	resp, err := conn.response()
-	if stop() && err == nil && !resp.Close {
-		conn.release()
-	} else {
-		conn.Close()
-	}
+	resp, err := conn.response(q)
 	if err != nil {
-		s.closeIdle()
+		stop()
+		conn.Close()
+		if ctx.Err() == nil { // Its other connections are probably dead too.
+			s.closeIdle()
+		}
 		return nil, attemptError(ctx, s.Host, err, true)
 	}
+	resp.Body = &directBody{Reader: resp.Body, conn: conn, stop: stop, closes: resp.Close}
 	return resp, nil
 }
 
-// post writes a request. If that fails, so does reading the response.
-func (conn *directConn) post(uri, token string, body []byte) {
-	b := append(append(append(conn.out[:0], "POST "...), conn.server.baseURL().EscapedPath()...), uri...)
+// write sends a request. If that fails, so does reading the response.
+func (conn *directConn) write(method, uri, token string, header http.Header, body []byte) {
+	b := append(append(conn.out[:0], method...), ' ')
+	b = append(append(b, conn.server.baseURL().EscapedPath()...), uri...)
 	b = append(append(b, " HTTP/1.1\r\nHost: "...), conn.server.Host...)
 	b = append(append(b, "\r\nAuthorization: Bearer "...), token...)
-	b = strconv.AppendInt(append(b, "\r\nAyder-Compat: off\r\nContent-Length: "...), int64(len(body)), 10)
+	b = append(b, "\r\nAyder-Compat: off"...)
+	for name, values := range header { // It is this package's own, with one valid value for each name.
+		b = append(append(append(append(b, "\r\n"...), name...), ": "...), values[0]...)
+	}
+	if method != http.MethodGet {
+		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(body)), 10)
+	}
 	conn.out = append(append(b, "\r\n\r\n"...), body...)
 	if _, err := conn.Write(conn.out); err != nil {
 		conn.Close()
 	}
 }
 
-func (conn *directConn) response() (*http.Response, error) {
+// response reads the head of a page, and all of any other response.
+func (conn *directConn) response(q *Request) (*http.Response, error) {
 	resp, err := http.ReadResponse(conn.in, nil)
 	if err != nil {
 		return nil, err
@@ -79,9 +88,35 @@ func (conn *directConn) response() (*http.Response, error) {
 	if resp.StatusCode < http.StatusOK { // The real response would be taken for that of the next request.
 		return nil, fmt.Errorf("unexpected response %q", resp.Status)
 	}
+	if q.readsPage {
+		return resp, nil
+	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, errorBytesMax))
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, err
+}
+
+// directBody frees its connection when it is closed, which must happen once.
+type directBody struct {
+	io.Reader
+	conn   *directConn
+	stop   func() bool // keeps the end of the request's context from closing conn
+	closes bool        // the server takes no more requests there
+	ended  bool
+}
+
+func (b *directBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	b.ended = err == io.EOF
+	return n, err
+}
+
+func (b *directBody) Close() error {
+	if b.stop() && b.ended && !b.closes {
+		b.conn.release()
+		return nil
+	}
+	return b.conn.Close()
 }
 
 // connect returns an idle connection to s, or a new one.

@@ -161,6 +161,8 @@ func TestAMemberOutlastsOneOfItsTopics(t *testing.T) {
 				return respond(404, `{"error":"`+code+`"}`)
 			case "join":
 				joins++
+			case "poll":
+				time.Sleep(time.Second)
 			}
 			return respond(200, `{"generation":1,"messages":[{}]}`)
 		}, func(t *testing.T, c *Client) {

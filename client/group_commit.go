@@ -4,103 +4,96 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"time"
 )
 
-// progress is how far a member has come in one partition. Each offset is that of the next message.
-type progress struct {
-	read      historyOffset // into a batch
-	yielded   historyOffset
-	handled   historyOffset // the loop has asked for more
-	committed uint64
-}
+func (m *member) commitsInBackground() bool { return !m.ManualCommit && !m.CommitEachPage }
 
-// partitionOffset is an entry in the body of a commit or a poll.
-type partitionOffset struct {
-	Topic     string `json:"topic"`
-	Partition int    `json:"partition"`
-	Offset    uint64 `json:"offset"`
-	History   string `json:"history,omitempty"`
-}
-
-func (m *member) progressIn(p topicPartition) *progress {
-	at := m.progress[p]
-	if at == nil {
-		at = new(progress)
-		m.progress[p] = at
-	}
-	return at
-}
-
-// uncommitted lists one of the offsets of each partition, where that is beyond the commit.
-func (m *member) uncommitted(stage func(*progress) historyOffset) (list []partitionOffset) {
-	for p, at := range m.progress {
-		if next := stage(at); next.offset > at.committed {
-			list = append(list, partitionOffset{p.Topic, p.Partition, next.offset, next.history})
+// prepareBackground sets how the committer works. A batch's commit is waited for, so it is sent at once.
+func (m *member) prepareBackground(ctx context.Context) {
+	m.background.ctx = context.WithoutCancel(ctx)
+	if m.yieldBatch != nil {
+		m.background.send = func(ctx context.Context, offsets []partitionOffset) error {
+			return m.sendCommit(ctx, offsets, nil)
 		}
+	} else {
+		m.background.send, m.background.delay = m.sendLingering, commitDelay
 	}
-	return list
 }
 
-// forget drops the offsets of partitions, and reports whether some that were yielded were not committed.
-func (m *member) forget(partitions []topicPartition) (repeats bool) {
-	for _, p := range partitions {
-		at := m.progressIn(p)
-		repeats = repeats || at.yielded.offset > at.committed
-		delete(m.progress, p)
+// commitSoon leaves what was handled in some partitions to the committer, if the member uses that.
+func (m *member) commitSoon(partitions ...*progress) {
+	if m.commitsInBackground() && m.lost == nil {
+		m.background.add(partitions)
 	}
-	m.forgotten = m.forgotten || (repeats && m.ManualCommit && m.lost == nil)
-	return repeats
 }
 
-// skipGaps counts deleted messages after the last one of a page as handled, or the group would seem to lag for ever.
-func (m *member) skipGaps(p *pollResponse) {
-	for _, end := range p.Partitions {
-		at := m.progressIn(end.topicPartition)
-		at.committed = max(at.committed, end.Committed)
-		if !m.ManualCommit && at.handled.offset == at.read.offset {
-			at.read = historyOffset{end.Next, end.History}
-			at.yielded = at.read
-			at.handled = at.read
+// stopBackground is for a loop that is about to commit by itself, or to drop its offsets. The committer's failure, if
+// it had one, is then of no account: the loop's commit covers the same offsets.
+func (m *member) stopBackground() {
+	_ = m.background.stop()
+	m.noteCommits(m.background.takeConfirmed())
+}
+
+// backgroundFailure returns the error of a background commit, once.
+func (m *member) backgroundFailure() error {
+	if !m.background.failed.Load() {
+		return nil
+	}
+	err := m.background.stop()
+	m.noteCommits(m.background.takeConfirmed())
+	for _, r := range resetsOf(err) {
+		if !r.skips() { // The loop has gone on since the commit was sent.
+			r.From = max(r.From, m.progressIn(topicPartition{r.Topic, r.Partition}).yielded.offset)
 		}
+		m.report(r)
+	}
+	m.giveUpHandled()
+	return err
+}
+
+// giveUpHandled follows a commit that has failed. The end of the loop is not to spend as long on it again.
+func (m *member) giveUpHandled() {
+	for _, at := range m.progress {
+		at.handled = historyOffset{}
 	}
 }
 
 // commitFirstOffsets commits the offset of the first message of each topic. In one that has appeared since the join,
 // the group has no offset, so if the caller failed at that message, the Start of its next run would skip it.
-func (m *member) commitFirstOffsets(ctx context.Context, p *pollResponse, histories map[topicPartition]string) error {
+func (m *member) commitFirstOffsets(ctx context.Context, p *page) error {
 	if m.Start == (Start{}) {
 		return nil
 	}
-	for i := range p.Messages {
-		if e := &p.Messages[i]; !slices.Contains(m.topicsWithOffset, e.Topic) {
-			first := partitionOffset{e.Topic, e.Partition, e.Offset, histories[topicPartition{e.Topic, e.Partition}]}
-			if err := m.commit(ctx, []partitionOffset{first}); err != nil {
+	for _, run := range p.runs {
+		if !slices.Contains(m.topicsWithOffset, run.Topic) {
+			if err := m.commit(ctx, []partitionOffset{{run.Topic, run.Partition, run.first, run.history}}); err != nil {
 				return err
 			}
-			m.topicsWithOffset = append(m.topicsWithOffset, e.Topic)
+			m.topicsWithOffset = append(m.topicsWithOffset, run.Topic)
 		}
 	}
 	return nil
 }
 
-// commitHandled is the automatic commit.
+// commitHandled is the automatic commit that the loop waits for.
 func (m *member) commitHandled(ctx context.Context) error {
+	m.stopBackground()
 	if m.ManualCommit || m.lost != nil {
 		return nil
 	}
 	err := m.commit(ctx, m.uncommitted(func(at *progress) historyOffset { return at.handled }))
-	if err != nil { // The end of the loop is not to spend as long on it again.
-		for _, at := range m.progress {
-			at.handled = historyOffset{}
-		}
+	if err != nil {
+		m.giveUpHandled()
 	}
 	return err
 }
 
 // commitYielded is the caller's commit.
 func (m *member) commitYielded(ctx context.Context) error {
+	m.stopBackground()
 	err := m.lost
 	if err == nil {
 		err = m.commit(ctx, m.uncommitted(func(at *progress) historyOffset { return at.yielded }))
@@ -114,6 +107,8 @@ func (m *member) commitYielded(ctx context.Context) error {
 	case err == nil && m.forgotten:
 		m.forgotten = false
 		return fmt.Errorf("%w: some messages were not committed before their partitions moved", ErrFenced)
+	case err != nil && m.joined: // What was handled is still the loop's to commit.
+		m.commitSoon(m.unconfirmed...)
 	}
 	return err
 }
@@ -124,23 +119,43 @@ func (m *member) commit(ctx context.Context, offsets []partitionOffset) error {
 	}
 	ctx, cancel := outlast(ctx, cleanupTimeout)
 	defer cancel()
+	switch err := m.sendCommit(ctx, offsets, nil); {
+	case err != nil && ctx.Err() != nil: // This must not pass for the quiet end that the caller has asked for.
+		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
+	case len(resetsOf(err)) > 0:
+		m.stopBackground() // A commit that it has made came before these resets.
+		m.report(resetsOf(err)...)
+		return err
+	case err != nil:
+		return err
+	}
+	m.noteCommits(offsets)
+	return nil
+}
+
+// sendLingering makes a commit that nobody waits for, so the server may let it share another's write.
+func (m *member) sendLingering(ctx context.Context, offsets []partitionOffset) error {
+	if mayTryAgain(m.lingerRefusedAt) {
+		err := m.sendCommit(ctx, offsets, url.Values{"linger_ms": {millis(commitLinger)}})
+		if !errors.Is(err, errUnknownParameter) {
+			return err
+		}
+		m.lingerRefusedAt = time.Now()
+	}
+	return m.sendCommit(ctx, offsets, nil)
+}
+
+func (m *member) sendCommit(ctx context.Context, offsets []partitionOffset, query url.Values) error {
 	body := object{"offsets": offsets}
 	if m.joined { // After the loop only histories are checked. No commit moves back what another has committed.
 		body["member"], body["generation"] = m.Member, m.generation
 	}
-	switch err := m.client.post(ctx, m.request("/commit"), body, nil); {
-	case err != nil && ctx.Err() != nil: // This must not pass for the quiet end that the caller has asked for.
-		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
-	case err != nil:
-		m.report(resetsOf(err)...)
-		return err
+	q := m.request("/commit")
+	q.Query = query
+	if query.Has("linger_ms") {
+		q.Wait = commitLinger
 	}
-	for _, o := range offsets {
-		p := topicPartition{o.Topic, o.Partition}
-		m.progressIn(p).committed = o.Offset
-		m.resetStateIn(p).noteCommit(historyOffset{o.Offset, o.History})
-	}
-	return nil
+	return m.client.post(ctx, q, body, nil)
 }
 
 // finish commits what was handled when the loop ends with err, and returns the loop's last error.

@@ -46,22 +46,31 @@ func (m *member) findEnds(ctx context.Context) (map[topicPartition]uint64, error
 	return ends, err
 }
 
-// atOwnEnds reports whether a page reaches the end in each of the member's partitions.
-func (m *member) atOwnEnds(p *pollResponse) bool {
-	for _, at := range p.Partitions {
-		if p.Truncated && at.Next < m.ends[at.topicPartition] {
+// reachesOwnEnds notes where p ends, and reports whether that is the end in each of the member's partitions.
+func (m *member) reachesOwnEnds(p *page) bool {
+	if !p.continues {
+		m.own = make(map[topicPartition]historyOffset, len(p.Partitions))
+	}
+	for _, end := range p.Partitions {
+		m.own[end.topicPartition] = historyOffset{end.Next, end.History}
+	}
+	if !p.Truncated {
+		return true
+	}
+	for partition, at := range m.own {
+		if at.offset < m.ends[partition] {
 			return false
 		}
 	}
 	return true
 }
 
-// stopWithOthers ends the loop once the partitions that p does not cover are at their ends too. Their owner may have
+// stopWithOthers ends the loop once the partitions of other members are at their ends too. Their owner may have
 // died, and they would then come to this member. One that has yet to commit does not wait, or two might wait for ever.
-func (m *member) stopWithOthers(ctx context.Context, p *pollResponse) error {
+func (m *member) stopWithOthers(ctx context.Context) error {
 	others := maps.Clone(m.ends)
-	for _, own := range p.Partitions {
-		delete(others, own.topicPartition)
+	for own := range m.own {
+		delete(others, own)
 	}
 	m.othersLeft = false
 	if len(others) > 0 && len(m.uncommitted(func(at *progress) historyOffset { return at.yielded })) == 0 {
@@ -73,23 +82,23 @@ func (m *member) stopWithOthers(ctx context.Context, p *pollResponse) error {
 			return at.Lag > 0 && at.Next-at.Lag < others[at.topicPartition]
 		})
 		if m.othersLeft {
-			return m.commit(ctx, gapsLeft(p, partitions))
+			return m.commit(ctx, m.gapsLeft(partitions))
 		}
 	}
 	m.stopped = true
 	return nil
 }
 
-// gapsLeft lists where p ends beyond the group's offsets. With all its messages committed, only deleted ones are there.
-// No manual commit covers those, and the other members would wait for them.
-func gapsLeft(p *pollResponse, partitions []groupPartition) (list []partitionOffset) {
+// gapsLeft lists where the member's pages end beyond the group's offsets. With all their messages committed, only
+// deleted ones are there. No manual commit covers those, and the other members would wait for them.
+func (m *member) gapsLeft(partitions []groupPartition) (list []partitionOffset) {
 	committed := map[topicPartition]uint64{}
 	for _, at := range partitions {
 		committed[at.topicPartition] = at.Next - at.Lag
 	}
-	for _, own := range p.Partitions {
-		if own.Next > committed[own.topicPartition] {
-			list = append(list, partitionOffset{own.Topic, own.Partition, own.Next, own.History})
+	for own, end := range m.own {
+		if end.offset > committed[own] {
+			list = append(list, partitionOffset{own.Topic, own.Partition, end.offset, end.history})
 		}
 	}
 	return list

@@ -49,11 +49,28 @@ func (m *member) report(resets ...OffsetReset) {
 }
 
 // noteResets reports those that a page names or shows.
-func (m *member) noteResets(ctx context.Context, p *pollResponse) error {
+func (m *member) noteResets(ctx context.Context, p *page) error {
+	m.noteCommits(m.background.takeConfirmed())
+	if !p.continues { // A series only goes forward.
+		if err := m.checkBeginnings(ctx, p); err != nil {
+			return err
+		}
+	}
+	for _, end := range p.Partitions {
+		s := m.resetStateIn(end.topicPartition)
+		s.read = historyOffset{end.Next, end.History}
+		s.rejoined, s.wentBack = false, false
+		s.noteCommit(historyOffset{end.Committed, end.History})
+	}
+	m.report(p.Resets...)
+	return nil
+}
+
+// checkBeginnings also drops the member's progress where p begins below its commit.
+func (m *member) checkBeginnings(ctx context.Context, p *page) error {
 	firsts := map[topicPartition]uint64{}
-	for i := range slices.Backward(p.Messages) {
-		e := &p.Messages[i]
-		firsts[topicPartition{e.Topic, e.Partition}] = e.Offset
+	for _, run := range slices.Backward(p.runs) {
+		firsts[run.topicPartition] = run.first
 	}
 	for _, end := range p.Partitions {
 		first, ok := firsts[end.topicPartition]
@@ -66,12 +83,7 @@ func (m *member) noteResets(ctx context.Context, p *pollResponse) error {
 		if at := m.progress[end.topicPartition]; at != nil && first < at.committed {
 			delete(m.progress, end.topicPartition)
 		}
-		s := m.resetStateIn(end.topicPartition)
-		s.read = historyOffset{end.Next, end.History}
-		s.rejoined, s.wentBack = false, false
-		s.noteCommit(historyOffset{end.Committed, end.History})
 	}
-	m.report(p.Resets...)
 	return nil
 }
 

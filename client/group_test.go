@@ -208,7 +208,7 @@ func TestARefusedCommitIsNeverSilent(t *testing.T) {
 			return respond(200, `{"generation":1,"messages":[`+messages+`]}`)
 		}, func(t *testing.T, c *Client) {
 			n := 0
-			for _, err := range c.Consume(t.Context(), Group{}) {
+			for _, err := range c.Consume(t.Context(), Group{CommitEachPage: true}) {
 				n++
 				if err != nil || n == 2 {
 					break

@@ -28,7 +28,8 @@ type Position struct {
 	Offset    uint64
 }
 
-// Record is a stored message.
+// Record is a stored message. A program may keep or change its key and value. They share their memory with the other
+// records of their page, so clone them if you keep only a few for long.
 type Record struct {
 	Topic string
 	Position
@@ -104,9 +105,8 @@ type envelope struct {
 	Receipt string
 }
 
-func (e *envelope) record(topic, history string) Record {
-	m := Message{Key: e.Key, Value: e.Value, Null: e.Null, Headers: e.headers(), Time: time.UnixMilli(e.TimeMs)}
-	return Record{topic, e.Position, m, history}
+func (e *envelope) message() Message {
+	return Message{Key: e.Key, Value: e.Value, Null: e.Null, Headers: e.headers(), Time: time.UnixMilli(e.TimeMs)}
 }
 
 // headers decodes binary values, which come in base64: in pairs, or with _b64 after the name.

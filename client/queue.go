@@ -212,7 +212,7 @@ func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, _ err
 }
 
 func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
-	return Job{e.record(w.Topic, ""), e.Attempt, w.Group, e.Receipt, text}
+	return Job{Record{Topic: w.Topic, Position: e.Position, Message: e.message()}, e.Attempt, w.Group, e.Receipt, text}
 }
 
 // jobID names a delivery, as the fields of [AckOp] do.

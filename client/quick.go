@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -33,7 +34,8 @@ func (c *Client) produceQuickly(topic, key string, m *Message, options []Produce
 		more += "&key=" + url.QueryEscape(string(m.Key))
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(quickWait))
-	conn.post("/broker/topics/"+url.PathEscape(topic)+"/produce?idempotency_key="+key+more, c.options.Token, m.Value)
+	uri := "/broker/topics/" + url.PathEscape(topic) + "/produce?idempotency_key=" + key + more
+	conn.write(http.MethodPost, uri, c.options.Token, nil, m.Value)
 	_, _ = conn.in.Peek(1) // The ordinary attempt meets any error again.
 	response, _ := conn.in.Peek(conn.in.Buffered())
 	at, ok := readPosition(response)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
 	"net/url"
 	"strconv"
 )
@@ -35,50 +36,85 @@ func (c *Client) Read(ctx context.Context, topic string, from Position) iter.Seq
 // Like all iterators of this package, it ends quietly with ctx, or after it has yielded an error.
 func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
-		q := pollRequest(partitionPath(r.Topic, r.From.Partition))
-		q.Budget = new(Budget)
-		q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
-		q.Query.Del("wait_ms")               // It waits only behind a page, whose history shows a restore meanwhile.
-		next := historyOffset{r.From.Offset, r.History}
-		next.setFirstIn(q.Query)
+		read := &partitionRead{Reader: r, client: c, next: historyOffset{r.From.Offset, r.History}}
+		defer read.ahead.drop()
 		for {
-			var page struct {
-				Messages []envelope
-				Next     uint64 `json:"next_offset"`
-				History  string
-				Resets   []OffsetReset
-			}
-			switch err := c.DoJSON(ctx, q, &page); {
-			case err == nil:
-				q.Query.Set("wait_ms", millis(pollWait))
-			case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
-				page.Resets = resetsOf(err)
-				page.Next = page.Resets[0].To
-				q.Query.Del("wait_ms")
-			case next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
-				page.Next = earliestIn(err)
-				page.Resets = []OffsetReset{{r.Topic, r.From.Partition, ResetDeleted, 0, page.Next}}
-				q.Query.Del("wait_ms")
-			case errors.Is(err, errUnknownParameter) && next.history != "":
-				page.Next = next.offset
-			default:
+			p, err := read.nextPage(ctx)
+			if err != nil {
 				return err
 			}
-			for _, reset := range page.Resets {
-				c.warn("%v", reset)
-				if r.OnReset != nil {
-					r.OnReset(reset)
+			read.report(p.Resets)
+			record := Record{Topic: r.Topic, Position: r.From, History: p.History}
+			for p.left() > 0 {
+				if err := p.take(&record); err != nil || ctx.Err() != nil || !yield(record) {
+					return err
 				}
 			}
-			for i := range page.Messages {
-				if ctx.Err() != nil || !yield(page.Messages[i].record(r.Topic, page.History)) {
-					return nil
-				}
-			}
-			next = historyOffset{page.Next, page.History}
-			next.setIn(q.Query)
 		}
 	})
+}
+
+// partitionRead is one loop of [Client.ReadFrom].
+type partitionRead struct {
+	Reader
+	client *Client
+	budget Budget
+	next   historyOffset
+	begun  bool // next is the server's, and no longer the program's
+	waits  bool // only behind a page, whose history shows a restore meanwhile
+	ahead  pageAhead
+}
+
+// nextPage turns a refusal from which the read can go on into an empty page.
+func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
+	if r.ahead.begun() {
+		p, err = r.ahead.await(ctx)
+	} else {
+		p, err = r.client.fetchPage(ctx, r.request())
+	}
+	switch {
+	case err == nil:
+		r.waits = true
+	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
+		p, r.waits = &page{Resets: resetsOf(err), Next: resetsOf(err)[0].To}, false
+	case r.next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
+		p, r.waits = &page{Next: earliestIn(err)}, false
+		p.Resets = []OffsetReset{{r.Topic, r.From.Partition, ResetDeleted, 0, p.Next}}
+	case errors.Is(err, errUnknownParameter) && r.next.history != "":
+		p = &page{Next: r.next.offset}
+	default:
+		return nil, err
+	}
+	r.next, r.begun = historyOffset{p.Next, p.History}, true
+	if p.Truncated {
+		q := r.request()
+		r.ahead.begin(ctx, func(ctx context.Context) (*page, error) { return r.client.fetchPage(ctx, q) })
+	}
+	return p, nil
+}
+
+func (r *partitionRead) request() Request {
+	q := pageRequest(partitionPath(r.Topic, r.From.Partition), http.Header{"Accept": {acceptPages}})
+	q.Budget = &r.budget
+	q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
+	if !r.waits {
+		q.Query.Del("wait_ms")
+	}
+	if r.begun {
+		r.next.setIn(q.Query)
+	} else {
+		r.next.setFirstIn(q.Query)
+	}
+	return q
+}
+
+func (r *partitionRead) report(resets []OffsetReset) {
+	for _, reset := range resets {
+		r.client.warn("%v", reset)
+		if r.OnReset != nil {
+			r.OnReset(reset)
+		}
+	}
 }
 
 // earliestIn returns the earliest offset that an offset_gone names, and otherwise 0.
@@ -112,7 +148,7 @@ func (c *Client) CheckOffset(ctx context.Context, topic string, next Position, h
 	}
 }
 
-// errUnknownParameter is how an older server refuses a history that a newer one gave before a downgrade.
+// errUnknownParameter is how an older server refuses what it lacks, such as a history from before a downgrade.
 const errUnknownParameter Code = "unknown_parameter"
 
 // historyOffset is the offset of the next message, with the history of the page that it came from.
@@ -131,7 +167,6 @@ func (at historyOffset) setFirstIn(query url.Values) {
 }
 
 func (at historyOffset) setIn(query url.Values) {
-	query.Del("history")
 	query.Set("offset", strconv.FormatUint(at.offset, 10))
 	if at.history != "" {
 		query.Set("history", at.history)
@@ -145,6 +180,14 @@ func partitionPath(topic string, partition int) string {
 func pollRequest(path string) Request {
 	query := url.Values{"encoding": {"b64"}, "limit": {strconv.Itoa(pageMessages)}, "wait_ms": {millis(pollWait)}}
 	return Request{Path: path, Query: query, Wait: pollWait}
+}
+
+// pageRequest is a pollRequest for fetchPage.
+func pageRequest(path string, header http.Header) Request {
+	q := pollRequest(path)
+	q.Header, q.readsPage = header, true
+	q.Query.Set("limit", strconv.Itoa(binaryPageMessages))
+	return q
 }
 
 // iterate makes an iterator of a loop. The loop's error comes last, unless the caller has stopped it.

@@ -110,7 +110,9 @@ func TestLibraryMemberGoesBackAfterARestore(t *testing.T) {
 
 func TestLibraryMemberSaysWhenOnlyItsCommitIsLost(t *testing.T) {
 	r := newResetting(t)
-	consumer := r.NewConsumer(r.group())
+	g := r.group()
+	g.CommitEachPage = true // so that nothing is committed by chance before the disk is saved
+	consumer := r.NewConsumer(g)
 	read := r.reading(consumer.Records(r.ctx))
 	read("a", "b")
 	saved := r.server.Disk().Clone()

@@ -212,6 +212,7 @@ func TestLibraryCommitsOnlyWhatWasHandled(t *testing.T) {
 		got += fmt.Sprint(r.Offset, " ")
 		cancel()
 	}
+	group.CommitEachPage = true // so that nothing is committed by chance before the expulsion
 	consume(ctx, func() { s.Connect(t).MustDo(t, "POST", "/broker/groups/g/leave", `{"member":"m"}`) }, 2, 1)
 	if got != "01 1 232 " {
 		t.Errorf("after a break, a cancel and an expulsion: %q", got)

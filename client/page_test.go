@@ -1,0 +1,93 @@
+package client
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+// binaryPage has count messages with the key k, the value v and an extra.
+func binaryPage(count int, extra, rest string) []byte {
+	le, data := binary.LittleEndian, strings.Repeat("kv"+extra, count)
+	b := append(le.AppendUint32(le.AppendUint32(nil, uint32(count)), uint32(len(data))), data...)
+	for offset := range count {
+		b = le.AppendUint64(le.AppendUint64(b, uint64(offset)), 1)
+		for _, n := range []int{1, 1, len(extra), rowHasKey} {
+			b = le.AppendUint32(b, uint32(n))
+		}
+	}
+	return append(b, rest...)
+}
+
+func FuzzBinaryPage(f *testing.F) {
+	whole := binaryPage(2, `{"headers":{"a":"b"}}`, `{"partitions":[{"count":2}]}`)
+	for n := range len(whole) + 1 {
+		f.Add(whole[:n])
+	}
+	f.Add(binaryPage(2, "", `{"partitions":[{"count":3}]}`))
+	f.Add(binaryPage(1, "{", `{"partitions":[{"count":1}],"messages":[{}]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var p page
+		if p.decodeBinary(body) != nil || !p.findBinaryRuns() {
+			return
+		}
+		for _, run := range p.runs {
+			for range run.count {
+				var r Record
+				_ = p.take(&r)
+				if cap(r.Key) != len(r.Key) || cap(r.Value) != len(r.Value) {
+					t.Error("appending to a record would overwrite the next")
+				}
+			}
+		}
+		if p.left() != 0 || p.dataAt != uint64(len(p.data)) {
+			t.Errorf("%d messages are left, after %d of %d bytes", p.left(), p.dataAt, len(p.data))
+		}
+	})
+}
+
+func FuzzPlainHeaders(f *testing.F) {
+	for _, extra := range []string{
+		`{"headers":{"a":"b","":"","c":"}}"}}`, `{"headers":{"a":"\""}}`, `{"headers":{}}`, `{"deliver_at_ms":1}`,
+		`{"headers":{"a":"b"},"header_pairs":[["a","YQ=="]]}`, `{"headers":{"a":"b`,
+	} {
+		f.Add([]byte(extra))
+	}
+	f.Fuzz(func(t *testing.T, extra []byte) {
+		var e envelope
+		got := plainHeaders(extra)
+		if got != nil && utf8.Valid(extra) && json.Unmarshal(extra, &e) == nil && !maps.Equal(got, e.Headers) {
+			t.Errorf("%q, want %q", got, e.Headers)
+		}
+	})
+}
+
+func TestARecordCostsNoAllocation(t *testing.T) {
+	const count = 10_000
+	body := string(binaryPage(count, "", fmt.Sprintf(`{"partitions":[{"count":%d,"next_offset":%[1]d}]}`, count)))
+	c, _ := New("a", Options{Transport: network(func(r *http.Request) (*http.Response, error) {
+		if path.Base(r.URL.Path) == "poll" {
+			return respond(200, body, "Content-Type", binaryPageType)
+		}
+		return respond(200, "{}")
+	})})
+	allocations := testing.AllocsPerRun(3, func() {
+		for r, err := range c.Consume(t.Context(), Group{}) {
+			if err != nil || string(r.Key) != "k" || string(r.Value) != "v" {
+				t.Fatal(r.String(), err)
+			}
+			if r.Offset == count-1 {
+				break
+			}
+		}
+	})
+	if allocations > count/10 {
+		t.Errorf("%v allocations for %d records", allocations, count)
+	}
+}
