@@ -151,7 +151,8 @@ func TestABackgroundCommitThatFailsInterruptsTheLoop(t *testing.T) {
 		var w warnings
 		s := &script{polls: []string{scriptedPage(0, 3, `,"page":"A"`)}}
 		s.commit = func(*http.Request) (*http.Response, error) { return respond(409, `{"error":"`+tt.code+`"}`) }
-		s.run(t, w.options(), s.consuming(Group{}, 0, tt.busy, tt.busy), append([]string{"0 poll 1 start"}, tt.want...)...)
+		want := append([]string{"0 poll 1 start"}, tt.want...)
+		s.run(t, w.options(), s.consuming(Group{}, 0, tt.busy, tt.busy), want...)
 		w.want(t, tt.warnings...)
 	}
 }
@@ -194,7 +195,8 @@ func TestOnlyOnePageIsFetchedAhead(t *testing.T) {
 		scriptedPage(2, 3, `,"page":"C"`),
 	}}
 	s.run(t, Options{}, s.consuming(Group{}, 10, 10, 10),
-		"0 poll 1 start", "0 poll 1 A", "10 poll 1 B", "20 poll 1 start @2", "30 poll 1 C", "110 commit @3 linger_ms=100")
+		"0 poll 1 start", "0 poll 1 A", "10 poll 1 B", "20 poll 1 start @2", "30 poll 1 C",
+		"110 commit @3 linger_ms=100")
 }
 
 // The poll that names the new generation hands the partition over.
@@ -244,7 +246,9 @@ func TestAMemberLeavesOutWhatAnOlderServerRefuses(t *testing.T) {
 	s.run(t, w.options(), s.consuming(Group{}, 0, 500),
 		"0 poll 1 start", "0 poll 1", "100 commit @1 linger_ms=100", "100 commit @1", "500 poll 1 @2", "600 commit @2")
 
-	s = &script{polls: []string{"unknown_parameter", scriptedPage(0, 1, ""), "method_not_allowed", scriptedPage(1, 2, "")}}
+	s = &script{polls: []string{
+		"unknown_parameter", scriptedPage(0, 1, ""), "method_not_allowed", scriptedPage(1, 2, ""),
+	}}
 	s.run(t, w.options(), s.consuming(Group{}),
 		"0 poll 1 start", "0 poll 1", "0 poll 1 @1", "0 commit @1", "0 poll 1", "0 commit @2", "0 poll 1")
 	w.want(t)

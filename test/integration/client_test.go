@@ -161,6 +161,7 @@ func TestClientExitCodes(t *testing.T) {
 		{2, "unknown command", []string{"topic", "destroy", "t"}},
 		{2, "--no-such", []string{"topic", "list", "--no-such"}},
 		{2, "--format", []string{"consume", "t", "--format", "xml"}},
+		{2, "--commit-each-page needs", []string{"consume", "t", "--commit-each-page"}},
 		{2, "--commit needs --group", []string{"consume", "t", "--commit"}},
 		{2, "--key", []string{"produce", "t", "--key", "k", "--key-separator", ":"}},
 		{2, "--header", []string{"produce", "t", "--header", "x"}},

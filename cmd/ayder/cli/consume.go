@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -30,9 +31,9 @@ var consumeCommands = []command{
 // consumer is one run of consume.
 //
 // Each partition has a reader that requests page after page, and switches to long polls at the end if the user wants
-// more. One printer writes their messages, and a group's offset is committed after printing. It uses pages rather than
-// a stream because a failed page can simply be requested again, from any node. However the run ends, every reader first
-// commits what it has printed.
+// more. One printer writes their messages, and a group's offset is committed after printing, in the background. It uses
+// pages rather than a stream because a failed page can simply be requested again, from any node. However the run ends,
+// every reader first commits what it has printed.
 type consumer struct {
 	s        *session
 	progress *progress
@@ -46,8 +47,11 @@ type consumer struct {
 	tail     uint64       // begin so many messages before the end of each partition
 	left     atomic.Int64 // messages that may still be printed
 	print    sync.Mutex
+	out      bytes.Buffer // what format has made, until it is written; under print
 
-	commitIsNext atomic.Bool // the server is known to want the next offset to read; any reader may find out
+	commitEachPage bool
+	lingerRefused  atomic.Bool // by an older server; any reader may find out
+	commitIsNext   atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
 
 // errLongPage is why a page cannot be printed whole: other partitions have used up some of the limit meanwhile.
@@ -67,6 +71,8 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
 	commit := f.Bool("commit", false,
 		"commit the group's offsets after printing; a pipe can still lose messages, so copy topics with 'ayder link'")
+	eachPage := f.Bool("commit-each-page", false,
+		"with --commit or --join, wait for a commit after each page instead of committing in the background")
 	join := f.Bool("join", false, "share the partitions with the group's other members; implies --follow and --commit")
 	format := formatFlag(f)
 	filter := filterFlags(f)
@@ -76,13 +82,16 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 			*format = "value"
 			s.notice("printing values; a pipe or file gets a table only with --format table")
 		}
-		show, err := s.printer(*format, args[0])
-		if *join {
-			err = cmp.Or(err, checkJoin(f, *group))
-		}
 		c := consumer{
 			s: s, progress: s.progress("read", false), topic: args[0], group: *group, query: url.Values{},
-			follow: *follow, commit: *commit, format: show,
+			follow: *follow, commit: *commit, commitEachPage: *eachPage,
+		}
+		var err error
+		c.format, err = s.printer(&c.out, *format, args[0])
+		if *join {
+			err = cmp.Or(err, checkJoin(f, *group))
+		} else if *eachPage && !*commit {
+			err = cmp.Or(err, usagef("--commit-each-page needs --commit or --join"))
 		}
 		c.left.Store(*limit)
 		if *limit == 0 {
@@ -282,26 +291,20 @@ func ignoreLimit(err error) error {
 	return err
 }
 
-// page is one answer.
-type page struct {
-	Messages  []message           `json:"messages"`
-	Next      uint64              `json:"next_offset"`
-	Truncated bool                `json:"truncated"` // under a filter, even an empty page may be
-	History   string              `json:"history"`
-	Resets    []ayder.OffsetReset `json:"resets"`
-	body      []byte
-}
-
 // read prints a partition's messages until its end or the limit, or indefinitely. It owns query.
-func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) error {
+func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) (err error) {
 	var told uint64 // losses up to this offset are reported
-	for q := c.pageCall(partition, query); ; {
-		var pg page
-		var err error
-		query.Set("limit", strconv.FormatInt(max(1, min(c.left.Load(), pageMessages)), 10))
-		if pg.body, _, err = c.s.client.do(ctx, q); err == nil {
-			err = decode(pg.body, &pg)
+	commits := c.newCommitter(ctx)
+	defer func() {
+		if failure := commits.finish(); isDiverged(failure) {
+			c.warnOf(refusal(failure).Resets[0])
+		} else if failure != nil {
+			err = fmt.Errorf("partition %d: %w", partition, failure)
 		}
+	}()
+	for q := c.pageCall(partition, query); ; {
+		query.Set("limit", strconv.FormatInt(max(1, min(c.left.Load(), pageMessages)), 10))
+		pg, err := c.fetchPage(commits.ctx, q, partition)
 		if refusal(err).Status == http.StatusRequestedRangeNotSatisfiable && !query.Has("consistency") {
 			query.Set("consistency", "leader") // this node may be behind the one that gave the last page
 			continue
@@ -312,14 +315,21 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 		}
 		if err == nil {
 			told = c.warnOfLosses(pg.Resets, told)
-			err = c.show(ctx, &pg)
+			err = c.show(&pg, commits)
 		}
 		if errors.Is(err, errLongPage) {
 			pg.Next, err = pg.Messages[0].Offset, nil
 		}
-		if e := refusal(err); e.Code == "diverged" && len(e.Resets) > 0 { // of the read, or of the commit
-			c.warnOf(e.Resets[0])
-			pg, told = page{Next: e.Resets[0].To, Truncated: true}, 0
+		if isDiverged(err) || commits.ctx.Err() != nil { // No commit may be under way when it goes back.
+			if failure := commits.finish(); failure != nil && (!isDiverged(failure) || !isDiverged(err)) {
+				err = failure
+			}
+			commits = c.newCommitter(ctx)
+		}
+		if isDiverged(err) { // the read, or a commit
+			reset := refusal(err).Resets[0]
+			c.warnOf(reset)
+			pg, told = page{Next: reset.To, Truncated: true}, 0
 			err = c.checkLimit()
 			query.Del("wait_ms") // until a page has brought a history, which shows another restore
 		}
@@ -340,6 +350,11 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 			query.Set("wait_ms", strconv.FormatInt(followWait.Milliseconds(), 10))
 		}
 	}
+}
+
+func isDiverged(err error) bool {
+	e := refusal(err)
+	return e.Code == "diverged" && len(e.Resets) > 0
 }
 
 // warnOfLosses reports those that end after told, and returns where the last one ends.
@@ -370,79 +385,64 @@ func (c *consumer) pageCall(partition uint32, query url.Values) call {
 	return getCall(fmt.Sprintf("/broker/consume/%s/%s/%d", segment(c.topic), segment(c.group), partition), query)
 }
 
-// show prints messages and commits the group's offset past the last one.
-func (c *consumer) show(ctx context.Context, pg *page) error {
+// show prints messages, and has the group's offset committed past the last one.
+func (c *consumer) show(pg *page, commits *committer) error {
 	if len(pg.Messages) == 0 {
 		return nil
 	}
-	printed, err := c.write(ctx, pg)
-	if n := len(printed); n > 0 && c.commit {
-		if err := c.commitPast(&printed[n-1], pg.History); err != nil {
-			return fmt.Errorf("offsets %d to %d were printed; commit: %w", printed[0].Offset, printed[n-1].Offset, err)
-		}
+	if c.commitEachPage {
+		defer commits.commitDue(false) // The reader learns of a failure from the committer's context.
 	}
-	return err
+	return c.write(commits.ctx, pg, func(printed []message) {
+		c.left.Add(-int64(len(printed)))
+		if last := &printed[len(printed)-1]; c.commit {
+			commits.add(printedRange{last.Partition, printed[0].Offset, last.Offset, pg.History})
+		}
+	})
 }
 
-// commitPast commits the group's offset past m. A server expects either the next offset or, with --commit-is=last,
-// m's own, and does not say which. Sending the lower one skips nothing in either case, and the resulting position shows
-// whether it was enough.
-func (c *consumer) commitPast(m *message, history string) error {
-	if !c.commitIsNext.Load() {
-		if err := c.commitOffset(m.Partition, m.Offset, history); err != nil {
-			return err
-		}
-		var pg page
-		body, err := c.s.doUninterrupted(c.pageCall(m.Partition, url.Values{"limit": {"1"}, "consistency": {"leader"}}))
-		if err == nil {
-			err = decode(body, &pg)
-		}
-		if err != nil || len(pg.Messages) == 0 || pg.Messages[0].Offset != m.Offset {
-			return err
-		}
-		c.commitIsNext.Store(true)
-	}
-	return c.commitOffset(m.Partition, m.Offset+1, history)
-}
-
-func (c *consumer) commitOffset(partition uint32, offset uint64, history string) error {
-	q, err := commitCall(c.group, c.topic, partition, offset, history)
-	if err == nil {
-		_, err = c.s.doUninterrupted(q)
-	}
-	return err
-}
-
-// write prints as many messages as the limit allows.
-func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err error) {
+// write prints as many messages as the limit allows. It reports each part as soon as that is written, because the next
+// may have to wait for a slow reader of the output.
+func (c *consumer) write(ctx context.Context, pg *page, written func([]message)) (err error) {
 	c.print.Lock()
 	defer c.print.Unlock()
 	n := int(max(0, min(c.left.Load(), int64(len(pg.Messages)))))
 	switch {
 	case n == 0:
 	case c.format != nil:
-		printed, err = c.writeEach(ctx, pg.Messages[:n])
+		for rest := pg.Messages[:n]; len(rest) > 0 && err == nil; rest = rest[n:] {
+			n, err = c.writeSome(ctx, rest)
+			if n > 0 {
+				written(rest[:n])
+			}
+		}
 	case n < len(pg.Messages):
 		err = errLongPage
 	default:
 		if err = c.s.printJSON(pg.body); err == nil {
-			printed = pg.Messages
+			written(pg.Messages)
 			c.progress.add(n, len(pg.body))
 		}
 	}
-	c.left.Add(-int64(len(printed)))
-	return printed, cmp.Or(c.checkLimit(), err)
+	return cmp.Or(c.checkLimit(), err)
 }
 
-func (c *consumer) writeEach(ctx context.Context, messages []message) (printed []message, err error) {
-	for i, m := range messages {
-		if err = ctx.Err(); err == nil {
-			err = c.format(&m)
-		}
-		if err != nil {
-			return messages[:i], err
-		}
-		c.progress.add(1, len(m.Value))
+// writeSome prints one or more of the messages with one write, and returns how many. If that fails, none counts.
+func (c *consumer) writeSome(ctx context.Context, messages []message) (n int, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
 	}
-	return messages, nil
+	c.out.Reset()
+	size := 0
+	for ; n < len(messages) && c.out.Len() < outputBytes; n++ {
+		if err := c.format(&messages[n]); err != nil {
+			return 0, err
+		}
+		size += len(messages[n].Value)
+	}
+	if _, err := c.s.Out.Write(c.out.Bytes()); err != nil {
+		return 0, err
+	}
+	c.progress.add(n, size)
+	return n, nil
 }

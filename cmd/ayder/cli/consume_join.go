@@ -32,18 +32,19 @@ func (c *consumer) asMember() error {
 	}
 	ctx, stop := context.WithCancel(c.s.ctx)
 	defer stop()
-	group := ayder.Group{Name: c.group, Topics: []string{c.topic}}
+	group := ayder.Group{Name: c.group, Topics: []string{c.topic}, CommitEachPage: c.commitEachPage}
 	if c.s.quiet { // which hides the library's own warnings
 		group.OnReset = c.warnOf
 	}
+	one := make([]message, 1)
 	for r, err := range api.Consume(ctx, group) {
-		if err == nil {
-			err = c.format(messageOf(&r))
+		if err == nil { // The library counts it as handled next, so it cannot stay in a buffer.
+			one[0] = messageOf(&r)
+			_, err = c.writeSome(context.Background(), one)
 		}
 		if err != nil {
 			return withHint(err)
 		}
-		c.progress.add(1, len(r.Value))
 		if c.left.Add(-1) <= 0 {
 			stop() // A break would leave this message uncommitted.
 		}
@@ -52,10 +53,13 @@ func (c *consumer) asMember() error {
 }
 
 // messageOf is a record as a page has it.
-func messageOf(r *ayder.Record) *message {
-	m := &message{
+func messageOf(r *ayder.Record) message {
+	m := message{
 		Offset: r.Offset, Partition: uint32(r.Partition), Key: r.Key, Value: r.Value,
 		TimeMs: uint64(r.Time.UnixMilli()),
+	}
+	if len(r.Headers) == 0 {
+		return m
 	}
 	headers := map[string]string{}
 	for name, value := range r.Headers {
@@ -64,8 +68,6 @@ func messageOf(r *ayder.Record) *message {
 		}
 		headers[name] = value
 	}
-	if len(headers) > 0 {
-		m.Headers, _ = json.Marshal(headers) // This type cannot fail.
-	}
+	m.Headers, _ = json.Marshal(headers) // This type cannot fail.
 	return m
 }

@@ -27,6 +27,10 @@ topic that does not exist yet. Filters run on the server, and both --offset -N a
 count the messages that they skip. With --commit, messages are read from the leader, and the
 server's AYDER_COMMIT_IS makes no difference.
 
+With --commit or --join, what has been written out is committed within about 0.2 seconds, and at
+the end. A kill, or a pipe that is closed, can therefore repeat what was printed in that time.
+With --commit-each-page it repeats at most 1,000 messages of each partition.
+
 After a restore, or in a topic that was made anew, it goes back to the first message that it has
 not printed. It warns of that and of unread messages that are gone, even with --quiet.
 

@@ -34,12 +34,12 @@ func (s *session) warnOfFormats(f *pflag.FlagSet, format string) {
 }
 
 // printer returns the printer for --format, or else for --output.
-func (s *session) printer(format, topic string) (printer, error) {
+func (s *session) printer(w io.Writer, format, topic string) (printer, error) {
 	switch cmp.Or(format, s.output, "value") {
 	case "json": // scripts that give --format json may read base64 only
-		return func(m *message) error { return m.writeJSON(s.Out, topic, !s.OutTerminal && s.output != "json") }, nil
+		return func(m *message) error { return m.writeJSON(w, topic, !s.OutTerminal && s.output != "json") }, nil
 	case "table":
-		return tablePrinter(s.Out), nil
+		return tablePrinter(w), nil
 	case "value":
 		format = `%s\n`
 	case "raw":
@@ -52,7 +52,7 @@ func (s *session) printer(format, topic string) (printer, error) {
 		for _, piece := range pieces {
 			line = piece(line, m)
 		}
-		_, err := s.Out.Write(line)
+		_, err := w.Write(line)
 		return err
 	}, err
 }

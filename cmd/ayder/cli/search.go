@@ -112,7 +112,7 @@ func conditionFlags(f *pflag.FlagSet) func(texts []string) ([]condition, error) 
 
 // search continues wherever the server has stopped, until it has printed limit matches or has seen everything.
 func (s *session) search(r *searchRequest, limit uint, format string) error {
-	show, err := s.printer(format, r.Topic)
+	show, err := s.printer(s.Out, format, r.Topic)
 	if err != nil {
 		return err
 	}
