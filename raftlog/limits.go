@@ -16,7 +16,7 @@ const (
 	loadedBytesKept    = 512 << 10 // memory of a batch that held another node's frame
 	coalescedBytesMax  = 256 << 10 // of an entry with the batches of several loops
 	loadedBytesMax     = 64 << 10  // a larger frame is sealed where it was received
-	appendsInFlight    = 4         // AppendEntries to one peer that were sent and not answered
+	appendsInFlight    = 4         // AppendEntries to a near peer that were sent and not answered
 	configurationsKept = 64        // committed configurations in raft.state
 	stateBytesMin      = 32 << 10  // of each copy of raft.state: space to grow on a full disk
 

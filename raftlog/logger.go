@@ -6,10 +6,13 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // hclogger passes raft's messages to slog. Warnings and errors keep their level; raft's info is debug here. Raft
@@ -54,7 +57,7 @@ func (r *recentLines) first(msg string, args []any) bool {
 }
 
 func (h *hclogger) log(level slog.Level, msg string, args []any) {
-	if !h.recent.first(msg, args) {
+	if slices.Contains(args, any(transport.ErrUsePipeline)) || !h.recent.first(msg, args) {
 		level = slog.LevelDebug
 	}
 	h.to.Log(context.Background(), level, msg, args...)

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/raftlog/internal/transport"
 	"ayder/test/testkit"
 )
 
@@ -43,6 +45,24 @@ func TestAFollowerThatWasAwayCatchesUp(t *testing.T) {
 		want = append(want, c.write(5, 300)...)
 		away.start(false)
 		c.agree(want)
+	})
+}
+
+func TestADistantFollowerCatchesUpInFewRoundTrips(t *testing.T) {
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		const entries, roundTrip = 20 * transport.EntriesPerMessageMax, 100 * time.Millisecond
+		c.startAll()
+		want := c.write(0, 1)
+		away := c.besides(c.leader())
+		away.stop()
+		want = append(want, c.write(1, entries)...)
+		c.net.SetLine(away.id, roundTrip/2, 0)
+		away.start(false)
+		began := time.Now()
+		c.agree(want)
+		if trips := time.Since(began) / roundTrip; trips > 12 {
+			t.Errorf("%d entries took %d round trips", entries, trips)
+		}
 	})
 }
 

@@ -26,7 +26,7 @@ func (n *Node) newWiring() *wiring {
 		Voters: n.members.voters, Member: n.members.hasAt, Addresses: n.peers.addressesOf, OnPeerGone: n.onPeerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Write: n.thread.Write, ReadersWait: o.ReadersWait, CommitDelay: min(o.CommitTimeout, commitTimeoutDefault),
-		Committed: n.commitIndex, OnProgress: func() { n.proposers.progress(false) },
+		IdleInterval: o.CommitTimeout, Committed: n.commitIndex, OnProgress: func() { n.proposers.progress(false) },
 		Lease: n.leases.durationFor, OnLeaderHeartbeat: n.onLeaderContact, OnPeerClock: n.clockSkew.observe,
 		NowMs:       n.clockSkew.nowMs,
 		MayOvertake: n.mayOvertake,

@@ -74,6 +74,8 @@ type Options struct {
 	ReadersWait func() bool
 	// CommitDelay is how long the news of a commit may wait, if nobody on the follower does.
 	CommitDelay time.Duration
+	// IdleInterval is raft's CommitTimeout. Without new entries, it gives a pipeline a request in one to two of these.
+	IdleInterval time.Duration
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
 	// offers a snapshot is always sent it.
 	Entry func(index uint64, l *raft.Log) error
@@ -97,7 +99,7 @@ type Options struct {
 	// Bulk opens what another node pulls, at an offset; size is that of the whole. Nil: nothing is served.
 	Bulk     func(peer Hello, name string, offset int64) (r io.ReadCloser, size int64, err error)
 	Timeout  time.Duration // of a call, and of each chunk of a transfer; 0: rpcTimeoutDefault
-	InFlight int           // requests of a pipeline under way; 0: inFlightDefault, 1: no pipelines
+	InFlight int           // requests under way to a near follower; 0: inFlightDefault, 1: no pipelines
 	Logger   *slog.Logger  // nil: silent
 }
 

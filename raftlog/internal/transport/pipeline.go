@@ -12,24 +12,24 @@ import (
 // A pipeline is a connection on which several AppendEntries are under way: raft's replication goroutine sends, a
 // goroutine of the pipeline receives the answers, in order, and gives them to raft's decoder.
 //
-//	AppendEntries ──► sent (InFlight places) ──► receive ──► done (InFlight places) ──► raft's decoder
+//	AppendEntries ──► sent (a window) ──► receive ──► done (InFlight places) ──► raft's decoder
 //
 // In hashicorp's own pipeline (raft issue 612) raft's decoder leaves after the first refusal, the receiving goroutine
 // blocks on done, which nobody reads any more, and the sender blocks on sent: the peer is never replicated to again.
 // Here the receiver breaks the pipeline before it hands over an answer that will make raft's decoder leave. From then
-// on AppendEntries fails instead of waiting, and raft falls back to single calls. done has a place for everything under
-// way, so that the receiver hardly ever waits for the decoder; if it does, Close ends the wait.
+// on AppendEntries fails instead of waiting, and raft falls back to single calls. The decoder is quick, so the
+// receiver hardly ever waits for it; if it does, Close ends the wait.
 type pipeline struct {
-	t        *Transport
-	id       raft.ServerID
-	c        *outbound
-	inFlight chan struct{} // has a token for each call that is in sent or with the receiver
-	sent     chan appendCall
-	done     chan raft.AppendFuture
-	broken   chan struct{} // closed when there will be no more answers
-	closed   chan struct{} // closed when nobody wants any
-	breaks   sync.Once
-	closes   sync.Once
+	t      *Transport
+	id     raft.ServerID
+	c      *outbound
+	window *window // counts each call that is in sent or with the receiver
+	sent   chan appendCall
+	done   chan raft.AppendFuture
+	broken chan struct{} // closed when there will be no more answers
+	closed chan struct{} // closed when nobody wants any
+	breaks sync.Once
+	closes sync.Once
 
 	announcer announcer
 
@@ -44,6 +44,8 @@ type pipeline struct {
 // appendCall is a request that was sent. Once it is answered, it implements raft.AppendFuture.
 type appendCall struct {
 	start    time.Time
+	sent     time.Time // after its wait for the window
+	bytes    int       // that it has in the window
 	term     uint64
 	request  *raft.AppendEntriesRequest // nil for an announcement that raft has not asked for
 	response *raft.AppendEntriesResponse
@@ -63,7 +65,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		}
 	}
 	p := &pipeline{
-		t: t, id: id, c: c, inFlight: make(chan struct{}, t.o.InFlight), sent: make(chan appendCall, t.o.InFlight),
+		t: t, id: id, c: c, window: newWindow(t.o.InFlight), sent: make(chan appendCall, windowRequestsMax),
 		done: make(chan raft.AppendFuture, t.o.InFlight), futures: make([]appendCall, t.o.InFlight+2),
 		broken: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -110,7 +112,7 @@ func closeStalled(since map[*pipeline]int64) {
 	}
 }
 
-// AppendEntries sends a request. It waits while InFlight are under way; that is raft's back-pressure. It may shorten
+// AppendEntries sends a request. It waits while the window is full; that is raft's back-pressure. It may shorten
 // args.Entries. It returns no future: raft takes them from Consumer only.
 func (p *pipeline) AppendEntries(
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
@@ -135,12 +137,12 @@ func (p *pipeline) AppendEntries(
 
 // send sends args with that commit index, and leaves call to the receiver.
 func (p *pipeline) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
-	select {
-	case p.inFlight <- struct{}{}:
-		p.sent <- call
-	case <-p.broken:
+	call.bytes = heldBytes(args.Entries)
+	if !p.window.enter(call.bytes, p.broken) {
 		return raft.ErrPipelineShutdown
 	}
+	call.sent = time.Now()
+	p.sent <- call
 	p.c.out = encodeAppend(p.c.out, args, commit)
 	err := p.c.wire.sendInSteps(p.c.out, p.t.o.Timeout)
 	p.c.out = reusable(p.c.out)
@@ -191,7 +193,7 @@ func (p *pipeline) receive() {
 		if !p.deliverOrWithhold(call) {
 			return
 		}
-		<-p.inFlight
+		p.window.leave(call.bytes, time.Since(call.sent))
 	}
 }
 

@@ -153,8 +153,8 @@ func TestPipelineWaitsForTheDisk(t *testing.T) {
 	})
 }
 
-// TestPipelineIsBounded: no more than InFlight are under way, and no fewer, also after a pause. A request that has to
-// wait for a place is late by a round trip.
+// TestPipelineIsBounded: no more than InFlight are under way to a near follower, and no fewer, also after a pause. A
+// request that has to wait for a place is late by a round trip.
 func TestPipelineIsBounded(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -173,7 +173,7 @@ func TestPipelineIsBounded(t *testing.T) {
 				sent++
 			}
 		})
-		time.Sleep(100 * travel)
+		time.Sleep(distantRoundTrip / 2)
 		if ended() || sent != inFlightDefault {
 			t.Errorf("%d requests were sent", sent)
 		}

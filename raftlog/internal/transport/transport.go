@@ -51,7 +51,8 @@ type Transport struct {
 	inbound      int // of them
 	idle         map[raft.ServerAddress][]*outbound
 	pipes        map[*pipeline]struct{}
-	dialFailures map[raft.ServerID]int // how often a node was not found: which of its addresses is next
+	dialFailures map[raft.ServerID]int         // how often a node was not found: which of its addresses is next
+	distant      map[raft.ServerID]logPosition // see noteDistant
 }
 
 var (
@@ -68,6 +69,7 @@ func New(o Options) *Transport {
 		pullSlots: make(chan struct{}, pullsMax),
 		open:      make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
 		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
+		distant: make(map[raft.ServerID]logPosition),
 	}
 	t.peerTable.epoch = time.Now()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -182,6 +184,9 @@ func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeatHandler.S
 func (t *Transport) AppendEntries(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
+	if len(args.Entries) > 0 && t.o.InFlight > 1 && t.needsPipeline(id, args) {
+		return ErrUsePipeline
+	}
 	for {
 		err := t.appendEntries(id, addr, args, resp)
 		var remote remoteError
@@ -254,6 +259,9 @@ func (t *Transport) appendEntries(
 	}
 	if err == nil {
 		t.acknowledged(id, args.Term, args.Entries, resp, sent)
+		if resp.Success && len(entries) > 0 && time.Since(sent) >= max(distantRoundTrip, 2*t.o.IdleInterval) {
+			t.noteDistant(id, args)
+		}
 	}
 	return err
 }
