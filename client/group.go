@@ -65,7 +65,7 @@ type topicPartition struct {
 func newMember(c *Client, g Group) *member {
 	m := &member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
 	m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
-	m.pageSize, m.progress = newPageSize(m.Session), map[topicPartition]*progress{}
+	m.pageSize, m.progress = newPageSize(m.Session, pageBytesMax), map[topicPartition]*progress{}
 	m.resets = map[topicPartition]*resetState{}
 	m.pollHeader = http.Header{"Accept": {acceptPages}}
 	if len(g.Topics) > 0 {

@@ -38,7 +38,8 @@ const (
 	binaryPageMessages = 16384    // a server that has only JSON lowers it
 	pageBytesFirst     = 32 << 10 // before the speed of the line is known
 	pageBytesMin       = 8 << 10
-	pageBytesMax       = 1 << 20
+	pageBytesMax       = 4 << 20 // With less, requests and garbage collections are most of the work.
+	takeBytesMax       = 1 << 20
 	pageGrowth         = 4                      // from one page to the next, at most
 	pageShare          = 4                      // a page is to arrive within this fraction of a session or lease,
 	pageTimeMax        = time.Second            // and within this time

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// pageSize fits the responses of polls or takes to the line. Heartbeats queue behind a page that is under way, and
-// leases run while it is.
+// pageSize fits the responses of polls, reads or takes to the line. Heartbeats queue behind a page that is under way,
+// and leases run while it is.
 type pageSize struct {
 	bytes  int
+	most   int
 	within time.Duration // a page is to arrive
 }
 
-func newPageSize(sessionOrLease time.Duration) *pageSize {
-	return &pageSize{pageBytesFirst, min(sessionOrLease/pageShare, pageTimeMax)}
+func newPageSize(sessionOrLease time.Duration, most int) *pageSize {
+	return &pageSize{pageBytesFirst, most, min(sessionOrLease/pageShare, pageTimeMax)}
 }
 
 func (p *pageSize) limit(q *Request) {
@@ -30,7 +31,7 @@ func (p *pageSize) measure(resp *http.Response, read func(*http.Response) error)
 	err := read(resp)
 	if took := time.Since(start); body.bytes >= p.bytes/2 || took > p.within { // A short page shows no spare speed.
 		fits := float64(body.bytes) * float64(p.within) / float64(max(took, 1))
-		p.bytes = max(pageBytesMin, int(min(fits, float64(p.bytes*pageGrowth), pageBytesMax)))
+		p.bytes = max(pageBytesMin, int(min(fits, float64(p.bytes*pageGrowth), float64(p.most))))
 	}
 	return err
 }

@@ -78,7 +78,8 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 	}
 	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
 	w := &worker{
-		Queue: q, WorkOptions: o, client: c, path: path, run: run, pageSize: newPageSize(q.Lease),
+		Queue: q, WorkOptions: o, client: c, path: path, run: run,
+		pageSize: newPageSize(q.Lease, takeBytesMax),
 		lastTake: make(chan struct{}),
 	}
 	w.working, w.stop = context.WithCancelCause(ctx)

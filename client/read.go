@@ -37,6 +37,7 @@ func (c *Client) Read(ctx context.Context, topic string, from Position) iter.Seq
 func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
 		read := &partitionRead{Reader: r, client: c, next: historyOffset{r.From.Offset, r.History}}
+		read.pageSize = newPageSize(sessionDefault, pageBytesMax)
 		defer read.ahead.drop()
 		for {
 			p, err := read.nextPage(ctx)
@@ -57,12 +58,13 @@ func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error
 // partitionRead is one loop of [Client.ReadFrom].
 type partitionRead struct {
 	Reader
-	client *Client
-	budget Budget
-	next   historyOffset
-	begun  bool // next is the server's, and no longer the program's
-	waits  bool // only behind a page, whose history shows a restore meanwhile
-	ahead  pageAhead
+	client   *Client
+	budget   Budget
+	pageSize *pageSize
+	next     historyOffset
+	begun    bool // next is the server's, and no longer the program's
+	waits    bool // only behind a page, whose history shows a restore meanwhile
+	ahead    pageAhead
 }
 
 // nextPage turns a refusal from which the read can go on into an empty page.
@@ -96,6 +98,7 @@ func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
 func (r *partitionRead) request() Request {
 	q := pageRequest(partitionPath(r.Topic, r.From.Partition), http.Header{"Accept": {acceptPages}})
 	q.Budget = &r.budget
+	r.pageSize.limit(&q)
 	q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
 	if !r.waits {
 		q.Query.Del("wait_ms")

@@ -395,7 +395,8 @@ func (c *consumer) show(pg *page, commits *committer) error {
 	}
 	return c.write(commits.ctx, pg, func(printed []message) {
 		c.left.Add(-int64(len(printed)))
-		if last := &printed[len(printed)-1]; c.commit {
+		if c.commit {
+			last := &printed[len(printed)-1]
 			commits.add(printedRange{last.Partition, printed[0].Offset, last.Offset, pg.History})
 		}
 	})
