@@ -1,4 +1,5 @@
 import { abortable } from "./abort.js";
+import type { Abort } from "./http.js";
 
 /** A server whose response is this late is asked whether it is alive. */
 const overdueMs = 300;
@@ -9,7 +10,10 @@ const searchEveryMs = 10_000;
 
 export class Server {
   readonly url: string;
-  readonly requests = new Set<AbortController>();
+  /** These two make up the URL. */
+  readonly origin: string;
+  readonly prefix: string;
+  readonly requests = new Set<Abort>();
   checking = false;
 
   constructor(address: string) {
@@ -17,7 +21,9 @@ export class Server {
     if (!["http:", "https:"].includes(url.protocol) || url.username || url.password) {
       throw new TypeError("a server must look like http://host:port or https://host:port");
     }
-    this.url = url.origin + url.pathname.replace(/\/+$/, "");
+    this.origin = url.origin;
+    this.prefix = url.pathname.replace(/\/+$/, "");
+    this.url = this.origin + this.prefix;
   }
 }
 
@@ -67,13 +73,7 @@ export class Cluster {
    * Awaits a step of a request, for at most timeoutMs beyond the expected time. A slow server gets all that time. One
    * that is silent and has been replaced does not.
    */
-  wait<T>(
-    server: Server,
-    request: AbortController,
-    step: Promise<T>,
-    expectedMs: number,
-    timeoutMs: number,
-  ): Promise<T> {
+  wait<T>(server: Server, request: Abort, step: Promise<T>, expectedMs: number, timeoutMs: number): Promise<T> {
     let lateMs = 0; // Counting ticks does not blame the server for time in which this program was busy or asleep.
     const tickMs = Math.min(overdueMs, timeoutMs);
     const overdue = () => {
@@ -83,7 +83,18 @@ export class Cluster {
       else void this.#check(server);
     };
     let timer = setTimeout(overdue, expectedMs + tickMs);
-    return abortable(step, request.signal).finally(() => clearTimeout(timer));
+    return new Promise((resolve, reject) => {
+      const forget = request.onAbort((reason) => {
+        clearTimeout(timer);
+        reject(reason);
+      });
+      const end = () => {
+        clearTimeout(timer);
+        forget();
+      };
+      step.then(end, end);
+      step.then(resolve, reject);
+    });
   }
 
   async #check(server: Server): Promise<void> {

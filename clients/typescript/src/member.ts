@@ -1,6 +1,7 @@
 import { AyderError, hasCode } from "./errors.js";
-import type { Messages, Offset, TopicPartition } from "./progress.js";
-import { GroupResets, type ResetOptions, resetsOf, type WireResets } from "./resets.js";
+import { type Assignment, type Page, pageTypes, toPage } from "./page.js";
+import type { Offset, TopicPartition } from "./progress.js";
+import { GroupResets, type ResetOptions } from "./resets.js";
 import { type Budget, type Call, pathOf, pollMs, type Query, type Transport } from "./transport.js";
 import { type Int64, toBody } from "./values.js";
 
@@ -11,15 +12,8 @@ const pageBytesMin = 8 << 10;
 const pageBytesMax = 1 << 20;
 /** A page should arrive within this time, and a quarter of the session, because heartbeats share its line. */
 const pageMsMax = 1000;
-
-export interface Assignment {
-  generation: Int64;
-  revoked?: TopicPartition[];
-}
-
-export interface Page extends Assignment, Messages, WireResets {
-  truncated: boolean;
-}
+/** What a server has refused is tried again after this time, since it may have been upgraded. */
+const featureRetryMs = 60_000;
 
 interface Description {
   partitions: (TopicPartition & { next_offset: Int64; lag: Int64 })[];
@@ -33,17 +27,47 @@ export interface JoinRequest {
   start?: "latest" | { ts_ms: number };
 }
 
+interface PollRequest {
+  after?: string;
+  /** It reads from these, and elsewhere from the committed ones. */
+  offsets: Offset[];
+  limit: number;
+  waitMs: number;
+}
+
+/** Something that older servers refuse. */
+class Feature {
+  #refusedAt?: number;
+
+  get isUsable(): boolean {
+    return this.#refusedAt === undefined || performance.now() - this.#refusedAt > featureRetryMs;
+  }
+
+  refused(): void {
+    this.#refusedAt = performance.now();
+  }
+
+  tryAgain(): void {
+    this.#refusedAt = undefined;
+  }
+}
+
 /** Makes the calls of a group's member, and keeps its session from join to leave. */
 export class Member {
   /** It is that of the last page, so sending it hands over what that page has revoked. Without one it has to join. */
   generation?: Int64;
+  readonly resets: GroupResets;
+  /** A poll can go on after the page before. */
+  readonly series = new Feature();
+  /** A poll can name offsets that are not committed. */
+  readonly readingOn = new Feature();
+  readonly #linger = new Feature();
   readonly #budget: Budget = {};
   /** The server has had a request that was sent at this time. */
   #renewedAt = -Infinity;
   #heartbeatTimer?: ReturnType<typeof setInterval>;
   readonly #heartbeats: AbortController[] = [];
   #pageBytes = pageBytesFirst;
-  readonly #resets: GroupResets;
 
   constructor(
     readonly transport: Transport,
@@ -51,7 +75,7 @@ export class Member {
     readonly joinRequest: JoinRequest,
     options: ResetOptions,
   ) {
-    this.#resets = new GroupResets(transport, group, options);
+    this.resets = new GroupResets(transport, group, options);
   }
 
   /** From 1 on, the partitions may be another member's. */
@@ -67,7 +91,8 @@ export class Member {
       throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
     }
     this.joinRequest.start = undefined; // A topic that has appeared since must be read from its beginning.
-    this.#resets.noteJoin();
+    this.resets.noteJoin();
+    for (const feature of [this.series, this.readingOn, this.#linger]) feature.tryAgain();
     this.#heartbeatTimer ??= setInterval(
       () => this.#startHeartbeat(),
       this.joinRequest.session_ms / heartbeatsPerSession,
@@ -87,33 +112,26 @@ export class Member {
     return this.#post("heartbeat", {}, { signal });
   }
 
-  /** Reads from the given offsets, and elsewhere from the committed ones. */
-  async poll(offsets: Offset[], limit: number, waitMaxMs: number, signal: AbortSignal): Promise<Page> {
-    const waitMs = Math.ceil(
-      Math.max(0, Math.min(waitMaxMs, pollMs, this.joinRequest.session_ms / heartbeatsPerSession)),
-    );
-    const query = { member: this.joinRequest.member, generation: this.generation, limit, wait_ms: waitMs };
+  async poll({ after, offsets, limit, waitMs: waitMaxMs }: PollRequest, signal: AbortSignal): Promise<Page> {
+    const { member, session_ms } = this.joinRequest;
+    const waitMs = Math.ceil(Math.max(0, Math.min(waitMaxMs, pollMs, session_ms / heartbeatsPerSession)));
+    const query = { member, generation: this.generation, after, limit, wait_ms: waitMs };
     const path = () => this.#path(["poll"], { ...query, max_bytes: this.#pageBytes });
+    const common = this.#common;
     const sentAt = performance.now();
-    const polling = this.transport.do<Page>({
-      ...this.#common,
+    const body = await this.transport.body({
+      ...common,
       ...(offsets.length > 0 ? { method: "POST", body: toBody({ offsets }) } : { method: "GET" }),
       get path() {
         return path(); // A retry may ask for less.
       },
+      headers: { ...common.headers, Accept: pageTypes },
       waitMs,
       signal,
       onBody: (bytes, ms, whole) => this.#fitPages(bytes, ms, whole),
     });
-    const page = await polling.catch((error) => this.#reportAndThrow(error));
     this.#renewedAt = Math.max(this.#renewedAt, sentAt);
-    await this.#resets.notePage(page, signal);
-    return page;
-  }
-
-  async #reportAndThrow(error: unknown): Promise<never> {
-    await this.#resets.report(resetsOf(error));
-    throw error;
+    return toPage(body);
   }
 
   #fitPages(bytes: number, ms: number, whole: boolean): void {
@@ -124,10 +142,18 @@ export class Member {
   }
 
   /** Once it has left, it commits as anybody may, which never moves an offset back. */
-  async commit(offsets: Offset[], call: Pick<Call, "signal" | "write">): Promise<void> {
+  async commit(offsets: Offset[], call: Pick<Call, "signal" | "write">, lingerMs?: number): Promise<void> {
     const fence = this.generation === undefined ? { member: undefined } : { generation: BigInt(this.generation) };
-    await this.#post("commit", { ...fence, offsets }, call).catch((error) => this.#reportAndThrow(error));
-    for (const at of offsets) this.#resets.noteCommit(at);
+    const send = (query?: Query) => this.#post("commit", { ...fence, offsets }, call, query);
+    if (lingerMs === undefined || !this.#linger.isUsable) await send();
+    else {
+      await send({ linger_ms: lingerMs }).catch((error) => {
+        if (!hasCode(error, "unknown_parameter")) throw error;
+        this.#linger.refused();
+        return send();
+      });
+    }
+    for (const at of offsets) this.resets.noteCommit(at);
   }
 
   /** Returns the end of each partition of its topics, and how far the group has committed there. */
@@ -149,10 +175,10 @@ export class Member {
     await this.#post("leave", {}, { signal }).catch(() => {});
   }
 
-  async #post(verb: string, fields: object, call: Pick<Call, "signal" | "write">): Promise<Assignment> {
+  async #post(verb: string, fields: object, call: Pick<Call, "signal" | "write">, query?: Query): Promise<Assignment> {
     const body = toBody({ member: this.joinRequest.member, ...fields });
     const sentAt = performance.now();
-    const path = this.#path([verb]);
+    const path = this.#path([verb], query);
     const response = await this.transport.do<Assignment>({ ...this.#common, ...call, method: "POST", path, body });
     this.#renewedAt = Math.max(this.#renewedAt, sentAt);
     return response;
@@ -163,7 +189,8 @@ export class Member {
   }
 
   /** The group lives in its topics' cluster, whatever its name. */
-  get #common(): Pick<Call, "headers" | "budget"> {
-    return { headers: { "Ayder-Topic": encodeURIComponent(this.joinRequest.topics[0] ?? "") }, budget: this.#budget };
+  get #common(): Pick<Call, "headers" | "budget" | "direct"> {
+    const headers = { "Ayder-Topic": encodeURIComponent(this.joinRequest.topics[0] ?? "") };
+    return { headers, budget: this.#budget, direct: true };
   }
 }

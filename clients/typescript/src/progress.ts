@@ -1,4 +1,4 @@
-import { type Int64, type StoredRecord, toRecord, type WireRecord } from "./values.js";
+import type { StoredRecord } from "./values.js";
 
 export interface TopicPartition {
   topic: string;
@@ -13,16 +13,29 @@ interface Next {
 
 export type Offset = TopicPartition & Next;
 
-/** What a poll has brought. Its committed_offset is only a lower bound, because --commit-is last takes 1 off. */
-export interface Messages {
-  messages: (WireRecord & TopicPartition)[];
-  partitions: (TopicPartition & { next_offset: Int64; committed_offset: Int64 | null; history?: string })[];
+/** One partition's part of a page. */
+export interface Run {
+  /** It ends here, which can be beyond its last message, as in a compacted topic. */
+  readonly next: Offset;
+  /** This is only a lower bound of the group's offset, because --commit-is last takes 1 off. */
+  readonly committed: bigint;
+  /** The offset of its first message, or else of its end. */
+  readonly first: bigint;
+  readonly count: number;
+  /** Returns the next of its records. */
+  read(): StoredRecord;
 }
 
-type Stage = "fetched" | "yielded" | "handled";
+export type Stage = "fetched" | "yielded" | "handled";
 
 /** Each is the offset after the last message that has got so far. */
-type PartitionOffsets = TopicPartition & Record<Stage, Next> & { committed: bigint };
+type PartitionOffsets = TopicPartition & Record<Stage, Next> & { committed: bigint; isUnhandled: boolean };
+
+interface HeldRun {
+  run: Run;
+  left: number;
+  offsets: PartitionOffsets;
+}
 
 export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
@@ -30,96 +43,115 @@ export function nameOf({ topic, partition }: TopicPartition): string {
 
 /** Knows how far a member's messages have got, from fetched to committed. It does no I/O. */
 export class Progress {
+  /** So many records are fetched and not yielded yet. */
+  held = 0;
+  /** These have those records. The first has at least one. */
+  #runs: HeldRun[] = [];
   readonly #partitions = new Map<string, PartitionOffsets>();
-  /** These are fetched and not yielded yet. The next is the last. */
-  #held: { record: StoredRecord; next: Next; offsets: PartitionOffsets }[] = [];
+  /** Here more may be fetched than is committed, so a commit need not look at any other. */
+  readonly #uncommitted = new Set<PartitionOffsets>();
   /** Here more may be yielded than is handled. */
-  readonly #unhandled = new Set<PartitionOffsets>();
-
-  get held(): number {
-    return this.#held.length;
-  }
+  readonly #unhandled: PartitionOffsets[] = [];
 
   /** With `allGaps`, it also passes the gaps of partitions from which it has had no message. */
-  add(page: Messages, allGaps: boolean): void {
-    const histories = new Map(page.partitions.map((p) => [nameOf(p), p.history]));
-    const added = page.messages.map((wire) => {
-      const record = toRecord(wire.topic, wire, histories.get(nameOf(wire)));
-      const offsets = this.#offsetsOf(record);
-      offsets.fetched = { offset: record.offset + 1n, history: record.history };
-      return { record, next: offsets.fetched, offsets };
-    });
-    this.#held = added.reverse().concat(this.#held);
-    // A page can end beyond its last message, as in a compacted topic.
-    for (const p of page.partitions) {
-      let offsets = this.#partitions.get(nameOf(p));
-      if (allGaps) offsets ??= this.#offsetsOf({ ...p, offset: BigInt(p.committed_offset ?? 0) });
-      const end = { offset: BigInt(p.next_offset), history: p.history };
-      if (offsets && end.offset > offsets.fetched.offset) offsets.fetched = end;
+  add(runs: Run[], allGaps: boolean): void {
+    for (const run of runs) {
+      let offsets = this.#partitions.get(nameOf(run.next));
+      if (run.count > 0 && (!offsets || run.first < offsets.committed)) offsets = this.#begin(run.next, run.first);
+      if (allGaps) offsets ??= this.#begin(run.next, run.committed);
+      if (!offsets || (run.count === 0 && run.next.offset <= offsets.fetched.offset)) continue;
+      offsets.fetched = run.next;
+      this.#uncommitted.add(offsets);
+      this.#runs.push({ run, left: run.count, offsets });
+      this.held += run.count;
     }
-    this.#skipGaps();
+    this.#passFinishedRuns();
   }
 
-  /** The gaps at the end of a page count as yielded once all its records are. */
-  #skipGaps(): void {
-    if (this.#held.length > 0) return;
-    for (const offsets of this.#partitions.values()) {
-      offsets.yielded = offsets.fetched;
-      this.#unhandled.add(offsets);
-    }
-  }
-
-  #offsetsOf({ topic, partition, offset }: Offset): PartitionOffsets {
-    const name = nameOf({ topic, partition });
-    let offsets = this.#partitions.get(name);
-    if (!offsets || offset < offsets.committed) {
-      const first = { offset };
-      offsets = { topic, partition, fetched: first, yielded: first, handled: first, committed: offset };
-      this.#partitions.set(name, offsets);
-    }
+  #begin({ topic, partition }: TopicPartition, offset: bigint): PartitionOffsets {
+    const first = { offset };
+    const stages = { fetched: first, yielded: first, handled: first, committed: offset };
+    const offsets = { topic, partition, ...stages, isUnhandled: false };
+    this.#remove(nameOf(offsets));
+    this.#partitions.set(nameOf(offsets), offsets);
     return offsets;
   }
 
-  /** Removes the records that are to be yielded next. */
-  take(count: number): StoredRecord[] {
-    const taken = this.#held.splice(-count).reverse();
-    for (const { next, offsets } of taken) {
-      offsets.yielded = next;
-      this.#unhandled.add(offsets);
-    }
-    this.#skipGaps();
-    return taken.map(({ record }) => record);
+  #remove(name: string): void {
+    const offsets = this.#partitions.get(name);
+    if (offsets) this.#uncommitted.delete(offsets);
+    this.#partitions.delete(name);
   }
 
-  /** Notes that the caller has asked for more. */
-  handled(): void {
-    for (const offsets of this.#unhandled) offsets.handled = offsets.yielded;
-    this.#unhandled.clear();
+  /** The gap at the end of a run counts as yielded once all its records are. */
+  #passFinishedRuns(): void {
+    while (this.#runs[0]?.left === 0) {
+      const { run, offsets } = this.#runs.shift() as HeldRun;
+      if (run.next.offset > offsets.yielded.offset) this.#noteYielded(offsets, run.next);
+    }
+  }
+
+  #noteYielded(offsets: PartitionOffsets, next: Next): void {
+    offsets.yielded = next;
+    if (!offsets.isUnhandled) this.#unhandled.push(offsets);
+    offsets.isUnhandled = true;
+  }
+
+  /** Removes the record that is to be yielded next. One must be held. */
+  take(): StoredRecord {
+    const first = this.#runs[0] as HeldRun;
+    const record = first.run.read();
+    this.#noteYielded(first.offsets, { offset: record.offset + 1n, history: record.history });
+    this.held--;
+    if (--first.left === 0) this.#passFinishedRuns();
+    return record;
+  }
+
+  /** Notes that the caller has asked for more, and tells whether anything was yielded since the last time. */
+  handled(): boolean {
+    const some = this.#unhandled.length > 0;
+    for (let offsets = this.#unhandled.pop(); offsets; offsets = this.#unhandled.pop()) {
+      offsets.handled = offsets.yielded;
+      offsets.isUnhandled = false;
+    }
+    return some;
+  }
+
+  yieldedIn(place: TopicPartition): bigint {
+    return this.#partitions.get(nameOf(place))?.yielded.offset ?? 0n;
   }
 
   /** Returns the offsets of a stage that are not committed. */
   uncommitted(stage: Stage): Offset[] {
-    const ahead = [...this.#partitions.values()].filter((offsets) => offsets[stage].offset > offsets.committed);
-    return ahead.map((offsets) => ({ topic: offsets.topic, partition: offsets.partition, ...offsets[stage] }));
+    const ahead: Offset[] = [];
+    for (const offsets of this.#uncommitted) {
+      const { offset, history } = offsets[stage];
+      if (offset > offsets.committed)
+        ahead.push({ topic: offsets.topic, partition: offsets.partition, offset, history });
+    }
+    return ahead;
   }
 
   committed(commits: Offset[]): void {
     for (const at of commits) {
       const offsets = this.#partitions.get(nameOf(at));
-      if (offsets && at.offset > offsets.committed) offsets.committed = at.offset;
+      if (!offsets || at.offset <= offsets.committed) continue;
+      offsets.committed = at.offset;
+      if (at.offset >= offsets.fetched.offset) this.#uncommitted.delete(offsets);
     }
   }
 
   /** Drops the records that are held, so that they are fetched again. */
   rewind(): void {
-    this.#held = [];
-    for (const offsets of this.#partitions.values()) offsets.fetched = offsets.yielded;
+    for (const { offsets } of this.#runs) offsets.fetched = offsets.yielded;
+    this.#runs = [];
+    this.held = 0;
   }
 
   /** Forgets the partitions in which all is committed. Their names may come to mean another topic's. */
   prune(): void {
     for (const [name, offsets] of this.#partitions) {
-      if (offsets.fetched.offset <= offsets.committed) this.#partitions.delete(name);
+      if (offsets.fetched.offset <= offsets.committed) this.#remove(name);
     }
   }
 
@@ -131,8 +163,7 @@ export class Progress {
       const offsets = this.#partitions.get(name);
       if (!offsets) continue;
       if (offsets.yielded.offset > offsets.committed) repeated.push(`${name} from offset ${offsets.committed}`);
-      this.#partitions.delete(name);
-      this.#unhandled.delete(offsets);
+      this.#remove(name);
     }
     return repeated;
   }

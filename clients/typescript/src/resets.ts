@@ -1,5 +1,6 @@
 import { hasCode, ServerError } from "./errors.js";
-import { type Messages, nameOf, type Offset, type TopicPartition } from "./progress.js";
+import type { Polled } from "./poller.js";
+import { nameOf, type Offset, type TopicPartition } from "./progress.js";
 import { pathOf, type Transport } from "./transport.js";
 import { type Int64, serialisable } from "./values.js";
 
@@ -122,14 +123,13 @@ export class GroupResets {
   }
 
   /** Reports the resets that a page names or shows. */
-  async notePage(page: Messages & WireResets, signal: AbortSignal): Promise<void> {
-    const firsts = new Map(page.messages.map((m) => [nameOf(m), m.offset] as const).reverse());
-    for (const { topic, partition, next_offset, committed_offset, history } of page.partitions) {
-      const read = { topic, partition, offset: BigInt(next_offset), history };
-      const state = this.#stateOf(read);
-      await this.#checkBeginning(state, BigInt(firsts.get(nameOf(read)) ?? next_offset), signal);
-      Object.assign(state, { read, rejoined: false, wentBack: false });
-      this.noteCommit({ ...read, offset: BigInt(committed_offset ?? 0) });
+  async notePage(page: Polled, signal: AbortSignal): Promise<void> {
+    for (const { next, first, committed } of page.runs) {
+      const state = this.#stateOf(next);
+      // A series never goes back, and it may well be behind an offset that the program has committed by itself.
+      if (!page.continues) await this.#checkBeginning(state, first, signal);
+      Object.assign(state, { read: next, rejoined: false, wentBack: false });
+      this.noteCommit({ ...next, offset: committed });
     }
     await this.report(resetsIn(page));
   }

@@ -1,8 +1,11 @@
 import { abortable, onAbort, sleep } from "./abort.js";
 import { Cluster, type Server } from "./cluster.js";
+import { dispatch, findDispatcher } from "./dispatcher.js";
 import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
+import { Abort, type Reply, toReply } from "./http.js";
+import { join } from "./pieces.js";
 import { Routes } from "./routes.js";
-import { type Abortable, parseJSON, wrongType } from "./values.js";
+import { type Abortable, parseBytes, parseJSON, wrongType } from "./values.js";
 
 /** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
 export const pollMs = 5000;
@@ -67,9 +70,19 @@ export interface Call extends Abortable {
   /** A topic or namespace in the body tells the cluster. */
   name?: string;
   budget?: Budget;
+  /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
+  direct?: boolean;
   /** Is told how much of a successful response has come in what time, and whether that was all. */
   onBody?: (bytes: number, ms: number, whole: boolean) => void;
 }
+
+/** The body of a successful response, and its Content-Type. */
+export interface Body {
+  type: string | null;
+  pieces: Uint8Array[];
+}
+
+type Sender = (server: Server, request: Abort) => Promise<Reply>;
 
 export type Query = Record<string, string | number | bigint | undefined>;
 
@@ -108,6 +121,8 @@ class Attempts {
   /** The current attempt goes there. */
   cluster: Cluster;
   retryAfterMs = 0;
+  /** The Content-Type of the last response. */
+  type: string | null = null;
   readonly #failures = new Map<Server, string>();
   #uncertain = false;
   /** The wall clock also runs while this machine sleeps. */
@@ -209,7 +224,7 @@ export class Transport {
     const given = new Cluster(servers, (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, redirect: "manual", cache: "no-store" }),
     );
-    this.#routes = new Routes(given, this.#headers());
+    this.#routes = new Routes(given, new Headers(this.#headers()));
   }
 
   warn(message: string, cause?: unknown): void {
@@ -218,24 +233,31 @@ export class Transport {
 
   /** Returns the JSON of a successful response, which is null if it is empty, or what `read` makes of it. */
   async do<T, Wire = T>(call: Call, read = (wire: Wire) => wire as unknown as T): Promise<T> {
+    const { pieces } = await this.body(call);
+    try {
+      return read(parseBytes(join(pieces)));
+    } catch (cause) {
+      if (!call.write) throw cause;
+      throw new UncertainError("the write may or may not have taken effect: the response is not Ayder's", { cause });
+    }
+  }
+
+  async body(call: Call): Promise<Body> {
     const attempts = new Attempts(this.#routes, this.#options, call);
-    const headers = this.#headers(call.headers);
+    const send = this.#sender(call, call.headers);
     for (;;) {
       const server = await attempts.choose();
-      let body = "";
+      const pieces: Uint8Array[] = [];
       try {
-        for await (const piece of this.#attempt(server, headers, attempts)) body += piece;
+        for await (const { buffer, byteOffset, length } of this.#attempt(server, send, attempts)) {
+          pieces.push(new Uint8Array(buffer, byteOffset, length)); // The slice() of Node's Buffer would not copy.
+        }
       } catch (error) {
         await attempts.failed(server, error);
         continue;
       }
       if (call.budget) call.budget.failingSince = undefined;
-      try {
-        return read(parseJSON(body || "null"));
-      } catch (cause) {
-        if (!call.write) throw cause;
-        throw new UncertainError("the write may or may not have taken effect: the response is not Ayder's", { cause });
-      }
+      return { type: attempts.type, pieces };
     }
   }
 
@@ -253,11 +275,14 @@ export class Transport {
     let resetting = false;
     for (;;) {
       if (resetting) cursor = first; // A reset without an id has to start over if it is interrupted.
-      const headers = this.#headers({ Accept: "text/event-stream", ...(cursor && { "Last-Event-ID": cursor }) });
+      const send = this.#sender(attempts.call, {
+        Accept: "text/event-stream",
+        ...(cursor && { "Last-Event-ID": cursor }),
+      });
       const server = await attempts.choose().catch(() => undefined);
       if (!server) return;
       try {
-        for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, headers, attempts))) {
+        for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, send, attempts))) {
           if (signal?.aborted) return;
           if (event === "error" && data) throw refusal(streamEndings[JSON.parse(data).error] ?? 503, data);
           if (event === "reset" || event === "synced") resetting = event === "reset" && id === undefined;
@@ -273,17 +298,31 @@ export class Transport {
     }
   }
 
-  #headers(more?: Record<string, string>): Headers {
+  #headers(more?: Record<string, string>): Record<string, string> {
     const { token } = this.#options;
     // Under --compat=c some refusals would have the status 200.
-    return new Headers({ "Ayder-Compat": "off", ...(token && { Authorization: `Bearer ${token}` }), ...more });
+    return { "Ayder-Compat": "off", ...(token && { Authorization: `Bearer ${token}` }), ...more };
+  }
+
+  /** It throws if a header is invalid, which an attempt would take for a failure of the network. */
+  #sender(call: Call, more?: Record<string, string>): Sender {
+    const { method, body } = call;
+    const fields = this.#headers(more);
+    const dispatcher = call.direct && !this.#options.fetch && findDispatcher();
+    if (dispatcher) {
+      return ({ origin, prefix }, request) =>
+        dispatch(dispatcher, { origin, path: prefix + call.path, method, headers: fields, body }, request);
+    }
+    const headers = new Headers(fields);
+    return ({ url }, request) =>
+      this.#routes.given.send(url + call.path, { method, headers, body, signal: request.toSignal() }).then(toReply);
   }
 
   /** Sends a call once, and yields the body of a successful response. */
-  async *#attempt(server: Server, headers: Headers, attempts: Attempts): AsyncGenerator<string> {
-    const { method, path, body, waitMs = 0, signal } = attempts.call;
+  async *#attempt(server: Server, send: Sender, attempts: Attempts): AsyncGenerator<Uint8Array> {
+    const { body, waitMs = 0, signal } = attempts.call;
     const timeoutMs = (this.#options.timeoutMs ?? 10_000) + (body?.length ?? 0) / uploadBytesPerMsMin;
-    const request = new AbortController();
+    const request = new Abort();
     const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
     server.requests.add(request);
@@ -291,23 +330,22 @@ export class Transport {
     let bytes = 0;
     let whole = false;
     try {
-      const response = await wait(
-        attempts.cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
-      );
-      if (response.headers.has("Ayder-Cluster") && this.#options.learnRoutes !== false)
+      const reply = await wait(send(server, request));
+      if (reply.header("ayder-cluster") !== null && this.#options.learnRoutes !== false) {
         this.#routes.learnFrom(server.url);
+      }
       // The Retry-After of a 503 is about one node, and is longer than an election.
-      if (response.status === 429) attempts.retryAfterMs = 1000 * (Number(response.headers.get("Retry-After")) || 0);
+      if (reply.status === 429) attempts.retryAfterMs = 1000 * (Number(reply.header("retry-after")) || 0);
       // A browser shows a redirect as status 0.
-      if (!response.ok) throw refusal(response.status || 307, await wait(response.text()));
-      const reader = response.body?.getReader();
-      const decoder = new TextDecoder();
+      if (reply.status < 200 || reply.status > 299) throw refusal(reply.status || 307, await wait(textOf(reply)));
+      attempts.type = reply.header("content-type");
       headAt = performance.now();
-      while (reader) {
-        const { done, value } = await wait(reader.read());
-        if (done) break;
-        bytes += value.length;
-        yield decoder.decode(value, { stream: true });
+      for (;;) {
+        const next = reply.read();
+        const piece = next instanceof Promise ? await wait(next) : next;
+        if (!piece) break;
+        bytes += piece.length;
+        yield piece;
       }
       whole = true;
     } finally {
@@ -319,11 +357,18 @@ export class Transport {
   }
 }
 
+async function textOf(reply: Reply): Promise<string> {
+  const pieces: Uint8Array[] = [];
+  for (let piece = await reply.read(); piece; piece = await reply.read()) pieces.push(piece);
+  return new TextDecoder().decode(join(pieces));
+}
+
 /** Yields the fields of each event, as Ayder writes them: every field once, and no carriage returns. */
-async function* parseEvents(pieces: AsyncIterable<string>): AsyncGenerator<Record<string, string>> {
+async function* parseEvents(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Record<string, string>> {
+  const decoder = new TextDecoder();
   let rest = "";
   for await (const piece of pieces) {
-    const events = (rest + piece).split("\n\n");
+    const events = (rest + decoder.decode(piece, { stream: true })).split("\n\n");
     rest = events.pop() ?? "";
     for (const event of events) yield Object.fromEntries(event.split("\n").map((line) => line.split(/: ?(.*)/s)));
   }

@@ -110,6 +110,7 @@ export interface WireRecord extends WireKey {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const bodyDecoder = new TextDecoder();
 const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 /** JSON would spell these with six bytes, or could not make UTF-8 of them. */
 const unfitForJSON = /[\p{Cc}\p{Cs}]/u;
@@ -127,9 +128,17 @@ export function parseJSON<T>(text: string): T {
   return JSON.parse(exact);
 }
 
+/** Parses a body. An empty one is null. */
+export function parseBytes<T>(bytes: Uint8Array): T {
+  return parseJSON(bodyDecoder.decode(bytes) || "null");
+}
+
+/** It stands around a bigint for a moment. No data has it, since it is never shown. */
+let mark: string | undefined;
+
 /** JSON.stringify, except that a bigint becomes a number. */
 function stringifyJSON(data: unknown): string {
-  const mark = randomID();
+  mark ??= randomID();
   const text = JSON.stringify(data, (_, value) => (typeof value === "bigint" ? `${mark}${value}${mark}` : value));
   return text.replaceAll(`"${mark}`, "").replaceAll(`${mark}"`, "");
 }
@@ -245,12 +254,22 @@ export function toOutcome(wire: WireOutcome): Outcome {
   return serialisable({ batchId: BigInt(wire.batch_id), duplicate: wire.duplicate, results });
 }
 
+/** The text of a longer value is decoded only if it is asked for. */
+const eagerTextBytesMax = 256;
+
 const lazyText = {
   enumerable: true,
+  configurable: true,
   get(this: StoredRecord): string {
     return decoder.decode(this.value ?? undefined);
   },
+  set(this: StoredRecord, value: string): void {
+    Object.defineProperty(this, "text", { value, writable: true });
+  },
 };
+
+/** What the records of one partition in a page have in common. */
+type Origin = Pick<StoredRecord, "topic" | "partition" | "history">;
 
 class ReceivedRecord implements StoredRecord {
   topic: string;
@@ -264,16 +283,24 @@ class ReceivedRecord implements StoredRecord {
   declare readonly text: string;
   declare history?: string;
 
-  constructor(topic: string, wire: WireRecord, history?: string) {
-    this.topic = topic;
-    this.partition = wire.partition;
-    this.offset = BigInt(wire.offset);
-    this.tsMs = Number(wire.ts_ms);
-    this.key = bytesField(wire.key, wire.key_b64);
-    this.value = bytesField(wire.value, wire.value_b64);
-    this.headers = wire.headers || wire.header_pairs ? toHeaders(wire) : {};
-    if (history) this.history = history;
-    if (wire.value != null) this.text = wire.value;
+  constructor(
+    origin: Origin,
+    offset: bigint,
+    tsMs: number,
+    key: Uint8Array | null,
+    value: Uint8Array | null,
+    headers: Record<string, Uint8Array>,
+    text?: string | null,
+  ) {
+    this.topic = origin.topic;
+    this.partition = origin.partition;
+    this.offset = offset;
+    this.tsMs = tsMs;
+    this.key = key;
+    this.value = value;
+    this.headers = headers;
+    if (origin.history) this.history = origin.history;
+    if (text != null) this.text = text;
     else Object.defineProperty(this, "text", lazyText);
   }
 
@@ -309,7 +336,8 @@ class ReceivedRecord implements StoredRecord {
   }
 }
 
-function toHeaders(wire: WireRecord): Record<string, Uint8Array> {
+export function toHeaders(wire: Pick<WireRecord, "headers" | "header_pairs">): Record<string, Uint8Array> {
+  if (!wire.headers && !wire.header_pairs) return {};
   return Object.fromEntries(
     wire.header_pairs?.map(([name, data]) => [name, fromBase64(data)]) ??
       Object.entries(wire.headers ?? {}).map(([name, data]) =>
@@ -319,7 +347,23 @@ function toHeaders(wire: WireRecord): Record<string, Uint8Array> {
 }
 
 export function toRecord(topic: string, wire: WireRecord, history?: string): StoredRecord {
-  return new ReceivedRecord(topic, wire, history);
+  const origin = { topic, partition: wire.partition, history };
+  const key = bytesField(wire.key, wire.key_b64);
+  const value = bytesField(wire.value, wire.value_b64);
+  return new ReceivedRecord(origin, BigInt(wire.offset), Number(wire.ts_ms), key, value, toHeaders(wire), wire.value);
+}
+
+/** Makes a record of a binary page. */
+export function recordOf(
+  origin: Origin,
+  offset: bigint,
+  tsMs: number,
+  key: Uint8Array | null,
+  value: Uint8Array | null,
+  headers: Record<string, Uint8Array>,
+): StoredRecord {
+  const text = value && value.length <= eagerTextBytesMax ? decoder.decode(value) : undefined;
+  return new ReceivedRecord(origin, offset, tsMs, key, value, headers, text);
 }
 
 /** What a record is made of. Its other members follow from these. */
@@ -331,7 +375,7 @@ type RecordFields = Pick<StoredRecord, "topic" | "partition" | "offset" | "tsMs"
  */
 export function makeRecord<T extends RecordFields>(fields: T): Omit<T, keyof StoredRecord> & StoredRecord {
   const { text, keyText, headersText, json, toJSON, ...own } = fields as T & Partial<StoredRecord>;
-  const empty = new ReceivedRecord(fields.topic, { partition: 0, offset: 0, ts_ms: 0 });
+  const empty = toRecord(fields.topic, { partition: 0, offset: 0, ts_ms: 0 });
   return Object.assign(empty, own) as T & StoredRecord;
 }
 

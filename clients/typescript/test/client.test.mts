@@ -88,6 +88,23 @@ function clockOf(t: TestContext): (ms: number) => void {
 }
 
 const refuse = async (status: number, error: string) => Response.json({ error }, { status });
+/** Servers up to 0.4.0 refuse such a request. */
+const isNew = ({ searchParams }: URL) => searchParams.has("after") || searchParams.has("linger_ms");
+
+async function lagOf(group: string): Promise<number> {
+  return (await client.request<{ lag: number }>("GET", `/broker/groups/${group}`)).lag;
+}
+
+/** Fills a partition with more than a first page holds, and returns the values. */
+async function fillPages(topic: string, partition = 0): Promise<string[]> {
+  const values = Array.from({ length: 100 }, (_, i) => `${partition}/${i}`.padEnd(1000));
+  await client.produceBatch(
+    topic,
+    values.map((value) => ({ value })),
+    { partition },
+  );
+  return values;
+}
 
 test("routes are fetched only if allowed", async () => {
   const confined = new Client(AYDER_SERVER, { ...options, learnRoutes: false });
@@ -135,7 +152,7 @@ test("numbers beyond 2^53 stay exact", async () => {
   const huge = 9_007_199_254_740_993n;
   assert.equal((await client.get("huge", "k"))?.cas, huge);
   assert.equal((await client.produce("huge", "x")).offset, huge);
-  assert.equal((await take(client.consume("huge", "huge"), 2))[0]?.offset, huge + 1n);
+  assert.equal((await take(client.consume("huge", "huge", { commitEachPage: true }), 2))[0]?.offset, huge + 1n);
   assert.equal(await requests(`"offset":${huge + 2n}`), 1);
   await client.request("POST", "/huge", { before_offset: huge, text: "7" });
   assert.equal(await requests(`{"before_offset":${huge},"text":"7"}`), 1);
@@ -214,7 +231,7 @@ test("a stopping worker gives back a job on its way", async () => {
 test("a lost last commit is logged", async (t) => {
   const warn = t.mock.method(console, "warn", () => {});
   await fill("last", "a", "b");
-  const records = client.consume("last", "last", { sessionMs: 300_000 });
+  const records = client.consume("last", "last", { commitEachPage: true, ...lasting });
   await records.next();
   await client.request("DELETE", "/broker/topics/last");
   await take(records, 1);
@@ -392,8 +409,9 @@ test("partitions are handed over after the open batch, or with a warning", async
     await client.createTopic(topic, { partitions: 2 });
     for (const partition of [0, 1]) await client.produce(topic, "a", { partition });
     let second: Promise<unknown> | undefined;
-    const { own, warnings } = watched(async (url, send, init) => {
-      if (url.pathname.endsWith("/poll") && init?.method === "POST") {
+    let polls = 0;
+    const { own, warnings } = watched(async (url, send) => {
+      if (url.pathname.endsWith("/poll") && ++polls > 1) {
         second ??= joinAs("bob", topic);
         await second;
       }
@@ -535,6 +553,153 @@ test("a consumer that computes commits and keeps its session between messages", 
   assert.match(calls, /poll a commit heartbeat b commit heartbeat c commit heartbeat d commit leave$/);
 });
 
+test("what is handled is committed while a later record is, and nothing more", async () => {
+  await fill("behind", ..."abc");
+  const lingers: unknown[] = [];
+  const { own } = watched((url, send) => {
+    if (url.pathname.endsWith("/commit")) lingers.push(url.searchParams.get("linger_ms"));
+    return send();
+  });
+  const records = own.consume("behind", "behind", lasting);
+  for (const _ of "ab") await records.next();
+  while ((await lagOf("behind")) > 2) await sleep(20);
+  assert.equal(await lagOf("behind"), 2);
+  await records.commit();
+  await records.return();
+  assert.deepEqual(lingers, ["100", null]);
+});
+
+test("a loop that awaits only records lets its commits and the next page through", async (t) => {
+  const values = await fillPages("starved");
+  const pass = clockOf(t);
+  const calls: string[] = [];
+  const { own } = watched((url, send) => {
+    setImmediate(() => calls.push(url.pathname));
+    return send();
+  });
+  for await (const { text } of own.consume("starved", "starved", lasting)) {
+    if (text === values[2]) {
+      assert.match(calls.join(), /poll.*poll.*commit/);
+      break;
+    }
+    pass(100);
+  }
+});
+
+test("a background commit that fails ends the poll that waits", async () => {
+  for (const [status, code] of [
+    [403, "forbidden"],
+    [409, "fenced"],
+  ] as const) {
+    await fill(code, "a");
+    let polls = 0;
+    const { own, warnings } = watched((url, send) => {
+      if (url.pathname.endsWith("/commit")) return refuse(status, code);
+      return url.pathname.endsWith("/poll") && ++polls === 2 ? new Promise(() => {}) : send();
+    });
+    const reading = texts(own.consume(code, code, lasting), 2);
+    if (code === "forbidden") await assert.rejects(reading, { code });
+    else assert.deepEqual(await reading, ["a", "a"]);
+    assert.match(warnings.join(), /come again/);
+  }
+});
+
+test("a background commit that is overtaken is no failure", async () => {
+  await fill("passed", ..."abc");
+  let fail: (() => void) | undefined;
+  const { own, warnings } = watched(async (url, send) => {
+    if (fail || !url.searchParams.has("linger_ms")) return send();
+    await new Promise<void>((resolve) => (fail = resolve));
+    return refuse(409, "fenced");
+  });
+  const records = own.consume("passed", "passed", lasting);
+  for (const _ of "ab") await records.next();
+  while (!fail) await sleep(10);
+  await records.commit();
+  fail();
+  assert.equal(await lagOf("passed"), 1);
+  assert.deepEqual([await texts(records, 1), warnings], [["c"], []]);
+});
+
+test("a batch, or a page with commitEachPage, is committed before the next is yielded", async () => {
+  await fill("each", "a");
+  const { own } = watched((url, send) => (url.searchParams.has("linger_ms") ? refuse(400, "lingers") : send()));
+  const consumers = [
+    own.consume("each", "each-0", { commitEachPage: true, ...lasting }),
+    own.batches("each", "each-1", { size: 1, ...lasting }),
+  ];
+  for (const consumer of consumers) await consumer.next();
+  await fill("each", "b");
+  for (const [i, consumer] of consumers.entries()) {
+    await consumer.next();
+    assert.equal(await lagOf(`each-${i}`), 1);
+    await consumer.return();
+  }
+});
+
+test("each message comes once, however polls go on and pages are cut", async () => {
+  const values = [...(await fillPages("series", 0)), ...(await fillPages("series", 1))];
+  for (const server of ["new", "forgetful", "older"]) {
+    let continued = 0;
+    const { own, warnings } = watched(async (url, send) => {
+      if (server === "older" && isNew(url)) return refuse(400, "unknown_parameter");
+      if (!url.pathname.endsWith("/poll")) return send();
+      if ((url.searchParams.get("after") ?? "start") !== "start") continued++;
+      if (server === "forgetful" && continued++ === 2) return refuse(409, "page_unknown");
+      const response = await send();
+      const page = new Uint8Array(await response.arrayBuffer());
+      const start = (stream: ReadableStreamDefaultController) => {
+        for (let at = 0, n = 1; at < page.length; at += n, n *= 3) stream.enqueue(page.subarray(at, at + n));
+        stream.close();
+      };
+      return new Response(new ReadableStream({ start }), response);
+    });
+    const records = await take(own.consume("series", `series-${server}`, toEnd), Infinity);
+    const got = records.sort((a, b) => a.partition - b.partition).map((r) => r.text);
+    assert.deepEqual([got, warnings, continued > 0], [values, [], server !== "older"]);
+    assert.ok(records.every((r) => r.value?.buffer.byteLength === 1000));
+    assert.equal(await lagOf(`series-${server}`), 0);
+  }
+});
+
+test("a hand-over drops what was fetched ahead, and commits only what was handled", async (t) => {
+  await client.createTopic("ahead", { partitions: 2 });
+  for (const partition of [0, 1]) await fillPages("ahead", partition);
+  const pass = clockOf(t);
+  const records = client.consume("ahead", "ahead", { member: "ann", ...lasting });
+  const got = [(await records.next()).value];
+  await untilRequests("ahead/poll", 2);
+  await joinAs("bob", "ahead");
+  pass(lasting.sessionMs / 5);
+  do got.push((await records.next()).value);
+  while (got.at(-1)?.offset !== 99n);
+  await records.commit();
+  await records.return();
+  const kept = got.filter((r) => r?.partition === got.at(-1)?.partition);
+  assert.deepEqual(
+    kept.map((r) => Number(r?.offset)),
+    [...Array(100).keys()],
+  );
+  assert.ok(got.length <= 101);
+  assert.equal(await lagOf("ahead"), 200 - got.length);
+});
+
+test("records that are asked for together come in order", async () => {
+  await fill("together", ..."abcd");
+  const records = client.consume("together", "together", lasting);
+  await records.next();
+  const results = await Promise.all([records.next(), records.next(), records.next()]);
+  await records.return();
+  assert.equal(results.map(({ value }) => value?.text).join(""), "bcd");
+});
+
+test("a member uses a fetch that the program has put in place of Node's", async (t) => {
+  await fill("traced", "a");
+  const traced = t.mock.method(globalThis, "fetch", fetch.bind(globalThis));
+  assert.equal(await rest("traced"), "a");
+  assert.ok(traced.mock.calls.some((call) => String(call.arguments[0]).includes("traced/poll")));
+});
+
 test("heartbeats go on while a page is on its way", async () => {
   await fill("creeps", "a");
   const { own } = watched(async (url, send) => {
@@ -551,13 +716,14 @@ test("pages fit the line, and none is dropped for its age", async (t) => {
   const { own } = watched(async (url, send) => {
     if (!url.pathname.endsWith("/poll")) return send();
     bounds.push(Number(url.searchParams.get("max_bytes")));
-    const page = await (await send()).text();
+    const response = await send();
+    const page = new Uint8Array(await response.arrayBuffer());
     const pull = (stream: ReadableStreamDefaultController) => {
       if (bounds.length === 1) pass(2 * lasting.sessionMs);
-      stream.enqueue(utf8(page));
+      stream.enqueue(page);
       stream.close();
     };
-    return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }));
+    return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), response);
   });
   const records = await take(own.consume("line", "line", toEnd), Infinity);
   assert.deepEqual([records.length, records.at(-1)?.offset, ...bounds.slice(0, 2)], [300, 299n, 32 << 10, 8 << 10]);
@@ -624,6 +790,7 @@ test("an older server gives shorter batches, and is named where it will not do",
   await fill("older", "a");
   const { own } = watched(async (url, send, init) => {
     if (url.pathname.endsWith("/poll") && init?.method === "POST") return refuse(405, "method_not_allowed");
+    if (isNew(url)) return refuse(400, "unknown_parameter");
     return (await new Response(init?.body).text()).includes('"start"') ? refuse(400, "unknown_field") : send();
   });
   assert.deepEqual((await take(own.batches("older", "g", { waitMs: Infinity }), 1)).map(textsOf), ["a"]);
