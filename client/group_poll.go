@@ -111,14 +111,14 @@ func (m *member) nextPoll(wait time.Duration) Request {
 	q.Query.Set("wait_ms", millis(wait))
 	q.Query.Set("member", m.Member)
 	q.Query.Set("generation", strconv.FormatUint(m.generation, 10))
-	if m.CommitEachPage { // A page is then what a crash can repeat.
-		q.Query.Set("limit", strconv.Itoa(pageMessages))
-	}
 	m.pageSize.limit(&q)
 	if mayTryAgain(m.series.refusedAt) {
 		q.Query.Set("after", cmp.Or(m.series.token, "start"))
 	}
 	if m.series.token != "" {
+		if !m.CommitEachPage { // With that, a page is what a crash can repeat.
+			q.Query.Set("limit", strconv.Itoa(binaryPageMessages))
+		}
 		return q
 	}
 	m.noteCommits(m.background.takeConfirmed())

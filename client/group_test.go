@@ -24,7 +24,7 @@ import (
 type backlog struct {
 	count, bytesPerSecond int
 	first                 int  // the size of the first message, if it is larger
-	old                   bool // it is of version 0.3.0
+	old                   bool // it is of version 0.3.0, but refuses a large limit as 0.1.0 does
 
 	mu        sync.Mutex
 	heardAt   time.Time
@@ -50,6 +50,8 @@ func (b *backlog) serve(r *http.Request) (*http.Response, error) {
 		return respond(400, `{"error":"unknown_field"}`)
 	case b.old && call == "poll" && r.Method == http.MethodPost:
 		return respond(405, `{"error":"method_not_allowed"}`)
+	case b.old && len(r.URL.Query().Get("limit")) > len("1000"):
+		return respond(400, `{"error":"bad_parameter"}`)
 	case call == "join":
 		b.joins++
 	case time.Since(b.heardAt) > sessionDefault:

@@ -91,3 +91,27 @@ func TestARecordCostsNoAllocation(t *testing.T) {
 		t.Errorf("%v allocations for %d records", allocations, count)
 	}
 }
+
+func TestAReadAsksForLongPagesOnlyAfterABinaryOne(t *testing.T) {
+	for _, tt := range []struct{ contentType, body, want string }{
+		{"application/json", `{"messages":[{}]}`, "1000 1000 "},
+		{binaryPageType, string(binaryPage(1, "", "{}")), "1000 16384 "},
+	} {
+		limits := ""
+		simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+			limits += r.URL.Query().Get("limit") + " "
+			return respond(200, tt.body, "Content-Type", tt.contentType)
+		}, func(t *testing.T, c *Client) {
+			pages := 0
+			for _, err := range c.Read(t.Context(), "t", Position{}) {
+				pages++
+				if err != nil || pages == 2 {
+					break
+				}
+			}
+		})
+		if limits != tt.want {
+			t.Errorf("%s: limits %s, want %s", tt.contentType, limits, tt.want)
+		}
+	}
+}

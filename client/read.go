@@ -64,6 +64,7 @@ type partitionRead struct {
 	next     historyOffset
 	begun    bool // next is the server's, and no longer the program's
 	waits    bool // only behind a page, whose history shows a restore meanwhile
+	binary   bool // the last page was
 	ahead    pageAhead
 }
 
@@ -76,7 +77,7 @@ func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
 	}
 	switch {
 	case err == nil:
-		r.waits = true
+		r.waits, r.binary = true, p.rows != nil
 	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
 		p, r.waits = &page{Resets: resetsOf(err), Next: resetsOf(err)[0].To}, false
 	case r.next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
@@ -100,6 +101,9 @@ func (r *partitionRead) request() Request {
 	q.Budget = &r.budget
 	r.pageSize.limit(&q)
 	q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
+	if r.binary {
+		q.Query.Set("limit", strconv.Itoa(binaryPageMessages))
+	}
 	if !r.waits {
 		q.Query.Del("wait_ms")
 	}
@@ -189,7 +193,6 @@ func pollRequest(path string) Request {
 func pageRequest(path string, header http.Header) Request {
 	q := pollRequest(path)
 	q.Header, q.readsPage = header, true
-	q.Query.Set("limit", strconv.Itoa(binaryPageMessages))
 	return q
 }
 
