@@ -66,8 +66,9 @@ func (f *fixture) binaryPage(path string) (page map[string]any, size int) {
 func TestBinaryPagesSayWhatJSONSays(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)
-		f.produceEnveloped("t", 0, `{"value":""}`, `{"key":"","value_b64":"/wA="}`, `{"key":"k","value":null,"null":true}`,
-			`{"value":"v","headers":{"a":"b"}}`, `{"value":"`+strings.Repeat("v", 2*loopRenderBytes)+`"}`)
+		f.produceEnveloped("t", 0, `{"value":""}`, `{"key":"","value_b64":"/wA="}`,
+			`{"key":"k","value":null,"null":true}`, `{"value":"v","headers":{"a":"b"}}`,
+			`{"value":"`+strings.Repeat("v", 2*loopRenderBytes)+`"}`)
 		f.expect(200, "POST", "/broker/topics/t/produce?partition=1&delay_ms=1", "later")
 		f.join("g", "a", "t")
 		for _, path := range []string{
@@ -88,7 +89,8 @@ func TestBinaryPagesSayWhatJSONSays(t *testing.T) {
 func TestBinaryPagesKeepTheirLimits(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.create(1)
-	f.expect(200, "POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("12345\n", binaryLimitMax+1))
+	lines := strings.Repeat("12345\n", binaryLimitMax+1)
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson?partition=0", lines)
 	f.join("g", "a", "t")
 	for _, path := range []string{"/broker/consume/t/g/0?offset=0", "/broker/groups/g/poll?member=a"} {
 		for more, want := range map[string]float64{"": consumeLimit, "&limit=99999": binaryLimitMax} {
@@ -101,7 +103,8 @@ func TestBinaryPagesKeepTheirLimits(t *testing.T) {
 		}
 	}
 	_, _, header := f.raw("GET", "/broker/consume/t/g/0", "")
-	status, _, _ := f.raw("GET", "/broker/consume/t/g/0", "", "Accept", wire.PageType, "If-None-Match", header.Get("ETag"))
+	tag := header.Get("ETag")
+	status, _, _ := f.raw("GET", "/broker/consume/t/g/0", "", "Accept", wire.PageType, "If-None-Match", tag)
 	if status != 200 {
 		t.Errorf("with the tag of the JSON page: %d", status)
 	}
