@@ -33,6 +33,8 @@ type conn struct {
 	prefetch *prefetch  // after a large answer to a fetch, for a short time
 	cancel   func()     // while busy with a call
 
+	session *fetchSession // nil: none
+
 	// For a consumer with a rack.
 	followerPick uint64      // chooses among the followers; 0: none yet
 	redirected   expiringSet // what this node has sent to a follower
@@ -357,6 +359,7 @@ func (c *conn) closed() {
 	if c.fetch != nil && c.fetch.stopWaiting() { // otherwise it is running, and gives its memory back itself
 		c.fetch.memory.Release()
 	}
+	c.session.end()
 	if c.cancel != nil {
 		c.cancel()
 	}

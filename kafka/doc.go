@@ -56,9 +56,9 @@
 // UNKNOWN_TOPIC_ID. A topic's id can recur in another log if the topic was created without a Kafka listener, or before
 // the leader had heard from every node.
 //
-// Fetches have no sessions. A fetch shares its bytes among its partitions; without room for responses it returns less,
-// or waits. An empty batch crosses the gap that a repair has left at a partition's end, but only from version 11 on,
-// because it breaks older clients.
+// A connection has at most one fetch session (KIP-227), which ends with it (fetch_session.go). A fetch shares its bytes
+// among its partitions; without room for responses it returns less, or waits. An empty batch crosses the gap that a
+// repair has left at a partition's end, but only from version 11 on, because it breaks older clients.
 //
 // A topic's partitions have one leader epoch, which rises with each start and each election, and when the topic is made
 // anew (epochs.go). Fetch and OffsetForLeaderEpoch check the one that a client sends. ListOffsets does not, since its

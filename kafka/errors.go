@@ -58,6 +58,7 @@ const (
 	nonEmptyGroup                      = 68
 	groupIDNotFound                    = 69
 	fetchSessionIDNotFound             = 70
+	invalidFetchSessionEpoch           = 71
 	fencedLeaderEpoch                  = 74
 	unknownLeaderEpoch                 = 75
 	memberIDRequired                   = 79
@@ -66,6 +67,7 @@ const (
 	groupSubscribedToTopic             = 86
 	invalidRecord                      = 87
 	unknownTopicID                     = 100
+	fetchSessionTopicIDError           = 106
 	fencedMemberEpoch                  = 110
 	unreleasedInstanceID               = 111
 	unsupportedAssignor                = 112

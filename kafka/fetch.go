@@ -32,7 +32,8 @@ type fetch struct {
 	header   header
 	timings  slow.Request
 	request  broker.Request
-	reads    []read
+	session  *fetchSession // nil: none
+	reads    []read        // in a session, each run selects them anew
 	minBytes int
 	maxBytes int
 	until    int64
@@ -63,12 +64,18 @@ type fetch struct {
 	messages, payload int
 }
 
-// read is what a fetch wants of one partition.
-type read struct {
+// position is what a client wants of one partition.
+type position struct {
 	requestedPartition
 	maxBytes int32
 	epoch    int32 // that the client takes for the leader's
 	offset   uint64
+}
+
+// read is a fetch's work on one partition.
+type read struct {
+	position
+	kept *sessionPartition // in a session
 
 	name         string // of its topic; empty until its id has been found
 	partition    *engine.Partition
@@ -77,7 +84,6 @@ type read struct {
 	backlog      int    // bytes, as estimated, that the client allows of it
 	from, to     int    // of its records in out
 	next         uint64 // the offset after them
-	grown        int    // bytes since it was read, which the fetch has taken off what is missing
 	subscription broker.Subscription
 }
 
@@ -98,10 +104,6 @@ type topicPartition struct {
 }
 
 func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
-	if req.SessionID != 0 && req.SessionEpoch > 0 { // no session is ever begun, so clients always name all partitions
-		c.answer(h, &kmsg.FetchResponse{Version: h.version, ErrorCode: fetchSessionIDNotFound})
-		return
-	}
 	b := c.loop.server.broker
 	f := &fetch{
 		conn: c, header: h, timings: h.timings(), request: broker.Request{Access: broker.Coordinated},
@@ -114,15 +116,18 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			f.reads = append(f.reads, read{
+			f.reads = append(f.reads, read{name: t.Topic, position: position{
 				requestedPartition: requestedPartition{requestedTopic{t.Topic, t.TopicID}, p.Partition},
-				maxBytes:           p.PartitionMaxBytes, offset: uint64(p.FetchOffset), name: t.Topic,
-				epoch: p.CurrentLeaderEpoch,
-			})
+				maxBytes:           p.PartitionMaxBytes, offset: uint64(p.FetchOffset), epoch: p.CurrentLeaderEpoch,
+			}})
 		}
 	}
 	if len(f.reads) > 1 { // so what a fetch keeps while it waits is bounded by the partitions that there are
 		f.reads = distinct(f.reads, func(r read) requestedPartition { return r.requestedPartition })
+	}
+	if code := f.enterSession(req); code != 0 {
+		c.answer(h, &kmsg.FetchResponse{Version: h.version, ErrorCode: code})
+		return
 	}
 	c.begin()
 	c.fetch = f
@@ -149,6 +154,8 @@ func (f *fetch) Keep(*broker.Loop) broker.ParkedTask {
 
 func (f *fetch) Try(*broker.Loop) error {
 	f.noLeader = false
+	f.selectReads(false)
+	f.conn.loop.stats.FetchedPartitions.Add(uint64(len(f.reads)))
 	if f.request.Follower {
 		return f.follow()
 	}
@@ -171,6 +178,7 @@ func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
 		f.noteLeader()
 	}
 	f.noLeader = f.noLeader || (f.rack != "" && err == problem.NodeRemoved)
+	f.selectReads(true)
 	for i := range f.reads {
 		f.reads[i].err = err
 	}
@@ -218,6 +226,7 @@ func (f *fetch) open(r *read) (err error) {
 		return err
 	}
 	r.stats = r.partition.Stats()
+	f.session.track(r)
 	switch wrongEpoch := f.checkEpoch(r); {
 	case r.partition.DeletedAt() != 0 && f.byID():
 		return errUnknownTopicID
@@ -242,6 +251,7 @@ func (f *fetch) open(r *read) (err error) {
 // that keep up read.
 func (f *fetch) read() {
 	l := f.conn.loop
+	f.dropUnchanged()
 	if a := f.conn.prefetch; a != nil && a.tryServe(f) {
 		return
 	}
@@ -320,7 +330,8 @@ func (r *read) hasRecords() bool { return r.err == nil && r.offset < r.stats.Nex
 // due reports whether the fetch must be answered, however little it has.
 func (f *fetch) due() bool {
 	l := f.conn.loop
-	return l.net.Now() >= f.until || l.draining || len(f.reads) == 0 || f.failed()
+	empty := len(f.reads) == 0 && (f.session == nil || len(f.session.partitions) == 0)
+	return l.net.Now() >= f.until || l.draining || empty || f.failed()
 }
 
 func (f *fetch) failed() bool {
@@ -381,13 +392,13 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 	var answer []byte
 	var early bool
 	job := func(r broker.Reader) error {
-		// The records are collected behind space for all else, so encoding only moves them towards the buffer's start.
 		buffers := l.server.broker.Buffers()
 		b := buffers.Get(f.frame + limit)
-		err := f.collect(r, b[f.frame:f.frame], limit, true)
+		at := f.recordsAt(cap(b))
+		err := f.collect(r, b[at:at], limit, true)
 		if err == nil && !f.needsMore(limit) {
 			if early = f.tooEarly(due); !early {
-				answer = buffers.Fit(appendAnswer(b, f.header.correlation, f.response()))
+				answer = buffers.Fit(f.encode(b))
 			}
 		}
 		f.out = nil
@@ -514,9 +525,8 @@ func (f *fetch) wait(missing int, until int64) {
 		f.conn.net.Watch(false)
 	}
 	for i := range f.reads {
-		if r := &f.reads[i]; r.err == nil && missing > 0 {
-			r.grown = 0
-			l.Subscribe(&r.subscription, r.partition.Stream(), func() { f.notify(r) })
+		if r := &f.reads[i]; r.err == nil && missing > 0 && f.session == nil {
+			l.Subscribe(&r.subscription, r.partition.Stream(), func() { f.notify(r.partition, &r.stats) })
 		}
 	}
 	if f.request.Follower { // nothing tells a follower that it has fallen behind
@@ -528,13 +538,13 @@ func (f *fetch) wait(missing int, until int64) {
 
 // notify goes by the size of the records in the log. They are a little smaller in an answer, so it may be early.
 // It looks at one partition only: each that another loop owns notifies once as soon as it is subscribed to.
-func (f *fetch) notify(r *read) {
-	switch now := r.partition.Stats(); {
-	case r.partition.DeletedAt() != 0 || now.Floor != r.stats.Floor:
+func (f *fetch) notify(p *engine.Partition, seen *engine.Stats) {
+	switch now := p.Stats(); {
+	case p.DeletedAt() != 0 || now.Floor != seen.Floor:
 		f.missing = 0
-	case now.Next > r.stats.Next:
-		grown := max(int(now.Bytes-r.stats.Bytes), 1)
-		f.missing, r.grown = f.missing-(grown-r.grown), grown
+	case now.Next > seen.Next:
+		f.missing -= max(int(now.Bytes-seen.Bytes), 1)
+		*seen = now
 	}
 	if f.missing <= 0 {
 		f.wake()
@@ -574,6 +584,9 @@ func (f *fetch) stopWaiting() bool {
 
 func (f *fetch) response() *kmsg.FetchResponse {
 	resp := &kmsg.FetchResponse{Version: f.header.version}
+	if f.session != nil {
+		resp.SessionID = f.session.id
+	}
 	for i := range f.reads {
 		r := &f.reads[i]
 		if i == 0 || r.requestedTopic != f.reads[i-1].requestedTopic {
@@ -605,6 +618,7 @@ func (f *fetch) conclude(answer []byte) {
 	for i := 0; i < len(f.reads) && failed == nil; i++ {
 		_, failed = f.verdict(f.reads[i].err)
 	}
+	f.session.noteAnswer(f.reads)
 	c.count(f.header, codeOf(failed))
 	c.recordIfSlow(kmsg.Fetch, &f.timings)
 	counters := c.loop.broker.Counters()

@@ -187,7 +187,7 @@ func (f *fetch) noteLeader() {
 func (f *fetch) knowsTopics() bool {
 	c, b := f.conn, f.conn.loop.server.broker
 	for i := 0; i < len(f.reads) && f.logged == 0; i++ {
-		if !c.followed.has(f.reads[i].requestedPartition, f.header.began) {
+		if r := &f.reads[i]; r.partition == nil && !c.followed.has(r.requestedPartition, f.header.began) {
 			f.logged = b.Status().LastIndex
 		}
 	}

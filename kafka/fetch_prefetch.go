@@ -24,6 +24,7 @@ func (f *fetch) prefetchNext(asked *fetch) {
 	p := &prefetch{fetch: &fetch{
 		conn: c, header: asked.header, request: asked.request, reads: asked.reads, minBytes: asked.minBytes,
 		maxBytes: asked.maxBytes, memory: c.loop.server.broker.ClaimMemory(c.scope), rack: asked.rack,
+		session: asked.session,
 	}}
 	for i := range p.reads {
 		p.reads[i].offset = f.reads[i].next
@@ -58,10 +59,11 @@ func (p *prefetch) ready(answer []byte) {
 // matches reports whether f is the expected fetch, and may be served. It reads nothing that the worker writes.
 func (p *prefetch) matches(f *fetch) bool {
 	same := f.header.version == p.header.version && f.maxBytes == p.maxBytes && f.minBytes == p.minBytes &&
-		len(f.reads) == len(p.reads)
+		f.session == p.session && len(f.reads) == len(p.reads)
 	for i := 0; same && i < len(f.reads); i++ {
 		r, s := &f.reads[i], &p.reads[i]
-		same = r.err == nil && r.partition == s.partition && r.offset == s.offset && r.maxBytes == s.maxBytes
+		same = r.err == nil && r.partition == s.partition && r.offset == s.offset && r.maxBytes == s.maxBytes &&
+			r.kept == s.kept
 	}
 	return same
 }

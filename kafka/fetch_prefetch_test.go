@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -113,5 +114,21 @@ func TestFetchEndsWithASectionIfLittleOfTheNextFits(t *testing.T) {
 		req.Topics[0].Partitions[0].PartitionMaxBytes = 900_000
 		got := ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions[0]
 		want(t, "records", len(recordsOf(t, got.RecordBatches)), 2*backlogBatch)
+	}
+}
+
+func TestALargeAnswerAboutOnePartitionInEveryVersion(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, servertest.Options{}).kafka)
+	req := p.withBacklog()
+	req.Topics[0].Partitions = req.Topics[0].Partitions[:1]
+	asked := &req.Topics[0].Partitions[0]
+	for req.Version = 4; req.Version <= kafka.VersionMax(req); req.Version++ {
+		// In the second, the length of the records takes fewer bytes than that of the limit.
+		for _, limit := range []int32{200_000, 3 << 20} {
+			asked.FetchOffset, asked.PartitionMaxBytes = 2000, limit
+			p.fetchOn(req)
+			want(t, "it has records", asked.FetchOffset > 2100, true)
+		}
 	}
 }

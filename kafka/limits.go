@@ -39,6 +39,13 @@ const (
 	prefetchTTL = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
+// Limits of fetch sessions.
+const (
+	sessionsBytesMax      = 128 << 20       // of all; one may take half
+	sessionPartitionBytes = 768             // with its subscription, and besides its topic's name
+	sessionCheckEvery     = 5 * time.Second // a fetch looks at all partitions, also at those without news
+)
+
 // Limits of fetches from followers.
 const (
 	followerLagMax    = time.Second            // a follower that is further behind, or silent, loses its consumers

@@ -52,6 +52,8 @@ type Server struct {
 	checkers chan struct{}            // a slot for each goroutine that checks a large Produce
 	forwards chan struct{}            // and for each request on its way to the leader
 
+	sessionMemory *budget.Semaphore // of fetch sessions
+
 	refusals      warn.Refusals
 	forwarded     atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
 	followerPicks atomic.Uint64 // connections that a follower was picked for, on any loop
@@ -68,6 +70,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.groups.attach(b, o)
 	s.replicas.Store(new(replicas))
 	s.lanes = newLanes(b)
+	s.sessionMemory = budget.NewSemaphore(b.Options().Memory.Share(sessionsBytesMax))
 	s.started.Add(b.Loops())
 	for range b.Loops() {
 		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}, stats: newStats()})

@@ -19,6 +19,10 @@ type KafkaStats struct {
 	Redirects                atomic.Uint64  // partitions of fetches that were sent to a follower
 	Conns                    []atomic.Int64 // by listener
 
+	FetchedPartitions           atomic.Uint64 // that fetches have looked at
+	Sessions, SessionPartitions atomic.Int64  // of fetches
+	SessionsRefused             atomic.Uint64 // for lack of memory
+
 	listeners []string
 	requests  []kafkaRequests
 
@@ -68,6 +72,12 @@ func kafkaFamily(name, help string, collect func([]*KafkaStats, *series), labels
 func kafkaCounter(name, help string, read func(*KafkaStats) uint64) family {
 	return kafkaFamily(name, help, func(loops []*KafkaStats, out *series) {
 		out.add(prometheus.CounterValue, kafkaSum(loops, read))
+	})
+}
+
+func kafkaGauge(name, help string, read func(*KafkaStats) int64) family {
+	return kafkaFamily(name, help, func(loops []*KafkaStats, out *series) {
+		out.add(prometheus.GaugeValue, kafkaSum(loops, read))
 	})
 }
 

@@ -288,6 +288,34 @@ func (s *script) produce(step string, version int16, acks int, topic string, par
 
 // fetch notes the records of the answer in place of its batches, which Ayder cuts anew. From version 13 on, topic is an
 // id.
+// fetchSession reads at the ends of the topic t. Only whether there is a session is compared, and not its id.
+func (s *script) fetchSession() {
+	var id int32
+	fetch := func(step string, version int16, epoch int, rest string) {
+		resp := s.exchange(s.request(kmsg.Fetch, version, `{"MaxWaitMillis":10,"MinBytes":1,"SessionID":%d,`+
+			`"SessionEpoch":%d%s}`, id, epoch, rest)).(*kmsg.FetchResponse)
+		id = max(id, resp.SessionID)
+		resp.SessionID = min(resp.SessionID, 1)
+		s.note("session: "+step, resp)
+	}
+	at := func(partition, offset int) string {
+		return fmt.Sprintf(`,"Topics":[{"Topic":"t","Partitions":[{"Partition":%d,"FetchOffset":%d,`+
+			`"CurrentLeaderEpoch":-1,"LastFetchedEpoch":-1,"PartitionMaxBytes":100000,"HighWatermark":%d}]}]`,
+			partition, offset, math.MaxInt64)
+	}
+	fetch("begin", 12, 0, at(0, 9))
+	fetch("no news", 12, 1, "")
+	fetch("another partition", 12, 2, at(1, 0))
+	fetch("beyond the end", 12, 3, at(0, 10))
+	fetch("the error again", 12, 4, "")
+	fetch("the end of the error", 12, 5, at(0, 9))
+	fetch("forget", 12, 6, at(0, 10)+`,"ForgottenTopics":[{"Topic":"t","Partitions":[0]}]`)
+	fetch("a wrong epoch", 12, 9, "")
+	fetch("ids in place of names", 13, 7, "")
+	fetch("end", 12, -1, "")
+	fetch("after the end", 12, 7, "")
+}
+
 func (s *script) fetch(step string, version int16, topic string, partition int, offset int64) {
 	if version < 13 {
 		topic = fmt.Sprintf(`"Topic":%q`, topic)
@@ -344,6 +372,7 @@ func (s *script) records() {
 	s.fetch("fetch a missing topic", 12, "u", 0, 0)
 	s.fetch("fetch a missing partition", 12, "t", 2, 0)
 	s.ask("fetch in a session", kmsg.Fetch, 12, `{"SessionID":5,"SessionEpoch":3}`)
+	s.fetchSession()
 	for i, at := range []int64{-2, -1, 0, s.now + 10, s.now + 15, s.now + 31, math.MaxInt64} {
 		s.ask(fmt.Sprint("list offsets ", i), kmsg.ListOffsets, 6, offsetAt, "t", 0, at)
 	}
