@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"math"
 	"math/bits"
+	"slices"
 
 	"ayder/internal/record"
 )
@@ -37,35 +38,47 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 	if w.count > 0 && offset != w.base+uint64(w.count) {
 		w.Finish()
 	}
-	timeMs, b := int64(min(m.TimeMs, math.MaxInt64)), w.Out
+	timeMs, at := int64(min(m.TimeMs, math.MaxInt64)), len(w.Out)
 	if w.count == 0 {
-		w.start = len(b)
+		w.start = at
 		w.base = offset
 		w.baseMs = timeMs
 		w.maxMs = timeMs
-		b = append(b, make([]byte, headerBytes)...)
+		at += headerBytes
 	}
-	keySize, valueSize := sizeOrNull(m.Key, !m.HasKey), sizeOrNull(m.Value, m.Null)
-	headers, headersSize := measureHeaders(m.Headers)
-	size := 1 + varintSize(timeMs-w.baseMs) + varintSize(int64(w.count)) + varintSize(keySize) + len(m.Key) +
-		varintSize(valueSize) + len(m.Value) + varintSize(headers) + headersSize
-	if len(b)+varintSize(int64(size))+size > limit {
+	deltaMs, delta := zigzag(timeMs-w.baseMs), zigzag(int64(w.count))
+	keySize, valueSize := zigzag(sizeOrNull(m.Key, !m.HasKey)), zigzag(sizeOrNull(m.Value, m.Null))
+	headers, headersSize := int64(0), 1
+	if len(m.Headers) > 0 {
+		headers, headersSize = measureHeaders(m.Headers)
+	}
+	size := 1 + uvarintSize(deltaMs) + uvarintSize(delta) + uvarintSize(keySize) + len(m.Key) +
+		uvarintSize(valueSize) + len(m.Value) + headersSize
+	end := at + uvarintSize(zigzag(int64(size))) + size
+	if end > limit {
 		return false
 	}
-	b = append(binary.AppendVarint(b, int64(size)), 0)
-	b = binary.AppendVarint(binary.AppendVarint(b, timeMs-w.baseMs), int64(w.count))
-	b = append(binary.AppendVarint(b, keySize), m.Key...)
-	b = append(binary.AppendVarint(b, valueSize), m.Value...)
-	b = binary.AppendVarint(b, headers)
-	for rest := m.Headers; headers > 0; headers-- {
-		var name, value []byte
-		name, value, rest, _ = record.NextHeader(rest)
-		b = append(binary.AppendVarint(b, int64(len(name))), name...)
-		b = append(binary.AppendVarint(b, int64(len(value))), value...)
+	if end > cap(w.Out) {
+		w.Out = slices.Grow(w.Out, end-len(w.Out))
 	}
-	w.Out = b
+	w.Out = w.Out[:end]
 	w.count++
 	w.maxMs = max(w.maxMs, timeMs)
+
+	b := w.Out
+	at = putUvarint(b, at, zigzag(int64(size)))
+	b[at] = 0 // attributes
+	at = putUvarint(b, at+1, deltaMs)
+	at = putUvarint(b, at, delta)
+	at = putUvarint(b, at, keySize)
+	if len(m.Key) > 0 {
+		at += copy(b[at:], m.Key)
+	}
+	at = putUvarint(b, at, valueSize)
+	if b[end-1] = 0; headers > 0 {
+		appendHeaders(b[:end-headersSize], headers, m.Headers)
+	}
+	copy(b[at:], m.Value) // last, so that nothing has to be kept across the call
 	return true
 }
 
@@ -98,6 +111,7 @@ func (w *Writer) seal(lastDelta uint64) {
 	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
 	be.PutUint32(b[12:], uint32(cmp.Or(w.epoch, -1)))
 	b[magicAt] = magic
+	be.PutUint16(b[checkedAt:], 0) // attributes
 	be.PutUint32(b[23:], uint32(lastDelta))
 	be.PutUint64(b[27:], uint64(w.baseMs))
 	be.PutUint64(b[35:], uint64(w.maxMs))
@@ -116,6 +130,7 @@ func sizeOrNull(b []byte, null bool) int64 {
 	return int64(len(b))
 }
 
+// measureHeaders returns their number, and their size in a batch with that number.
 func measureHeaders(headers []byte) (count int64, size int) {
 	for len(headers) > 0 {
 		name, value, rest, ok := record.NextHeader(headers)
@@ -125,7 +140,33 @@ func measureHeaders(headers []byte) (count int64, size int) {
 		size += varintSize(int64(len(name))) + len(name) + varintSize(int64(len(value))) + len(value)
 		count, headers = count+1, rest
 	}
-	return count, size
+	return count, varintSize(count) + size
 }
 
-func varintSize(v int64) int { return (bits.Len64(uint64(v<<1^v>>63)|1) + 6) / 7 }
+func appendHeaders(b []byte, count int64, headers []byte) []byte {
+	for b = binary.AppendVarint(b, count); count > 0; count-- {
+		var name, value []byte
+		name, value, headers, _ = record.NextHeader(headers)
+		b = append(binary.AppendVarint(b, int64(len(name))), name...)
+		b = append(binary.AppendVarint(b, int64(len(value))), value...)
+	}
+	return b
+}
+
+// zigzag makes a number that is written as a varint one that is written as an unsigned varint.
+func zigzag(v int64) uint64 { return uint64(v<<1 ^ v>>63) }
+
+func varintSize(v int64) int { return uvarintSize(zigzag(v)) }
+
+// uvarintSize divides the bits by 7 and rounds up.
+func uvarintSize(v uint64) int { return (9*bits.Len64(v) + 64) >> 6 }
+
+// putUvarint returns the position after v.
+func putUvarint(b []byte, at int, v uint64) int {
+	for ; v >= 0x80; v >>= 7 {
+		b[at] = byte(v) | 0x80
+		at++
+	}
+	b[at] = byte(v)
+	return at + 1
+}
