@@ -18,7 +18,7 @@
 #               with MinIO, from the PATH or where .ci/run installs it: backup restore
 #               as root: catchup, and with FUSE: routes
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
-#             others: clients3 retention costs3, and with a DUR of some minutes: housekeeping housekeeping3
+#             others: clients3 retention costs3 fetches, and with a DUR of some minutes: housekeeping housekeeping3
 #             "limits" stands for writes writes3 pages cold tls keyed keyed3
 #   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go)

@@ -70,6 +70,7 @@ func limitParts() (list []part) {
 	add("keyed", "Keyed writes, one node", keyedAbout, comparison.runKeyed)
 	add("keyed3", "Keyed writes, three nodes", keyedAbout, comparison.runKeyed)
 	add("batches", "Bytes beside Kafka", batchesAbout, comparison.runBatches)
+	add("fetches", "Fetches beside Kafka", fetchesAbout, comparison.runFetches)
 	return list
 }
 
