@@ -235,7 +235,7 @@ func (l *loop) refuse(x *exchange, err error) {
 	switch {
 	case err != broker.ErrNotLeader && !errors.Is(err, problem.NoLeader):
 	case x.wait.take.acked && err != broker.ErrNotLeader: // the batch with its acknowledgement was never proposed
-	case x.wait.take.acked: // the next leader would call its receipt stale
+	case x.wait.take.acked || x.wait.ack.isCommitted(): // the next leader would call its receipt stale
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
 		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored

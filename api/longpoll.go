@@ -46,6 +46,7 @@ type waitState struct {
 	since int64 // when it came to the first node
 	until int64 // when it is answered anyhow; 0: it has not asked to wait
 	read  readState
+	ack   *lingeringAck // of a take
 
 	// These hold only booleans. Side by side they take one word, in every exchange and every longPoll.
 	take           takeState

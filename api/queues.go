@@ -52,7 +52,10 @@ func take(l *loop, x *exchange) (reply, error) {
 	if c := x.conn; c.closed.Load() || (c.loop == l && c.gone()) { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
-	if x.args.has(pAck) && !x.wait.take.acked {
+	if err := x.wait.checkAck(); err != nil {
+		return reply{}, err
+	}
+	if x.mustAck() {
 		return w.ackAndTake()
 	}
 	got, err := w.lease()
@@ -60,15 +63,24 @@ func take(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		return w.handOut(got.Batch, x.wait.take.acked)
+		return w.handOut(got.Batch, x.args.has(pAck))
 	case x.conn.memory.need > 0:
 		return reply{}, errNoMemory
 	case l.longPolls.mayWait(x):
-		lp := l.longPolls.add(x, cursor{}, true)
-		w.queue.Await(&lp.taker, func() { lp.wake(false) })
-		return reply{later: true}, nil
+		return w.awaitJob(), nil
+	case x.wait.ack != nil: // which is in the last batch, or in one before it
+		return reply{}, w.queue.AfterCommit(l.broker.LastBatch())
 	}
 	return reply{status: 200, body: l.body}, nil
+}
+
+// mustAck reports that a take has yet to write its acknowledgement.
+func (x *exchange) mustAck() bool { return x.args.has(pAck) && !x.wait.take.acked && x.wait.ack == nil }
+
+func (w worker) awaitJob() reply {
+	lp := w.loop.longPolls.add(w.x, cursor{}, true)
+	w.queue.Await(&lp.taker, func() { lp.wake(false) })
+	return reply{later: true}
 }
 
 // awaitTopic lets a take that has asked to wait do so for a missing topic too, as workers may start before the first
@@ -173,15 +185,19 @@ func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
 }
 
 // ackAndTake acknowledges the last job and takes the next with one commit. If there is none at hand, the request
-// continues as a plain take once the acknowledgement is committed.
+// continues as a plain take once the acknowledgement is committed, or at once if that lingers.
 func (w worker) ackAndTake() (reply, error) {
 	x := w.x
-	batch, stale, err := w.queue.ApplyVerdict([]broker.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
+	batch, stale, err := w.queue.Acknowledge(x.args.receipt)
 	if err != nil || len(stale) > 0 {
 		return w.answerVerdict(batch, 0, stale, err)
 	}
-	if got, _ := w.lease(); got.Count > 0 { // the plain take meets an error again
+	got, err := w.lease() // the plain take meets an error again
+	if got.Count > 0 {
 		return w.handOut(got.Batch, got.Batch != batch)
+	}
+	if err == nil && x.conn.memory.need == 0 && w.linger(batch) {
+		return w.awaitJob(), nil
 	}
 	x.wait.take.acked, x.Confirmed = true, true // it goes on only after that commit
 	return reply{}, w.queue.AfterCommit(batch)

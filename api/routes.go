@@ -28,7 +28,7 @@ var (
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
 		pKey, pKeyPrefix, pHeader)
 	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter)
-	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck)
+	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck, pLinger)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
 	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)
 	feedParams      = accepts(pToken, pPartition, pCursor, pCursorOf, pPageSize, pStream, pCount, pHeaders, pWait,

@@ -23,7 +23,7 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 // at its own index. One that has no batches goes by its turns, because it hands a turn's writes over together.
 func (l *Loop) StickyPartition() uint32 {
 	bs := &l.batches
-	if now := l.net.Now(); (bs.open == nil || bs.open.hasOnlyOffsets()) && (l.OwnsShard() || now != bs.begunAt) {
+	if now := l.net.Now(); (bs.open == nil || bs.open.hasOnlyProgress()) && (l.OwnsShard() || now != bs.begunAt) {
 		bs.begun, bs.begunAt = bs.begun+1, now
 	}
 	return bs.begun - 1 + uint32(l.index)

@@ -20,7 +20,7 @@ import (
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
 // if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also batch_linger.go).
-// A batch with nothing but offset commits may wait for another write (batch_commits.go).
+// A batch with nothing but consumers' progress may wait for another write (batch_commits.go).
 type batcher struct {
 	loop   *Loop
 	log    Log

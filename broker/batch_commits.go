@@ -2,25 +2,26 @@ package broker
 
 import "ayder/aof"
 
-// lingeringCommits is a batch's account of the offset commits whose clients are in no hurry (Waiter.LingerUntil).
+// lingeringCommits is a batch's account of the progress whose clients are in no hurry (Waiter.LingerUntil). Progress
+// is a commit of an offset, or the acknowledgement of a job.
 //
 // Such a commit is checked and put into the open batch like any other, so its order among fences, resets and terms is
 // the same. Only the batch is held, for as long as it has nothing else and nobody else waits for it.
 type lingeringCommits struct {
 	waiters int
 	until   int64 // the earliest of their times
-	bytes   int   // the batch's size when it last had nothing but offset commits
+	bytes   int   // the batch's size when it last had nothing but progress
 }
 
 // clients is how many waiters of p are in a hurry, and so may write again as soon as they are answered.
 func (p *pendingBatch) clients() int { return len(p.waiters) - p.lingering.waiters }
 
-func (p *pendingBatch) hasOnlyOffsets() bool {
+func (p *pendingBatch) hasOnlyProgress() bool {
 	return p.batch.Empty() || p.batch.Size() == p.lingering.bytes
 }
 
 // mayHaveLingered reports whether p, the open batch, may be much older than the turn. It has no messages then.
-func (p *pendingBatch) mayHaveLingered() bool { return p.lingering.waiters > 0 && p.hasOnlyOffsets() }
+func (p *pendingBatch) mayHaveLingered() bool { return p.lingering.waiters > 0 && p.hasOnlyProgress() }
 
 // addLingering counts a waiter that has just been parked on p.
 func (bs *batcher) addLingering(p *pendingBatch, until *int64) {

@@ -28,9 +28,9 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err != nil {
 		return Write{}, err
 	}
-	onlyOffsets := c.hasOnlyOffsets()
+	onlyProgress := c.hasOnlyProgress()
 	got, err := l.shard.Offsets().Commit(c.batch, p, group, offset)
-	if onlyOffsets {
+	if onlyProgress {
 		c.lingering.bytes = c.batch.Size()
 	}
 	switch {

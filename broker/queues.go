@@ -305,6 +305,24 @@ func (q *Queue) ApplyVerdict(receipts []Receipt, v engine.Verdict) (_ *record.Ba
 	return q.loop.LastBatch(), stale, nil // a receipt may be stale because of a change in flight
 }
 
+// Acknowledge is ApplyVerdict for one job that is done. The caller parks a Waiter on the batch, which may linger.
+func (q *Queue) Acknowledge(receipt Receipt) (_ *record.Batch, stale []Receipt, err error) {
+	size := engine.QueueChangesBytes(1, 0)
+	if err := q.prepare(); err != nil {
+		return nil, nil, err
+	}
+	open, err := q.loop.batches.batchFor(refusedFrom(size), size)
+	if err != nil {
+		return nil, nil, err
+	}
+	onlyProgress := open.hasOnlyProgress()
+	b, stale, err := q.ApplyVerdict([]Receipt{receipt}, engine.Verdict{Kind: engine.Ack})
+	if onlyProgress && b == open.batch {
+		open.lingering.bytes = b.Size()
+	}
+	return b, stale, err
+}
+
 // CutReason returns as much of a worker's reason as a verdict may have.
 func CutReason(reason string) string {
 	return strings.ToValidUTF8(reason[:min(len(reason), engine.QueueReasonMax)], "")

@@ -73,7 +73,8 @@ func (c *Client) Work(ctx context.Context, q Queue, run func(context.Context, Jo
 // WorkWith is [Client.Work] with options.
 func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(context.Context, Job) error) error {
 	q.Lease, o.PollWait = positiveOr(q.Lease, leaseDefault), positiveOr(o.PollWait, pollWait)
-	if o.DoJSON == nil {
+	ownRequests := o.DoJSON != nil
+	if !ownRequests {
 		o.DoJSON = c.DoJSON
 	}
 	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
@@ -82,6 +83,7 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 		pageSize: newPageSize(q.Lease, takeBytesMax),
 		lastTake: make(chan struct{}),
 	}
+	w.acksAlone.Store(ownRequests)
 	w.working, w.stop = context.WithCancelCause(ctx)
 	defer w.stop(nil)
 	if o.StopTimeout > 0 {
@@ -112,6 +114,9 @@ type worker struct {
 	reporting context.Context         // ends StopTimeout later; nil without one
 	jobs      sync.WaitGroup
 	lastTake  chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
+
+	ackTakes  sync.RWMutex // read-locked by the takes that acknowledge a job, for the same reason
+	acksAlone atomic.Bool  // the server is older, or the program's DoJSON expects a request for each verdict
 }
 
 // dispatch starts jobs until the worker stops, or has been idle for too long. It takes only those that can start at
@@ -136,7 +141,9 @@ func (w *worker) dispatch() {
 		for i := range taken {
 			busy <- struct{}{}
 			w.jobs.Go(func() {
-				w.handle(&taken[i])
+				for job := &taken[i]; job != nil; {
+					job = w.handle(job)
+				}
 				<-busy
 			})
 		}
@@ -176,15 +183,24 @@ func (w *worker) warn(job *Job, what string, err error) {
 func (w *worker) take(limit int, wait time.Duration) ([]Job, error) {
 	ctx, cancel := outlast(w.working, takeGrace)
 	defer cancel()
+	q := w.takeRequest(limit, wait)
+	w.pageSize.limit(&q)
+	return w.sendTake(ctx, q)
+}
+
+func (w *worker) takeRequest(limit int, wait time.Duration) Request {
 	q := pollRequest(w.path + "take")
 	q.Method = http.MethodPost
 	q.Idempotent = true
 	q.Wait = wait
 	q.Budget = &w.budget
-	w.pageSize.limit(&q)
 	q.Query.Set("wait_ms", millis(wait))
 	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))
 	q.Query.Set("lease_ms", millis(w.Lease))
+	return q
+}
+
+func (w *worker) sendTake(ctx context.Context, q Request) ([]Job, error) {
 	if w.KeepJSON {
 		return w.takeWithJSON(ctx, q)
 	}
@@ -245,8 +261,8 @@ func (c *Client) noteAcks(ops []Op, duplicate bool) {
 	}
 }
 
-// handle runs a job and reports how it went.
-func (w *worker) handle(job *Job) {
+// handle runs a job and reports how it went. It returns the next job, if the report has brought one.
+func (w *worker) handle(job *Job) (next *Job) {
 	running, lose := context.WithCancelCause(w.working)
 	defer lose(nil)
 	leased, done := context.WithCancel(context.WithoutCancel(w.working))
@@ -263,7 +279,7 @@ func (w *worker) handle(job *Job) {
 	}
 	state.ran.Store(true)
 	if err == nil && state.done.Load() {
-		return
+		return nil
 	}
 
 	ctx := w.reporting
@@ -275,13 +291,51 @@ func (w *worker) handle(job *Job) {
 	verdict, query := w.verdict(err)
 	switch verdict {
 	case "release":
-		<-w.lastTake
+		w.awaitTakes()
 	case "nack", "reject":
 		w.warn(job, verdict, err)
 	}
-	if err := w.send(ctx, verdict, job, query); err != nil && !state.isStaleByOwnAck(err) {
+	if verdict == "ack" && !state.acked.Load() {
+		next, err = w.ackAndTake(ctx, job)
+	} else {
+		err = w.send(ctx, verdict, job, query)
+	}
+	if err != nil && !state.isStaleByOwnAck(err) {
 		w.failed(verdict, job, err)
 	}
+	return next
+}
+
+// awaitTakes returns once a worker that has stopped has no take under way.
+func (w *worker) awaitTakes() {
+	<-w.lastTake
+	w.ackTakes.Lock()
+	defer w.ackTakes.Unlock()
+}
+
+// ackLinger is how long an acknowledgement waits for another write of the server, or for the next job's lease.
+const ackLinger = 100 * time.Millisecond
+
+// ackAndTake acknowledges a job with a take, which saves the server a sync.
+func (w *worker) ackAndTake(ctx context.Context, job *Job) (next *Job, _ error) {
+	w.ackTakes.RLock() // before the check, so that no such take begins after a release
+	if w.working.Err() != nil || w.acksAlone.Load() {
+		w.ackTakes.RUnlock()
+		return nil, w.send(ctx, "ack", job, url.Values{})
+	}
+	q := w.takeRequest(1, ackLinger)
+	q.Query.Set("ack", job.Receipt)
+	q.Query.Set("linger_ms", millis(ackLinger))
+	taken, err := w.sendTake(ctx, q)
+	w.ackTakes.RUnlock()
+	switch {
+	case errors.Is(err, errUnknownParameter):
+		w.acksAlone.Store(true)
+		return w.ackAndTake(ctx, job)
+	case err != nil || len(taken) == 0:
+		return nil, err
+	}
+	return &taken[0], nil
 }
 
 // verdict chooses the call for a job that has ended with err.

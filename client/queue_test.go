@@ -19,7 +19,7 @@ func oneJob(others network) network {
 	var taken atomic.Bool
 	return func(r *http.Request) (*http.Response, error) {
 		switch {
-		case path.Base(r.URL.Path) != "take":
+		case path.Base(r.URL.Path) != "take" || r.URL.Query().Has("ack"):
 			return others(r)
 		case !taken.Swap(true):
 			return respond(200, `{"messages":[`+delivery+`]}`)
@@ -110,4 +110,27 @@ func TestAStoppedWorkerReportsUntilItsStopTimeout(t *testing.T) {
 			t.Errorf("after %v: %v", took, err)
 		}
 	})
+}
+
+func TestAWorkerAcknowledgesWithItsNextTakeUnlessTheServerIsOlder(t *testing.T) {
+	for older, want := range map[bool][]string{false: {"take", "take", "take"}, true: {"take", "ack"}} {
+		var calls []string
+		answer := func(r *http.Request) (*http.Response, error) {
+			calls = append(calls, path.Base(r.URL.Path))
+			switch {
+			case older && r.URL.Query().Has("linger_ms"):
+				return respond(400, `{"error":"unknown_parameter"}`)
+			case !older && len(calls) < len(want):
+				return respond(200, `{"messages":[`+delivery+`]}`)
+			}
+			return respond(200, "{}")
+		}
+		simulate(t, "a", Options{}, oneJob(answer), func(t *testing.T, c *Client) {
+			run := func(context.Context, Job) error { return nil }
+			err := c.WorkWith(t.Context(), Queue{}, WorkOptions{Idle: time.Second}, run)
+			if err != nil || !slices.Equal(calls, want) {
+				t.Error(calls, err)
+			}
+		})
+	}
 }

@@ -1379,6 +1379,7 @@ paths:
         - $ref: '#/components/parameters/queue_group'
         - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, format: int64, minimum: 1, default: 1}}
         - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale, the response is 409 and nothing is taken', schema: {type: string}}
+        - {name: linger_ms, in: query, description: 'with `ack` and `wait_ms`: while no message is at hand, the acknowledgement waits up to this long for another write, and shares its sync. It is durable before any 200', schema: {type: integer, format: int64, minimum: 0, maximum: 1000, default: 0}}
         - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/lease_ms'
         - {name: max_bytes, in: query, description: 'maximum size of keys, values and headers; the first message may exceed it', schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}

@@ -17,6 +17,7 @@ from ._values import Job, record_fields, to_ms
 
 REASON_LENGTH_MAX = 256
 TAKE_GRACE_SECONDS = 0.25  # A worker that is stopping waits this long for jobs that are on their way.
+ACK_LINGER_SECONDS = 0.1  # An acknowledgement waits this long for another write of the server, or for the next job.
 
 _handler_of: ContextVar[Transport | None] = ContextVar("the client whose job runs here", default=None)
 
@@ -28,6 +29,7 @@ class Lease:
     until: float  # It may have run out after this.
     over: Signal = field(default_factory=Signal)  # It is lost, or its verdict has been told.
     handled: bool = False  # Only its verdict is left, which a rate limit can delay for longer than the lease.
+    next_jobs: list[Any] = field(default_factory=list)  # Its acknowledgement has brought these.
 
     def acknowledged(self) -> None:
         """An atomic write has finished the job, so a stale receipt is no loss. As a duplicate it may not have."""
@@ -51,6 +53,7 @@ class Worker:
         self._takes_over = Signal()
         self._verdicts_over = Signal()
         self._takes: set[int] = set()  # These are the ids of the calls.
+        self._acks_alone = False  # The server is older.
         self._running: set[Lease] = set()
         self._supervisor: Task | None = None
         self._errors: list[Exception] = []
@@ -134,20 +137,23 @@ class Worker:
         _handler_of.set(self._transport)
         try:
             while not self._stopping.is_set:
-                for fields in await self._take():
+                taken = await self._take(POLL_SECONDS, self._takes_over)
+                while taken:
+                    fields = taken.pop(0)
                     record = record_fields(self._topic, fields)
                     job = Job(attempt=fields["attempt"], group=self._group, receipt=fields["receipt"], **record)
-                    await self._handle(Lease(job, BackgroundTask(self._io, monotonic()), monotonic() + self._lease))
+                    lease = Lease(job, BackgroundTask(self._io, monotonic()), monotonic() + self._lease)
+                    await self._handle(lease)
+                    taken += lease.next_jobs
         except Exception as error:
             if not (self._stopping.is_set and isinstance(error, AyderError)):
                 self._errors.append(error)
         finally:
             self._stopping.set()
 
-    async def _take(self) -> Any:
-        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self._lease)}
-        path, stop, budget = self._path + "/take", self._takes_over, self._budget
-        call = Call("POST", path, query, wait=POLL_SECONDS, stop=stop, budget=budget, fetches=True)
+    async def _take(self, wait: float, stop: Signal, **ack: object) -> Any:
+        query = {"wait_ms": to_ms(wait), "lease_ms": to_ms(self._lease), **ack}
+        call = Call("POST", self._path + "/take", query, wait=wait, stop=stop, budget=self._budget, fetches=not ack)
         self._takes.add(id(call))
         try:
             return (await self._transport.do(call))["messages"]
@@ -191,13 +197,32 @@ class Worker:
             await self._io.wait(self._takes_over)
         why = reason[:REASON_LENGTH_MAX].encode(errors="replace") or None
         try:
-            told = await self._tell(verdict, self._verdicts_over, receipt=lease.job.receipt, reason=why)
+            if verdict == "ack":
+                told = await self._ack_and_take(lease)
+            else:
+                told = await self._tell(verdict, self._verdicts_over, receipt=lease.job.receipt, reason=why)
         except AyderError as error:
             log(logging.WARNING, "job %s may run again: its %s has failed: %s", _name(lease.job), verdict, error)
             raise
         # Within its lease, a job is gone only if it was cancelled, or finished by a repeat or an atomic write.
         if not told and monotonic() > lease.until:
             log(logging.WARNING, "job %s may run again: its lease ended before its %s", _name(lease.job), verdict)
+
+    async def _ack_and_take(self, lease: Lease) -> bool:
+        """Acknowledges a job with a take, which saves the server a sync. Returns False for a stale receipt."""
+        receipt, linger = lease.job.receipt, ACK_LINGER_SECONDS
+        if not (self._acks_alone or self._stopping.is_set):
+            try:
+                lease.next_jobs = await self._take(linger, self._verdicts_over, ack=receipt, linger_ms=to_ms(linger))
+            except ServerError as error:
+                if error.code == "stale_receipt":
+                    return False
+                if error.code != "unknown_parameter":
+                    raise
+                self._acks_alone = True
+            else:
+                return True
+        return await self._tell("ack", self._verdicts_over, receipt=receipt)
 
     async def _tell(self, verb: str, stop: Signal, deadline: float = math.inf, **query: object) -> bool:
         """Returns False for a stale receipt."""

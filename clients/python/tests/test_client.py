@@ -414,12 +414,16 @@ class ClientTest(unittest.TestCase):
         async def work() -> None:
             async with connect_async() as client:
                 worker = asyncio.create_task(client.work("plain", "g", lambda _: None))
-                await asyncio.to_thread(wait_until, lambda: self.requests("plain/g/") > self.requests("plain/g/take"))
+                await asyncio.to_thread(wait_until, lambda: acked() or self.requests("plain/g/nack"))
             await worker
 
+        def acked() -> Any:
+            return self.client.request("GET", "/broker/queues/plain/g")["totals"]["acked"]
+
         self.fill("plain", "a")
+        self.client.request("PUT", "/broker/queues/plain/g", {})
         asyncio.run(work())
-        self.assertEqual([self.requests(f"plain/g/{verdict}") for verdict in ("ack", "nack")], [1, 0])
+        self.assertEqual([acked(), self.requests("plain/g/nack")], [1, 0])
 
     def test_the_librarys_own_failure_costs_no_attempt(self) -> None:
         self.fill("blameless", "a")

@@ -20,6 +20,10 @@ JOINED = {"generation": 1, "heartbeat_ms": 60000}
 JOB = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
 
 
+def is_ack(head: str) -> bool:
+    return "/ack?" in head or "&ack=" in head
+
+
 def response(status: int, body: object) -> bytes:
     return b"HTTP/1.1 %d \r\nConnection: close\r\n\r\n%s" % (status, json.dumps(body).encode())
 
@@ -120,23 +124,32 @@ class WireTest(unittest.TestCase):
 
     def test_a_rate_limit_only_slows_a_worker(self) -> None:
         limited = response(429, {"error": "rate_limited"})
-        answers = [limited, response(200, {"messages": [JOB]}), limited, response(200, {}), response(403, {})]
+        job, none = response(200, {"messages": [JOB]}), response(200, {"messages": []})
+        answers = [limited, job, limited, none, response(403, {})]
         client = self.connect(lambda _: answers.pop(0))
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
-        self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
+        self.assertEqual(sum(map(is_ack, self.heads)), 2)
+
+    def test_a_worker_acknowledges_with_its_next_take_unless_the_server_is_older(self) -> None:
+        job, older = response(200, {"messages": [JOB]}), response(400, {"error": "unknown_parameter"})
+        answers = [job, job, older, response(200, {}), job, response(200, {}), response(403, {})]
+        client = self.connect(lambda _: answers.pop(0))
+        self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
+        self.assertEqual([i for i, head in enumerate(self.heads) if "linger_ms=100" in head], [1, 2])
+        self.assertEqual([i for i, head in enumerate(self.heads) if "/ack?" in head], [3, 5])
 
     def test_a_verdict_that_is_not_heard_is_logged(self) -> None:
-        client = self.connect(lambda head: response(200, {"messages": [JOB]}) if "/take" in head else None)
+        client = self.connect(lambda head: None if is_ack(head) else response(200, {"messages": [JOB]}))
         with self.assertLogs("ayder", "WARNING") as logs:
             self.assertRaises(ayder.UnavailableError, client.work, "t", "g", lambda _: None)
         self.assertIn("t/0/0 may run again", logs.output[0])
 
     def test_a_lease_is_renewed_until_its_verdict_is_heard(self) -> None:
         def limited(head: str) -> bytes:
-            if "/take" in head:
+            if "/take" in head and not is_ack(head):
                 return response(200, {"messages": [JOB]}) if len(self.heads) == 1 else response(403, {})
-            renewed = "/extend" in "".join(self.heads).partition("/ack")[2]
-            return response(200, {}) if renewed else response(429, {"error": "rate_limited"})
+            renewed = "/extend" in "".join(self.heads).partition("&ack=")[2]
+            return response(200, {"messages": []}) if renewed else response(429, {"error": "rate_limited"})
 
         client = self.connect(limited)
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None, lease=0.1)
@@ -163,7 +176,7 @@ class WireTest(unittest.TestCase):
         def script(head: str) -> bytes:
             if "/extend" in head:
                 renewed.set()
-            return response(403, {}) if "/ack" in head else response(200, {"messages": [JOB]})
+            return response(403, {}) if is_ack(head) else response(200, {"messages": [JOB]})
 
         renewed = threading.Event()
         with self.assertLogs("ayder", "WARNING"):
@@ -177,7 +190,7 @@ class WireTest(unittest.TestCase):
         both, client = threading.Barrier(2), self.connect(lambda _: response(200, {"messages": [JOB]}))
         with patch("ayder._calls.PROBE_SECONDS", 0), ThreadPoolExecutor() as threads:
             list(threads.map(lambda topic: client.work(topic, "g", handler), "ab"))
-        self.assertEqual(sum("/ack?" in head for head in self.heads), 2)
+        self.assertEqual(sum(map(is_ack, self.heads)), 2)
 
     def test_heartbeats_outlast_a_page_that_is_not_json(self) -> None:
         def script(head: str) -> bytes:
@@ -214,7 +227,7 @@ class WireTest(unittest.TestCase):
             if "/extend" in head:
                 renewed.release()
             done = {"messages": [JOB], "batch_id": 1, "duplicate": True}
-            return response(403, {}) if "/ack" in head else response(200, done)
+            return response(403, {}) if is_ack(head) else response(200, done)
 
         renewals: list[bool] = []
         renewed, client = threading.Semaphore(0), self.connect(script)

@@ -6,6 +6,8 @@ import { type Abortable, type Job, toRecord, type WireRecord, wrongType } from "
 const reasonLengthMax = 256;
 /** A worker that is stopping waits this long for jobs on their way, which would use up a lease and an attempt. */
 const takeGraceMs = 250;
+/** An acknowledgement waits this long for another write of the server, or for the next job. */
+const ackLingerMs = 100;
 
 /** Runs a job. The signal is aborted when the worker stops, or the job is no longer this worker's. */
 export type Handler = (job: Job, signal: AbortSignal) => unknown;
@@ -48,6 +50,8 @@ export class Worker {
   readonly #takes = new Set<Promise<Taken>>();
   readonly #budget: Budget = {};
   readonly #leaseMs: number;
+  /** The server is older. */
+  #acksAlone = false;
 
   constructor(
     readonly transport: Transport,
@@ -77,22 +81,29 @@ export class Worker {
     const query = { wait_ms: pollMs, lease_ms: this.#leaseMs };
     while (!this.#stop.signal.aborted) {
       const take = outlast(this.#stop.signal, takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
-      this.#takes.add(take);
-      for (const wire of (await take.finally(() => this.#takes.delete(take))).messages) {
+      const taken = await this.#messagesOf(take);
+      for (let wire = taken.shift(); wire; wire = taken.shift()) {
         const { attempt, receipt } = wire;
-        await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt }));
+        const job = Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt });
+        taken.push(...(await this.#handle(job)));
       }
     }
   }
 
-  async #handle(job: Job): Promise<void> {
+  async #messagesOf(take: Promise<Taken>): Promise<Taken["messages"]> {
+    this.#takes.add(take);
+    return (await take.finally(() => this.#takes.delete(take))).messages;
+  }
+
+  /** Returns the jobs that its acknowledgement has brought. */
+  async #handle(job: Job): Promise<Taken["messages"]> {
     const { receipt } = job;
     const lease: Lease = { job, running: new AbortController(), until: performance.now() + this.#leaseMs };
     const renewal = new AbortController();
     void this.#renew(lease, renewal.signal); // It goes on while the verdict waits, as for a rate limit.
     try {
       const [verdict, reason] = await this.#runHandler(lease);
-      await this.#settle(lease, verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
+      return await this.#settle(lease, verdict, { receipt, reason: reason?.slice(0, reasonLengthMax) || undefined });
     } finally {
       renewal.abort(null);
     }
@@ -129,16 +140,34 @@ export class Worker {
     }
   }
 
-  async #settle(lease: Lease, verdict: string, query: Query): Promise<void> {
+  async #settle(lease: Lease, verdict: string, query: Query): Promise<Taken["messages"]> {
     // A take that is still open could get the job again.
     if (verdict === "release" && this.#stop.signal.aborted) await Promise.allSettled(this.#takes);
     try {
-      await outlast(this.#stop.signal, cleanupMs, (limit) => this.#post(verdict, query, limit));
+      return await outlast(this.#stop.signal, cleanupMs, (limit) => this.#tell(lease, verdict, query, limit));
     } catch (error) {
-      if (hasCode(error, "stale_receipt")) return this.#end(lease, error);
+      if (hasCode(error, "stale_receipt")) {
+        this.#end(lease, error);
+        return [];
+      }
       this.transport.warn(`the ${verdict} of ${nameOf(lease.job)} was not confirmed, so it may run again`, error);
       throw error;
     }
+  }
+
+  /** Acknowledges a job with a take if it can, which saves the server a sync. */
+  async #tell(lease: Lease, verdict: string, query: Query, signal: AbortSignal): Promise<Taken["messages"]> {
+    if (verdict === "ack" && !this.#acksAlone && !this.#stop.signal.aborted) {
+      const take = { ack: lease.job.receipt, wait_ms: ackLingerMs, linger_ms: ackLingerMs, lease_ms: this.#leaseMs };
+      try {
+        return await this.#messagesOf(this.#post<Taken>("take", take, signal, ackLingerMs));
+      } catch (error) {
+        if (!hasCode(error, "unknown_parameter")) throw error;
+        this.#acksAlone = true;
+      }
+    }
+    await this.#post(verdict, query, signal);
+    return [];
   }
 
   /** A receipt is also stale once the job is finished: by an atomic write, or by a verdict whose response was lost. */

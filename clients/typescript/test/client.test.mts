@@ -749,23 +749,36 @@ test("a rate limit uses no time for retries", async () => {
 test("a worker goes on while any of its calls succeeds", async (t) => {
   const pass = clockOf(t);
   let [extended, acks] = [() => {}, 0];
-  const { own, warnings } = watched(async ({ pathname }) => {
-    if (pathname.endsWith("/take") && acks === 0) return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+  const { own, warnings } = watched(async ({ pathname, searchParams }) => {
+    const waits = searchParams.has("ack");
+    if (pathname.endsWith("/take") && !waits && acks === 0) {
+      return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+    }
     if (pathname.endsWith("/extend")) {
       setImmediate(extended);
       return new Response();
     }
-    const waits = pathname.endsWith("/ack");
     pass(2 * options.retryForMs);
     if (waits) await new Promise<void>((resolve) => (extended = resolve));
-    return waits && ++acks === 3 ? new Response() : refuse(503, "overloaded");
+    return waits && ++acks === 3 ? Response.json({ messages: [] }) : refuse(503, "overloaded");
   });
   await assert.rejects(
     own.work("t", "g", () => {}, { leaseMs: 30 }),
     UnavailableError,
   );
   assert.equal(acks, 3);
-  assert.match(warnings.join(), /ack keeps failing/);
+  assert.match(warnings.join(), /take keeps failing/);
+});
+
+test("a worker acknowledges with its next take, unless the server is older", async () => {
+  const calls: string[] = [];
+  const { own } = watched(async ({ pathname, searchParams }) => {
+    calls.push(searchParams.has("linger_ms") ? "both" : pathname.slice(pathname.lastIndexOf("/") + 1));
+    if (calls.length === 3) return refuse(400, "unknown_parameter");
+    return calls.length === 7 ? refuse(403, "forbidden") : Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+  });
+  await assert.rejects(own.work("t", "g", () => {}));
+  assert.deepEqual(calls, ["take", "both", "both", "ack", "take", "ack", "take"]);
 });
 
 test("a job that may run twice is logged, and one that is finished already is not", async (t) => {
