@@ -25,7 +25,8 @@ func (a *lingeringAck) isCommitted() bool { return a != nil && a.committed.Load(
 
 // linger lets the acknowledgement in b linger, if the take has asked for that and may wait.
 func (w worker) linger(b *record.Batch) bool {
-	l, x, waiter := w.loop, w.x, w.queue.Waiter()
+	l, x := w.loop, w.x
+	waiter := w.queue.Waiter()
 	if x.args.lingerMs == 0 || waiter.Concern != broker.ConcernMajority || !l.longPolls.mayWait(x) {
 		return false
 	}

@@ -18,8 +18,8 @@ type Waiter struct {
 	Partial  bool // some of the request may be in an earlier batch, so "it was not stored" cannot be promised
 	Receipt  bool // in a cluster only: wait for this node's disk too, until the deadline, and say which disks have it
 
-	// LingerUntil, unless nil, lets a consumer's progress wait until then for another write to share. The time is lowered
-	// to when that wait has ended. The wait is added to Deadline.
+	// LingerUntil, unless nil, lets a consumer's progress wait until then for another write to share. The time is
+	// lowered to when that wait has ended. The wait is added to Deadline.
 	LingerUntil *int64
 }
 

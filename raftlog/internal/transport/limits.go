@@ -45,7 +45,7 @@ const (
 	acceptRetryMax      = time.Second                   //
 	closeWait           = 5 * time.Second               // Close waits as long for answers that wait for the disk
 	helloTimeoutMax     = 5 * time.Second               // handshakes of a connection, its TLS included
-	windowBytesMax      = 4 * appendBytesMax            // of the entries under way to one follower, beyond its first few requests
+	windowBytesMax      = 4 * appendBytesMax            // of the entries under way to one follower
 	windowRequestsMax   = 1024                          // under way to one follower
 	entryOverheadBytes  = 128                           // of memory, besides an entry's data
 	distantRoundTrip    = 10 * time.Millisecond         // from which on a follower's window grows
