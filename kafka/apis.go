@@ -94,6 +94,11 @@ func (a *api) anyNode() bool {
 	return false
 }
 
+// namesLeader reports whether the response to this request tells a client which node leads.
+func (a *api) namesLeader() bool {
+	return a.key == kmsg.Metadata || a.key == kmsg.FindCoordinator || a.key == kmsg.DescribeCluster
+}
+
 // changesState reports whether a request that is served on a goroutine could undo a later one.
 func (a *api) changesState() bool {
 	return a.role == auth.Admin || a.key == kmsg.OffsetCommit || a.key == kmsg.ConsumerGroupHeartbeat

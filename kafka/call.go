@@ -15,16 +15,18 @@ import (
 // call is a request that is served on a goroutine.
 type call struct {
 	*broker.Call
-	server   *Server
-	timings  slow.Request
-	role     auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
-	client   string    // the id that the client gives itself
-	host     string
-	listener listener
-	code     int16  // the first error in its response
-	release  func() // gives back the request's share of the budget for uploads
-	term     uint64 // the coordinator's, as of checkCoordinator
-	dropped  bool   // configs or metadata were left out, because a node could not store them
+	server    *Server
+	timings   slow.Request
+	role      auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
+	client    string    // the id that the client gives itself
+	host      string
+	listener  listener
+	code      int16  // the first error in its response
+	release   func() // gives back the request's share of the budget for uploads
+	term      uint64 // the coordinator's, as of checkCoordinator
+	dropped   bool   // configs or metadata were left out, because a node could not store them
+	franzGo   bool   // see conn
+	uncertain bool   // it may or may not have changed something, and a refusal would say that it has not
 }
 
 // laneKey names a kind of request. Metadata for all topics is a kind of its own, so no producer queues behind it.
@@ -50,6 +52,7 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 	l, a := c.loop, findAPI(h)
 	k := &call{
 		server: l.server, timings: h.timings(), role: a.role, client: client, listener: c.listener, release: release,
+		franzGo: c.franzGo,
 	}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
@@ -64,6 +67,8 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			release()
 			if len(answer) > 0 {
 				c.count(h, k.code)
+			} else if leave {
+				c.leaveUnanswered(h)
 			}
 			k.endTiming(c, h.key)
 			c.send(answer, memory)

@@ -155,7 +155,7 @@ func alterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfig
 			a.add(edit{Name: config.Name, Value: config.Value})
 		}
 		r := kmsg.AlterConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
-		r.ErrorCode, r.ErrorMessage = adminError(c.alter(key(asked), a, req.ValidateOnly))
+		r.ErrorCode, r.ErrorMessage = c.adminError(c.alter(key(asked), a, req.ValidateOnly))
 		resp.Resources = append(resp.Resources, r)
 	}
 }
@@ -176,7 +176,7 @@ func incrementalAlterConfigs(
 		r := kmsg.IncrementalAlterConfigsResponseResource{
 			ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
 		}
-		r.ErrorCode, r.ErrorMessage = adminError(c.alter(key(asked), a, req.ValidateOnly))
+		r.ErrorCode, r.ErrorMessage = c.adminError(c.alter(key(asked), a, req.ValidateOnly))
 		resp.Resources = append(resp.Resources, r)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/brokertest"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -29,18 +30,24 @@ import (
 // unaware is the cluster of a leader that never learns that it was replaced.
 type unaware struct {
 	broker.Cluster
-	replaced atomic.Bool
+	replaced, leaderless atomic.Bool
+	log                  *brokertest.Log
+	server               *Server
 }
 
 func (*unaware) Leading() bool                     { return true }
 func (c *unaware) Leased() bool                    { return !c.replaced.Load() }
 func (*unaware) ReadBarrier(context.Context) error { return broker.ErrNotLeader }
 
-func (*unaware) Status() *raftlog.Status {
+func (c *unaware) Status() *raftlog.Status {
 	self := raftlog.MemberStatus{Peer: raftlog.Peer{ID: "n1"}, Voter: true, Connected: true}
-	return &raftlog.Status{
-		NodeID: "n1", Leader: "n1", Term: 1, FreshQuorum: true, Members: []raftlog.MemberStatus{self},
+	st := &raftlog.Status{
+		NodeID: "n1", Leader: "n1", Term: 1, CaughtUp: true, FreshQuorum: true, Members: []raftlog.MemberStatus{self},
 	}
+	if c.leaderless.Load() {
+		st.Leader = ""
+	}
+	return st
 }
 
 // alone is a Server that runs its broker without the other front end.
@@ -58,9 +65,9 @@ func (s alone) BeforeWait(n *netpoll.Loop) {
 
 func (s alone) Stop(*netpoll.Loop) { s.broker.Stop() }
 
-func serveUnaware(t *testing.T) (*unaware, net.Conn) {
-	cluster := new(unaware)
+func serveUnaware(t *testing.T, election time.Duration) (*unaware, net.Conn) {
 	log := new(brokertest.Log)
+	cluster := &unaware{log: log}
 	logger := slog.New(slog.DiscardHandler)
 	b := broker.New(broker.Options{
 		Engine: engine.New(engine.Config{Shards: 1}), Cluster: cluster, Logger: logger,
@@ -69,11 +76,12 @@ func serveUnaware(t *testing.T) (*unaware, net.Conn) {
 		FrameBytesMax: 1 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(testkit.HangGuard),
 		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	})
+	cluster.server = NewServer(b, Options{
+		Plain: Listener{Advertise: "127.0.0.1:1"}, TrustLoopback: true, BatchBytesMax: 1 << 16,
+		HeadTimeout: testkit.HangGuard, Logger: logger, Election: election, Tokens: new(auth.Holder),
+	})
 	server, err := netpoll.Listen(netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: 1, Logger: logger},
-		alone{NewServer(b, Options{
-			Plain: Listener{Advertise: "127.0.0.1:1"}, TrustLoopback: true, BatchBytesMax: 1 << 16,
-			HeadTimeout: testkit.HangGuard, Logger: logger,
-		})})
+		alone{cluster.server})
 	testkit.Must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve() }()
@@ -122,7 +130,7 @@ func fill(v reflect.Value, field, name string) {
 // Whatever needs the leader is refused by one that cannot prove that it still is, in every part of the request.
 func TestADeposedLeaderAnswersNothing(t *testing.T) {
 	t.Parallel()
-	cluster, conn := serveUnaware(t)
+	cluster, conn := serveUnaware(t, 0)
 	ask := func(a api) string {
 		req := a.key.Request()
 		fill(reflect.ValueOf(req).Elem(), "", "t")

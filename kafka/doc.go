@@ -44,12 +44,19 @@
 // which they share with HTTP. A throttled request delays those behind it on its connection, so what a group's member
 // needs, commits and metadata included, is never throttled.
 //
-// A node that knows no leader holds requests for metadata for the length of an election, at most 5 s. If it still knows
-// none, it names all nodes and disconnects the client, which then asks another node. A follower forwards requests that
-// create, change or delete topics to the leader's Raft port, so the nodes need not reach each other's advertised
-// addresses. Its next metadata shows the change. If it cannot forward, it disconnects the client.
+// A node names a leader only once that has confirmed that it leads and is not handing over. Otherwise it waits for the
+// next leader, for the length of two elections. A node that knows no leader holds requests for metadata for the length
+// of an election. Each wait takes at most 5 s. If it still knows none, it names all nodes and disconnects the client,
+// which then asks another node. For ten seconds, franz-go is disconnected without metadata (leaderless.go).
+//
+// A follower forwards requests that create, change or delete topics to the leader's Raft port, so the nodes need not
+// reach each other's advertised addresses. Its next metadata shows the change. If it cannot forward, or if the outcome
+// is unknown, the client is disconnected.
 //
 // # Produce and Fetch
+//
+// A batch that may or may not be stored gets REQUEST_TIMED_OUT. In a cluster, a batch that is out of order gets
+// NOT_ENOUGH_REPLICAS for two seconds, once for each connection and leader, because the batch before it may still come.
 //
 // A recreated topic has a new id and knows no producers. As with Kafka, an idempotent producer that goes on gets
 // UNKNOWN_PRODUCER_ID or OUT_OF_ORDER_SEQUENCE_NUMBER until it resets its sequence, and a fetch by the old id gets
@@ -75,6 +82,9 @@
 // restart; if it misses a rebalance, it stays until its session ends. While the log takes no change of a group, its
 // members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
 // memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
+//
+// If OffsetFetch is refused for the moment, its partitions get UNSTABLE_OFFSET_COMMIT in the versions that librdkafka
+// sends, and only the group gets the reason (offsets.go).
 //
 // A restore can expel a member (restore.go). A topic that is still being moved here is assigned to nobody
 // (coordinator_arriving.go), and Metadata lists it only by its name or id.

@@ -66,6 +66,7 @@ const (
 	fencedInstanceID                   = 82
 	groupSubscribedToTopic             = 86
 	invalidRecord                      = 87
+	unstableOffsetCommit               = 88
 	unknownTopicID                     = 100
 	fetchSessionTopicIDError           = 106
 	fencedMemberEpoch                  = 110
@@ -155,8 +156,16 @@ func codeOf(err error) int16 {
 // The first versions that know KAFKA_STORAGE_ERROR.
 const produceKnowsStorage, fetchKnowsStorage = 4, 6
 
-// partitionCode is codeOf for Produce and Fetch. Older clients would give up at a code that they do not know.
+// partitionCode is codeOf for Fetch. Java's consumer throws an exception at a code that it does not expect there.
 func partitionCode(err error, knowsStorage bool) int16 {
+	if code := writeCode(err, knowsStorage); code != requestTimedOut && code != leaderNotAvailable {
+		return code
+	}
+	return notLeaderOrFollower
+}
+
+// writeCode is codeOf for Produce. Older clients would give up at a code that they do not know.
+func writeCode(err error, knowsStorage bool) int16 {
 	if code := codeOf(err); code != kafkaStorageError || knowsStorage {
 		return code
 	}
@@ -182,7 +191,8 @@ func groupCode(err error) int16 {
 }
 
 // adminError is the code and the message for an answer of the controller.
-func adminError(err error) (int16, *string) {
+func (c *call) adminError(err error) (int16, *string) {
+	c.uncertain = c.uncertain || errors.Is(err, problem.LeadershipLost)
 	if code := codeOf(err); code != notLeaderOrFollower {
 		return code, messageOf(err)
 	}

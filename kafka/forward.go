@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/netpoll"
 )
 
@@ -63,8 +64,21 @@ func (c *call) mayBeStale(st *broker.Status) bool {
 	return false
 }
 
-// forward returns the leader's response to req.
+// forward returns the leader's response to req. This node's later metadata will show what the leader has seen.
 func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, index, err := c.relay(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for s := c.server; ; {
+		if old := s.forwarded.Load(); old >= index || s.forwarded.CompareAndSwap(old, index) {
+			return resp, nil
+		}
+	}
+}
+
+// relay returns the leader's response to req, and its commit index.
+func (c *call) relay(ctx context.Context, req kmsg.Request) (kmsg.Response, uint64, error) {
 	s := c.server
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
@@ -72,7 +86,7 @@ func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	case s.forwards <- struct{}{}:
 		defer func() { <-s.forwards }()
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, 0, ctx.Err()
 	}
 	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
 	if c.Scope != nil {
@@ -81,18 +95,14 @@ func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	}
 	answer, err := s.options.Relay(ctx, append(head, request...))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	r, resp := reader{rest: answer}, req.ResponseKind()
 	committed := r.take(8)
 	if r.failed || resp.ReadFrom(r.rest) != nil {
-		return nil, errForwarded
+		return nil, 0, errForwarded
 	}
-	for index := binary.BigEndian.Uint64(committed); ; {
-		if old := s.forwarded.Load(); old >= index || s.forwarded.CompareAndSwap(old, index) {
-			return resp, nil
-		}
-	}
+	return resp, binary.BigEndian.Uint64(committed), nil
 }
 
 // ServeRelayed serves what another node has given to Options.Relay. It blocks; any goroutine may call it.
@@ -118,7 +128,15 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	s.started.Wait()
 	inner, cancel := s.loops[0].broker.NewCall(broker.Request{Scope: scope, Access: a.access})
 	defer cancel()
-	resp := req.ResponseKind()
-	a.serve(&call{Call: inner, server: s, role: a.role, listener: from}, req, resp)
+	c, resp := &call{Call: inner, server: s, role: a.role, listener: from}, req.ResponseKind()
+	if a.namesLeader() {
+		if err := c.ConfirmLeading(); err != nil {
+			return nil, err
+		}
+	}
+	a.serve(c, req, resp)
+	if c.uncertain {
+		return nil, problem.LeadershipLost
+	}
 	return resp.AppendTo(binary.BigEndian.AppendUint64(nil, s.broker.Status().CommitIndex)), nil
 }

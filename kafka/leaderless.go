@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -12,41 +13,86 @@ import (
 	"ayder/netpoll"
 )
 
+// The times of a change of leader.
+const (
+	unansweredFor = 10 * time.Second // without a leader; then franz-go is told of the nodes, as it may know none
+	overtakingFor = 2 * time.Second  // for which a producer's batches may reach a new leader out of order
+)
+
 // Clients ask for the leader wherever they are connected, and stay there for as long as they get answers. So a node
 // that cannot lead them to the leader hangs up. It needs to do that only after the requests that any node may get:
 // the end of a term refuses every produce, fetch, join and heartbeat, also those that wait, and clients then ask.
 
 // serve returns the response to req. With leave, the client must be disconnected after it, and it may be nil.
 func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) {
-	for a.anyNode() {
-		st, change := c.awaitElection()
-		leader := c.clusterOf(st).leader
-		if leave = leader == nil; leave || leader.self || !c.forwards(req, st) {
-			break
-		}
-		var err error
-		c.timings.Forwarded = true
-		c.YieldTurn(func() { resp, err = c.forward(change, req) })
-		if err == nil {
+	if a.anyNode() {
+		if resp, leave = c.askLeader(a, req); resp != nil {
 			return resp, false
 		}
-		c.server.options.Logger.Debug("cannot forward a Kafka request", "to", st.Leader, "error", err)
-		if a.key != kmsg.Metadata && a.key != kmsg.DescribeConfigs {
-			return nil, true // the leader may have done it, and a refusal would say that it has not
-		}
-		if leave = change.Err() == nil; leave { // otherwise the next leader is asked
-			break
-		}
 	}
-	if describes := a.key == kmsg.Metadata || a.key == kmsg.DescribeCluster; leave && describes {
-		if errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader) {
-			return nil, true // these responses have no place for an error, and would show a cluster without topics
-		}
+	if c.uncertain || (leave && c.isBetterUnanswered(a)) {
+		return nil, true
 	}
 	// A client that must leave gets its response too: it may know no other node yet.
 	resp = req.ResponseKind()
 	a.serve(c, req, resp)
+	if c.uncertain {
+		return nil, true
+	}
 	return resp, leave
+}
+
+// askLeader returns the leader's response to req, or nil if this node is to serve it.
+//
+// Clients ask for the leader as soon as it has failed, which is before this node has noticed. Some then ask no more for
+// seconds. So a leader is named only once it has confirmed that it leads, or if no other has followed in good time.
+func (c *call) askLeader(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) {
+	for {
+		st, change := c.awaitElection()
+		leader := c.clusterOf(st).leader
+		if leader == nil {
+			return nil, true
+		}
+		var err error
+		forwards := !leader.self && c.forwards(req, st)
+		patience, cancel := context.WithTimeout(change, min(2*c.server.options.Election, electionWaitMax))
+		switch {
+		case forwards:
+			c.timings.Forwarded = true
+			c.YieldTurn(func() { resp, err = c.forward(change, req) })
+		case !a.namesLeader():
+		case leader.self:
+			err = c.ConfirmLeading()
+		default:
+			c.timings.Forwarded = true
+			c.YieldTurn(func() { _, _, err = c.relay(patience, kmsg.NewPtrDescribeClusterRequest()) })
+		}
+		if err != nil {
+			c.server.options.Logger.Debug("cannot ask the leader for a Kafka client", "to", st.Leader, "error", err)
+			c.uncertain = !a.namesLeader() && a.key != kmsg.DescribeConfigs
+		}
+		again := err != nil && !c.uncertain
+		if again {
+			c.awaitLeader(patience.Done())
+		}
+		cancel()
+		if !again || change.Err() == nil {
+			return resp, forwards && err != nil
+		}
+	}
+}
+
+// isBetterUnanswered reports whether a client that must leave would be misled or held up by a response.
+func (c *call) isBetterUnanswered(a *api) bool {
+	b := c.server.broker
+	switch {
+	case a.key != kmsg.Metadata && a.key != kmsg.DescribeCluster:
+		return false
+	case errors.Is(b.CheckHasLog(), problem.NoLeader):
+		return true // These responses have no place for an error, and would show a cluster without topics.
+	}
+	// After any metadata, franz-go's producer asks no more for five seconds. Without it, it asks another node at once.
+	return c.franzGo && netpoll.Now()-b.NextLeaderChange().Began < int64(unansweredFor)
 }
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
@@ -59,13 +105,30 @@ func (c *call) awaitElection() (*broker.Status, *broker.ChangeSignal) {
 		if st.Leader != "" || left <= 0 {
 			return st, change
 		}
-		c.YieldTurn(func() {
-			select {
-			case <-change.Done():
-			case <-time.After(left):
-			}
-		})
-		c.timings.Queued, c.timings.Started = slow.ForLeader, netpoll.Now()
+		election, cancel := context.WithTimeout(change, left)
+		c.awaitLeader(election.Done())
+		cancel()
+	}
+}
+
+// awaitLeader waits until over is closed, and counts that as a wait for the leader.
+func (c *call) awaitLeader(over <-chan struct{}) {
+	c.YieldTurn(func() { <-over })
+	c.timings.Queued, c.timings.Started = slow.ForLeader, netpoll.Now()
+}
+
+// isFranzGo reports whether an ApiVersions request names that client's software.
+func isFranzGo(request []byte) bool {
+	var req kmsg.ApiVersionsRequest
+	_, body, ok := splitRequest(request, &req)
+	return ok && req.ReadFrom(body) == nil && req.ClientSoftwareName == "kgo"
+}
+
+// leaveUnanswered precedes the end of a connection whose request gets no response. If that was its first, franz-go
+// would conclude that it lacks a login, and fail the program's records. A response to no request has it try again.
+func (c *conn) leaveUnanswered(h header) {
+	if c.franzGo {
+		c.send(appendAnswer(nil, ^h.correlation, kmsg.NewPtrApiVersionsResponse()), nil)
 	}
 }
 

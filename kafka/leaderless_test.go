@@ -131,6 +131,21 @@ func TestAnElectionDisconnectsNobody(t *testing.T) {
 	})
 }
 
+// Clients ask as soon as the leader has failed, which is before its followers have noticed.
+func TestAFollowerNamesNoLeaderThatHasFailed(t *testing.T) {
+	t.Parallel()
+	c := runBehindNAT(t, servertest.Options{Args: []string{patient}})
+	old := c.Leader()
+	follower, id := c.Others(old)[0], int32(slices.Index(c.Nodes, old)+1)
+	producer, member := c.dial(follower), c.dial(follower)
+	metadata, find := &kmsg.MetadataRequest{}, &kmsg.FindCoordinatorRequest{Version: 3}
+	c.Crash(old)
+	producer.send(metadata)
+	member.send(find)
+	want(t, "Metadata names it", receive[*kmsg.MetadataResponse](producer, metadata).ControllerID == id, false)
+	want(t, "FindCoordinator names it", receive[*kmsg.FindCoordinatorResponse](member, find).NodeID == id, false)
+}
+
 // A follower forwards with the client's rights, and shows what it has forwarded in its next metadata.
 func TestForwardingBehindNAT(t *testing.T) {
 	t.Parallel()

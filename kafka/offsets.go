@@ -189,7 +189,7 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 	const severalGroups = 8 // the version from which on a request has a list of them
 	if req.Version >= severalGroups {
 		for _, g := range distinct(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			resp.Groups = append(resp.Groups, c.groupOffsets(g))
+			resp.Groups = append(resp.Groups, c.groupOffsets(req, g))
 		}
 		return
 	}
@@ -200,7 +200,7 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 	for _, t := range req.Topics {
 		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	g := c.groupOffsets(asked)
+	g := c.groupOffsets(req, asked)
 	resp.ErrorCode = g.ErrorCode
 	for _, t := range g.Topics {
 		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
@@ -215,7 +215,9 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 }
 
 // groupOffsets returns what a group has committed: in the partitions that are asked for, or else in all.
-func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+func (c *call) groupOffsets(
+	req *kmsg.OffsetFetchRequest, asked kmsg.OffsetFetchRequestGroup,
+) kmsg.OffsetFetchResponseGroup {
 	var committed commits
 	err := c.checkCoordinator(asked.Group)
 	if id := text(asked.MemberID); err == nil && id != "" && asked.MemberEpoch >= 0 {
@@ -251,13 +253,29 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 			if !has {
 				offset, at.epoch = none, none
 			}
-			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
+			p := kmsg.OffsetFetchResponseGroupTopicPartition{
 				Partition: index, Offset: offset, LeaderEpoch: at.epoch, Metadata: &at.Metadata, ErrorCode: code,
-			})
+			}
+			if needsUnstable(req, code) {
+				p.Offset, p.ErrorCode = storedOffset, unstableOffsetCommit
+			}
+			topic.Partitions = append(topic.Partitions, p)
 		}
 		g.Topics = append(g.Topics, topic)
 	}
 	return g
+}
+
+// storedOffset is librdkafka's value for an offset that it has yet to ask for. It keeps the offset of a partition that
+// is unstable if its assignment has changed meanwhile, and with -1 it would follow auto.offset.reset.
+const storedOffset = -1000
+
+// needsUnstable reports whether the partitions of a group that has this code must be called unstable. After such a code
+// librdkafka looks for the coordinator, but asks again only for unstable partitions, and never reads the others. Other
+// clients go by the group's code, except Sarama. That sends at most version 8, and by default without RequireStable.
+func needsUnstable(req *kmsg.OffsetFetchRequest, code int16) bool {
+	passing := code == notCoordinator || code == coordinatorNotAvailable || code == coordinatorLoadInProgress
+	return passing && (req.Version >= 9 || (req.Version == 7 && req.RequireStable))
 }
 
 // errArriving has a client ask again. If it were told that there is no offset, it would reread or skip messages.

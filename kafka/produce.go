@@ -419,8 +419,20 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	return to.Batch(), l.WriteConcern(broker.ConcernAsync, true, false), err
 }
 
+// Of the codes that clients retry, only REQUEST_TIMED_OUT leaves open whether a batch is stored.
+var (
+	errLeadershipLost = refuse(requestTimedOut, "this node lost leadership, and the batch may or may not be stored")
+	errLogStopped     = refuse(requestTimedOut, "the log has stopped, and the batch may or may not be stored")
+)
+
 // Done implements broker.Receiver.
 func (w *write) Done(_ broker.Outcome, _ int64, err error) {
+	switch {
+	case errors.Is(err, problem.LeadershipLost):
+		err = errLeadershipLost
+	case errors.Is(err, problem.StorageFailed):
+		err = errLogStopped
+	}
 	w.err = cmp.Or(err, w.err)
 	w.produce.committed(w.loop)
 }
@@ -523,7 +535,7 @@ func (w *write) result() kmsg.ProduceResponseTopicPartition {
 		return r
 	}
 	r.BaseOffset, r.ErrorMessage = -1, messageOf(w.err)
-	r.ErrorCode = partitionCode(w.err, w.produce.header.version >= produceKnowsStorage)
+	r.ErrorCode = writeCode(w.err, w.produce.header.version >= produceKnowsStorage)
 	if w.partition != nil {
 		r.LogStartOffset = int64(w.partition.Floor())
 	}
@@ -533,7 +545,29 @@ func (w *write) result() kmsg.ProduceResponseTopicPartition {
 	} else if c.refused {
 		r.ErrorCode = outOfOrderSequenceNumber
 	}
+	if c.mayHaveOvertaken(w.err) {
+		r.ErrorCode = notEnoughReplicas
+	}
 	return r
+}
+
+// mayHaveOvertaken reports whether a batch may be out of order only because an earlier one went to the last leader.
+// librdkafka can send it before it repeats that one. If it were told of the gap, it would give new numbers to all its
+// unconfirmed batches, and those that are stored already would be stored again. So at first it is only told to retry.
+func (c *conn) mayHaveOvertaken(err error) bool {
+	b, now := c.loop.server.broker, c.loop.net.Now()
+	unknown := errors.Is(err, broker.ErrNoProducer)
+	if b.Options().Cluster == nil || (!unknown && !errors.Is(err, broker.ErrSequence)) {
+		return false
+	}
+	changed := b.NextLeaderChange().Began
+	if unknown && now-changed > int64(overtakingFor) {
+		return false // librdkafka gets over a forgotten producer only if it is told so at its first try.
+	}
+	if c.firstGap < changed {
+		c.firstGap = now
+	}
+	return now-c.firstGap < int64(overtakingFor)
 }
 
 func (p *produce) recycle() {

@@ -35,7 +35,7 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 			err = c.createTopic(spec, req.ValidateOnly)
 		}
 		r.Topic = asked.Topic
-		r.ErrorCode, r.ErrorMessage = adminError(err)
+		r.ErrorCode, r.ErrorMessage = c.adminError(err)
 		if err == nil {
 			r.NumPartitions, r.ReplicationFactor = int32(spec.Partitions), int16(len(nodes))
 			if t := c.server.broker.Engine().Topic([]byte(spec.Name)); t != nil {
@@ -122,7 +122,7 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 			r.TopicID = topicID(t)
 			err = c.DeleteTopic(t.Name())
 		}
-		r.ErrorCode, r.ErrorMessage = adminError(err)
+		r.ErrorCode, r.ErrorMessage = c.adminError(err)
 		resp.Topics = append(resp.Topics, r)
 	}
 }
@@ -149,7 +149,7 @@ func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.Cre
 			err = c.GrowTopic(asked.Topic, uint32(asked.Count))
 		}
 		r := kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic}
-		r.ErrorCode, r.ErrorMessage = adminError(err)
+		r.ErrorCode, r.ErrorMessage = c.adminError(err)
 		resp.Topics = append(resp.Topics, r)
 	}
 }
