@@ -1,13 +1,17 @@
 """The client for asyncio."""
 
 from collections.abc import AsyncGenerator, Callable
+from time import monotonic
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
+from ._consumers import RecordMember
 from ._group import Member
 from ._io import Asyncio
 from ._streams import Stream
+from ._values import Record
 
+M = TypeVar("M", bound=Member[Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -20,11 +24,23 @@ async def _iterate(source: Member[T] | Stream[T]) -> AsyncGenerator[T, None]:
         await source.close()
 
 
+async def _iterate_records(member: RecordMember) -> AsyncGenerator[Record, None]:
+    try:
+        while page := await member.next():
+            for record in page.records:
+                page.taken += 1
+                yield record
+                if monotonic() > member.next_at:
+                    break
+    finally:
+        await member.close()
+
+
 class AsyncConsumer(AsyncGenerator[T, None]):
     """The iterator of `consume` or `batches`. Use it in `async with`, so that it leaves its group at once."""
 
-    def __init__(self, member: Member[T]) -> None:
-        self._member, self._items = member, _iterate(member)
+    def __init__(self, member: Member[Any], items: AsyncGenerator[T, None]) -> None:
+        self._member, self._items = member, items
 
     async def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
@@ -42,6 +58,9 @@ class AsyncConsumer(AsyncGenerator[T, None]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
+    def __aiter__(self) -> AsyncGenerator[T, None]:
+        return self._items  # So a for loop calls no method of this class for each record.
+
     async def asend(self, value: None) -> T:
         return await self._items.asend(value)
 
@@ -50,10 +69,11 @@ class AsyncConsumer(AsyncGenerator[T, None]):
 
 
 def _consuming(
-    method: Callable[Concatenate[Calls, P], Member[T]],
+    method: Callable[Concatenate[Calls, P], M], iterate: Callable[[M], AsyncGenerator[T, None]]
 ) -> Callable[Concatenate["AsyncClient", P], AsyncConsumer[T]]:
     def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncConsumer[T]:
-        return AsyncConsumer(method(self, *args, **kwargs))
+        member = method(self, *args, **kwargs)
+        return AsyncConsumer(member, iterate(member))
 
     return named_like(method, call)
 
@@ -78,7 +98,7 @@ class AsyncClient(Calls):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    consume = _consuming(Calls._consume)
-    batches = _consuming(Calls._batches)
+    consume = _consuming(Calls._consume, _iterate_records)
+    batches = _consuming(Calls._batches, _iterate)
     follow = _streaming(Calls._follow)
     watch = _streaming(Calls._watch)

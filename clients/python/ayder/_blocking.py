@@ -1,20 +1,23 @@
-"""The blocking client. A call runs on its caller's thread; only heartbeats, workers and probes have their own."""
+"""The blocking client. A call runs on its caller's thread; only heartbeats, commits, workers and probes have others."""
 
 import atexit
 import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from inspect import iscoroutinefunction
+from time import monotonic
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
 from ._calls import Calls, named_like
+from ._consumers import RecordMember
 from ._group import Member
 from ._io import Threads, WrongHandlerError, run
 from ._streams import Stream
 from ._transport import Transport
-from ._values import Job
+from ._values import Job, Record
 
+M = TypeVar("M", bound=Member[Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -45,11 +48,23 @@ def _iterate(source: Member[T] | Stream[T]) -> Generator[T, None, None]:
         run(source.close())
 
 
+def _iterate_records(member: RecordMember) -> Generator[Record, None, None]:
+    try:
+        while page := run(member.next()):
+            for record in page.records:
+                page.taken += 1
+                yield record
+                if monotonic() > member.next_at:
+                    break
+    finally:
+        run(member.close())
+
+
 class Consumer(Generator[T, None, None]):
     """The iterator of `consume` or `batches`. It leaves its group when it ends, is closed or is dropped."""
 
-    def __init__(self, member: Member[T]) -> None:
-        self._member, self._items = member, _iterate(member)
+    def __init__(self, member: Member[Any], items: Generator[T, None, None]) -> None:
+        self._member, self._items = member, items
 
     def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
@@ -64,6 +79,12 @@ class Consumer(Generator[T, None, None]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def __iter__(self) -> Generator[T, None, None]:
+        return self._items  # So a for loop calls no method of this class for each record.
+
+    def __next__(self) -> T:
+        return next(self._items)
 
     def send(self, value: None) -> T:
         return self._items.send(value)
@@ -81,9 +102,12 @@ def _blocking(
     return named_like(method, call)
 
 
-def _consuming(method: Callable[Concatenate[Calls, P], Member[T]]) -> Callable[Concatenate["Client", P], Consumer[T]]:
+def _consuming(
+    method: Callable[Concatenate[Calls, P], M], iterate: Callable[[M], Generator[T, None, None]]
+) -> Callable[Concatenate["Client", P], Consumer[T]]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Consumer[T]:
-        return Consumer(method(self._calls, *args, **kwargs))
+        member = method(self._calls, *args, **kwargs)
+        return Consumer(member, iterate(member))
 
     return named_like(method, call)
 
@@ -139,8 +163,8 @@ class Client:
 
     produce = _blocking(Calls.produce)
     produce_batch = _blocking(Calls.produce_batch)
-    consume = _consuming(Calls._consume)
-    batches = _consuming(Calls._batches)
+    consume = _consuming(Calls._consume, _iterate_records)
+    batches = _consuming(Calls._batches, _iterate)
     follow = _streaming(Calls._follow)
     check_offset = _blocking(Calls.check_offset)
     get = _blocking(Calls.get)

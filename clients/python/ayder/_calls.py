@@ -7,16 +7,17 @@ from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import update_wrapper
-from operator import itemgetter
 from typing import Any, Literal, TypeVar
 
 from ._cluster import PROBE_SECONDS
+from ._consumers import BatchMember, RecordMember
 from ._errors import AyderError, ServerError
-from ._group import Member, Start, Subscription
+from ._group import Start, Subscription
 from ._http import Server
 from ._io import IO
+from ._pages import Offset
 from ._queue import Worker
-from ._resets import Offset, OnReset, check_offset, resets_in, tell_reset
+from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._streams import Event, Stream
 from ._transport import Call, Transport, path_of
@@ -165,12 +166,15 @@ class Calls:
         start: Start = "earliest",
         until_end: bool = False,
         auto_commit: bool = True,
+        commit_each_page: bool = False,
         on_reset: OnReset | None = None,
-    ) -> Member[Record]:
+    ) -> RecordMember:
         """Joins a group, and yields the messages of this member's partitions at least once.
 
-        A message counts as handled when the next is asked for, and handled messages are committed. Without
-        `auto_commit`, only the iterator's commit() does that. Closing the iterator leaves the group.
+        A message counts as handled when the next is asked for. Handled messages are committed in the background
+        within about 0.2 s, and always before a partition moves and at the end. With `commit_each_page`, the loop
+        instead waits for a commit after each page of up to 100 messages. Without `auto_commit`, only the iterator's
+        commit() commits. Closing the iterator leaves the group.
 
         `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
         group has read what was there at its beginning. Only one process at a time may use a `member`'s name. A topic
@@ -180,7 +184,7 @@ class Calls:
         `on_reset`, before the records that follow. An AsyncClient awaits what that returns.
         """
         asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset)
-        return Member(self._transport, asked, itemgetter(0))
+        return RecordMember(self._transport, asked, commit_each_page)
 
     def _batches(
         self,
@@ -195,13 +199,13 @@ class Calls:
         until_end: bool = False,
         auto_commit: bool = True,
         on_reset: OnReset | None = None,
-    ) -> Member[list[Record]]:
+    ) -> BatchMember:
         """Is like consume, but yields lists that count as handled together. If the loop fails, a list comes again.
 
         A list is never empty. It is yielded when it has `size` records, or `wait` after its first one came.
         """
-        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset, size, wait, None)
-        return Member(self._transport, asked, list)
+        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset)
+        return BatchMember(self._transport, asked, size, wait)
 
     def _follow(
         self,

@@ -73,6 +73,7 @@ class Connection:
         self.usable_until = 0.0
         self.sent = False  # The whole request has left. A server acts on no less.
         self.finished = False  # The whole response has been read.
+        self.content_type = ""  # This is the response's.
         self._io, self._socket, self._pid = io, sock, os.getpid()
         self._tls: Tls | None = None
         self._closing = threading.RLock()  # An abort must not hit the next file that gets this number.
@@ -80,7 +81,7 @@ class Connection:
         self._unsent = memoryview(b"")
         self._buffer = b""
         self._left = 0  # This much of the body, or of its current chunk, is still to be read.
-        self._chunked = self._keep_alive = False
+        self._chunked = self._keep_alive = self._is_head = False
 
     def __del__(self) -> None:
         self._socket.close()
@@ -119,12 +120,16 @@ class Connection:
         with self._closing:
             self._socket.close()
 
-    async def send(self, request: bytes) -> tuple[int, dict[str, str]]:
-        """Returns the response's status and headers. A refusal is read even while the body is still going out."""
+    def begin(self, request: bytes) -> None:
+        """Sends as much of a request as the socket takes. The rest goes out while the response is waited for."""
         self.finished, self.sent = False, False
         if self._aborted:
             raise ConnectionError("the connection was given up")
+        self._is_head = request.startswith(b"HEAD ")
         self._write(self._tls.encrypt(request) if self._tls else request)
+
+    async def read_head(self) -> tuple[int, dict[str, str]]:
+        """Returns the response's status and headers. A refusal is read even while the body is still going out."""
         while True:
             first, *lines = (await self._read_until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
             if not (parts := STATUS_LINE.match(first)):
@@ -132,8 +137,9 @@ class Connection:
             if (status := int(parts[2])) >= 200:
                 break
         headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        self.content_type = headers.get("content-type", "")
         self._keep_alive = parts[1] == "1" and "close" not in headers.get("connection", "").lower()
-        if status in (204, 304) or request.startswith(b"HEAD "):
+        if status in (204, 304) or self._is_head:
             self._chunked, self._left = False, 0
         elif "transfer-encoding" in headers:
             self._chunked, self._left = True, 0
@@ -271,7 +277,8 @@ class Server:
         """Returns the status and the body of a small response."""
         conn = await self.connect(WaitLimits(self._io.closed, monotonic() + seconds, seconds))
         try:
-            status, _ = await conn.send(self.encode("GET", path, headers, b""))
+            conn.begin(self.encode("GET", path, headers, b""))
+            status, _ = await conn.read_head()
             return status, await conn.read_all()
         finally:
             self.take_back(conn)

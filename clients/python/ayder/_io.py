@@ -19,6 +19,8 @@ from contextlib import suppress
 from inspect import isawaitable, iscoroutine
 from typing import Any, TypeVar
 
+PAUSE_TURNS = 4  # A task runs two turns of an event loop after its timer or socket is due, and may need both.
+
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, object]]
 
@@ -88,6 +90,10 @@ class IO(ABC):
         """Waits for any of the signals, and tells whether one is set."""
 
     @abstractmethod
+    async def pause(self) -> None:
+        """Lets the work in the background go on, for a caller that may not wait for a long time."""
+
+    @abstractmethod
     async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         """Waits until a socket has input or has failed, or with `writing` has room. It returns False at the limit."""
 
@@ -131,6 +137,9 @@ class Threads(IO):
             for signal in signals:
                 signal.forget(wake)
         return any(signal.is_set for signal in signals)
+
+    async def pause(self) -> None:
+        """Threads take turns by themselves."""
 
     async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         return is_ready(sock, writing, seconds)
@@ -177,6 +186,10 @@ class Asyncio(IO):
             for signal in signals:
                 signal.forget(wake)
         return any(signal.is_set for signal in signals)
+
+    async def pause(self) -> None:
+        for _ in range(PAUSE_TURNS):
+            await asyncio.sleep(0)
 
     async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         loop, fd = asyncio.get_running_loop(), sock.fileno()

@@ -5,25 +5,16 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from inspect import isawaitable
-from typing import Any, NamedTuple
+from typing import Any
 
 from ._errors import ServerError, log
+from ._pages import NO_OFFSET, Offset, Page, Place
 from ._transport import Call, Transport, path_of
 from ._values import Reset
 
 OnReset = Callable[[Reset], object]
 
 SKIPS = ("deleted", "repaired")  # After these, the offsets that the reader has had keep their meaning.
-
-
-class Offset(NamedTuple):
-    """The next offset to read, with the history of the page that it came from."""
-
-    offset: int
-    history: str | None = None
-
-
-NO_OFFSET = Offset(0)
 
 
 def resets_in(fields: Mapping[str, Any]) -> list[Reset]:
@@ -67,9 +58,9 @@ class GroupResets:
 
     def __init__(self, transport: Transport, group: str, on_reset: OnReset | None) -> None:
         self._transport, self._group, self._on_reset = transport, group, on_reset
-        self._partitions = defaultdict[tuple[str, int], PartitionState](PartitionState)
+        self._partitions = defaultdict[Place, PartitionState](PartitionState)
 
-    def note_commit(self, place: tuple[str, int], at: Offset) -> None:
+    def note_commit(self, place: Place, at: Offset) -> None:
         if at.offset > self._partitions[place].committed.offset:
             self._partitions[place].committed = at
 
@@ -90,19 +81,17 @@ class GroupResets:
         for state in self._partitions.values():
             state.rejoined = True
 
-    async def note_page(self, page: Any, **how: Any) -> None:
+    async def note_page(self, page: Page, **how: Any) -> None:
         """Reports the resets that a page names or shows."""
-        firsts = {(m["topic"], m["partition"]): m["offset"] for m in reversed(page["messages"])}
-        for end in page["partitions"]:
-            place = end["topic"], end["partition"]
-            await self._check_beginning(place, firsts.get(place, end["next_offset"]), **how)
-            state = self._partitions[place]
-            state.read = Offset(end["next_offset"], end.get("history"))
+        for part in page.parts:
+            await self._check_beginning(part.place, part.first, **how)
+            state = self._partitions[part.place]
+            state.read = part.end
             state.rejoined = state.went_back = False
-            self.note_commit(place, Offset(end.get("committed_offset") or 0, end.get("history")))
-        await self.report(resets_in(page))
+            self.note_commit(part.place, Offset(part.committed, part.end.history))
+        await self.report(resets_in(page.fields))
 
-    async def _check_beginning(self, place: tuple[str, int], first: int, **how: Any) -> None:
+    async def _check_beginning(self, place: Place, first: int, **how: Any) -> None:
         """Reports a page that begins below the group's offset, or below a lost offset of an earlier membership.
 
         The server cannot: it hears of no position if all is committed, and judges none of an unknown member.

@@ -59,8 +59,6 @@ class Call:
     deadline: float = math.inf
     budget: Budget | None = None  # With one, a rate limit only slows the call.
     fetches: bool = False  # It asks for more work.
-    received_bytes: int = 0  # These two tell afterwards how fast the response's body came.
-    received_seconds: float = 0
 
 
 def path_of(*segments: str | bytes) -> str:
@@ -99,20 +97,46 @@ class Transport:
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""
-        attempts = Attempts(self, call)
+        return _decode(await Request(self, call).finish(), call)
+
+
+class Request:
+    """A call with its attempts. The first can be sent some time before its response is read."""
+
+    def __init__(self, transport: Transport, call: Call) -> None:
+        self.call = call
+        self.sent_at = monotonic()
+        self.answered_at = math.inf  # The head of the successful response came then, with this type.
+        self.content_type = ""
+        self._attempts = Attempts(transport, call)
+
+    async def send(self) -> None:
+        """If it succeeds, `finish` or `abandon` must follow."""
+        try:
+            await self._attempts.begin()
+        except BaseException:
+            self.abandon()
+            raise
+
+    def abandon(self) -> None:
+        self._attempts.disconnect()
+
+    async def finish(self) -> bytes:
+        """Returns the body of a successful response."""
+        attempts = self._attempts
         while True:
             try:
                 try:
                     conn = await attempts.send()
-                    began, body = monotonic(), await conn.read_all()
+                    self.answered_at, self.content_type = monotonic(), conn.content_type
+                    body = await conn.read_all()
                 finally:
                     attempts.disconnect()
             except (OSError, ServerError) as error:
                 await attempts.failed(error)
             else:
                 attempts.progressed()
-                call.received_bytes, call.received_seconds = len(body), monotonic() - began
-                return _decode(body, call)
+                return body
 
 
 class Attempts:
@@ -131,11 +155,8 @@ class Attempts:
         self._certain_at = time()  # The wall clock also runs while this machine sleeps.
         self._failures: dict[Server, str] = {}
 
-    async def send(self) -> Connection:
-        """Sends the call once, and returns the connection that has the body of a successful response.
-
-        Whatever happens, disconnect must follow.
-        """
+    async def begin(self) -> Connection:
+        """Sends the call once, without waiting for the response. Whatever happens, disconnect must follow."""
         transport, call = self._transport, self._call
         while call.fetches and (left := self._budget.reserved_until - monotonic()) > 0 and not self._stop.is_set:
             await transport.io.wait(self._stop, seconds=left)
@@ -149,9 +170,15 @@ class Attempts:
         self._conn = conn = await server.connect(WaitLimits(self._stop, call.deadline, transport.timeout, 0, overdue))
         timeout = transport.timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
         conn.limits = WaitLimits(self._stop, call.deadline, timeout, call.wait, overdue)
-        status, headers = await conn.send(request)
+        conn.begin(request)
+        return conn
+
+    async def send(self) -> Connection:
+        """Begins an attempt unless one is begun, and returns the connection with the body of a successful response."""
+        conn = self._conn or await self.begin()
+        status, headers = await conn.read_head()
         if "ayder-cluster" in headers:
-            transport.routes.learn_from(server, transport.headers)
+            self._transport.routes.learn_from(self._server, self._transport.headers)
         if status < 300:
             return conn
         # The Retry-After of a 503 is about one node, and is longer than an election.

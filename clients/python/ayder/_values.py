@@ -257,11 +257,13 @@ def record_fields(topic: str, fields: dict[str, Any]) -> dict[str, Any]:
         "ts_ms": fields["ts_ms"],
         "key": bytes_field(fields, "key"),
         "value": bytes_field(fields, "value"),
-        "headers": _headers(fields) if "headers" in fields or "header_pairs" in fields else {},
+        "headers": headers_in(fields),
     }
 
 
-def _headers(fields: dict[str, Any]) -> dict[str, bytes]:
+def headers_in(fields: dict[str, Any]) -> dict[str, bytes]:
+    if "headers" not in fields and "header_pairs" not in fields:
+        return {}
     return {name: b64decode(value) for name, value in fields.get("header_pairs", ())} or {
         name.removesuffix("_b64"): b64decode(value) if name.endswith("_b64") else value.encode()
         for name, value in fields.get("headers", {}).items()
