@@ -1,7 +1,6 @@
 """The client for asyncio."""
 
 from collections.abc import AsyncGenerator, Callable
-from time import monotonic
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
@@ -27,11 +26,8 @@ async def _iterate(source: Member[T] | Stream[T]) -> AsyncGenerator[T, None]:
 async def _iterate_records(member: RecordMember) -> AsyncGenerator[Record, None]:
     try:
         while page := await member.next():
-            for record in page.records:
-                page.taken += 1
+            for record in page.take(member.deadline):
                 yield record
-                if monotonic() > member.next_at:
-                    break
     finally:
         await member.close()
 

@@ -5,7 +5,6 @@ import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from inspect import iscoroutinefunction
-from time import monotonic
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
@@ -51,11 +50,7 @@ def _iterate(source: Member[T] | Stream[T]) -> Generator[T, None, None]:
 def _iterate_records(member: RecordMember) -> Generator[Record, None, None]:
     try:
         while page := run(member.next()):
-            for record in page.records:
-                page.taken += 1
-                yield record
-                if monotonic() > member.next_at:
-                    break
+            yield from page.take(member.deadline)
     finally:
         run(member.close())
 

@@ -10,7 +10,7 @@ from weakref import WeakSet
 from ._errors import ServerError, log
 from ._group import Member, Subscription
 from ._io import Signal
-from ._pages import Offsets, Page
+from ._pages import Deadline, Offsets, Page
 from ._polls import PAGE_MESSAGES_MAX, Feature
 from ._transport import Transport
 from ._values import Record
@@ -22,7 +22,7 @@ COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, b
 
 
 class RecordMember(Member[Page]):
-    """Its loop takes records from the page that `next` returns, and asks again at the page's end or after `next_at`."""
+    """Its loop takes records from the page that `next` returns, and asks again at the page's end or after `deadline`."""
 
     def __init__(self, transport: Transport, subscription: Subscription, commit_each_page: bool) -> None:
         super().__init__(transport, subscription)
@@ -134,8 +134,7 @@ class BatchMember(Member[list[Record]]):
     def _take(self, records: list[Record]) -> Offsets:
         """Fills the batch from the page, and returns how far that has come."""
         page, start = self._page, self._page.taken
-        page.taken = min(page.size, start + self._size - len(records))
-        records.extend(islice(page.records, page.taken - start))
+        records.extend(islice(page.take(Deadline(math.inf)), min(self._size - len(records), page.size)))
         return page.between(start, page.taken)
 
     def _limit(self, has: int) -> int:
@@ -149,7 +148,7 @@ _members = WeakSet[RecordMember]()
 def _after_fork() -> None:
     """A child's copy of a loop has to ask its member, which refuses."""
     for member in _members:
-        member.next_at = -math.inf
+        member.deadline.at = -math.inf
 
 
 if hasattr(os, "register_at_fork"):

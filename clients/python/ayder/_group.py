@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from ._errors import AyderError, ClosedError, ServerError, log
 from ._io import Signal, Task
-from ._pages import NO_OFFSET, Offset, Offsets, Page, Place, empty_page, offset_list, place_of
+from ._pages import NO_OFFSET, Deadline, Offset, Offsets, Page, Place, empty_page, offset_list, place_of
 from ._polls import Poll, Poller
 from ._progress import Progress
 from ._resets import GroupResets, OnReset, resets_in
@@ -56,7 +56,7 @@ class Member(ABC, Generic[T]):
     """One caller at a time asks for `next`. Any other may commit or close meanwhile."""
 
     def __init__(self, transport: Transport, subscription: Subscription) -> None:
-        self.next_at = -math.inf  # A loop that takes records from a page by itself asks for `next` after this time.
+        self.deadline = Deadline(-math.inf)  # A loop that takes records from a page by itself then asks for `next`.
         self._transport, self._subscription, self._budget = transport, subscription, Budget()
         self._topics = [subscription.topics] if isinstance(subscription.topics, str) else list(subscription.topics)
         self._path = path_of("broker", "groups", subscription.group)
@@ -142,17 +142,17 @@ class Member(ABC, Generic[T]):
 
     def _interrupt_loop(self) -> None:
         self._interrupt.set()
-        self.next_at = -math.inf
+        self.deadline.at = -math.inf
 
     def _lose_partitions(self) -> None:
         self._joined, self._progress = False, Progress()
-        self.next_at = -math.inf
+        self.deadline.at = -math.inf
 
     def _allow_until(self, time: float) -> None:
-        """Other threads change the state first and `next_at` second, so this does the reverse."""
-        self.next_at = time
+        """Other threads change the state first and `deadline` second, so this does the reverse."""
+        self.deadline.at = time
         if self._interrupt.is_set or not self._joined or self._is_rebalancing():
-            self.next_at = -math.inf
+            self.deadline.at = -math.inf
 
     def _is_rebalancing(self) -> bool:
         return bool(self._revoked) or self._newest_generation > self._generation
@@ -336,7 +336,7 @@ class Member(ABC, Generic[T]):
         state = await self._transport.do(replace(self._call("heartbeat"), **how))
         self._renewed_at, self._newest_generation = max(self._renewed_at, sent_at), state["generation"]
         if self._is_rebalancing():
-            self.next_at = -math.inf
+            self.deadline.at = -math.inf
         return float(state["heartbeat_ms"]) / 1000
 
     async def _renew_session(self) -> None:

@@ -6,20 +6,20 @@ import sys
 from array import array
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from io import BytesIO
-from itertools import accumulate, islice, repeat
+from itertools import accumulate, repeat
+from time import monotonic
 from typing import Any, NamedTuple
 
 from ._values import Record, bytes_field, headers_in
 
 BINARY_TYPE = "application/vnd.ayder.page"
 HEAD = struct.Struct("<II")  # It has the number of messages, and the size of their keys, values and extras.
-ROW = struct.Struct("<QQIIII")  # It has the offset, the time, those three sizes, and the flags.
+ROW_BYTES = 32  # A row has the offset and the time in 64 bits, and those three sizes and the flags in 32.
 HAS_KEY, IS_NULL = 1, 2
 
 Place = tuple[str, int]  # It is a topic and a partition.
-Row = tuple[int, int, bytes | None, bytes | None, dict[str, bytes]]  # These are offset, ts_ms, key, value and headers.
 
 
 class Offset(NamedTuple):
@@ -44,16 +44,38 @@ class Part(NamedTuple):
     skips: bool  # It ends beyond its last message, as it can in a compacted topic.
 
 
-class Page:
-    """Its records are made when they are asked for, so that they do not pile up for the garbage collector."""
+class Columns(NamedTuple):
+    """A page's messages. Each is read in the order of these fields."""
 
-    def __init__(self, fields: Any, offsets: Sequence[int], rows: Iterator[Row]) -> None:
+    offsets: Sequence[int]
+    times: Iterable[int]
+    keys: Iterable[bytes | None]
+    values: Iterable[bytes | None]
+    headers: Iterable[dict[str, bytes] | None]
+
+
+class Deadline:
+    """Another thread may move it."""
+
+    def __init__(self, at: float) -> None:
+        self.at = at
+
+
+class _Draft:
+    """It becomes a Record once its fields are set. The constructor of a frozen class takes five times as long."""
+
+
+class Page:
+    """Its records are made when they are taken, so that they do not pile up for the garbage collector."""
+
+    def __init__(self, fields: Any, columns: Columns) -> None:
         """`fields` are the JSON of the page. The messages come in the order of its partitions, which have a count."""
         self.fields = fields
-        self.size = len(offsets)
-        self.taken = 0  # Whoever takes from `records` counts them here.
+        self.size = len(columns.offsets)
+        self.taken = 0
         self.parts: list[Part] = []
-        self._offsets = offsets
+        self._offsets = offsets = columns.offsets
+        self._unread: list[Iterator[Any]] = list(map(iter, columns))
         self._starts = list(accumulate((entry["count"] for entry in fields["partitions"]), initial=0))
         if self._starts[-1] != self.size:
             raise ValueError("the page has other messages than its partitions say")
@@ -62,7 +84,28 @@ class Page:
             first = offsets[start] if count else end.offset
             skips = not count or offsets[start + count - 1] + 1 < end.offset
             self.parts.append(Part(place_of(entry), count, first, end, entry.get("committed_offset") or 0, skips))
-        self.records = _records(self.parts, rows)
+
+    def take(self, deadline: Deadline) -> Iterator[Record]:
+        """Yields the next record, and more until the deadline. All that a single record costs is spent here."""
+        while self.taken < self.size:
+            index = bisect_right(self._starts, self.taken) - 1
+            (topic, partition), history = self.parts[index].place, self.parts[index].end.history
+            counts = range(self.taken + 1, self._starts[index + 1] + 1)
+            for self.taken, offset, ts_ms, key, value, headers in zip(counts, *self._unread, strict=False):  # noqa: B020
+                record: Any = _Draft()
+                record.topic = topic
+                record.partition = partition
+                record.offset = offset
+                record.ts_ms = ts_ms
+                record.key = key
+                record.value = value
+                record.headers = headers or {}
+                record.cursor = None
+                record.history = history
+                record.__class__ = Record
+                yield record
+                if monotonic() > deadline.at:
+                    return
 
     def between(self, start: int, stop: int) -> Offsets:
         """Returns the offsets that a commit of the records from `start` up to `stop` has."""
@@ -75,7 +118,7 @@ class Page:
 
 
 def empty_page() -> Page:
-    return Page({"partitions": []}, (), iter(()))
+    return Page({"partitions": []}, Columns((), (), (), (), ()))
 
 
 def place_of(fields: Any) -> Place:
@@ -101,64 +144,35 @@ def json_page(body: bytes) -> Page:
         messages += own
     if by_place:
         raise ValueError("the page has other messages than its partitions say")
-    return Page(fields, [message["offset"] for message in messages], map(_json_row, messages))
-
-
-def _json_row(message: Any) -> Row:
-    return (
-        message["offset"],
-        message["ts_ms"],
-        bytes_field(message, "key"),
-        bytes_field(message, "value"),
-        headers_in(message),
-    )
+    offsets, times = [m["offset"] for m in messages], (m["ts_ms"] for m in messages)
+    keys, values = map(bytes_field, messages, repeat("key")), map(bytes_field, messages, repeat("value"))
+    return Page(fields, Columns(offsets, times, keys, values, map(headers_in, messages)))
 
 
 def binary_page(body: bytes) -> Page:
     count, size = HEAD.unpack_from(body) if len(body) >= HEAD.size else (0, 0)
     begin = HEAD.size + size
-    fields = json.loads(body[begin + count * ROW.size :])  # So a page that is cut short raises ValueError.
-    table = body[begin : begin + count * ROW.size]
-    longs, ints = array("Q", table), array("I", table)
+    end = begin + count * ROW_BYTES
+    fields = json.loads(body[end:])  # So a page that is cut short raises ValueError.
+    longs, ints = array("Q", body[begin:end]), array("I", body[begin:end])
     if sys.byteorder == "big":
         longs.byteswap()
         ints.byteswap()
+    key_sizes, value_sizes, extra_sizes, flags = ints[4::8], ints[5::8], ints[6::8], ints[7::8]
     data = BytesIO(body)
     data.seek(HEAD.size)
-    offsets = longs[::4]
-    kinds = longs[3::4]  # Each has the size of the extra, and the flags.
-    if not count or ints[6] or ints[7] & IS_NULL or kinds != kinds[:1] * count:
-        return Page(fields, offsets, _mixed_rows(table, data))
-    # The usual page is decoded without a line of Python for each message. zip reads a key and its value in turn.
-    keys = map(data.read, ints[4::8]) if ints[7] & HAS_KEY else repeat(None)
-    headers = map(dict[str, bytes].copy, repeat({}))
-    return Page(fields, offsets, zip(offsets, longs[1::4], keys, map(data.read, ints[5::8]), headers, strict=False))
-
-
-def _mixed_rows(table: bytes, data: BytesIO) -> Iterator[Row]:
     read = data.read
-    for offset, ts_ms, key_size, value_size, extra_size, flags in ROW.iter_unpack(table):
-        key = read(key_size) if flags & HAS_KEY else None
-        value = None if flags & IS_NULL else read(value_size)
-        yield offset, ts_ms, key, value, headers_in(json.loads(read(extra_size))) if extra_size else {}
+    # A column in which all messages are alike takes no line of Python for each of them.
+    keys: Iterable[bytes | None]
+    values: Iterable[bytes | None]
+    if count and _is_all(flags, flags[0]) and not flags[0] & IS_NULL:
+        keys, values = map(read, key_sizes) if flags[0] & HAS_KEY else repeat(None), map(read, value_sizes)
+    else:
+        keys = (read(size) if flag & HAS_KEY else None for size, flag in zip(key_sizes, flags, strict=True))
+        values = (None if flag & IS_NULL else read(size) for size, flag in zip(value_sizes, flags, strict=True))
+    headers = (headers_in(json.loads(read(size).decode())) if size else None for size in extra_sizes)
+    return Page(fields, Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers))
 
 
-class _Draft:
-    """It becomes a Record once its fields are set. The constructor of a frozen class takes five times as long."""
-
-
-def _records(parts: list[Part], rows: Iterator[Row]) -> Iterator[Record]:
-    for (topic, partition), count, _, (_, history), _, _ in parts:
-        for offset, ts_ms, key, value, headers in islice(rows, count):
-            record: Any = _Draft()
-            record.topic = topic
-            record.partition = partition
-            record.offset = offset
-            record.ts_ms = ts_ms
-            record.key = key
-            record.value = value
-            record.headers = headers
-            record.cursor = None
-            record.history = history
-            record.__class__ = Record
-            yield record
+def _is_all(column: "array[int]", value: int) -> bool:
+    return column == array("I", [value]) * len(column)
