@@ -12,6 +12,7 @@ from ._group import Member, Subscription
 from ._io import Signal
 from ._pages import Deadline, Offsets, Page
 from ._polls import PAGE_MESSAGES_MAX, Feature
+from ._progress import Progress
 from ._transport import Transport
 from ._values import Record
 
@@ -22,7 +23,7 @@ COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, b
 
 
 class RecordMember(Member[Page]):
-    """Its loop takes records from the page that `next` returns, and asks again at the page's end or after `deadline`."""
+    """Its loop takes records from the page that `next` returns, and asks again at its end or after `deadline`."""
 
     def __init__(self, transport: Transport, subscription: Subscription, commit_each_page: bool) -> None:
         super().__init__(transport, subscription)
@@ -30,6 +31,7 @@ class RecordMember(Member[Page]):
         self._work = Signal()  # This wakes the committer.
         self._busy_until = -math.inf  # Until then, records may be handled without another signal.
         self._linger = Feature()
+        self._failed: tuple[Progress, int] | None = None  # The committer rests until a join or the next confirmation.
         _members.add(self)
 
     async def _collect(self) -> Page | None:
@@ -75,26 +77,31 @@ class RecordMember(Member[Page]):
                 more = await self._commit_once() or began <= self._busy_until
 
     async def _commit_once(self) -> bool:
-        """Tells whether it has committed something.
+        """Tells whether there may be more to commit.
 
-        After a failure the loop repeats the commit. So errors and resets reach the program on the loop's thread, and
-        a commit that was only overtaken by another has no effect.
+        After a failure the loop repeats the commit, so errors and resets reach the program on the loop's thread.
         """
-        if self._interrupt.is_set or not (offsets := (progress := self._progress).handled()):
+        progress = self._progress
+        confirmations, offsets = progress.confirmations, progress.handled()
+        if not offsets or self._failed == (progress, confirmations):
             return False
         linger_ms = LINGER_MS if self._linger.works else None
         try:
-            await self._send_commit(progress, offsets, self._left, linger_ms=linger_ms)
+            await self._commit_request(offsets, self._left, linger_ms=linger_ms).decoded()
         except Exception as error:
             if linger_ms and isinstance(error, ServerError) and error.code == "unknown_parameter":
                 self._linger.refused()
                 return await self._commit_once()
-            if self._progress.has_handled() and not self._stop.is_set:
+            if progress is not self._progress or progress.confirmations != confirmations:
+                return True  # A join or another commit has overtaken it.
+            self._failed = progress, confirmations
+            if not self._stop.is_set:
                 log(
                     logging.INFO, "group %s: a commit in the background has failed: %s", self._subscription.group, error
                 )
                 self._interrupt_loop()
             return False
+        self._confirm(progress, offsets)
         return True
 
 
@@ -108,12 +115,13 @@ class BatchMember(Member[list[Record]]):
     async def _collect(self) -> list[Record] | None:
         if self._page.taken == self._page.size and self._subscription.auto_commit and self._progress.has_handled():
             await self._poll_ahead({}, self._limit(0), self._longest_wait())
-        await self._commit_handled()
         records: list[Record] = []
         reached: Offsets = {}
+        if self._subscription.auto_commit:
+            await self._commit(self._progress.handled(), self._stop, meanwhile=lambda: self._take(records, reached))
         due = math.inf
         while True:
-            reached.update(self._take(records))
+            self._take(records, reached)
             if records:
                 reached.update(self._take_skips())
                 due = min(due, monotonic() + self._wait)
@@ -131,11 +139,11 @@ class BatchMember(Member[list[Record]]):
         self._progress.hold(reached)
         return records
 
-    def _take(self, records: list[Record]) -> Offsets:
-        """Fills the batch from the page, and returns how far that has come."""
+    def _take(self, records: list[Record], reached: Offsets) -> None:
+        """Fills the batch from the page, and notes how far that has come."""
         page, start = self._page, self._page.taken
         records.extend(islice(page.take(Deadline(math.inf)), min(self._size - len(records), page.size)))
-        return page.between(start, page.taken)
+        reached.update(page.between(start, page.taken))
 
     def _limit(self, has: int) -> int:
         """Where a batch cannot span pages, the rest of a page would make a short one."""

@@ -6,7 +6,7 @@ import math
 import os
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -20,7 +20,7 @@ from ._pages import NO_OFFSET, Deadline, Offset, Offsets, Page, Place, empty_pag
 from ._polls import Poll, Poller
 from ._progress import Progress
 from ._resets import GroupResets, OnReset, resets_in
-from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
+from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Request, Transport, path_of
 from ._values import to_ms
 
 PARTITIONS_LOST = (
@@ -348,29 +348,37 @@ class Member(ABC, Generic[T]):
         if self._subscription.auto_commit:
             await self._commit(self._progress.handled(), self._stop)
 
-    async def _commit(self, offsets: Offsets, stop: Signal, deadline: float = math.inf) -> None:
+    async def _commit(
+        self, offsets: Offsets, stop: Signal, deadline: float = math.inf, meanwhile: Callable[[], None] | None = None
+    ) -> None:
+        """`meanwhile` runs while the server writes, if there is something to commit."""
+        if not offsets:
+            return
+        progress, request = self._progress, self._commit_request(offsets, stop, deadline)
         try:
-            if offsets:
-                await self._send_commit(self._progress, offsets, stop, deadline)
+            if meanwhile:
+                await request.send()
+                meanwhile()
+            await request.decoded()
         except ServerError as error:
             await self._resets.report(resets_in(error.details))
             raise
+        finally:
+            request.abandon()
+        self._confirm(progress, offsets)
 
-    async def _send_commit(
-        self,
-        progress: Progress,
-        offsets: Offsets,
-        stop: Signal,
-        deadline: float = math.inf,
-        linger_ms: int | None = None,
-    ) -> None:
+    def _commit_request(
+        self, offsets: Offsets, stop: Signal, deadline: float = math.inf, linger_ms: int | None = None
+    ) -> Request:
         call = self._call("commit", {"generation": self._generation, "offsets": offset_list(offsets)})
         call.stop, call.deadline = stop, deadline
         if linger_ms:
             call.query, call.wait = {"linger_ms": linger_ms}, linger_ms / 1000
         elif self._left.is_set:  # The loop has ended. No commit moves a group back, so this harms no other member.
             call.body = json.dumps({"offsets": offset_list(offsets)}).encode()
-        await self._transport.do(call)
+        return Request(self._transport, call)
+
+    def _confirm(self, progress: Progress, offsets: Offsets) -> None:
         if progress is self._progress:
             for place, committed in offsets.items():
                 self._resets.note_commit(place, committed)

@@ -7,6 +7,7 @@ import ssl
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from io import BytesIO
 from time import monotonic
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -18,6 +19,7 @@ IDLE_CONNECTIONS_MAX = 64
 IDLE_SECONDS_MAX = 60  # This is half of the server's default, so that no request meets its close.
 READ_BYTES = 64 << 10
 HEAD_BYTES_MAX = 64 << 10
+PRESIZED_BYTES_MAX = 16 << 20  # A longer body gets its memory only as it comes.
 UNTIL_CLOSED = 1 << 62  # This is the length of a body that has none.
 
 TOKEN = r"[-!#$%&'*+.^_`|~0-9A-Za-z]+"
@@ -163,10 +165,27 @@ class Connection:
         return piece
 
     async def read_all(self) -> bytes:
+        if READ_BYTES < self._left <= PRESIZED_BYTES_MAX and not (self._chunked or self._tls or self._unsent):
+            return await self._read_presized()
         pieces = []
         while piece := await self.read():
             pieces.append(piece)
         return b"".join(pieces)
+
+    async def _read_presized(self) -> bytes:
+        """Receives a large body in place, with as few calls as the kernel allows."""
+        body = BytesIO(bytes(self._left))
+        filled = body.write(self._buffer[: self._left])
+        self._buffer = self._buffer[filled:]
+        with body.getbuffer() as view:
+            while filled < self._left:
+                await self._wait(writing=False)
+                with suppress(BlockingIOError):
+                    if not (count := self._socket.recv_into(view[filled:])):
+                        raise ConnectionError("the connection was lost")
+                    filled += count
+        self._left, self.finished = 0, True
+        return body.getvalue()  # It makes no copy.
 
     async def _begin_chunk(self) -> None:
         line = await self._read_until(b"\r\n") or await self._read_until(b"\r\n")  # A chunk ends with an empty one.

@@ -12,7 +12,7 @@ from itertools import accumulate, repeat
 from time import monotonic
 from typing import Any, NamedTuple
 
-from ._values import Record, bytes_field, headers_in
+from ._values import Record, RecordSlots, bytes_field, headers_in
 
 BINARY_TYPE = "application/vnd.ayder.page"
 HEAD = struct.Struct("<II")  # It has the number of messages, and the size of their keys, values and extras.
@@ -61,10 +61,6 @@ class Deadline:
         self.at = at
 
 
-class _Draft:
-    """It becomes a Record once its fields are set. The constructor of a frozen class takes five times as long."""
-
-
 class Page:
     """Its records are made when they are taken, so that they do not pile up for the garbage collector."""
 
@@ -92,7 +88,7 @@ class Page:
             (topic, partition), history = self.parts[index].place, self.parts[index].end.history
             counts = range(self.taken + 1, self._starts[index + 1] + 1)
             for self.taken, offset, ts_ms, key, value, headers in zip(counts, *self._unread, strict=False):  # noqa: B020
-                record: Any = _Draft()
+                record: Any = RecordSlots()
                 record.topic = topic
                 record.partition = partition
                 record.offset = offset
@@ -171,7 +167,9 @@ def binary_page(body: bytes) -> Page:
         keys = (read(size) if flag & HAS_KEY else None for size, flag in zip(key_sizes, flags, strict=True))
         values = (None if flag & IS_NULL else read(size) for size, flag in zip(value_sizes, flags, strict=True))
     headers = (headers_in(json.loads(read(size).decode())) if size else None for size in extra_sizes)
-    return Page(fields, Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers))
+    return Page(
+        fields, Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers)
+    )
 
 
 def _is_all(column: "array[int]", value: int) -> bool:

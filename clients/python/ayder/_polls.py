@@ -3,18 +3,17 @@
 import json
 import math
 from collections.abc import Callable
-from contextlib import suppress
 from time import monotonic
 from typing import NamedTuple
 
-from ._errors import AyderError, ServerError
+from ._errors import ServerError
 from ._io import Signal
 from ._pages import BINARY_TYPE, Offsets, Page, binary_page, json_page, offset_list
 from ._transport import Budget, Call, Request, Transport
 from ._values import to_ms
 
 PAGE_MESSAGES_MAX = 16384
-PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 1 << 20
+PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 2 << 20
 FEATURE_RETRY_SECONDS = 60  # A server may have been upgraded after this long.
 
 
@@ -66,12 +65,10 @@ class Poller:
         self._page_bytes, self._page_seconds = PAGE_BYTES_FIRST, min(session / 4, 1)
 
     async def send_ahead(self, poll: Poll) -> None:
-        """If this fails, `fetch` sends the poll and has the error."""
         if not self._ahead and self.reading_on.works:
             request = self._request(poll)
-            with suppress(AyderError, OSError):
-                await request.send()
-                self._ahead.append(request)
+            await request.send()
+            self._ahead.append(request)
 
     def drop_ahead(self) -> None:
         if request := self._pop_ahead():

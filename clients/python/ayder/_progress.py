@@ -10,6 +10,7 @@ class Progress:
     """What was yielded last is *current*, and all before it is *handled*. Any thread may commit either."""
 
     def __init__(self) -> None:
+        self.confirmations = 0
         self._lock = threading.RLock()  # A signal handler may close the member while its thread is in here.
         self._handled: Offsets = {}
         self._current: Offsets = {}
@@ -55,6 +56,7 @@ class Progress:
 
     def confirm(self, committed: Offsets) -> None:
         with self._lock:
+            self.confirmations += 1
             for place, at in committed.items():
                 for held in (self._handled, self._current):
                     if held.get(place, at).offset <= at.offset:

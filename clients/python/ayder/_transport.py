@@ -97,7 +97,7 @@ class Transport:
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""
-        return _decode(await Request(self, call).finish(), call)
+        return await Request(self, call).decoded()
 
 
 class Request:
@@ -111,15 +111,20 @@ class Request:
         self._attempts = Attempts(transport, call)
 
     async def send(self) -> None:
-        """If it succeeds, `finish` or `abandon` must follow."""
+        """`finish` or `abandon` must follow. After a failure, `finish` sends it again and has the error."""
         try:
             await self._attempts.begin()
+        except (OSError, ClosedError):
+            self.abandon()
         except BaseException:
             self.abandon()
             raise
 
     def abandon(self) -> None:
         self._attempts.disconnect()
+
+    async def decoded(self) -> Any:
+        return _decode(await self.finish(), self.call)
 
     async def finish(self) -> bytes:
         """Returns the body of a successful response."""

@@ -1,10 +1,12 @@
 """What calls take and return, and how it is written in JSON."""
 
+import dataclasses
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
+from types import NoneType
 from typing import Any, Literal, NamedTuple
 
 SHOWN_LENGTH_MAX = 200
@@ -35,13 +37,33 @@ class Position(NamedTuple):
     offset: int
 
 
+class RecordSlots:
+    """A Record that is not frozen yet. Setting its fields and then its class takes a tenth of the constructor's time.
+
+    Slots take a quarter off that again. The methods here make up for the dict that a record therefore lacks.
+    """
+
+    __slots__ = ("__weakref__", "cursor", "headers", "history", "key", "offset", "partition", "topic", "ts_ms", "value")
+
+    def __getstate__(self: Any) -> dict[str, Any]:
+        return {each.name: getattr(self, each.name) for each in dataclasses.fields(self)}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        for name, value in ({"history": None} | state).items():  # Older versions have pickled none.
+            object.__setattr__(self, name, value)
+
+    __dict__: Any = property(__getstate__)
+
+
 @dataclass(frozen=True, kw_only=True, repr=False)
-class Record:
+class Record(RecordSlots):
     """A stored message. Of a repeated header it has the last value. Only `follow` sets `cursor`.
 
     `history` names the log that the offset belongs to: store it with the offset, for `check_offset`. It is opaque, and
     may differ when a message is read again. Jobs and older servers have none.
     """
+
+    __slots__ = ()
 
     topic: str
     partition: int
@@ -50,8 +72,8 @@ class Record:
     key: bytes | None
     value: bytes | None
     headers: dict[str, bytes]
-    cursor: str | None = None
-    history: str | None = field(default=None, compare=False)
+    cursor: str | None = field(default_factory=NoneType)  # A plain default would hide the slot.
+    history: str | None = field(default_factory=NoneType, compare=False)
 
     @property
     def text(self) -> str:
@@ -92,6 +114,8 @@ class Job(Record):
     attempt: int
     group: str = ""
     receipt: str = ""
+
+    __dict__ = property(Record.__getstate__)
 
     def __repr__(self) -> str:
         return f"{super().__repr__()[:-1]} attempt={self.attempt}>"

@@ -1,6 +1,7 @@
 """Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault."""
 
 import asyncio
+import dataclasses
 import json
 import os
 import pickle
@@ -8,6 +9,7 @@ import signal
 import ssl
 import time
 import unittest
+import weakref
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
@@ -303,6 +305,66 @@ class ClientTest(unittest.TestCase):
     def rest(self, topic: str) -> list[str]:
         """Returns what the group of the topic's name has not committed."""
         return [r.text for r in self.client.consume(topic, topic, until_end=True, auto_commit=False)]
+
+    def committed(self, group: str) -> int:
+        partitions = self.client.request("GET", f"/broker/groups/{group}")["partitions"]
+        return sum(p["committed_offset"] or 0 for p in partitions)
+
+    def test_handled_records_are_committed_while_the_program_is_busy(self) -> None:
+        self.fill("behind", *"abcde")
+        with self.client.consume("behind", "behind", session=300) as records:
+            for handled in (1, 3):
+                list(islice(records, 2))
+                wait_until(lambda: self.committed("behind") >= handled)  # noqa: B023
+                self.assertEqual(self.committed("behind"), handled)
+
+    def test_a_loop_that_never_awaits_commits_too(self) -> None:
+        async def compute() -> None:
+            async with connect_async() as client, client.consume("tight", "tight", session=300) as records:
+                async for record in records:
+                    if self.committed("tight") or record.offset == 499:
+                        return self.assertLess(record.offset, 499)
+                    time.sleep(0.02)  # noqa: ASYNC251
+            return None
+
+        self.fill("tight", *[""] * 500)
+        asyncio.run(compute())
+
+    def test_commit_each_page(self) -> None:
+        self.fill("paged", *["x"] * 150)
+        with self.client.consume("paged", "paged", session=300, commit_each_page=True) as records:
+            list(islice(records, 101))
+            self.assertEqual((self.committed("paged"), self.requests("paged/commit")), (100, 1))
+
+    def test_a_backlog_comes_once_and_in_order_through_a_hand_over(self) -> None:
+        self.client.create_topic("backlog", partitions=3)
+        sent = [ayder.Message(f"{n:100}", key=str(n)) for n in range(1500)]
+        want = sorted(zip(self.client.produce_batch("backlog", sent), sent, strict=True))
+        self.enterContext(patch.multiple("ayder._polls", PAGE_BYTES_FIRST=8192, PAGE_BYTES_MAX=8192))
+        other = {"member": "b", "topics": ["backlog"], "session_ms": 300_000}
+        with self.client.consume("backlog", "backlog", session=300, until_end=True) as records:
+            got = list(islice(records, 10))
+            self.client.request("POST", "/broker/groups/backlog/join", other)
+            got += islice(records, 400)
+            self.assertTrue(
+                self.client.request("POST", "/broker/groups/backlog/heartbeat", {"member": "b"})["assigned"]
+            )
+            self.client.request("POST", "/broker/groups/backlog/leave", {"member": "b"})
+            got += records
+        got.sort(key=lambda r: r.partition)
+        self.assertEqual([((r.partition, r.offset), ayder.Message(r.text, key=r.key_text)) for r in got], want)
+        self.assertEqual(self.committed("backlog"), 1500)
+
+    def test_a_consumed_record_is_like_one_that_is_constructed(self) -> None:
+        self.fill("alike", "a", "b")
+        record, other = self.client.consume("alike", "alike", until_end=True)
+        fields = dataclasses.asdict(record)
+        self.assertEqual((ayder.Record(**fields), vars(record), weakref.ref(record)()), (record, fields, record))
+        self.assertEqual(dataclasses.replace(record, offset=1, value=b"b", ts_ms=other.ts_ms), other)
+        self.assertIsNot(record.headers, other.headers)
+        self.assertRaises(dataclasses.FrozenInstanceError, setattr, record, "offset", 1)
+        job = ayder.Job(attempt=2, **fields)
+        self.assertEqual(vars(pickle.loads(pickle.dumps(job))), fields | {"attempt": 2, "group": "", "receipt": ""})
 
     def test_a_batch_spans_pages_and_comes_again_whole(self) -> None:
         self.fill("spans", "a", "b")

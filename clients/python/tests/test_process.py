@@ -99,18 +99,18 @@ class ProcessTest(unittest.TestCase):
         self.assertEqual(self.client.request("GET", "/broker/queues/signalled/g")["totals"]["acked"], 1)
 
     def test_a_child_leaves_its_parents_iterators_alone(self) -> None:
-        self.client.produce("forked", "a", partition=0)
+        self.client.produce_batch("forked", ["a"] * 3, partition=0)
         got = self.output("""
             import warnings
             warnings.simplefilter("ignore", DeprecationWarning)
-            client = connect()
+            client, ayder._consumers.STEP_SECONDS = connect(), 600
             records, followed = client.consume("forked", "forked", session=300), client.follow("forked")
-            next(records), next(followed)
+            next(records), next(records), next(followed), next(followed), next(followed)
             if not os.fork():
                 client.produce("forked", "b", partition=0)
                 try: next(records)
                 except ayder.AyderError: raise SystemExit(print("refused"))
             os.wait()
-            print(next(records).text, next(followed).text)
+            print(next(records).text, next(records).text, next(followed).text)
         """)
-        self.assertEqual(got, ["refused", "b", "b"])
+        self.assertEqual(got, ["refused", "a", "b", "b"])

@@ -4,14 +4,19 @@ import io
 import json
 import logging
 import socket
+import struct
 import threading
 import time
 import unittest
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stderr, suppress
-from itertools import cycle, takewhile
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import cycle, islice, takewhile
+from queue import SimpleQueue
+from typing import Any, NamedTuple
 from unittest.mock import patch
+from urllib.parse import parse_qsl
 
 import ayder
 
@@ -66,6 +71,8 @@ class WireTest(unittest.TestCase):
             for size in (1, 1000):
                 with patch("ayder._http.READ_BYTES", size):
                     self.assertEqual(self.connect(lambda _: raw).request("GET", "/"), [1, 2])  # noqa: B023
+        long = b'HTTP/1.1 200 OK\r\nContent-Length: 300002\r\n\r\n"%s"' % (b"abc" * 100000)
+        self.assertEqual(self.connect(lambda _: long).request("GET", "/"), "abc" * 100000)
         client = self.connect(lambda _: b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n")
         self.assertIsNone(client.request("HEAD", "/"))
 
@@ -74,6 +81,7 @@ class WireTest(unittest.TestCase):
             b"",
             b"SSH-2.0\r\n\r\n",
             b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n1",
+            b"HTTP/1.1 200 OK\r\nContent-Length: 99999\r\n\r\n1",
             b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n1",
             b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n1\r\n",
             b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n",
@@ -246,3 +254,141 @@ class WireTest(unittest.TestCase):
         self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", auto_commit=False))
         client = self.connect(lambda _: response(400, {"error": "unknown_field"}))
         self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", start="latest"))
+
+
+class Asked(NamedTuple):
+    query: dict[str, str]
+    offsets: list[int]
+    answer: Callable[[bytes], None]
+
+
+def binary(offsets: list[int], end: int, **fields: object) -> bytes:
+    """Returns a page of partition 0, whose values are all x."""
+    rest = {**JOINED, "partitions": [{"topic": "t", "partition": 0, "count": len(offsets), "next_offset": end}]}
+    table = b"".join(struct.pack("<QQIIII", offset, 1, 0, 1, 0, 0) for offset in offsets)
+    body = struct.pack("<II", len(offsets), len(offsets)) + b"x" * len(offsets) + table
+    head = b"HTTP/1.0 200 OK\r\nContent-Type: application/vnd.ayder.page\r\n\r\n"
+    return head + body + json.dumps(rest | {"truncated": False} | fields).encode()
+
+
+def refused(status: int, code: str) -> bytes:
+    return response(status, {"error": code})
+
+
+class MemberTest(unittest.TestCase):
+    """The test answers each poll and commit by itself, while the member's loop runs on another thread."""
+
+    def setUp(self) -> None:
+        asked = self.asked = {"poll": SimpleQueue[Asked](), "commit": SimpleQueue[Asked]()}
+        unanswered: list[SimpleQueue[bytes]] = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                path, _, query = self.path.partition("?")
+                body = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}")
+                unanswered.append(answer := SimpleQueue[bytes]())
+                if queue := asked.get(path.rpartition("/")[2]):
+                    queue.put(Asked(dict(parse_qsl(query)), [o["offset"] for o in body.get("offsets", ())], answer.put))
+                else:
+                    answer.put(response(200, JOINED))
+                with suppress(ConnectionError):
+                    self.wfile.write(answer.get())
+
+            do_GET = do_POST  # noqa: N815
+
+        def end() -> None:
+            asked.clear()  # The last commit succeeds.
+            self.client.close()
+            for answer in unanswered:
+                answer.put(b"")
+
+        server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        self.addCleanup(server.shutdown)
+        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 0.001))
+        self.threads = self.enterContext(ThreadPoolExecutor())
+        self.client = ayder.Client(f"127.0.0.1:{server.server_port}", timeout=120, retry_for=0)
+        self.addCleanup(end)
+
+    def take(self, items: Any, count: int) -> Any:
+        return self.threads.submit(lambda: list(islice(items, count)))
+
+    def expect(self, verb: str, offsets: list[int], **query: str | None) -> Asked:
+        asked = self.asked[verb].get(timeout=120)
+        self.assertEqual((asked.offsets, {name: asked.query.get(name) for name in query}), (offsets, query))
+        return asked
+
+    def test_a_series_is_fetched_ahead_and_begun_again_behind_what_was_read(self) -> None:
+        records = self.client.consume("t", "g", session=300, auto_commit=False)
+        first = self.take(records, 1)
+        self.expect("poll", [], after="start").answer(binary([0, 1], 2, page="a", truncated=True))
+        first.result()
+        self.expect("poll", [], after="a").answer(refused(409, "page_unknown"))
+        rest = self.take(records, 2)
+        self.expect("poll", [2], after="start").answer(binary([2], 3, page="b"))
+        self.assertEqual([r.offset for r in rest.result()], [1, 2])
+
+    def test_a_partition_is_handed_over_only_after_a_commit_that_does_not_linger(self) -> None:
+        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 600))
+        self.take(self.client.consume("t", "g", session=300), 9)
+        revoked = [{"topic": "t", "partition": 1}]
+        self.expect("poll", []).answer(binary([0, 1], 2, page="a", truncated=True, generation=2, revoked=revoked))
+        self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
+        self.expect("poll", [], after="start", generation="2")
+
+    def test_a_failed_commit_ends_a_poll_that_waits(self) -> None:
+        loop = self.take(self.client.consume("t", "g", session=300), 9)
+        self.expect("poll", []).answer(binary([0], 1, page="a"))
+        self.expect("poll", [], after="a")
+        self.expect("commit", [1], linger_ms="100").answer(refused(403, "forbidden"))
+        self.expect("commit", [1], linger_ms=None).answer(refused(403, "forbidden"))
+        self.expect("commit", [1], linger_ms=None).answer(response(200, {}))  # It tries again as it leaves.
+        self.assertRaisesRegex(ayder.ServerError, "forbidden", loop.result)
+
+    def test_a_commit_that_was_overtaken_has_not_failed(self) -> None:
+        records = self.client.consume("t", "g", session=300)
+        self.take(records, 9)
+        self.expect("poll", []).answer(binary([0], 1, page="a"))
+        waiting, overtaken = self.expect("poll", []), self.expect("commit", [1], linger_ms="100")
+        own = self.threads.submit(records.commit)
+        self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
+        own.result()
+        waiting.answer(binary([1], 2, page="b"))
+        self.expect("poll", [], after="b")
+        with self.assertNoLogs("ayder", "WARNING"):
+            overtaken.answer(refused(409, "fenced"))
+            self.expect("commit", [2], linger_ms="100").answer(response(200, {}))
+
+    def test_the_end_of_a_page_is_committed_once_and_only_after_its_messages(self) -> None:
+        batches = self.client.batches("t", "g", 1, session=300)
+        self.take(batches, 9)
+        self.expect("poll", []).answer(binary([0, 3], 7, page="a"))
+        self.expect("commit", [1]).answer(response(200, {}))
+        waiting = self.expect("poll", [], after="a")
+        self.expect("commit", [7], linger_ms=None).answer(response(200, {}))
+        waiting.answer(binary([], 7, page="b"))
+        self.expect("poll", [], after="b").answer(binary([], 9, page="c"))
+        self.expect("commit", [9]).answer(response(200, {}))
+
+    def test_what_a_server_of_0_4_0_refuses_is_left_out(self) -> None:
+        self.take(self.client.consume("t", "g", session=300), 9)
+        self.expect("poll", [], after="start").answer(refused(400, "unknown_parameter"))
+        self.expect("poll", [], after=None).answer(page("a"))
+        self.expect("poll", [1], after=None)
+        self.expect("commit", [1], linger_ms="100").answer(refused(400, "unknown_parameter"))
+        self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
+
+    def test_a_server_that_cannot_read_on_gets_a_commit_after_each_page(self) -> None:
+        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 600))
+        self.take(self.client.consume("t", "g", session=300), 9)
+        self.expect("poll", []).answer(page("a"))
+        self.expect("poll", [1]).answer(refused(405, "method_not_allowed"))
+        self.expect("commit", [1]).answer(response(200, {}))
+        self.expect("poll", [], limit="100")
+
+    def test_a_page_that_is_cut_short_yields_nothing(self) -> None:
+        for kept in (2, 20):
+            loop = self.take(self.client.consume("t", "g", session=300), 9)
+            head, gap, body = binary([0], 1).partition(b"\r\n\r\n")
+            self.expect("poll", []).answer(head + gap + body[:kept])
+            self.assertRaises(ValueError, loop.result)
