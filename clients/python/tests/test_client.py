@@ -133,7 +133,7 @@ class ClientTest(unittest.TestCase):
 
     def test_a_lost_last_commit_is_logged(self) -> None:
         self.fill("last", "a", "b")
-        records = self.client.consume("last", "last", session=300)
+        records = self.client.consume("last", "last", session=300, commit_each_page=True)
         list(islice(records, 2))
         with patch("ayder._group.CLEANUP_SECONDS", 0), self.assertLogs("ayder", "WARNING"):
             records.close()
@@ -233,7 +233,7 @@ class ClientTest(unittest.TestCase):
 
     def test_heartbeats_go_on_during_a_commit(self) -> None:
         self.fill("held", "a")
-        records = self.client.consume("held", "held", session=3)
+        records = self.client.consume("held", "held", session=3, commit_each_page=True)
         next(records)
         self.fill("held", "b")
         self.assertIn("b", (r.text for r in records))
@@ -308,7 +308,7 @@ class ClientTest(unittest.TestCase):
 
     def committed(self, group: str) -> int:
         partitions = self.client.request("GET", f"/broker/groups/{group}")["partitions"]
-        return sum(p["committed_offset"] or 0 for p in partitions)
+        return sum(p["next_offset"] - p["lag"] for p in partitions)
 
     def test_handled_records_are_committed_while_the_program_is_busy(self) -> None:
         self.fill("behind", *"abcde")
