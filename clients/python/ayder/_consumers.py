@@ -34,9 +34,12 @@ class RecordMember(Member[Page]):
         self._failed: tuple[Progress, int] | None = None  # The committer rests until a join or the next confirmation.
         _members.add(self)
 
-    async def _collect(self) -> Page | None:
+    async def _prepare(self) -> None:
         if self._page.taken < self._page.size:
             await self._transport.io.pause()
+        await super()._prepare()
+
+    async def _collect(self) -> Page | None:
         self._progress.add(self._take_skips())
         while self._page.taken == self._page.size:
             if self._commits_each_page():
@@ -86,8 +89,11 @@ class RecordMember(Member[Page]):
         if not offsets or self._failed == (progress, confirmations):
             return False
         linger_ms = LINGER_MS if self._linger.works else None
+        request = self._commit_request(offsets, self._left, linger_ms=linger_ms)
+        if progress is not self._progress:
+            return True  # The request may have the generation of a later join.
         try:
-            await self._commit_request(offsets, self._left, linger_ms=linger_ms).decoded()
+            await request.decoded()
         except Exception as error:
             if linger_ms and isinstance(error, ServerError) and error.code == "unknown_parameter":
                 self._linger.refused()
@@ -96,9 +102,7 @@ class RecordMember(Member[Page]):
                 return True  # A join or another commit has overtaken it.
             self._failed = progress, confirmations
             if not self._stop.is_set:
-                log(
-                    logging.INFO, "group %s: a commit in the background has failed: %s", self._subscription.group, error
-                )
+                log(logging.INFO, "committing again in the group %s: %s", self._subscription.group, error)
                 self._interrupt_loop()
             return False
         self._confirm(progress, offsets)
