@@ -13,6 +13,7 @@ from ._transport import Budget, Call, Request, Transport
 from ._values import to_ms
 
 PAGE_MESSAGES_MAX = 16384
+OLD_PAGE_MESSAGES_MAX = 1000  # Of the servers that have no series, the oldest refuse a higher limit.
 PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 2 << 20
 FEATURE_RETRY_SECONDS = 60  # A server may have been upgraded after this long.
 
@@ -87,7 +88,7 @@ class Poller:
         try:
             body = await request.finish()
         except ServerError as error:
-            if error.code == "unknown_parameter" and call.query["after"]:
+            if error.code in ("unknown_parameter", "bad_parameter") and call.query["after"]:
                 self._series.refused()
             elif error.status == 405 and call.body:
                 self.reading_on.refused()
@@ -109,13 +110,14 @@ class Poller:
             return None
 
     def _request(self, poll: Poll) -> Request:
+        after = self._token or ("start" if self._series.works else None)
         query = {
             "member": self._member,
             "generation": poll.generation,
             "wait_ms": to_ms(poll.wait),
-            "limit": min(poll.limit, PAGE_MESSAGES_MAX),
+            "limit": min(poll.limit, PAGE_MESSAGES_MAX if after else OLD_PAGE_MESSAGES_MAX),
             "max_bytes": self._page_bytes,
-            "after": self._token or ("start" if self._series.works else None),
+            "after": after,
         }
         call = Call("GET", self._path, query, b"", self._headers, poll.wait, stop=poll.stop, budget=self._budget)
         call.fetches = True

@@ -381,7 +381,8 @@ class MemberTest(unittest.TestCase):
     def test_a_server_that_cannot_read_on_gets_a_commit_after_each_page(self) -> None:
         self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 600))
         self.take(self.client.consume("t", "g", session=300), 9)
-        self.expect("poll", []).answer(page("a"))
+        self.expect("poll", [], limit="16384").answer(refused(400, "bad_parameter"))
+        self.expect("poll", [], limit="1000", after=None).answer(page("a"))
         self.expect("poll", [1]).answer(refused(405, "method_not_allowed"))
         self.expect("commit", [1]).answer(response(200, {}))
         self.expect("poll", [], limit="100")
