@@ -3,6 +3,11 @@ import type { Member } from "./member.js";
 import type { Page } from "./page.js";
 import type { Offset, Progress } from "./progress.js";
 
+/** Any server accepts this limit on a page's messages. */
+export const shortPageLimit = 1000;
+/** One that has begun a series accepts this. */
+export const longPageLimit = 16384;
+
 /** A page, and how it was asked for. */
 export interface Polled extends Page {
   /** It goes on after the page before, and lists only the partitions that have moved. */
@@ -57,7 +62,8 @@ export class Poller {
     const continues = this.#token !== undefined;
     const after = this.#token ?? (this.member.series.isUsable ? "start" : undefined);
     const offsets = continues ? [] : this.progress.uncommitted("fetched");
-    const page = await this.member.poll({ after, offsets, limit: this.limit, waitMs }, this.#abort.signal);
+    const limit = continues ? this.limit : shortPageLimit;
+    const page = await this.member.poll({ after, offsets, limit, waitMs }, this.#abort.signal);
     return Object.assign(page, { continues, offsets, askedAt });
   }
 }

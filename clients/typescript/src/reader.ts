@@ -4,16 +4,12 @@ import type { ConsumeOptions } from "./consumer.js";
 import { Ends } from "./ends.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Member } from "./member.js";
-import { type Polled, Poller } from "./poller.js";
+import { longPageLimit, type Polled, Poller, shortPageLimit } from "./poller.js";
 import { type Offset, Progress, type Run } from "./progress.js";
 import { resetsOf } from "./resets.js";
 import { cleanupMs } from "./transport.js";
 import { Turns } from "./turns.js";
 
-/** A page has at most this many messages. */
-const pageLimit = 16384;
-/** With commitEachPage it has fewer, since all of them can come again. */
-const committedPageLimit = 1000;
 /** While a page is handled, it commits and sends a heartbeat this often in a session, between two messages. */
 const checksPerSession = 10;
 /** A consumer that is to end looks this often whether the other members are done. */
@@ -79,7 +75,8 @@ export class Reader<T> {
     if (options.autoCommit === false) this.#commits = "never";
     else if (batching.commitsEach) this.#commits = "each batch";
     else this.#commits = options.commitEachPage ? "each page" : "in background";
-    this.#poller = new Poller(member, this.#progress, this.#commits === "each page" ? committedPageLimit : pageLimit);
+    const limit = this.#commits === "each page" ? shortPageLimit : longPageLimit; // All of such a page can come again.
+    this.#poller = new Poller(member, this.#progress, limit);
     this.#committer = new Committer(member, this.#progress, (error) => this.#poller.drop(error));
     if (options.untilEnd) this.#ends = new Ends(member);
     this.#hasStart = member.joinRequest.start !== undefined;

@@ -804,6 +804,7 @@ test("an older server gives shorter batches, and is named where it will not do",
   const { own } = watched(async (url, send, init) => {
     if (url.pathname.endsWith("/poll") && init?.method === "POST") return refuse(405, "method_not_allowed");
     if (isNew(url)) return refuse(400, "unknown_parameter");
+    if (Number(url.searchParams.get("limit")) > 1000) return refuse(400, "bad_parameter");
     return (await new Response(init?.body).text()).includes('"start"') ? refuse(400, "unknown_field") : send();
   });
   assert.deepEqual((await take(own.batches("older", "g", { waitMs: Infinity }), 1)).map(textsOf), ["a"]);
