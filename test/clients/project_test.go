@@ -3,6 +3,7 @@ package clients
 import (
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -23,6 +24,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 5 && os.Args[1] == goMemberArg {
+		log.Fatal(runGoMember(os.Args[2], os.Args[3], os.Args[4]))
+	}
 	testkit.RunAtOnce(6) // They mostly wait.
 	if signal.Ignored(os.Interrupt) {
 		// Programs would inherit that from a background job, and some tests press Ctrl-C.

@@ -28,7 +28,7 @@ import (
 //	pause  print "pause MS", the longest that producing a message has taken since the last time
 //	stop   stop producing, and print "stopped COUNT"
 //
-// The same programs have the parts that need no cluster: see [step].
+// The same programs have the parts that need no cluster: see [step]. Kills of a consumer are in kills_test.go.
 type scenario struct {
 	*testing.T
 	cluster  *cluster.Fixture
