@@ -75,7 +75,8 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 		at += copy(b[at:], m.Key)
 	}
 	at = putUvarint(b, at, valueSize)
-	if b[end-1] = 0; headers > 0 {
+	b[end-1] = 0 // the number of headers, if there are none
+	if headers > 0 {
 		appendHeaders(b[:end-headersSize], headers, m.Headers)
 	}
 	copy(b[at:], m.Value) // last, so that nothing has to be kept across the call
