@@ -41,6 +41,7 @@ type Broker struct {
 	epochs atomic.Pointer[epochList] // see loggedEpochs
 	forks  forkSearches
 	reads  groupReads
+	forms  sync.Map // of knownForm by schema id, or each look-up would compile every version
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages

@@ -83,24 +83,22 @@ func (c *Call) putSubject(l *Loop, s *engine.Subject, add *engine.Schema, grows 
 }
 
 // ResolveSchema turns a schema as a registry's clients send it into the one to store; see schema.Resolve. imports are
-// the schemas that it refers to, by the names that it has for them.
-func (c *Call) ResolveSchema(kind, text string, imports map[string]*engine.Schema) (*engine.Schema, error) {
+// the schemas that it refers to, by the names that it has for them. normalize is the client's parameter.
+func (c *Call) ResolveSchema(
+	kind, text string, imports map[string]*engine.Schema, normalize bool,
+) (*engine.Schema, error) {
 	var s schema.Schema
 	err := c.onSchemaWorker(func() (err error) {
 		named := map[string]schema.Schema{}
 		for name, i := range imports {
 			named[name] = eval.SchemaOf(i)
 		}
-		s, err = schema.Resolve(kind, text, named)
+		if s, err = schema.Resolve(kind, text, named); err == nil && normalize {
+			s, err = schema.Normalized(s, text)
+		}
 		return badSchema(err)
 	})
 	return &engine.Schema{Type: kind, Text: string(s.Text), DescriptorSet: s.DescriptorSet}, err
-}
-
-// SameSchema reports whether two results of ResolveSchema are one schema.
-func SameSchema(a, b *engine.Schema) bool {
-	return len(a.DescriptorSet) == len(b.DescriptorSet) && // or each look-up would copy every version's text
-		(len(a.DescriptorSet) > 0 || len(a.Text) == len(b.Text)) && schema.Same(eval.SchemaOf(a), eval.SchemaOf(b))
 }
 
 // Incompatibility says why reader cannot read everything that is written with writer. It is empty if it can.

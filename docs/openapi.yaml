@@ -642,11 +642,13 @@ paths:
     post:
       operationId: findVersion
       summary: Find the version of a subject that is this schema
+      description: The answer has the id that `registerVersion` would give, which may be stored for the purpose.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_subject'
         - $ref: '#/components/parameters/registry_deleted'
         - $ref: '#/components/parameters/registry_format'
+        - $ref: '#/components/parameters/registry_normalize'
       requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
       responses:
         '200': {$ref: '#/components/responses/RegistryVersion'}
@@ -684,8 +686,9 @@ paths:
       operationId: registerVersion
       summary: Add a schema to a subject, if it is compatible
       description: |
-        Registering a schema that the subject already has changes nothing. Schemas are always normalized, whatever `normalize` says,
-        and keep their extensions, whatever `format` says.
+        Registering a schema that the subject already has adds no version, however it is spelled. Schemas keep their extensions,
+        whatever `format` says. If a Protobuf schema has a map before a nested message, clients number that message in different
+        ways, and the answer has an id for the sender's way, which may not be the version's own.
 
         Avro may have any names and extra attributes, and a default that does not fit its field counts as none. Protobuf comes back as a
         descriptor if it was sent as one, and needs no reference for `google/protobuf/*`, `google/type/*` and `confluent/*`. A JSON
@@ -694,6 +697,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/registry_subject'
         - $ref: '#/components/parameters/registry_format'
+        - $ref: '#/components/parameters/registry_normalize'
       requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
       responses:
         '200': {$ref: '#/components/responses/RegistryVersion'}
@@ -3275,6 +3279,7 @@ components:
     registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer, format: int64}}
     registry_version: {name: version, in: path, required: true, description: "a number, or `latest`", schema: {type: string}}
     registry_format: {name: format, in: query, description: "`serialized` gives a Protobuf schema as a descriptor in base64", schema: {type: string}}
+    registry_normalize: {name: normalize, in: query, description: "says that a Java client does not count the entries of Protobuf maps among nested messages; spelling never matters", schema: {type: boolean}}
     registry_deleted: {name: deleted, in: query, description: "include what was deleted softly", schema: {type: boolean}}
     registry_deletedOnly: {name: deletedOnly, in: query, description: "only what was deleted softly", schema: {type: boolean}}
     registry_offset: {name: offset, in: query, description: "how many to skip", schema: {type: integer, format: int64}}

@@ -111,8 +111,9 @@ func (r *Request) show(s *engine.Schema, file int, descriptor bool) (shownSchema
 //
 // sent is the schema in the request, if there is one. Who sends a descriptor gets one back: Python's client keeps the
 // answer, and its deserializer later takes that for the descriptor that it would have asked for.
-func (r *Request) showVersion(v engine.SubjectVersion, sent *engine.Schema) (shownSchema, error) {
-	shown, err := r.show(r.Engine.SchemaByID(v.SchemaID), 0, r.wantsDescriptor() || (sent != nil && sent.Text == ""))
+func (r *Request) showVersion(v engine.SubjectVersion, sent string) (shownSchema, error) {
+	_, notBase64 := base64.StdEncoding.DecodeString(sent)
+	shown, err := r.show(r.Engine.SchemaByID(v.SchemaID), 0, r.wantsDescriptor() || (sent != "" && notBase64 == nil))
 	shown.Subject, shown.Version = r.Path["subject"], v.Number
 	return shown, err
 }
@@ -190,23 +191,15 @@ func (r *Request) readSchema() (sent sentSchema, s *engine.Schema, err error) {
 		if size > referencedBytesMax {
 			return sent, nil, errBadSchema.With("The references exceed the fixed limit of %d bytes", referencedBytesMax)
 		}
-		if other := imports[ref.Name]; other != nil && !broker.SameSchema(other, i) {
-			return sent, nil, errBadSchema.With("Two references have the name %.300q", ref.Name)
+		if other := imports[ref.Name]; other != nil {
+			if same, err := r.SameSchema(other, i); !same {
+				return sent, nil, cmp.Or[error](err, errBadSchema.With("Two references have the name %.300q", ref.Name))
+			}
 		}
 		imports[ref.Name] = i
 	}
-	s, err = r.ResolveSchema(kind, sent.Text, imports)
+	s, err = r.ResolveSchema(kind, sent.Text, imports, r.isTrue("normalize"))
 	return sent, s, err
-}
-
-// findSchema finds the newest of the versions that is the schema s, however it was spelled.
-func (r *Request) findSchema(versions []engine.SubjectVersion, s *engine.Schema) (engine.SubjectVersion, bool) {
-	for _, v := range slices.Backward(versions) {
-		if broker.SameSchema(r.Engine.SchemaByID(v.SchemaID), s) {
-			return v, true
-		}
-	}
-	return engine.SubjectVersion{}, false
 }
 
 // RegisterVersion adds a schema to a subject, unless that has it already.
@@ -220,8 +213,8 @@ func RegisterVersion(r *Request) (any, error) {
 	}
 	s, err := r.editSubject(func(s, defaults *engine.Subject) (bool, *engine.Schema, error) {
 		live := versionsOf(s, false)
-		if _, has := r.findSchema(live, schema); has {
-			return false, nil, nil
+		if _, has, err := r.FindVersion(live, schema); has || err != nil {
+			return false, nil, err
 		}
 		why, err := r.incompatibility(schema, live, levelOf(s, defaults))
 		if why != "" {
@@ -232,8 +225,21 @@ func RegisterVersion(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, _ := r.findSchema(versionsOf(s, false), schema)
-	return r.showVersion(v, schema)
+	return r.showFound(versionsOf(s, false), schema, sent.Text, true)
+}
+
+// showFound presents the version that is the schema s, with the id under which its sender is to write.
+func (r *Request) showFound(
+	versions []engine.SubjectVersion, s *engine.Schema, sent string, registers bool,
+) (any, error) {
+	v, has, err := r.FindVersion(versions, s)
+	if has {
+		v.SchemaID, has, err = r.WritersID(v.SchemaID, s, registers)
+	}
+	if !has {
+		return nil, cmp.Or[error](err, errNoSchema.With("The subject has no version with this schema"))
+	}
+	return r.showVersion(v, sent)
 }
 
 // incompatibility says why a level forbids s after these versions. It is empty if the level allows it.
@@ -297,14 +303,11 @@ func LookUpVersion(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, schema, err := r.readSchema()
+	sent, schema, err := r.readSchema()
 	if err != nil {
 		return nil, err
 	}
-	if v, has := r.findSchema(versions, schema); has {
-		return r.showVersion(v, schema)
-	}
-	return nil, errNoSchema.With("The subject has no version with this schema")
+	return r.showFound(versions, schema, sent.Text, false)
 }
 
 // GetByID shows a schema.
@@ -340,7 +343,7 @@ func GetVersion(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.showVersion(v, nil)
+	return r.showVersion(v, "")
 }
 
 // OnlyText answers with the text of the schema that h shows.

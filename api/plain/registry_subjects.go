@@ -123,8 +123,16 @@ func (r *Request) usesOfSchema() ([]schemaUse, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted := func(v engine.SubjectVersion) bool { return v.SchemaID == s.ID && (!v.Deleted || r.isTrue("deleted")) }
-	return append([]schemaUse{}, r.schemaUses(wanted)[s.ID]...), nil
+	ids, err := r.StandsFor(s)
+	uses := r.schemaUses(func(v engine.SubjectVersion) bool {
+		return slices.Contains(ids, v.SchemaID) && (!v.Deleted || r.isTrue("deleted"))
+	})
+	all := []schemaUse{}
+	for _, id := range ids {
+		all = append(all, uses[id]...)
+	}
+	slices.SortStableFunc(all, func(a, b schemaUse) int { return strings.Compare(a.Subject, b.Subject) })
+	return all, err
 }
 
 // VersionsOfSchema lists the versions that are a schema.
@@ -209,7 +217,7 @@ func GetLevel(r *Request) (any, error) {
 	return r.showLevel(s, r.isTrue("defaultToGlobal"))
 }
 
-// PutLevel changes the level. It refuses settings that would have no effect here; schemas are always normalized.
+// PutLevel changes the level. It refuses settings that would have no effect here; spelling never matters.
 func PutLevel(r *Request) (any, error) {
 	var body map[string]any
 	if len(r.Body) > wire.CommandBytesMax || json.Unmarshal(r.Body, &body) != nil {

@@ -141,6 +141,39 @@ func TestRegistryServesFiles(t *testing.T) {
 		POST /subjects/k JSON:"{'$ref': 'a'}",REF:"@4"}]} => 200 "version":1,"id":4`))
 }
 
+// Writers that number nested messages differently share a version, and each gets an id for its numbering.
+func TestRegistryKeepsNumberingsApart(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	entry := func(name string) string {
+		return "message " + name + "Entry { option map_entry = true; int32 key = 1; int32 value = 2; }"
+	}
+	short := strings.NewReplacer("M{", `{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; message M {`, "}M", `}"}`,
+		"MAPS", "map<int32, int32> x = 1; map<int32, int32> y = 2;",
+		"FIELDS", "repeated YEntry y = 2; repeated XEntry x = 1;",
+		"[X]", entry("X"), "[Y]", entry("Y"), "[A]", "message A {}", "[B]", "message B {}")
+	registryScript(t, s.Connect(t), short.Replace(`
+		POST /subjects/s/versions M{ MAPS [A] [B] }M => 200 "version":1,"id":1
+		POST /subjects/s M{ [A] MAPS [B] }M => 200 "version":1,"id":1
+		POST /subjects/s M{ MAPS [B] [A] }M => 404 40403
+		POST /subjects/s?normalize=true M{ FIELDS [X] [Y] [A] [B] }M => 200 "version":1,"id":1
+		POST /subjects/s M{ FIELDS [X] [Y] [A] [B] }M => 200 "version":1,"id":2
+		POST /subjects/s/versions M{ FIELDS [Y] [X] [A] [B] }M => 200 "version":1,"id":2
+		POST /subjects/s M{ FIELDS [X] [A] [Y] [B] }M => 200 "version":1,"id":3
+		POST /subjects/s M{ FIELDS [A] [X] [Y] [B] }M => 200 "version":1,"id":4
+		POST /subjects/s M{ FIELDS [A] [X] [B] [Y] }M => 404 40403
+		POST /subjects/s/versions M{ FIELDS [A] [X] [B] [Y] }M => 200 "version":1,"id":5
+		POST /subjects/n/versions?normalize=true M{ FIELDS [X] [Y] [A] [B] }M => 200 map\u003cint32`))
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	registryScript(t, s.Connect(t), short.Replace(`
+		POST /subjects/s M{ FIELDS [A] [X] [B] [Y] }M => 200 "version":1,"id":5
+		GET /schemas/ids/2 => 200 option map_entry = true;
+		GET /subjects/s/versions => 200 [1]
+		GET /subjects/s/versions/latest => 200 "id":1
+		GET /schemas/ids/2/versions => 200 {"subject":"s","version":1}`))
+}
+
 // Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.
 func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
 	t.Parallel()

@@ -213,7 +213,7 @@ func FuzzResolve(f *testing.F) {
 			text = base64.StdEncoding.EncodeToString(must(FileOf(s, 0)).Descriptor)
 		}
 		again := resolved(t, s.Type, text, nil)
-		if !bytes.Equal(again.DescriptorSet, s.DescriptorSet) || (!isProto && !bytes.Equal(again.Text, s.Text)) {
+		if !same(again, s) || (!isProto && !bytes.Equal(again.Text, s.Text)) {
 			t.Errorf("%v becomes %v", s, again)
 		}
 		if err := CanRead(s, again); err != nil {

@@ -10,5 +10,6 @@
 //
 // So there is one walk per format. Texts in Avro's and Protobuf's JSON go through the libraries.
 //
-// For the registry it also resolves references, prints .proto files, and compares versions, those of JSON Schemas too.
+// For the registry it also resolves references, prints .proto files, recognizes a schema in any spelling, and compares
+// versions, those of JSON Schemas too.
 package schema

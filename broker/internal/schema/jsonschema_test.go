@@ -156,13 +156,13 @@ func TestResolveJSON(t *testing.T) {
 		t.Error("a change two references away:", err)
 	}
 	respelled := `{"properties": {"at":{}, "to":{"$ref":"place.json#/$defs/p"}}, "$id":"http://shop/order.json"}`
-	if !Same(s, version(respelled, `{"type":"string"}`)) || Same(s, version(order, `{"type":"number"}`)) {
+	if !same(s, version(respelled, `{"type":"string"}`)) || same(s, version(order, `{"type":"number"}`)) {
 		t.Error("schemas are not told apart by what they say")
 	}
 	main := must(FileOf(s, 0))
 	imported := must(FileOf(s, main.Imports["place.json"]))
 	again := map[string]Schema{"place.json": {Type: JSON, Text: []byte(imported.Text), DescriptorSet: imported.Set}}
-	if main.Text != order || imported.Text != place || !Same(s, resolved(t, JSON, main.Text, again)) {
+	if main.Text != order || imported.Text != place || !same(s, resolved(t, JSON, main.Text, again)) {
 		t.Errorf("%s\n%s", main.Text, imported.Text)
 	}
 	if _, err := FileOf(s, 3); err != ErrNoFile {

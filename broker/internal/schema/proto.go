@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +55,7 @@ type protoSchema struct {
 func parseProto(s Schema) (p *protoSchema, err error) {
 	if p, err = loadProto(s); err == nil {
 		p.message, err = p.choose(s.Message)
-		p.skipsEntries = len(s.Text) > 0 && len(s.DescriptorSet) > 0 && !bytes.Contains(s.Text, []byte(mapEntryOption))
+		p.skipsEntries = skipsEntries(s)
 	}
 	return p, err
 }
@@ -94,9 +93,7 @@ func compileProtoFile(
 	if textfile.LooksWide([]byte(text)) {
 		return nil, errWide
 	}
-	if !strings.Contains(text, "\n") { // or the first comment would swallow the rest
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
+	text = withLineFeeds(text)
 	if err := checkProtoShape(text); err != nil {
 		return nil, err
 	}
@@ -104,12 +101,7 @@ func compileProtoFile(
 		switch {
 		case path == name && find != nil && strings.Contains(text, mapEntryOption):
 			// Java's serializer spells out maps, which only the parser's validation refuses. linkProto validates too.
-			faults := reporter.NewHandler(nil)
-			tree, err := parser.Parse(name, strings.NewReader(text), faults)
-			if err == nil {
-				found.ParseResult, err = parser.ResultFromAST(tree, false, faults)
-			}
-			return found, err
+			found.ParseResult, err = parseUnchecked(name, text)
 		case path == name:
 			found.Source = strings.NewReader(text)
 		case find == nil || strings.HasPrefix(path, protoBundled):
@@ -129,6 +121,23 @@ func compileProtoFile(
 		return nil, fmt.Errorf("the Protobuf schema: %w", shortened(err))
 	}
 	return protoutil.ProtoFromFileDescriptor(files[0]), nil
+}
+
+// withLineFeeds mends a text whose lines end in carriage returns, or its first comment would swallow the rest.
+func withLineFeeds(text string) string {
+	if strings.Contains(text, "\n") {
+		return text
+	}
+	return strings.ReplaceAll(text, "\r", "\n")
+}
+
+func parseUnchecked(name, text string) (parser.Result, error) {
+	faults := reporter.NewHandler(nil)
+	tree, err := parser.Parse(name, strings.NewReader(text), faults)
+	if err != nil {
+		return nil, err
+	}
+	return parser.ResultFromAST(tree, false, faults)
 }
 
 func errImport(path string) error {

@@ -76,8 +76,10 @@ func resolveProto(text string, imports map[string]Schema) (s Schema, err error) 
 		return s, err
 	}
 	set.File[len(set.File)-1] = normalProto(p.main)
-	s.DescriptorSet, err = proto.MarshalOptions{Deterministic: true}.Marshal(set)
-	return s, err
+	if s.DescriptorSet, err = (proto.MarshalOptions{Deterministic: true}).Marshal(set); err != nil {
+		return s, err
+	}
+	return numberedAsSpelled(s, main)
 }
 
 // collect appends f to set, after the files that it imports.
@@ -120,13 +122,6 @@ func normalProto(file protoreflect.FileDescriptor) *descriptorpb.FileDescriptorP
 	return normal
 }
 
-// sameProto compares descriptor sets by their content, because compilers write options in different orders.
-func sameProto(a, b Schema) bool {
-	var x, y descriptorpb.FileDescriptorSet
-	return proto.Unmarshal(a.DescriptorSet, &x) == nil && proto.Unmarshal(b.DescriptorSet, &y) == nil &&
-		proto.Equal(&x, &y)
-}
-
 // protoFileOf is FileOf for Protobuf.
 func protoFileOf(s Schema, n int) (f File, err error) {
 	p, err := loadProto(s)
@@ -143,6 +138,8 @@ func protoFileOf(s Schema, n int) (f File, err error) {
 	file, set := files[p.main.Path()], &descriptorpb.FileDescriptorSet{}
 	if n > 0 {
 		file = files[p.files[n-1].Path()]
+	} else if skipsEntries(s) { // those who read the descriptor count all of its messages
+		renumber(file, nil)
 	}
 	f.Imports = map[string]int{}
 	for _, path := range file.Dependency {
@@ -166,15 +163,20 @@ func protoFileOf(s Schema, n int) (f File, err error) {
 }
 
 // protoText prints the last file of a set, which it may change.
-func protoText(set *descriptorpb.FileDescriptorSet) (_ string, err error) {
-	for i, f := range set.File {
-		if set.File[i], err = withRules(f); err != nil {
-			return "", err
-		}
-	}
-	p, err := linkProto(set)
+func protoText(set *descriptorpb.FileDescriptorSet) (string, error) {
+	p, err := linkWithRules(set)
 	if err != nil {
 		return "", err
 	}
 	return printProto(p.main, p.types), nil
+}
+
+// linkWithRules links a set, which it may change, so that all of Confluent's options can be read.
+func linkWithRules(set *descriptorpb.FileDescriptorSet) (_ *protoSchema, err error) {
+	for i, f := range set.File {
+		if set.File[i], err = withRules(f); err != nil {
+			return nil, err
+		}
+	}
+	return linkProto(set)
 }

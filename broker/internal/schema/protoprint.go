@@ -23,13 +23,16 @@ type protoPrinter struct {
 	strings.Builder
 	types protoTypes // for custom options
 	depth int
+
+	// A message follows a map's entry. Java's deserializer counts that entry only if the text spells it out.
+	spellsEntries bool
 }
 
 func printProto(f protoreflect.FileDescriptor, types protoTypes) string {
-	p := protoPrinter{types: types}
+	file := protodesc.ToFileDescriptorProto(f)
+	p := protoPrinter{types: types, spellsEntries: len(numberingOf(file, nil)) > 0}
 	if f.Syntax() == protoreflect.Editions {
-		edition := protodesc.ToFileDescriptorProto(f).GetEdition()
-		p.line("edition = %q;", strings.TrimPrefix(edition.String(), "EDITION_"))
+		p.line("edition = %q;", strings.TrimPrefix(file.GetEdition().String(), "EDITION_"))
 	} else {
 		p.line("syntax = %q;", f.Syntax())
 	}
@@ -94,7 +97,7 @@ func (p *protoPrinter) declarations(in protoScope, fields []protoreflect.FieldDe
 	fields = append(fields, listed(in.Extensions())...)
 	implied, next := map[protoreflect.MessageDescriptor]bool{}, 0
 	for _, f := range fields {
-		implied[impliedMessage(f)] = true
+		implied[p.impliedMessage(f)] = true
 	}
 	messagesBefore := func(end int) {
 		for ; next < min(end, in.Messages().Len()); next++ {
@@ -110,7 +113,7 @@ func (p *protoPrinter) declarations(in protoScope, fields []protoreflect.FieldDe
 		}
 		fields = fields[len(run):]
 		for _, f := range run {
-			if m := impliedMessage(f); m != nil {
+			if m := p.impliedMessage(f); m != nil {
 				messagesBefore(m.Index())
 			}
 		}
@@ -135,8 +138,8 @@ func (p *protoPrinter) declarations(in protoScope, fields []protoreflect.FieldDe
 }
 
 // impliedMessage is the message that a map or a group declares, or nil.
-func impliedMessage(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
-	if f.IsMap() || (f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2) {
+func (p *protoPrinter) impliedMessage(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
+	if (f.IsMap() && !p.spellsEntries) || (f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2) {
 		return f.Message()
 	}
 	return nil
@@ -184,7 +187,7 @@ func (p *protoPrinter) reservedNames(d protoreflect.Descriptor, names protorefle
 
 func (p *protoPrinter) field(f protoreflect.FieldDescriptor) {
 	var label string
-	if f.IsList() || f.HasOptionalKeyword() ||
+	if f.IsList() || f.HasOptionalKeyword() || (f.IsMap() && p.spellsEntries) ||
 		(f.Syntax() == protoreflect.Proto2 && f.Cardinality() == protoreflect.Required) {
 		label = f.Cardinality().String() + " "
 	}
@@ -198,10 +201,10 @@ func (p *protoPrinter) field(f protoreflect.FieldDescriptor) {
 		options = append(options, "json_name = "+protoString(f.JSONName()))
 	}
 	rest := fmt.Sprintf(" = %d%s", f.Number(), bracketed(append(options, p.options(f.Options())...)))
-	if m := impliedMessage(f); m != nil && !f.IsMap() {
+	if m := p.impliedMessage(f); m != nil && !f.IsMap() {
 		p.block(m, label+"group "+string(m.Name())+rest, func() { p.message(m) })
 	} else {
-		p.line("%s%s %s%s;", label, declaredType(f), f.Name(), rest)
+		p.line("%s%s %s%s;", label, p.declaredType(f), f.Name(), rest)
 	}
 }
 
@@ -215,10 +218,10 @@ func usualJSONName(name protoreflect.Name) string {
 	return strings.Join(words, "")
 }
 
-func declaredType(f protoreflect.FieldDescriptor) string {
+func (p *protoPrinter) declaredType(f protoreflect.FieldDescriptor) string {
 	switch {
-	case f.IsMap():
-		return "map<" + declaredType(f.MapKey()) + ", " + declaredType(f.MapValue()) + ">"
+	case f.IsMap() && !p.spellsEntries:
+		return "map<" + p.declaredType(f.MapKey()) + ", " + p.declaredType(f.MapValue()) + ">"
 	case f.Message() != nil:
 		return "." + string(f.Message().FullName())
 	case f.Enum() != nil:

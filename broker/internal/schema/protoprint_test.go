@@ -19,16 +19,18 @@ func TestPrintedProtoIsTheSameSchema(t *testing.T) {
 		`import "google/protobuf/descriptor.proto";
 		message M { required bytes b = 1 [default = "\377\0"]; optional float f = 2 [default = -inf];
 			message A {} repeated group G = 3 { optional E e = 1 [default = Y]; } oneof o { group H = 4 {} }
+			map<string, M> ms = 5; message Z {}
 			extensions 100 to 200; extend M { optional string s = 100 [(marks) = 1, (marks) = 2]; } }
 		enum E { option allow_alias = true; X = 1; Y = 1; }
 		extend google.protobuf.FieldOptions { repeated int32 marks = 50000; }`,
 		`edition = "2023"; option features.field_presence = IMPLICIT;
 		message M { M m = 1 [features.message_encoding = DELIMITED]; reserved r;
-			int32 n = 2 [features.field_presence = LEGACY_REQUIRED]; }`,
+			int32 n = 2 [features.field_presence = LEGACY_REQUIRED];
+			map<string, string> t = 3 [features.utf8_validation = NONE]; message Z {} }`,
 	} {
 		s := resolved(t, Proto, text, nil)
 		s.Text = nil
-		if printed := must(FileOf(s, 0)).Text; !Same(s, resolved(t, Proto, printed, nil)) {
+		if printed := must(FileOf(s, 0)).Text; !same(s, resolved(t, Proto, printed, nil)) {
 			t.Errorf("%s\nis printed as\n%s", text, printed)
 		}
 	}

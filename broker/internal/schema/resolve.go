@@ -16,8 +16,7 @@ import (
 // Resolve makes a self-contained schema of one that a client of the registry sends, and of the schemas that it refers
 // to. So decoders know nothing of references, and deleting a subject breaks no other.
 //
-// The result is in a normal form, because clients spell one schema in many ways: equal schemas have the same Text if
-// they are Avro, and the same DescriptorSet if they are not.
+// The commonest differences in spelling are gone from the result. FormOf disregards the others.
 func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error) {
 	defer guard(&err)
 	if len(text) > textBytesMax {
@@ -60,17 +59,6 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 	return s, shortened(err)
 }
 
-// Same reports whether two resolved schemas are one, however they were spelled.
-func Same(a, b Schema) bool {
-	switch {
-	case a.Type != b.Type || len(a.DescriptorSet) != len(b.DescriptorSet):
-		return false
-	case a.Type == Avro:
-		return bytes.Equal(a.Text, b.Text)
-	}
-	return bytes.Equal(a.DescriptorSet, b.DescriptorSet) || (a.Type == Proto && sameProto(a, b))
-}
-
 // File is one file of a schema that keeps its references apart.
 type File struct {
 	Text       string
@@ -94,7 +82,7 @@ func FileOf(s Schema, n int) (f File, err error) {
 // avroDefinitions are named types by their full names.
 type avroDefinitions map[string]map[string]any
 
-// avroNormalizer writes an Avro schema in normal form. What is invalid is left for the parser to report.
+// avroNormalizer writes an Avro schema with one spelling of names. What is invalid is left to the parser.
 type avroNormalizer struct {
 	bytes.Buffer
 	imported, defined avroDefinitions
