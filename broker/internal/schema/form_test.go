@@ -1,6 +1,8 @@
 package schema
 
 import (
+	"encoding/json"
+	"os"
 	"slices"
 	"testing"
 )
@@ -110,6 +112,30 @@ func TestFormsOfReferences(t *testing.T) {
 		}
 		if !same(with(1), with(2)) || same(with(2), with(3)) {
 			t.Error(kind)
+		}
+	}
+}
+
+// testdata/clients.json has schemas of our own, as Confluent's clients print them for a request: Java 8.3.1 from the
+// text and from a compiled descriptor, and Python 2.16.
+func TestSchemasAsClientsSendThem(t *testing.T) {
+	var cases []struct {
+		Type, Text string
+		Sent       map[string]string
+	}
+	if err := json.Unmarshal(must(os.ReadFile("testdata/clients.json")), &cases); err != nil || len(cases) == 0 {
+		t.Fatal(err)
+	}
+	for _, c := range cases {
+		s := resolved(t, c.Type, c.Text, nil)
+		for client, text := range c.Sent {
+			sent := resolved(t, c.Type, text, nil)
+			if FormOf(sent).Digest != FormOf(s).Digest {
+				t.Errorf("%s sends another schema: %s", client, text)
+			}
+			if counts := c.Type == Proto && client != "java"; counts == same(sent, s) {
+				t.Errorf("%s has the numbering %v for %s", client, FormOf(sent).Numbering, text)
+			}
 		}
 	}
 }
