@@ -163,7 +163,7 @@ func TestRegistryKeepsNumberingsApart(t *testing.T) {
 		POST /subjects/s M{ FIELDS [A] [X] [Y] [B] }M => 200 "version":1,"id":4
 		POST /subjects/s M{ FIELDS [A] [X] [B] [Y] }M => 404 40403
 		POST /subjects/s/versions M{ FIELDS [A] [X] [B] [Y] }M => 200 "version":1,"id":5
-		POST /subjects/n/versions?normalize=true M{ FIELDS [X] [Y] [A] [B] }M => 200 map\u003cint32`))
+		POST /subjects/n/versions?normalize=true M{ FIELDS [X] [Y] [A] [B] }M => 200 map<int32, int32>`))
 	testkit.Must(t, s.PowerCut())
 	s.Start()
 	registryScript(t, s.Connect(t), short.Replace(`

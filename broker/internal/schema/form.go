@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -90,9 +91,7 @@ func normalAvroField(f map[string]any, namespace string) {
 	f["type"] = normalAvro(f["type"], namespace)
 	normalAvroNotes(f, "")
 	order, _ := f["order"].(string)
-	if f["order"] = strings.ToLower(order); order == "" {
-		f["order"] = "ascending"
-	}
+	f["order"] = cmp.Or(strings.ToLower(order), "ascending")
 	if text, is := f["default"].(string); is && (f["type"] == "float" || f["type"] == "double") {
 		if x, err := strconv.ParseFloat(text, 64); err == nil && x-x == 0 { // JSON has only finite numbers
 			f["default"] = json.Number(strconv.FormatFloat(x, 'e', -1, 64))
@@ -115,7 +114,8 @@ func normalAvroNotes(o map[string]any, prefix string) {
 		aliases = append(aliases, alias)
 	}
 	delete(o, "aliases")
-	if slices.Sort(aliases); len(aliases) > 0 {
+	slices.Sort(aliases)
+	if len(aliases) > 0 {
 		o["aliases"] = slices.Compact(aliases)
 	}
 }

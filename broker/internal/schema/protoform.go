@@ -109,6 +109,7 @@ func sortEnums(enums []*descriptorpb.EnumDescriptorProto) {
 // normalOptions parses the custom options of everything in a descriptor, because compilers encode them in different
 // orders, and drops the empty lists of options that braces leave behind.
 func normalOptions(m protoreflect.Message, types protoTypes) {
+	known := proto.UnmarshalOptions{Resolver: types, AllowPartial: true}
 	for f, v := range m.Range {
 		switch {
 		case f.Message() == nil:
@@ -121,7 +122,7 @@ func normalOptions(m protoreflect.Message, types protoTypes) {
 			parsed := v.Message().New()
 			if len(raw) == 0 {
 				m.Clear(f)
-			} else if (proto.UnmarshalOptions{Resolver: types, AllowPartial: true}).Unmarshal(raw, parsed.Interface()) == nil {
+			} else if known.Unmarshal(raw, parsed.Interface()) == nil {
 				m.Set(f, protoreflect.ValueOfMessage(parsed))
 			}
 		}
