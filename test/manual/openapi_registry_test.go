@@ -3,7 +3,7 @@ package manual
 const someSchema = `{"schema":"\"string\""}`
 
 var registryCalls = []documentCall{
-	{200, "POST", "/registry/subjects/s/versions?format=serialized", someSchema, ""},
+	{200, "POST", "/registry/subjects/s/versions?format=serialized&normalize=true", someSchema, ""},
 	{200, "POST", "/registry/subjects/a/versions", `{"schemaType":"PROTOBUF","schema":"message A {}"}`, ""},
 	{
 		200, "POST", "/registry/subjects/b/versions", `{"schemaType":"PROTOBUF","schema":"import 'a'; message B {}",` +
@@ -19,7 +19,7 @@ var registryCalls = []documentCall{
 	{200, "GET", "/registry/schemas/ids/1/subjects?deleted=true&offset=0&limit=-1", "", ""},
 	{200, "GET", "/registry/schemas/ids/1/versions?deleted=true&offset=0&limit=-1", "", ""},
 	{200, "GET", "/registry/subjects?subjectPrefix=s&deleted=true&deletedOnly=false&offset=0&limit=-1", "", ""},
-	{200, "POST", "/registry/subjects/s?deleted=true&format=serialized", someSchema, ""},
+	{200, "POST", "/registry/subjects/s?deleted=true&format=serialized&normalize=true", someSchema, ""},
 	{200, "GET", "/registry/subjects/s/versions?deleted=true&deletedOnly=false&offset=0&limit=-1", "", ""},
 	{200, "GET", "/registry/subjects/s/versions/1?deleted=true&format=serialized", "", ""},
 	{200, "GET", "/registry/subjects/s/versions/1/schema?deleted=true&format=serialized", "", ""},

@@ -32,7 +32,10 @@ func TestForms(t *testing.T) {
 			{field(`{"type":"long","logicalType":"timestamp-millis"}`)},
 			{field(`"long","default":9007199254740992`)},
 			{field(`"long","default":9007199254740993`)},
-			{field(`"double","default":0.0001`), field(`"double","default":1.0E-4`), field(`"double","default":"1e-4"`)},
+			{
+				field(`"double","default":0.0001`), field(`"double","default":1.0E-4`),
+				field(`"double","default":"1e-4"`),
+			},
 			{field(`"double","default":100`), field(`"double","default":1e2`), field(`"double","default":100.0`)},
 			{field(`"double","default":0.1`), field(`"double","default":0.10000000000000001`)},
 			{field(`"double","default":-0.1`)},
@@ -41,7 +44,10 @@ func TestForms(t *testing.T) {
 			{field(`"string","default":"1.0"`)},
 			{field(`["null","R"]`), field(`["null",{"type":"n.R","doc":"x"}]`)},
 			{field(`["R","null"]`)},
-			{field(`{"type":"map","values":"int"}`), field(`{"type":"map","doc":"x","values":{"type":"int","doc":"x"}}`)},
+			{
+				field(`{"type":"map","values":"int"}`),
+				field(`{"type":"map","doc":"x","values":{"type":"int","doc":"x"}}`),
+			},
 			{field(decimal + `}`), field(decimal + `,"scale":0}`)},
 			{field(decimal + `,"scale":1}`)},
 			{enum(``), enum(`,"aliases":[]`)},
@@ -50,7 +56,10 @@ func TestForms(t *testing.T) {
 			{enum(`,"default":"A"`)},
 		},
 		JSON: {
-			{`{"minimum":0.0000001,"maximum":1000}`, `{"maximum":1E+3,"minimum":1e-07}`, `{"maximum":1000.0,"minimum":1E-7}`},
+			{
+				`{"minimum":0.0000001,"maximum":1000}`, `{"maximum":1E+3,"minimum":1e-07}`,
+				`{"maximum":1000.0,"minimum":1E-7}`,
+			},
 			{`{"minimum":0.1}`},
 			{`{"minimum":0.10000000000000001}`},
 			{`{"minimum":0}`, `{"minimum":-0.0}`},
@@ -59,18 +68,24 @@ func TestForms(t *testing.T) {
 		},
 		Proto: {
 			{
-				p3 + `message M { oneof p { int32 x = 2; } oneof o { int32 z = 4; int32 y = 3; } optional int32 a = 1; }`,
-				p3 + `message M { optional int32 a = 1; oneof o { int32 y = 3; int32 z = 4; } oneof p { int32 x = 2; } }`,
+				p3 + `message M { oneof p { bool x = 2; } oneof o { bool z = 4; bool y = 3; } optional bool a = 1; }`,
+				p3 + `message M { optional bool a = 1; oneof o { bool y = 3; bool z = 4; } oneof p { bool x = 2; } }`,
 			},
-			{p3 + `message M { optional int32 a = 1; oneof o { int32 y = 3; } oneof p { int32 x = 2; int32 z = 4; } }`},
-			{p3 + `message M { message N {} map<int32, N> m = 1; }`, p3 + `message M { map<int32, N> m = 1; message N {} }`},
+			{p3 + `message M { optional bool a = 1; oneof o { bool y = 3; } oneof p { bool x = 2; bool z = 4; } }`},
+			{
+				p3 + `message M { message N {} map<int32, N> m = 1; }`,
+				p3 + `message M { map<int32, N> m = 1; message N {} }`,
+			},
 			{`message M { message A {} message B {} }`, `syntax = "proto2"; message M { message A {} message B {} }`},
 			{`message M { message B {} message A {} }`},
 			{`message A {} message B {}`},
 			{`message B {} message A {}`},
 			{`enum E { A = 2; B = 3; C = 1; } enum F { D = 1; }`, `enum F { D = 1; } enum E { A = 2; C = 1; B = 3; }`},
 			{`enum E { C = 1; A = 2; B = 3; } enum F { D = 1; }`},
-			{`message M { reserved 5, 1 to 2; reserved "b", "a"; }`, `message M { reserved "a", "b"; reserved 1 to 2, 5; }`},
+			{
+				`message M { reserved 5, 1 to 2; reserved "b", "a"; }`,
+				`message M { reserved "a", "b"; reserved 1 to 2, 5; }`,
+			},
 			{meta + `import public "google/type/date.proto";`, `import public "google/type/date.proto"; ` + meta},
 			{meta + `import "google/type/date.proto";`},
 			{
