@@ -36,7 +36,8 @@ func (f *fixture) binaryPage(path string) (page map[string]any, size int) {
 	for i := range count {
 		row := rows[32*i:]
 		m := map[string]any{"offset": float64(le.Uint64(row)), "ts_ms": float64(le.Uint64(row[8:])), "key_b64": nil}
-		if key := cut(row[16:]); row[28]&1 != 0 {
+		key := cut(row[16:])
+		if row[28]&1 != 0 {
 			m["key_b64"] = base64.StdEncoding.EncodeToString(key)
 		}
 		m["value_b64"] = base64.StdEncoding.EncodeToString(cut(row[20:]))
