@@ -21,6 +21,12 @@ const (
 	startLatest
 )
 
+// importArgs are the rarer parameters of an import, which would make every request's args larger.
+type importArgs struct {
+	columns, charset string
+	skipLines        *int
+}
+
 // args are a request's decoded path and query. Slices alias the request or the loop's scratch.
 type args struct {
 	set paramSet // the query parameters that were given
@@ -31,6 +37,7 @@ type args struct {
 
 	// Of writes.
 	key, idem, textColumns       []byte
+	imported                     *importArgs
 	timeoutMs, lingerMs          int64
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern

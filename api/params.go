@@ -40,6 +40,9 @@ const (
 	pFormat
 	pTextColumns
 	pDates
+	pColumns
+	pSkipLines
+	pCharset
 	pWriter
 	pName
 	pFrom
@@ -132,11 +135,18 @@ var paramTable = [paramCount]struct {
 		"text_columns",
 		asText(1, anyLength, func(a *args, v []byte) { a.textColumns = v }).describedAs("a list of column names, or *"),
 	},
-	pDates:  {"dates", as(fileformat.DateOrders, (*args).putDates)},
-	pWriter: {"writer", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
-	pName:   {"name", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
-	pFrom:   {"from", asPosition(0, func(a *args, v []byte) { a.ensureMove().From = string(v) })},
-	pTo:     {"to", asPosition(1, func(a *args, v []byte) { a.ensureMove().To = string(v) })},
+	pColumns: {
+		"columns",
+		asText(1, anyLength, func(a *args, v []byte) { a.ensureImport().columns = string(v) }).
+			describedAs("a list of column names"),
+	},
+	pSkipLines: {"skip_lines", asNumber(1<<31-1, func(a *args, n uint64) { a.ensureImport().skipLines = new(int(n)) })},
+	pCharset:   {"charset", as(fileformat.Encodings, (*args).putCharset)},
+	pDates:     {"dates", as(fileformat.DateOrders, (*args).putDates)},
+	pWriter:    {"writer", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
+	pName:      {"name", asName(func(a *args, v []byte) { a.ensureMove().Writer = string(v) })},
+	pFrom:      {"from", asPosition(0, func(a *args, v []byte) { a.ensureMove().From = string(v) })},
+	pTo:        {"to", asPosition(1, func(a *args, v []byte) { a.ensureMove().To = string(v) })},
 
 	// Of reads.
 	pOffset:      {"offset", as("a whole number, earliest or latest", (*args).putOffset)},

@@ -240,6 +240,19 @@ func (a *args) ensureMove() *broker.Move {
 	return a.move
 }
 
+// ensureImport returns a.imported, which the first of its parameters allocates.
+func (a *args) ensureImport() *importArgs {
+	if a.imported == nil {
+		a.imported = new(importArgs)
+	}
+	return a.imported
+}
+
+func (a *args) putCharset(v []byte) bool {
+	a.ensureImport().charset = string(v)
+	return fileformat.IsEncoding(a.imported.charset)
+}
+
 // putCursorOf takes the cursor of a.partition.
 func (a *args) putCursorOf(v []byte) {
 	if a.cursors == nil {

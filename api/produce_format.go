@@ -10,12 +10,17 @@ import (
 // megabytes of messages. The body stays as it is, since x may yet be forwarded to a new leader.
 func (l *loop) convert(x *exchange) (reply, error) {
 	o := fileformat.Options{Format: x.args.format, TextColumns: string(x.args.textColumns), Dates: x.args.dates}
+	if i := x.args.imported; i != nil {
+		o.Columns, o.SkipLines = i.columns, i.skipLines
+		o.Encoding = i.charset
+	}
+	contentType := string(x.req.ContentType)
 	envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax)
 	if err := o.Check(envelope); err != nil {
 		return reply{}, wire.ErrBadParameter.With("%v", err)
 	}
 	return l.prepare(x, func(k detachedRequest) (err error) {
-		k.lines, err = ndjson.Convert(k.body, o, envelope, most)
+		k.lines, err = ndjson.Convert(k.body, contentType, o, envelope, most)
 		k.Scope.Limit().Charge(now(), max(0, len(k.lines.Converted)-len(k.body)))
 		return err
 	})
@@ -23,5 +28,5 @@ func (l *loop) convert(x *exchange) (reply, error) {
 
 // converts reports whether the parameters of a produce ask for more than NDJSON.
 func (a *args) converts() bool {
-	return a.format != fileformat.NDJSON || a.has(pTextColumns) || a.has(pDates)
+	return a.format != fileformat.NDJSON || a.has(pTextColumns) || a.has(pDates) || a.imported != nil
 }

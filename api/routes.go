@@ -24,7 +24,8 @@ var (
 	noParams      = accepts()
 	produceParams = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pTime, pConcern, pExpected, pDurable,
 		pKeepHeaders, pDelay, pDeliverAt)
-	lineParams    = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates)
+	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
+		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
 		pKey, pKeyPrefix, pHeader)
 	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter)

@@ -155,6 +155,18 @@ paths:
           in: query
           description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all. In others, numbers, true and false are stored as such, and an empty cell is null'
           schema: {type: string}
+        - name: columns
+          in: query
+          description: 'with `format=csv`: the names of the columns of a table without a header, separated by commas. A name with a comma goes in quotes. A first row that looks like a header is refused unless `skip_lines` is given'
+          schema: {type: string}
+        - name: skip_lines
+          in: query
+          description: 'with `format=csv`: how many lines come before the table, empty ones included. Without it, lines above a header that is certain are skipped with a `warning`, if the body would otherwise be refused'
+          schema: {type: integer, minimum: 0}
+        - name: charset
+          in: query
+          description: 'with `format=csv`, `json` or `lines`, and without `envelope`: the body''s encoding, such as `windows-1252` or `shift_jis`. A byte order mark overrules it. Without it, the `charset` of `Content-Type` applies to a body that is neither valid UTF-8 nor UTF-16'
+          schema: {type: string}
         - name: dates
           in: query
           description: 'with `format=csv`: rewrites dates such as `15/03/2026`, `15.03.26 14:30` or `Mar 15, 2026 2:30 PM` in ISO 8601, outside `text_columns`. The value says whether the day or the month comes first where the form leaves that open. Years of two digits are 1969 to 2068. A date that does not exist in that order is refused'

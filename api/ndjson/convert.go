@@ -18,20 +18,31 @@ var errTooLarge = errors.New("the messages exceed a limit")
 
 // Convert is Read for a body in another format. Its messages may take bytesMax together. They can be far larger than
 // the body, because each row of a table repeats the names of the columns.
-func Convert(body []byte, o fileformat.Options, envelope bool, bytesMax int) (found Lines, err error) {
-	if err = refuseContainer(body); err != nil {
+func Convert(body []byte, contentType string, o fileformat.Options, envelope bool, bytesMax int) (Lines, error) {
+	var found Lines
+	err := refuseContainer(body)
+	if err != nil {
 		return Lines{}, err
+	}
+	var warnings []string
+	warn := func(w string) { warnings = append(warnings, w) }
+	if !envelope {
+		if w := o.UseContentType(contentType, body); w != "" {
+			warn(w)
+		}
 	}
 	if textfile.IsUTF16(body) && envelope { // they would be larger than the body, by which their memory is reserved
 		return Lines{}, wire.ErrBadNDJSON.With("the body %s", textfile.WideAdvice)
-	} else if textfile.IsUTF16(body) { // in small parts, a long value would be scanned again and again
+	} else if textfile.IsUTF16(body) && o.Encoding == "" {
+		// In small parts, a long value would be scanned again and again.
 		if body, err = textfile.ToUTF8(body); err != nil {
 			return Lines{}, wire.ErrBadNDJSON.With("the body cannot be read: %v", err)
 		}
 	}
-	var warnings []string
-	warn := func(w string) { warnings = append(warnings, w) }
 	o.BytesMax = len(body) + 1
+	if o.Encoding != "" {
+		o.BytesMax *= fileformat.ExpansionMax
+	}
 	err = fileformat.Scan(bytes.NewReader(body), o, warn, func(_ int, message []byte) error {
 		found.Count++
 		if found.Count > linesMax || (!envelope && len(found.Converted)+len(message) > bytesMax) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
 )
@@ -18,23 +19,61 @@ type column struct {
 	warningState
 }
 
-const headerAdvice = "the first row must name the columns, so remove any title above it"
+// columnNames reads o.Columns.
+func (o *Options) columnNames() ([][]byte, error) {
+	var t table
+	n, err := t.split([]byte(o.Columns), ',')
+	valid := err == nil && n == len(o.Columns) && utf8.ValidString(o.Columns)
+	seen := map[string]bool{"": true}
+	for _, name := range t.cells {
+		valid = valid && !seen[string(name)]
+		seen[string(name)] = true
+	}
+	if !valid {
+		return nil, fmt.Errorf("%.80s must give each column a name of its own, with commas between them",
+			o.setting("columns", o.Columns))
+	}
+	return t.cells, nil
+}
+
+func (s *scanner) takeColumns() error {
+	names, err := s.columnNames()
+	if err != nil {
+		return err
+	}
+	return s.nameColumns(names)
+}
+
+// namedBy says where the names of the columns are from.
+func (s *scanner) namedBy() string {
+	if s.Columns != "" {
+		return s.setting("columns", "…")
+	}
+	return fmt.Sprint("line ", s.table.header)
+}
 
 func (s *scanner) readHeader() error {
-	t, index := &s.table, map[string]int{}
+	t := &s.table
 	for len(t.cells[len(t.cells)-1]) == 0 {
 		t.cells = t.cells[:len(t.cells)-1]
 	}
-	if i := slices.IndexFunc(t.cells, s.isNumber); i >= 0 {
-		s.warn(fmt.Sprintf("line %d is taken for the header, although it has the number %.40s", s.line, t.cells[i]))
+	isValue := func(cell []byte) bool { return s.isNumber(cell) || figure.Match(cell) }
+	if i := slices.IndexFunc(t.cells, isValue); i >= 0 {
+		s.warn(fmt.Sprintf("line %d is taken for the header, although it has the number %.40s; "+
+			"if there is no header, name the columns with %s", s.line, t.cells[i], s.setting("columns", "a,b")))
 	}
 	if len(t.cells[0]) == 0 { // pandas and R write their row labels so
 		t.cells[0] = []byte("_row")
 	}
-	for i, cell := range t.cells {
+	return s.nameColumns(t.cells)
+}
+
+func (s *scanner) nameColumns(names [][]byte) error {
+	t, index := &s.table, map[string]int{}
+	for i, cell := range names {
 		name := string(cell)
 		if _, twice := index[name]; twice && name != "" {
-			return fmt.Errorf("names two columns %.40q; %s", name, headerAdvice)
+			return fmt.Errorf("names two columns %.40q", name)
 		}
 		index[name] = i
 		member := append(jsonscan.AppendString(nil, cell), ':')
@@ -56,8 +95,8 @@ func (s *scanner) readHeader() error {
 func (s *scanner) object() (b []byte, err error) {
 	t := &s.table
 	if len(t.cells) < len(t.columns) {
-		return nil, fmt.Errorf("has only %d of the %d columns that line %d names, with %q between them",
-			len(t.cells), len(t.columns), t.header, t.separator)
+		return nil, fmt.Errorf("has only %d of the %d columns that %s names, with %q between them",
+			len(t.cells), len(t.columns), s.namedBy(), t.separator)
 	}
 	b = append(s.out[:0], '{')
 	for i, cell := range t.cells {
@@ -67,8 +106,8 @@ func (s *scanner) object() (b []byte, err error) {
 			}
 			b = append(b, ',')
 		} else if len(cell) > 0 {
-			return nil, fmt.Errorf("has %.40q in column %d, which has no name in line %d; %s, and quote cells with %q",
-				cell, i+1, t.header, headerAdvice, t.separator)
+			return nil, fmt.Errorf("has %.40q in column %d, which has no name in %s; quote cells with %q",
+				cell, i+1, s.namedBy(), t.separator)
 		}
 	}
 	b[len(b)-1], s.out = '}', b

@@ -13,13 +13,16 @@ import (
 // columnsMax is also the width of a spreadsheet.
 const columnsMax = 1 << 14
 
+// separators are those that are recognized, the least likely to be part of a cell first.
+const separators = "\t;,|"
+
 // table cuts CSV into rows and cells. encoding/csv would not end a row at a carriage return alone, and would read the
 // rest of a file into memory after a stray quote.
 type table struct {
 	separator   byte
 	cells       [][]byte // of the last row
 	columns     []column // up to the last that has a name; nil until the header is read
-	header      int      // its line
+	header      int      // its line, or 0 if Options.Columns names them
 	headerRow   string   // without its line end
 	warnedOfRow bool
 }
@@ -53,6 +56,11 @@ func (s *scanner) splitRow(data []byte, atEOF bool) (n int, message []byte, err 
 		message, err = s.object()
 	case bytes.HasPrefix(row, []byte("sep=")) && len(bytes.TrimRight(row, "\r\n")) == len("sep=;"): // as for Excel
 		t.separator = row[len("sep=")]
+	case s.Columns != "":
+		t.separator = separator
+		if err = s.takeColumns(); err == nil {
+			message, err = s.object()
+		}
 	default:
 		t.separator = separator
 		t.header = s.line
@@ -88,7 +96,7 @@ func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
 func guessSeparator(data []byte) byte {
 	var t table
 	best, most := byte(','), 1
-	for _, c := range []byte("\t;,|") {
+	for _, c := range []byte(separators) {
 		_, _ = t.split(data, c)
 		if len(t.cells) > most { // an error comes again if c is chosen
 			best, most = c, len(t.cells)

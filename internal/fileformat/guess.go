@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"regexp"
-	"slices"
 
 	"ayder/internal/textfile"
 )
@@ -77,6 +76,5 @@ func looksLikeTable(start []byte) bool {
 	if err == nil {
 		_, err = row.split(start[n:], separator)
 	}
-	return err == nil && len(header.cells) > 1 && len(row.cells) == len(header.cells) &&
-		!slices.ContainsFunc(header.cells, func(cell []byte) bool { return !columnName.Match(cell) })
+	return err == nil && len(header.cells) > 1 && len(row.cells) == len(header.cells) && areNames(header.cells)
 }

@@ -10,13 +10,14 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
 	"ayder/internal/textfile"
 )
 
-// Format says where one message ends and the next begins. All formats but Raw are text, in UTF-8 or UTF-16.
+// Format says where one message ends and the next begins. All formats but Raw are text.
 type Format uint8
 
 // The formats.
@@ -44,10 +45,17 @@ type Options struct {
 	Format      Format
 	TextColumns string    // of CSV: the columns whose cells are always strings, between commas, or * for all
 	Dates       DateOrder // of CSV: dates are rewritten as queries read them
+	Columns     string    // of CSV without a header: their names, as a row with commas
+	SkipLines   *int      // of CSV: so many lines come before the table. If nil, a preamble is looked for
+	Encoding    string    // see IsEncoding. Without one, text is UTF-8 or UTF-16
 	BytesMax    int       // of one line, row or value
 	Growing     bool      // a last message that more bytes could change is ErrUnfinished
 	Keyed       bool      // lines have a key in front, so they may look like a table
 	Flags       bool      // advice names flags instead of query parameters
+
+	// Wait limits how long the first rows are held back for a look at those that follow. It is for an input that may
+	// pause, such as a pipe. 0 is no limit.
+	Wait time.Duration
 }
 
 // Check refuses settings that contradict each other. envelope says that the messages are to be read as envelopes.
@@ -62,12 +70,29 @@ func (o *Options) Check(envelope bool) error {
 			o.setting("text_columns", "*"), o.setting("dates", dateOrders[o.Dates]))
 	case o.Dates != 0 && o.Format != CSV:
 		return fmt.Errorf("%s needs %s", o.setting("dates", dateOrders[o.Dates]), o.setting("format", "csv"))
+	case o.SkipLines != nil && *o.SkipLines < 0:
+		return fmt.Errorf("%s is below 0", o.setting("skip_lines", fmt.Sprint(*o.SkipLines)))
+	case o.SkipLines != nil && o.Format != CSV:
+		return fmt.Errorf("%s needs %s", o.setting("skip_lines", fmt.Sprint(*o.SkipLines)), o.setting("format", "csv"))
+	case o.Columns != "" && o.Format != CSV:
+		return fmt.Errorf("%s needs %s", o.setting("columns", o.Columns), o.setting("format", "csv"))
+	case o.Encoding != "" && !IsEncoding(o.Encoding):
+		return fmt.Errorf("%s is not %s", o.setting("charset", o.Encoding), Encodings)
+	case o.Encoding != "" && (envelope || o.Format == NDJSON || o.Format == Raw):
+		return fmt.Errorf("%s needs %s, json or lines, without envelopes",
+			o.setting("charset", o.Encoding), o.setting("format", "csv"))
+	case o.Columns != "":
+		_, err := o.columnNames()
+		return err
 	}
 	return nil
 }
 
 // setting spells a setting as the user would type it.
 func (o *Options) setting(name, value string) string {
+	if o.Flags && name == "charset" { // in a query, encoding is how a read returns its values
+		name = "encoding"
+	}
 	if o.Flags {
 		return "--" + strings.ReplaceAll(name, "_", "-") + " " + value
 	}
@@ -82,6 +107,7 @@ type scanner struct {
 	Options
 	warn   func(string)
 	line   int    // where the unread input begins, from 1
+	skip   int    // lines that are yet to be skipped
 	advice string // names the format that the input looks like, if that is another
 	json   jsonscan.Scanner
 	array  arrayState
@@ -92,17 +118,45 @@ type scanner struct {
 // Scan calls use with each message of r as soon as it is complete, and with the line on which it begins. The message
 // has no newline, and is valid during the call. warn is told of what can be read, but is probably not what was meant.
 func Scan(r io.Reader, o Options, warn func(string), use func(line int, message []byte) error) (err error) {
-	if o.Format != Raw {
-		if r, err = textfile.NewReader(r); err != nil {
-			return err
-		}
-	}
 	s := &scanner{Options: o, warn: warn, line: 1}
+	if o.SkipLines != nil {
+		s.skip = *o.SkipLines
+	}
+	var start []byte
+	var isAll bool
+	if o.Format == CSV || o.Encoding != "" {
+		start, isAll, r = readAhead(r, o.Wait)
+	}
+	if lines := start[:bytes.LastIndexAny(start, "\r\n")+1]; o.decodes(start) && utf8.Valid(lines) && !isASCII(lines) {
+		warn("the input looks like UTF-8; if it is, leave out " + o.setting("charset", o.Encoding))
+	}
+	if o.Format == CSV {
+		err = s.checkStart(start, isAll)
+	}
+	if err == nil && o.Format != Raw {
+		r, err = o.decode(r, start)
+	}
+	if err != nil {
+		return err
+	}
+	return s.run(r, use)
+}
+
+// run is Scan once the input is decoded.
+func (s *scanner) run(r io.Reader, use func(line int, message []byte) error) error {
+	o, warn := &s.Options, s.warn
 	in := bufio.NewScanner(r)
 	first := true
 	var message []byte
 	in.Buffer(make([]byte, min(guessBytes, o.BytesMax)), o.BytesMax)
 	in.Split(func(data []byte, atEOF bool) (n int, _ []byte, err error) {
+		if s.skip > 0 {
+			if n = lineLength(data, atEOF); n == 0 {
+				return 0, nil, nil
+			}
+			s.skip--
+			return n, data[:n], nil
+		}
 		if first && !o.Keyed {
 			s.advice = o.Advice(data)
 		}
@@ -129,6 +183,9 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 	if errors.Is(in.Err(), bufio.ErrTooLong) {
 		return s.refuse(fmt.Errorf("is longer than %d bytes", o.BytesMax))
 	}
+	if in.Err() == nil && s.skip > 0 {
+		return fmt.Errorf("the input has fewer lines than %s", o.setting("skip_lines", fmt.Sprint(*o.SkipLines)))
+	}
 	if in.Err() == nil && s.advice != "" { // there was no message
 		warn(s.advice)
 	}
@@ -150,6 +207,9 @@ func (s *scanner) split(data []byte, atEOF bool) (n int, message []byte, err err
 }
 
 func (s *scanner) refuse(why error) error {
+	if why == textfile.ErrNotUTF8 {
+		why = s.encodingError()
+	}
 	if s.advice != "" {
 		why = fmt.Errorf("%w; %s", why, s.advice)
 	}

@@ -67,7 +67,7 @@ var refused = []struct {
 }{
 	{CSV, "a,b\n\"1\n\",2\n3\n", "line 4 has only 1 of the 2 columns"},
 	{CSV, "a,b\r1,2,3\r", `line 2 has "3" in column 3`},
-	{CSV, "Sales,,\n,,\na,b,c\n", "remove any title"},
+	{CSV, "Sales,,\n,,\na,b,c\n", "use skip_lines=2"},
 	{CSV, "a,a\n", `line 1 names two columns "a"`},
 	{CSV, "a\n\"x\n", "line 2 has a quote that is not closed"},
 	{CSV, "a\n\"" + strings.Repeat("x\n", 100), "line 2 has a quote that is not closed"},
@@ -165,6 +165,21 @@ func FuzzScan(f *testing.F) {
 	f.Fuzz(func(t *testing.T, format uint8, input string) {
 		o := Options{Format: Format(format) % (Raw + 1), BytesMax: 1 << 20}
 		want, _, wantErr := scan(iotest.OneByteReader(strings.NewReader(input)), o)
+		if o.Format == CSV { // Scan reads the start of a table at once
+			read := func(r io.Reader) (rows string, failed bool) {
+				s := scanner{Options: o, warn: func(string) {}, skip: len(input) % 2}
+				s.SkipLines = new(s.skip)
+				err := s.run(r, func(_ int, m []byte) error {
+					rows += string(m)
+					return nil
+				})
+				return rows, err != nil
+			}
+			whole, failed := read(strings.NewReader(input))
+			if rows, bad := read(iotest.OneByteReader(strings.NewReader(input))); rows != whole || bad != failed {
+				t.Errorf("%s at once, %s byte by byte", whole, rows)
+			}
+		}
 		var got []string
 		err := Scan(strings.NewReader(input), o, func(string) {}, func(_ int, m []byte) error {
 			if bytes.Contains(m, []byte("\n")) || ((o.Format == CSV || o.Format == JSON) && !json.Valid(m)) {

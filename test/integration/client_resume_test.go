@@ -108,6 +108,23 @@ func TestResumeTellsAGrownInputFromAChangedOne(t *testing.T) {
 	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "e"), "1\n2\n3\n")
 }
 
+func TestResumeRefusesFlagsThatChangeTheStoredRows(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{Args: []string{"--partitions=4"}}).Addr
+	const command = "produce t --format csv --resume r --encoding cp1252 --skip-lines 1 --columns n,payee "
+	const input, more = "Konto;S\xfcd\n1;B\xe4cker\n2;Caf\xe9\n", "3;\x80\n4;x\n"
+	mustSay(t, losingAnswers(t, addr), input, command, 0, "appended 2 ")
+	for _, other := range []string{"--skip-lines 0", "--skip-lines 2", "--columns payee,n", "--encoding cp1251"} {
+		mustSay(t, addr, input+more, command+other, 1, "appended 0 ", "the input or the flags are not those")
+	}
+	mustSay(t, addr, input+more, command, 0, "appended 2 ", "skipped 2")
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), `{"n":1,"payee":"Bäcker"}
+{"n":2,"payee":"Café"}
+{"n":3,"payee":"€"}
+{"n":4,"payee":"x"}
+`)
+}
+
 func TestResumeStoresWhatIsBeforeABadLine(t *testing.T) {
 	t.Parallel()
 	addr := servertest.Start(t, servertest.Options{Args: []string{"--partitions=1"}}).Addr

@@ -81,6 +81,7 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1&idempotency_key=j", `{"value":"x"}`, ""},
 	{400, "POST", "/broker/topics/t/produce-ndjson", "{", ""},
 	{200, "POST", "/broker/topics/rows/produce-ndjson?format=csv&text_columns=a&dates=dmy", "a\n1\n", ""},
+	{200, "POST", "/broker/topics/rows/produce-ndjson?format=csv&columns=a&skip_lines=1&charset=cp1252", "a\n1\n", ""},
 	{
 		200, "GET",
 		"/broker/consume/t/g/0?offset=0&limit=10&max_bytes=100000&encoding=b64&consistency=leader&wait_ms=1", "", "",

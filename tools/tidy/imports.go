@@ -186,6 +186,7 @@ var modules = map[string][]string{
 	},
 	"github.com/minio/minio-go/v7": {"backup/objstore"},
 	"golang.org/x/crypto":          {"backup/archive"},
+	"golang.org/x/text":            {"internal/fileformat"},
 	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features

@@ -7,6 +7,10 @@ UTF-16, and byte order marks and carriage returns at line ends are dropped. gzip
 recognized by their content. A line may have 17 MiB, and its message must fit the server's
 --body-bytes. A batch that is too large for the server is split.
 
+Lines above a CSV header are skipped with a warning if the header is certain. If it is not,
+nothing is stored, and --skip-lines says where the table begins. With --columns, the first line
+after those is a row. An encoding is never guessed, but a byte order mark overrules --encoding.
+
 With --key-separator, no more lines are sent for a key once one has failed. Do not add
 partitions while keyed messages are being retried, or between runs with one --idempotency-prefix.
 

@@ -32,6 +32,9 @@ var produceCommands = []command{
 	},
 }
 
+// lookAheadWait is how long a pipe's first rows are held back, to see whether they are a preamble.
+const lookAheadWait = time.Second
+
 // producer is one run of produce.
 //
 // Package fileformat turns rows and JSON values into lines. Input then comes in four ways:
@@ -79,6 +82,9 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	null := f.Bool("null", false, "read no input, and append a tombstone, which deletes --key from a compacted topic")
 	f.String("format", "", fileformat.Names+" (default: lines of any bytes)")
 	f.StringVar(&p.input.TextColumns, "text-columns", "", "CSV columns that hold no numbers, like zip,phone; * is all")
+	f.StringVar(&p.input.Columns, "columns", "", "the names of the columns of CSV without a header, like day,amount")
+	f.Int("skip-lines", 0, "skip so many lines at the start of each CSV file, empty ones included")
+	f.StringVar(&p.input.Encoding, "encoding", "", fileformat.Encodings+" (default: UTF-8 or UTF-16)")
 	f.String("dates", "", fileformat.DateOrders+": rewrite a CSV file's dates, such as 15/03/2026, for queries")
 	f.StringVar(&p.keyField, "key-field", "", "the CSV column or JSON member that is each message's key")
 	f.Bool("json", false, "every line must be JSON; the same as --format ndjson")
@@ -164,6 +170,14 @@ func (p *producer) chooseFormat(f *pflag.FlagSet) error {
 	p.input.Flags = true
 	if p.input.Dates, named = fileformat.ParseDateOrder(value("dates")); !named && f.Changed("dates") {
 		return usagef("--dates %q is not %s", value("dates"), fileformat.DateOrders)
+	}
+	if lines, err := f.GetInt("skip-lines"); err == nil && f.Changed("skip-lines") {
+		p.input.SkipLines = &lines
+	}
+	for _, flag := range []string{"columns", "encoding"} {
+		if f.Changed(flag) && value(flag) == "" {
+			return usagef("--%s needs a value", flag)
+		}
 	}
 	p.json = format != fileformat.Lines && format != fileformat.Raw
 	if err := p.input.Check(p.envelope); err != nil {
@@ -261,6 +275,9 @@ func (p *producer) whole(files []string) error {
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
+	if p.progress.size <= 0 { // it is no file, so it may pause
+		p.input.Wait = lookAheadWait
+	}
 	source := newLineSource(p.input, p.progress.warn)
 	defer source.stop()
 	source.keyField = p.keyField

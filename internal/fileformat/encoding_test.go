@@ -1,0 +1,36 @@
+package fileformat
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAnEncodingIsNamedAndNeverGuessed(t *testing.T) {
+	for _, c := range []struct {
+		encoding, input string
+		want            outcome
+	}{
+		{"windows-1252", "a\nK\xe4se \x80\n", outcome{rows: `{"a":"Käse €"}`}},
+		{"ISO-8859-1", "a\n\x80\n", outcome{rows: `{"a":"€"}`}},
+		{"cp850", "a\n\x84\n", outcome{rows: `{"a":"ä"}`}},
+		{"cp932", "a|b\n\x83\x7c|\x95\x5c\n", outcome{rows: `{"a":"ポ","b":"表"}`}}, // their second bytes are | and \
+		{"utf-16le", "\x00\x4e\n\x00x\x00", outcome{rows: `{"一":"x"}`}},
+		{"utf-16", "\x00a\x00\n\x00x", outcome{rows: `{"a":"x"}`}},
+		{"windows-1252", "\uFEFFa\nä\n", outcome{rows: `{"a":"ä"}`}},
+		{"windows-1252", "a\nä\n", outcome{rows: `{"a":"Ã¤"}`, warning: "looks like UTF-8"}},
+		{"", "a\nx\nK\xe4se\n", outcome{refusal: "line 3 is not UTF-8: name its encoding, such as --encoding"}},
+		{"us-ascii", "a\nK\xe4se\n", outcome{refusal: "line 2 is not valid with --encoding us-ascii"}},
+		{"shift_jis", "a\nx\n\x83\n", outcome{refusal: "line 3 is not valid with --encoding shift_jis"}},
+	} {
+		c.want.check(t, c.input, Options{Format: CSV, Encoding: c.encoding})
+	}
+	want := outcome{rows: "ä", refusal: "line 2 is not valid"}
+	want.check(t, "\xe4\n\x81\n", Options{Format: Lines, Encoding: "cp1252"})
+}
+
+func TestACharacterMayStraddleTheEndOfTheLookAhead(t *testing.T) {
+	for _, header := range []string{"a", "ab"} {
+		want := outcome{rows: `{"` + header + `":"` + strings.Repeat("表", aheadBytes) + `"}`}
+		want.check(t, header+"\n"+strings.Repeat("\x95\x5c", aheadBytes), Options{Format: CSV, Encoding: "sjis"})
+	}
+}
