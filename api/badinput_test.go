@@ -379,7 +379,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
-				"dates": "dmy", "history": "1.1.1.aaaaabbbbb",
+				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
 			}[name]
 			if good == "" {

@@ -106,7 +106,7 @@ func (s *scanner) object() (b []byte, err error) {
 			}
 			b = append(b, ',')
 		} else if len(cell) > 0 {
-			return nil, fmt.Errorf("has %.40q in column %d, which has no name in %s; quote cells with %q",
+			return nil, fmt.Errorf("has %.40q in column %d, which has no name in %s; a cell that holds %q needs quotes",
 				cell, i+1, s.namedBy(), t.separator)
 		}
 	}

@@ -235,7 +235,7 @@ func TestCodesDatesAndFormattedNumbersGetOneWarning(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"date", "Order Date", "dueDate"} {
+	for _, name := range []string{"date", "Order Date", "dueDate", "Day", "Buchungsdatum"} {
 		if got := warningsOfColumn(t, name, "46096|20260315"); !strings.Contains(got, "not as a date") {
 			t.Errorf("%s: %q", name, got)
 		}

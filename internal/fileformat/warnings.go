@@ -42,7 +42,7 @@ var (
 	// roundedCode is how a spreadsheet saves twelve digits or more, such as a bar code.
 	roundedCode = regexp.MustCompile(`^\d\.\d{4,5}E\+(1[1-9]|2\d)$`)
 
-	dateColumn = regexp.MustCompile(`(^|[^a-zA-Z])(date|Date|DATE)([^a-zA-Z]|$)|[a-z]Date$`)
+	dateColumn = regexp.MustCompile(`(^|[^a-zA-Z])(?i:date|day|datum|fecha)([^a-zA-Z]|$)|[a-z](Date|Day|datum)$`)
 )
 
 // checkText notes a cell that is stored as a string.
