@@ -157,7 +157,7 @@ paths:
           schema: {type: string}
         - name: columns
           in: query
-          description: 'with `format=csv`: the names of the columns of a table without a header, separated by commas. A name with a comma goes in quotes. A first row that looks like a header is refused unless `skip_lines` is given'
+          description: 'with `format=csv`: the names of the columns of a table without a header, separated by commas. A name with a comma goes in quotes. A first row that looks like a header or a title is refused unless `skip_lines` is given'
           schema: {type: string}
         - name: skip_lines
           in: query

@@ -27,7 +27,8 @@ func readAhead(r io.Reader, wait time.Duration) (start []byte, isAll bool, all i
 			return start, false, io.MultiReader(bytes.NewReader(start), next)
 		}
 		start = append(start, next.data...)
-		if next.data = nil; next.err != nil {
+		next.data = nil
+		if next.err != nil {
 			return start, next.err == io.EOF, io.MultiReader(bytes.NewReader(start), next)
 		}
 		if timeout == nil && wait > 0 {

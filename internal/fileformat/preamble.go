@@ -137,23 +137,35 @@ func (s *scanner) checkWithoutHeader(start tableStart) error {
 	if best.err != nil && (best.rows == 0 || s.isMostlyWider(start, best)) {
 		return fmt.Errorf("%w; skip any lines above the rows with %s", best.err, s.setting("skip_lines", "N"))
 	}
-	i := slices.IndexFunc(start.lines, func(line []byte) bool { return len(cellsOf(line, separator)) > 0 })
-	if i < 0 || best.rows == 0 {
+	lines := start.linesAboveRows(cellsOf([]byte(s.Columns), ','), separator)
+	if lines == 0 || best.rows == 0 {
 		return nil
 	}
-	cells := cellsOf(start.lines[i], separator)
-	names := cellsOf([]byte(s.Columns), ',')
-	isHeader := len(cells) == len(names) && areNames(cells) && start.hasFigureBelow(i, separator)
-	if !isHeader && !slices.EqualFunc(cells, names, bytes.EqualFold) {
-		return nil
-	}
-	doubt := fmt.Sprintf("line %d looks like a header, but %s makes it a row; skip it with %s",
-		s.skip+i+1, s.setting("columns", "…"), s.skipping(i+1))
+	doubt := fmt.Sprintf("the input begins with what looks like a header or a title, but %s makes it a row; "+
+		"skip it with %s", s.setting("columns", "…"), s.skipping(lines))
 	if s.SkipLines == nil {
 		return fmt.Errorf("%s, or keep it with %s", doubt, s.skipping(0))
 	}
 	s.warn(doubt)
 	return nil
+}
+
+// linesAboveRows counts the first lines of a table with these columns if they look like a header, or like a title that
+// a spreadsheet has filled up with separators.
+func (t tableStart) linesAboveRows(names [][]byte, separator byte) (n int) {
+	for i, line := range t.lines[:min(len(t.lines), preambleLinesMax)] {
+		switch cells := cellsOf(line, separator); {
+		case len(cells) == 0:
+		case slices.EqualFunc(cells, names, bytes.EqualFold),
+			len(cells) == len(names) && areNames(cells) && t.hasFigureBelow(i, separator):
+			return i + 1
+		case isLabel(string(cells[0])), 2*len(cells) <= len(names) && !figure.Match(cells[0]):
+			n = i + 1
+		default:
+			return n
+		}
+	}
+	return 0 // all rows are like that
 }
 
 // warnOfPreamble is for a start that can be read, although its first line is probably no header.

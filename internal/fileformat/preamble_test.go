@@ -86,6 +86,8 @@ func TestColumnsNameATableWithoutAHeader(t *testing.T) {
 		{"x\ny\n", "a", nil, outcome{rows: `{"a":"x"} {"a":"y"}`}},
 		{"1,2,3\n", "a,b", nil, outcome{refusal: "no name in --columns"}},
 		{"Title\n1,2\n", "a,b", nil, outcome{refusal: "--skip-lines N"}},
+		{"Title,,\nFrom:,1,\n1,2,3\n", "a,b,c", nil, outcome{refusal: "skip it with --skip-lines 2"}},
+		{"1,\n2,y\n", "a,b", nil, outcome{rows: `{"a":1,"b":null} {"a":2,"b":"y"}`}},
 		{statement, "a,b,c", nil, outcome{refusal: "skip it with --skip-lines 1"}},
 		{statement, "a,b,c", new(1), outcome{rows: `{"a":15,"b":"Bakery","c":3.5}`}},
 		{"a,b\n", "a,b", new(0), outcome{rows: `{"a":"a","b":"b"}`, warning: "looks like a header"}},
