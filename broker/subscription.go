@@ -11,6 +11,7 @@ import (
 
 const (
 	notifyPerTurn    = 64 // subscriptions, so that ten thousand of them hold up no producer
+	notifyAtFirst    = 2  // in the turn of a write, whose response is sent only at the turn's end
 	watchTopicsEvery = time.Second
 	watchedPerTurn   = 4096 // feeds
 )
@@ -50,6 +51,7 @@ type notifier struct {
 	queue   []*feed           // with notifications due
 	forward []*feed           // of whose change the other loops have yet to be told
 	outbox  [][]record.Stream // for other loops, by index
+	behind  bool              // the last turn has left notifications
 
 	watch     Timer
 	unwatched int // feeds at the front of list that watchTopics has yet to look at
@@ -173,7 +175,11 @@ func (n *notifier) flush() {
 		return
 	}
 	done := 0
-	for budget := notifyPerTurn; done < len(n.queue) && budget > 0; done++ { // subscribers may make it longer
+	budget := notifyAtFirst
+	if n.behind {
+		budget = notifyPerTurn
+	}
+	for ; done < len(n.queue) && budget > 0; done++ { // subscribers may make it longer
 		f := n.queue[done]
 		for ; f.unnotified > 0 && budget > 0; budget-- {
 			f.unnotified--
@@ -186,7 +192,8 @@ func (n *notifier) flush() {
 	}
 	n.queue = slices.Delete(n.queue, 0, done)
 	n.flushOutbox()
-	if len(n.queue) > 0 {
+	n.behind = len(n.queue) > 0
+	if n.behind {
 		n.loop.net.WakeAt(n.loop.net.Now())
 	}
 }
