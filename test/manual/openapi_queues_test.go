@@ -51,7 +51,7 @@ func (d *documentTest) queues(server *servertest.Server) {
 	for _, call := range []documentCall{
 		{200, "POST", "/broker/queues/jobs/other/take?encoding=b64", "", ""},
 		{200, "POST", q + "/take", "", ""},
-		{409, "POST", q + "/take?ack=1-1-1-1-1", "", ""},
+		{409, "POST", q + "/take?ack=1-1-1-1-1&linger_ms=1", "", ""},
 		{200, "GET", "/broker/consume/jobs/g/0", "", ""},
 		{200, "POST", "/broker/groups/reader/join", `{"member":"one","topics":["jobs"],"session_ms":300000}`, ""},
 		{200, "GET", "/broker/groups/reader/poll?member=one", "", ""},
