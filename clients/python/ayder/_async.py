@@ -1,6 +1,6 @@
 """The client for asyncio."""
 
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
@@ -54,8 +54,8 @@ class AsyncConsumer(AsyncGenerator[T, None]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    def __aiter__(self) -> AsyncGenerator[T, None]:
-        return self._items  # So a for loop calls no method of this class for each record.
+    def __anext__(self) -> Coroutine[Any, Any, T]:
+        return self._items.__anext__()  # The inherited method would make two coroutines for each record.
 
     async def asend(self, value: None) -> T:
         return await self._items.asend(value)

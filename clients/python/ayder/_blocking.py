@@ -5,6 +5,7 @@ import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from inspect import iscoroutinefunction
+from itertools import chain
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
@@ -55,8 +56,11 @@ def _iterate_records(member: RecordMember) -> Generator[Record, None, None]:
         run(member.close())
 
 
-class Consumer(Generator[T, None, None]):
+class Consumer(chain[T], Generator[T, None, None]):
     """The iterator of `consume` or `batches`. It leaves its group when it ends, is closed or is dropped."""
+
+    def __new__(cls, _: Member[Any], items: Generator[T, None, None]) -> Self:
+        return super().__new__(cls, items)  # The __next__ of a chain runs no line of Python for each record.
 
     def __init__(self, member: Member[Any], items: Generator[T, None, None]) -> None:
         self._member, self._items = member, items
@@ -74,12 +78,6 @@ class Consumer(Generator[T, None, None]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    def __iter__(self) -> Generator[T, None, None]:
-        return self._items  # So a for loop calls no method of this class for each record.
-
-    def __next__(self) -> T:
-        return next(self._items)
 
     def send(self, value: None) -> T:
         return self._items.send(value)

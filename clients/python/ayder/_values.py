@@ -6,7 +6,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
-from types import NoneType
+from types import MemberDescriptorType, NoneType
 from typing import Any, Literal, NamedTuple
 
 SHOWN_LENGTH_MAX = 200
@@ -45,14 +45,21 @@ class RecordSlots:
 
     __slots__ = ("__weakref__", "cursor", "headers", "history", "key", "offset", "partition", "topic", "ts_ms", "value")
 
-    def __getstate__(self: Any) -> dict[str, Any]:
-        return {each.name: getattr(self, each.name) for each in dataclasses.fields(self)}
+    def __init_subclass__(cls, **options: Any) -> None:
+        """A subclass that has a dict keeps all fields there, where vars(), copy and pickle look for them."""
+        super().__init_subclass__(**options)
+        for name in RecordSlots.__slots__ if cls.__dictoffset__ else ():
+            if isinstance(slot := getattr(cls, name), MemberDescriptorType) and slot.__objclass__ is RecordSlots:
+                setattr(cls, name, None if name in ("cursor", "history") else dataclasses.MISSING)
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self).copy()
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         for name, value in ({"history": None} | state).items():  # Older versions have pickled none.
             object.__setattr__(self, name, value)
 
-    __dict__: Any = property(__getstate__)
+    __dict__: Any = property(lambda self: {each.name: getattr(self, each.name) for each in dataclasses.fields(self)})
 
 
 @dataclass(frozen=True, kw_only=True, repr=False)
@@ -114,8 +121,6 @@ class Job(Record):
     attempt: int
     group: str = ""
     receipt: str = ""
-
-    __dict__ = property(Record.__getstate__)
 
     def __repr__(self) -> str:
         return f"{super().__repr__()[:-1]} attempt={self.attempt}>"

@@ -1,6 +1,7 @@
 """Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault."""
 
 import asyncio
+import copy
 import dataclasses
 import json
 import os
@@ -14,6 +15,7 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import cached_property
 from itertools import count, islice
 from typing import Any
 from unittest.mock import patch
@@ -365,6 +367,19 @@ class ClientTest(unittest.TestCase):
         self.assertRaises(dataclasses.FrozenInstanceError, setattr, record, "offset", 1)
         job = ayder.Job(attempt=2, **fields)
         self.assertEqual(vars(pickle.loads(pickle.dumps(job))), fields | {"attempt": 2, "group": "", "receipt": ""})
+
+    def test_a_subclass_of_a_record_has_an_ordinary_dict(self) -> None:
+        fields: Any = {"topic": "t", "partition": 0, "offset": 1, "ts_ms": 2, "key": None, "value": b"", "headers": {}}
+        for base, more in ((ayder.Record, {}), (ayder.Job, {"attempt": 1, "group": "g", "receipt": "r"})):
+            record = type("Parsed", (base,), {"parsed": cached_property(lambda _: object())})(**fields, **more)
+            want = fields | more | {"cursor": None, "history": None, "parsed": record.parsed}
+            self.assertEqual((vars(record), vars(copy.copy(record))), (want, want))
+
+    def test_a_consumer_is_its_own_iterator(self) -> None:
+        with self.client.consume("own", "own") as records, self.client.batches("own", "own") as batches:
+            self.assertEqual((iter(records), iter(batches)), (records, batches))
+        awaited = connect_async().consume("own", "own")
+        self.assertIs(aiter(awaited), awaited)
 
     def test_a_batch_spans_pages_and_comes_again_whole(self) -> None:
         self.fill("spans", "a", "b")
