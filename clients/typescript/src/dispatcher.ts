@@ -30,8 +30,8 @@ export function findDispatcher(): Dispatcher | undefined {
 /** It reads the body as fast as that comes, so it is not for streams. It fails in the same way as fetch. */
 export function dispatch(dispatcher: Dispatcher, request: DirectRequest, abort: Abort): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    // Some firewalls refuse a request without a user agent.
-    const headers = { "User-Agent": "node", ...request.headers };
+    // Fetch sends these too. Some firewalls refuse a request without a user agent, and a cache could repeat a page.
+    const headers = { "User-Agent": "node", "Cache-Control": "no-cache", ...request.headers };
     dispatcher.dispatch({ ...request, headers, maxRedirections: 0 }, new DispatchedReply(abort, resolve, reject));
   });
 }

@@ -261,7 +261,10 @@ const lazyText = {
   enumerable: true,
   configurable: true,
   get(this: StoredRecord): string {
-    return decoder.decode(this.value ?? undefined);
+    const value = decoder.decode(this.value ?? undefined);
+    // A program may read it in a loop. A frozen record cannot keep it.
+    if (this.value) Reflect.defineProperty(this, "text", { value, writable: true });
+    return value;
   },
   set(this: StoredRecord, value: string): void {
     Object.defineProperty(this, "text", { value, writable: true });

@@ -700,6 +700,24 @@ test("a member uses a fetch that the program has put in place of Node's", async 
   assert.ok(traced.mock.calls.some((call) => String(call.arguments[0]).includes("traced/poll")));
 });
 
+test("a member's requests beneath fetch keep caches from answering", async (t) => {
+  await fill("fresh", "a");
+  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatch = t.mock.method(dispatcher, "dispatch");
+  assert.equal(await rest("fresh"), "a");
+  const poll = dispatch.mock.calls.map((call) => JSON.stringify(call.arguments[0])).find((r) => /fresh.poll/.test(r));
+  assert.match(poll ?? "", /"cache-control":"no-cache"/i);
+});
+
+test("a long text is decoded once, and a frozen record has one too", async (t) => {
+  const text = "x".repeat(1000);
+  await fill("once", text, text);
+  const [record, frozen] = await take(client.consume("once", "once", lasting), 2);
+  assert.deepEqual([record?.text, Object.freeze(frozen)?.text], [text, text]);
+  const decode = t.mock.method(TextDecoder.prototype, "decode");
+  assert.deepEqual([record?.text, decode.mock.callCount()], [text, 0]);
+});
+
 test("heartbeats go on while a page is on its way", async () => {
   await fill("creeps", "a");
   const { own } = watched(async (url, send) => {
