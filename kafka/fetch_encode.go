@@ -13,6 +13,7 @@ func (f *fetch) recordsAt(size int) int {
 	if len(f.reads) != 1 {
 		return f.frame
 	}
+	f.reads[0].to = f.reads[0].from // A read on the loop may have taken some records before it came to a file.
 	head, _ := f.appendHead(nil, size)
 	return len(head)
 }
