@@ -21,6 +21,7 @@ import (
 type script struct {
 	polls  []string                                      // a response, or the code of a refusal
 	commit func(r *http.Request) (*http.Response, error) // by default it succeeds after its linger
+	group  string                                        // its description
 
 	mu    sync.Mutex
 	began time.Time
@@ -54,6 +55,9 @@ func (s *script) serve(r *http.Request) (*http.Response, error) {
 	switch path.Base(r.URL.Path) {
 	case "join":
 		s.note("join")
+	case "groups":
+		s.note("describe")
+		return respond(200, s.group)
 	case "commit":
 		s.note("commit %s %s", offsets, r.URL.RawQuery)
 		if s.commit != nil {
@@ -209,6 +213,26 @@ func TestAHandOverWaitsForTheCommit(t *testing.T) {
 	s.commit = func(r *http.Request) (*http.Response, error) { return after(7*time.Millisecond, r) }
 	s.run(t, Options{}, s.consuming(Group{}, 10),
 		"0 poll 1 start", "10 poll 1 A", "10 poll 1 start @1", "10 commit @1", "17 poll 2 start")
+}
+
+// A series tells of a partition's commit only with its next message, and an atomic request commits without the member.
+func TestAHandOverWarnsOnlyOfWhatNobodyHasCommitted(t *testing.T) {
+	for lag, warns := range [][]string{nil, {"will repeat"}} {
+		var w warnings
+		s := &script{polls: []string{
+			scriptedPage(0, 2, `,"page":"A"`), "page_unknown", `{"generation":2,"revoked":[{"topic":"t"}]}`,
+		}}
+		s.group = fmt.Sprintf(`{"partitions":[{"topic":"t","next_offset":2,"lag":%d}]}`, lag)
+		s.run(t, w.options(), func(ctx context.Context, c *Client) {
+			consumer := c.NewConsumer(Group{Topics: []string{"t"}, ManualCommit: true})
+			for range consumer.Records(ctx) {
+			}
+			if err := consumer.Commit(ctx); errors.Is(err, ErrFenced) != (lag > 0) {
+				t.Errorf("with a lag of %d: %v", lag, err)
+			}
+		}, "0 poll 1 start", "0 poll 1 A", "0 poll 1 start @2", "0 describe", "0 poll 2 start")
+		w.want(t, warns...)
+	}
 }
 
 func TestAStopEndsTheRequestAhead(t *testing.T) {

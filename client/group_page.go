@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -134,8 +135,28 @@ func (m *member) releaseRevoked(ctx context.Context, revoked []topicPartition) e
 	if err := m.commitHandled(ctx); err != nil {
 		return err
 	}
+	m.learnCommits(ctx, revoked)
 	if m.forget(revoked) {
 		m.client.warn("group %s: partitions go to another member, which will repeat what was not committed", m.Name)
 	}
 	return nil
+}
+
+// learnCommits asks for the group's offsets if partitions seem to have messages that were not committed. The program
+// may have used [CommitOp], which a series shows only with the partition's next message. If the request fails, those
+// messages count as not committed.
+func (m *member) learnCommits(ctx context.Context, of []topicPartition) {
+	uncommitted := func(p topicPartition) bool {
+		at := m.progress[p]
+		return at != nil && at.yielded.offset > at.committed
+	}
+	if !slices.ContainsFunc(of, uncommitted) {
+		return
+	}
+	partitions, _ := m.describe(ctx)
+	for _, p := range partitions {
+		if at := m.progress[p.topicPartition]; at != nil {
+			at.committed = max(at.committed, min(at.yielded.offset, p.Next-p.Lag))
+		}
+	}
 }
