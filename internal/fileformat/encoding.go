@@ -64,7 +64,9 @@ func (o *Options) UseContentType(contentType string, body []byte) (warning strin
 	switch e := encodingOf(name); {
 	case o.Encoding != "" || e == nil || e == unicode.UTF8 || textfile.IsUTF16(body) || hasMark(body):
 	case !utf8.Valid(body):
-		o.Encoding = name
+		if !looksLikeUTF8(body) {
+			o.Encoding = name
+		}
 	case !isASCII(body) || bytes.Contains(body, []byte("\x1b$")): // which begins Japanese in ISO 2022
 		return fmt.Sprintf("the body is read as UTF-8, which it is valid in, and not as Content-Type says; "+
 			"if that is wrong, use %s", o.setting("charset", name))
@@ -73,6 +75,39 @@ func (o *Options) UseContentType(contentType string, body []byte) (warning strin
 }
 
 func isASCII(validText []byte) bool { return utf8.RuneCount(validText) == len(validText) }
+
+// looksLikeUTF8 reports whether a text has characters of several bytes, and no more invalid bytes than those.
+func looksLikeUTF8(text []byte) bool {
+	wide, invalid := 0, 0
+	for len(text) > 0 {
+		r, n := utf8.DecodeRune(text)
+		if n > 1 {
+			wide++
+		} else if r == utf8.RuneError {
+			invalid++
+		}
+		text = text[n:]
+	}
+	return wide >= max(invalid, 1)
+}
+
+// checkEncoding objects if the input that begins with start does not seem to have the encoding that is named.
+func (s *scanner) checkEncoding(start []byte) error {
+	if !s.decodes(start) {
+		return nil
+	}
+	named, lines := s.setting("charset", s.Encoding), start[:bytes.LastIndexAny(start, "\r\n")+1]
+	name, _ := htmlindex.Name(encodingOf(s.Encoding)) // what browsers do not know is no UTF-16
+	switch isUTF16 := strings.HasPrefix(name, "utf-16"); {
+	case isUTF16 && len(lines) > 0 && bytes.IndexByte(start, 0) < 0:
+		s.warn("the input does not look like UTF-16; check " + named)
+	case !isUTF16 && textfile.LooksWide(start):
+		return fmt.Errorf("the input looks like UTF-16: leave out %s", named)
+	case !isUTF16 && looksLikeUTF8(lines):
+		s.warn("the input looks like UTF-8; if it is, leave out " + named)
+	}
+	return nil
+}
 
 func hasMark(start []byte) bool {
 	has := func(mark string) bool { return bytes.HasPrefix(start, []byte(mark)) }

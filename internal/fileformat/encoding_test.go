@@ -18,6 +18,9 @@ func TestAnEncodingIsNamedAndNeverGuessed(t *testing.T) {
 		{"utf-16", "\x00a\x00\n\x00x", outcome{rows: `{"a":"x"}`}},
 		{"windows-1252", "\uFEFFa\nä\n", outcome{rows: `{"a":"ä"}`}},
 		{"windows-1252", "a\nä\n", outcome{rows: `{"a":"Ã¤"}`, warning: "looks like UTF-8"}},
+		{"latin1", "a\nä\xe4\n", outcome{rows: `{"a":"Ã¤ä"}`, warning: "looks like UTF-8"}},
+		{"utf-16", "a,b\n1,2\n", outcome{warning: "does not look like UTF-16"}},
+		{"latin1", "a\x00b\x00\n\x001\x00\n\x00", outcome{refusal: "leave out --encoding latin1"}},
 		{"", "a\nx\nK\xe4se\n", outcome{refusal: "line 3 is not UTF-8: name its encoding, such as --encoding"}},
 		{"us-ascii", "a\nK\xe4se\n", outcome{refusal: "line 2 is not valid with --encoding us-ascii"}},
 		{"shift_jis", "a\nx\n\x83\n", outcome{refusal: "line 3 is not valid with --encoding shift_jis"}},
@@ -32,5 +35,15 @@ func TestACharacterMayStraddleTheEndOfTheLookAhead(t *testing.T) {
 	for _, header := range []string{"a", "ab"} {
 		want := outcome{rows: `{"` + header + `":"` + strings.Repeat("表", aheadBytes) + `"}`}
 		want.check(t, header+"\n"+strings.Repeat("\x95\x5c", aheadBytes), Options{Format: CSV, Encoding: "sjis"})
+	}
+}
+
+// Many libraries name ISO 8859-1 by default, so one damaged letter must not spoil all the others.
+func TestContentTypeDoesNotApplyToDamagedUTF8(t *testing.T) {
+	for body, want := range map[string]string{"K\xe4se\n": "latin1", "Käse\nK\xc3\n": ""} {
+		o := Options{Format: Lines}
+		if o.UseContentType("text/plain; charset=latin1", []byte(body)); o.Encoding != want {
+			t.Errorf("%q is read as %q", body, o.Encoding)
+		}
 	}
 }

@@ -196,14 +196,14 @@ func (t tableStart) likelyHeader() (index int) {
 	return index
 }
 
-// isCertainHeader wants a line that is wider than all above it, none of which could be a header itself. Below it must
-// be figures, only rows that fit, and no other row of names.
+// isCertainHeader wants a line that is wider than all above it, none of which could belong to a table or end inside
+// quotes. Below it must be figures, only rows that fit, and no other row of names.
 func (s *scanner) isCertainHeader(start tableStart, header int) bool {
 	separator := guessSeparator(start.lines[header])
 	width := len(cellsOf(start.lines[header], separator))
 	for i, line := range start.lines {
 		cells := cellsOf(line, separator)
-		if i < header && (len(cells) >= width || (len(cells) > 1 && areNames(cells))) {
+		if i < header && (len(cells) >= width || mayBeInTable(cells) || bytes.Count(line, []byte(`"`))%2 > 0) {
 			return false
 		}
 		if i > header && len(cells) == width && areNames(cells) {
@@ -211,6 +211,13 @@ func (s *scanner) isCertainHeader(start tableStart, header int) bool {
 		}
 	}
 	return start.hasFigureBelow(header, separator) && s.try(start, header, 0).err == nil
+}
+
+// mayBeInTable reports whether cells look like a header, or like a row of several figures without a label.
+func mayBeInTable(cells [][]byte) bool {
+	i := slices.IndexFunc(cells, figure.Match)
+	return len(cells) > 1 &&
+		(areNames(cells) || (i >= 0 && !isLabel(string(cells[0])) && slices.ContainsFunc(cells[i+1:], figure.Match)))
 }
 
 // startsOtherTable tells a header below a preamble from a bad row, after which the first table goes on.

@@ -44,6 +44,10 @@ func TestAPreambleIsSkippedOnlyIfTheHeaderIsCertain(t *testing.T) {
 		account + "15;Bakery;3,5\n16;Cafe;4\n":      {refusal: "--skip-lines N"},
 		"Account:;1;EUR;x\nFrom:;2;;\n" + statement: {refusal: "use --skip-lines 2"},
 		"0,0,x\n": {refusal: "--columns"},
+
+		"Town;2025\n8001;1\n8002;3\n\n" + statement: {refusal: "use --skip-lines 4"},
+		"Period:;1.3.2026\n" + statement:            {rows: booking, warning: "--skip-lines 1"},
+		"March\n\"Booking\nday\";Sum\n15;3,5\n":     {refusal: "--skip-lines"},
 	} {
 		want.check(t, input, Options{Format: CSV})
 	}

@@ -127,10 +127,7 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 	if o.Format == CSV || o.Encoding != "" {
 		start, isAll, r = readAhead(r, o.Wait)
 	}
-	if lines := start[:bytes.LastIndexAny(start, "\r\n")+1]; o.decodes(start) && utf8.Valid(lines) && !isASCII(lines) {
-		warn("the input looks like UTF-8; if it is, leave out " + o.setting("charset", o.Encoding))
-	}
-	if o.Format == CSV {
+	if err = s.checkEncoding(start); err == nil && o.Format == CSV {
 		err = s.checkStart(start, isAll)
 	}
 	if err == nil && o.Format != Raw {
