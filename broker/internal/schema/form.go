@@ -71,6 +71,8 @@ func normalAvro(v any, namespace string) any {
 	if t["logicalType"] == "decimal" && t["scale"] == json.Number("0") {
 		delete(t, "scale")
 	}
+	markNonInteger(t, "precision")
+	markNonInteger(t, "scale")
 	normalAvroNotes(t, namespace+".")
 	fields, _ := t["fields"].([]any)
 	for _, f := range fields {
@@ -96,6 +98,23 @@ func normalAvroField(f map[string]any, namespace string) {
 		if x, err := strconv.ParseFloat(text, 64); err == nil && x-x == 0 { // JSON has only finite numbers
 			f["default"] = json.Number(strconv.FormatFloat(x, 'e', -1, 64))
 		}
+	}
+	first := f["type"]
+	if branches, _ := first.([]any); len(branches) > 0 {
+		first = branches[0]
+	}
+	if t, is := first.(map[string]any); is {
+		first = t["type"]
+	}
+	if first == "int" || first == "long" {
+		markNonInteger(f, "default")
+	}
+}
+
+// markNonInteger keeps 1.0 apart from 1 in an attribute for which Java and Python accept only the latter.
+func markNonInteger(o map[string]any, name string) {
+	if n, _ := o[name].(json.Number); strings.ContainsAny(string(n), ".eE") {
+		o[name] = map[string]any{"double": n}
 	}
 }
 

@@ -157,18 +157,18 @@ func protoFileOf(s Schema, n int) (f File, err error) {
 		f.Text = string(s.Text)
 	}
 	if err == nil && f.Text == "" {
-		f.Text, err = protoText(set)
+		f.Text, err = protoText(set, n == 0)
 	}
 	return f, err
 }
 
-// protoText prints the last file of a set, which it may change.
-func protoText(set *descriptorpb.FileDescriptorSet) (string, error) {
+// protoText prints the last file of a set, which it may change. Records name types by place only in a main file.
+func protoText(set *descriptorpb.FileDescriptorSet, isMain bool) (string, error) {
 	p, err := linkWithRules(set)
 	if err != nil {
 		return "", err
 	}
-	return printProto(p.main, p.types), nil
+	return printProto(p.main, p.types, isMain), nil
 }
 
 // linkWithRules links a set, which it may change, so that all of Confluent's options can be read.

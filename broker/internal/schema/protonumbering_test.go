@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/base64"
 	"slices"
+	"strings"
 	"testing"
 
 	"ayder/broker/internal/query"
@@ -57,5 +58,14 @@ func TestNumberings(t *testing.T) {
 			wantShown(t, f, []byte{0, 0, 0, 0, 1, 4, 0, 2 * c.index, 8, 7}, `{"a":7}`)
 			wantShown(t, f, []byte{0, 0, 0, 0, 1, 4, 0, 2*c.index + 2, 8, 7}, `{"b":7}`)
 		}
+	}
+}
+
+// No record names a type of an imported file by its place, and most compilers refuse entries that are spelled out.
+func TestImportsKeepTheirMaps(t *testing.T) {
+	imported := resolved(t, Proto, `message A { map<int32, int32> m = 1; message B {} }`, nil)
+	s := resolved(t, Proto, `import "a"; message M { optional A a = 1; }`, map[string]Schema{"a": imported})
+	if text := must(FileOf(s, 1)).Text; !strings.Contains(text, "map<int32, int32> m") {
+		t.Error(text)
 	}
 }

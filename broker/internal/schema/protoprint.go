@@ -28,9 +28,9 @@ type protoPrinter struct {
 	spellsEntries bool
 }
 
-func printProto(f protoreflect.FileDescriptor, types protoTypes) string {
+func printProto(f protoreflect.FileDescriptor, types protoTypes, isMain bool) string {
 	file := protodesc.ToFileDescriptorProto(f)
-	p := protoPrinter{types: types, spellsEntries: len(numberingOf(file, nil)) > 0}
+	p := protoPrinter{types: types, spellsEntries: isMain && len(numberingOf(file, nil)) > 0}
 	if f.Syntax() == protoreflect.Editions {
 		p.line("edition = %q;", strings.TrimPrefix(file.GetEdition().String(), "EDITION_"))
 	} else {
