@@ -43,6 +43,8 @@ type Broker struct {
 	reads  groupReads
 	forms  sync.Map // of knownForm by schema id, or each look-up would compile every version
 
+	numbering sync.Mutex // held by a look-up that may add a schema, so that it counts those of the others
+
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 	startedEmpty   bool

@@ -91,22 +91,14 @@ func (c *Call) WritersID(id uint32, s *engine.Schema, registers bool) (_ uint32,
 	if err != nil || slices.Equal(own.Numbering, wanted.Numbering) {
 		return id, err == nil, err
 	}
-	others, err := c.otherNumberings(stored)
-	if err != nil {
-		return 0, false, err
+	id, full, err := c.findNumbering(stored, wanted.Numbering)
+	if id == 0 && err == nil && !full && !registers {
+		c.YieldTurn(c.broker.numbering.Lock)
+		defer c.broker.numbering.Unlock()
+		id, full, err = c.findNumbering(stored, wanted.Numbering)
 	}
-	taken := []schema.Numbering{own.Numbering}
-	for _, other := range others {
-		n := other.form.Numbering
-		if other.of.Text == "" && slices.Equal(n, wanted.Numbering) {
-			return other.of.ID, true, nil
-		}
-		if !slices.ContainsFunc(taken, func(t schema.Numbering) bool { return slices.Equal(t, n) }) {
-			taken = append(taken, n)
-		}
-	}
-	if len(taken) >= numberingsMax && !registers {
-		return 0, false, nil
+	if id != 0 || err != nil || (full && !registers) {
+		return id, id != 0, err
 	}
 	var added schema.Schema
 	err = c.onSchemaWorker(func() (err error) {
@@ -117,6 +109,23 @@ func (c *Call) WritersID(id uint32, s *engine.Schema, registers bool) (_ uint32,
 		id, _, err = c.RegisterSchema(&engine.Schema{Type: schema.Proto, DescriptorSet: added.DescriptorSet})
 	}
 	return id, err == nil, err
+}
+
+// findNumbering returns the id that s has with another numbering than its own. If that is 0, full says whether s has
+// numberingsMax of them.
+func (c *Call) findNumbering(s *engine.Schema, wanted schema.Numbering) (id uint32, full bool, err error) {
+	others, err := c.otherNumberings(s)
+	var taken []schema.Numbering
+	for _, other := range others {
+		n := other.form.Numbering
+		if other.of.Text == "" && slices.Equal(n, wanted) {
+			return other.of.ID, false, nil
+		}
+		if !slices.ContainsFunc(taken, func(t schema.Numbering) bool { return slices.Equal(t, n) }) {
+			taken = append(taken, n)
+		}
+	}
+	return 0, 1+len(taken) >= numberingsMax, err
 }
 
 // StandsFor returns the id of s, and those for which WritersID may return it.

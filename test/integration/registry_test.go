@@ -174,6 +174,38 @@ func TestRegistryKeepsNumberingsApart(t *testing.T) {
 		GET /schemas/ids/2/versions => 200 {"subject":"s","version":1}`))
 }
 
+// A token that may only read cannot fill the registry, however many look-ups it makes at once.
+func TestConcurrentLookUpsAddFewIDs(t *testing.T) {
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{})
+	leader := c.Machine(c.Leader()).Connect(t)
+	const nested = 12
+	withEntryAt := func(place int) []byte {
+		text := `{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; message M { repeated XEntry x = 1;`
+		for i := range nested {
+			if i == place {
+				text += "message XEntry { option map_entry = true; int32 key = 1; int32 value = 2; }"
+			}
+			text += fmt.Sprintf("message N%d {}", i)
+		}
+		return []byte(text + `}"}`)
+	}
+	registryScript(t, leader, fmt.Sprintf("POST /subjects/s/versions %s => 200", withEntryAt(0)))
+	var all sync.WaitGroup
+	for place := 1; place < nested; place++ {
+		client := c.Machine(c.Nodes[place%3]).Connect(t)
+		all.Go(func() {
+			if r, err := client.Post("/registry/subjects/s", withEntryAt(place)); r.Status != 200 && r.Status != 404 {
+				t.Error(&r, err)
+			}
+		})
+	}
+	all.Wait()
+	registryScript(t, leader, `
+		GET /schemas/ids/4 => 200
+		GET /schemas/ids/5 => 404`)
+}
+
 // Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.
 func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
 	t.Parallel()
