@@ -69,3 +69,11 @@ func TestImportsKeepTheirMaps(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// An entry that has been moved to the end must not make the text declare later messages before a group.
+func TestAGroupAfterAMapKeepsItsPlace(t *testing.T) {
+	s := resolved(t, Proto, `message M { map<int32, int32> x = 1; optional group G = 2 {} message A {} }`, nil)
+	if text := must(FileOf(must(Renumbered(s, nil)), 0)).Text; !same(resolved(t, Proto, text, nil), s) {
+		t.Error(text)
+	}
+}

@@ -96,8 +96,13 @@ type protoScope interface {
 func (p *protoPrinter) declarations(in protoScope, fields []protoreflect.FieldDescriptor) {
 	fields = append(fields, listed(in.Extensions())...)
 	implied, next := map[protoreflect.MessageDescriptor]bool{}, 0
+	var groups []int // the places of those that are yet to be written, which no later message may overtake
 	for _, f := range fields {
-		implied[p.impliedMessage(f)] = true
+		m := p.impliedMessage(f)
+		implied[m] = true
+		if m != nil && !f.IsMap() {
+			groups = append(groups, m.Index())
+		}
 	}
 	messagesBefore := func(end int) {
 		for ; next < min(end, in.Messages().Len()); next++ {
@@ -113,7 +118,14 @@ func (p *protoPrinter) declarations(in protoScope, fields []protoreflect.FieldDe
 		}
 		fields = fields[len(run):]
 		for _, f := range run {
-			if m := p.impliedMessage(f); m != nil {
+			switch m := p.impliedMessage(f); {
+			case m == nil:
+			case !f.IsMap():
+				groups = groups[1:]
+				messagesBefore(m.Index())
+			case len(groups) > 0:
+				messagesBefore(min(m.Index(), groups[0]))
+			default:
 				messagesBefore(m.Index())
 			}
 		}
