@@ -42,7 +42,8 @@ func TestACharacterMayStraddleTheEndOfTheLookAhead(t *testing.T) {
 func TestContentTypeDoesNotApplyToDamagedUTF8(t *testing.T) {
 	for body, want := range map[string]string{"K\xe4se\n": "latin1", "Käse\nK\xc3\n": ""} {
 		o := Options{Format: Lines}
-		if o.UseContentType("text/plain; charset=latin1", []byte(body)); o.Encoding != want {
+		o.UseContentType("text/plain; charset=latin1", []byte(body))
+		if o.Encoding != want {
 			t.Errorf("%q is read as %q", body, o.Encoding)
 		}
 	}
