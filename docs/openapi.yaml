@@ -162,7 +162,7 @@ paths:
         - name: skip_lines
           in: query
           description: 'with `format=csv`: how many lines come before the table, empty ones included. Without it, lines above a header that is certain are skipped with a `warning`, if the body would otherwise be refused'
-          schema: {type: integer, minimum: 0}
+          schema: {type: integer, format: int64, minimum: 0}
         - name: charset
           in: query
           description: 'with `format=csv`, `json` or `lines`, and without `envelope`: the body''s encoding, such as `windows-1252` or `shift_jis`. A byte order mark overrules it. Without it, the `charset` of `Content-Type` applies to a body that is neither valid UTF-8 nor UTF-16'

@@ -98,10 +98,10 @@ var (
 	fileName = regexp.MustCompile(`^(deploy|docs|bench|tools|cmd|internal)/[A-Za-z0-9_./-]+$`)
 )
 
-// foreign are names of other programs, of things in the world, and of fields in the server's log.
+// foreign are names of other programs, of the libraries, of things in the world, and of fields in the server's log.
 var foreign = []string{
 	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
-	"restore_time", "restore_index",
+	"restore_time", "restore_index", "commit_each_page",
 }
 
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that
