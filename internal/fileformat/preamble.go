@@ -2,6 +2,7 @@ package fileformat
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -173,7 +174,10 @@ func (s *scanner) warnOfPreamble(start tableStart, first *trial) {
 	columns := first.table.columns
 	if len(columns) == 1 {
 		header := start.likelyHeader()
-		if header > 0 && start.hasFigureBelow(header, guessSeparator(start.lines[header])) {
+		if header == 0 || !start.hasFigureBelow(header, guessSeparator(start.lines[header])) {
+			header = start.evenRowsFrom()
+		}
+		if header > 0 {
 			s.warn(fmt.Sprintf("line %d is taken for the header of a single column; %s",
 				first.table.header, s.headerAdvice(start, header)))
 		}
@@ -181,6 +185,29 @@ func (s *scanner) warnOfPreamble(start tableStart, first *trial) {
 		s.warn(fmt.Sprintf("line %d is taken for the header, although it looks like a label and a value; "+
 			"skip any lines above the header with %s", first.table.header, s.setting("skip_lines", "N")))
 	}
+}
+
+// evenRowsFrom returns the index of the line from which on all have the same several cells, if they are more than one
+// and no fewer than the lines above. Otherwise it returns 0.
+func (t tableStart) evenRowsFrom() (index int) {
+	var separator byte
+	rows, width := 0, 0
+	for i, line := range slices.Backward(t.lines) {
+		if len(bytes.TrimSpace(line)) == 0 {
+			continue
+		}
+		var row table
+		separator = cmp.Or(separator, guessSeparator(line))
+		_, _ = row.split(line, separator) // a line with an error counts with the cells before it
+		if width = cmp.Or(width, len(row.cells)); width < 2 || len(row.cells) != width {
+			break
+		}
+		index, rows = i, rows+1
+	}
+	if rows < max(index, 2) {
+		return 0
+	}
+	return index
 }
 
 func isLabel(name string) bool { return name != "" && name[len(name)-1] == ':' }

@@ -60,6 +60,11 @@ func TestATableThatBeginsInItsFirstLineIsReadFromThere(t *testing.T) {
 		"Title\na;b\n1;2\n":          {rows: `{"Title":"a;b"} {"Title":"1;2"}`, warning: "use --skip-lines 1"},
 		"Account:;Giro\nDay;Payee\n": {rows: `{"Account:":"Day","Giro":"Payee"}`, warning: "--skip-lines N"},
 		"15.03.2026;x\na;b\n":        {rows: `{"15.03.2026":"a","x":"b"}`, warning: "--columns"},
+
+		"Title\na;b\nx;y\n":    {rows: `{"Title":"a;b"} {"Title":"x;y"}`, warning: "use --skip-lines 1"},
+		"Title\na;b:\n1;2\n":   {rows: `{"Title":"a;b:"} {"Title":"1;2"}`, warning: "use --skip-lines 1"},
+		"Title\na;2026\n1;2\n": {rows: `{"Title":"a;2026"} {"Title":"1;2"}`, warning: "use --skip-lines 1"},
+		"Tags\na;b\nc\n":       {rows: `{"Tags":"a;b"} {"Tags":"c"}`},
 	} {
 		want.check(t, input, Options{Format: CSV})
 	}
