@@ -145,7 +145,7 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	var positions []position
 	switch {
 	case x.poll != nil && x.poll.series != nil:
-		x.poll.series.waiting = lp
+		x.poll.series.waiting = append(x.poll.series.waiting, lp)
 	case x.poll != nil:
 		positions = x.poll.positions
 	case x.wait.read.merge != nil:
@@ -227,8 +227,8 @@ func (lp *longPoll) end() bool {
 	if w := lp.wait.read.durable; w != nil {
 		w.leave(l.broker)
 	}
-	if lp.poll != nil && lp.poll.series != nil && lp.poll.series.waiting == lp {
-		lp.poll.series.waiting = nil
+	if lp.poll != nil && lp.poll.series != nil {
+		lp.poll.series.forget(lp)
 	}
 	l.broker.StopTimer(&lp.timer)
 	lp.taker.Cancel()

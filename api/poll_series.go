@@ -2,6 +2,7 @@ package api
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -28,7 +29,7 @@ type pollSeries struct {
 
 	after   string      // the token of the page that partitions are after; empty before the second poll
 	latest  *seriesPage // which the member may or may not have got; may be nil
-	waiting *longPoll
+	waiting []*longPoll // oldest first; all but one have been given up, but the server cannot tell which
 
 	usedAt, idleMax int64
 	timer           broker.Timer
@@ -161,8 +162,15 @@ func (s *pollSeries) hasMessagesIn(p *seriesPartition) bool {
 }
 
 func (s *pollSeries) notify(p *seriesPartition) {
-	if s.waiting != nil && s.hasMessagesIn(p) {
-		s.waiting.wake(false)
+	for n := len(s.waiting); n > 0 && len(s.waiting) > 0 && s.hasMessagesIn(p); n-- { // A poll may wait again.
+		s.waiting[0].wake(false)
+	}
+}
+
+// forget is told of the end of a poll's wait. One for memory may be on another loop, and is not listed.
+func (s *pollSeries) forget(lp *longPoll) {
+	if lp.loop == s.all.loop {
+		s.waiting = slices.DeleteFunc(s.waiting, func(other *longPoll) bool { return other == lp })
 	}
 }
 

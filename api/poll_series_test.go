@@ -128,6 +128,32 @@ func TestSeriesWaits(t *testing.T) {
 	})
 }
 
+// A poll that its member has given up may arrive after the one that repeats it.
+func TestSeriesWakesAPollThatAnotherHasOvertaken(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(4)
+		r, _ := f.beginSeries()
+		request := get(r.path() + "&wait_ms=30000")
+		wanted, response := f.dial()
+		fmt.Fprint(wanted, request)
+		f.awaitWaiting(1)
+		f.onLoops(func(l *loop) {
+			for lp := range l.longPolls.waiting {
+				l.broker.StopTimer(&lp.timer) // so that only a message can end the wait
+			}
+		})
+		late, _ := f.dial()
+		fmt.Fprint(late, request)
+		f.awaitWaiting(2)
+		_ = late.Close()
+		f.awaitWaiting(1)
+		f.put(1, "a")
+		if status, body := answer(t, response, "GET"); status != 200 || !strings.Contains(body, `"count":1,`) {
+			t.Error(status, body)
+		}
+	})
+}
+
 func TestSeriesEnds(t *testing.T) {
 	f := newClusterFixture(t, readsOn(t))
 	f.lead()
