@@ -52,7 +52,7 @@ type Transport struct {
 	idle         map[raft.ServerAddress][]*outbound
 	pipes        map[*pipeline]struct{}
 	dialFailures map[raft.ServerID]int         // how often a node was not found: which of its addresses is next
-	distant      map[raft.ServerID]logPosition // see noteDistant
+	accepted     map[raft.ServerID]singleCalls // see needsPipeline
 }
 
 var (
@@ -69,7 +69,7 @@ func New(o Options) *Transport {
 		pullSlots: make(chan struct{}, pullsMax),
 		open:      make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
 		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
-		distant: make(map[raft.ServerID]logPosition),
+		accepted: make(map[raft.ServerID]singleCalls),
 	}
 	t.peerTable.epoch = time.Now()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -259,8 +259,8 @@ func (t *Transport) appendEntries(
 	}
 	if err == nil {
 		t.acknowledged(id, args.Term, args.Entries, resp, sent)
-		if resp.Success && len(entries) > 0 && time.Since(sent) >= max(distantRoundTrip, 2*t.o.IdleInterval) {
-			t.noteDistant(id, args)
+		if resp.Success && len(entries) > 0 {
+			t.noteAccepted(id, args, time.Since(sent))
 		}
 	}
 	return err

@@ -95,18 +95,36 @@ var ErrUsePipeline = errors.New("raftlog: the follower catches up through a pipe
 // logPosition is the end of what a leader has sent in a term.
 type logPosition struct{ term, index uint64 }
 
-// noteDistant notes that a follower has taken long to accept a single call.
-func (t *Transport) noteDistant(id raft.ServerID, args *raft.AppendEntriesRequest) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.distant[id] = logPosition{args.Term, lastIndex(args.Entries)}
+// singleCalls are those that a follower has accepted in a row, each continuing the one before.
+type singleCalls struct {
+	end     logPosition
+	count   int
+	fastest time.Duration
 }
 
-// needsPipeline reports, once, that args continues such a call, and that more entries follow.
+// noteAccepted notes how long a follower has taken to accept a single call with entries.
+func (t *Transport) noteAccepted(id raft.ServerID, args *raft.AppendEntriesRequest, took time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	calls := t.accepted[id]
+	if calls.end != (logPosition{args.Term, args.PrevLogEntry}) {
+		calls = singleCalls{fastest: took}
+	}
+	end := logPosition{args.Term, lastIndex(args.Entries)}
+	t.accepted[id] = singleCalls{end, calls.count + 1, min(calls.fastest, took)}
+}
+
+// needsPipeline reports, once, that args continues calls that were all slow, and that more entries follow. One slow
+// call proves nothing, and a near follower would lose by it: without new entries, raft is slow to fill a pipeline.
 func (t *Transport) needsPipeline(id raft.ServerID, args *raft.AppendEntriesRequest) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last, is := t.distant[id]
-	delete(t.distant, id)
-	return is && last == logPosition{args.Term, args.PrevLogEntry} && len(args.Entries) == EntriesPerMessageMax
+	calls := t.accepted[id]
+	distant := calls.count > 1 && calls.fastest >= max(distantRoundTrip, 2*t.o.IdleInterval)
+	if !distant || calls.end != (logPosition{args.Term, args.PrevLogEntry}) ||
+		len(args.Entries) < EntriesPerMessageMax {
+		return false
+	}
+	delete(t.accepted, id)
+	return true
 }

@@ -81,12 +81,15 @@ func TestOnlyADistantFollowerCatchesUpThroughAPipeline(t *testing.T) {
 				t.Errorf("request %d: %v, want %v", i, err, want)
 			}
 		}
-		for i := range 3 {
+		const slow = distantRoundTrip
+		for i, delay := range []time.Duration{slow, travel, slow, slow, slow, travel} { // near, with a busy disk
+			a.network.SetDelay(delay, delay)
 			want(i, nil)
 		}
-		a.network.SetDelay(distantRoundTrip, distantRoundTrip)
-		want(3, nil)
-		want(4, ErrUsePipeline)
-		want(4, nil) // so a follower gets on even if no pipeline can be made
+		a.network.SetDelay(slow, slow)
+		want(10, nil)
+		want(11, nil)
+		want(12, ErrUsePipeline)
+		want(12, nil) // so a follower gets on even if no pipeline can be made
 	})
 }
