@@ -15,6 +15,29 @@ type pageResult struct {
 
 func (a *pageAhead) begun() bool { return a.result != nil }
 
+// usable reports whether there is a request to await. It drops one that has given up during an outage while the
+// program worked, because the server may be back.
+func (a *pageAhead) usable() bool {
+	select {
+	case r := <-a.result:
+		a.result <- r
+		if isOutage(r.err) {
+			a.drop()
+		}
+	default:
+	}
+	return a.begun()
+}
+
+// isOutage reports whether a request has ended with err only because its time for retries was over.
+func isOutage(err error) bool {
+	if err == nil {
+		return false
+	}
+	temporary, _ := classify(err)
+	return temporary
+}
+
 // begin calls fetch on another goroutine.
 func (a *pageAhead) begin(ctx context.Context, fetch func(context.Context) (*page, error)) {
 	ctx, cancel := context.WithCancel(ctx)

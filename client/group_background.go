@@ -100,6 +100,11 @@ func (c *committer) takeConfirmed() (offsets []partitionOffset) {
 	return offsets
 }
 
+// failedInOutage reports whether a commit has used up its time for retries.
+func (c *committer) failedInOutage() bool {
+	return c.failed.Load() && isOutage(c.failure) // Only stop changes a failure that is set.
+}
+
 // await returns when all that was added is committed, a commit has failed, or ctx has ended.
 func (c *committer) await(ctx context.Context) {
 	if c.done != nil {

@@ -19,7 +19,7 @@ import (
 
 // script is a server that gives the listed responses to polls, and then lets them wait. It notes polls and commits.
 type script struct {
-	polls  []string                                      // a response, or the code of a refusal
+	polls  []string                                      // a response, the code of a refusal, or "down"
 	commit func(r *http.Request) (*http.Response, error) // by default it succeeds after its linger
 	group  string                                        // its description
 
@@ -72,6 +72,9 @@ func (s *script) serve(r *http.Request) (*http.Response, error) {
 		}
 		response := s.polls[0]
 		s.polls = s.polls[1:]
+		if response == "down" {
+			return respond(503, `{"error":"overloaded"}`)
+		}
 		if !strings.HasPrefix(response, "{") {
 			return respond(409, `{"error":"`+response+`"}`)
 		}
@@ -158,6 +161,25 @@ func TestABackgroundCommitThatFailsInterruptsTheLoop(t *testing.T) {
 		want := append([]string{"0 poll 1 start"}, tt.want...)
 		s.run(t, w.options(), s.consuming(Group{}, 0, tt.busy, tt.busy), want...)
 		w.want(t, tt.warnings...)
+	}
+}
+
+func TestAnOutageDuringALongRecordDoesNotEndTheLoop(t *testing.T) {
+	once := Options{RetryFor: -1}
+	s := &script{polls: []string{scriptedPage(0, 1, `,"page":"A","truncated":true`), "down", scriptedPage(1, 2, "")}}
+	s.run(t, once, s.consuming(Group{ManualCommit: true}, 1000),
+		"0 poll 1 start", "0 poll 1 A", "1000 poll 1 A", "1000 poll 1 start @2")
+
+	for back, last := range map[bool]string{true: "1000 poll 1 A", false: "1000 error (503 overloaded)"} {
+		s = &script{polls: []string{scriptedPage(0, 2, `,"page":"A"`)}}
+		s.commit = func(*http.Request) (*http.Response, error) {
+			if back {
+				s.commit = nil
+			}
+			return respond(503, `{"error":"overloaded"}`)
+		}
+		s.run(t, once, s.consuming(Group{}, 0, 1000),
+			"0 poll 1 start", "100 commit @1 linger_ms=100", "1000 commit @2", last)
 	}
 }
 

@@ -97,6 +97,9 @@ func (m *member) deliverRecord(ctx context.Context, at *progress, r *Record) err
 		return nil
 	}
 	at.handled = next
+	if m.background.failedInOutage() { // That was while the program worked, and the server may be back.
+		return m.commitHandled(ctx)
+	}
 	m.commitSoon(at)
 	return m.lost
 }

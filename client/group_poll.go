@@ -75,7 +75,7 @@ func mayTryAgain(refusedAt time.Time) bool { return time.Since(refusedAt) >= upg
 func (m *member) awaitPage(ctx context.Context) (*page, error) {
 	ctx, cancel := m.background.untilFailure(ctx)
 	defer cancel()
-	if m.series.ahead.begun() {
+	if m.series.ahead.usable() {
 		return m.series.ahead.await(ctx)
 	}
 	m.heartbeats.setGeneration(0)

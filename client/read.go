@@ -70,7 +70,7 @@ type partitionRead struct {
 
 // nextPage turns a refusal from which the read can go on into an empty page.
 func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
-	if r.ahead.begun() {
+	if r.ahead.usable() {
 		p, err = r.ahead.await(ctx)
 	} else {
 		p, err = r.client.fetchPage(ctx, r.request())

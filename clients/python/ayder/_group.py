@@ -208,6 +208,7 @@ class Member(ABC, Generic[T]):
         """Fetches the page behind what is handled and `reached`. After a refusal that is no error, there is none."""
         if self._revoked:
             await self._commit_handled()
+            await self._learn_commits(set(self._revoked))
             message = "the partition has gone to another member"
             self._forget(self._revoked, ServerError(409, {"error": "fenced", "message": message}))
             self._revoked = []
@@ -226,6 +227,13 @@ class Member(ABC, Generic[T]):
             await self._accept(answer.page, answer.whole, reached)
             if answer.page.fields["truncated"]:
                 await self._poll_ahead(reached, limit, 0)
+
+    async def _learn_commits(self, places: set[Place]) -> None:
+        """The program may have committed with `op.commit`. If the request fails, the records count as not committed."""
+        if not places.isdisjoint(self._progress.handled()):
+            with suppress(AyderError):
+                asked = [p for p in await self._describe() if place_of(p) in places]
+                self._progress.confirm({place_of(p): Offset(p["next_offset"] - p["lag"], None) for p in asked})
 
     async def _poll_ahead(self, reached: Offsets, limit: int, wait: float) -> None:
         """It never names a generation that revokes something, since the loop may still use those partitions."""

@@ -357,6 +357,22 @@ class ClientTest(unittest.TestCase):
         self.assertEqual([((r.partition, r.offset), ayder.Message(r.text, key=r.key_text)) for r in got], want)
         self.assertEqual(self.committed("backlog"), 1500)
 
+    def test_a_hand_over_does_not_warn_of_what_an_atomic_write_has_committed(self) -> None:
+        def beat() -> Any:
+            return self.client.request("POST", "/broker/groups/booked/heartbeat", {"member": "b"})
+
+        self.client.create_topic("booked", partitions=2)
+        for partition in (0, 1):
+            self.client.produce("booked", "a", partition=partition)
+        other = {"member": "b", "topics": ["booked"], "session_ms": 300_000}
+        records = self.client.consume("booked", "booked", session=300, auto_commit=False)
+        with ThreadPoolExecutor() as threads, records, self.assertNoLogs("ayder", "WARNING"):
+            self.client.atomic([ayder.op.commit("booked", record) for record in islice(records, 2)])
+            self.client.request("POST", "/broker/groups/booked/join", other)
+            threads.submit(list, records)
+            wait_until(lambda: beat()["assigned"])
+            records.commit()
+
     def test_a_consumed_record_is_like_one_that_is_constructed(self) -> None:
         self.fill("alike", "a", "b")
         record, other = self.client.consume("alike", "alike", until_end=True)

@@ -1,4 +1,5 @@
 import { abortable } from "./abort.js";
+import { UnavailableError } from "./errors.js";
 import type { Member } from "./member.js";
 import type { Progress, Stage } from "./progress.js";
 import type { Call } from "./transport.js";
@@ -67,6 +68,14 @@ export class Committer {
       () => end(() => this.progress.committed(offsets)),
       (error) => end(() => this.#fail(error)),
     );
+  }
+
+  /** Begins again if a commit has used up its time for retries, and tells whether it has. */
+  retryAfterOutage(): boolean {
+    if (!(this.failure?.error instanceof UnavailableError)) return false;
+    this.failure = undefined;
+    this.start(false);
+    return true;
   }
 
   #fail(error: unknown): void {

@@ -1,4 +1,4 @@
-import { hasCode } from "./errors.js";
+import { hasCode, UnavailableError } from "./errors.js";
 import type { Member } from "./member.js";
 import type { Page } from "./page.js";
 import type { Offset, Progress } from "./progress.js";
@@ -45,10 +45,16 @@ export class Poller {
     }
   }
 
-  /** The last page must have revoked nothing, since the poll names its generation. `next` throws any error. */
+  /**
+   * The last page must have revoked nothing, since the poll names its generation. `next` throws any error, but asks
+   * again if the poll has given up in an outage while the program worked: the server may be back.
+   */
   fetchAhead(): void {
-    this.#ahead = this.#poll(0, performance.now());
-    this.#ahead.catch(() => {});
+    const ahead = this.#poll(0, performance.now());
+    this.#ahead = ahead;
+    ahead.catch((error) => {
+      if (error instanceof UnavailableError && this.#ahead === ahead) this.#ahead = undefined;
+    });
   }
 
   /** Forgets the series and what is fetched ahead, and makes a poll that waits throw. */

@@ -5,7 +5,7 @@ import { Ends } from "./ends.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Member } from "./member.js";
 import { longPageLimit, type Polled, Poller, shortPageLimit } from "./poller.js";
-import { type Offset, Progress, type Run } from "./progress.js";
+import { nameOf, type Offset, Progress, type Run, type TopicPartition } from "./progress.js";
 import { resetsOf } from "./resets.js";
 import { cleanupMs } from "./transport.js";
 import { Turns } from "./turns.js";
@@ -95,6 +95,8 @@ export class Reader<T> {
         yield this.batching.take(this.#progress);
         this.#isYielding = false;
         this.#noteHandled();
+        // The server may have come back while the program worked. The check before the next record waits for this.
+        if (this.#committer.retryAfterOutage()) this.#checkedAt = -Infinity;
       }
     } catch (error) {
       if (!this.#isStopped) throw error;
@@ -227,11 +229,21 @@ export class Reader<T> {
     this.#noteHandled(); // A page may have been nothing but gaps.
     if (this.#revoked?.length || this.#commits === "each page" || !this.member.readingOn.isUsable) {
       await this.#commitHandled();
+      await this.#learnCommits(this.#revoked ?? []);
       this.#lose(this.#progress.forget(this.#revoked ?? []), "partitions go to another member");
     } else if (this.#commits === "each batch") this.#committer.start(false);
     this.#beginBatch();
     const page = await this.#poll();
     if (page) await this.#accept(page);
+  }
+
+  /** The program may have committed with `op.commit`. If the request fails, the records count as not committed. */
+  async #learnCommits(partitions: TopicPartition[]): Promise<void> {
+    const names = new Set(partitions.map(nameOf));
+    const isAsked = (place: TopicPartition) => names.has(nameOf(place));
+    if (!this.#progress.uncommitted("yielded").some(isAsked)) return;
+    const offsets = await this.member.groupOffsets(this.stop.signal).catch(() => []);
+    this.#progress.committed(offsets.filter(isAsked).map((at) => ({ ...at, offset: at.committed })));
   }
 
   /** What is left of a page after a full batch waits for more from now on, as if it had only just come. */

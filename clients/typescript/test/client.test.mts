@@ -604,6 +604,41 @@ test("a background commit that fails ends the poll that waits", async () => {
   }
 });
 
+test("an outage during a long record does not end the loop", async () => {
+  const values = await fillPages("outage");
+  for (const verb of ["poll", "commit"]) {
+    let calls = 0;
+    let fail: ((error: Error) => void) | undefined;
+    const answer = (url: URL, send: () => Promise<Response>) => {
+      if (!url.pathname.endsWith(`/${verb}`) || ++calls !== (verb === "poll" ? 2 : 1)) return send();
+      return new Promise<Response>((_, reject) => (fail = reject));
+    };
+    const { own } = watched(answer, { retryForMs: 0 });
+    const got: string[] = [];
+    for await (const { text } of own.consume("outage", `outage-${verb}`, toEnd)) {
+      if (got.push(text) !== 2) continue;
+      while (!fail) await sleep(20);
+      fail(new TypeError("fetch failed"));
+      await sleep(20);
+    }
+    assert.deepEqual([got, await lagOf(`outage-${verb}`)], [values, 0]);
+  }
+});
+
+test("a hand-over does not warn of what an atomic write has committed", async () => {
+  await client.createTopic("booked", { partitions: 2 });
+  for (const partition of [0, 1]) await client.produce("booked", "a", { partition });
+  const { own, warnings } = watched();
+  const records = own.consume("booked", "booked", { member: "ann", autoCommit: false, ...lasting });
+  for (const _ of "ab") await client.atomic([op.commit("booked", (await records.next()).value as StoredRecord)]);
+  await joinAs("bob", "booked");
+  const waiting = records.next();
+  const beat = () => client.request<{ assigned: [] }>("POST", "/broker/groups/booked/heartbeat", { member: "bob" });
+  while ((await beat()).assigned.length === 0) await sleep(20);
+  await records.commit().finally(() => Promise.all([records.return(), waiting]));
+  assert.deepEqual(warnings, []);
+});
+
 test("a background commit that is overtaken is no failure", async () => {
   await fill("passed", ..."abc");
   let fail: (() => void) | undefined;
