@@ -67,6 +67,10 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if x.route.is(safe) {
 		r.Puller = string(x.req.Lookup("ayder-link"))
 	}
+	if x.route.is(registry) {
+		agent := x.req.Lookup("user-agent")
+		r.FromGo = bytes.HasPrefix(agent, []byte("Go-http-client/")) || bytes.HasPrefix(agent, []byte("franz-go"))
+	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	if c.waits {

@@ -75,6 +75,7 @@ type Request struct {
 	Accept, AcceptEncoding, IfNoneMatch []byte
 
 	Puller string // the link that asks for a page, if it says so
+	FromGo bool   // a registry's client has the User-Agent of a Go program
 
 	// For a call that asks other clusters or nodes.
 	Authorization []byte

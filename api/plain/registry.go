@@ -93,6 +93,9 @@ func (r *Request) show(s *engine.Schema, file int, descriptor bool) (shownSchema
 	}
 	f, err := r.SchemaFile(s, file)
 	shown.Text = f.Text
+	if r.FromGo { // Go's parser refuses spelled-out entries, and counts those of a map where that is declared.
+		shown.Text = cmp.Or(f.WithMaps, f.Text)
+	}
 	for theirs, ours := range schemaTypes {
 		if ours == s.Type {
 			shown.Type = theirs

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -172,6 +173,14 @@ func TestRegistryKeepsNumberingsApart(t *testing.T) {
 		GET /subjects/s/versions => 200 [1]
 		GET /subjects/s/versions/latest => 200 "id":1
 		GET /schemas/ids/2/versions => 200 {"subject":"s","version":1}`))
+
+	fromGo := s.Connect(t)
+	fromGo.Header += "User-Agent: Go-http-client/1.1\r\n"
+	r, err := fromGo.Get("/registry/schemas/ids/3")
+	testkit.Must(t, err)
+	if !regexp.MustCompile(`map<int32, int32> x.*message A.*map<int32, int32> y.*message B`).Match(r.Body) {
+		t.Errorf("a Go program gets %s", &r)
+	}
 }
 
 // A token that may only read cannot fill the registry, however many look-ups it makes at once.

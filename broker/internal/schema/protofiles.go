@@ -157,7 +157,10 @@ func protoFileOf(s Schema, n int) (f File, err error) {
 		f.Text = string(s.Text)
 	}
 	if err == nil && f.Text == "" {
-		f.Text, err = protoText(set, n == 0)
+		f.Text, err = protoText(proto.CloneOf(set), n == 0)
+	}
+	if err == nil && n == 0 && strings.Contains(f.Text, "map_entry") {
+		f.WithMaps, err = protoText(set, false)
 	}
 	return f, err
 }

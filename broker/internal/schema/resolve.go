@@ -62,6 +62,7 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 // File is one file of a schema that keeps its references apart.
 type File struct {
 	Text       string
+	WithMaps   string         // of Proto, if Text spells out the entries of maps: the same with map<K, V>
 	Descriptor []byte         // of Proto: a FileDescriptorProto
 	Imports    map[string]int // the numbers of the files that it refers to, but for those that all clients have
 	Set        []byte         // with Text, what makes it a Schema of its own
