@@ -138,6 +138,36 @@ func TestLibrdkafkaIsMadeToAskForOffsetsAgain(t *testing.T) {
 	}
 }
 
+func TestARepeatedHeartbeatWaitsForTheElection(t *testing.T) {
+	t.Parallel()
+	cluster, conn := serveUnaware(t, time.Hour)
+	start := time.Now()
+	cluster.replaced.Store(true)
+	cluster.leaderless.Store(true)
+	cluster.server.broker.LeaderChanged()
+	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: 1, RebalanceTimeoutMillis: none}
+	want(t, "the first", mustAsk[*kmsg.ConsumerGroupHeartbeatResponse](t, conn, req).ErrorCode, notCoordinator)
+
+	req.RebalanceTimeoutMillis = 1000
+	req.SubscribedTopicNames, req.Topics = []string{"t"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	_, err := conn.Write(kafkawire.Encode(req))
+	testkit.Must(t, err)
+	testkit.Must(t, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+	_, err = conn.Read(make([]byte, 1))
+	if stalledSince(start, electionWaitMax) {
+		return
+	}
+	if !os.IsTimeout(err) {
+		t.Fatalf("the second was not held: %v", err)
+	}
+	testkit.Must(t, conn.SetReadDeadline(time.Now().Add(testkit.HangGuard)))
+	cluster.leaderless.Store(false)
+	cluster.server.broker.LeaderChanged()
+	resp, err := kafkawire.Receive[*kmsg.ConsumerGroupHeartbeatResponse](conn, req)
+	testkit.Must(t, err)
+	want(t, "the second", resp.ErrorCode, notCoordinator)
+}
+
 func TestFranzGoGetsNoMetadataWithoutALeader(t *testing.T) {
 	t.Parallel()
 	for software, unanswered := range map[string]bool{"kgo": true, "librdkafka": false} {

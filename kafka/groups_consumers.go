@@ -19,6 +19,11 @@ var (
 )
 
 func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) {
+	// librdkafka repeats a refused heartbeat in full, at the group's pace, until it has found the next leader. Each
+	// refusal doubles a delay which each commit starts again, so after about ten it may never send another.
+	if isFullRequest(req) {
+		c.awaitElection()
+	}
 	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.Prefix()}
 	result := heartbeatResult{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
 	var update *subscriptionUpdate
