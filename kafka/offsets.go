@@ -162,12 +162,16 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 			case len(metadata) > broker.MetadataBytesMax:
 				err = errMetadata
 			}
-			if err == nil && asked.Offset >= 0 {
+			offset, counts := uint64(0), asked.Offset >= 0 // some clients commit -1 for what they have not read yet
+			if err == nil && counts {
 				err = c.checkProgress(req, p, asked)
 			}
+			if err == nil && counts {
+				offset, err = c.offsetInThisLog(req, p, asked)
+			}
 			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)
-			if err == nil && asked.Offset >= 0 { // some clients commit -1 for what they have not read yet
-				offsets[p] = broker.Committed{Offset: uint64(asked.Offset), Metadata: metadata}
+			if err == nil && counts {
+				offsets[p] = broker.Committed{Offset: offset, Metadata: metadata}
 				codes[&results[i].ErrorCode] = p
 			}
 		}

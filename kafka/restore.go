@@ -81,6 +81,21 @@ func (c *call) checkProgress(
 	return c.afterSave(req.Group, errUnknownMember)
 }
 
+// offsetInThisLog lowers a member's commit to where the log has ended its epoch, if the log lacks that epoch: a
+// directory was copied back. The member itself goes back at its next fetch, but whoever got the partition before that
+// would skip.
+func (c *call) offsetInThisLog(
+	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
+) (uint64, error) {
+	epochs, offset := epochsOfRecords(c.server.broker.NumberedEpochs(), p), uint64(asked.Offset)
+	later := epochs.after(asked.LeaderEpoch, nil)
+	if req.Generation < 0 || later == 0 || later == len(epochs.log) || epochs.number(later-1) == asked.LeaderEpoch {
+		return offset, nil
+	}
+	end, err := c.ForkOffset(p, epochs.log[later].Start())
+	return min(offset, end), err
+}
+
 // crosses reports whether a commit would be the group's first beyond a fork.
 func (c *call) crosses(at broker.Fork, group string, p *engine.Partition, offset uint64) (bool, error) {
 	end, err := c.ForkOffset(p, at)

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -188,6 +189,40 @@ func TestAConsumerBeyondTheEndOfACopiedDirectoryIsFenced(t *testing.T) {
 	want(t, "a fetch before any write", p.fetchInEpoch(epoch, 2).ErrorCode, fencedLeaderEpoch)
 	want(t, "one in the new epoch", p.fetchInEpoch(p.leaderEpoch(), 2).ErrorCode, offsetOutOfRange)
 	p.wantEpochEnd("the end", epoch, epoch, 1)
+}
+
+// A member commits before it gives up a partition, which may be before its first fetch from the copy.
+func TestACommitOfALostEpochCountsUpToTheCopysEnd(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	m, err := p.enter(600_000)
+	testkit.Must(t, err)
+	kept := p.leaderEpoch()
+	testkit.Must(t, s.Kill())
+	s.Pass(time.Minute) // The numbers of epochs follow the clock, so those in between are free.
+	s.Start()
+	p = dial(t, s.kafka)
+	p.wantOffset("a write to the copy", values("b", "c", "d"), 1)
+	now := p.leaderEpoch()
+	commit := func(offset int64, epoch int32) string {
+		at := kmsg.OffsetCommitRequestTopicPartition{Offset: offset, LeaderEpoch: epoch}
+		got := ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
+			Version: 7, Group: "g", MemberID: m.MemberID, Generation: m.Generation,
+			Topics: []kmsg.OffsetCommitRequestTopic{
+				{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{at}},
+			},
+		})
+		want(t, "a commit", got.Topics[0].Partitions[0].ErrorCode, 0)
+		stored, _, _ := strings.Cut(p.commitAndEpoch("g"), " ")
+		return stored
+	}
+	want(t, "after a commit of a lost epoch", commit(3, now-1), "1")
+	want(t, "of an earlier one that is kept", commit(2, kept), "2")
+	want(t, "of the present one", commit(3, now), "3")
+	want(t, "of none", commit(4, -1), "4")
 }
 
 func TestRecordsThatAreGoneFromAnEpochsEndAreNoTruncation(t *testing.T) {
