@@ -115,8 +115,7 @@ func TestConsumeCommandCommitsWhatIsWrittenWhileItsOutputBlocks(t *testing.T) {
 	c := newConsuming(t, 1, 0)
 	clitest.Must(t, c.addr, strings.Repeat(strings.Repeat("x", 999)+"\n", 100), "produce", "t")
 	for _, flags := range []string{"--commit", "--join", "--commit --commit-each-page", "--join --commit-each-page"} {
-		t.Run(flags, func(t *testing.T) {
-			t.Parallel()
+		t.Run(flags, func(t *testing.T) { // A parallel one could wait for its turn until c.ctx has ended.
 			group := "--group=g" + strings.ReplaceAll(flags, " ", "")
 			isAt := func(lines int) bool {
 				next := clitest.Must(t, c.addr, "", "consume", "t", group, "--limit=1", "--format=%o")
