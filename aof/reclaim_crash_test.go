@@ -53,14 +53,19 @@ func TestReclaimCrashNotices(t *testing.T) {
 		t.Skip("needs hundreds of seeds")
 	}
 	t.Parallel()
-	for what, bug := range map[string]func(*crashRun){
-		"a file that gets its name before it is durable":    func(r *crashRun) { r.tune = skipRewriteSync },
-		"segments removed before the one that has the rest": func(r *crashRun) { r.tune = removeFirst },
-		"segments rewritten that a restart needs":           func(r *crashRun) { r.rewriteAll = true },
+	const seeds = 4 * crashSeedsMin
+	for what, bug := range map[string]struct {
+		plant func(*crashRun)
+		first uint64 // where the search begins; if it takes long, put the seed that it logs here
+	}{
+		"a file that gets its name before it is durable":    {func(r *crashRun) { r.tune = skipRewriteSync }, 0},
+		"segments removed before the one that has the rest": {func(r *crashRun) { r.tune = removeFirst }, 924},
+		"segments rewritten that a restart needs":           {func(r *crashRun) { r.rewriteAll = true }, 0},
 	} {
 		noticed := false
-		for seed := uint64(0); seed < 4*crashSeedsMin && !noticed; seed++ {
-			err := runCrashOf(seed, nil, func(r *crashRun) { reclaiming(r); bug(r) })
+		for i := uint64(0); i < seeds && !noticed; i++ {
+			seed := (bug.first + i) % seeds
+			err := runCrashOf(seed, nil, func(r *crashRun) { reclaiming(r); bug.plant(r) })
 			if noticed = err != nil; noticed {
 				t.Logf("%s: noticed with seed %d: %v", what, seed, err)
 			}
