@@ -2,13 +2,13 @@
 # Budgets are seconds of CPU time with a warm build cache. Two cores have 1,800 in a quarter of an hour, but tests also
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
-regular lint 50
-regular build 40
 regular test 200
-regular slow 520
+regular slow 480
 regular race 340
 regular checkers 110
 regular compat 40
+regular build 40
+regular lint 50
 
 extra modules 60
 extra manual 100
@@ -39,6 +39,15 @@ release fuzz 900
 readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual|together)|tools/(damagetest|streams))$'
 readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
+# fill_caches does ahead of time what the steps race, build and lint would have to compile and to analyze. .ci/run gives
+# it the time in which tests wait, and ends it before the step lint. Nothing depends on its result, and it may be ended
+# at any moment, so it must write nothing into the tree.
+fill_caches() {
+	go list -export -deps -test -race -tags invariants ./{aof,api,broker,engine,kafka,raftlog,test/integration}
+	CGO_ENABLED=0 go list -export -deps -tags giouring ./cmd/ayder
+	make --keep-going cross lint
+}
+
 # client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
 # languages goes without: on any other, an installation that fails is a fault.
 client_tools() {
@@ -56,11 +65,15 @@ step_lint() {
 # What is released has giouring, which the other steps do without.
 step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring && make cross; }
 
-# This is README's command. Results come from go's cache where nothing that a test has read has changed.
-step_test() { AYDER_TEST_LOOPS=1 go_test test ./...; }
+# This is README's command, without the checks of vet, which the step lint has. Results come from go's cache where
+# nothing that a test has read has changed.
+step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
-# The slow tests run once, where they find most: with invariants and four loops.
-step_slow() { AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants; }
+# The slow tests run once, where they find most: with invariants and four loops. Two of them are the step checkers.
+step_slow() {
+	local left_out='/soak TestSoak$|/histcheck TestThreeNodes$'
+	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
+}
 
 step_race() { raced -skip "$(exactly "$(resting_tests)")"; }
 
@@ -191,22 +204,24 @@ tests_named() {
 	all_tests -run "$1" $packages
 }
 
-# slow_tests NAME FLAG... runs only the tests that a plain go test skips as slow.
+# slow_tests NAME FLAG... runs only the tests that a plain go test skips as slow. The two longest packages start
+# first, because the others would end long before them.
 slow_tests() {
 	local slow
 	slow=$(slow_names) || return
 	# shellcheck disable=SC2046
 	AYDER_TEST_ALL=1 go_test "$@" -vet=off -run "$(exactly "$slow")" -skip "$own_step_tests" \
-		$(slow_skips | cut -d' ' -f1 | sort -u)
+		ayder/test/{integration,e2e} $(slow_skips | cut -d' ' -f1 | sort -u)
 }
 
-# slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test.
+# slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test, except
+# for the lines that match a caller's left_out.
 slow_skips() {
 	if [ ! -s "$scratch/test.json" ]; then
 		step_test >&2 || return
 	fi
 	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
-		awk -v own="$own_step_packages" '$1 !~ own'
+		awk -v own="$own_step_packages" -v out="${left_out:-^$}" '$1 !~ own && $0 !~ out'
 }
 
 slow_names() {
