@@ -26,7 +26,7 @@ type lossReport struct {
 
 func newLossReport(checkpoint uint64, payload []byte) (*lossReport, error) {
 	// The server's settings are not known here, so no idempotency key is forgotten: its next start does that.
-	e, err := restoreEngine(engine.Config{IdemWindowMs: 1 << 60, IdemKeysMax: engine.IdemKeysTotalMax}, payload)
+	e, err := restoreEngine(engine.Config{IdemWindowMs: 1 << 60, IdemBytesMax: 1 << 60}, payload)
 	return &lossReport{state: engine.NewSalvager(e), after: checkpoint}, err
 }
 

@@ -87,7 +87,7 @@ func (s *Shard) finish(f *record.Frame) {
 	s.dropDeleted()
 	s.keys.sweep(s.timeMs)
 	if s.number == CatalogueShard {
-		s.engine.requestKeys.sweep(s.timeMs)
+		s.engine.requestKeys.sweep()
 	}
 }
 

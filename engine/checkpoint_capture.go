@@ -157,9 +157,7 @@ func (p *Partition) capture() captured {
 			c.groups = append(c.groups, capturedGroup{name, g.metadata, g.committed})
 		}
 	}
-	if p.window != nil {
-		c.keys = p.window.Snapshot()
-	}
+	c.keys = p.owner.keys.windows.Snapshot(&p.window)
 	if p.index != nil {
 		c.index = new(p.index.capture())
 	}

@@ -37,6 +37,7 @@ func (e *Engine) Restore(payload []byte) error {
 	for _, s := range e.shards {
 		s.dropDeleted()
 	}
+	e.keyBudget.NoteRestored()
 	return checkEnd(&d)
 }
 
@@ -224,7 +225,7 @@ func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
 	if keys == 0 {
 		return nil
 	}
-	p.openWindow().Reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
+	p.owner.keys.windows.Reserve(&p.window, int(keys))
 	offset := uint64(0)
 	timeMs := uint64(0)
 	next := p.next.Load()

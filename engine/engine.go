@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"sync/atomic"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -18,12 +19,13 @@ func IsInternal(s record.Stream) bool { return s.Topic == internalTopic }
 
 // Config configures an engine; a zero field means its default.
 //
-// IdemWindowMs and IdemKeysMax decide which keys are remembered, so replicas must agree on them. The other fields only
-// bound what is accepted.
+// IdemWindowMs, IdemKeysMax and IdemBytesMax decide which keys are remembered, so replicas should agree on them. The
+// other fields only bound what is accepted.
 type Config struct {
 	Shards        int    // parts that one loop each owns, 1 if zero, at most ShardsMax
 	IdemWindowMs  uint64 // how long an idempotency key is remembered
-	IdemKeysMax   int    // idempotency keys remembered per partition, the newest ones
+	IdemKeysMax   int    // idempotency keys remembered per partition, the newest ones; no limit if zero
+	IdemBytesMax  int64  // memory of all idempotency keys together, beyond which the oldest go
 	TopicsMax     int    // topics
 	PartitionsMax int    // partitions of all topics together
 
@@ -48,7 +50,8 @@ func DefaultConfig() (c Config) {
 func (c *Config) setDefaults() {
 	c.IdemWindowMs = cmp.Or(c.IdemWindowMs, idemWindowDefaultMs)
 	c.Shards = min(cmp.Or(max(c.Shards, 0), 1), ShardsMax)
-	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysDefault), IdemKeysTotalMax)
+	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysTotalMax), idemKeysTotalMax)
+	c.IdemBytesMax = cmp.Or(max(c.IdemBytesMax, 0), idemBytesDefault)
 	c.TopicsMax = min(cmp.Or(max(c.TopicsMax, 0), topicsDefault), topicsTotalMax)
 	c.RocketBytesMax = cmp.Or(max(c.RocketBytesMax, 0), rocketTotalDefault)
 	c.JobBytesMax = cmp.Or(max(c.JobBytesMax, 0), jobBytesDefault)
@@ -74,6 +77,7 @@ type Engine struct {
 	subjects    Subjects
 	definitions definitions
 	requestKeys RequestKeys
+	keyBudget   *dedupe.Budget
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts
@@ -101,6 +105,7 @@ func New(c Config) *Engine {
 	e.memberships.engine = e
 	e.pipelines.engine = e
 	e.requestKeys.engine = e
+	e.keyBudget = newKeyBudget(&c)
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {
 		e.shards = append(e.shards, newShard(e, i))

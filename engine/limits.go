@@ -19,13 +19,13 @@ const (
 	topicIDMax          = 1 << 26   // topics that a log may ever have had
 	topicsTotalMax      = 1_000_000 // what Config.TopicsMax may at most allow
 	partitionsTotalMax  = 4_000_000 // what Config.PartitionsMax may at most allow
-	IdemKeysTotalMax    = 1 << 28   // what Config.IdemKeysMax may at most allow
+	idemKeysTotalMax    = 1 << 28   // what Config.IdemKeysMax may at most allow
 	topicsDefault       = 100_000   // topics
 	partitionsDefault   = 1_000_000 // partitions of all topics together: 128 MiB of heap when all are empty
-	idemKeysDefault     = 1_000_000 // idempotency keys remembered per partition: 57 MB of heap when full
+	idemBytesDefault    = 2 << 30   // memory of all idempotency keys: 26 million
 	idemWindowDefaultMs = 3_600_000 // how long a key is remembered: one hour
 	idemPrefixBytes     = 4         // the count before an idempotency key in a record
-	sweepKeysMax        = 256       // expired keys taken out of one idle window per applied frame
+	sweepKeysMax        = 256       // keys that are too old or too many, dropped per applied frame
 	sweepsMax           = 64        // such sweeps in one call of ExpireIdempotencyKeys
 	rocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together

@@ -31,7 +31,7 @@ type Partition struct {
 	asOf   atomic.Uint64 // index of the last frame that changed this partition; as floor
 	skipTo uint64        // asOf when the partition was created or restored: replay leaves frames up to here out
 	groups map[string]*group
-	window *dedupe.Window
+	window dedupe.Handle
 	rocket *rocket           // nil: the messages are in the log. Set before anybody else knows the partition
 	queues map[string]*Queue // the topic's queue groups; only in partition 0
 

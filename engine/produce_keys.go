@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 
 	"ayder/engine/internal/dedupe"
@@ -15,13 +14,12 @@ import (
 type idempotencyKeys struct {
 	shard *Shard
 
-	// mu is held while the owner changes pending or a window, and while another loop looks for a first attempt,
-	// as after a topic has grown. Sending each such write here to ask would end pipelining.
+	// mu is held while the owner changes pending or adds to a window, and while another loop looks for a first
+	// attempt, as after a topic has grown. Sending each such write here to ask would end pipelining.
 	mu sync.Mutex
 
 	pending map[pendingKey]pendingProduce
-	windows []*Partition // the partitions that remember keys, in no particular order
-	sweepAt int          // the one in windows to sweep next
+	windows *dedupe.Set
 	encoded [idemPrefixBytes + idemKeyBytesMax]byte
 }
 
@@ -43,11 +41,8 @@ func (ks *idempotencyKeys) find(p *Partition, h dedupe.Hash, nowMs uint64) (Appe
 	if f, ok := ks.pending[pendingKey{p.stream, h}]; ok {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
 	}
-	if p.window == nil {
-		return Append{}, false
-	}
-	k := p.window.Lookup(h, nowMs, ks.shard.engine.config.IdemWindowMs)
-	if k == nil {
+	k, ok := ks.windows.Lookup(&p.window, h, nowMs)
+	if !ok {
 		return Append{}, false
 	}
 	return Append{Offset: k.First, Count: k.Count, Duplicate: true}, true
@@ -114,24 +109,13 @@ func (p *Partition) addToWindow(keys []dedupe.Entry) {
 	if len(keys) == 0 {
 		return
 	}
-	ks, config := &p.owner.keys, &p.owner.engine.config
+	ks := &p.owner.keys
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
-	w := p.openWindow()
-	w.Prefetch(keys)
 	for _, k := range keys {
 		delete(ks.pending, pendingKey{p.stream, k.Hash})
-		w.Put(k, config.IdemWindowMs, config.IdemKeysMax)
 	}
-}
-
-// openWindow returns the partition's window, made if need be.
-func (p *Partition) openWindow() *dedupe.Window {
-	if p.window == nil {
-		p.window = &dedupe.Window{}
-		p.owner.keys.windows = append(p.owner.keys.windows, p)
-	}
-	return p.window
+	ks.windows.Put(&p.window, p, keys)
 }
 
 // ExpireIdempotencyKeys frees some keys that have expired at nowMs, without a frame. No later frame may have an earlier
@@ -140,35 +124,19 @@ func (s *Shard) ExpireIdempotencyKeys(nowMs uint64) {
 	for range sweepsMax {
 		s.keys.sweep(nowMs)
 		if s.number == CatalogueShard {
-			s.engine.requestKeys.sweep(nowMs)
+			s.engine.requestKeys.sweep()
 		}
 	}
 }
 
-// sweep takes expired keys out of one window after the other, so that partitions which nobody writes to
-// give their memory back too.
+// sweep drops some keys that have expired or exceed the budget, so that partitions which nobody writes to give their
+// memory back too.
 func (ks *idempotencyKeys) sweep(nowMs uint64) {
-	if len(ks.windows) == 0 {
-		return
+	ks.shard.engine.keyBudget.Trim(nowMs, sweepKeysMax)
+	for _, c := range ks.shard.captures {
+		nowMs = min(nowMs, c.timeMs) // it may not have reached the partition yet
 	}
-	if ks.sweepAt >= len(ks.windows) {
-		ks.sweepAt = 0
-	}
-	p := ks.windows[ks.sweepAt]
-	p.beforeChange()
-	ks.mu.Lock()
-	defer ks.mu.Unlock()
-	if p.window.Expire(nowMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
-		return // more of the same in the next frame
-	}
-	if p.window.Len() == 0 {
-		p.window = nil
-		last := len(ks.windows) - 1
-		ks.windows[ks.sweepAt], ks.windows[last] = ks.windows[last], nil
-		ks.windows = ks.windows[:last]
-		return
-	}
-	ks.sweepAt++
+	ks.windows.Expire(nowMs, sweepKeysMax)
 }
 
 func (ks *idempotencyKeys) rollback() {
@@ -178,7 +146,7 @@ func (ks *idempotencyKeys) rollback() {
 }
 
 func (ks *idempotencyKeys) dropDeleted() {
-	ks.windows = slices.DeleteFunc(ks.windows, func(p *Partition) bool { return p.DeletedAt() != 0 })
+	ks.windows.DropDeleted()
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	maps.DeleteFunc(ks.pending, func(k pendingKey, _ pendingProduce) bool {

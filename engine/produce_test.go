@@ -325,15 +325,15 @@ func TestIdleWindowIsGivenBack(t *testing.T) {
 	w.commit()
 	w.later(1000)
 	// Nobody writes to p any more, and the traffic of another partition frees its window nonetheless.
-	for i := 0; p.window != nil; i++ {
+	for i := 0; !p.owner.keys.windows.Empty(&p.window); i++ {
 		if i > 100 {
-			t.Fatalf("%d keys left after %d frames", p.window.Len(), i)
+			t.Fatalf("%d keys left after %d frames", p.owner.keys.windows.Keys(), i)
 		}
 		w.produce(other, "tick", "")
 		w.commit()
 	}
-	if len(w.e.Shard(0).keys.windows) != 0 {
-		t.Fatal("an empty window is still swept")
+	if w.e.IdempotencyKeyBytes() != 0 {
+		t.Fatal("an empty window still counts")
 	}
 	w.must(p, "", string(rune(0x4e00)), Append{Offset: 5000, Count: 1})
 	w.commit()
@@ -346,11 +346,11 @@ func TestWindowIsGivenBackWithoutFrames(t *testing.T) {
 	w.must(p, "", "key", Append{Count: 1})
 	w.commit()
 	shard.ExpireIdempotencyKeys(shard.timeMs + 999)
-	if p.window == nil {
+	if shard.keys.windows.Empty(&p.window) {
 		t.Fatal("a key is forgotten early")
 	}
 	shard.ExpireIdempotencyKeys(shard.timeMs + 1000)
-	if p.window != nil {
+	if !shard.keys.windows.Empty(&p.window) {
 		t.Fatal("an expired key is kept")
 	}
 }

@@ -23,7 +23,7 @@ var requestKeyKind = stateKind{
 const requestKeysTag = 42
 
 // RequestKeys are the idempotency keys of atomic requests, which need not name any partition. Each prefix of tokens has
-// a window like a partition's, so no tenant can use or push out another's keys. They belong to the catalogue's shard.
+// a window like a partition's, so no tenant can use another's keys. They belong to the catalogue's shard.
 //
 //	SectionRequestKey  size varint | prefix | key, to the end
 type RequestKeys struct {
@@ -38,7 +38,7 @@ type RequestKeys struct {
 // requestWindow has the index of a key's frame in Entry.First.
 type requestWindow struct {
 	prefix string
-	dedupe.Window
+	window dedupe.Handle
 }
 
 type pendingRequest struct {
@@ -67,7 +67,7 @@ func (ks *RequestKeys) Find(b *record.Batch, prefix string, key []byte) (index u
 // Stored returns the index of the applied frame that has a key, or 0.
 func (ks *RequestKeys) Stored(prefix string, key []byte, nowMs uint64) uint64 {
 	if i, found := ks.search(prefix); found {
-		if k := ks.windows[i].Lookup(dedupe.Sum(key), nowMs, ks.engine.config.IdemWindowMs); k != nil {
+		if k, ok := ks.set().Lookup(&ks.windows[i].window, dedupe.Sum(key), nowMs); ok {
 			return k.First
 		}
 	}
@@ -94,18 +94,18 @@ func (ks *RequestKeys) put(prefix string, k dedupe.Entry) {
 	if !found {
 		ks.windows = slices.Insert(ks.windows, i, &requestWindow{prefix: prefix})
 	}
-	ks.windows[i].Put(k, ks.engine.config.IdemWindowMs, ks.engine.config.IdemKeysMax)
+	ks.set().Put(&ks.windows[i].window, nil, []dedupe.Entry{k})
 }
 
-// sweep takes expired keys out of one window after the other.
-func (ks *RequestKeys) sweep(nowMs uint64) {
+func (ks *RequestKeys) set() *dedupe.Set { return ks.engine.keyBudget.Set(CatalogueShard) }
+
+// sweep forgets one prefix after the other, if it has no keys left.
+func (ks *RequestKeys) sweep() {
 	if len(ks.windows) == 0 {
 		return
 	}
 	ks.sweepAt = (ks.sweepAt + 1) % len(ks.windows)
-	w := ks.windows[ks.sweepAt]
-	w.Expire(nowMs, ks.engine.config.IdemWindowMs, sweepKeysMax)
-	if w.Len() == 0 {
+	if ks.set().Empty(&ks.windows[ks.sweepAt].window) {
 		ks.windows = slices.Delete(ks.windows, ks.sweepAt, ks.sweepAt+1)
 	}
 }
@@ -141,7 +141,7 @@ func captureRequestKeys(c *Capture) encoder {
 	prefixes := make([]string, len(ks.windows))
 	snapshots := make([]dedupe.Snapshot, len(ks.windows))
 	for i, w := range ks.windows {
-		prefixes[i], snapshots[i] = w.prefix, w.Snapshot()
+		prefixes[i], snapshots[i] = w.prefix, ks.set().Snapshot(&w.window)
 	}
 	return func(dst []byte) []byte {
 		dst = appendUvarints(dst, asOf)

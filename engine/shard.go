@@ -40,7 +40,7 @@ type Shard struct {
 
 func newShard(e *Engine, number int) *Shard {
 	s := &Shard{engine: e, number: number}
-	s.keys = idempotencyKeys{shard: s, pending: map[pendingKey]pendingProduce{}}
+	s.keys = idempotencyKeys{shard: s, pending: map[pendingKey]pendingProduce{}, windows: e.keyBudget.Set(number)}
 	s.offsets = Offsets{shard: s, pending: map[*group]pendingCommit{}}
 	s.floors = Floors{shard: s, pending: map[*Partition]pendingFloor{}, excesses: map[*Partition]excess{}}
 	s.rockets = Rockets{shard: s, open: map[*Partition]struct{}{}}

@@ -42,11 +42,11 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 		t.Fatal("it is still there")
 	}
 	for i := range 3 {
-		if s := w.e.Shard(i); len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
+		if s := w.e.Shard(i); s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
 			w.come(w.frame(len(w.frames))) // every shard looks at its next frame
 			s.finish(&record.Frame{})
-			if len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
-				t.Fatalf("shard %d keeps %d windows, %d keys", i, len(s.keys.windows), len(s.keys.pending))
+			if s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
+				t.Fatalf("shard %d keeps %d keys, and %d in flight", i, s.keys.windows.Keys(), len(s.keys.pending))
 			}
 		}
 	}
@@ -113,9 +113,9 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 			for i := range 2 {
 				s := w.e.Shard(i)
 				s.finish(&record.Frame{})
-				if len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
+				if s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
 					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits",
-						i, len(s.keys.windows), len(s.keys.pending), len(s.offsets.pending))
+						i, s.keys.windows.Keys(), len(s.keys.pending), len(s.offsets.pending))
 				}
 			}
 			for _, shards := range []int{1, 3} {

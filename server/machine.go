@@ -101,5 +101,5 @@ func logSizes(c *config.Config, logger *slog.Logger) {
 	logger.Info("sizes", "memory", size(c.MemoryLimit>>20<<20), "heap", size(c.HeapBytes()),
 		"segment", size(c.SegmentBytes), "tail", size(c.TailBytes), "body", size(c.BodyBytesMax),
 		"uploads", size(c.UploadBytes), "rocket", size(c.RocketBytes), "idempotency_keys", c.IdempotencyKeys,
-		"conns", c.ConnsMax)
+		"idempotency_bytes", size(c.IdempotencyBytes), "conns", c.ConnsMax)
 }

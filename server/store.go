@@ -75,7 +75,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blockPool{memory: c.Budget()}, MemoryFull: st.memoryFull,
-		JobBytesMax: c.JobBytes(),
+		JobBytesMax: c.JobBytes(), IdemBytesMax: c.IdempotencyBytes,
 	})
 	var err error
 	if st.installed, err = prepareDir(o); err != nil {

@@ -49,14 +49,14 @@ func (c *Config) Fit(m Machine) {
 	adapt(c, "upload-bytes", &c.UploadBytes, int64(b.Share(int(c.UploadBytes))))
 	adapt(c, "output-bytes", &c.OutputBytesMax, max(b.Share(c.OutputBytesMax), outputBytesFloor))
 	adapt(c, "conns", &c.ConnsMax, b.Share(c.ConnsMax))
-	if !c.HAEnabled { // the nodes of a cluster must remember the same keys
-		adapt(c, "idempotency-keys", &c.IdempotencyKeys, b.Share(c.IdempotencyKeys))
-	}
 	switch {
 	case b.Small():
 		adapt(c, "rocket-bytes", &c.RocketBytes, eighth)
 	case b > 0:
 		adapt(c, "rocket-bytes", &c.RocketBytes, min(c.RocketBytes, int64(b)/4/mib*mib))
+	}
+	if b > 0 { // less than half of what clients may store, so that keys alone never fill the memory
+		adapt(c, "idempotency-bytes", &c.IdempotencyBytes, c.HeapBytes()/4/mib*mib)
 	}
 }
 

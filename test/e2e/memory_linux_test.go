@@ -292,7 +292,6 @@ var hoards = []struct{ name, method, target, body, undo string }{
 	{"keys", "PUT", "/kv/ns/%d" + longName, "v", "/kv/ns/%d" + longName},
 	{"topics", "POST", "/broker/topics", `{"name":"t%d","partitions":64}`, "/broker/topics/t%d"},
 	{"streams", "PUT", "/v1/stream/%d" + longName, "", "/v1/stream/%d" + longName},
-	{"idempotency keys", "POST", "/broker/topics/t/produce?idempotency_key=%d", "v", ""},
 	{"rocket topics", "POST", "/broker/topics/t%d/produce", strings.Repeat("v", 60_000), "/broker/topics/t%d"},
 }
 

@@ -99,8 +99,8 @@ func (t *table) remove(h Hash, seq uint64) {
 	} else if i := exact(t.old, slot); i >= 0 {
 		t.old[i] = tombstone
 	}
-	if t.old == nil && len(t.slots) > slotsMin && t.used*8 < len(t.slots) {
-		t.resize(len(t.slots) / 4)
+	if t.old == nil && len(t.slots) > slotsMin && t.used*4 < len(t.slots) {
+		t.resize(len(t.slots) / 2)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package dedupe remembers the recent idempotency keys of a partition, in little memory and without pauses.
+// Package dedupe remembers the recent idempotency keys of partitions, in limited memory and without pauses.
 package dedupe
 
 import (
@@ -47,12 +47,12 @@ func Expired(timeMs, now, windowMs uint64) bool { return now > timeMs && now-tim
 //	 ↑ head                                     ↑ tail
 //	table of slots, 8 bytes each, open addressing: where in the deque a hash is (table.go)
 //
-// Both grow incrementally, so no produce waits for megabytes to be copied: the deque grows by a chunk, and the table
+// Both grow and shrink in steps, so no produce waits for megabytes to be copied: the deque by a chunk, and the table
 // migrates its slots a few at a time.
 //
 // A key is forgotten when it is older than the window, by the current frame's time, or is no longer among the newest
 // that Put is told to keep. Expired entries are removed lazily over later frames. Every reader compares times, so the
-// lag is invisible, and what a checkpoint holds depends only on the log.
+// lag is invisible, and what a checkpoint holds depends only on the log, unless a Budget drops keys.
 type Window struct {
 	keys  keyDeque
 	table table
@@ -88,7 +88,7 @@ func (w *Window) Put(k Entry, windowMs uint64, most int) {
 // Expire drops up to n entries that have expired at now and returns how many did.
 func (w *Window) Expire(now, windowMs uint64, n int) int {
 	for i := range n {
-		if w.keys.len() == 0 || !Expired(w.keys.at(w.keys.head).TimeMs, now, windowMs) {
+		if w.keys.len() == 0 || !Expired(w.oldestMs(), now, windowMs) {
 			return i
 		}
 		w.drop()
@@ -100,6 +100,9 @@ func (w *Window) drop() {
 	w.table.remove(w.keys.at(w.keys.head).Hash, w.keys.head)
 	w.keys.pop()
 }
+
+// oldestMs is the time of the oldest entry, which must exist.
+func (w *Window) oldestMs() uint64 { return w.keys.at(w.keys.head).TimeMs }
 
 // Len returns the number of entries, including expired ones that were not dropped yet.
 func (w *Window) Len() int { return w.keys.len() }
@@ -117,7 +120,7 @@ type Snapshot struct{ keys keyDeque }
 func (w *Window) Snapshot() Snapshot {
 	q := &w.keys
 	q.shared = q.tail
-	return Snapshot{keyDeque{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks)}}
+	return Snapshot{keyDeque{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks), doublings: q.doublings}}
 }
 
 // Unexpired returns s without the entries that have expired at now.

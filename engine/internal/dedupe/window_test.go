@@ -115,8 +115,6 @@ func TestSequenceNumbersPass32Bits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	w := &Window{}
 	w.keys.head, w.keys.tail = 1<<32-5000, 1<<32-5000
-	w.keys.tail &^= chunkKeys - 1
-	w.keys.head = w.keys.tail
 	for i := range uint64(12_000) {
 		w.Put(Entry{Hash: spreadHash(rng, 1<<40), First: i, TimeMs: i, Count: 1}, 1<<40, 2000)
 		if i%97 == 0 {

@@ -1,0 +1,148 @@
+package dedupe
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// What counts against a Budget. These are fixed prices and not the sizes of allocations, so that a key which is added
+// pushes out about one other, and not thousands when a table doubles. The heap holds about four fifths of their sum,
+// and at worst a third more than it.
+const (
+	KeyBytes    = 80
+	WindowBytes = 640
+)
+
+// dropsPerPut bounds the keys that are dropped for each key that is added. It is more than a new window takes.
+const dropsPerPut = 2 * WindowBytes / KeyBytes
+
+// Limits say which keys are remembered.
+type Limits struct {
+	WindowMs   uint64 // for how long
+	WindowKeys int    // how many in one window
+	Bytes      int64  // in all windows together
+}
+
+// Budget keeps all windows of a server within one limit, by dropping the oldest keys of any of them. The loop that adds
+// a key does that, also in the Set of another loop, which may be idle. Any goroutine may use it.
+type Budget struct {
+	limits Limits
+	sets   []*Set
+
+	bytesMax atomic.Int64 // at most limits.Bytes
+	bytes    atomic.Int64
+
+	dropped               atomic.Uint64 // keys that had not expired
+	byBytes, byWindowKeys newestDrop
+}
+
+// newestDrop is the time of the newest key that a limit has dropped, or 0.
+type newestDrop struct{ timeMs atomic.Uint64 }
+
+func (d *newestDrop) note(timeMs uint64) {
+	for old := d.timeMs.Load(); old < timeMs && !d.timeMs.CompareAndSwap(old, timeMs); {
+		old = d.timeMs.Load()
+	}
+}
+
+// reachMs is the age below which the limit has dropped no key, or else the window.
+func (d *newestDrop) reachMs(nowMs, windowMs uint64) uint64 {
+	timeMs := d.timeMs.Load()
+	if timeMs == 0 {
+		return windowMs
+	}
+	return min(max(nowMs, timeMs)-timeMs, windowMs)
+}
+
+// NewBudget returns a budget with so many empty sets.
+func NewBudget(limits Limits, sets int) *Budget {
+	b := &Budget{limits: limits}
+	b.bytesMax.Store(limits.Bytes)
+	for range sets {
+		s := &Set{budget: b}
+		s.oldestMs.Store(noKeys)
+		b.sets = append(b.sets, s)
+	}
+	return b
+}
+
+// Set returns set i.
+func (b *Budget) Set(i int) *Set { return b.sets[i] }
+
+// Bytes is what the keys count for.
+func (b *Budget) Bytes() int64 { return b.bytes.Load() }
+
+// Lower puts a limit in force, in place of the last one, as far as it is below Limits.Bytes. Keys go by and by.
+func (b *Budget) Lower(bytes int64) { b.bytesMax.Store(min(bytes, b.limits.Bytes)) }
+
+func (b *Budget) excess() int64 { return b.bytes.Load() - b.bytesMax.Load() }
+
+// Trim drops up to n of the oldest keys, if there are too many. The caller must not hold the lock of a set.
+func (b *Budget) Trim(nowMs uint64, n int) {
+	for n > 0 && b.excess() > 0 {
+		s, othersMs := b.oldest()
+		n -= max(1, s.trim(nowMs, othersMs, n))
+	}
+}
+
+// oldest returns the set with the oldest key, and the time of the oldest key in all others.
+func (b *Budget) oldest() (oldest *Set, othersMs uint64) {
+	oldest = b.sets[0]
+	oldestMs, othersMs := oldest.oldestMs.Load(), uint64(math.MaxUint64)
+	for _, s := range b.sets[1:] {
+		ms := s.oldestMs.Load()
+		othersMs = min(othersMs, max(ms, oldestMs))
+		if ms < oldestMs {
+			oldest, oldestMs = s, ms
+		}
+	}
+	return oldest, othersMs
+}
+
+// noteDrop is told of each key that a limit drops.
+func (b *Budget) noteDrop(by *newestDrop, timeMs, nowMs uint64) {
+	if !Expired(timeMs, nowMs, b.limits.WindowMs) {
+		b.dropped.Add(1)
+		by.note(timeMs)
+	}
+}
+
+// NoteRestored is called after a checkpoint was loaded, which does not say what was dropped before it. Keys that are at
+// a limit are taken to have pushed out older ones. The shards of a checkpoint are of slightly different moments, so
+// their sum may fall a little short.
+func (b *Budget) NoteRestored() {
+	if s, _ := b.oldest(); s.oldestMs.Load() != noKeys && -b.excess() < b.bytesMax.Load()/64 {
+		b.byBytes.note(s.oldestMs.Load())
+	}
+	for _, s := range b.sets {
+		s.noteFullWindows()
+	}
+}
+
+// Stats are a budget's figures, each of its own moment.
+type Stats struct {
+	Keys            int // including expired ones that were not dropped yet
+	Bytes, BytesMax int64
+	Dropped         uint64 // keys that a limit has dropped before they expired, since the start
+
+	WindowMs uint64
+	// The age below which that limit has dropped no key; WindowMs if none is missing because of it.
+	ReachByBytesMs, ReachByWindowKeysMs uint64
+}
+
+// ReachMs is the age below which every key is remembered.
+func (s Stats) ReachMs() uint64 { return min(s.ReachByBytesMs, s.ReachByWindowKeysMs) }
+
+// Stats returns the figures at a time.
+func (b *Budget) Stats(nowMs uint64) Stats {
+	windowMs := b.limits.WindowMs
+	stats := Stats{
+		Bytes: b.Bytes(), BytesMax: b.bytesMax.Load(), Dropped: b.dropped.Load(), WindowMs: windowMs,
+		ReachByBytesMs:      b.byBytes.reachMs(nowMs, windowMs),
+		ReachByWindowKeysMs: b.byWindowKeys.reachMs(nowMs, windowMs),
+	}
+	for _, s := range b.sets {
+		stats.Keys += s.Keys()
+	}
+	return stats
+}
