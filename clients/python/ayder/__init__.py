@@ -1,14 +1,15 @@
 """Client for Ayder, the durable event log. Client blocks, and AsyncClient is for asyncio."""
 
 from . import op
-from ._async import AsyncClient, AsyncConsumer
-from ._blocking import Client, Consumer
+from ._async import AsyncClient, AsyncConsumer, AsyncProducer
+from ._blocking import Client, Consumer, Producer
 from ._errors import AyderError, CasMismatchError, ClosedError, Reject, ServerError, UnavailableError, UncertainError
 from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Reset, Topic
 
 __all__ = [
     "AsyncClient",
     "AsyncConsumer",
+    "AsyncProducer",
     "AyderError",
     "CasMismatchError",
     "Change",
@@ -21,6 +22,7 @@ __all__ = [
     "Outcome",
     "Partition",
     "Position",
+    "Producer",
     "Record",
     "Reject",
     "Reset",

@@ -7,6 +7,7 @@ from ._calls import Calls, named_like
 from ._consumers import RecordMember
 from ._group import Member
 from ._io import Asyncio
+from ._producer import BATCH_BYTES_DEFAULT, Sender
 from ._streams import Stream
 from ._values import Record
 
@@ -64,6 +65,21 @@ class AsyncConsumer(AsyncGenerator[T, None]):
         return await self._items.athrow(*error)
 
 
+class AsyncProducer(Sender):
+    """Is like Producer, and sends whenever its event loop gets a turn. Any number of tasks may share one.
+
+    Flush it before its event loop ends, as `async with` does. Otherwise it stops, and logs that messages may be lost.
+    """
+
+    aclose = Sender.close
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        await self._leave(failing=kind is not None)
+
+
 def _consuming(
     method: Callable[Concatenate[Calls, P], M], iterate: Callable[[M], AsyncGenerator[T, None]]
 ) -> Callable[Concatenate["AsyncClient", P], AsyncConsumer[T]]:
@@ -93,6 +109,12 @@ class AsyncClient(Calls):
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
+
+    def producer(
+        self, topic: str, *, in_flight: int = 1, batch_bytes: int = BATCH_BYTES_DEFAULT, partition: int | None = None
+    ) -> AsyncProducer:
+        """Returns a producer that batches in the background. The arguments are as in Client.producer."""
+        return AsyncProducer(lambda: self._transport, self._producer_settings(topic, in_flight, batch_bytes, partition))
 
     consume = _consuming(Calls._consume, _iterate_records)
     batches = _consuming(Calls._batches, _iterate)

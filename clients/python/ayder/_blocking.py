@@ -1,4 +1,4 @@
-"""The blocking client. A call runs on its caller's thread; only heartbeats, commits, workers and probes have others."""
+"""The blocking client. A call runs on its caller's thread; only work in the background has others."""
 
 import atexit
 import os
@@ -13,6 +13,7 @@ from ._calls import Calls, named_like
 from ._consumers import RecordMember
 from ._group import Member
 from ._io import Threads, WrongHandlerError, run
+from ._producer import BATCH_BYTES_DEFAULT, Sender, flush_at_exit
 from ._streams import Stream
 from ._transport import Transport
 from ._values import Job, Record
@@ -26,7 +27,8 @@ _transports = WeakSet[Transport]()
 
 @atexit.register
 def _end_loops() -> None:
-    """Consumers commit and workers finish their jobs. The clients stay open, for whatever else runs at the exit."""
+    """Producers flush, consumers commit and workers finish. The clients stay open, for whatever else runs then."""
+    flush_at_exit()
     for transport in list(_transports):
         if transport.pid == os.getpid():
             run(transport.end_loops())
@@ -86,6 +88,42 @@ class Consumer(chain[T], Generator[T, None, None]):
         return self._items.throw(*error)
 
 
+def _sending(
+    method: Callable[Concatenate[Sender, P], Coroutine[Any, Any, None]],
+) -> Callable[Concatenate["Producer", P], None]:
+    def call(self: "Producer", /, *args: P.args, **kwargs: P.kwargs) -> None:
+        run(method(self._sender, *args, **kwargs))
+
+    return named_like(method, call)
+
+
+class Producer:
+    """Sends messages to one topic in the background. Threads may share one.
+
+    While one batch is under way the next one fills, so batches grow with the load and no message waits for a timer.
+
+    If a batch fails in spite of retries, the producer stops, so that no later message overtakes it. It logs that
+    error, and send, flush and close raise it. Only the messages before the last successful flush are then certain to
+    be stored.
+
+    It is flushed at the end of a `with` block, at its client's close, and when the program exits, unless by os._exit
+    or a fatal signal. After a fork the parent stores what was sent before, and a child's flush is only for its own.
+    """
+
+    def __init__(self, sender: Sender) -> None:
+        self._sender = sender
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        run(self._sender._leave(failing=kind is not None))
+
+    send = _sending(Sender.send)
+    flush = _sending(Sender.flush)
+    close = _sending(Sender.close)
+
+
 def _blocking(
     method: Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["Client", P], T]:
@@ -121,6 +159,9 @@ class Client:
     and a call is retried for `retry_for` after its first failure. A write that is interrupted may still take effect.
     Without `learn_routes`, calls for other clusters keep going through `servers`. All times are in seconds.
 
+    A call's `deadline` limits all of its attempts together. It then raises UnavailableError, which says whether the
+    server was down or slow, or UncertainError if a write may have taken effect.
+
     Values, keys and headers go in as bytes or str, and come back as bytes. A record also has `text`, `key_text`,
     `headers_text`, `json()`, and `to_dict()` for json.dumps.
 
@@ -151,8 +192,24 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Ends the calls, iterators and workers of all threads. It waits for running jobs."""
+        """Ends the calls, iterators and workers of all threads. It waits for running jobs.
+
+        Producers are flushed first. It raises a producer's error that no other call has raised.
+        """
         run(self._calls.aclose())
+
+    def producer(
+        self, topic: str, *, in_flight: int = 1, batch_bytes: int = BATCH_BYTES_DEFAULT, partition: int | None = None
+    ) -> Producer:
+        """Returns a producer that batches in the background. With `partition`, that one gets all messages.
+
+        `in_flight` batches may be under way at once, and as many may wait. With 1, each partition gets its messages in
+        the order of send. With more, only messages with the same key keep their order. `batch_bytes` limits the size
+        of a request, unless a single message is larger.
+        """
+        calls = self._calls
+        settings = calls._producer_settings(topic, in_flight, batch_bytes, partition)
+        return Producer(Sender(lambda: calls._transport, settings))
 
     produce = _blocking(Calls.produce)
     produce_batch = _blocking(Calls.produce_batch)

@@ -1,6 +1,7 @@
 """The methods of both clients."""
 
 import json
+import math
 import os
 import ssl
 from base64 import b64decode
@@ -16,13 +17,15 @@ from ._group import Start, Subscription
 from ._http import Server
 from ._io import IO
 from ._pages import Offset
+from ._producer import Settings, busy_producers
 from ._queue import Worker
 from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._streams import Event, Stream
-from ._transport import Call, Transport, path_of
+from ._transport import Call, Transport, path_of, time_of
 from ._values import (
     Change,
+    DuplicatePosition,
     Entry,
     Job,
     Message,
@@ -51,6 +54,12 @@ def named_like(method: Callable[..., object], call: F) -> F:
     update_wrapper(call, method)
     call.__name__ = method.__name__.removeprefix("_")
     return call
+
+
+def _produce_call(topic: str, partition: int | None, lines: bytes, until: float) -> Call:
+    query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
+    path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
+    return Call("POST", path, query, lines, write=True, deadline=until)
 
 
 class Calls:
@@ -91,15 +100,22 @@ class Calls:
         return self._own_transport
 
     async def aclose(self) -> None:
-        """Ends the calls, iterators and workers of all tasks. Consumers commit and leave, and jobs go back."""
+        """Ends the calls, iterators and workers of all tasks. Consumers commit and leave, and jobs go back.
+
+        Producers are flushed first. It raises a producer's error that no other call has raised.
+        """
         transport = self._transport
         transport.closing.set()
         try:
+            for producer in busy_producers(transport):
+                await producer.finish()
             await transport.end_loops()
             await transport.io.close(PROBE_SECONDS)
         finally:
             transport.io.closed.set()
             transport.routes.close_idle()
+        for raise_untold in transport.failed_producers.copy():
+            raise_untold()
 
     async def produce(
         self,
@@ -111,10 +127,17 @@ class Calls:
         delay: float | None = None,
         partition: int | None = None,
         idempotency_key: str | None = None,
+        deadline: float | None = None,
     ) -> Position:
-        """Stores a message once, however often it has to be sent. The arguments are as in Message."""
-        message = Message(value, key=key, headers=headers, delay=delay)
-        return (await self.produce_batch(topic, [message], partition=partition, idempotency_key=idempotency_key))[0]
+        """Stores a message once, however often it has to be sent. The arguments are as in Message.
+
+        If `idempotency_key` was used before, nothing is stored, and the position says that it is a `duplicate`.
+        """
+        messages = [Message(value, key=key, headers=headers, delay=delay)]
+        positions = await self.produce_batch(
+            topic, messages, partition=partition, idempotency_key=idempotency_key, deadline=deadline
+        )
+        return positions[0]
 
     async def produce_batch(
         self,
@@ -123,38 +146,48 @@ class Calls:
         *,
         partition: int | None = None,
         idempotency_key: str | None = None,
+        deadline: float | None = None,
     ) -> list[Position]:
         """Stores messages with one request, each in its key's partition. They are stored all or none."""
         if isinstance(messages, str | bytes | Mapping | Message):
             raise TypeError(f"messages must be a list, not {type(messages).__name__}")
+        until = time_of(deadline)
         lines = [envelope(to_message(message)) for message in messages]
         if not lines:
             return []
-        query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
-        path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
-        call = Call("POST", path, query, "\n".join(lines).encode(), write=True)
-        stored = await self._append(topic, call, idempotency_key)
+        call = _produce_call(topic, partition, "\n".join(lines).encode(), until)
+        stored = await self._append(self._transport, topic, call, idempotency_key)
         if stored.get("duplicate") and (count := stored["count"]) != len(lines):
             raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(lines)}")
+        # A key of the library's is known only from this call's own earlier attempt.
+        position = DuplicatePosition if idempotency_key and stored.get("duplicate") else Position
         if "offsets" in stored:
-            return list(map(Position, stored["partitions"], stored["offsets"]))
-        return [Position(stored["partition"], stored["first_offset"] + i) for i in range(len(lines))]
+            return list(map(position, stored["partitions"], stored["offsets"]))
+        return [position(stored["partition"], stored["first_offset"] + i) for i in range(len(lines))]
 
-    async def _append(self, topic: str, call: Call, idempotency_key: str | None) -> Any:
+    async def _append(self, transport: Transport, topic: str, call: Call, idempotency_key: str | None) -> Any:
         """Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome."""
         if idempotency_key or topic not in self._rocket_topics:
-            call.query["idempotency_key"] = idempotency_key or os.urandom(16).hex()
             try:
-                return await self._transport.do(call)
+                return await transport.do_once(call, idempotency_key)
             except ServerError as error:
                 if idempotency_key or error.code != "needs_sealed":
                     raise
                 self._rocket_topics.add(topic)
                 del call.query["idempotency_key"]
-        stored = await self._transport.do(replace(call, idempotent=False))
+        stored = await transport.do(replace(call, idempotent=False, in_session=False))
         if stored["sealed"]:
             self._rocket_topics.discard(topic)
         return stored
+
+    def _producer_settings(self, topic: str, in_flight: int, batch_bytes: int, partition: int | None) -> Settings:
+        async def store(transport: Transport, lines: bytes) -> None:
+            call = _produce_call(topic, partition, lines, math.inf)
+            call.stop, call.logs_aside = transport.io.closed, True  # The client's close waits for it.
+            await self._append(transport, topic, call, None)
+
+        path_of(topic)  # A wrong name fails here, and not in the background.
+        return Settings(topic, in_flight, batch_bytes, store)
 
     def _consume(
         self,
@@ -241,13 +274,17 @@ class Calls:
         query = {"offset": start, "key": key, "key_prefix": key_prefix, "header": header}
         return Stream(self._transport, path_of("broker", "consume", topic, "follow"), query, cursor, to_record)
 
-    async def check_offset(self, topic: str, partition: int, offset: int, history: str | None) -> Reset | None:
+    async def check_offset(
+        self, topic: str, partition: int, offset: int, history: str | None, *, deadline: float | None = None
+    ) -> Reset | None:
         """Is for programs that store offsets. It takes the offset after a record, and the record's history.
 
         It returns None unless a restore has taken that record back, or its topic was made anew: then other messages
         get the offsets from `to_offset` on. Without a history, it always returns None.
         """
-        return await check_offset(self._transport, topic, partition, Offset(offset, history))
+        return await check_offset(
+            self._transport, topic, partition, Offset(offset, history), deadline=time_of(deadline)
+        )
 
     async def work(
         self,
@@ -265,10 +302,11 @@ class Calls:
         """
         await Worker(self._transport, topic, group, handler, lease).run(concurrency)
 
-    async def get(self, namespace: str, key: bytes | str) -> Entry | None:
+    async def get(self, namespace: str, key: bytes | str, *, deadline: float | None = None) -> Entry | None:
         """Reads a key, and sees every acknowledged write."""
+        call = Call("GET", path_of("kv", namespace, key), {"consistency": "leader"}, deadline=time_of(deadline))
         try:
-            entry = await self._transport.do(Call("GET", path_of("kv", namespace, key), {"consistency": "leader"}))
+            entry = await self._transport.do(call)
         except ServerError as error:
             if error.code != "unknown_key":
                 raise
@@ -286,6 +324,7 @@ class Calls:
         cas: int | None = None,
         history: str | None = None,
         ttl: float | None = None,
+        deadline: float | None = None,
     ) -> int:
         """Sets a key and returns its new cas. With `cas`, the key must have that one, or for 0 must not exist.
 
@@ -294,26 +333,36 @@ class Calls:
         """
         query = {"cas": cas, "history": history, "ttl_ms": to_ms(ttl)}
         call = Call("PUT", path_of("kv", namespace, key), query, to_bytes(value), idempotent=False, write=True)
+        call.deadline = time_of(deadline)
         return int((await self._transport.do(call))["cas"])
 
     async def delete(
-        self, namespace: str, key: bytes | str, *, cas: int | None = None, history: str | None = None
+        self,
+        namespace: str,
+        key: bytes | str,
+        *,
+        cas: int | None = None,
+        history: str | None = None,
+        deadline: float | None = None,
     ) -> None:
         """Deletes a key if it exists. `cas` and `history` are as in put."""
         query = {"cas": cas, "history": history}
         call = Call("DELETE", path_of("kv", namespace, key), query, idempotent=False, write=True)
+        call.deadline = time_of(deadline)
         await self._transport.do(call)
 
-    async def atomic(self, ops: Sequence[Op], *, idempotency_key: str | None = None) -> Outcome:
+    async def atomic(
+        self, ops: Sequence[Op], *, idempotency_key: str | None = None, deadline: float | None = None
+    ) -> Outcome:
         """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details.
 
         After a lost response it may return as a duplicate, without results.
         """
-        query = {"idempotency_key": idempotency_key or os.urandom(16).hex()}
-        call = Call("POST", path_of("broker", "atomic"), query, json.dumps({"ops": list(ops)}).encode(), write=True)
+        body = json.dumps({"ops": list(ops)}).encode()
+        call = Call("POST", "/broker/atomic", body=body, write=True, deadline=time_of(deadline))
         for fields in ops[0].values() if ops else ():
             call.name = str(fields.get("topic") or fields.get("namespace", ""))
-        done = await self._transport.do(call)
+        done = await self._transport.do_once(call, idempotency_key)
         for ack in filter(None, (op.get("ack") for op in ops)):
             if tell := self._transport.on_ack.get((ack.get("topic", ""), ack.get("group", ""), ack.get("receipt", ""))):
                 tell()
@@ -338,16 +387,19 @@ class Calls:
         ttl: float | None = None,
         max_bytes: int | None = None,
         retain: Literal["all", "unfinished"] | None = None,
+        deadline: float | None = None,
     ) -> None:
         """Creates a topic, unless it exists with these settings. For None, the server's default applies."""
         limits = {"ttl_ms": to_ms(ttl), "max_bytes": max_bytes, "retain": retain}
         settings = {"name": topic, "partitions": partitions, "mode": mode, "compact": compact, **limits}
         body = json.dumps({name: value for name, value in settings.items() if value is not None}).encode()
-        await self._transport.do(Call("POST", "/broker/topics", body=body, write=True, name=topic))
+        call = Call("POST", "/broker/topics", body=body, write=True, name=topic, deadline=time_of(deadline))
+        await self._transport.do(call)
 
-    async def describe_topic(self, topic: str) -> Topic:
+    async def describe_topic(self, topic: str, *, deadline: float | None = None) -> Topic:
         """Returns a topic's settings and offsets. Without the topic, it raises ServerError with unknown_topic."""
-        found = await self._transport.do(Call("GET", path_of("broker", "topics", topic), {"consistency": "leader"}))
+        call = Call("GET", path_of("broker", "topics", topic), {"consistency": "leader"}, deadline=time_of(deadline))
+        found = await self._transport.do(call)
         partitions = [Partition(*(p[name] for name in Partition._fields)) for p in found["partition_list"]]
         compact, ttl = found.get("compact", False), found["ttl_ms"] / 1000
         return Topic(topic, partitions, found["mode"], compact, ttl, found["max_bytes"], found)
@@ -360,6 +412,7 @@ class Calls:
         *,
         headers: Mapping[str, str] | None = None,
         idempotent: bool = False,
+        deadline: float | None = None,
     ) -> Any:
         """Makes any other call that returns JSON or nothing. A body that is not bytes or text is sent as JSON.
 
@@ -367,4 +420,5 @@ class Calls:
         """
         data, reads = to_bytes(body if isinstance(body, bytes | str) else json.dumps(body)), method in ("GET", "HEAD")
         call = Call(method, path, {}, data, headers or {}, idempotent=idempotent or reads, write=not reads)
+        call.deadline = time_of(deadline)
         return await self._transport.do(call)

@@ -29,11 +29,11 @@ class Cluster:
         self._search = BackgroundTask(io)
         self._checks = {server: BackgroundTask(io) for server in servers}
 
-    async def choose(self, stop: Signal) -> Server:
+    async def choose(self, stop: Signal, deadline: float) -> Server:
         """Returns the leader, or else the servers in turn."""
         if len(self.servers) > 1:
             if not self._trusted:
-                await self._search_now(stop)
+                await self._search_now(stop, deadline)
             elif monotonic() - self._searched_at > SEARCH_EVERY_SECONDS:
                 self._search.start(0, self._find_leader)
         return self._current
@@ -62,9 +62,9 @@ class Cluster:
             if self._leader not in (None, server):
                 server.disconnect()
 
-    async def _search_now(self, stop: Signal) -> None:
+    async def _search_now(self, stop: Signal, deadline: float = math.inf) -> None:
         self._search.start(0, self._find_leader)
-        await self._search.wait(stop, ASK_SECONDS_MAX)
+        await self._search.wait(stop, min(ASK_SECONDS_MAX, deadline - monotonic()))
 
     async def _find_leader(self) -> None:
         self._leader = None

@@ -272,7 +272,7 @@ class Server:
             if conn.is_usable():
                 return self._check_out(conn, limits)
             conn.close()
-        *others, last = await self._io.resolve(self._host, self._port, limits.timeout)
+        *others, last = await self._io.resolve(self._host, self._port, limits.timeout, limits.deadline)
         for family, *_, address in others:
             try:
                 return await self._open(family, address, limits)

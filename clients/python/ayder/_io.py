@@ -58,6 +58,11 @@ class Task:
     def running(self) -> bool:
         return not self.ended.is_set and (self._loop is None or self._loop.is_running())
 
+    @property
+    def suspended(self) -> bool:
+        """Its event loop has stopped before its end."""
+        return self._loop is not None and not self._loop.is_running() and not self.ended.is_set
+
 
 class WrongHandlerError(TypeError):
     """A client cannot run this kind of handler, which is no fault of a job."""
@@ -98,8 +103,8 @@ class IO(ABC):
         """Waits until a socket has input or has failed, or with `writing` has room. It returns False at the limit."""
 
     @abstractmethod
-    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
-        """Returns what socket.getaddrinfo does."""
+    async def resolve(self, host: str, port: int, seconds: float, deadline: float) -> Sequence[tuple[Any, ...]]:
+        """Returns what socket.getaddrinfo does. It may take longer than `seconds`, but ends at the deadline."""
 
     @abstractmethod
     async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
@@ -144,8 +149,26 @@ class Threads(IO):
     async def ready(self, sock: socket.socket, writing: bool, seconds: float) -> bool:
         return is_ready(sock, writing, seconds)
 
-    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    async def resolve(self, host: str, port: int, seconds: float, deadline: float) -> Sequence[tuple[Any, ...]]:
+        """The system's resolver cannot be interrupted, so with a deadline it runs on another thread."""
+
+        async def look_up() -> None:
+            try:
+                found.extend(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+            except Exception as error:
+                errors.append(error)
+
+        with suppress(socket.gaierror):
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        found: list[tuple[Any, ...]] = []
+        errors: list[Exception] = []
+        lookup = BackgroundTask(self)
+        if deadline == math.inf or not lookup.start(0, look_up):
+            await look_up()
+        await lookup.wait(Signal(), deadline - time.monotonic())
+        if not found:
+            raise errors[0] if errors else TimeoutError
+        return found
 
     async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
         try:
@@ -208,10 +231,10 @@ class Asyncio(IO):
             if writing:
                 loop.remove_writer(fd)
 
-    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
+    async def resolve(self, host: str, port: int, seconds: float, deadline: float) -> Sequence[tuple[Any, ...]]:
         with suppress(socket.gaierror):
             return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(min(seconds, deadline - time.monotonic())):
             return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
     async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:

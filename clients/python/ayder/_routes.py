@@ -6,6 +6,7 @@ import re
 import ssl
 from collections.abc import Mapping
 from contextlib import suppress
+from time import monotonic
 from typing import Any
 from urllib.parse import unquote
 
@@ -35,12 +36,12 @@ class Destination:
         self._checking.start(ROUTES_EVERY_SECONDS, self._check)
         return self._own if self._reachable else self._relayed
 
-    async def failed(self, routes: "Routes", stop: Signal) -> None:
+    async def failed(self, routes: "Routes", stop: Signal, deadline: float) -> None:
         """Reconsiders the way. A relayed call does not wait for URLs that may never answer."""
         self._checking.start(RECHECK_SECONDS, self._check)
         if self._reachable:
             routes.learn_from(random.choice(routes.given.servers), self._headers)  # Its nodes may have been replaced.
-            await self._checking.wait(stop, ASK_SECONDS_MAX)
+            await self._checking.wait(stop, min(ASK_SECONDS_MAX, deadline - monotonic()))
 
     def close_idle(self) -> None:
         for server in self._listed:

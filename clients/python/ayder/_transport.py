@@ -6,6 +6,7 @@ import math
 import os
 import random
 import ssl
+from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -15,14 +16,16 @@ from urllib.parse import quote
 
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
 from ._http import Connection, Server, WaitLimits
-from ._io import IO, Signal
+from ._io import IO, BackgroundTask, Signal
 from ._routes import Destination, Routes
+from ._sessions import Session, Sessions
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
 CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to tell the server.
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
+FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
 RETRIED = (307, 429, 502, 503, 504)
 WITHOUT_EFFECT = (
     "no_leader",
@@ -59,6 +62,20 @@ class Call:
     deadline: float = math.inf
     budget: Budget | None = None  # With one, a rate limit only slows the call.
     fetches: bool = False  # It asks for more work.
+    in_session: bool = False  # Its idempotency key is a session's.
+    logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
+
+
+def time_of(deadline: float | None) -> float:
+    """Turns a program's deadline, which is in seconds from now, into a time of the monotonic clock."""
+    if deadline is None:
+        return math.inf
+    try:
+        if math.isnan(deadline):
+            raise ValueError("a deadline must be a number of seconds, not nan")
+        return monotonic() + deadline
+    except TypeError:
+        raise TypeError(f"a deadline must be a number of seconds, not {type(deadline).__name__}") from None
 
 
 def path_of(*segments: str | bytes) -> str:
@@ -83,6 +100,8 @@ class Transport:
         self.loops: set[Loop] = set()
         # An atomic write tells this to a running job, which it names by topic, group and receipt.
         self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
+        self.failed_producers = deque[Callable[[], None]](maxlen=FAILED_PRODUCERS_MAX)  # Each raises an untold error.
+        self._sessions = Sessions()
         self.pid = os.getpid()
         # Under --compat=c some refusals would have the status 200.
         self.headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
@@ -99,6 +118,31 @@ class Transport:
         """Returns the JSON of a successful response, or None if it is empty."""
         return await Request(self, call).decoded()
 
+    async def do_once(self, call: Call, idempotency_key: str | None) -> Any:
+        """Is do for a write that takes an idempotency key. Without the program's, it gets that of a session."""
+        if idempotency_key:
+            call.query["idempotency_key"] = idempotency_key
+            return await self.do(call)
+        try:
+            return await self._do_in(self._sessions.take(), call)
+        except ServerError as error:
+            if not _refuses_session(error):
+                raise
+        # No attempt can have been stored, so somebody else uses that session, such as a clone of this machine.
+        return await self._do_in(Session(), call)
+
+    async def _do_in(self, session: Session, call: Call) -> Any:
+        call.query["idempotency_key"], call.in_session = session.next_key(), True
+        usable = True
+        try:
+            return await Request(self, call).decoded()
+        except AyderError as error:
+            usable = not _refuses_session(error if isinstance(error, ServerError) else error.__cause__)
+            raise
+        finally:
+            if usable:
+                self._sessions.give_back(session)
+
 
 class Request:
     """A call with its attempts. The first can be sent some time before its response is read."""
@@ -114,7 +158,7 @@ class Request:
         """`finish` or `abandon` must follow. After a failure, `finish` sends it again and has the error."""
         try:
             await self._attempts.begin()
-        except (OSError, ClosedError):
+        except (OSError, ClosedError, UnavailableError):
             self.abandon()
         except BaseException:
             self.abandon()
@@ -157,7 +201,9 @@ class Attempts:
         self._retry_after = 0.0
         self._pause = PAUSE_MIN_SECONDS
         self._uncertain = False
-        self._certain_at = time()  # The wall clock also runs while this machine sleeps.
+        self._sent_at = (0.0, 0.0)  # By both clocks. It stays that of the first attempt that may have taken effect.
+        self._connected = False  # The current attempt has got that far.
+        self._last_error: OSError | ServerError | None = None
         self._failures: dict[Server, str] = {}
 
     async def begin(self) -> Connection:
@@ -167,16 +213,35 @@ class Attempts:
             await transport.io.wait(self._stop, seconds=left)
         if self._stop.is_set:
             raise self._give_up(ClosedError("the client is closed"))
-        to = self._destination()
+        to, self._connected = self._destination(), False
         self._cluster = to.way() if to else transport.routes.given
-        self._server = server = await self._cluster.choose(self._stop)
-        request = server.encode(call.method, _target(call), {**transport.headers, **call.headers}, call.body)
+        self._server = server = await self._cluster.choose(self._stop, call.deadline)
+        request = self._encode()
+        if monotonic() >= call.deadline:  # On an open connection it would still leave, and be in doubt.
+            raise self._give_up(self._unavailable(late=True), late=True) from self._last_error
         overdue = partial(self._cluster.overdue, server)
         self._conn = conn = await server.connect(WaitLimits(self._stop, call.deadline, transport.timeout, 0, overdue))
         timeout = transport.timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
         conn.limits = WaitLimits(self._stop, call.deadline, timeout, call.wait, overdue)
+        self._connected = True
+        if not self._uncertain:
+            self._sent_at = monotonic(), time()
+        elif call.in_session:
+            request = self._encode()  # The time for connecting counts too.
         conn.begin(request)
         return conn
+
+    def _encode(self) -> bytes:
+        call = self._call
+        headers = {**self._transport.headers, **call.headers}
+        if call.in_session:
+            retry = self._uncertain and f"retry_ms={math.ceil(self._seconds_in_doubt() * 1000)}"
+            headers["Ayder-Session"] = retry or "first"
+        return self._server.encode(call.method, _target(call), headers, call.body)
+
+    def _seconds_in_doubt(self) -> float:
+        """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""
+        return max(monotonic() - self._sent_at[0], time() - self._sent_at[1])
 
     async def send(self) -> Connection:
         """Begins an attempt unless one is begun, and returns the connection with the body of a successful response."""
@@ -205,14 +270,14 @@ class Attempts:
     async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
         call, budget = self._call, self._budget
-        self._failures[self._server] = f"{self._server.url.geturl()}: {str(error) or 'no response in time'}"
+        self._note(error)
         again = self._classify(error)
         if self._stop.is_set and not isinstance(error, ServerError):
             raise self._give_up(ClosedError("the client is closed")) from error
         if again and not self._retry_after:
             self._cluster.failed(self._server)
             if to := self._destination():
-                await to.failed(self._transport.routes, self._stop)
+                await to.failed(self._transport.routes, self._stop, call.deadline)
         now, pause = monotonic(), self._retry_after + self._pause * random.uniform(0.5, 1)
         if call.budget and isinstance(error, ServerError) and error.status == 429:
             budget.failing_since, deadline = None, call.deadline
@@ -222,16 +287,39 @@ class Attempts:
             budget.failing_since = since = budget.failing_since or now
             deadline = min(since + self._transport.retry_for, call.deadline)
         if again and (call.idempotent or not self._uncertain) and now + pause < deadline:
-            log(logging.INFO, "trying again: %s", self._failures[self._server])
+            await self._log_retry(self._failures[self._server])
             self._sent, self._retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
             await self._transport.io.wait(self._stop, seconds=pause)
-            if not (self._uncertain and call.write):
-                self._certain_at = time()
-            if time() - self._certain_at < KEY_SECONDS:
+            if not (self._uncertain and call.write) or self._seconds_in_doubt() < KEY_SECONDS:
                 return
         if isinstance(error, ServerError) and not again and not (self._uncertain and call.write):
             raise error
-        raise self._give_up(UnavailableError(f"no server is available: {self._describe()}")) from error
+        late = again and now + pause >= call.deadline
+        raise self._give_up(self._unavailable(late), late) from self._last_error
+
+    def _note(self, error: OSError | ServerError) -> None:
+        """An attempt that the deadline has left no time to connect says less than the failure before it."""
+        cut_short = isinstance(error, TimeoutError) and not self._connected and monotonic() >= self._call.deadline
+        if not (cut_short and self._server in self._failures):
+            silence = "no response in time" if self._connected else "no connection in time"
+            self._failures[self._server] = f"{self._server.url.geturl()}: {str(error) or silence}"
+            self._last_error = error.with_traceback(None)  # Its frames refer to this, and would keep the body.
+
+    async def _log_retry(self, failure: str) -> None:
+        async def write() -> None:
+            log(logging.INFO, "trying again: %s", failure)
+
+        if self._call.logs_aside:
+            BackgroundTask(self._transport.io).start(0, write)
+        else:
+            await write()
+
+    def _unavailable(self, late: bool) -> UnavailableError:
+        if not self._failures:
+            return UnavailableError("no server was reached before the deadline")
+        if late and self._connected and isinstance(self._last_error, TimeoutError):
+            return UnavailableError(f"the server is too slow for the deadline: {self._describe()}")
+        return UnavailableError(f"no server is available{' before the deadline' if late else ''}: {self._describe()}")
 
     def _classify(self, error: OSError | ServerError) -> bool:
         """Notes whether the attempt may have taken effect, and tells whether another could succeed."""
@@ -242,11 +330,11 @@ class Attempts:
         self._uncertain |= self._sent
         return len(self._cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
 
-    def _give_up(self, error: AyderError) -> AyderError:
+    def _give_up(self, error: AyderError, late: bool = False) -> AyderError:
         """Whatever ends a call, a doubt about its write comes first."""
         if not (self._uncertain and self._call.write):
             return error
-        why = error if isinstance(error, ClosedError) else self._describe()
+        why = error if late or isinstance(error, ClosedError) else self._describe()
         return UncertainError(f"the write may or may not have taken effect: {why}")
 
     def _describe(self) -> str:
@@ -254,6 +342,11 @@ class Attempts:
 
     def _destination(self) -> Destination | None:
         return self._transport.routes.find(self._call.path, self._call.headers, self._call.name)
+
+
+def _refuses_session(error: BaseException | None) -> bool:
+    """The server has forgotten the call's session, or has another call of it."""
+    return isinstance(error, ServerError) and error.code == "uncertain"
 
 
 def _target(call: Call) -> str:

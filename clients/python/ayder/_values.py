@@ -36,6 +36,27 @@ class Position(NamedTuple):
     partition: int
     offset: int
 
+    @property
+    def duplicate(self) -> bool:
+        """The program's idempotency key was known, so this is where the message of that key's first use is.
+
+        After a lost response, that use may have been this call's own first attempt. Without a key it is never set.
+        """
+        return False
+
+
+class DuplicatePosition(Position):
+    """Programs unpack and compare positions, so `duplicate` is no item of them."""
+
+    __slots__ = ()
+
+    @property
+    def duplicate(self) -> bool:
+        return True
+
+    def __repr__(self) -> str:
+        return repr(Position(*self))
+
 
 class RecordSlots:
     """A Record that is not frozen yet. Setting its fields and then its class takes a tenth of the constructor's time.

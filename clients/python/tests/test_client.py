@@ -79,6 +79,31 @@ class ClientTest(unittest.TestCase):
             for topic in ("lost", "limited", "silent", "redirected"):
                 self.assertEqual([client.produce(topic, "x", partition=0).offset for _ in range(2)], [0, 1])
 
+    def test_only_the_programs_own_key_makes_a_duplicate(self) -> None:
+        self.assertFalse(self.client.produce("lost-own", "a", partition=0).duplicate)
+        first, again = (self.client.produce("lost-own", v, partition=0, idempotency_key="k") for v in "bc")
+        self.assertEqual((first.duplicate, again.duplicate, first, again), (False, True, (0, 1), first))
+        for copied in (again, pickle.loads(pickle.dumps(again))):
+            self.assertEqual((copied.duplicate, repr(copied), hash(copied)), (True, repr(first), hash(first)))
+            self.assertIsInstance(copied, ayder.Position)
+        batch = [ayder.Message("a", key=str(n)) for n in range(20)]
+        self.client.create_topic("twice", partitions=4)
+        for duplicate in (False, True):
+            positions = self.client.produce_batch("twice", batch, idempotency_key="k")
+            self.assertEqual([position.duplicate for position in positions], [duplicate] * 20)
+
+    def test_a_producer_stores_each_message_once_and_each_key_in_order(self) -> None:
+        def send_all(key: str) -> None:
+            for n in range(200):
+                producer.send(str(n), key=key, headers={"h": key})
+
+        self.client.create_topic("lost-batches", partitions=3)
+        with self.client.producer("lost-batches", in_flight=3, batch_bytes=2000) as producer, ThreadPoolExecutor() as t:
+            list(t.map(send_all, "abcdef"))
+        records = list(self.client.consume("lost-batches", "batches", until_end=True))
+        for key in "abcdef":
+            self.assertEqual([int(r.text) for r in records if r.key == r.headers["h"] == key.encode()], [*range(200)])
+
     def test_a_message_is_not_retried_once_its_key_may_be_forgotten(self) -> None:
         with patch("ayder._transport.time", count(1, 3600).__next__):
             self.assertRaises(ayder.UncertainError, self.client.produce, "lost-long", "x")

@@ -114,3 +114,90 @@ class ProcessTest(unittest.TestCase):
             print(next(records).text, next(records).text, next(followed).text)
         """)
         self.assertEqual(got, ["refused", "a", "b", "b"])
+
+    def values(self, topic: str) -> list[str]:
+        return [record.text for record in self.client.consume(topic, topic, until_end=True)]
+
+    def test_a_producer_is_flushed_at_the_exit_and_after_it(self) -> None:
+        self.output("""
+            connect().producer("unflushed", partition=0).send("a")
+            producer = connect().producer("unflushed-too", partition=0, batch_bytes=1)
+            for value in "abc": producer.send(value)
+            atexit.unregister(ayder._blocking._end_loops)
+            atexit.register(producer.send, "d")  # as if it had been registered before the import
+            atexit.register(ayder._blocking._end_loops)
+        """)
+        self.assertEqual((self.values("unflushed"), self.values("unflushed-too")), (["a"], [*"abcd"]))
+
+    def test_a_producers_error_is_logged_before_the_exit(self) -> None:
+        logged = self.output("""
+            import sys
+            logging.basicConfig(stream=sys.stdout)
+            connect().producer("no name").send("a")
+        """)
+        self.assertIn("has stopped, and messages since its last flush may be lost: 400", " ".join(logged))
+
+    def test_a_producer_on_a_stopped_event_loop_is_logged_at_the_exit(self) -> None:
+        logged = self.output(f"""
+            import asyncio, sys
+            logging.basicConfig(stream=sys.stdout)
+            loop, producer = asyncio.new_event_loop(), ayder.AsyncClient({SERVER!r}, token="dev").producer("stopped")
+            loop.run_until_complete(producer.send("a"))
+            ayder._blocking._end_loops()
+            sys.stdout.flush()
+            os._exit(0)
+        """)
+        self.assertIn("the event loop has ended before the producer was flushed", " ".join(logged))
+
+    def test_each_process_stores_what_it_has_sent_itself(self) -> None:
+        self.output("""
+            import multiprocessing, warnings
+            warnings.simplefilter("ignore", DeprecationWarning)
+            def held(*args):
+                if os.getpid() == parent: forked.wait()
+                return take(*args)
+            parent, forked, take = os.getpid(), threading.Event(), ayder._producer.Lane.take
+            ayder._producer.Lane.take = held
+            producer = connect().producer("inherited", partition=0)
+            producer.send("parent")
+            if not os.fork(): raise SystemExit(producer.send("child"))
+            os.wait()
+            process = multiprocessing.get_context("fork").Process(target=producer.send, args=["process"])
+            process.start()
+            process.join()
+            forked.set()
+        """)
+        self.assertEqual(self.values("inherited"), ["child", "process", "parent"])
+
+    def test_a_child_has_its_own_sessions(self) -> None:
+        keys = self.output("""
+            def told(session):
+                print(key := next_key(session), flush=True)
+                return key
+            next_key, ayder._sessions.Session.next_key = ayder._sessions.Session.next_key, told
+            client = connect()
+            client.produce("sessions", "a", partition=0)
+            if not os.fork(): raise SystemExit(client.produce("sessions", "b", partition=0).duplicate)
+            os.wait()
+            client.produce("sessions", "c", partition=0)
+        """)
+        before, child, after = (key.split(".")[:2] for key in keys)
+        self.assertEqual((after, child[1]), ([before[0], "2"], "1"))
+        self.assertNotEqual(child[0], before[0])
+        self.assertEqual(self.values("sessions"), [*"abc"])
+
+    def test_a_signal_handler_may_flush_in_the_middle_of_a_send(self) -> None:
+        self.output("""
+            def interrupted(call):
+                def wrapper(*args):
+                    if not handling.locked():
+                        with handling: signal.raise_signal(signal.SIGTERM)
+                    return call(*args)
+                return wrapper
+            handling, producer = threading.Lock(), connect().producer("interrupted", partition=0)
+            signal.signal(signal.SIGTERM, lambda *_: producer.flush())
+            ayder._producer.Lane.add = interrupted(ayder._producer.Lane.add)
+            ayder._io.Threads.start = interrupted(ayder._io.Threads.start)
+            for value in "abc": producer.send(value)
+        """)
+        self.assertEqual(self.values("interrupted"), [*"abc"])

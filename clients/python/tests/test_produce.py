@@ -1,0 +1,398 @@
+"""Sessions, deadlines and producers, against a server that each test answers. frameworks_test.go starts it."""
+
+import asyncio
+import json
+import logging
+import socket
+import threading
+import time
+import unittest
+from base64 import b64decode
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from queue import SimpleQueue
+from typing import Any, NamedTuple
+from unittest.mock import patch
+from urllib.parse import parse_qsl
+
+import ayder
+
+STORED = {"partition": 0, "first_offset": 7, "count": 1, "sealed": False, "batch_id": 1, "duplicate": False}
+LINE_BYTES = len('{"value_b64":"YQ=="}\n')
+
+
+class Asked(NamedTuple):
+    query: dict[str, str]
+    header: str | None
+    body: bytes
+    response: SimpleQueue[bytes]
+
+    @property
+    def key(self) -> list[str]:
+        return self.query["idempotency_key"].split(".")
+
+    @property
+    def values(self) -> str:
+        return "".join(b64decode(json.loads(line)["value_b64"]).decode() for line in self.body.splitlines())
+
+    def answer(self, status: int = 200, **fields: object) -> "Asked":
+        body = STORED | fields if status == 200 else fields
+        self.response.put(b"HTTP/1.0 %d \r\n\r\n%s" % (status, json.dumps(body).encode()))
+        return self
+
+    def lose(self) -> "Asked":
+        self.response.put(b"")
+        return self
+
+
+class Scripted(unittest.TestCase):
+    def setUp(self) -> None:
+        asked = self.asked = SimpleQueue[Asked]()
+        all_asked: list[Asked] = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                query = dict(parse_qsl(self.path.partition("?")[2]))
+                all_asked.append(one := Asked(query, self.headers["Ayder-Session"], body, SimpleQueue()))
+                asked.put(one)
+                with suppress(OSError):
+                    self.wfile.write(one.response.get())
+
+            def do_GET(self) -> None:
+                self.do_POST()
+
+        def end() -> None:
+            for one in all_asked:
+                one.answer(403)
+            server.shutdown()
+
+        server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever, args=[0.005], daemon=True).start()
+        self.url = f"http://127.0.0.1:{server.server_port}"
+        self.threads = self.enterContext(ThreadPoolExecutor())
+        self.client = self.enterContext(ayder.Client(self.url, timeout=120, retry_for=120))
+        self.addCleanup(end)
+
+    def next(self) -> Asked:
+        return self.asked.get(timeout=120)
+
+    def connect_async(self) -> ayder.AsyncClient:
+        return ayder.AsyncClient(self.url, timeout=120, retry_for=120)
+
+
+class SessionTest(Scripted):
+    def produce(self, **options: Any) -> Any:
+        return self.threads.submit(self.client.produce, "t", "x", **options)
+
+    def once(self) -> Asked:
+        call, asked = self.produce(), self.next().answer()
+        call.result()
+        return asked
+
+    def test_calls_in_a_row_share_a_session_however_they_end(self) -> None:
+        first = self.once()
+        self.assertRegex(first.query["idempotency_key"], r"^[A-Z2-7]{13}\.1\.[A-Z2-7]{8}$")
+        call, batch = self.threads.submit(self.client.produce_batch, "t", ["a"]), self.next().answer(403)
+        self.assertRaises(ayder.ServerError, call.result)
+        other, atomic = self.threads.submit(self.client.atomic, []), self.next().answer()
+        other.result()
+        calls = [first, batch, atomic]
+        self.assertEqual([(c.key[:2], c.header) for c in calls], [([first.key[0], n], "first") for n in "123"])
+        self.assertEqual(len({c.key[2] for c in calls}), 3)
+
+    def test_calls_at_once_have_their_own_sessions_and_few_are_kept(self) -> None:
+        with patch("ayder._sessions.IDLE_SESSIONS_MAX", 2):
+            self.client = self.enterContext(ayder.Client(self.url, timeout=120))
+        for numbers in ("111", "122"):
+            calls = [self.produce() for _ in range(3)]
+            asked = [self.next() for _ in calls]
+            self.assertEqual(len({one.answer().key[0] for one in asked}), 3)
+            self.assertEqual(sorted(one.key[1] for one in asked), [*numbers])
+            for call in calls:
+                call.result()
+
+    def test_a_retry_tells_the_age_of_the_first_attempt_in_doubt(self) -> None:
+        wall, began = [0.0], time.monotonic()
+        self.enterContext(patch("ayder._transport.time", lambda: wall[0]))
+        call, refused = self.produce(), self.next()
+        wall[0] = 100
+        refused.answer(503, error="no_leader")
+        lost = self.next()
+        wall[0] = 300
+        lost.lose()
+        second = self.next()
+        wall[0] = 500
+        second.answer(503, error="no_leader")
+        third = self.next()
+        wall[0] = 0  # Now the monotonic clock's difference is the larger one.
+        third.lose()
+        last = self.next().answer(duplicate=True)
+        self.assertEqual((call.result(), call.result().duplicate), ((0, 7), False))
+        attempts = [refused, lost, second, third]
+        self.assertEqual([one.header for one in attempts], ["first", "first", "retry_ms=200000", "retry_ms=400000"])
+        self.assertTrue(0 < int(str(last.header).removeprefix("retry_ms=")) <= (time.monotonic() - began) * 1000 + 1)
+        self.assertEqual([one.key for one in attempts], [last.key] * 4)
+
+    def test_the_programs_key_gets_no_header_and_the_servers_word(self) -> None:
+        call = self.produce(idempotency_key="a.1")
+        attempts = [self.next().lose(), self.next().answer(duplicate=True)]
+        self.assertEqual([(one.key, one.header) for one in attempts], [(["a", "1"], None)] * 2)
+        self.assertTrue(call.result().duplicate)
+
+    def test_a_rocket_topic_gets_neither_key_nor_header(self) -> None:
+        call = self.produce()
+        self.next().answer(400, error="needs_sealed")
+        plain = self.next().answer()
+        self.assertEqual((call.result(), plain.header, plain.query.get("idempotency_key")), ((0, 7), None, None))
+
+    def test_a_retry_that_cannot_be_judged_is_uncertain_and_ends_its_session(self) -> None:
+        call, lost = self.produce(), self.next().lose()
+        self.next().answer(409, error="uncertain")
+        self.assertRaisesRegex(ayder.UncertainError, "409 uncertain", call.result)
+        self.assertNotEqual(self.once().key[0], lost.key[0])
+
+    def test_a_session_that_a_clone_uses_is_replaced_once(self) -> None:
+        call, cloned = self.produce(), self.next().answer(409, error="uncertain")
+        fresh = self.next().answer()
+        self.assertEqual((call.result(), fresh.key[1], fresh.header, fresh.body), ((0, 7), "1", "first", cloned.body))
+        call = self.produce()
+        reused, last = (self.next().answer(409, error="uncertain") for _ in range(2))
+        self.assertRaisesRegex(ayder.ServerError, "409 uncertain", call.result)
+        self.assertEqual(reused.key[:2], [fresh.key[0], "2"])
+        self.assertEqual(len({one.key[0] for one in (cloned, fresh, last, self.once())}), 4)
+
+    def test_a_cancelled_call_gives_its_session_back(self) -> None:
+        async def cancel_two() -> None:
+            async with self.connect_async() as client:
+                for _ in range(2):
+                    call = asyncio.create_task(client.produce("t", "x"))
+                    keys.append((await asyncio.to_thread(self.next)).key[:2])
+                    call.cancel()
+                    await asyncio.wait([call])
+
+        keys: list[list[str]] = []
+        asyncio.run(cancel_two())
+        self.assertEqual(keys[1], [keys[0][0], "2"])
+
+
+class DeadlineTest(Scripted):
+    def failures(self, servers: str, method: str, *args: object) -> list[BaseException]:
+        """Returns the error of each client. A machine too slow to get to the server in time is given more."""
+
+        async def awaited(deadline: float) -> None:
+            async with ayder.AsyncClient(servers, timeout=600, retry_for=600) as client:
+                await getattr(client, method)(*args, deadline=deadline)
+
+        def blocking(deadline: float) -> None:
+            with ayder.Client(servers, timeout=600, retry_for=600) as client:
+                getattr(client, method)(*args, deadline=deadline)
+
+        def failure(call: Callable[[float], None], deadline: float = 0.02) -> BaseException:
+            error = self.threads.submit(call, deadline).exception(timeout=120)
+            assert error
+            early = "no server was reached" in str(error) or "no connection in time" in str(error)
+            return failure(call, deadline * 4) if early and deadline < 20 else error
+
+        return [failure(blocking), failure(lambda deadline: asyncio.run(awaited(deadline)))]
+
+    def test_a_server_that_is_down(self) -> None:
+        unheard = self.enterContext(socket.socket())
+        unheard.bind(("127.0.0.1", 0))
+        calls: dict[str, list[object]] = {
+            "produce": ["t", "x"],
+            "produce_batch": ["t", ["x"]],
+            "atomic": [[]],
+            "get": ["n", "k"],
+            "put": ["n", "k", "v"],
+            "delete": ["n", "k"],
+            "create_topic": ["t"],
+            "describe_topic": ["t"],
+            "check_offset": ["t", 0, 0, "history"],
+            "request": ["POST", "/"],
+        }
+        for method, args in calls.items():
+            for error in self.failures(f"127.0.0.1:{unheard.getsockname()[1]}", method, *args):
+                self.assertIsInstance(error, ayder.UnavailableError)
+                self.assertIn("no server is available before the deadline", str(error))
+                self.assertIsInstance(error.__cause__, ConnectionRefusedError)
+
+    def test_a_server_that_is_slow(self) -> None:
+        for kind, call in ((ayder.UnavailableError, ("get", "n", "k")), (ayder.UncertainError, ("produce", "t", "x"))):
+            for error in self.failures(self.url, *call):
+                self.assertIsInstance(error, kind)
+                self.assertIn("the server is too slow for the deadline", str(error))
+                self.assertIsInstance(error.__cause__, TimeoutError)
+
+    def test_nothing_is_sent_after_it(self) -> None:
+        with patch("ayder._http.Server.connect") as connect:
+            self.assertRaisesRegex(ayder.UnavailableError, "deadline", self.client.produce, "t", "x", deadline=0)
+        connect.assert_not_called()
+        self.assertRaisesRegex(TypeError, "seconds", self.client.get, "n", "k", deadline="1s")
+        self.assertRaisesRegex(ValueError, "seconds", self.client.get, "n", "k", deadline=float("nan"))
+
+    def test_it_ends_the_search_for_a_leader(self) -> None:
+        self.enterContext(patch.multiple("ayder._cluster", PROBE_SECONDS=600, ASK_SECONDS_MAX=600))
+        call = self.threads.submit(self.enterContext(ayder.Client([self.url] * 2)).get, "n", "k", deadline=0.02)
+        self.assertRaisesRegex(ayder.UnavailableError, "no server was reached", call.result, 120)
+
+    def test_it_ends_the_resolution_of_a_name(self) -> None:
+        def hang(*_: object, flags: int = 0, **__: object) -> None:
+            if not flags:
+                over.wait()
+            raise socket.gaierror
+
+        over = threading.Event()
+        self.addCleanup(over.set)
+        self.enterContext(patch("socket.getaddrinfo", hang))
+        call = self.threads.submit(self.client.get, "n", "k", deadline=0.02)
+        self.assertRaisesRegex(ayder.UnavailableError, "before the deadline", call.result, 120)
+
+
+class ProducerTest(Scripted):
+    def begin(self, **options: int) -> tuple[ayder.Producer, Asked]:
+        """Returns a producer whose first batch is under way."""
+        producer = self.client.producer("t", **options)
+        producer.send("a")
+        return producer, self.next()
+
+    def test_one_batch_fills_up_to_its_bound_while_one_is_under_way(self) -> None:
+        producer, first = self.begin(batch_bytes=3 * LINE_BYTES, partition=2)
+        for value in "bcd":
+            producer.send(value, deadline=0)
+        self.assertRaisesRegex(ayder.UnavailableError, "not sent", producer.send, "x", deadline=0.01)
+        self.assertRaises(ayder.UncertainError, producer.flush, deadline=0)
+        waiting = self.threads.submit(producer.send, "e" * 99)
+        self.assertTrue(self.asked.empty())
+        first.answer()
+        waiting.result()
+        closing = self.threads.submit(producer.close)
+        second, third = self.next().answer(), self.next()
+        self.assertFalse(closing.done())
+        third.answer()
+        closing.result()
+        self.assertEqual([one.values for one in (first, second, third)], ["a", "bcd", "e" * 99])
+        self.assertEqual((third.query["partition"], third.key[:2]), ("2", [first.key[0], "3"]))
+        self.assertRaises(ayder.ClosedError, producer.send, "f")
+
+    def test_a_batch_has_no_more_messages_than_a_server_takes(self) -> None:
+        self.enterContext(patch("ayder._producer.BATCH_MESSAGES_MAX", 1))
+        producer, first = self.begin()
+        producer.send("b")
+        self.assertRaises(ayder.UnavailableError, producer.send, "c", deadline=0)
+        first.answer()
+        self.assertEqual(self.next().answer().values, "b")
+
+    def test_a_key_waits_for_its_own_batch_and_others_do_not(self) -> None:
+        producer = self.client.producer("t", in_flight=2)
+        producer.send("a", key="one")
+        first = self.next()
+        producer.send("b", key=b"one")
+        producer.send("c", key="two")
+        self.assertEqual(self.next().answer().values, "c")
+        first.answer(503, error="no_leader")
+        self.assertEqual([self.next().answer().values for _ in range(2)], ["a", "b"])
+
+    def test_a_flush_does_not_wait_for_later_messages(self) -> None:
+        async def flush() -> None:
+            async with self.connect_async() as client, client.producer("t") as producer:
+                await producer.send("a")
+                flushing = asyncio.create_task(producer.flush())
+                first = await asyncio.to_thread(self.next)
+                await producer.send("b")
+                await producer.send("c")
+                first.answer()
+                await flushing
+                self.assertEqual((await asyncio.to_thread(self.next)).answer().values, "bc")
+
+        asyncio.run(flush())
+
+    def test_an_idle_producer_has_no_thread(self) -> None:
+        before = set(threading.enumerate())
+        producer, first = self.begin()
+        (own,) = (thread for thread in set(threading.enumerate()) - before if thread.name == "ayder")
+        first.answer()
+        own.join(120)
+        self.assertFalse(own.is_alive())
+        producer.flush(deadline=0)
+
+    def test_a_failure_stops_it_and_reaches_every_call(self) -> None:
+        with self.assertLogs("ayder", "ERROR"):
+            producer, first = self.begin(batch_bytes=1)
+            producer.send("b")
+            waiting = self.threads.submit(producer.send, "c")
+            first.answer(403, error="forbidden")
+            for call in (waiting.result, producer.flush, producer.close):
+                self.assertRaisesRegex(ayder.ServerError, "forbidden", call)
+            self.client.close()
+        self.assertTrue(self.asked.empty())
+
+    def test_a_failure_beside_another_batch_is_uncertain(self) -> None:
+        with self.assertLogs("ayder", "ERROR"):
+            producer = self.client.producer("t", in_flight=2)
+            producer.send("a", key="one")
+            producer.send("b", key="two")
+            refused, other = self.next(), self.next()
+            refused.answer(403, error="forbidden")
+            self.assertRaisesRegex(ayder.UncertainError, "forbidden", producer.flush)
+            self.assertRaisesRegex(ayder.ServerError, "forbidden", producer.send, "c")
+            other.answer()
+            self.client.close()
+            self.assertRaisesRegex(ayder.UncertainError, "forbidden", producer.flush)
+
+    def test_the_clients_close_flushes_and_raises_what_nobody_has_heard(self) -> None:
+        with self.assertLogs("ayder", "ERROR"):
+            producer, first = self.begin()
+            producer.send("b")
+            closing = self.threads.submit(self.client.close)
+            first.answer()
+            self.assertEqual(self.next().answer(403, error="forbidden").values, "b")
+            self.assertRaisesRegex(ayder.ServerError, "forbidden", closing.result)
+        self.assertRaises(ayder.ClosedError, self.client.producer("t").send, "c")
+
+    def test_a_block_that_fails_is_flushed_and_keeps_its_exception(self) -> None:
+        with self.assertLogs("ayder", "ERROR"):
+            producer, first = self.begin()
+            with self.assertRaises(KeyError), producer:
+                first.answer(403)
+                raise KeyError
+            self.client.close()
+
+    def test_an_event_loop_that_ends_stops_it_aloud(self) -> None:
+        async def send(producer: ayder.AsyncProducer) -> None:
+            await producer.send("a")
+            await asyncio.to_thread(self.next)
+
+        cancelled, suspended = (self.connect_async().producer("t") for _ in range(2))
+        with self.assertLogs("ayder", "ERROR") as logs, asyncio.Runner() as stopped:
+            asyncio.run(send(cancelled))
+            stopped.run(send(suspended))
+            for producer in (cancelled, suspended):
+                self.assertRaisesRegex(ayder.UncertainError, "flushed", asyncio.run, producer.flush())
+        self.assertEqual(len(logs.output), 2)
+
+    def test_it_sends_by_itself_when_no_thread_can_be_started(self) -> None:
+        answered = self.threads.submit(lambda: self.next().answer())
+        with patch("ayder._io.Threads.start", side_effect=RuntimeError), self.client.producer("t") as producer:
+            producer.send("a")
+        self.assertEqual(answered.result().values, "a")
+
+    def test_a_log_handler_may_wait_for_it_during_a_retry(self) -> None:
+        class Ship(logging.Handler):
+            def emit(self, record: logging.LogRecord) -> None:
+                producer.send("c")
+
+        producer, first = self.begin(batch_bytes=1)
+        producer.send("b")
+        with self.assertLogs("ayder", "INFO"):
+            logging.getLogger("ayder").addHandler(Ship())
+            first.lose()
+            self.assertEqual([self.next().answer().values for _ in range(3)], [*"abc"])
+
+    def test_mistakes_fail_at_once_and_do_not_stop_it(self) -> None:
+        self.assertRaisesRegex(ValueError, "empty", self.client.producer, "")
+        self.assertRaisesRegex(ValueError, "in_flight", self.client.producer, "t", in_flight=0)
+        with self.client.producer("t") as producer:
+            self.assertRaisesRegex(TypeError, "a value must", producer.send, 7)
