@@ -187,9 +187,9 @@ class Batcher:
             await self._drain(lane)
 
         def end() -> None:
-            if not begun.is_set:  # It was cancelled before its first step.
-                self._fail(ClosedError("the producer's task was cancelled before the producer was flushed"))
-            _busy.pop(begun, None)
+            """The task keeps this. With a reference to `self`, a dropped client's sockets would stay open."""
+            if (batcher := _busy.pop(begun, None)) and not begun.is_set:
+                batcher._fail(ClosedError("the producer's task was cancelled before it had begun"))
 
         begun = Signal()
         try:

@@ -131,7 +131,8 @@ class ProcessTest(unittest.TestCase):
 
     def test_a_producers_error_is_logged_before_the_exit(self) -> None:
         logged = self.output("""
-            import sys
+            import sys, warnings
+            warnings.simplefilter("ignore", ResourceWarning)  # The client is left open.
             logging.basicConfig(stream=sys.stdout)
             connect().producer("no name").send("a")
         """)

@@ -373,6 +373,16 @@ class ProducerTest(Scripted):
                 self.assertRaisesRegex(ayder.UncertainError, "flushed", asyncio.run, producer.flush())
         self.assertEqual(len(logs.output), 2)
 
+    def test_a_task_that_is_cancelled_before_it_has_begun_stops_it_aloud(self) -> None:
+        async def cancel() -> None:
+            async with self.connect_async().producer("t") as producer:
+                await producer.send("a")
+                for task in asyncio.all_tasks() - {asyncio.current_task()}:
+                    task.cancel()
+
+        with self.assertLogs("ayder", "ERROR"):
+            self.assertRaisesRegex(ayder.ClosedError, "cancelled", asyncio.run, cancel())
+
     def test_it_sends_by_itself_when_no_thread_can_be_started(self) -> None:
         answered = self.threads.submit(lambda: self.next().answer())
         with patch("ayder._io.Threads.start", side_effect=RuntimeError), self.client.producer("t") as producer:
