@@ -133,11 +133,9 @@ class Calls:
 
         If `idempotency_key` was used before, nothing is stored, and the position says that it is a `duplicate`.
         """
-        messages = [Message(value, key=key, headers=headers, delay=delay)]
-        positions = await self.produce_batch(
-            topic, messages, partition=partition, idempotency_key=idempotency_key, deadline=deadline
-        )
-        return positions[0]
+        until = time_of(deadline)
+        lines = [envelope(Message(value, key=key, headers=headers, delay=delay))]
+        return (await self._produce(topic, lines, partition, idempotency_key, until))[0]
 
     async def produce_batch(
         self,
@@ -153,8 +151,11 @@ class Calls:
             raise TypeError(f"messages must be a list, not {type(messages).__name__}")
         until = time_of(deadline)
         lines = [envelope(to_message(message)) for message in messages]
-        if not lines:
-            return []
+        return await self._produce(topic, lines, partition, idempotency_key, until) if lines else []
+
+    async def _produce(
+        self, topic: str, lines: list[str], partition: int | None, idempotency_key: str | None, until: float
+    ) -> list[Position]:
         call = _produce_call(topic, partition, "\n".join(lines).encode(), until)
         stored = await self._append(self._transport, topic, call, idempotency_key)
         if stored.get("duplicate") and (count := stored["count"]) != len(lines):

@@ -138,7 +138,10 @@ class Connection:
                 raise ConnectionError("the response is not HTTP")
             if (status := int(parts[2])) >= 200:
                 break
-        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        headers = {}
+        for line in lines:
+            name, _, value = line.partition(":")
+            headers[name.lower()] = value.strip()
         self.content_type = headers.get("content-type", "")
         self._keep_alive = parts[1] == "1" and "close" not in headers.get("connection", "").lower()
         if status in (204, 304) or self._is_head:
@@ -226,9 +229,12 @@ class Connection:
     def _write(self, data: bytes | memoryview) -> None:
         self._unsent = memoryview(data)
         if data:
-            with suppress(BlockingIOError, ConnectionError):  # Reading will find the failure, or a refusal before it.
+            try:
                 self._unsent = self._unsent[self._socket.send(data) :]
-            self.sent = not self._unsent
+            except (BlockingIOError, ConnectionError):  # Reading will find the failure, or a refusal before it.
+                self.sent = False
+            else:
+                self.sent = not self._unsent
 
     async def _wait(self, writing: bool) -> None:
         _, deadline, timeout, expected, overdue = self.limits
@@ -337,7 +343,9 @@ NO_WAIT = WaitLimits(Signal(), 0, 0)
 
 
 def _length(text: str, base: int) -> int:
-    with suppress(ValueError):
+    try:
         if 0 <= (length := int(text, base)) < UNTIL_CLOSED // 2:
             return length
+    except ValueError:
+        pass
     raise ConnectionError("the response is not HTTP")

@@ -5,6 +5,7 @@ import logging
 import math
 import os
 import random
+import re
 import ssl
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -26,6 +27,7 @@ CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to 
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
+UNRESERVED = re.compile(r"[-.~\w]*", re.ASCII)
 RETRIED = (307, 429, 502, 503, 504)
 WITHOUT_EFFECT = (
     "no_leader",
@@ -80,11 +82,11 @@ def time_of(deadline: float | None) -> float:
 
 def path_of(*segments: str | bytes) -> str:
     for segment in segments:
-        if not isinstance(segment, str | bytes | bytearray):
+        if not isinstance(segment, (str, bytes, bytearray)):
             raise TypeError(f"a name or key must be str or bytes, not {type(segment).__name__}")
         if not segment:
             raise ValueError("a name or key must not be empty")
-    return "/" + "/".join([quote(segment, safe="") for segment in segments])
+    return "/" + "/".join(map(_quoted, segments))
 
 
 class Loop(Protocol):
@@ -350,12 +352,17 @@ def _refuses_session(error: BaseException | None) -> bool:
 
 
 def _target(call: Call) -> str:
-    pairs = [
-        f"{name}={quote(value, safe='') if isinstance(value, str | bytes) else quote(str(value))}"
-        for name, value in call.query.items()
-        if value is not None
-    ]
+    pairs = [f"{name}={_quoted(value)}" for name, value in call.query.items() if value is not None]
     return f"{call.path}?{'&'.join(pairs)}" if pairs else call.path
+
+
+def _quoted(value: object) -> str:
+    """Most names and values need no escape, which a pattern tells in a fraction of quote's time."""
+    if isinstance(value, (bytes, bytearray)):
+        return quote(value, safe="")
+    text = value if isinstance(value, str) else str(value)
+    plain = type(text) is str and UNRESERVED.fullmatch(text)  # A member of an Enum would be formatted as its name.
+    return text if plain else quote(text, safe="")
 
 
 def _decode(body: bytes, call: Call) -> Any:
