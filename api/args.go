@@ -41,6 +41,7 @@ type args struct {
 	timeoutMs, lingerMs          int64
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
+	session                      broker.Session
 	timing, envelope, dedupe     bool
 	format                       fileformat.Format
 	dates                        fileformat.DateOrder

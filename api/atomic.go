@@ -59,7 +59,7 @@ func writeAtomic(l *loop, x *exchange) (reply, error) {
 
 // completeAtomic adds what is not in the body. The turn is chosen once, or the request could go from loop to loop. A
 // retry gets the same, and so waits for the same loops as its first attempt.
-func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
+func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) (err error) {
 	switch {
 	case !x.args.has(pIdem):
 	case a.Key == nil:
@@ -75,7 +75,8 @@ func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
 		a.Turn = l.stickyPartition(x.conn)
 	}
 	x.hasTurn = true
-	return nil
+	a.Session, err = x.session(a.Key)
+	return err
 }
 
 // observeCommits looks for repeated commits in a request that has succeeded, if it has opted out of --commit-is last.

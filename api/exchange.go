@@ -272,6 +272,11 @@ func (l *loop) decodeQuery(x *exchange) error {
 	if x.route.is(registry) {
 		return l.parseAnyQuery(&x.args, query)
 	}
+	if x.route.params.has(pIdem) {
+		if err := x.readSession(); err != nil {
+			return err
+		}
+	}
 	return l.parseQuery(&x.args, query, x.route.params)
 }
 

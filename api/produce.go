@@ -27,10 +27,14 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	options, err := l.produceOptions(x, p)
+	if err != nil {
+		return reply{}, err
+	}
 	x.args.setTimes(m, to)
 	m.Value, m.Null = x.body, x.args.null
 	m.HasIdem, m.Idem = x.args.has(pIdem), x.args.idem
-	got, err := to.Append(p, m, x.args.produceOptions())
+	got, err := to.Append(p, m, options)
 	if err != nil {
 		return reply{}, err
 	}
@@ -81,11 +85,15 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
+	options, err := l.produceOptions(x, p)
+	if err != nil {
+		return reply{}, err
+	}
 	x.args.setTimes(m, to)
 	rest := x.body
 	converted := x.lines.Converted
 	nowMs := to.NowMs()
-	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
+	got, err := to.AppendAll(p, count, x.args.idem, options, func(i int) *record.Record {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))
 		}
@@ -168,7 +176,8 @@ func (l *loop) mayAppend(x *exchange, p *engine.Partition) (err error) {
 	if err == nil && x.delayed() {
 		err = l.server.broker.CheckDelay(p)
 	}
-	if err == nil && x.stored == nil && (x.delayed() || x.args.has(pIdem) || x.dedupes()) {
+	keyed := x.args.has(pIdem) && !l.server.broker.KeepsSession(x.args.session) // sessions have their own limit
+	if err == nil && x.stored == nil && (x.delayed() || keyed || x.dedupes()) {
 		err = l.server.broker.MayGrow()
 	}
 	return err
@@ -236,10 +245,6 @@ func (a *args) checkRocket() error {
 		return problem.NeedsSealed.With("concern %s", why)
 	}
 	return nil
-}
-
-func (a *args) produceOptions() engine.ProduceOptions {
-	return engine.ProduceOptions{ExpectedOffset: a.expected, HasExpected: a.has(pExpected)}
 }
 
 // eventTime is the request's own time, else that of its batch.

@@ -83,6 +83,12 @@ func (s splitter) store() (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
+	options := make([]engine.ProduceOptions, len(partitions))
+	for i, p := range partitions {
+		if options[i], err = x.checkCall(l.broker, p); err != nil {
+			return reply{}, err
+		}
+	}
 	if x.stored != nil { // the client's time is for all of it
 		x.args.timeoutMs = max(0, x.args.timeoutMs-(x.started-x.complete)/1e6)
 	}
@@ -90,7 +96,7 @@ func (s splitter) store() (_ reply, err error) {
 	known := at.known
 	flags := x.flags
 	a := ack{kind: s.kind, stored: at}
-	got := s.append(to, partitions, messages)
+	got := s.append(to, partitions, messages, options)
 	if s.kind == ackNDJSON && got.Pending != nil {
 		got.Pending = l.broker.LastBatch() // the first tries may be in several
 	}
@@ -119,17 +125,24 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 		return reply{}, err
 	}
 	partitions, messages := at.share(t, everyLoop)
+	options := make([]engine.ProduceOptions, len(partitions))
+	check := func(i int, owner *broker.Loop) (err error) {
+		options[i], err = s.x.checkCall(owner, partitions[i])
+		return err
+	}
 	write := func(i int, to broker.Appender) {
 		known := at.known
-		s.append(to, partitions[i:i+1], messages[i:i+1])
+		s.append(to, partitions[i:i+1], messages[i:i+1], options[i:i+1])
 		l.counters.Duplicates.Add(uint64(at.known - known))
 	}
-	request, err := l.broker.Atomics().RouteAll(&x.Request, partitions, s.size(t.Partitions()), x.lines.HasNull, write)
+	size := s.size(t.Partitions())
+	request, err := l.broker.Atomics().RouteAll(&x.Request, partitions, size, x.lines.HasNull, check, write)
 	if err != nil {
 		return reply{}, err
 	}
 	k := l.detach(x)
 	s.x = &exchange{route: x.route, args: x.args, progress: progress{lines: x.lines, cloud: x.cloud, stored: at}}
+	s.x.first = x.first
 	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
 	s.batch = s.batch.detach(s.x, k.body)
 	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem)}
@@ -172,7 +185,9 @@ func (x *exchange) placeByKey(l *loop, t *engine.Topic, count int, keyOf func(in
 }
 
 // append appends the messages of this loop, and notes where they are.
-func (s splitter) append(to broker.Appender, partitions []*engine.Partition, messages [][]int) engine.Append {
+func (s splitter) append(
+	to broker.Appender, partitions []*engine.Partition, messages [][]int, options []engine.ProduceOptions,
+) engine.Append {
 	x, all := s.x, engine.Append{Duplicate: true}
 	note := func(messages []int, got engine.Append, err error) {
 		if err != nil { // and others of the request are appended already
@@ -188,7 +203,7 @@ func (s splitter) append(to broker.Appender, partitions []*engine.Partition, mes
 		mine := messages[i]
 		message := func(n int) *record.Record { return s.batch.message(mine[n], to) }
 		if p.Rocket() || !x.dedupes() {
-			got, err := to.AppendAll(p, len(mine), x.args.idem, engine.ProduceOptions{}, message)
+			got, err := to.AppendAll(p, len(mine), x.args.idem, options[i], message)
 			note(mine, got, err)
 			continue
 		}

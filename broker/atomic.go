@@ -27,6 +27,8 @@ type Atomic struct {
 	Key  []byte // its idempotency key, or nil
 	Turn uint32 // selects the partition of messages that have neither one nor a key
 
+	Session Session // of Key
+
 	// The results, besides those in Ops.
 	Wrote bool
 	First uint64 // if not 0, nothing was done, because the frame of this index has the same Key
@@ -72,9 +74,11 @@ func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 }
 
 // RouteAll is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes,
-// and null says whether one has no value. write appends those of the i-th partition, on its loop, and cannot fail.
+// and null says whether one has no value. On the loop of the i-th partition, check may refuse them all. If none has,
+// write appends those of that partition, and cannot fail.
 func (as *Atomics) RouteAll(
-	r *Request, partitions []*engine.Partition, size int, null bool, write func(i int, to Appender),
+	r *Request, partitions []*engine.Partition, size int, null bool,
+	check func(i int, owner *Loop) error, write func(i int, to Appender),
 ) (*Atomic, error) {
 	l := as.loop
 	if null {
@@ -94,6 +98,7 @@ func (as *Atomics) RouteAll(
 		op.stream = p.Stream()
 		op.shard = p.Shard()
 		op.Message.Null = null
+		op.admit = func(owner *Loop) error { return check(i, owner) }
 		op.write = func(to Appender) { write(i, to) }
 		a.concerns(op.shard)
 	}
@@ -124,7 +129,10 @@ func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
 
 // resolve prepares a run. A missing topic is created only if nothing else is wrong so far.
 func (a *Atomic) resolve(l *Loop, r *Request) error {
-	*a = Atomic{Ops: a.Ops, Key: a.Key, Turn: a.Turn, request: r, shards: a.shards[:0], refused: aof.NoKeyDeletes}
+	*a = Atomic{
+		Ops: a.Ops, Key: a.Key, Turn: a.Turn, Session: a.Session,
+		request: r, shards: a.shards[:0], refused: aof.NoKeyDeletes,
+	}
 	for i := range a.Ops {
 		if err := a.Ops[i].checkRights(r); err != nil {
 			return inOp(i, err)
@@ -171,8 +179,18 @@ func (a *Atomic) findFirst(l *Loop) error {
 	}
 	if a.First = l.shard.RequestKeys().Stored(a.keys, a.Key, l.broker.clock.now()); a.First != 0 {
 		l.counters.Duplicates.Add(1)
+		return nil
 	}
-	return nil
+	return a.checkCall(l)
+}
+
+// checkCall judges a Key that was not found, if it is a session's.
+func (a *Atomic) checkCall(l *Loop) error {
+	if !a.Session.Named {
+		return nil
+	}
+	found, err := l.shard.RequestKeys().FindCall(a.Key)
+	return l.broker.judgeCall(a.Session, found, err)
 }
 
 // measure finds the shards and the batch space that the request needs. The catalogue's shard is among them if it names
@@ -275,6 +293,9 @@ func (a *Atomic) checkKey(l *Loop, c *pendingBatch) error {
 			return err
 		}
 	}
+	if err := a.checkCall(l); err != nil || l.broker.KeepsSession(a.Session) { // sessions have their own limit
+		return err
+	}
 	return l.broker.MayGrow()
 }
 
@@ -290,7 +311,7 @@ func (a *Atomic) encode(l *Loop, c *pendingBatch) {
 		}
 	}
 	if l.index == engine.CatalogueShard && a.Key != nil {
-		l.shard.RequestKeys().Add(c.batch, a.keys, a.Key)
+		l.shard.RequestKeys().Add(c.batch, a.keys, a.Key, l.broker.KeepsSession(a.Session))
 	}
 	a.Wrote = a.Wrote || c.batch.Size() > size
 }

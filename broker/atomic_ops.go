@@ -55,7 +55,9 @@ type Op struct {
 
 	History History // of Offset, Options.CAS or Receipt; may be zero
 
-	write func(Appender) // of opMessages
+	// Of opMessages.
+	admit func(*Loop) error
+	write func(Appender)
 
 	Result OpResult
 
@@ -229,8 +231,13 @@ func (op *Op) checkCatalogue(l *Loop, r *Request) error {
 // check runs on the operation's own loop. It counts what is in flight.
 func (op *Op) check(l *Loop, c *pendingBatch) error {
 	switch op.Kind {
-	case OpProduce, opMessages:
+	case OpProduce:
 		return op.checkProduce(l)
+	case opMessages:
+		if err := op.checkProduce(l); err != nil {
+			return err
+		}
+		return op.admit(l)
 	case OpCommit:
 		return op.checkCommit(l)
 	case OpAck:

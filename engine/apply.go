@@ -86,6 +86,7 @@ func (s *Shard) finish(f *record.Frame) {
 	s.applied.Store(max(s.applied.Load(), f.Index))
 	s.dropDeleted()
 	s.keys.sweep(s.timeMs)
+	s.engine.sessions.Expire(s.timeMs, sweepKeysMax)
 	if s.number == CatalogueShard {
 		s.engine.requestKeys.sweep()
 	}

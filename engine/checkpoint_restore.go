@@ -78,8 +78,8 @@ func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
 // restoreExtensions takes what appendExtensions wrote.
 func (e *Engine) restoreExtensions(d *codec.Reader) error {
 	for range d.Uint32() {
-		tag := d.Uint32()
-		body := codec.NewReader(d.Bytes(d.Uint64()))
+		tag, content := unwrapExtension(d.Uint32(), d.Bytes(d.Uint64()))
+		body := codec.NewReader(content)
 		if d.Failed() {
 			return errShort
 		}
@@ -99,6 +99,9 @@ func (e *Engine) restoreExtension(tag uint32, d *codec.Reader) error {
 			return err
 		}
 		return checkEnd(d)
+	}
+	if tag >= optionalTagMin {
+		return nil
 	}
 	return fmt.Errorf("unknown: written by a newer version")
 }

@@ -36,6 +36,9 @@ type Config struct {
 	// memory for the jobs of all queue groups, of which small groups may take a quarter more; 2 GiB if zero
 	JobBytesMax int64
 
+	// memory for clients' sessions, beyond which the oldest are forgotten; SessionBytesDefault if zero
+	SessionBytesMax int64
+
 	// MemoryFull reports whether jobs and members must stop piling up. It affects only what a leader decides.
 	// It may be nil.
 	MemoryFull func() bool
@@ -55,6 +58,7 @@ func (c *Config) setDefaults() {
 	c.TopicsMax = min(cmp.Or(max(c.TopicsMax, 0), topicsDefault), topicsTotalMax)
 	c.RocketBytesMax = cmp.Or(max(c.RocketBytesMax, 0), rocketTotalDefault)
 	c.JobBytesMax = cmp.Or(max(c.JobBytesMax, 0), jobBytesDefault)
+	c.SessionBytesMax = cmp.Or(max(c.SessionBytesMax, 0), SessionBytesDefault)
 	if c.Memory == nil {
 		c.Memory = heap{}
 	}
@@ -78,6 +82,7 @@ type Engine struct {
 	definitions definitions
 	requestKeys RequestKeys
 	keyBudget   *dedupe.Budget
+	sessions    dedupe.Sessions
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts
@@ -106,6 +111,7 @@ func New(c Config) *Engine {
 	e.pipelines.engine = e
 	e.requestKeys.engine = e
 	e.keyBudget = newKeyBudget(&c)
+	e.sessions.BytesMax, e.sessions.ResultsMax = c.SessionBytesMax, TopicPartitionsMax
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {
 		e.shards = append(e.shards, newShard(e, i))

@@ -13,7 +13,7 @@ func TestKeysShareOneBudget(t *testing.T) {
 	}
 	w := newWorld(t, config(3, 100))
 	tp := w.topic("t", 3)
-	w.e.requestKeys.Add(w.open[CatalogueShard], "", []byte("request"))
+	w.e.requestKeys.Add(w.open[CatalogueShard], "", []byte("request"), false)
 	w.produce(tp.Partition(2), "", "idle")
 	w.commit()
 	for i := range 300 {

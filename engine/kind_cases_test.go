@@ -81,7 +81,7 @@ func addRequestKey(prefix, key string) func(*world) {
 	return func(w *world) {
 		ks, b := &w.e.requestKeys, w.open[CatalogueShard]
 		if index, pending := ks.Find(b, prefix, []byte(key)); index == 0 && pending == nil {
-			ks.Add(b, prefix, []byte(key))
+			ks.Add(b, prefix, []byte(key), false)
 		}
 	}
 }
@@ -202,6 +202,12 @@ var kindCases = map[*stateKind]kindCase{
 			return []any{first, other, len(e.requestKeys.windows), e.requestKeys.asOf}
 		},
 		live: bothMessages,
+	},
+	&sessionKind: {
+		steps: []func(*world){atomicCall, callOnT(1, 1), callOnT(2, 1), callOnT(1, 2)},
+		show:  showSessions,
+		live:  bothMessages + " 1/0@2 1/0@3 1/0@4",
+		cut:   []string{"topic t partition 0 offsets 0 to 3"},
 	},
 	&topicKind: {
 		steps: []func(*world){

@@ -27,6 +27,7 @@ const (
 	idemPrefixBytes     = 4         // the count before an idempotency key in a record
 	sweepKeysMax        = 256       // keys that are too old or too many, dropped per applied frame
 	sweepsMax           = 64        // such sweeps in one call of ExpireIdempotencyKeys
+	SessionBytesDefault = 128 << 20 // of all clients' sessions together: about 800,000
 	rocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory

@@ -25,6 +25,10 @@ var messageKind = stateKind{
 type ProduceOptions struct {
 	ExpectedOffset uint64 // must be the next offset, if HasExpected
 	HasExpected    bool
+
+	// Of a session's call.
+	InSession bool   // the idempotency key is remembered in its session
+	First     Append // from FindCall
 }
 
 // Append says where a produce went, or where its first try went.
@@ -74,6 +78,7 @@ type BatchProduce struct {
 	count uint32
 	bytes uint64
 	idem  []byte // what the first record carries, nil without a key
+	call  bool   // idem is a session's
 	hash  dedupe.Hash
 	nowMs uint64 // of a rocket topic
 }
@@ -93,11 +98,18 @@ func (s *Shard) BeginProduce(
 		if len(key) == 0 || len(key) > idemKeyBytesMax {
 			return BatchProduce{}, dup, errIdemKey
 		}
+		if opt.First.Duplicate {
+			return BatchProduce{}, opt.First, nil
+		}
 		m.hash = dedupe.Sum(key)
-		if dup, ok := s.keys.find(p, m.hash, s.now(b)); ok {
+		dup, ok := s.keys.find(p, m.hash, s.now(b))
+		if !ok && !opt.InSession {
+			dup, ok = s.engine.storedCall(p.stream, key, m.hash)
+		}
+		if ok {
 			return BatchProduce{}, dup, nil
 		}
-		m.idem = s.keys.encode(count, key)
+		m.idem, m.call = s.keys.encode(count, key), opt.InSession
 	}
 	// After the key: a retry of a write with both is a duplicate, not one that came too late.
 	if err := opt.check(p); err != nil {
@@ -112,6 +124,7 @@ func (m *BatchProduce) Add(r *record.Record) {
 	c.HasIdem, c.Idem = false, nil
 	if m.p.assigned == m.first && m.idem != nil {
 		c.HasIdem, c.Idem = true, m.idem
+		c.IsCall = m.call
 	}
 	if m.batch == nil {
 		m.p.rocket.add(m.p, &c, m.nowMs)

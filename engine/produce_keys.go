@@ -54,7 +54,10 @@ func (p *Partition) CountForIdempotencyKey(key []byte, nowMs uint64) uint32 {
 	ks, h := &p.owner.keys, dedupe.Sum(key)
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
-	first, _ := ks.find(p, h, nowMs)
+	first, ok := ks.find(p, h, nowMs)
+	if !ok {
+		first, _ = p.owner.engine.storedCall(p.stream, key, h)
+	}
 	return first.Count
 }
 
@@ -89,7 +92,12 @@ func (p *Partition) applyKeys(sec section) error {
 			if !ok || uint64(count) > end-offset {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
-			keys = append(keys, dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count})
+			k := dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count}
+			if r.IsCall && p.owner.engine.putCall(key, k, &sec) {
+				p.owner.keys.removePending(pendingKey{p.stream, k.Hash})
+			} else {
+				keys = append(keys, k)
+			}
 			if len(keys) == rememberKeys {
 				p.addToWindow(keys)
 				keys = keys[:0]
@@ -102,6 +110,13 @@ func (p *Partition) applyKeys(sec section) error {
 		return fmt.Errorf("%d records expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
 	}
 	return nil
+}
+
+// removePending notes that a session's call is no longer in flight.
+func (ks *idempotencyKeys) removePending(k pendingKey) {
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	delete(ks.pending, k)
 }
 
 // addToWindow puts keys into the window, and they are no longer in flight.
@@ -123,6 +138,7 @@ func (p *Partition) addToWindow(keys []dedupe.Entry) {
 func (s *Shard) ExpireIdempotencyKeys(nowMs uint64) {
 	for range sweepsMax {
 		s.keys.sweep(nowMs)
+		s.engine.sessions.Expire(nowMs, sweepKeysMax)
 		if s.number == CatalogueShard {
 			s.engine.requestKeys.sweep()
 		}

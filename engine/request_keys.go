@@ -20,12 +20,16 @@ var requestKeyKind = stateKind{
 	repair:      nothingToRepair,
 }
 
-const requestKeysTag = 42
+const (
+	requestKeysTag = 42
+	baseOfCall     = 1
+)
 
 // RequestKeys are the idempotency keys of atomic requests, which need not name any partition. Each prefix of tokens has
 // a window like a partition's, so no tenant can use another's keys. They belong to the catalogue's shard.
 //
-//	SectionRequestKey  size varint | prefix | key, to the end
+//	SectionRequestKey  base: 1 if the key is a session's call
+//	   size varint | prefix | key, to the end
 type RequestKeys struct {
 	engine  *Engine
 	windows []*requestWindow // by prefix
@@ -66,21 +70,27 @@ func (ks *RequestKeys) Find(b *record.Batch, prefix string, key []byte) (index u
 
 // Stored returns the index of the applied frame that has a key, or 0.
 func (ks *RequestKeys) Stored(prefix string, key []byte, nowMs uint64) uint64 {
+	h := dedupe.Sum(key)
 	if i, found := ks.search(prefix); found {
-		if k, ok := ks.set().Lookup(&ks.windows[i].window, dedupe.Sum(key), nowMs); ok {
+		if k, ok := ks.set().Lookup(&ks.windows[i].window, h, nowMs); ok {
 			return k.First
 		}
 	}
-	return 0
+	first, _ := ks.engine.storedCall(requestStream, key, h)
+	return first.Offset
 }
 
 // Add puts a key that Find does not know into b.
-func (ks *RequestKeys) Add(b *record.Batch, prefix string, key []byte) {
+func (ks *RequestKeys) Add(b *record.Batch, prefix string, key []byte, inSession bool) {
 	if ks.pending == nil {
 		ks.pending = map[pendingRequest]*record.Batch{}
 	}
 	ks.pending[pendingRequest{prefix, dedupe.Sum(key)}] = b
-	b.AppendCommand(record.SectionRequestKey, record.Stream{}, 0, append(appendPrefixed(nil, prefix), key...))
+	base := uint64(0)
+	if inSession {
+		base = baseOfCall
+	}
+	b.AppendCommand(record.SectionRequestKey, requestStream, base, append(appendPrefixed(nil, prefix), key...))
 }
 
 func (ks *RequestKeys) search(prefix string) (int, bool) {
@@ -122,7 +132,10 @@ func (e *Engine) applyRequestKey(sec section) error {
 	}
 	h := dedupe.Sum(key)
 	delete(ks.pending, pendingRequest{prefix, h})
-	ks.put(prefix, dedupe.Entry{Hash: h, First: sec.index, TimeMs: sec.timeMs})
+	k := dedupe.Entry{Hash: h, First: sec.index, TimeMs: sec.timeMs}
+	if sec.Base != baseOfCall || !e.putCall(key, k, &sec) {
+		ks.put(prefix, k)
+	}
 	ks.asOf = sec.index
 	return nil
 }

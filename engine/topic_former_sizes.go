@@ -19,12 +19,16 @@ const growthSlackMs = 60_000
 // Grown reports whether FormerSizes may yield anything.
 func (t *Topic) Grown() bool { return len(t.former) > 0 }
 
-// FormerSizes yields the numbers of partitions that t has had within the idempotency window, the latest first.
-// Any goroutine may ask.
+// FormerSizes yields the numbers of partitions that t has had within the idempotency window, or the life of a session
+// if there are any, the latest first. Any goroutine may ask.
 func (e *Engine) FormerSizes(t *Topic, nowMs uint64) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
+		windowMs := e.config.IdemWindowMs
+		if e.sessions.Len() > 0 {
+			windowMs = max(windowMs, dedupe.SessionMs)
+		}
 		for _, f := range slices.Backward(t.former) {
-			if dedupe.Expired(f.untilMs+growthSlackMs, nowMs, e.config.IdemWindowMs) || !yield(f.partitions) {
+			if dedupe.Expired(f.untilMs+growthSlackMs, nowMs, windowMs) || !yield(f.partitions) {
 				return
 			}
 		}

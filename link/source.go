@@ -282,6 +282,7 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	s.pace.Step()
 	// These mean something only in their own log.
 	m.HasIdem = false
+	m.IsCall = false
 	m.Idem = nil
 	m.IsDelay = false
 	m.Letter = false

@@ -46,6 +46,8 @@ const (
 	FeatureTags         Feature = transport.MinorReaders // an older node would give the topic another id for Kafka
 
 	FeatureHistory Feature = transport.MinorHistory // an older node would refuse the cursors that this one hands out
+
+	FeatureSessions Feature = transport.MinorHistory // an older node would find none in a checkpoint
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

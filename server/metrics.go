@@ -38,6 +38,8 @@ func (s *Server) observe(m *metrics.Sample) {
 	}
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
+	sessions := s.store.engine.Sessions()
+	m.Sessions, m.SessionsEvicted = sessions.Count, sessions.Evicted
 	m.Certificates = s.secrets.certificates()
 	if router := s.secrets.router; router != nil {
 		m.Routing = router.Metrics()

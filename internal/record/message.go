@@ -12,6 +12,9 @@ const (
 
 	// FlagLetter says that a queue group wrote the record as a dead letter. No producer can set it.
 	FlagLetter uint8 = 1 << 5
+
+	// FlagCall says that the idempotency key is a call of a session. Releases before 0.5.0 see an ordinary key.
+	FlagCall uint8 = 1 << 6
 )
 
 // Record is one message. After decoding, its slices alias the frame; for encoding, they may alias anything.
@@ -22,6 +25,7 @@ type Record struct {
 	Null    bool // there is no value; Value is empty
 	IsDelay bool // DeliverAtMs was given as a delay, which counts from TimeMs
 	Letter  bool // see FlagLetter
+	IsCall  bool // see FlagCall; only with HasIdem
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -52,6 +56,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	}
 	if r.HasIdem {
 		h[4] |= FlagIdem
+		if r.IsCall {
+			h[4] |= FlagCall
+		}
 	}
 	if r.Null {
 		h[4] |= FlagNull
@@ -147,6 +154,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	r.TimeMs = le.Uint64(b[8:])
 	r.HasKey = b[4]&FlagKey != 0
 	r.HasIdem = b[4]&FlagIdem != 0
+	r.IsCall = b[4]&(FlagIdem|FlagCall) == FlagIdem|FlagCall
 	r.Null = b[4]&FlagNull != 0
 	delayed := b[4]&FlagDelay != 0
 	r.IsDelay, r.Letter = b[4]&FlagSpan != 0, b[4]&FlagLetter != 0

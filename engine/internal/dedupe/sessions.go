@@ -1,0 +1,265 @@
+package dedupe
+
+import (
+	"bytes"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"ayder/internal/record"
+)
+
+// Limits of sessions.
+const (
+	SessionMs      = 3_600_000 // for which a silent session is remembered
+	SessionNameMin = 12        // bytes; clients do not agree on names, so a short one would soon be another's
+	SessionNameMax = 64
+
+	sessionBytes = 160 // of heap for a session with one result, and its place in the map
+	resultBytes  = 32  // for each further result
+	visitSteps   = 256 // sessions that Each visits without releasing the lock
+	shrinkMax    = 4096
+)
+
+// Call is an idempotency key of the form SESSION.NUMBER or SESSION.NUMBER.ANYTHING.
+type Call struct {
+	Session Hash
+	Number  uint64
+	Check   uint32 // of the whole key: copies of a process may give different calls the same number
+}
+
+// ParseCall reports whether key has that form.
+func ParseCall(key []byte) (name []byte, number uint64, ok bool) {
+	const digitsMax = 19 // which cannot overflow
+	name, rest, _ := bytes.Cut(key, []byte("."))
+	digits, _, _ := bytes.Cut(rest, []byte("."))
+	if len(name) < SessionNameMin || len(name) > SessionNameMax || len(digits) == 0 || len(digits) > digitsMax {
+		return nil, 0, false
+	}
+	for _, c := range digits {
+		if c < '0' || c > '9' {
+			return nil, 0, false
+		}
+		number = number*10 + uint64(c-'0')
+	}
+	return name, number, true
+}
+
+// CallOf returns the call of a key whose hash is h.
+func CallOf(key []byte, h Hash) (Call, bool) {
+	name, number, ok := ParseCall(key)
+	if !ok {
+		return Call{}, false
+	}
+	return Call{Sum(name), number, uint32(h[0])}, true
+}
+
+// replaces orders the calls of a session totally, so it does not matter in which order the shards apply them.
+func (c *Call) replaces(other *Call) bool {
+	return c.Number > other.Number || (c.Number == other.Number && c.Check > other.Check)
+}
+
+// Result is where a call's messages for one partition are. An atomic request has the zero stream, and its frame as First.
+type Result struct {
+	Stream record.Stream
+	First  uint64
+	Index  uint64 // of its frame; 0 if it is from a checkpoint
+	Count  uint32
+}
+
+// Session is a client's last call.
+type Session struct {
+	Call
+	TimeMs  uint64 // of its last frame
+	Results []Result
+
+	older, newer *Session
+	room         [1]Result // most calls have one result
+}
+
+func (s *Session) bytes() int64 { return sessionBytes + int64(cap(s.Results)-1)*resultBytes }
+
+// Verdict is what a session says about a call.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Unknown    Verdict = iota // the call is new to the stream, unless a session has been forgotten since it was sent
+	New                       // the session's last call is an earlier one
+	Stored                    // it is the last call, and has a result in the stream
+	Superseded                // the session has gone on to another call, so nobody knows
+)
+
+// Sessions remembers the last call of each session. Any goroutine may use it.
+//
+// All shards share it. With a table in each partition, a client would take memory in all that it has ever written to.
+// The session that has been silent for longest goes first, after SessionMs or when they take more than BytesMax. Only
+// the time of its last call stays, as ForgottenMs, so a retry can be refused instead of being stored again.
+type Sessions struct {
+	BytesMax   int64
+	ResultsMax int // of one call
+
+	mu             sync.Mutex
+	byName         map[Hash]*Session
+	peak           int // of byName, which never shrinks by itself
+	oldest, newest *Session
+
+	// These change under mu.
+	count, bytes, evicted atomic.Int64
+	forgottenMs           atomic.Uint64
+}
+
+// Len returns the number of sessions, including expired ones that were not dropped yet.
+func (t *Sessions) Len() int64 { return t.count.Load() }
+
+// Bytes is about how much heap they take.
+func (t *Sessions) Bytes() int64 { return t.bytes.Load() }
+
+// Evicted counts the sessions that were forgotten for lack of memory.
+func (t *Sessions) Evicted() int64 { return t.evicted.Load() }
+
+// ForgottenMs is the time of the latest call that was forgotten with its session, or 0. Ask for it after Judge.
+func (t *Sessions) ForgottenMs() uint64 { return t.forgottenMs.Load() }
+
+// Forget raises ForgottenMs.
+func (t *Sessions) Forget(timeMs uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forgottenMs.Store(max(t.forgottenMs.Load(), timeMs))
+}
+
+// Judge looks for an earlier attempt of a call in a stream.
+func (t *Sessions) Judge(c Call, stream record.Stream) (Result, Verdict) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.byName[c.Session]
+	switch {
+	case s == nil:
+		return Result{}, Unknown
+	case c.Number > s.Number:
+		return Result{}, New
+	case c != s.Call:
+		return Result{}, Superseded
+	}
+	for _, r := range s.Results {
+		if r.Stream == stream {
+			return r, Stored
+		}
+	}
+	if len(s.Results) >= t.ResultsMax {
+		return Result{}, Superseded
+	}
+	return Result{}, Unknown
+}
+
+// Put notes a result of a call, unless the session has gone on to a later one.
+func (t *Sessions) Put(c Call, r Result, timeMs uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.byName[c.Session]
+	if s != nil && Expired(s.TimeMs, timeMs, SessionMs) { // so that it makes no difference whether Expire came first
+		t.drop(s)
+		s = nil
+	}
+	switch {
+	case s == nil:
+		s = t.open(c)
+	case c.replaces(&s.Call):
+		t.unlink(s)
+		s.Call = c
+		s.TimeMs = 0
+		s.Results = s.Results[:0]
+	case c == s.Call:
+		t.unlink(s)
+	default:
+		return
+	}
+	s.TimeMs = max(s.TimeMs, timeMs)
+	s.Results = append(s.Results, r)
+	t.link(s)
+	for t.bytes.Load() > t.BytesMax && t.oldest != s {
+		t.drop(t.oldest)
+		t.evicted.Add(1)
+	}
+}
+
+// Expire drops up to n sessions that have expired at nowMs.
+func (t *Sessions) Expire(nowMs uint64, n int) {
+	if t.Len() == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for ; n > 0 && t.oldest != nil && Expired(t.oldest.TimeMs, nowMs, SessionMs); n-- {
+		t.drop(t.oldest)
+	}
+	if left := len(t.byName); left <= shrinkMax && left < t.peak/8 {
+		small := make(map[Hash]*Session, left)
+		maps.Copy(small, t.byName)
+		t.byName, t.peak = small, left
+	}
+}
+
+// Each calls visit for the sessions, in no order and under the lock, and now and then rest without it. Sessions may
+// change meanwhile, and one that is added may be left out.
+func (t *Sessions) Each(visit func(*Session), rest func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	steps := 0
+	for _, s := range t.byName {
+		visit(s)
+		steps += len(s.Results)
+		if steps >= visitSteps {
+			steps = 0
+			t.mu.Unlock()
+			rest()
+			t.mu.Lock()
+		}
+	}
+}
+
+func (t *Sessions) open(c Call) *Session {
+	if t.byName == nil {
+		t.byName = map[Hash]*Session{}
+	}
+	s := &Session{Call: c}
+	s.Results = s.room[:0]
+	t.byName[c.Session] = s
+	t.peak = max(t.peak, len(t.byName))
+	t.count.Add(1)
+	return s
+}
+
+func (t *Sessions) drop(s *Session) {
+	t.unlink(s)
+	delete(t.byName, s.Session)
+	t.count.Add(-1)
+	t.forgottenMs.Store(max(t.forgottenMs.Load(), s.TimeMs))
+}
+
+// link makes s the newest.
+func (t *Sessions) link(s *Session) {
+	s.older, s.newer = t.newest, nil
+	if t.newest == nil {
+		t.oldest = s
+	} else {
+		t.newest.newer = s
+	}
+	t.newest = s
+	t.bytes.Add(s.bytes())
+}
+
+func (t *Sessions) unlink(s *Session) {
+	if s.older == nil {
+		t.oldest = s.newer
+	} else {
+		s.older.newer = s.newer
+	}
+	if s.newer == nil {
+		t.newest = s.older
+	} else {
+		s.newer.older = s.older
+	}
+	s.older, s.newer = nil, nil
+	t.bytes.Add(-s.bytes())
+}

@@ -1,0 +1,210 @@
+package engine
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"ayder/engine/internal/dedupe"
+	"ayder/internal/codec"
+	"ayder/internal/record"
+)
+
+// sessionKind is the last calls of clients' sessions (docs/decisions/0038). A call is an idempotency key, in flight and
+// in the log, with a flag. Only where it is remembered differs: in Engine.sessions, and not in a window.
+var sessionKind = stateKind{
+	name:               "sessions",
+	sections:           noSections,
+	rollback:           nothingInFlight,
+	survivesLogFailure: true,
+	dropDeleted:        nothingToDrop,
+	checkpoint:         &extension{sessionsTag, captureSessions, restoreSessions},
+	liveness:           needsNoRecords,
+	repair:             nothingToRepair,
+}
+
+const sessionsTag = optionalTagMin
+
+// The lengths of a session's name.
+const (
+	SessionNameMin = dedupe.SessionNameMin
+	SessionNameMax = dedupe.SessionNameMax
+)
+
+// ErrSuperseded refuses a call whose session has gone on to another.
+var ErrSuperseded = errors.New("the session has gone on to another call")
+
+// requestStream stands for the atomic requests among a session's results. It belongs to the catalogue's shard.
+var requestStream record.Stream
+
+// IsCall reports whether an idempotency key has the form of a session's call.
+func IsCall(key []byte) bool {
+	_, _, ok := dedupe.ParseCall(key)
+	return ok
+}
+
+// SessionStats are the figures of sessions.
+type SessionStats struct{ Count, Bytes, Evicted int64 }
+
+// Sessions may be called from any goroutine.
+func (e *Engine) Sessions() SessionStats {
+	return SessionStats{e.sessions.Len(), e.sessions.Bytes(), e.sessions.Evicted()}
+}
+
+// Attempt is what is known of the earlier attempts of a call.
+type Attempt struct {
+	First Append // if it is a Duplicate, there was one
+
+	// If not 0, sessions whose last calls were up to this time are forgotten, and this call's may be among them.
+	ForgottenMs uint64
+}
+
+// FindCall looks for an earlier attempt of a session's call in p. Other loops change the session too, so a second look
+// may find less: pass First on in the ProduceOptions. Errors: ErrSuperseded.
+func (s *Shard) FindCall(p *Partition, key []byte, nowMs uint64) (Attempt, error) {
+	s.mustOwn(p)
+	h := dedupe.Sum(key)
+	if first, ok := s.keys.find(p, h, nowMs); ok {
+		return Attempt{First: first}, nil
+	}
+	return s.engine.findCall(p.stream, key, h)
+}
+
+// FindCall is that of a shard, for an atomic request whose key Find does not know. First.Offset is its frame's index.
+func (ks *RequestKeys) FindCall(key []byte) (Attempt, error) {
+	return ks.engine.findCall(requestStream, key, dedupe.Sum(key))
+}
+
+func (e *Engine) findCall(stream record.Stream, key []byte, h dedupe.Hash) (Attempt, error) {
+	c, ok := dedupe.CallOf(key, h)
+	if !ok {
+		return Attempt{}, nil
+	}
+	switch r, verdict := e.sessions.Judge(c, stream); verdict {
+	case dedupe.Stored:
+		return Attempt{First: Append{Offset: r.First, Count: r.Count, Duplicate: true}}, nil
+	case dedupe.Superseded:
+		return Attempt{}, ErrSuperseded
+	case dedupe.Unknown:
+		return Attempt{ForgottenMs: e.sessions.ForgottenMs()}, nil
+	}
+	return Attempt{}, nil
+}
+
+// storedCall finds a key that is the last call of a session. Its retry may come as an ordinary key, through a proxy
+// that drops the header.
+func (e *Engine) storedCall(stream record.Stream, key []byte, h dedupe.Hash) (Append, bool) {
+	if e.sessions.Len() == 0 {
+		return Append{}, false
+	}
+	a, _ := e.findCall(stream, key, h)
+	return a.First, a.First.Duplicate
+}
+
+// putCall remembers a call of a section, and reports whether the key is one.
+func (e *Engine) putCall(key []byte, k dedupe.Entry, sec *section) bool {
+	c, ok := dedupe.CallOf(key, k.Hash)
+	if ok {
+		e.sessions.Put(c, dedupe.Result{Stream: sec.Stream, First: k.First, Count: k.Count, Index: sec.index}, k.TimeMs)
+	}
+	return ok
+}
+
+// capturedResult is one result of a session's last call.
+type capturedResult struct {
+	dedupe.Call
+	dedupe.Result
+	timeMs uint64
+}
+
+// captureSessions copies nothing on the loop. Its encoder takes the results that the shard had applied by now, from
+// the sessions as they are by then. A session that has gone on meanwhile is left to the replay of its later call.
+//
+//	extension 128  forgotten_ms varint | to the end, oldest first: session 16 | number varint | check u32 |
+//	               time_ms varint | results varint | × ( topic | partition | first | count, all varints )
+//
+// Each time_ms is relative to the one before.
+func captureSessions(c *Capture) encoder {
+	applied := uint64(math.MaxUint64)
+	if c.owner != nil {
+		applied = c.owner.LastApplied()
+	}
+	return func(dst []byte) []byte {
+		results, forgottenMs := c.sessionResults(applied)
+		if len(results) == 0 && forgottenMs == 0 {
+			return dst
+		}
+		dst = appendUvarints(dst, forgottenMs)
+		for timeMs := uint64(0); len(results) > 0; {
+			s, n := &results[0], 1
+			for n < len(results) && results[n].Call == s.Call {
+				n++
+			}
+			le := binary.LittleEndian
+			dst = le.AppendUint64(le.AppendUint64(dst, s.Session[0]), s.Session[1])
+			dst = le.AppendUint32(appendUvarints(dst, s.Number), s.Check)
+			dst = appendUvarints(dst, s.timeMs-timeMs, uint64(n))
+			for _, r := range results[:n] {
+				dst = appendUvarints(dst, uint64(r.Stream.Topic), uint64(r.Stream.Partition), r.First, uint64(r.Count))
+				dst = c.encoding.appended(dst)
+			}
+			timeMs, results = s.timeMs, results[n:]
+		}
+		return dst
+	}
+}
+
+// sessionResults returns the capture's results up to a frame, in the order of their encoding, and the time up to which
+// sessions are forgotten or left out as expired.
+func (c *Capture) sessionResults(applied uint64) (results []capturedResult, forgottenMs uint64) {
+	e := c.engine
+	visit := func(s *dedupe.Session) {
+		if dedupe.Expired(s.TimeMs, c.timeMs, dedupe.SessionMs) {
+			forgottenMs = max(forgottenMs, s.TimeMs)
+			return
+		}
+		for _, r := range s.Results {
+			if r.Index <= applied && c.includes(e.shards[e.ShardOf(r.Stream)]) {
+				results = append(results, capturedResult{s.Call, r, s.TimeMs})
+			}
+		}
+	}
+	// The slice grows here, so that no loop waits for the lock while it is copied.
+	makeRoom := func() {
+		results = slices.Grow(results, 2*TopicPartitionsMax)
+		c.encoding.step()
+	}
+	e.sessions.Each(visit, makeRoom)
+	slices.SortFunc(results, func(a, b capturedResult) int {
+		c.encoding.step()
+		return cmp.Or(cmp.Compare(a.timeMs, b.timeMs), slices.Compare(a.Session[:], b.Session[:]),
+			cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition))
+	})
+	return results, max(forgottenMs, e.sessions.ForgottenMs())
+}
+
+func restoreSessions(e *Engine, d *codec.Reader) error {
+	e.sessions.Forget(d.Uvarint())
+	for timeMs := uint64(0); d.Len() > 0; {
+		c := dedupe.Call{Session: dedupe.Hash{d.Uint64(), d.Uint64()}, Number: d.Uvarint(), Check: d.Uint32()}
+		later, results := d.Uvarint(), d.Uvarint()
+		d.Require(timeMs+later >= timeMs && results > 0)
+		timeMs += later
+		for ; results > 0 && !d.Failed(); results-- {
+			stream := record.Stream{Topic: uint32(d.Uvarint()), Partition: uint32(d.Uvarint())}
+			r := dedupe.Result{Stream: stream, First: d.Uvarint(), Count: uint32(d.Uvarint())}
+			p := e.Partition(stream)
+			d.Require(p == nil || (r.Count > 0 && r.First <= p.Next() && uint64(r.Count) <= p.Next()-r.First))
+			if !d.Failed() {
+				e.sessions.Put(c, r, timeMs)
+			}
+		}
+	}
+	if d.Failed() {
+		return fmt.Errorf("sessions: %w", record.ErrMalformed)
+	}
+	return nil
+}

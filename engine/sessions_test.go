@@ -1,0 +1,192 @@
+package engine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"ayder/engine/internal/dedupe"
+	"ayder/internal/codec"
+	"ayder/internal/record"
+)
+
+func callKey(session, number int) []byte { return fmt.Appendf(nil, "session-%05d.%d", session, number) }
+
+// call produces one message as a session's call, the way that the broker does.
+func (w *world) call(p *Partition, key []byte) (Append, error) {
+	found, err := p.owner.FindCall(p, key, w.now)
+	if err != nil {
+		return Append{}, err
+	}
+	r := &record.Record{Value: []byte("v"), HasIdem: true, Idem: key}
+	return p.owner.Produce(w.open[p.Shard()], p, r, ProduceOptions{InSession: true, First: found.First})
+}
+
+func callOnT(session, number int) func(*world) {
+	return func(w *world) { _, _ = w.call(partitionT(w.e), callKey(session, number)) }
+}
+
+func atomicCall(w *world) {
+	ks, b := &w.e.requestKeys, w.open[CatalogueShard]
+	if index, pending := ks.Find(b, "", callKey(9, 1)); index == 0 && pending == nil {
+		ks.Add(b, "", callKey(9, 1), true)
+	}
+}
+
+func showSessions(e *Engine) any {
+	var all []any
+	for _, key := range [][]byte{callKey(1, 1), callKey(1, 2), callKey(2, 1), callKey(9, 1)} {
+		for _, stream := range []record.Stream{{Topic: 1}, requestStream} {
+			found, err := e.findCall(stream, key, dedupe.Sum(key))
+			all = append(all, found, err)
+		}
+	}
+	return all
+}
+
+func TestSessionsTakeMemoryForClientsAndNotForCalls(t *testing.T) {
+	w := newWorld(t, Config{Shards: 3})
+	topic := w.topic("t", 64)
+	size := 0
+	for number := range 1000 {
+		for session := range 4 {
+			if got, err := w.call(topic.Partition(uint32(number+session)%64), callKey(session, number)); err != nil ||
+				got.Duplicate {
+				t.Fatal(got, err)
+			}
+		}
+		w.commit()
+		if number == 300 {
+			size = len(w.checkpoint())
+		}
+	}
+	if st := w.e.Sessions(); st.Count != 4 || st.Bytes > 1000 {
+		t.Errorf("4 clients have %+v", st)
+	}
+	if now := len(w.checkpoint()); now > size+size/4 { // the index of each partition grows a little
+		t.Errorf("the checkpoint has grown from %d to %d bytes", size, now)
+	}
+	for _, s := range w.e.shards {
+		if len(s.keys.pending) > 0 || w.e.IdempotencyKeyBytes() > 0 {
+			t.Error("calls have left keys behind")
+		}
+	}
+}
+
+// Checkpoints are captured at different moments and encoded later still, sessions are evicted, and the number of shards
+// changes. A call that was stored must never look new, unless the engine says that it may have forgotten it.
+func TestACallIsNeverNewOnceItIsStored(t *testing.T) {
+	type stored struct {
+		key       []byte
+		partition uint32
+		offset    uint64
+		timeMs    uint64
+	}
+	for seed := range uint64(8) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		config := Config{Shards: 3, SessionBytesMax: []int64{0, 2000}[seed%2]}
+		w := newWorld(t, config)
+		w.topic("t", 8)
+		var all []stored
+		numbers := make([]int, 20)
+		write := func() {
+			w.later(1 + random.Uint64N(100)*random.Uint64N(2000))
+			session := random.IntN(len(numbers))
+			numbers[session]++
+			key := callKey(session, numbers[session])
+			for _, n := range random.Perm(8)[:1+random.IntN(3)] {
+				got, err := w.call(w.e.TopicByID(1).Partition(uint32(n)), key)
+				if err != nil || got.Duplicate {
+					t.Fatal(seed, got, err)
+				}
+				all = append(all, stored{key, uint32(n), got.Offset, w.now})
+			}
+			w.commit()
+		}
+		for range 10 {
+			from := len(w.frames)
+			var captures []*Capture
+			for _, s := range w.e.shards {
+				captures = append(captures, s.Capture())
+				for range random.IntN(8) {
+					write()
+				}
+			}
+			config.Shards = 1 + random.IntN(4)
+			w.start(w.recovered(config, EncodeCaptures(captures), from))
+			if config.SessionBytesMax == 0 && w.e.Sessions().Evicted > 0 {
+				t.Fatal("sessions are evicted below their limit")
+			}
+			for _, s := range all {
+				p := w.e.TopicByID(1).Partition(s.partition)
+				found, err := p.owner.FindCall(p, s.key, w.now)
+				known := found.First.Duplicate && found.First.Offset == s.offset
+				_, number, _ := dedupe.ParseCall(s.key)
+				var session int
+				_, _ = fmt.Sscanf(string(s.key), "session-%d", &session)
+				last := int(number) == numbers[session]
+				if !known && found.ForgottenMs < s.timeMs && (last || !errors.Is(err, ErrSuperseded)) {
+					t.Fatalf("seed %d: %s in partition %d: %+v %v", seed, s.key, s.partition, found, err)
+				}
+			}
+		}
+	}
+}
+
+func TestSilentSessionsExpireAndLeaveTheirTime(t *testing.T) {
+	w := newWorld(t, Config{})
+	p := w.topic("t", 1).Partition(0)
+	wrote := w.now
+	for session := range 100 {
+		_, _ = w.call(p, callKey(session, 1))
+	}
+	w.commit()
+	w.later(dedupe.SessionMs)
+	_, _ = w.call(p, callKey(0, 2))
+	w.commit()
+	found, err := p.owner.FindCall(p, callKey(1, 1), w.now)
+	if st := w.e.Sessions(); st.Count != 1 || st.Evicted != 0 || found.ForgottenMs != wrote || err != nil {
+		t.Errorf("%+v %+v %v", st, found, err)
+	}
+	sameState(t, w.e, w.recovered(Config{Shards: 2}, w.checkpoint(), len(w.frames)))
+}
+
+func TestACallOfAKnownSessionAllocatesNothing(t *testing.T) {
+	w := newWorld(t, Config{})
+	c, _ := dedupe.CallOf(callKey(1, 1), dedupe.Hash{})
+	if n := testing.AllocsPerRun(100, func() {
+		c.Number++
+		w.e.sessions.Judge(c, requestStream)
+		w.e.sessions.Put(c, dedupe.Result{Count: 1}, 1)
+	}); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// Earlier releases read the extension as they read writers.
+func TestOptionalExtensionIsAWriterWithoutAPosition(t *testing.T) {
+	w := newWorld(t, Config{})
+	w.topic("t", 1)
+	body := bytes.Repeat([]byte("x"), 300)
+	encode := func(dst []byte) []byte { return append(dst, body...) }
+	d := codec.NewReader(w.coordinator().Capture().appendExtension(nil, optionalTagMin+9, encode))
+	tag, content := d.Uint32(), d.Bytes(d.Uint64())
+	older := codec.NewReader(content)
+	if err := restoreWriters(w.e, &older); tag != writersTag || err != nil || partitionT(w.e).WriterCount() != 0 {
+		t.Errorf("as extension %d: %v", tag, err)
+	}
+	if inner, got := unwrapExtension(tag, content); inner != optionalTagMin+9 || !bytes.Equal(got, body) {
+		t.Errorf("unwrapped as %d %q", inner, got)
+	}
+	writer := appendPrefixed([]byte(wrapperStart), string(binary.LittleEndian.AppendUint32(nil, sessionsTag)), "1")
+	if inner, _ := unwrapExtension(writersTag, writer); inner != writersTag {
+		t.Errorf("a real writer is taken for extension %d", inner)
+	}
+	unknown := codec.NewReader(body)
+	if err := w.e.restoreExtension(optionalTagMin+9, &unknown); err != nil {
+		t.Error(err)
+	}
+}
