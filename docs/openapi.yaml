@@ -89,6 +89,7 @@ paths:
         - $ref: '#/components/parameters/partition'
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
+        - $ref: '#/components/parameters/session'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/ts_ms'
@@ -131,6 +132,7 @@ paths:
         - $ref: '#/components/parameters/partition'
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
+        - $ref: '#/components/parameters/session'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/ts_ms'
@@ -1725,6 +1727,7 @@ paths:
       x-role: any
       parameters:
         - {name: idempotency_key, in: query, description: as in the body, schema: {type: string, minLength: 1, maxLength: 512}}
+        - $ref: '#/components/parameters/session'
       requestBody:
         description: 'may be compressed, `Content-Encoding: gzip` or `zstd`'
         required: true
@@ -2624,6 +2627,7 @@ paths:
         - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
+        - $ref: '#/components/parameters/session'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
@@ -3333,6 +3337,7 @@ components:
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
     max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
+    session: {name: Ayder-Session, in: header, description: "says that the idempotency key is `SESSION.NUMBER`, perhaps followed by a dot and any text. The server then remembers only the session's last call. SESSION is random and has 12 to 64 bytes, and NUMBER rises with each call. Send `first` until an attempt may have been stored, and then `retry_ms=` with the milliseconds since that one was sent. 409 `uncertain` stores nothing: the session has gone on to another call, or may have been forgotten since the first attempt", schema: {type: string, pattern: '^(first|retry_ms=[0-9]+)$'}}
     min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: string}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
@@ -4412,6 +4417,7 @@ components:
             - unknown_member # 409
             - fenced # 409
             - page_unknown # 409
+            - uncertain # 409
             - diverged # 409
             - group_active # 409
             - unauthorized # 401

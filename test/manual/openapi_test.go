@@ -381,7 +381,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	for _, call := range slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, registryCalls) {
+	for _, call := range slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, sessionCalls, registryCalls) {
 		d.call(call)
 	}
 	d.skips()
