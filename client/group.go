@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"ayder/internal/binarypage"
 )
 
 // member is one loop of a [Consumer]. It runs on the caller's goroutine, except for its heartbeats, its background
@@ -67,7 +69,7 @@ func newMember(c *Client, g Group) *member {
 	m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
 	m.pageSize, m.progress = newPageSize(m.Session, pageBytesMax), map[topicPartition]*progress{}
 	m.resets = map[topicPartition]*resetState{}
-	m.pollHeader = http.Header{"Accept": {acceptPages}}
+	m.pollHeader = http.Header{"Accept": {binarypage.Accept}}
 	if len(g.Topics) > 0 {
 		m.header = http.Header{topicHeader: {url.PathEscape(g.Topics[0])}}
 		maps.Copy(m.pollHeader, m.header)

@@ -3,13 +3,14 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"time"
+
+	"ayder/internal/binarypage"
 )
 
 // series is a member's place in a series of polls. The server remembers where each page has ended, so neither a request
@@ -152,25 +153,24 @@ func (c *Client) fetchPoll(ctx context.Context, q Request) (*page, error) {
 	case len(p.Messages) > 0:
 		p.findJSONRuns()
 	case !p.findBinaryRuns():
-		return nil, fmt.Errorf("decode the response of %s: %w", q.Path, errPageSizes)
+		return nil, fmt.Errorf("decode the response of %s: %w", q.Path, binarypage.ErrSizes)
 	}
 	return p, nil
 }
 
 // findBinaryRuns reports whether the partitions' counts add up.
 func (p *page) findBinaryRuns() bool {
-	rows := p.rows
+	at := 0
 	for _, end := range p.Partitions {
-		if uint64(end.Count) > uint64(len(rows)/pageRowBytes) {
+		if uint64(end.Count) > uint64(p.binary.Len()-at) {
 			return false
 		}
 		if count := int(end.Count); count > 0 {
-			first := binary.LittleEndian.Uint64(rows)
-			p.runs = append(p.runs, messageRun{end.topicPartition, end.History, first, count})
-			rows = rows[count*pageRowBytes:]
+			p.runs = append(p.runs, messageRun{end.topicPartition, end.History, p.binary.Offset(at), count})
+			at += count
 		}
 	}
-	return len(rows) == 0
+	return at == p.binary.Len()
 }
 
 func (p *page) findJSONRuns() {

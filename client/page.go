@@ -3,39 +3,25 @@ package client
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"time"
+
+	"ayder/internal/binarypage"
 )
-
-// A binary page has a head with the count and the size of its messages, their bytes, a row for each, and then the JSON
-// page without its messages. Numbers are little-endian.
-const (
-	binaryPageType = "application/vnd.ayder.page"
-	acceptPages    = binaryPageType + ", application/json;q=0.9"
-	pageHeadBytes  = 8
-	pageRowBytes   = 32
-
-	rowHasKey = 1
-	rowIsNull = 2
-)
-
-var errPageSizes = errors.New("its sizes do not add up")
 
 // page is the response to a poll or to the read of one partition. Its messages are in Messages if the server has sent
-// JSON, and otherwise in rows and data.
+// JSON, and otherwise in binary.
 type page struct {
-	Messages   []envelope
-	rows, data []byte
-	taken      int    // of the messages
-	dataAt     uint64 // where the next begins
-	Resets     []OffsetReset
-	Truncated  bool
+	Messages  []envelope
+	taken     int // of those
+	binary    binarypage.Messages
+	isBinary  bool
+	Resets    []OffsetReset
+	Truncated bool
 
 	// A read has these.
 	Next    uint64 `json:"next_offset"`
@@ -50,12 +36,12 @@ type page struct {
 	runs       []messageRun
 }
 
-// fetchPage makes a request that has acceptPages in its header.
+// fetchPage makes a request that has binarypage.Accept in its header.
 func (c *Client) fetchPage(ctx context.Context, q Request) (*page, error) {
 	var body []byte
 	var isBinary bool
 	err := c.Stream(ctx, q, func(resp *http.Response) (err error) {
-		isBinary = strings.HasPrefix(resp.Header.Get("Content-Type"), binaryPageType)
+		isBinary = strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type)
 		body, err = readWhole(resp)
 		return err
 	})
@@ -84,60 +70,36 @@ func readWhole(resp *http.Response) ([]byte, error) {
 	return body, err
 }
 
-func uint32At(b []byte, at int) uint64 { return uint64(binary.LittleEndian.Uint32(b[at:])) }
-
-// decodeBinary checks all sizes, so that take need not.
-func (p *page) decodeBinary(body []byte) error {
-	if len(body) < pageHeadBytes {
-		return errPageSizes
+func (p *page) decodeBinary(body []byte) (err error) {
+	p.isBinary = true
+	if p.binary, body, err = binarypage.Split(body); err != nil {
+		return err
 	}
-	rowsAt := pageHeadBytes + uint32At(body, 4)
-	restAt := rowsAt + uint32At(body, 0)*pageRowBytes
-	if restAt > uint64(len(body)) {
-		return errPageSizes
-	}
-	p.data, p.rows = body[pageHeadBytes:rowsAt], body[rowsAt:restAt]
-	var size uint64
-	for row := p.rows; len(row) >= pageRowBytes; row = row[pageRowBytes:] {
-		size += uint32At(row, 16) + uint32At(row, 20) + uint32At(row, 24)
-	}
-	err := json.Unmarshal(body[restAt:], p)
-	if size != uint64(len(p.data)) || len(p.Messages) > 0 {
-		return errPageSizes
+	if err = json.Unmarshal(body, p); len(p.Messages) > 0 {
+		return binarypage.ErrSizes
 	}
 	return err
 }
 
 // left is the number of messages that have not been taken.
-func (p *page) left() int { return len(p.Messages) + len(p.rows)/pageRowBytes - p.taken }
+func (p *page) left() int { return len(p.Messages) - p.taken + p.binary.Len() }
 
 // take puts the next message and its offset into r. The key and the value are parts of the page, but appending to them
 // overwrites nothing.
 func (p *page) take(r *Record) error {
-	i := p.taken
-	p.taken++
-	if len(p.Messages) > 0 {
-		r.Offset, r.Message = p.Messages[i].Offset, p.Messages[i].message()
+	if !p.isBinary {
+		e := &p.Messages[p.taken]
+		p.taken++
+		r.Offset, r.Message = e.Offset, e.message()
 		return nil
 	}
-	row, data := p.rows[i*pageRowBytes:][:pageRowBytes], p.data[p.dataAt:]
-	valueAt := uint32At(row, 16)
-	extraAt := valueAt + uint32At(row, 20)
-	end := extraAt + uint32At(row, 24)
-	flags := uint32At(row, 28)
-	p.dataAt += end
-	r.Offset = binary.LittleEndian.Uint64(row)
-	r.Time = time.UnixMilli(int64(binary.LittleEndian.Uint64(row[8:])))
-	r.Key, r.Value = nil, nil
-	r.Null, r.Headers = flags&rowIsNull != 0, nil
-	if flags&rowHasKey != 0 {
-		r.Key = data[:valueAt:valueAt]
-	}
-	if !r.Null {
-		r.Value = data[valueAt:extraAt:extraAt]
-	}
-	if end > extraAt {
-		return r.decodeExtra(data[extraAt:end])
+	var m binarypage.Message
+	p.binary.Take(&m)
+	r.Offset, r.Time = m.Offset, time.UnixMilli(int64(m.TimeMs))
+	r.Key, r.Value = m.Key, m.Value
+	r.Null, r.Headers = m.Value == nil, nil
+	if len(m.Extra) > 0 {
+		return r.decodeExtra(m.Extra)
 	}
 	return nil
 }

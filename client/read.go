@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+
+	"ayder/internal/binarypage"
 )
 
 // Reader describes a read of one partition without a group.
@@ -77,7 +79,7 @@ func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
 	}
 	switch {
 	case err == nil:
-		r.waits, r.binary = true, p.rows != nil
+		r.waits, r.binary = true, p.isBinary
 	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
 		p, r.waits = &page{Resets: resetsOf(err), Next: resetsOf(err)[0].To}, false
 	case r.next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
@@ -97,7 +99,7 @@ func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
 }
 
 func (r *partitionRead) request() Request {
-	q := pageRequest(partitionPath(r.Topic, r.From.Partition), http.Header{"Accept": {acceptPages}})
+	q := pageRequest(partitionPath(r.Topic, r.From.Partition), http.Header{"Accept": {binarypage.Accept}})
 	q.Budget = &r.budget
 	r.pageSize.limit(&q)
 	q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.

@@ -129,7 +129,8 @@ var arrows = map[string][]string{
 	"netpoll/internal/mailbox": {},
 	// Knows nobody.
 	"httpparse": {},
-	"client":    {},
+	// Programs that import it get no dependency.
+	"client": {"internal/binarypage"},
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
@@ -146,7 +147,8 @@ var arrows = map[string][]string{
 	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn", "internal/pemfile"},
 
 	// Small leaves that several layers share. None imports upward.
-	"internal/...": {"internal/..."},
+	"internal/...":        {"internal/..."},
+	"internal/binarypage": {},
 
 	// Tests and tools.
 	"aof/aoftest":            {"aof"},

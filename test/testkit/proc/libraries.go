@@ -20,7 +20,7 @@ func (r *Release) Libraries() (string, error) {
 			return
 		}
 		r.libraries.path, r.libraries.err = r.extract(r.Version+"-libraries",
-			"go.mod", "go.sum", "client", "clients/python")
+			"go.mod", "go.sum", "client", "internal", "clients/python")
 	})
 	return r.libraries.path, r.libraries.err
 }
