@@ -2,10 +2,8 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"net/http"
-	"net/url"
 )
 
 // Op is an operation of [Client.Atomic], in JSON. The functions below make the usual ones, and the server's guide has
@@ -27,7 +25,7 @@ type Result struct {
 }
 
 // Atomic performs up to 1,000 operations in one commit, or none. If one is refused, [Error.Index] says which. All
-// attempts have the same idempotency key, which is random unless an option is [IdempotencyKey].
+// attempts have the same idempotency key, which the client makes unless an option is [IdempotencyKey].
 func (c *Client) Atomic(ctx context.Context, ops []Op, options ...ProduceOption) (o Outcome, err error) {
 	body := []byte(`{"ops":[`)
 	for i, op := range ops {
@@ -36,18 +34,15 @@ func (c *Client) Atomic(ctx context.Context, ops []Op, options ...ProduceOption)
 		}
 		body = append(body, op...)
 	}
-	query := url.Values{"idempotency_key": {rand.Text()}}
-	for _, option := range options {
-		query.Set(option.name, option.value)
-	}
 	body = append(body, "]}"...)
-	q := Request{Method: http.MethodPost, Path: "/broker/atomic", Query: query, Body: body, Idempotent: true}
+	q := Request{Method: http.MethodPost, Path: "/broker/atomic", Query: queryOf(options), Body: body, AutoKey: true}
 	if len(ops) > 0 && c.routes.Load() != nil {
 		q.name = ops[0].name()
 	}
 	if err = c.DoJSON(ctx, q, &o); err == nil {
 		c.noteAcks(ops, o.Duplicate)
 	}
+	reportDuplicate(options, o.Duplicate && q.Query.Has(keyParameter))
 	return o, err
 }
 
@@ -70,7 +65,9 @@ func ProduceOp(topic string, m Message, options ...ProduceOption) Op {
 		fields[name] = value
 	}
 	for _, o := range options {
-		fields[o.name] = number(o.value)
+		if o.name != "" {
+			fields[o.name] = number(o.value)
+		}
 	}
 	return newOp("produce", fields)
 }

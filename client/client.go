@@ -57,7 +57,8 @@ type Client struct {
 	learning backgroundTask
 	closed   atomic.Bool // a hint: Close has come after the last call that asked for routes
 
-	jobs sync.Map // the *jobState of each running job, by its jobID
+	jobs     sync.Map // the *jobState of each running job, by its jobID
+	sessions idleSessions
 
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]
@@ -154,6 +155,9 @@ type Request struct {
 	// Idempotent allows a retry even if an earlier attempt may have taken effect. Other writes are retried only if
 	// the server certainly did nothing.
 	Idempotent bool
+	// AutoKey gives a produce or an atomic write an idempotency key as [Client.Produce] does, unless Query has one. It
+	// implies Idempotent.
+	AutoKey bool
 	// ReadOnly marks a POST that changes nothing, so that it is treated like a GET.
 	ReadOnly bool
 	// Wait is how long the server may be silent on purpose, as in a long poll.
@@ -166,6 +170,10 @@ type Request struct {
 	produces  bool
 	readsPage bool
 	begun     *directConn // on which produceQuickly has sent the first attempt
+	onFailure func(error) // is told of each attempt that fails
+
+	session     keySession // zero unless the client makes the key
+	uncertainAt time.Time  // when the first attempt of a write was sent that may have taken effect
 }
 
 func (q *Request) writes() bool {

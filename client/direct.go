@@ -20,10 +20,11 @@ import (
 // No goroutine watches an idle one, so it may turn out closed. That is why it is only for requests that are retried.
 type directConn struct {
 	net.Conn
-	server *server
-	in     *bufio.Reader
-	out    []byte
-	usedAt time.Time
+	server  *server
+	in      *bufio.Reader
+	out     []byte
+	usedAt  time.Time  // when it became idle, or when produceQuickly sent its request
+	session keySession // of that request
 }
 
 func (c *Client) goesDirect(q *Request) bool {
@@ -44,7 +45,7 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 	_ = conn.SetDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	if q.begun == nil {
-		conn.write(cmp.Or(q.Method, http.MethodGet), uri, c.options.Token, q.Header, q.Body)
+		conn.write(cmp.Or(q.Method, http.MethodGet), uri, c.options.Token, q.sessionState(), q.Header, q.Body)
 	}
 	q.begun = nil
 	resp, err := conn.response(q)
@@ -61,12 +62,15 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 }
 
 // write sends a request. If that fails, so does reading the response.
-func (conn *directConn) write(method, uri, token string, header http.Header, body []byte) {
+func (conn *directConn) write(method, uri, token, sessionState string, header http.Header, body []byte) {
 	b := append(append(conn.out[:0], method...), ' ')
 	b = append(append(b, conn.server.baseURL().EscapedPath()...), uri...)
 	b = append(append(b, " HTTP/1.1\r\nHost: "...), conn.server.Host...)
 	b = append(append(b, "\r\nAuthorization: Bearer "...), token...)
 	b = append(b, "\r\nAyder-Compat: off"...)
+	if sessionState != "" {
+		b = append(append(b, "\r\n"+sessionHeader+": "...), sessionState...)
+	}
 	for name, values := range header { // It is this package's own, with one valid value for each name.
 		b = append(append(append(append(b, "\r\n"...), name...), ": "...), values[0]...)
 	}

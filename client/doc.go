@@ -15,9 +15,16 @@
 //
 // # Retries
 //
-// The server remembers an idempotency key for an hour by default, or until the partition has had a million newer ones
-// (fewer on a small machine). A later retry would store a duplicate, so keep [Options.RetryFor] below both. A key takes
-// 80 bytes on the server, and a batch needs only one per partition, so use a [Producer] for high rates.
+// A produce or an atomic write gets an idempotency key from one of the client's sessions, so its retries store nothing
+// twice. The server remembers only each session's last call. If it can no longer judge a retry, the call fails with
+// [ErrUncertain].
+//
+// A key from [IdempotencyKey] is remembered for an hour by default, or until the server needs the room. A later retry
+// would store a duplicate, so keep [Options.RetryFor] below that. Older servers treat all keys this way.
+// [ReportDuplicate] tells whether such a key had been used.
+//
+// A context's deadline covers all attempts of a call. Its error also matches [ErrUnreachable] if the server was down,
+// and [ErrTimeout] if it was slow.
 //
 // # Failovers
 //

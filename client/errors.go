@@ -8,7 +8,8 @@ import (
 	"net/http"
 )
 
-// Failures of the network, for errors.Is.
+// Failures of the network, for errors.Is. When a call's deadline passes, its error matches [context.DeadlineExceeded]
+// and also the cause: ErrUnreachable, ErrTimeout or the server's last refusal.
 var (
 	// ErrUncertain accompanies the error of a write that the server may have carried out.
 	ErrUncertain = errors.New("the request may or may not have taken effect")
@@ -84,6 +85,12 @@ type netError struct {
 }
 
 func (e netError) Unwrap() error { return e.error }
+
+// connected reports whether a failed attempt, or the health check before it, had a connection.
+func connected(err error) bool {
+	e, ok := errors.AsType[netError](err)
+	return ok && (e.sent || connected(e.error))
+}
 
 // classify reports whether another attempt could succeed, and whether this one may have taken effect.
 func classify(err error) (temporary, uncertain bool) {

@@ -29,6 +29,19 @@ func ExampleProducer() {
 	}
 }
 
+func ExampleReportDuplicate() {
+	var duplicate bool
+	paid := client.Message{Key: []byte("order-17"), Value: []byte("paid")}
+	key := client.IdempotencyKey("order-17-paid")
+	at, err := c.Produce(ctx, "orders", paid, key, client.ReportDuplicate(&duplicate))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if duplicate {
+		fmt.Println("it was stored before, at offset", at.Offset)
+	}
+}
+
 // If the write fails, the next run gets the whole batch again.
 func ExampleClient_Batches() {
 	group := client.Group{Name: "archive", Topics: []string{"clicks"}}

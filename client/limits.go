@@ -32,6 +32,10 @@ const (
 	urlKeyMax        = 1 << 10  // a longer message key goes into the body
 	reasonMax        = 256      // of a failed job; the server keeps no more
 
+	sessionNameChars = 13 // of base32, so 65 random bits
+	keyRandomChars   = 8
+	idleSessionsMax  = 4096
+
 	batchBytesDefault  = 512 << 10
 	batchMessagesMax   = 100_000 // the server's limit for a batch that is routed by key
 	pageMessages       = 1000

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,27 +10,55 @@ import (
 )
 
 // ProduceOption changes one call of Produce, ProduceBatch or Atomic.
-type ProduceOption struct{ name, value string }
+type ProduceOption struct {
+	name, value string // of a query parameter; empty if the option is none
+	duplicate   *bool
+}
 
 // ToPartition chooses the partition, whatever the key.
-func ToPartition(n int) ProduceOption { return ProduceOption{"partition", strconv.Itoa(n)} }
+func ToPartition(n int) ProduceOption {
+	return ProduceOption{name: "partition", value: strconv.Itoa(n)}
+}
 
-// IdempotencyKey replaces the random key of a call with one that names the event, such as "order-17-paid". The call
+// IdempotencyKey replaces the key that the client makes with one that names the event, such as "order-17-paid". The call
 // itself can then be repeated, even by another process, for as long as the server remembers the key.
-func IdempotencyKey(key string) ProduceOption { return ProduceOption{"idempotency_key", key} }
+func IdempotencyKey(key string) ProduceOption { return ProduceOption{name: keyParameter, value: key} }
+
+// ReportDuplicate has the call set *duplicate to whether its [IdempotencyKey] had been used before. If so, nothing new
+// is stored, and the positions are those of the earlier messages. After a lost response, the earlier use may be this
+// call's own first attempt. Without an IdempotencyKey, no call is a duplicate.
+func ReportDuplicate(duplicate *bool) ProduceOption { return ProduceOption{duplicate: duplicate} }
+
+func reportDuplicate(options []ProduceOption, duplicate bool) {
+	for _, o := range options {
+		if o.duplicate != nil {
+			*o.duplicate = duplicate
+		}
+	}
+}
+
+func queryOf(options []ProduceOption) url.Values {
+	query := url.Values{}
+	for _, o := range options {
+		if o.name != "" {
+			query.Set(o.name, o.value)
+		}
+	}
+	return query
+}
 
 // Produce stores a message, and returns once it is durable. All attempts have the same idempotency key, so the
 // message is stored once. A rocket topic has no such keys: there a lost response is [ErrUncertain].
 func (c *Client) Produce(ctx context.Context, topic string, m Message, options ...ProduceOption) (Position, error) {
 	if m.Null || len(m.Headers) > 0 || !m.Time.IsZero() || m.Delay > 0 || len(m.Key) > urlKeyMax {
-		a, err := c.produceLines(ctx, topic, m.appendLine(nil), false, options)
+		a, err := c.produce(ctx, topic, linesRequest(topic, m.appendLine(nil), false, options), options)
 		return a.position(0), err
 	}
 	if err := ctx.Err(); err != nil {
+		reportDuplicate(options, false)
 		return Position{}, err
 	}
-	key := rand.Text()
-	at, begun, ok := c.produceQuickly(topic, key, &m, options)
+	at, begun, ok := c.produceQuickly(topic, &m, options)
 	if ok {
 		return at, nil
 	}
@@ -40,7 +67,7 @@ func (c *Client) Produce(ctx context.Context, topic string, m Message, options .
 	if m.Key != nil {
 		q.Query.Set("key", string(m.Key))
 	}
-	a, err := c.produce(ctx, topic, key, q)
+	a, err := c.produce(ctx, topic, q, options)
 	return a.Position, err
 }
 
@@ -50,13 +77,14 @@ func (c *Client) ProduceBatch(
 	ctx context.Context, topic string, messages []Message, options ...ProduceOption,
 ) ([]Position, error) {
 	if len(messages) == 0 {
+		reportDuplicate(options, false)
 		return nil, nil
 	}
 	var b batch
 	for i := range messages {
 		b.add(&messages[i])
 	}
-	a, err := c.produceLines(ctx, topic, b.lines, b.keyed, options)
+	a, err := c.produce(ctx, topic, linesRequest(topic, b.lines, b.keyed, options), options)
 	if err != nil {
 		return nil, err
 	}
@@ -84,42 +112,39 @@ func (b *batch) add(m *Message) {
 	b.keyed = b.keyed || m.Key != nil
 }
 
-// produceLines leaves the routing to the server. It alone knows the current number of partitions, and it splits a
+// linesRequest leaves the routing to the server. It alone knows the current number of partitions, and it splits a
 // retry as it did the first attempt, even if the topic has grown in between.
-func (c *Client) produceLines(
-	ctx context.Context, topic string, lines []byte, route bool, options []ProduceOption,
-) (ack, error) {
+func linesRequest(topic string, lines []byte, route bool, options []ProduceOption) Request {
 	q := produceRequest(topic, "/produce-ndjson", lines, options)
 	q.Query.Set("envelope", "1")
 	if route && !q.Query.Has("partition") {
 		q.Query.Set("route", "key")
 	}
-	return c.produce(ctx, topic, rand.Text(), q)
+	return q
 }
 
 func produceRequest(topic, call string, body []byte, options []ProduceOption) Request {
-	path, query := "/broker/topics/"+url.PathEscape(topic)+call, url.Values{}
-	for _, o := range options {
-		query.Set(o.name, o.value)
+	path := "/broker/topics/" + url.PathEscape(topic) + call
+	return Request{
+		Method: http.MethodPost, Path: path, Query: queryOf(options), Body: body, AutoKey: true, produces: true,
 	}
-	return Request{Method: http.MethodPost, Path: path, Query: query, Body: body, Idempotent: true, produces: true}
 }
 
-// produce sends q with the idempotency key, unless it has the caller's or the topic takes none.
-func (c *Client) produce(ctx context.Context, topic, key string, q Request) (a ack, err error) {
-	if q.Query.Has("idempotency_key") {
+// produce sends q with an idempotency key, unless the topic takes none and the caller has chosen none.
+func (c *Client) produce(ctx context.Context, topic string, q Request, options []ProduceOption) (a ack, err error) {
+	if q.Query.Has(keyParameter) {
 		err = c.DoJSON(ctx, q, &a)
+		reportDuplicate(options, a.Duplicate)
 		return a, err
 	}
+	reportDuplicate(options, false)
 	if _, rocket := c.rockets.Load(topic); !rocket || q.begun != nil {
-		q.Query.Set("idempotency_key", key)
 		if err = c.DoJSON(ctx, q, &a); !errors.Is(err, Code("needs_sealed")) {
 			return a, err
 		}
-		q.Query.Del("idempotency_key")
 		c.rockets.Store(topic, true)
 	}
-	q.Idempotent, q.begun = false, nil
+	q.AutoKey, q.begun = false, nil
 	err = c.DoJSON(ctx, q, &a)
 	if a.Sealed { // The topic has been recreated.
 		c.rockets.Delete(topic)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ type ProducerOptions struct {
 // return that error, and only the messages before the last successful Flush are certain to be stored.
 type Producer struct {
 	batchBytes int
-	store      func(batch) error
+	store      func(b batch, onFailure func(error)) error
 
 	mu      sync.Mutex
 	lanes   []lane
@@ -41,6 +42,8 @@ type Producer struct {
 // a server can refuse the first for now, and store the second.
 type lane struct {
 	open             batch
+	failure          error       // of the last attempt with the batch that is under way
+	onFailure        func(error) // sets that
 	sending          bool
 	accepted, stored uint64 // counts of messages
 }
@@ -51,15 +54,25 @@ func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOption
 	if o.Partition != nil {
 		options = append(options, ToPartition(*o.Partition))
 	}
-	return &Producer{
+	p := &Producer{
 		batchBytes: positiveOr(o.BatchBytes, batchBytesDefault),
 		lanes:      make([]lane, max(1, o.InFlight)),
 		changed:    make(chan struct{}),
-		store: func(b batch) error {
-			_, err := c.produceLines(ctx, topic, b.lines, b.keyed, options)
+		store: func(b batch, onFailure func(error)) error {
+			q := linesRequest(topic, b.lines, b.keyed, options)
+			q.onFailure = onFailure
+			_, err := c.produce(ctx, topic, q, nil)
 			return err
 		},
 	}
+	for i := range p.lanes {
+		p.lanes[i].onFailure = func(err error) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.lanes[i].failure = err
+		}
+	}
+	return p
 }
 
 // Send copies m into a batch. It waits only if that batch is full. If it returns an error, m is not sent.
@@ -84,7 +97,9 @@ func (p *Producer) Flush(ctx context.Context) error {
 	defer p.mu.Unlock()
 	for i, before := range slices.Clone(p.lanes) {
 		for p.lanes[i].stored < before.accepted && p.err == nil {
-			if err := p.wait(ctx); err != nil {
+			if err := p.wait(ctx); err == context.DeadlineExceeded {
+				return p.withUncertainty(fmt.Errorf("%w: %w", err, cmp.Or(p.lanes[i].failure, ErrTimeout)))
+			} else if err != nil {
 				return p.withUncertainty(err)
 			}
 		}
@@ -139,8 +154,9 @@ func (p *Producer) drain(l *lane) {
 		l.open = batch{lines: make([]byte, 0, min(len(b.lines), p.batchBytes)*9/8)}
 		p.notify()
 		p.mu.Unlock()
-		err := p.store(b)
+		err := p.store(b, l.onFailure)
 		p.mu.Lock()
+		l.failure = nil
 		if p.err == nil {
 			l.stored, p.err = l.stored+uint64(b.count), err
 		} else if err == nil || errors.Is(err, ErrUncertain) {

@@ -13,29 +13,35 @@ import (
 //
 // In any other case it returns false. If it has sent the request by then, it also returns the connection, on which the
 // first ordinary attempt goes on waiting. So nothing is sent twice on its account.
-func (c *Client) produceQuickly(topic, key string, m *Message, options []ProduceOption) (Position, *directConn, bool) {
+func (c *Client) produceQuickly(topic string, m *Message, options []ProduceOption) (Position, *directConn, bool) {
 	s := c.clientFor(&Request{name: topic}).current.Load()
-	if _, rocket := c.rockets.Load(topic); rocket || len(m.Value) > directBytesMax || len(options) > 1 {
+	if _, rocket := c.rockets.Load(topic); rocket || len(m.Value) > directBytesMax {
 		return Position{}, nil, false
 	}
 	conn := s.takeIdle()
 	if conn == nil {
 		return Position{}, nil, false
 	}
-	more := ""
+	var key, state, more string
+	chosen := false
 	for _, o := range options {
-		if o.name == "idempotency_key" {
-			key = url.QueryEscape(o.value)
-		} else {
+		if o.name == keyParameter {
+			key, chosen = url.QueryEscape(o.value), true
+		} else if o.name != "" {
 			more = "&" + o.name + "=" + o.value
 		}
+	}
+	if !chosen {
+		conn.session = c.sessions.pop().next()
+		key, state = conn.session.key, firstAttempt
 	}
 	if m.Key != nil {
 		more += "&key=" + url.QueryEscape(string(m.Key))
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(quickWait))
-	uri := "/broker/topics/" + url.PathEscape(topic) + "/produce?idempotency_key=" + key + more
-	conn.write(http.MethodPost, uri, c.options.Token, nil, m.Value)
+	conn.usedAt = time.Now()
+	_ = conn.SetReadDeadline(conn.usedAt.Add(quickWait))
+	uri := "/broker/topics/" + url.PathEscape(topic) + "/produce?" + keyParameter + "=" + key + more
+	conn.write(http.MethodPost, uri, c.options.Token, state, nil, m.Value)
 	_, _ = conn.in.Peek(1) // The ordinary attempt meets any error again.
 	response, _ := conn.in.Peek(conn.in.Buffered())
 	at, ok := readPosition(response)
@@ -45,6 +51,10 @@ func (c *Client) produceQuickly(topic, key string, m *Message, options []Produce
 	if bytes.Contains(response, []byte("\r\n"+clusterHeader+":")) {
 		c.learnFrom(s)
 	}
+	if !chosen {
+		c.sessions.push(conn.session)
+	}
+	reportDuplicate(options, chosen && bytes.Contains(response, []byte(`"duplicate":true`)))
 	conn.in.Reset(conn.Conn)
 	conn.release()
 	s.client.preferLeader(s)

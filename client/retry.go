@@ -13,9 +13,18 @@ import (
 // Stream is like Do for a response that is read as it arrives. The body is closed when read returns. If read returns
 // an error from the body, or io.ErrUnexpectedEOF, the request is retried like any other, and read is called again.
 func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response) error) error {
-	r := retrier{Client: c, request: &q, pause: pauseMin}
+	if q.AutoKey && !q.Query.Has(keyParameter) {
+		return c.retryInSession(ctx, &q, read)
+	}
+	q.Idempotent = q.Idempotent || q.AutoKey
+	return c.retry(ctx, &q, read)
+}
+
+// retry makes the attempts of a request.
+func (c *Client) retry(ctx context.Context, q *Request, read func(*http.Response) error) error {
+	r := retrier{Client: c, request: q, pause: pauseMin}
 	for ctx.Err() == nil || q.begun != nil {
-		s := c.clientFor(&q).current.Load()
+		s := c.clientFor(q).current.Load()
 		if q.begun != nil {
 			s = q.begun.server
 		}
@@ -44,7 +53,7 @@ type retrier struct {
 	pause       time.Duration
 	failedAt    time.Time // RetryFor counts from here, so that one silent server does not use up the others' time
 	troubledAt  time.Time // the first failure, which may be a rate limit that does not count
-	uncertainAt time.Time // when a write first may have taken effect
+	sentAt      time.Time // of the current attempt
 	timeouts    int
 	unreachable int
 }
@@ -65,6 +74,10 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 	}
 	w, start := r.watch(ctx, s, extra, least, limit), time.Now()
 	defer w.stop()
+	r.sentAt = start
+	if q.begun != nil {
+		r.sentAt = q.begun.usedAt
+	}
 	resp, err := r.follow(w, q, s)
 	if err != nil {
 		return err
@@ -102,10 +115,11 @@ func (r *retrier) timeLeft() time.Duration {
 func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	q := r.request
 	temporary, uncertain := classify(err)
-	if uncertain && q.writes() && r.uncertainAt.IsZero() {
-		r.uncertainAt = time.Now().Round(0) // by the wall clock, which also runs while this machine sleeps
+	if uncertain && q.writes() && q.uncertainAt.IsZero() {
+		q.uncertainAt = r.sentAt
 	}
 	if ctx.Err() != nil {
+		r.noteCutShort(s, err)
 		r.recheck(s)
 		return false
 	}
@@ -113,6 +127,9 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		r.troubledAt = time.Now()
 	}
 	r.last = err
+	if q.onFailure != nil {
+		q.onFailure(err)
+	}
 	// A proxy's 429 has no code. Like the server's own, it shows that the task only has to slow down.
 	refusal, _ := errors.AsType[*Error](err)
 	limited := refusal != nil && refusal.Status == http.StatusTooManyRequests
@@ -150,6 +167,24 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	return sleep(ctx, wait) && !r.keyExpired()
 }
 
+// noteCutShort notes whether s was down or slow in an attempt that has ended with the context.
+func (r *retrier) noteCutShort(s *server, err error) {
+	_, failed := errors.AsType[netError](err)
+	_, refused := errors.AsType[*Error](r.last)
+	switch {
+	case !failed:
+	case !connected(err):
+		if r.last == nil {
+			r.last = fmt.Errorf("%w at %s", ErrUnreachable, s.Host)
+		}
+	case r.request.Wait > 0: // The server may be silent on purpose.
+	case refused: // The attempt may have had only a moment, so the refusal may well be the cause.
+		r.last = fmt.Errorf("%w at %s, after: %w", ErrTimeout, s.Host, r.last)
+	default:
+		r.last = fmt.Errorf("%w at %s", ErrTimeout, s.Host)
+	}
+}
+
 func (r *retrier) nextPause() time.Duration {
 	wait := r.pause - rand.N(r.pause/2)
 	r.pause = min(2*r.pause, pauseMax)
@@ -163,7 +198,9 @@ func (r *retrier) nextPause() time.Duration {
 
 // keyExpired reports whether the server may soon forget the idempotency key, so that a retry could store a duplicate.
 func (r *retrier) keyExpired() bool {
-	return r.request.Query.Has("idempotency_key") && !r.uncertainAt.IsZero() && time.Since(r.uncertainAt) > keyLifetime
+	q := r.request
+	keyed := q.AutoKey || q.Query.Has(keyParameter)
+	return keyed && !q.uncertainAt.IsZero() && age(q.uncertainAt) > keyLifetime
 }
 
 func (r *retrier) failure(ctx context.Context) error {
@@ -173,7 +210,7 @@ func (r *retrier) failure(ctx context.Context) error {
 	} else if ended != nil {
 		err = ended
 	}
-	if !r.uncertainAt.IsZero() {
+	if !r.request.uncertainAt.IsZero() {
 		return fmt.Errorf("%w; %w", err, ErrUncertain)
 	}
 	return err

@@ -20,10 +20,7 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 	if !strings.HasPrefix(q.Path, "/") {
 		return nil, fmt.Errorf("the path %q does not begin with a slash", q.Path)
 	}
-	uri := q.Path
-	if len(q.Query) > 0 {
-		uri += "?" + q.Query.Encode()
-	}
+	uri := q.uri()
 	base := s.baseURL()
 	if q.begun != nil { // It may have been sent before another call dropped the path.
 		base = s.URL
@@ -71,6 +68,18 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 	}
 }
 
+func (q *Request) uri() string {
+	switch query, key := q.Query.Encode(), q.session.key; {
+	case key != "" && query != "":
+		return q.Path + "?" + query + "&" + keyParameter + "=" + key
+	case key != "":
+		return q.Path + "?" + keyParameter + "=" + key
+	case query != "":
+		return q.Path + "?" + query
+	}
+	return q.Path
+}
+
 // send makes one round trip.
 func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Response, error) {
 	var connected atomic.Bool // The transport may say so from another goroutine.
@@ -83,6 +92,9 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	req.Header["Authorization"] = []string{"Bearer " + c.options.Token}
 	req.Header["Ayder-Compat"] = []string{"off"} // Under AYDER_COMPAT=c some refusals have the status 200.
 	maps.Copy(req.Header, q.Header)
+	if state := q.sessionState(); state != "" {
+		req.Header[sessionHeader] = []string{state}
+	}
 	resp, err := c.transport.RoundTrip(req)
 	_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
 	sent := connected.Load() || (!traced && !isDial(err))

@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -38,8 +37,9 @@ func writeAtomic(f *pflag.FlagSet) func(*session, []string) error {
 			Key string `json:"idempotency_key"`
 		}
 		_ = json.Unmarshal(body, &named)
-		if named.Key == "" || *key != "" { // the server judges the body
-			q.query = url.Values{"idempotency_key": {cmp.Or(*key, rand.Text())}}
+		q.autoKey = named.Key == "" // the server judges the body
+		if *key != "" {
+			q.query = url.Values{"idempotency_key": {*key}}
 		}
 		return s.printAnswer(q)
 	}

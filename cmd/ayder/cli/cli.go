@@ -122,7 +122,7 @@ func exitCode(err error) int {
 		return exitConflict
 	}
 	var e *responseError
-	if !errors.As(err, &e) {
+	if !errors.As(err, &e) || e.Code == "uncertain" { // A conflict would say that nothing was stored.
 		return exitFailed
 	}
 	switch e.Status {

@@ -22,14 +22,15 @@ import (
 
 // call is one request.
 type call struct {
-	method string
-	path   string // escaped
-	query  url.Values
-	body   []byte
-	header map[string]string
-	repeat bool          // a second time would change nothing
-	asks   bool          // a POST that changes nothing the first time either
-	wait   time.Duration // how long the server may be silent on purpose
+	method  string
+	path    string // escaped
+	query   url.Values
+	body    []byte
+	header  map[string]string
+	repeat  bool          // a second time would change nothing
+	autoKey bool          // the library makes an idempotency key, unless query has one
+	asks    bool          // a POST that changes nothing the first time either
+	wait    time.Duration // how long the server may be silent on purpose
 
 	base ayder.Request // that the library's worker has made; it has fields that only the library knows
 }
@@ -173,6 +174,7 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 	r.Header = header
 	r.Body = q.body
 	r.Idempotent = q.repeat
+	r.AutoKey = q.autoKey
 	r.ReadOnly = q.asks
 	r.Wait = q.wait
 	r.Budget = c.budget

@@ -10,7 +10,7 @@
 //
 // A request that certainly had no effect is retried: the connection was refused, or the response says so (429, 503). A
 // request that may have taken effect is retried only if it is idempotent: reads, writes with an idempotency key
-// (produce makes one for every batch), commits, and topic settings. Any other write fails, and reports that it may have
+// (produce gets one from the library), commits, and topic settings. Any other write fails, and reports that it may have
 // taken effect. A read-only command does not wait for servers that were down when it started, unless --retry is given.
 //
 // The next server is tried after 2 s without first contact, after 10 s plus 4 s per MiB sent without a response, after

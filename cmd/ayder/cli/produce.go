@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -44,9 +43,9 @@ const lookAheadWait = time.Second
 //	--envelope     each line a message in JSON, with key, headers and time; a batch is one request per partition
 //	--whole        each file is one message
 //
-// Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so a retry
-// never appends twice. (A rocket topic accepts no such key, so a request to it that may have taken effect is not
-// retried.) With a user-supplied prefix a whole run can be repeated; batches are then always filled, so that the same
+// Every request has an idempotency key from the library's sessions, so a retry never appends twice. (A rocket topic
+// accepts no such key, so a request to it that may have taken effect is not retried.) With a user-supplied prefix, the
+// key is that and the batch's number, and a whole run can be repeated; batches are then always filled, so that the same
 // lines land in the same batch. With --resume, writer positions take the place of those keys: see resumer.
 type producer struct {
 	s         *session
@@ -221,9 +220,7 @@ func (p *producer) prepare(headers []string) error {
 		p.envelope = true
 	}
 	if p.full = p.prefix != ""; !p.full {
-		random := make([]byte, 12)
-		rand.Read(random)
-		p.prefix = hex.EncodeToString(random)
+		p.prefix = rand.Text() // It only chooses the first partition.
 	}
 	return nil
 }
@@ -410,7 +407,7 @@ type produced struct {
 	Warning   string
 }
 
-// count adds a message to the totals. Under a random prefix, a duplicate is this run's own retry.
+// count adds a message to the totals. Without the user's prefix, a duplicate is this run's own retry.
 func (p *producer) count(stored produced, value []byte) {
 	if stored.Duplicate && p.full {
 		p.progress.repeat(1)
@@ -450,16 +447,16 @@ func (p *producer) readAppended(body []byte) (stored produced, err error) {
 
 // sendIdempotent sends q with an idempotency key, or without one to an in-memory topic, which accepts none.
 func (p *producer) sendIdempotent(q call, id string) ([]byte, error) {
-	if !p.rocket.Load() {
+	if p.full {
 		q.query.Set("idempotency_key", p.prefix+"-"+id)
-		q.repeat = true
-		if answer, err := p.s.doUninterrupted(q); p.full || refusal(err).Code != "needs_sealed" {
-			return answer, err
-		}
-		p.rocket.Store(true)
-		q.query.Del("idempotency_key")
-		q.repeat = false
 	}
+	q.autoKey = !p.rocket.Load()
+	answer, err := p.s.doUninterrupted(q)
+	if p.full || !q.autoKey || refusal(err).Code != "needs_sealed" {
+		return answer, err
+	}
+	p.rocket.Store(true)
+	q.autoKey = false
 	return p.s.doUninterrupted(q)
 }
 

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"ayder/internal/backoff"
+	"ayder/test/testkit"
 )
 
 func serve(t *testing.T, h http.HandlerFunc) string {
@@ -182,5 +184,37 @@ func TestARateLimitOnlySlowsConsume(t *testing.T) {
 	}), "consume", "t", "--partition", "0", "--limit", "1", "--retry", "1ms", "-q")
 	if code != 0 || out != "a\n" {
 		t.Errorf("exit status %d: %q", code, out)
+	}
+}
+
+func TestWritesUseTheLibrarysSessions(t *testing.T) {
+	for command, want := range map[string]string{
+		"produce t --partition 0 --batch 1":                        `^\w{13}\.1\.\w{8} first \w{13}\.2\.\w{8} first $`,
+		"produce t --partition 0 --batch 1 --idempotency-prefix p": `^p-1  p-2  $`,
+		"atomic":                     `^\w{13}\.1\.\w{8} first $`,
+		"atomic --idempotency-key k": `^k  $`,
+	} {
+		var seen testkit.Output
+		server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(&seen, r.URL.Query().Get("idempotency_key"), " ", r.Header.Get("Ayder-Session"), " ")
+			fmt.Fprint(w, "{}")
+		})
+		code := Run(t.Context(), append(strings.Fields(command), "--server", server), noEnv,
+			Streams{In: strings.NewReader("{}\n{}\n"), Out: io.Discard, Err: io.Discard})
+		if code != 0 || !regexp.MustCompile(want).MatchString(seen.String()) {
+			t.Errorf("%s: exit status %d after %q", command, code, &seen)
+		}
+	}
+}
+
+func TestARetryThatCannotBeJudgedIsNoConflict(t *testing.T) {
+	out, code := run(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Ayder-Session") == "first" {
+			panic(http.ErrAbortHandler)
+		}
+		http.Error(w, `{"error":"uncertain"}`, http.StatusConflict)
+	}), "produce", "t", "--key", "k", "--null")
+	if code != 1 || !strings.Contains(out, "409 uncertain") || !strings.Contains(out, errUncertain.Error()) {
+		t.Errorf("exit status %d: %s", code, out)
 	}
 }
