@@ -19,6 +19,7 @@ import (
 //	412, 416; 404 and 409 of a condition                declined, with the state it was judged by
 //	404 on a follower                                   refused: it has not heard of the topic yet
 //	500, 504, 503 leadership_lost, a broken connection  unknown
+//	409 uncertain                                       unknown: an earlier attempt may have been stored
 //	anything else                                       unknown, and a fault
 type caller struct {
 	dial   func(address string) (*testkit.Client, error)
@@ -61,12 +62,20 @@ func (c *caller) drop(address string) {
 // ask sends one request to a node and follows redirects. The answer is valid unless the outcome is refused or
 // unknown.
 func (c *caller) ask(address, method, target string, body []byte) (testkit.Response, outcome) {
+	return c.askWith("", address, method, target, body)
+}
+
+// askWith is ask with further header lines.
+func (c *caller) askWith(header, address, method, target string, body []byte) (testkit.Response, outcome) {
 	for range redirectsMax {
 		conn, err := c.connect(address)
 		if err != nil {
 			return testkit.Response{}, outcomeRefused
 		}
+		usual := conn.Header
+		conn.Header += header
 		r, err := conn.Do(method, target, body)
+		conn.Header = usual
 		if err != nil {
 			c.drop(address)
 			c.shun[address] = time.Now().Add(shunFor)
@@ -91,6 +100,8 @@ func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 	switch {
 	case r.Status == 200 || r.Status == 201:
 		return outcomeOK
+	case r.Status == 409 && r.ErrorCode() == codeUncertain:
+		return outcomeUnknown
 	case r.Status == 412 || r.Status == 416 || (r.Status == 409 && r.ErrorCode() == "position_mismatch") ||
 		(r.Status == 409 && strings.HasPrefix(target, "/broker/atomic")) ||
 		(strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409)):

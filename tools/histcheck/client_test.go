@@ -59,6 +59,7 @@ func TestAnswersAreJudged(t *testing.T) {
 		"storage failed":   {answer(500, refusal("storage_failed")), "/broker/topics/t/produce", outcomeUnknown, false},
 		"disk full":        {answer(507, refusal("disk_full")), "/broker/topics/t/produce", outcomeRefused, false},
 		"not heard of yet": {answer(404, refusal("unknown_topic")), "/broker/consume/t", outcomeRefused, false},
+		"uncertain":        {answer(409, refusal("uncertain")), "/broker/atomic", outcomeUnknown, false},
 		"gone":             {answer(404, refusal("unknown_topic")), "/broker/topics/t/produce", outcomeUnknown, true},
 		"bad parameter":    {answer(400, refusal("bad_parameter")), "/broker/consume/t", outcomeUnknown, true},
 		"broken off": {
@@ -221,6 +222,25 @@ func TestOperationsAreRecorded(t *testing.T) {
 	}
 	if c, _ = perform(t, kindCommit, answer(416, `{}`)); c.faults.Count() != 1 {
 		t.Error("a commit declined that must not be")
+	}
+}
+
+func TestASessionsRetryEndsWhenTheServerCannotJudgeIt(t *testing.T) {
+	var states testkit.Output
+	c, o := perform(t, kindKeyed, func(w http.ResponseWriter, r *http.Request) {
+		state, _, _ := strings.Cut(r.Header.Get("Ayder-Session"), "=")
+		fmt.Fprint(&states, state, " ")
+		if state == "first" {
+			answer(504, `{"error":"commit_timeout"}`)(w, nil)
+		} else {
+			answer(409, `{"error":"uncertain"}`)(w, nil)
+		}
+	})
+	if o.outcome != outcomeUnknown || states.String() != "first retry_ms " || c.faults.Count() != 0 {
+		t.Errorf("%+v after %q, %v", o, &states, c.faults.Err())
+	}
+	if c, _ = perform(t, kindKeyed, answer(409, `{"error":"uncertain"}`)); c.faults.Count() != 1 {
+		t.Errorf("uncertain at the first try: %v", c.faults.Err())
 	}
 }
 

@@ -70,6 +70,14 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
+func TestAnOldReleaseIsUpgradedBetweenFaults(t *testing.T) {
+	testkit.LongOnly(t)
+	args := append(faultsHere(t), "-duration", "20s", "-upgrade-from", proc.V04.Binary(t))
+	if output, code := histories(t, proc.Binary(t), args...); code != 0 || !strings.Contains(output, "upgrade:3") {
+		t.Errorf("exit status %d", code)
+	}
+}
+
 // needSplits skips a test that calls splits, unless this is a long run on a machine that allows network namespaces.
 // Other programs decide that, so that a fault in making the network fails the test.
 func needSplits(t *testing.T) {

@@ -2,7 +2,7 @@
 // and responses. It then searches this history (with porcupine) to prove that the cluster behaved like a single log
 // that loses nothing:
 //
-//	histcheck -nodes 3 -duration 60s [-seed N] [-faults all] [-backend uring|evio]
+//	histcheck -nodes 3 -duration 60s [-seed N] [-faults all] [-backend uring|evio] [-upgrade-from OLD]
 //
 // Every node is a process in a network namespace of its own (root, Linux; -netns=false disables namespaces and network
 // faults). The faults are SIGKILL, SIGSTOP, SIGTERM, slow, damaged and lost disks, absences that outlast retention, and
@@ -11,6 +11,9 @@
 // through all nodes, following redirects by themselves. Others put, compare and set, delete and read keys, some of
 // which expire, and watchers follow the keys' changes from node to node. Tellers move amounts between keys with atomic
 // requests (test/testkit/bank).
+//
+// Two of three clients take their idempotency keys from a session, as the libraries do. With -upgrade-from, the nodes
+// begin with an older program, and are upgraded one by one between the other faults.
 //
 // After every other fault of a process or a disk, a minority is taken away, and the rest must accept writes.
 //
@@ -67,6 +70,7 @@ type options struct {
 	netns     bool
 	backend   string
 	build     string
+	from      string // the program that nodes begin with, if they are upgraded
 	args      []string
 	// firstArgs are for the first node alone.
 	firstArgs []string
@@ -88,6 +92,7 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.BoolVar(&o.netns, "netns", true, "nodes in network namespaces; false: on loopback, without network faults")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)
+	f.StringVar(&o.from, "upgrade-from", "", "an older `program` that the nodes begin with")
 	f.StringVar(&o.build, "build-flags", "", "flags for building the server")
 	words := f.String("args", serverArgs, "further flags of the servers")
 	first := f.String("first-args", "", "further flags of the first of them")

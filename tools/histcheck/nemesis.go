@@ -17,7 +17,7 @@ import (
 type nemesis struct {
 	cluster  *testbed
 	began    time.Time
-	lasting  time.Duration // no fault begins later, even if the plan is behind
+	lasting  time.Duration // no fault but an upgrade begins later, even if the plan is behind
 	losing   bool          // faultLose is wanted
 	patience time.Duration
 	damage   damage
@@ -33,8 +33,8 @@ type nemesis struct {
 // play carries out one track.
 func (n *nemesis) play(steps []step) error {
 	for _, s := range steps {
-		if time.Since(n.began) > n.lasting || n.failed.Load() {
-			break
+		if (time.Since(n.began) > n.lasting && s.kind != faultUpgrade) || n.failed.Load() {
+			continue
 		}
 		time.Sleep(time.Until(n.began.Add(s.at)))
 		if err := n.carryOut(s); err != nil {
@@ -71,7 +71,9 @@ func (n *nemesis) find(s step) (node int, text string) {
 	count := len(n.cluster.nodes)
 	leader := n.cluster.leader()
 	node = random.IntN(count)
-	if leader >= 0 {
+	if s.kind == faultUpgrade {
+		node = int(s.pick)
+	} else if leader >= 0 {
 		switch s.target {
 		case targetLeader:
 			node = leader
@@ -100,6 +102,9 @@ func (n *nemesis) inject(s step) (undo func() error, err error) {
 		err = c.kill(node)
 	case faultStop:
 		err = c.stop(node)
+	case faultUpgrade:
+		err = c.stop(node)
+		c.upgrade(node)
 	case faultKillAll:
 		text = "all nodes"
 		undo = nothing

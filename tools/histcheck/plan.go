@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -25,6 +26,9 @@ const (
 
 	// faultLose comes at the end of others: a minority is gone until the rest has accepted writes (liveness.go).
 	faultLose faultKind = "lose"
+
+	// faultUpgrade comes once for each node, with -upgrade-from: SIGTERM, then started again with the new program.
+	faultUpgrade faultKind = "upgrade"
 
 	faultSplit  faultKind = "split"   // one node or more cut off from the rest, both ways
 	faultMute   faultKind = "mute"    // one node is not heard by the others, but hears them
@@ -90,6 +94,17 @@ func newTrack(seed, stream uint64, kinds []faultKind, length time.Duration) (ste
 		}
 		steps = append(steps, s)
 	}
+}
+
+// withUpgrades adds the upgrade of each node to the track of the processes. The last third of the run is left to the
+// upgraded cluster.
+func withUpgrades(steps []step, nodes int, length time.Duration) []step {
+	for node := range nodes {
+		at := length * 2 / 3 * time.Duration(node+1) / time.Duration(nodes)
+		steps = append(steps, step{at: at, hold: holdMin, kind: faultUpgrade, pick: uint64(node)})
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	return steps
 }
 
 func between(random *rand.Rand, low, high time.Duration) time.Duration {

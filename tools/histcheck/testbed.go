@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type testbed struct {
 	slow   *throttle.Disks // nil: disks cannot be slowed here
 	nodes  []*node
 	faults *audit.Faults
+	bin    string // that nodes are upgraded to
 }
 
 // node is one member. Its lock is held while it is started and ended.
@@ -41,9 +43,9 @@ type node struct {
 
 // newTestbed prepares nodes that are not started yet.
 func newTestbed(o *options, net network, slow *throttle.Disks, f *audit.Faults) (c *testbed, err error) {
-	c = &testbed{net: net, slow: slow, faults: f}
+	c = &testbed{net: net, slow: slow, faults: f, bin: o.Bin}
 	c.Cluster, err = cluster.New(o.nodes, proc.Options{
-		Bin: o.Bin, Dir: o.Dir, Backend: o.backend, Args: append([]string{"--dev"}, o.args...),
+		Bin: cmp.Or(o.from, o.Bin), Dir: o.Dir, Backend: o.backend, Args: append([]string{"--dev"}, o.args...),
 		Env: []string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", o.nodes/2+1), "RF_COMMIT_TIMEOUT_MS=" + commitTimeout},
 	})
 	if err != nil {
@@ -77,6 +79,14 @@ func (c *testbed) start(number int) error {
 		return c.slow.Join(number, n.Process().Pid())
 	}
 	return nil
+}
+
+// upgrade gives a node the new program for its next start.
+func (c *testbed) upgrade(number int) {
+	n := c.nodes[number]
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.Options.Bin = c.bin
 }
 
 // kill ends a node at once.

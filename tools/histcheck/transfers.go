@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"ayder/test/testkit"
@@ -13,6 +14,9 @@ import (
 const (
 	tellers      = 3
 	tellerStream = 6000
+
+	bankName      = "bank"
+	keyedTransfer = "/broker/atomic?idempotency_key="
 )
 
 var errNoAnswer = errors.New("no answer")
@@ -20,12 +24,18 @@ var errNoAnswer = errors.New("no answer")
 // teller returns a client of the bank that asks any node, and what closes it.
 func (r *trial) teller(number int) (ask bank.Ask, random *rand.Rand, end func()) {
 	c := newClient(r.world, tellerStream+number, r.network.dial)
+	send := func(method, target string, body []byte) (testkit.Response, outcome) {
+		if attempt, keyed := strings.CutPrefix(target, keyedTransfer+bankName); keyed { // Its numbers rise.
+			return c.askKeyed(c.pickNode(), keyedTransfer+c.sessionName()+attempt, body)
+		}
+		return c.caller.ask(c.addresses[c.pickNode()], method, target, body)
+	}
 	return func(method, target, body string) (testkit.Response, error) {
-		answer, out := c.caller.ask(c.addresses[c.pickNode()], method, target, []byte(body))
+		answer, out := send(method, target, []byte(body))
 		if out == outcomeRefused {
 			time.Sleep(pauseRefused)
 		}
-		if answer.Status == 0 || answer.Status == 307 {
+		if answer.Status == 0 || answer.Status == 307 || answer.ErrorCode() == codeUncertain {
 			return answer, errNoAnswer
 		}
 		return answer, nil

@@ -51,7 +51,7 @@ type trial struct {
 
 // newTrial makes the places where nodes live, and the plan.
 func newTrial(o options, out io.Writer) (r *trial, err error) {
-	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int), bank: bank.New("bank")}
+	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int), bank: bank.New(bankName)}
 	wantedSlow := o.faults[faultSlow]
 	r.network = (loopback{})
 	if o.netns {
@@ -72,6 +72,9 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 	r.tracks = [][]step{
 		newTrack(o.seed, 1, processes, o.duration),
 		newTrack(o.seed, 2, choose(r.network.faults(), o.faults), o.duration),
+	}
+	if o.from != "" {
+		r.tracks[0] = withUpgrades(r.tracks[0], o.nodes, o.duration)
 	}
 	pause := time.Duration(o.clients) * time.Second / time.Duration(o.rate)
 	operations := int64(o.duration.Seconds()*float64(o.rate)) + 1

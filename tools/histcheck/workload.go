@@ -66,11 +66,12 @@ func (w *world) now() int64 { return int64(time.Since(w.began)) }
 // client is one goroutine of the load.
 type client struct {
 	*world
-	number int
-	random *rand.Rand
-	caller *caller
-	ops    []op
-	value  []byte
+	number  int
+	random  *rand.Rand
+	caller  *caller
+	session session
+	ops     []op
+	value   []byte
 }
 
 func newClient(w *world, number int, dial func(string) (*testkit.Client, error)) *client {
@@ -168,11 +169,11 @@ func (c *client) write(o *op) {
 // writeKeyed is a produce with an idempotency key, which is sent, to one node after the other, until it is answered.
 func (c *client) writeKeyed(o *op) {
 	c.value = appendValue(c.value[:0], c.seed, o.id)
-	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d",
-		topic, o.partition, c.seed, o.id)
+	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%s.%d",
+		topic, o.partition, c.sessionName(), o.id)
 	uncertain, node := false, o.node
 	for deadline := time.Now().Add(operationWait); ; node = c.pickNode() {
-		r, out := c.caller.ask(c.addresses[node], "POST", target, c.value)
+		r, out := c.askKeyed(node, target, c.value)
 		o.outcome = out
 		if out == outcomeOK {
 			if a := c.accept(o, &r); a.Duplicate && !uncertain {
@@ -181,7 +182,7 @@ func (c *client) writeKeyed(o *op) {
 			break
 		}
 		uncertain = uncertain || out == outcomeUnknown
-		if time.Now().After(deadline) {
+		if r.ErrorCode() == codeUncertain || time.Now().After(deadline) {
 			break
 		}
 		time.Sleep(pauseRefused)
