@@ -117,7 +117,7 @@ step_console() {
 step_clients() {
 	need install_browser
 	client_tools || return
-	all_tests ./test/clients
+	all_tests -skip "$own_step_tests" ./test/clients
 }
 
 step_streams() {

@@ -45,7 +45,7 @@ var languages = map[string][]string{
 func TestScenario(t *testing.T) {
 	begin(t)
 	c := cluster.Run(t, 3, proc.Options{Args: []string{cluster.IgnorePriorities}})
-	s := startScenario(t, c, nil)
+	s := startScenario(t, c)
 	killed := c.Leader()
 	s.survive("killed", func() {
 		c.Crash(killed)
@@ -64,7 +64,7 @@ func TestLeaderThatOnlyClientsReach(t *testing.T) {
 	c := servertest.StartCluster(t, 3, servertest.Options{
 		Args: []string{cluster.IgnorePriorities}, ShortTimeouts: true,
 	})
-	s := startScenario(t, c.Fixture, nil)
+	s := startScenario(t, c.Fixture)
 	s.survive("isolated", func() {
 		c.Isolate(c.Leader())
 		s.say("join")
@@ -73,8 +73,8 @@ func TestLeaderThatOnlyClientsReach(t *testing.T) {
 	s.judge()
 }
 
-// startScenario gives the programs the address of front, or without one those of the nodes.
-func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *scenario {
+// startScenario gives the programs the addresses of the fronts, or without any those of the nodes.
+func startScenario(t *testing.T, c *cluster.Fixture, fronts ...*httptest.Server) *scenario {
 	s, proxy := &scenario{T: t, cluster: c}, newFaultyProxy(c.Leader().Addr())
 	refusing, absent := httptest.NewServer(proxy), testkit.MustFreeAddr(t)
 	defer refusing.Close()
@@ -82,9 +82,9 @@ func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *sc
 	slices.Reverse(servers) // The leader is not the first.
 	var env []string
 	var trust *tls.Config
-	if front != nil {
-		servers = []string{front.URL}
-		if front.TLS != nil {
+	if len(fronts) > 0 {
+		servers = urlsOf(fronts)
+		if front := fronts[0]; front.TLS != nil {
 			ca := writeCA(t, front)
 			env = []string{"SSL_CERT_FILE=" + ca, "NODE_EXTRA_CA_CERTS=" + ca}
 			trust = front.Client().Transport.(*http.Transport).TLSClientConfig
@@ -111,6 +111,13 @@ func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *sc
 		}
 	}
 	return s
+}
+
+func urlsOf(fronts []*httptest.Server) (urls []string) {
+	for _, front := range fronts {
+		urls = append(urls, front.URL)
+	}
+	return urls
 }
 
 func (s *scenario) say(line string) {
