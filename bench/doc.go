@@ -7,6 +7,7 @@
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	floor/         a C program that does the least that a durable server can
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
+//	calls/         ten million calls of the Go library, to a server with little memory
 //	streams/       durable streams: appends, many readers, a million streams
 //	queues/        queue groups: rate beside NATS and Redis, and a large backlog
 //	links/         an edge's backlog on its way to a centre, beside NATS

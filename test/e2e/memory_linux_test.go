@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -24,27 +23,17 @@ import (
 
 // Servers in control groups, with no flag about sizes. The kernel kills one that takes more than its group allows.
 
-// newGroup makes a control group below this process's own, of version 1 if that has the controller.
-func newGroup(t *testing.T, controller string) (group string, v1 bool) {
+// newGroup makes a control group for the time of a test.
+func newGroup(t *testing.T, controller string) proc.Group {
 	t.Helper()
-	own, _ := os.ReadFile("/proc/self/cgroup")
-	parent := ""
-	ofV1 := regexp.MustCompile(`(?m)^\d+:((?:\w+,)*` + controller + `(?:,\w+)*):(.*)`)
-	if found := ofV1.FindSubmatch(own); found != nil {
-		parent, v1 = "/sys/fs/cgroup/"+string(found[1])+string(found[2]), true
-	} else if found := regexp.MustCompile(`(?m)^0::(.*)`).FindSubmatch(own); found != nil {
-		parent = "/sys/fs/cgroup" + string(found[1])
-	} else {
-		t.Skip("no control groups")
-	}
-	group, err := os.MkdirTemp(parent, "ayder-test-")
+	group, err := proc.NewGroup(controller)
 	if err != nil {
 		t.Skip("no control group can be made: ", err)
 	}
 	t.Cleanup(func() { // after those that end the servers
-		testkit.Eventually(t, "the control group is removed", func() bool { return os.Remove(group) == nil })
+		testkit.Eventually(t, "the control group is removed", func() bool { return os.Remove(group.Dir) == nil })
 	})
-	return group, v1
+	return group
 }
 
 // inGroup returns the options of a server that runs in a control group with a limit of memory.
@@ -54,16 +43,12 @@ func inGroup(t *testing.T, o proc.Options, limit int) proc.Options {
 	if os.Getenv("AYDER_BUILD_FLAGS") != "" {
 		t.Skip("the race detector takes memory itself")
 	}
-	group, v1 := newGroup(t, "memory")
-	file := "memory.max"
-	if v1 {
-		file = "memory.limit_in_bytes"
-	}
-	if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.Itoa(limit)), 0); err != nil {
+	group := newGroup(t, "memory")
+	if err := group.LimitMemory(limit); err != nil {
 		t.Skip("the control group takes no limit: ", err)
 	}
 	o.DefaultSizes = true
-	o.Wrap = []string{"/bin/sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}
+	o.Wrap = group.Wrap()
 	return o
 }
 

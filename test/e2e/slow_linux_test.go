@@ -108,12 +108,14 @@ func freezing(t *testing.T, disks ...*proc.Disk) func() {
 
 // throttling moves a server into a control group, whose quota is used up a few times in each stall.
 func throttling(t *testing.T, s *proc.Server) func() {
-	group, v1 := newGroup(t, "cpu")
-	set := func(file, value string) error { return os.WriteFile(filepath.Join(group, file), []byte(value), 0) }
+	group := newGroup(t, "cpu")
+	set := func(file, value string) error {
+		return os.WriteFile(filepath.Join(group.Dir, file), []byte(value), 0)
+	}
 	file := "cpu.max"
 	limited := "1000 150000"
 	unlimited := "max"
-	if v1 {
+	if group.V1 {
 		file = "cpu.cfs_quota_us"
 		limited = "1000"
 		unlimited = "-1"
