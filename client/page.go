@@ -75,7 +75,8 @@ func (p *page) decodeBinary(body []byte) (err error) {
 	if p.binary, body, err = binarypage.Split(body); err != nil {
 		return err
 	}
-	if err = json.Unmarshal(body, p); len(p.Messages) > 0 {
+	err = json.Unmarshal(body, p)
+	if len(p.Messages) > 0 {
 		return binarypage.ErrSizes
 	}
 	return err

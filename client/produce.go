@@ -20,7 +20,7 @@ func ToPartition(n int) ProduceOption {
 	return ProduceOption{name: "partition", value: strconv.Itoa(n)}
 }
 
-// IdempotencyKey replaces the key that the client makes with one that names the event, such as "order-17-paid". The call
+// IdempotencyKey replaces the client's own key with one that names the event, such as "order-17-paid". The call
 // itself can then be repeated, even by another process, for as long as the server remembers the key.
 func IdempotencyKey(key string) ProduceOption { return ProduceOption{name: keyParameter, value: key} }
 

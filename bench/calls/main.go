@@ -79,7 +79,8 @@ func runInGroup(out io.Writer, bin string, o options) error {
 		return err
 	}
 	t := trial{options: o, server: server}
-	if err = t.run(context.Background(), out); !server.Alive() {
+	err = t.run(context.Background(), out)
+	if !server.Alive() {
 		err = fmt.Errorf("the server has ended: %w\n%s", err, server.Log())
 	}
 	return errors.Join(err, server.Kill())
@@ -169,7 +170,8 @@ var heapAlloc = regexp.MustCompile(`# HeapAlloc = (\d+)`)
 
 // liveHeap is the size of the server's heap in bytes, right after a collection.
 func (t *trial) liveHeap(ctx context.Context) (float64, error) {
-	r, err := t.client.Do(ctx, client.Request{Path: "/debug/pprof/heap", Query: url.Values{"gc": {"1"}, "debug": {"1"}}})
+	query := url.Values{"gc": {"1"}, "debug": {"1"}}
+	r, err := t.client.Do(ctx, client.Request{Path: "/debug/pprof/heap", Query: query})
 	if err != nil {
 		return 0, err
 	}

@@ -92,7 +92,8 @@ func (l *lostResponses) loseAllDuring(t *testing.T, step func()) {
 // startWriters adds what the scenario's programs lack: calls that share a client, batches for several partitions, and
 // atomic writes. Calling finish stops them, and checks that the topic has each message once.
 func startWriters(t *testing.T, c *cluster.Fixture, fronts []*httptest.Server) (finish func()) {
-	const topic, partitions, writers = "writers", 4, 6
+	const topic = "writers"
+	const partitions, writers = 4, 6
 	api, err := client.New(strings.Join(urlsOf(fronts), ","), client.Options{Token: "dev", RetryFor: testkit.HangGuard})
 	testkit.Must(t, err)
 	t.Cleanup(api.Close)
