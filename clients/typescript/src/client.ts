@@ -1,19 +1,22 @@
 import { type BatchOptions, type ConsumeOptions, type Consumer, consumer, inBatches, singly } from "./consumer.js";
+import { type CallOptions, limitsOf } from "./deadline.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Op } from "./op.js";
+import { BatchingProducer, type Producer, type ProducerOptions } from "./producer.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
+import { Sessions } from "./sessions.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
-import type { Abortable, Change, Data, Entry, Message, Outcome, Position, StoredRecord } from "./values.js";
+import type { Abortable, Change, Data, Entry, Message, Outcome, Position, Produced, StoredRecord } from "./values.js";
 import * as wire from "./values.js";
 
 /** The leader answers an id that no change has with the current state. */
 const noEvent = String(1n << 62n);
 
-export interface ProduceOptions extends Abortable {
+export interface ProduceOptions extends CallOptions {
   partition?: number;
-  /** Names the event, such as "order-17-paid", so that the call itself can be repeated. The default is random. */
+  /** Names the event, such as "order-17-paid", so that the call itself can be repeated. Retries need none. */
   idempotencyKey?: string;
 }
 
@@ -28,7 +31,7 @@ export interface FollowOptions extends Abortable, ResetOptions {
   header?: string;
 }
 
-export interface PutOptions extends Abortable {
+export interface PutOptions extends CallOptions {
   /** The key must have this cas, or for 0n must not exist. */
   cas?: bigint;
   /** That of the entry with `cas`. The write then also fails if a restore has taken that entry back. */
@@ -36,7 +39,7 @@ export interface PutOptions extends Abortable {
   ttlMs?: number;
 }
 
-export interface RequestOptions extends Abortable {
+export interface RequestOptions extends CallOptions {
   headers?: Record<string, string>;
   /** The call may be sent again after an unknown outcome, as a GET always may. */
   idempotent?: boolean;
@@ -58,6 +61,11 @@ function toStored(stored: Stored): Stored {
   return stored;
 }
 
+/** With a key of the library's, the server can have found only an earlier attempt of the same call. */
+function isDuplicate(stored: Stored, { idempotencyKey }: ProduceOptions): boolean {
+  return Boolean(idempotencyKey && stored.duplicate);
+}
+
 /**
  * A client of one server or cluster, for any number of concurrent calls. It needs no closing. Its records and results
  * can be given to JSON.stringify. An aborted write throws the signal's reason, and may still take effect.
@@ -70,6 +78,7 @@ function toStored(stored: Stored): Stored {
  */
 export class Client {
   readonly #transport: Transport;
+  readonly #sessions = new Sessions();
   readonly #rocketTopics = new Set<string>();
 
   /** `servers` are the URLs of all nodes, in an array or separated by commas. */
@@ -85,14 +94,14 @@ export class Client {
     topic: string,
     value: Data | null,
     options: Omit<Message, "value"> & ProduceOptions = {},
-  ): Promise<Position> {
+  ): Promise<Produced> {
     if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { key }", options);
     const stored = await this.#append(topic, wire.envelope({ ...options, value }), options);
-    return wire.toPosition(stored.partition, stored.first_offset);
+    return wire.toProduced(stored.partition, stored.first_offset, isDuplicate(stored, options));
   }
 
   /** Stores messages with one request, each in its key's partition. They are stored all or none. */
-  async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Position[]> {
+  async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Produced[]> {
     if (!Array.isArray(messages)) throw wire.wrongType("the messages", "an array", messages);
     const lines = messages.map(wire.envelope);
     if (lines.length === 0) return [];
@@ -102,15 +111,27 @@ export class Client {
       throw new AyderError(`the idempotency key was used for another batch: ${counts}`);
     }
     return lines.map((_, i) =>
-      wire.toPosition(
+      wire.toProduced(
         stored.partitions?.[i] ?? stored.partition,
         stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i),
+        isDuplicate(stored, options),
       ),
     );
   }
 
+  /** Returns a producer that sends messages to a topic in batches, in the background. */
+  producer(topic: string, options: ProducerOptions = {}): Producer {
+    if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { inFlight }", options);
+    pathOf([topic]); // A wrong name throws here, and not in the background.
+    const { partition, signal } = options;
+    const store = (lines: string) => this.#append(topic, lines, { partition, signal });
+    return new BatchingProducer(topic, options, store, (message, cause) => this.#transport.warn(message, cause));
+  }
+
   /** Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome. */
-  async #append(topic: string, lines: string, { partition, idempotencyKey, signal }: ProduceOptions): Promise<Stored> {
+  async #append(topic: string, lines: string, options: ProduceOptions): Promise<Stored> {
+    const { partition, idempotencyKey } = options;
+    const { signal, deadline } = limitsOf(options);
     const body = wire.toBytes(lines);
     const send = (key?: string) => {
       const query = {
@@ -120,12 +141,15 @@ export class Client {
         idempotency_key: key,
       };
       const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
-      return this.#transport.do({ method: "POST", path, body, write: true, once: !key, signal }, toStored);
+      const session = Boolean(key) && !idempotencyKey;
+      const call = { method: "POST", path, body, write: true, once: !key, session, direct: true, signal, deadline };
+      return this.#transport.do(call, toStored);
     };
+    if (idempotencyKey) return send(idempotencyKey);
     try {
-      if (idempotencyKey || !this.#rocketTopics.has(topic)) return await send(idempotencyKey || wire.randomID());
+      if (!this.#rocketTopics.has(topic)) return await this.#sessions.run(send);
     } catch (error) {
-      if (idempotencyKey || !hasCode(error, "needs_sealed")) throw error;
+      if (!hasCode(error, "needs_sealed")) throw error;
       this.#rocketTopics.add(topic);
     }
     const stored = await send();
@@ -151,20 +175,13 @@ export class Client {
   async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
     if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { partitions }", options);
     const body = wire.toBody(topicFields(name, options));
-    await this.#transport.do({
-      method: "POST",
-      path: "/broker/topics",
-      body,
-      name,
-      write: true,
-      signal: options.signal,
-    });
+    await this.#transport.do({ method: "POST", path: "/broker/topics", body, name, write: true, ...limitsOf(options) });
   }
 
   /** Returns a topic's settings and offsets, and sees every acknowledged write. It throws if there is no such topic. */
-  async describeTopic(name: string, { signal }: Abortable = {}): Promise<Topic> {
+  async describeTopic(name: string, options: CallOptions = {}): Promise<Topic> {
     const path = pathOf(["broker", "topics", name], { consistency: "leader" });
-    return this.#transport.do({ method: "GET", path, signal }, toTopic);
+    return this.#transport.do({ method: "GET", path, ...limitsOf(options) }, toTopic);
   }
 
   /**
@@ -196,12 +213,12 @@ export class Client {
    * nothing unless a restore has taken that record back, or its topic was made anew: then other messages get the
    * offsets from `to` on. Without a history, it always returns nothing.
    */
-  checkOffset(
+  async checkOffset(
     topic: string,
     next: Position & { history?: string },
-    { signal }: Abortable = {},
+    options: CallOptions = {},
   ): Promise<Reset | undefined> {
-    return checkOffset(this.#transport, { ...next, topic }, signal);
+    return checkOffset(this.#transport, { ...next, topic }, limitsOf(options));
   }
 
   /**
@@ -214,10 +231,10 @@ export class Client {
   }
 
   /** Reads a key, and sees every acknowledged write. */
-  async get(namespace: string, key: string, { signal }: Abortable = {}): Promise<Entry | undefined> {
+  async get(namespace: string, key: string, options: CallOptions = {}): Promise<Entry | undefined> {
     const path = pathOf(["kv", namespace, key], { consistency: "leader" });
     try {
-      return wire.toEntry(await this.#transport.do({ method: "GET", path, signal }));
+      return wire.toEntry(await this.#transport.do({ method: "GET", path, ...limitsOf(options) }));
     } catch (error) {
       if (hasCode(error, "unknown_key")) return undefined;
       throw error;
@@ -229,9 +246,9 @@ export class Client {
    * mismatch with its own.
    */
   async put(namespace: string, key: string, value: Data, options: PutOptions = {}): Promise<bigint> {
-    const { cas, history, ttlMs, signal } = options;
+    const { cas, history, ttlMs } = options;
     const path = pathOf(["kv", namespace, key], { cas, history, ttl_ms: ttlMs && Math.ceil(ttlMs) });
-    const call = { method: "POST", path, body: wire.toBytes(value), write: true, once: true, signal };
+    const call = { method: "POST", path, body: wire.toBytes(value), write: true, once: true, ...limitsOf(options) };
     return this.#transport.do(call, (entry: wire.WireEntry) => BigInt(entry.cas));
   }
 
@@ -239,9 +256,9 @@ export class Client {
   async delete(
     namespace: string,
     key: string,
-    { cas, history, signal }: Omit<PutOptions, "ttlMs"> = {},
+    { cas, history, signal, deadlineMs }: Omit<PutOptions, "ttlMs"> = {},
   ): Promise<void> {
-    await this.request("DELETE", pathOf(["kv", namespace, key], { cas, history }), undefined, { signal });
+    await this.request("DELETE", pathOf(["kv", namespace, key], { cas, history }), undefined, { signal, deadlineMs });
   }
 
   /**
@@ -250,12 +267,14 @@ export class Client {
    */
   async atomic(ops: readonly Op[], options: Omit<ProduceOptions, "partition"> = {}): Promise<Outcome> {
     if (!Array.isArray(ops)) throw wire.wrongType("the operations", "an array", ops);
-    const path = pathOf(["broker", "atomic"], { idempotency_key: options.idempotencyKey || wire.randomID() });
     const body = wire.toBody({ ops });
-    const { signal } = options;
+    const { idempotencyKey } = options;
     const first = Object.values<Op[string]>(ops[0] ?? {})[0];
     const name = (first?.topic ?? first?.namespace)?.toString();
-    return this.#transport.do({ method: "POST", path, body, name, write: true, signal }, wire.toOutcome);
+    const call = { method: "POST", body, name, write: true, session: !idempotencyKey, ...limitsOf(options) };
+    const send = (key: string) =>
+      this.#transport.do({ ...call, path: pathOf(["broker", "atomic"], { idempotency_key: key }) }, wire.toOutcome);
+    return idempotencyKey ? send(idempotencyKey) : this.#sessions.run(send);
   }
 
   /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */
@@ -274,9 +293,9 @@ export class Client {
   async request<T = unknown>(method: string, path: string, data?: unknown, options: RequestOptions = {}): Promise<T> {
     if (!path.startsWith("/")) throw new TypeError("a path must begin with /");
     if (method === "GET" && data !== undefined) throw new TypeError("a GET has no body");
-    const { headers, idempotent, signal } = options;
+    const { headers, idempotent } = options;
     const body = wire.toBody(data);
     const write = method !== "GET";
-    return this.#transport.do({ method, path, body, headers, write, once: write && !idempotent, signal });
+    return this.#transport.do({ method, path, body, headers, write, once: write && !idempotent, ...limitsOf(options) });
   }
 }

@@ -1,6 +1,6 @@
-// Node's fetch spends several times as long on its Request, Response and streams as on the request itself. A member
-// makes one for each batch, so it goes straight to the dispatcher beneath fetch. That has the same connections, proxy
-// and certificates, and is what the package undici sets with setGlobalDispatcher.
+// Node's fetch spends several times as long on its Request, Response and streams as on the request itself. Members
+// and producers make one for each batch, so they go straight to the dispatcher beneath fetch. That has the same
+// connections, proxy and certificates, and is what the package undici sets with setGlobalDispatcher.
 import type { Abort, Reply } from "./http.js";
 
 /** Version 1 of undici's interface. */
@@ -32,6 +32,7 @@ export function dispatch(dispatcher: Dispatcher, request: DirectRequest, abort: 
   return new Promise((resolve, reject) => {
     // Fetch sends these too. Some firewalls refuse a request without a user agent, and a cache could repeat a page.
     const headers = { "User-Agent": "node", "Cache-Control": "no-cache", ...request.headers };
+    abort.connecting = true;
     dispatcher.dispatch({ ...request, headers, maxRedirections: 0 }, new DispatchedReply(abort, resolve, reject));
   });
 }
@@ -53,6 +54,7 @@ class DispatchedReply implements Reply {
   ) {}
 
   onConnect(abort: (reason: unknown) => void): void {
+    this.request.connecting = false;
     this.request.onAbort(abort);
   }
 

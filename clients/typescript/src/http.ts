@@ -8,6 +8,8 @@ export interface Reply {
 
 /** Ends one request. It makes an AbortSignal only for fetch, because in Node that takes long. */
 export class Abort {
+  /** The request is known to have no connection yet, so it never leaves if it is aborted now. Fetch does not tell. */
+  connecting = false;
   #aborted?: { reason: unknown };
   readonly #listeners = new Set<(reason: unknown) => void>();
 

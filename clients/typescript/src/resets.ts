@@ -1,3 +1,4 @@
+import type { Limits } from "./deadline.js";
 import { hasCode, ServerError } from "./errors.js";
 import type { Polled } from "./poller.js";
 import { nameOf, type Offset, type TopicPartition } from "./progress.js";
@@ -54,13 +55,13 @@ export async function tell(transport: Transport, reader: string, reset: Reset, o
   await options.onReset?.(reset);
 }
 
-export async function checkOffset(transport: Transport, at: Offset, signal?: AbortSignal): Promise<Reset | undefined> {
+export async function checkOffset(transport: Transport, at: Offset, limits: Limits): Promise<Reset | undefined> {
   const { topic, partition, offset, history } = at;
   if (!history) return undefined;
   const query = { offset, history, limit: 1, consistency: "leader" };
   const path = pathOf(["broker", "consume", topic, "ayder-client", String(partition)], query);
   try {
-    await transport.do({ method: "GET", path, signal });
+    await transport.do({ method: "GET", path, ...limits });
   } catch (error) {
     if (hasCode(error, "diverged")) return resetsOf(error)[0];
     if (!hasCode(error, "offset_gone", "unknown_parameter")) throw error; // An older server knows no histories.
@@ -142,7 +143,7 @@ export class GroupResets {
     const from = state.committed?.offset ?? 0n;
     const was = state.rejoined && state.read && state.read.offset > from ? state.read : state.committed;
     if (!was || first >= was.offset) return;
-    const reset = await checkOffset(this.transport, was, signal).catch((error) => {
+    const reset = await checkOffset(this.transport, was, { signal }).catch((error) => {
       if (!(error instanceof ServerError)) throw error;
     });
     const rewound: Reset = { topic: was.topic, partition: was.partition, reason: "rewound", from, to: first };

@@ -1,7 +1,8 @@
-import { type Abortable, type Int64, serialisable } from "./values.js";
+import type { CallOptions } from "./deadline.js";
+import { type Int64, serialisable } from "./values.js";
 
 /** The settings of a new topic. The server chooses those that are left out. */
-export interface TopicOptions extends Abortable {
+export interface TopicOptions extends CallOptions {
   partitions?: number;
   /** "rocket" keeps messages only in the leader's memory. */
   mode?: "sealed" | "rocket";
@@ -16,7 +17,7 @@ export interface TopicOptions extends Abortable {
 }
 
 /** A topic's own settings, in which 0 means no limit, and what its partitions hold. */
-export interface Topic extends Required<Omit<TopicOptions, "partitions" | "signal">> {
+export interface Topic extends Required<Omit<TopicOptions, "partitions" | keyof CallOptions>> {
   name: string;
   partitions: { partition: number; earliestOffset: bigint; nextOffset: bigint; messages: number; bytes: number }[];
 }

@@ -1,11 +1,12 @@
 import { abortable, onAbort, sleep } from "./abort.js";
 import { Cluster, type Server } from "./cluster.js";
+import type { Limits } from "./deadline.js";
 import { dispatch, findDispatcher } from "./dispatcher.js";
 import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
 import { Abort, type Reply, toReply } from "./http.js";
 import { join } from "./pieces.js";
 import { Routes } from "./routes.js";
-import { type Abortable, parseBytes, parseJSON, wrongType } from "./values.js";
+import { parseBytes, parseJSON, wrongType } from "./values.js";
 
 /** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
 export const pollMs = 5000;
@@ -17,6 +18,8 @@ const heartbeatMs = 15_000;
 const keyMs = 30 * 60_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 1000;
+/** A retry needs this much time before the deadline. One that is cut short would leave a write in doubt. */
+const retryMsMin = 50;
 const uploadBytesPerMsMin = 64;
 const retried = [307, 429, 502, 503, 504];
 const withoutEffect =
@@ -56,7 +59,7 @@ export interface Budget {
   failingSince?: number;
 }
 
-export interface Call extends Abortable {
+export interface Call extends Limits {
   method: string;
   path: string;
   body?: string | Uint8Array<ArrayBuffer>;
@@ -67,6 +70,8 @@ export interface Call extends Abortable {
   once?: boolean;
   /** The caller must hear of an unknown outcome. */
   write?: boolean;
+  /** Its idempotency key is a session's. It has no `headers`. */
+  session?: boolean;
   /** A topic or namespace in the body tells the cluster. */
   name?: string;
   budget?: Budget;
@@ -116,6 +121,13 @@ function warn(options: ClientOptions, message: string, cause?: unknown): void {
   else console.warn(`ayder: ${message}${cause ? `: ${cause}` : ""}`);
 }
 
+/** One request of a call, and when it was sent by the steady clock and by the wall clock. */
+interface Attempt {
+  request: Abort;
+  steadyMs: number;
+  wallMs: number;
+}
+
 /** Decides where a call is sent, and whether and when it is tried again. */
 class Attempts {
   /** The current attempt goes there. */
@@ -124,7 +136,10 @@ class Attempts {
   /** The Content-Type of the last response. */
   type: string | null = null;
   readonly #failures = new Map<Server, string>();
-  #uncertain = false;
+  #lastError: unknown;
+  #current?: Attempt;
+  /** The first attempt that may have taken effect. */
+  #uncertain?: Attempt;
   /** The wall clock also runs while this machine sleeps. */
   #certainAt = Date.now();
   #failingSince?: number;
@@ -143,6 +158,22 @@ class Attempts {
     return this.cluster.choose(this.call.signal);
   }
 
+  /** Notes that an attempt is about to be sent, and returns what ends it. */
+  begin(): Abort {
+    this.#current = { request: new Abort(), steadyMs: performance.now(), wallMs: Date.now() };
+    return this.#current.request;
+  }
+
+  /**
+   * Returns Ayder-Session for an attempt that is sent now. By the age of a retry, a server that does not know the
+   * session can tell whether it may have forgotten it. The steady clock may stop in a sleep, and the other be set back.
+   */
+  sessionHeader(): string {
+    if (!this.#uncertain) return "first";
+    const { steadyMs, wallMs } = this.#uncertain;
+    return `retry_ms=${Math.ceil(Math.max(performance.now() - steadyMs, Date.now() - wallMs))}`;
+  }
+
   progressed(): void {
     this.#failingSince = undefined;
     this.#pauseMs = pauseMinMs;
@@ -151,15 +182,18 @@ class Attempts {
   /** Waits until the next attempt is due, or throws the call's error. */
   async failed(server: Server, error: unknown): Promise<void> {
     if (this.call.signal?.aborted) this.cluster.abandoned();
+    if (this.call.deadline?.caused(this.call.signal?.reason)) this.#cutShort(server);
     this.call.signal?.throwIfAborted();
     const { message, cause } = error as { message: string; cause?: Cause };
+    this.#lastError = error;
     this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
     const again = !refused || retried.includes(error.status);
-    this.#uncertain ||= refused
+    const inDoubt = refused
       ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
       : !unsent(cause ?? {});
-    if (refused && error.details.uncertain) this.#uncertain = true; // A batch can be refused halfway with any code.
+    // A batch can be refused halfway with any code.
+    if (inDoubt || (refused && error.details.uncertain)) this.#uncertain ??= this.#current;
     if (again && !this.retryAfterMs) {
       this.cluster.failed(server);
       const to = this.routes.find(this.call);
@@ -167,6 +201,7 @@ class Attempts {
     }
     const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
     if (again && !(this.call.once && this.#uncertain) && this.#hasTime(pauseMs, error)) {
+      if (this.call.deadline && this.call.deadline.leftMs < pauseMs + retryMsMin) throw this.lateError();
       this.#announce(error);
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
@@ -179,6 +214,29 @@ class Attempts {
       throw new UncertainError(`the write may or may not have taken effect: ${failures}`, { cause: error });
     }
     throw again ? new UnavailableError(`no server is available: ${failures}`, { cause: error }) : error;
+  }
+
+  /** Notes that the deadline has ended the current attempt. */
+  #cutShort(server: Server): void {
+    if (this.#current?.request.connecting) {
+      if (!this.#failures.has(server)) this.#failures.set(server, `${server.url}: it is down, or slow to connect`);
+      this.#lastError ??= new Error("no connection in time");
+      return;
+    }
+    const before = this.#failures.get(server);
+    this.#failures.set(server, `${before ? `${before}, and then` : `${server.url}:`} it is slow to respond`);
+    this.#lastError = this.call.deadline?.reason;
+    this.#uncertain ??= this.#current;
+  }
+
+  /** Returns the error of a call whose deadline allows for no further attempt. */
+  lateError(): Error {
+    const { deadline, write } = this.call;
+    const unasked = Number(deadline?.ms) > 0 ? "no server has answered as the leader" : "nothing was sent";
+    const late = `within the deadline of ${deadline?.ms} ms: ${[...this.#failures.values()].join("; ") || unasked}`;
+    const options = { cause: this.#lastError ?? deadline?.reason };
+    if (!(this.#uncertain && write)) return new UnavailableError(`no server is available ${late}`, options);
+    return new UncertainError(`the write may or may not have taken effect ${late}`, options);
   }
 
   /** An onRetry that throws ends the call, but must not hide that a write is in doubt. */
@@ -242,11 +300,23 @@ export class Transport {
     }
   }
 
-  async body(call: Call): Promise<Body> {
-    const attempts = new Attempts(this.#routes, this.#options, call);
-    const send = this.#sender(call, call.headers);
+  body(call: Call): Promise<Body> {
+    const { deadline } = call;
+    if (!deadline) return this.#retry(new Attempts(this.#routes, this.#options, call));
+    return deadline.run(call.signal, (signal) => {
+      const attempts = new Attempts(this.#routes, this.#options, { ...call, signal });
+      return this.#retry(attempts).catch((error) => {
+        throw deadline.caused(error) ? attempts.lateError() : error;
+      });
+    });
+  }
+
+  async #retry(attempts: Attempts): Promise<Body> {
+    const { call } = attempts;
+    const unchanging = call.session ? undefined : this.#sender(call, call.headers);
     for (;;) {
       const server = await attempts.choose();
+      const send = unchanging ?? this.#sender(call, { "Ayder-Session": attempts.sessionHeader() });
       const pieces: Uint8Array[] = [];
       try {
         for await (const { buffer, byteOffset, length } of this.#attempt(server, send, attempts)) {
@@ -322,7 +392,7 @@ export class Transport {
   async *#attempt(server: Server, send: Sender, attempts: Attempts): AsyncGenerator<Uint8Array> {
     const { body, waitMs = 0, signal } = attempts.call;
     const timeoutMs = (this.#options.timeoutMs ?? 10_000) + (body?.length ?? 0) / uploadBytesPerMsMin;
-    const request = new Abort();
+    const request = attempts.begin();
     const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
     server.requests.add(request);

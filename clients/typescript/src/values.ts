@@ -22,6 +22,16 @@ export interface Position {
   offset: bigint;
 }
 
+/** Where `produce` or `produceBatch` has stored a message. */
+export interface Produced extends Position {
+  /**
+   * The call's `idempotencyKey` had been used before, so its messages were not stored, and this is the position of an
+   * earlier one. After a lost response, that may be the call's own. It is false without an `idempotencyKey`, and for a
+   * batch of which some partition has stored its share. It is not enumerable, so a copy and JSON leave it out.
+   */
+  readonly duplicate?: boolean;
+}
+
 /** A stored message. It can be printed, and given to JSON.stringify. `makeRecord` makes one. */
 export interface StoredRecord extends Position {
   topic: string;
@@ -239,8 +249,9 @@ export function serialisable<T extends object>(result: T): T {
   return Object.defineProperty(result, "toJSON", { value: toJSON });
 }
 
-export function toPosition(partition: number, offset: Int64 | bigint): Position {
-  return serialisable({ partition, offset: BigInt(offset) });
+export function toProduced(partition: number, offset: Int64 | bigint, duplicate: boolean): Produced {
+  // It is not enumerable, because programs compare and print positions.
+  return Object.defineProperty(serialisable({ partition, offset: BigInt(offset) }), "duplicate", { value: duplicate });
 }
 
 export function toOutcome(wire: WireOutcome): Outcome {

@@ -21,6 +21,7 @@ import {
   UnavailableError,
   UncertainError,
 } from "ayder";
+import "./produce.test.mjs";
 
 const { AYDER_SERVER = "", ABSENT = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };

@@ -1,0 +1,374 @@
+// Tests sessions, duplicates, deadlines and the producer. It runs as a part of client.test.mts.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Client, type ClientOptions, op, type Position, ServerError, UnavailableError, UncertainError } from "ayder";
+
+const { AYDER_SERVER = "", ABSENT = "" } = process.env;
+const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
+const client = new Client(AYDER_SERVER, options);
+
+interface Attempt {
+  key: string;
+  session: string;
+  number: number;
+  header: string | null;
+  body: string;
+  /** Passes it to the real server. */
+  send(): Promise<Response>;
+}
+
+/** Makes a client that keeps its warnings and attempts. `answer` gets each attempt, and their count so far. */
+function recording(answer: (attempt: Attempt, count: number) => Response | Promise<Response>, more?: ClientOptions) {
+  const attempts: Attempt[] = [];
+  const warnings: string[] = [];
+  const own = new Client(AYDER_SERVER, {
+    ...options,
+    ...more,
+    onWarning: (message) => warnings.push(message),
+    fetch: async (url, init) => {
+      const key = new URL(String(url)).searchParams.get("idempotency_key") ?? "";
+      const [session = "", number] = key.split(".");
+      const header = new Headers(init?.headers).get("Ayder-Session");
+      const body = init?.body instanceof Uint8Array ? new TextDecoder().decode(init.body) : "";
+      const attempt = { key, session, number: Number(number), header, body, send: () => fetch(url, init) };
+      return answer(attempt, attempts.push(attempt));
+    },
+  });
+  return { own, attempts, warnings };
+}
+
+const stored = () => Response.json({ partition: 0, first_offset: 0, batch_id: 1, sealed: true });
+const refuse = (status: number, error: string) => Response.json({ error }, { status });
+const lose = () => Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNRESET" } }));
+const silence = () => new Promise<never>(() => {});
+const valuesOf = ({ body }: Attempt): string[] => body.split("\n").map((line) => JSON.parse(line).value);
+const isCertain = (code: string) => (error: unknown) => error instanceof ServerError && error.code === code;
+
+/** Stops both clocks. They then move only as the returned object is changed. */
+function stopClocks(t: TestContext): { steadyMs: number; wallMs: number } {
+  const clocks = { steadyMs: Math.ceil(performance.now()), wallMs: Date.now() };
+  t.mock.method(performance, "now", () => clocks.steadyMs);
+  t.mock.method(Date, "now", () => clocks.wallMs);
+  return clocks;
+}
+
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await nextTurn();
+}
+
+async function countOf(topic: string): Promise<number> {
+  return (await client.describeTopic(topic)).partitions.reduce((sum, { messages }) => sum + messages, 0);
+}
+
+test("calls take turns in a session, and concurrent ones have their own", async () => {
+  const { own, attempts } = recording((_, count) => (count === 2 ? refuse(403, "forbidden") : stored()));
+  await own.produce("t", "a");
+  await assert.rejects(own.produceBatch("t", [{ value: "b" }]), ServerError);
+  await own.atomic([op.put("n", "k", "v")]);
+  for (const [i, { key, header }] of attempts.entries()) {
+    assert.match(key, /^[A-Z2-7]{13}\.\d+\.[A-Z2-7]{8}$/);
+    assert.ok(key.startsWith(`${attempts[0]?.session}.${i + 1}.`));
+    assert.equal(header, "first");
+  }
+  assert.equal(new Set(attempts.map(({ key }) => key.slice(-8))).size, 3);
+  for (let round = 0; round < 3; round++) await Promise.all([..."abcd"].map((value) => own.produce("t", value)));
+  assert.equal(new Set(attempts.map(({ session }) => session)).size, 4);
+
+  await own.produce("t", "a", { idempotencyKey: "mine.1" });
+  await own.atomic([], { idempotencyKey: "mine.2" });
+  for (const { key, header } of attempts.slice(-2)) assert.deepEqual([key.slice(0, 4), header], ["mine", null]);
+});
+
+test("a rocket topic gets no session", async () => {
+  const { own, attempts } = recording(({ key }) => (key ? refuse(400, "needs_sealed") : stored()));
+  await own.produce("t", "a");
+  assert.deepEqual([attempts[1]?.key, attempts[1]?.header], ["", null]);
+});
+
+test("a retry tells the age of the first attempt that may be stored, by the clock that has run further", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, attempts } = recording((_, count) => {
+    clocks.steadyMs += 100;
+    clocks.wallMs += count === 3 ? 5000 : -20;
+    if (count === 1) return refuse(503, "no_leader");
+    return count < 4 ? lose() : stored();
+  });
+  await own.atomic([]);
+  await own.atomic([]);
+  const headers = attempts.map(({ header }) => header);
+  assert.deepEqual(headers, ["first", "first", "retry_ms=100", "retry_ms=4980", "first"]);
+  assert.equal(new Set(attempts.slice(0, 4).map(({ key }) => key)).size, 1);
+});
+
+test("a call whose responses are lost is stored once, and is no duplicate", async () => {
+  const { own, attempts } = recording(({ send }, count) => (count % 3 ? send().then(lose) : send()));
+  await client.createTopic("unheard", { partitions: 4 });
+  const batch = [..."abcdefgh"].map((key) => ({ key, value: key }));
+  const results = [await own.produce("unheard", "x"), ...(await own.produceBatch("unheard", batch))];
+  await own.atomic([op.produce("unheard", "y")]);
+  assert.ok(results.every(({ duplicate }) => duplicate === false));
+  assert.equal(await countOf("unheard"), 10);
+  assert.match(attempts.map(({ header }) => `${header} `).join(""), /^(first (retry_ms=\d+ ){2}){3}$/);
+});
+
+test("a session that a clone has used is replaced", async () => {
+  const { own, attempts } = recording(({ send }) => send());
+  await own.produce("cloned", "a");
+  const path = `/broker/topics/cloned/produce?partition=0&idempotency_key=${attempts[0]?.session}.2.CLONE`;
+  await client.request("POST", path, "clone's", { headers: { "Ayder-Session": "first" } });
+  for (const value of "bc") assert.equal((await own.produce("cloned", value, { partition: 0 })).duplicate, false);
+  assert.equal(await countOf("cloned"), 4);
+  const seen = attempts.map(({ session, number }) => `${session === attempts[0]?.session ? "old" : "new"} ${number}`);
+  assert.deepEqual(seen, ["old 1", "old 2", "new 1", "new 2"]);
+});
+
+test("a refused session is replaced once, and never after an attempt that may be stored", async () => {
+  for (const lost of [false, true]) {
+    const { own, attempts } = recording((_, count) => {
+      if (count === 1 && lost) return lose();
+      return count <= 2 ? refuse(409, "uncertain") : stored();
+    });
+    await assert.rejects(own.produce("t", "a"), lost ? UncertainError : isCertain("uncertain"));
+    assert.equal(attempts.length, 2);
+    await own.produce("t", "b");
+    assert.equal(new Set(attempts.map(({ session }) => session)).size, lost ? 2 : 3);
+  }
+});
+
+test("a key that was used before gives a duplicate, which equals the first result", async () => {
+  const first = await client.produce("again", "a", { idempotencyKey: "one", partition: 0 });
+  const second = await client.produce("again", "b", { idempotencyKey: "one", partition: 0 });
+  assert.deepEqual([first.duplicate, second.duplicate], [false, true]);
+  const plain: Position = { partition: 0, offset: 0n };
+  assert.deepEqual([first, second], [plain, plain]);
+  assert.equal(JSON.stringify(second), '{"partition":0,"offset":0}');
+  const batch = [..."abcdefgh"].map((key) => ({ key, value: key }));
+  for (const expected of [false, true]) {
+    const results = await client.produceBatch("again", batch, { idempotencyKey: "many" });
+    assert.ok(results.every(({ duplicate }) => duplicate === expected));
+  }
+});
+
+/** Returns every call that takes a deadline, and whether it writes. */
+function callsOf(own: Client, limit: { deadlineMs: number }): [() => Promise<unknown>, boolean][] {
+  return [
+    [() => own.produce("t", "a", limit), true],
+    [() => own.produceBatch("t", [{ value: "a" }], limit), true],
+    [() => own.atomic([], limit), true],
+    [() => own.put("n", "k", "v", limit), true],
+    [() => own.delete("n", "k", limit), true],
+    [() => own.createTopic("t", limit), true],
+    [() => own.request("POST", "/t", "", limit), true],
+    [() => own.get("n", "k", limit), false],
+    [() => own.describeTopic("t", limit), false],
+    [() => own.checkOffset("t", { partition: 0, offset: 1n, history: "h" }, limit), false],
+  ];
+}
+
+test("a deadline names a server that is down, and leaves no doubt", async (t) => {
+  const clocks = stopClocks(t);
+  const onRetry = () => {
+    clocks.steadyMs += 600_000;
+  };
+  const own = new Client(ABSENT, { ...options, retryForMs: Infinity, onRetry });
+  const calls = callsOf(own, { deadlineMs: 600_000 });
+  for (const [call] of calls.slice(0, 4)) {
+    await assert.rejects(call, { name: "UnavailableError", message: /deadline of 600000 ms: .*ECONNREFUSED/ });
+  }
+});
+
+test("a deadline names a server that is slow, and leaves a write in doubt", async (t) => {
+  stopClocks(t);
+  for (const [call, writes] of callsOf(recording(silence).own, { deadlineMs: 2 })) {
+    const error = (await call().catch((error) => error)) as Error;
+    assert.ok(error instanceof (writes ? UncertainError : UnavailableError));
+    assert.match(error.message, /deadline of 2 ms: .* is slow to respond/);
+    assert.equal((error.cause as Error).name, "TimeoutError");
+  }
+});
+
+test("a deadline tells a produce that has left from one that has no connection", async (t) => {
+  stopClocks(t);
+  const sockets: Socket[] = [];
+  const mute = createServer((socket) => sockets.push(socket.on("error", () => {})));
+  await once(mute.listen(0, "127.0.0.1"), "listening");
+  t.after(() => {
+    mute.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const address = `127.0.0.1:${(mute.address() as AddressInfo).port}`;
+  const produce = (url: string, deadlineMs: number) => new Client(url, options).produce("t", "a", { deadlineMs });
+  // The handshake never ends.
+  await assert.rejects(produce(`https://${address}`, 5), { name: "UnavailableError", message: /down, or slow to/ });
+  let error: unknown;
+  // On a busy machine, a short deadline ends before the connection is made.
+  for (let ms = 20; !(error instanceof UncertainError); ms *= 2) {
+    error = await produce(`http://${address}`, ms).catch((error) => error);
+    assert.ok(ms < 60_000);
+  }
+  assert.match(error.message, /slow to respond/);
+});
+
+test("one deadline covers all attempts, also in another session", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, attempts } = recording((_, count) => {
+    clocks.steadyMs += 40_000;
+    return count === 1 ? refuse(409, "uncertain") : lose();
+  });
+  await assert.rejects(own.produce("t", "a", { deadlineMs: 100_000 }), { name: "UncertainError", message: /deadline/ });
+  assert.equal(attempts.length, 3);
+  await assert.rejects(own.produce("t", "a", { deadlineMs: 0 }), { name: "UnavailableError", message: /nothing was/ });
+  await assert.rejects(own.produce("t", "a", { deadlineMs: Number.NaN }), /deadlineMs must be/);
+  assert.equal(attempts.length, 3);
+  const signal = AbortSignal.timeout(1);
+  await assert.rejects(recording(silence).own.get("n", "k", { deadlineMs: Infinity, signal }), {
+    name: "TimeoutError",
+  });
+});
+
+/** Makes a client whose attempts wait until the test answers them. */
+function held() {
+  const answers: ((response: Response | Promise<Response>) => void)[] = [];
+  const recorded = recording(() => new Promise((resolve) => answers.push(resolve)), { retryForMs: 0 });
+  const arrived = (count: number) => until(() => answers.length >= count);
+  const answer = async (index: number, respond: () => Response | Promise<Response> = stored) => {
+    await arrived(index + 1);
+    answers[index]?.(respond());
+  };
+  return { ...recorded, arrived, answer };
+}
+
+/** A batch of this size holds two messages with a value of one letter. */
+const twoLines = 2 * '{"value":"a"}\n'.length;
+
+test("a producer holds two batches, and further messages wait in order", async () => {
+  const { own, attempts, arrived, answer } = held();
+  const producer = own.producer("t", { batchBytes: twoLines });
+  const stop = new AbortController();
+  const large = "L".repeat(100);
+  const accepted: string[] = [];
+  const send = (value: string) => producer.send(value).then(() => accepted.push(value));
+  const sends = ["a", "b", "c", "ä", "d", large, "e"].map(send);
+  const givenUp = assert.rejects(producer.send("x", { signal: stop.signal }), { name: "AbortError" });
+  let flushed = false;
+  const flush = producer.flush().then(() => {
+    flushed = true;
+  });
+  await Promise.all([arrived(1), ...sends.slice(0, 3)]);
+  await nextTurn();
+  assert.deepEqual(accepted.sort(), ["a", "b", "c"]);
+  stop.abort();
+  for (let i = 0; i < 5; i++) await answer(i);
+  await arrived(6);
+  await producer.send("later");
+  assert.ok(!flushed);
+  await answer(5);
+  await Promise.all([flush, givenUp, ...sends]);
+  await Promise.all([producer.close(), answer(6)]);
+  assert.deepEqual(attempts.map(valuesOf), [["a", "b"], ["c"], ["ä"], ["d"], [large], ["e"], ["later"]]);
+  await assert.rejects(producer.send("y"), /closed/);
+});
+
+test("a small message does not overtake a large one that waits", async () => {
+  const { own, attempts } = recording(stored);
+  const producer = own.producer("t", { batchBytes: twoLines });
+  await Promise.all([producer.send("a"), producer.send("large"), producer.send("b"), producer.close()]);
+  assert.deepEqual(attempts.flatMap(valuesOf), ["a", "large", "b"]);
+});
+
+test("a producer stores each message once and in the order of its key, through refusals and losses", async () => {
+  let running = 0;
+  let runningMax = 0;
+  const { own } = recording(({ send }, count) => {
+    if (count % 7 === 2) return refuse(503, "overloaded");
+    runningMax = Math.max(runningMax, ++running);
+    return (count % 7 === 4 ? send().then(lose) : send()).finally(() => running--);
+  });
+  await client.createTopic("lanes", { partitions: 3 });
+  const producer = own.producer("lanes", { inFlight: 3, batchBytes: 1000 });
+  const sends = Array.from({ length: 300 }, (_, i) => {
+    const key = `${i % 10}`;
+    return producer.send(`${i}`, { key: i % 3 ? key : new TextEncoder().encode(key), headers: { h: key } });
+  });
+  await Promise.all([...sends, producer.close()]);
+  assert.ok(runningMax > 1 && runningMax <= 3);
+  assert.equal(await countOf("lanes"), 300);
+  const next = Array.from({ length: 10 }, (_, i) => i);
+  let count = 0;
+  for await (const { text, keyText, headersText } of client.follow("lanes")) {
+    assert.deepEqual([Number(text), headersText.h], [next[Number(keyText)], keyText]);
+    next[Number(keyText)] = Number(text) + 10;
+    if (++count === 300) break;
+  }
+});
+
+test("a loop that awaits only the producer lets its batches through", async () => {
+  const { own, attempts } = recording(() => nextTurn().then(stored));
+  const producer = own.producer("t", { batchBytes: 1 << 30 });
+  while (attempts.length < 2) await producer.send("a");
+  await producer.close();
+  assert.ok(attempts.flatMap(valuesOf).length < 100_000);
+});
+
+test("a failed batch stops the producer, and every call hears of it", async () => {
+  const { own, attempts, warnings, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1 });
+  for (const value of "ab") await producer.send(value);
+  const waiting = [producer.send("c"), producer.flush()].map((call) => assert.rejects(call, isCertain("forbidden")));
+  await answer(0, () => refuse(403, "forbidden"));
+  await Promise.all(waiting);
+  for (const call of [() => producer.send("d"), () => producer.flush(), () => producer.close()]) {
+    await assert.rejects(call, isCertain("forbidden"));
+  }
+  assert.deepEqual([attempts.length, warnings], [1, []]);
+});
+
+test("a failure for which nobody waits is logged, and is uncertain if another batch may be stored", async () => {
+  const { own, warnings, arrived, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1, inFlight: 2 });
+  await Promise.all([producer.send("a"), producer.send("b"), arrived(2)]);
+  await assert.rejects(producer.flush({ signal: AbortSignal.abort() }), { name: "AbortError" });
+  await answer(0, () => refuse(403, "forbidden"));
+  await until(() => warnings.length > 0);
+  await assert.rejects(producer.flush(), UncertainError);
+  await answer(1);
+  for (let i = 0; i < 5; i++) await nextTurn();
+  await assert.rejects(producer.flush(), UncertainError);
+  assert.deepEqual(warnings, ["a producer has stopped, and 2 of the messages for t may be lost"]);
+});
+
+test("a producer's signal stops it, and mistakes do not", async () => {
+  const { own, arrived } = held();
+  const stop = new AbortController();
+  const producer = own.producer("t", { signal: stop.signal });
+  await assert.rejects(producer.send({} as string), /string or a Uint8Array/);
+  await Promise.all([producer.send("a"), arrived(1)]);
+  stop.abort();
+  await assert.rejects(producer.send("b"), { name: "AbortError" });
+  await assert.rejects(producer.flush(), UncertainError);
+  assert.throws(() => own.producer(""), /must not be/);
+  assert.throws(() => own.producer("t", { inFlight: 0 }), /inFlight must be/);
+});
+
+test("a program that ends without a flush has sent all, or says what is lost", async () => {
+  const run = async (code: string) => {
+    const program = `import { Client } from "ayder";
+      const client = new Client(process.env.AYDER_SERVER, ${JSON.stringify(options)}); ${code}`;
+    const cwd = new URL(".", import.meta.url);
+    return (await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { cwd })).stderr;
+  };
+  const [ended, exited] = await Promise.all([
+    run(`const producer = client.producer("unflushed", { batchBytes: 30 });
+      for (const value of "abcde") await producer.send(value);
+      await client.producer("unflushed", { partition: 9999 }).send("f");`),
+    run(`await client.producer("exited").send("a"); process.exit();`),
+  ]);
+  assert.equal(await countOf("unflushed"), 5);
+  assert.match(ended, /^ayder: a producer has stopped, and 1 of the messages for unflushed may be lost: .*\n$/);
+  assert.match(exited, /exits without a flush, and 1 of the messages for exited may be lost/);
+});
