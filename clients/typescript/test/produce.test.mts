@@ -220,7 +220,10 @@ test("one deadline covers all attempts, also in another session", async (t) => {
     clocks.steadyMs += 40_000;
     return count === 1 ? refuse(409, "uncertain") : lose();
   });
-  await assert.rejects(own.produce("t", "a", { deadlineMs: 100_000 }), { name: "UncertainError", message: /deadline/ });
+  await assert.rejects(own.produce("t", "a", { deadlineMs: 100_000 }), {
+    name: "UncertainError",
+    message: /the deadline/,
+  });
   assert.equal(attempts.length, 3);
   await assert.rejects(own.produce("t", "a", { deadlineMs: 0 }), { name: "UnavailableError", message: /nothing was/ });
   await assert.rejects(own.produce("t", "a", { deadlineMs: Number.NaN }), /deadlineMs must be/);
