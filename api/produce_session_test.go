@@ -110,7 +110,8 @@ func TestCallsAreOrdinaryKeysUntilAllMembersKnowSessions(t *testing.T) {
 	}
 	upgraded.Store(true)
 	f.sessionCall(200, 0, "2", "first")
-	if m := f.sessionCall(200, 0, "1", "retry_ms=1"); m["duplicate"] != true || f.broker.Engine().Sessions().Count != 1 {
+	m := f.sessionCall(200, 0, "1", "retry_ms=1")
+	if m["duplicate"] != true || f.broker.Engine().Sessions().Count != 1 {
 		t.Error(m)
 	}
 }

@@ -68,7 +68,7 @@ var (
 	PositionMismatch = fromState("position_mismatch", "The writer is not at from; continue from its position")
 	OffsetOutOfRange = fromState("offset_out_of_range", "The offset is past the end of the partition")
 
-	Uncertain = fromState("uncertain", "The server no longer knows whether the call was stored, and has not stored it now")
+	Uncertain = fromState("uncertain", "The server no longer knows whether an earlier attempt was stored")
 
 	TopicClosed  = fromState("topic_closed", "The topic has moved, or is still being moved here")
 	MoveConflict = fromState("move_conflict", "The topic is not at that step of that move")

@@ -381,7 +381,8 @@ func TestOpenAPIDocument(t *testing.T) {
 	})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	for _, call := range slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, sessionCalls, registryCalls) {
+	calls := slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, sessionCalls, registryCalls)
+	for _, call := range calls {
 		d.call(call)
 	}
 	d.skips()

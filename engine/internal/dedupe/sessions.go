@@ -59,7 +59,8 @@ func (c *Call) replaces(other *Call) bool {
 	return c.Number > other.Number || (c.Number == other.Number && c.Check > other.Check)
 }
 
-// Result is where a call's messages for one partition are. An atomic request has the zero stream, and its frame as First.
+// Result is where a call's messages for one partition are. An atomic request has the zero stream, and its frame's
+// index as First.
 type Result struct {
 	Stream record.Stream
 	First  uint64
