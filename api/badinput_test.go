@@ -286,6 +286,8 @@ var badValues = map[string][]string{
 	"max_bytes":       {"", "0", "16777217", "1G"},
 	"encoding":        {"", "base64", "B64", "hex"},
 	"reset":           {"", "yes"},
+	"since":           {"", "0", "-1s", "soon"},
+	"step":            {"", "0", "-1s", "soon"},
 	"seconds":         {"", "0", "-1", "301", "1s", "NaN", "Inf"},
 	"debug":           {"", "3", "-1"},
 	"gc":              {"", "2"},

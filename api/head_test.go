@@ -55,7 +55,8 @@ func TestHEADIsGETWithoutBody(t *testing.T) {
 				t.Errorf("%s: HEAD has a body of %d bytes", path, body)
 			}
 			get, _ := send("GET", path, version)
-			if path == "/metrics" || path == "/admin/timing" || path == "/admin/slow" { // they tell of the first
+			changing := []string{"/metrics", "/admin/timing", "/admin/slow", "/admin/history", "/admin/host"}
+			if slices.Contains(changing, path) { // they tell of the first
 				head, get = head[:strings.Index(head, "Content-Length")], get[:strings.Index(get, "Content-Length")]
 			}
 			if head != get {

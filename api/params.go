@@ -98,6 +98,8 @@ const (
 	pSeconds
 	pDebug
 	pGC
+	pAge
+	pStep
 
 	paramCount
 )
@@ -209,6 +211,8 @@ var paramTable = [paramCount]struct {
 	pSeconds:     {"seconds", as(fmt.Sprint("a number above 0, at most ", plain.ProfileSecondsMax), isSeconds)},
 	pDebug:       {"debug", asNumber(2, func(*args, uint64) {}).describedAs("0, 1 or 2")},
 	pGC:          {"gc", asBool(nil)},
+	pAge:         {"since", asAge()},
+	pStep:        {"step", asAge()},
 }
 
 // paramName is one spelling of a parameter.

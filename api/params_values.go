@@ -173,6 +173,14 @@ func isJobState(_ *args, v []byte) bool {
 	return string(v) == engine.Leased || string(v) == engine.Delayed || string(v) == engine.Dead
 }
 
+// asAge has no upper limit, because the response says which time it covers.
+func asAge() paramForm {
+	return as("a time above 0, in milliseconds or with "+units.DurationUnits, func(_ *args, v []byte) bool {
+		d, ok := units.ParseDurationOrMs(string(v))
+		return ok && d > 0
+	})
+}
+
 func isSeconds(_ *args, v []byte) bool {
 	n, err := strconv.ParseFloat(string(v), 64)
 	return err == nil && n > 0 && n <= plain.ProfileSecondsMax

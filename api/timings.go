@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 
+	"ayder/broker"
 	"ayder/internal/slow"
 	"ayder/internal/timing"
 )
@@ -31,7 +32,9 @@ func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte
 	w.recorder.Record(route, timing.Queue, queue)
 	w.recorder.Record(route, timing.Server, server)
 	w.recorder.Record(route, timing.Total, total)
-	if slowLog := w.loop.broker.Slow(); slowLog.IsSlow(at - m.arrived) {
+	slowLog := w.loop.broker.Slow()
+	slowLog.Count(m.kind(), at, total)
+	if slowLog.IsSlow(at - m.arrived) {
 		r := m.slowRequest(durable, at)
 		slowLog.Record(&r)
 	}
@@ -42,9 +45,22 @@ func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte
 	return append(dst, '\r', '\n')
 }
 
+// kind is how the history counts the request.
+func (m *meta) kind() slow.Kind {
+	switch {
+	case m.appended != 0:
+		return slow.Write
+	case int(m.route) == routeOther || routes[m.route].access == broker.Anywhere:
+		return slow.Other
+	case routes[m.route].access == broker.LeaderOnly:
+		return slow.Write
+	}
+	return slow.Read
+}
+
 func (m *meta) slowRequest(durable, at int64) slow.Request {
 	r := slow.Request{
-		Route: routeNames[m.route], Queued: m.queued, Forwarded: m.flags&relayed != 0,
+		Route: routeNames[m.route], Kind: m.kind(), Queued: m.queued, Forwarded: m.flags&relayed != 0,
 		Arrived: m.arrived, Read: m.first, Complete: m.complete, Started: m.started, Done: at,
 	}
 	if m.appended != 0 { // a commit that has failed was waited for too

@@ -216,10 +216,11 @@ func (c *Call) CanSee(p StoppedPipeline) bool {
 	return !c.HasPrefix() || c.canAccessPipeline(p.Pipeline)
 }
 
-// LoopProblems waits for the shards' loops, or until the broker stops. It belongs to no call, so one may give up on it.
+// LoopProblems waits for the loops, or until the broker stops. It belongs to no call, so one may give up on it. The
+// loops also hand their times to the history, by which slowness is judged.
 func (b *Broker) LoopProblems() (t LoopProblems) {
-	parts := make([]LoopProblems, len(b.owners))
-	if !b.onLoops(b.owners, func(l *Loop) { parts[l.index] = l.trouble() }) {
+	parts := make([]LoopProblems, len(b.loops))
+	if !b.onLoops(b.loops, func(l *Loop) { parts[l.index] = l.trouble() }) {
 		return t
 	}
 	for _, part := range parts {
@@ -232,6 +233,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 }
 
 func (l *Loop) trouble() (t LoopProblems) {
+	l.slow.Flush()
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}

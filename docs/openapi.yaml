@@ -2949,6 +2949,22 @@ paths:
       responses:
         '200': {description: The slow log, content: {application/json: {schema: {$ref: '#/components/schemas/SlowLog'}}}}
         default: {$ref: '#/components/responses/Error'}
+  /admin/history:
+    get:
+      operationId: getHistory
+      summary: The node's times and slow requests over the last day
+      description: |
+        Each node keeps its own in memory, so a restart empties it. It has the last two minutes in steps of five seconds, and the
+        rest by the minute. The response begins with the step that `since` falls in, and ends now; `covers_ms` says how long that is.
+        `/docs/behaviour` has the details.
+      x-role: read
+      parameters:
+        - {name: since, in: query, description: 'how far back, in milliseconds or with a unit, like `20s` or `24h`', schema: {type: string, default: 1h}}
+        - {name: step, in: query, description: 'the length of each of `steps`, rounded up to what the node has', schema: {type: string, default: 1m}}
+        - {name: totals, in: query, description: leave `steps` empty, schema: {type: boolean, default: false}}
+      responses:
+        '200': {description: The history, content: {application/json: {schema: {$ref: '#/components/schemas/NodeHistory'}}}}
+        default: {$ref: '#/components/responses/Error'}
   /admin/problems:
     get:
       operationId: listProblems
@@ -2965,6 +2981,8 @@ paths:
         `repeated_commit` needs `AYDER_COMMIT_IS=last`, and ten atomic requests in a row with `Ayder-Compat: off` that produce or put,
         and commit only offsets that the group already has. It ends when such a request moves the offset, or three minutes after
         the last one. A group that then commits the partition's end is not reported there again.
+        `slow` means that most writes, reads, disk writes or commits of about a minute took longer than `--slow-problem-after`, and
+        not by their clients' doing. Its `subject` is the main cause. It ends within a minute.
         `group_loss` lasts an hour from when a group was overtaken, or committed past a loss. `group_at_risk` goes by a group's `at_risk`.
       x-role: read
       parameters:
@@ -2990,7 +3008,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, certificate, tokens, clock, runner, pipeline, repeated_commit,
+                            backup_upkeep, lagging, disk_low, memory_full, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
                             group_loss, group_at_risk, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -3006,9 +3024,12 @@ paths:
       operationId: checkHost
       summary: What on this node's host hurts latency or durability
       description: |
-        It only reads. The token must have no prefix. `sync` needs 100 commits since the start, and a follower times none. `steal`
-        hurts from 1% of the busy time since the boot. Outside Linux, only `sync` and `open_files` are known.
+        It only reads. The token must have no prefix. `sync`, `cpu_quota` and `steal` judge the time of `since`, and its last minute
+        by itself. `sync` needs 100 commits, or five to say that it hurts; a follower times its disk. `steal` hurts from 1% of the
+        busy time. A check that could not look is `unknown`. Outside Linux, only `sync` and `open_files` are known.
       x-role: read
+      parameters:
+        - {name: since, in: query, description: 'how far back, as for `/admin/history`', schema: {type: string, default: 1h}}
       responses:
         '200':
           description: A finding for each check
@@ -3500,6 +3521,73 @@ components:
               meaning: {type: string}
               advice: {type: string}
         slow: {type: array, description: the newest 512 first, items: {$ref: '#/components/schemas/SlowEntry'}}
+    NodeHistory:
+      type: object
+      required: [now_ms, started_ms, since_ms, covers_ms, step_ms, slow_after_us, total, causes, steps]
+      properties:
+        now_ms: {type: integer, format: int64, description: "the node's clock, by which all other times are given"}
+        started_ms: {type: integer, format: int64, description: when the history began}
+        since_ms: {type: integer, format: int64, description: how far back it was asked for}
+        covers_ms: {type: integer, format: int64, description: how far back it goes}
+        step_ms: {type: integer, format: int64, description: 'the length of `steps`, of which the first and the last can be shorter; 0 with `totals`'}
+        slow_after_us: {type: integer, format: int64, description: the value of `--slow-after`}
+        total: {$ref: '#/components/schemas/HistoryPeriod'}
+        causes:
+          type: array
+          description: those of `total`, the commonest first
+          items:
+            type: object
+            required: [cause, count, max_us, last_ms, meaning, advice]
+            properties:
+              cause: {$ref: '#/components/schemas/SlowCause'}
+              count: {type: integer, format: int64}
+              max_us: {type: integer, format: int64}
+              last_ms: {type: integer, format: int64, description: when the last one ended}
+              meaning: {type: string}
+              advice: {type: string}
+              worst: {$ref: '#/components/schemas/SlowEntry'}
+        steps: {type: array, description: 'oldest first, without gaps', items: {$ref: '#/components/schemas/HistoryPeriod'}}
+    HistoryPeriod:
+      type: object
+      description: What ended between two times. `commits` include replication, and `disk` is this node's synced writes.
+      required: [from_ms, to_ms, writes, reads, commits, disk, slow, paused_us]
+      properties:
+        from_ms: {type: integer, format: int64}
+        to_ms: {type: integer, format: int64}
+        writes: {$ref: '#/components/schemas/HistoryTimes'}
+        reads: {$ref: '#/components/schemas/HistoryTimes'}
+        commits: {$ref: '#/components/schemas/HistoryTimes'}
+        disk: {$ref: '#/components/schemas/HistoryTimes'}
+        slow:
+          type: array
+          description: the slow requests by cause, the commonest first
+          items:
+            type: object
+            required: [cause, count, max_us]
+            properties:
+              cause: {$ref: '#/components/schemas/SlowCause'}
+              count: {type: integer, format: int64}
+              max_us: {type: integer, format: int64}
+        paused_us: {type: integer, format: int64, description: for how long an event loop had work and did not run}
+        steal:
+          type: object
+          description: The busy time of all the machine's processors, and what a hypervisor took of it. Absent outside Linux.
+          properties: {busy_us: {type: integer, format: int64}, stolen_us: {type: integer, format: int64}}
+        quota:
+          type: object
+          description: Absent without a CPU quota.
+          properties: {periods: {type: integer, format: int64}, throttled_periods: {type: integer, format: int64}, throttled_us: {type: integer, format: int64}}
+    HistoryTimes:
+      type: object
+      description: 'Microseconds, and 0 if `count` is. A percentile is rounded up to 1, 1.5, 2, 3, 5 or 7 times a power of ten, or to `max_us`, which is exact.'
+      required: [count, p50_us, p90_us, p99_us, p99_9_us, max_us]
+      properties:
+        count: {type: integer, format: int64}
+        p50_us: {type: integer, format: int64}
+        p90_us: {type: integer, format: int64}
+        p99_us: {type: integer, format: int64}
+        p99_9_us: {type: integer, format: int64}
+        max_us: {type: integer, format: int64}
     SlowCause: {type: string, enum: [unknown, paused, cpu, gc, busy_loop, overload, disk, follower, election, leader, client, work]}
     SlowEntry:
       type: object

@@ -91,7 +91,7 @@ func (c *call) endTiming(on *conn, key kmsg.Key) {
 	if c.CommitNs > 0 {
 		c.timings.Appended, c.timings.Committed = c.timings.Started, c.timings.Started+c.CommitNs
 	}
-	on.recordIfSlow(key, &c.timings)
+	on.recordTimings(key, &c.timings)
 }
 
 // answer serves req, and encodes the response within the memory for answers.

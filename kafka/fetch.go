@@ -620,7 +620,7 @@ func (f *fetch) conclude(answer []byte) {
 	}
 	f.session.noteAnswer(f.reads)
 	c.count(f.header, codeOf(failed))
-	c.recordIfSlow(kmsg.Fetch, &f.timings)
+	c.recordTimings(kmsg.Fetch, &f.timings)
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))

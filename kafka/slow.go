@@ -36,9 +36,18 @@ func (p *produce) finalTimings() *slow.Request {
 	return &p.timings
 }
 
-// recordIfSlow is called when a request is answered. A commit that r has begun and not ended ends now.
-func (c *conn) recordIfSlow(key kmsg.Key, r *slow.Request) {
+// recordTimings is called when a request is answered. A commit that r has begun and not ended ends now.
+func (c *conn) recordTimings(key kmsg.Key, r *slow.Request) {
 	now, slowLog := netpoll.Now(), c.loop.broker.Slow()
+	switch {
+	case key == kmsg.Produce || r.Appended != 0:
+		r.Kind = slow.Write
+	case key == kmsg.Fetch:
+		r.Kind = slow.Read
+	default:
+		r.Kind = slow.Other
+	}
+	slowLog.Count(r.Kind, now, now-r.Arrived)
 	if !slowLog.IsSlow(now - r.Arrived) {
 		return
 	}

@@ -3,11 +3,13 @@ package server
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"ayder/api/proxy"
 	"ayder/backup/archive"
 	"ayder/internal/health"
+	"ayder/internal/slow"
 )
 
 const (
@@ -32,6 +34,9 @@ func (s *Server) problems(l *health.List, details bool) {
 			Reason: fmt.Sprintf("no write has reached its disk for %v", cl.DiskHung().Round(time.Second)),
 			Advice: "check the disk (dmesg, iostat); the node stops if this lasts ten seconds",
 		})
+	}
+	if slowness, is := s.slow.Slowness(); is {
+		l.Add(slowProblem(slowness))
 	}
 	for _, c := range s.secrets.inForce() {
 		left, tense := c.NotAfter.Sub(s.o.Clock.Now()), "expires"
@@ -58,6 +63,17 @@ func (s *Server) problems(l *health.List, details bool) {
 		l.Add(p)
 	}
 	s.store.backupWarnings(l, details)
+}
+
+func slowProblem(s slow.Slowness) health.Problem {
+	clause := func(sentences string) string {
+		return strings.TrimSuffix(strings.ToLower(sentences[:1])+sentences[1:], ".")
+	}
+	return health.Problem{
+		Kind: health.Slow, Subject: s.Cause.String(), Advice: clause(s.Advice),
+		Reason: fmt.Sprintf("its %s are slow: %d of %d took over %v in the last %s; the main cause is %s: %s",
+			s.What, s.Delayed, s.Count, s.Limit, wholeSeconds(s.Covers), s.Cause, clause(s.Meaning)),
+	}
 }
 
 var backupAdvice = [...]string{

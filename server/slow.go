@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bufio"
+	"fmt"
 	"io/fs"
 	"os"
 	"time"
@@ -14,6 +16,7 @@ func (s *Server) newSlowLog() *slow.Log {
 	c, root := &s.o.Config, os.DirFS("/")
 	return slow.New(slow.Options{
 		After: c.SlowAfter, Replicated: c.HA != nil, Now: netpoll.Now, Logger: s.o.Logger,
+		ProblemAfter: c.SlowProblemAfter, Usage: func() slow.Usage { return usage(root) },
 		Writing:   func() bool { return s.store.log.Writing() },
 		Throttled: func() time.Duration { return throttledTime(root) },
 	})
@@ -35,9 +38,37 @@ func (s *Server) onStall(stall netpoll.Stall) {
 // throttledTime is for how long the CPU quotas of this process's control groups have stopped it so far.
 func throttledTime(root fs.FS) (total time.Duration) {
 	for _, stats := range groupLimits(root, "cpu", "cpu.stat") {
-		ns, _ := numberAfter(stats, "throttled_time") // version 1
-		us, _ := numberAfter(stats, "throttled_usec") // version 2
-		total += time.Duration(ns) + time.Duration(us)*time.Microsecond
+		total += throttledIn(stats)
 	}
 	return total
+}
+
+func throttledIn(stats string) time.Duration {
+	ns, _ := numberAfter(stats, "throttled_time") // version 1
+	us, _ := numberAfter(stats, "throttled_usec") // version 2
+	return time.Duration(ns) + time.Duration(us)*time.Microsecond
+}
+
+// tickUs is the unit of /proc/stat on every architecture that Go supports.
+const tickUs = 10_000
+
+// usage reads the kernel's accounts. Of several CPU quotas, it has the periods of the one that was used up most often.
+func usage(root fs.FS) (u slow.Usage) {
+	if stat, err := root.Open("proc/stat"); err == nil { // only its first line is read, because the rest can be long
+		var user, nice, system, idle, wait, irq, soft, stolen int64
+		_, err := fmt.Fscanf(bufio.NewReaderSize(stat, 256), "cpu %d %d %d %d %d %d %d %d",
+			&user, &nice, &system, &idle, &wait, &irq, &soft, &stolen)
+		if err == nil {
+			u[slow.BusyUs], u[slow.StolenUs] = (user+nice+system+irq+soft+stolen)*tickUs, stolen*tickUs
+		}
+		stat.Close()
+	}
+	for _, stat := range groupLimits(root, "cpu", "cpu.stat") {
+		all, _ := numberAfter(stat, "nr_periods")
+		if n, _ := numberAfter(stat, "nr_throttled"); n >= u[slow.ThrottledPeriods] && all > 0 {
+			u[slow.QuotaPeriods], u[slow.ThrottledPeriods] = all, n
+		}
+		u[slow.ThrottledUs] += throttledIn(stat).Microseconds()
+	}
+	return u
 }

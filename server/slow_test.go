@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+
+	"ayder/internal/slow"
 )
 
 func TestThrottledTime(t *testing.T) {
@@ -25,5 +27,19 @@ func TestThrottledTime(t *testing.T) {
 		if got := throttledTime(root); got != 3*time.Second {
 			t.Errorf("%s: %v", name, got)
 		}
+	}
+}
+
+func TestUsage(t *testing.T) {
+	got := usage(fstest.MapFS{
+		"proc/stat":              {Data: []byte("cpu  800 0 100 90000 0 0 0 100 0 0\ncpu0 1 2\n")},
+		"proc/self/cgroup":       {Data: []byte("0::/\n")},
+		"sys/fs/cgroup/cpu.stat": {Data: []byte("nr_periods 40\nnr_throttled 7\nthrottled_usec 900\n")},
+	})
+	want := slow.Usage{
+		slow.BusyUs: 10e6, slow.StolenUs: 1e6, slow.ThrottledUs: 900, slow.QuotaPeriods: 40, slow.ThrottledPeriods: 7,
+	}
+	if got != want {
+		t.Error(got)
 	}
 }

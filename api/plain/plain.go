@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"ayder/api/proxy"
 	"ayder/api/routing"
@@ -20,6 +21,7 @@ import (
 	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
+	"ayder/internal/units"
 	"ayder/link"
 	"ayder/link/edges"
 	"ayder/push"
@@ -31,12 +33,12 @@ type Handler func(*Request) (any, error)
 // Options are what only the program around the broker knows.
 type Options struct {
 	Exposition   *metrics.Exposition
-	Observe      func(*metrics.Sample)              // adds the log, the network and the backend
-	Backup       Backup                             // nil: the log cannot be copied
-	Self         func() Self                        // may block, and may be nil
-	Problems     func(l *health.List, details bool) // adds memory, certificates and the backup; may be nil
-	Host         func() []health.Finding            // may block, and may be nil
-	Peers        *proxy.Proxy                       // nil: the other nodes are not asked for their problems
+	Observe      func(*metrics.Sample)                      // adds the log, the network and the backend
+	Backup       Backup                                     // nil: the log cannot be copied
+	Self         func() Self                                // may block, and may be nil
+	Problems     func(l *health.List, details bool)         // adds memory, certificates and the backup; may be nil
+	Host         func(since time.Duration) []health.Finding // may block, and may be nil
+	Peers        *proxy.Proxy                               // nil: the other nodes are not asked for their problems
 	Storage      Storage
 	Push         *push.Service
 	Links        *link.Service
@@ -94,6 +96,14 @@ type Request struct {
 func (r *Request) number(name string, otherwise int) int {
 	if n, err := strconv.Atoi(r.Query[name]); err == nil {
 		return n
+	}
+	return otherwise
+}
+
+// duration is a query parameter that was checked to be one.
+func (r *Request) duration(name string, otherwise time.Duration) time.Duration {
+	if d, ok := units.ParseDurationOrMs(r.Query[name]); ok {
+		return d
 	}
 	return otherwise
 }

@@ -17,6 +17,7 @@ import (
 	"ayder/httpparse"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 )
 
 const (
@@ -335,7 +336,13 @@ func Host(r *Request) (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
 	var done bool
-	r.YieldTurn(func() { answer.Findings, done = startCheck(ctx, &s.checks, s.Host)() })
+	since := r.duration("since", slow.SinceDefault)
+	r.YieldTurn(func() {
+		brief, cancel := context.WithTimeout(ctx, reportTimeout/4) // a loop that hangs keeps only its last seconds
+		defer cancel()
+		startCheck(brief, &s.checks, s.Broker.LoopProblems)()
+		answer.Findings, done = startCheck(ctx, &s.checks, func() []health.Finding { return s.Host(since) })()
+	})
 	if !done {
 		return nil, problem.Overloaded.With("the file system has not answered within %v", reportTimeout)
 	}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 	"ayder/internal/timing"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -164,11 +166,33 @@ func Timing(r *Request) (any, error) {
 
 // SlowLog returns the last slow requests and their causes, with all that were answered before the call.
 func SlowLog(r *Request) (any, error) {
-	called := netpoll.Now()
-	for range 2 { // a loop reports its requests and stalls when its turn ends, so after it has run the first
-		if err := r.OnEachLoop(func(*broker.Loop) {}); err != nil {
-			return nil, err
-		}
+	called, err := r.collectTimings()
+	if err != nil {
+		return nil, err
 	}
 	return r.Server.Broker.Options().Slow.Report(called), nil
+}
+
+// History returns the node's recent times and slow requests, with all that were answered before the call.
+func History(r *Request) (any, error) {
+	called, err := r.collectTimings()
+	if err != nil {
+		return nil, err
+	}
+	step := r.duration("step", time.Minute)
+	if r.flag("totals") {
+		step = 0
+	}
+	return r.Server.Broker.Options().Slow.History(r.duration("since", slow.SinceDefault), step, called), nil
+}
+
+// collectTimings has the loops hand over all that they have timed until the time that it returns.
+func (r *Request) collectTimings() (until int64, err error) {
+	until = netpoll.Now()
+	for range 2 { // a loop reports its requests and stalls when its turn ends, so after it has run the first
+		if err := r.OnEachLoop(func(l *broker.Loop) { l.Slow().Flush() }); err != nil {
+			return 0, err
+		}
+	}
+	return until, nil
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"ayder/internal/health"
 )
@@ -27,18 +26,5 @@ func TestEveryKindOfProblemHasASeries(t *testing.T) {
 		if has := strings.Contains(string(text), series); has != (k.Severity != health.Notice) {
 			t.Errorf("%s is there: %v", series, has)
 		}
-	}
-}
-
-func TestSyncTimes(t *testing.T) {
-	s := &Sample{Commits: []*CommitStats{NewCommitStats(), NewCommitStats()}}
-	for range 97 {
-		s.Commits[0].Observe(int64(900*time.Microsecond), 1, 1)
-	}
-	for _, d := range []time.Duration{15 * time.Millisecond, 15 * time.Millisecond, time.Minute} {
-		s.Commits[1].Observe(int64(d), 1, 1)
-	}
-	if got := s.SyncTimes(); got != (SyncTimes{100, time.Millisecond, 20 * time.Millisecond}) {
-		t.Errorf("%+v", got)
 	}
 }

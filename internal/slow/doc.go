@@ -9,5 +9,9 @@
 // That goroutine sleeps until there is a slow request, so an idle server never wakes. All times are nanoseconds of
 // [Options.Now].
 //
+// The log also has the node's history of the last day (history.go): the times of all requests, commits and disk writes,
+// and the slow requests of each cause. Whatever judges the node's speed reads that, by [Log.History] or [Log.Slowness],
+// and never a total since the start.
+//
 // New background work must call [Log.Begin], and a new kind of waiting must set the request's [Wait].
 package slow

@@ -35,6 +35,27 @@ const (
 	// A cause is logged once in logEveryNs, and besides for a request that is logWorseFactor times as slow as the last.
 	logEveryNs     = int64(time.Minute)
 	logWorseFactor = 4
+
+	// HistoryLength is how far back the history goes, and SinceDefault how far a reader looks who does not say.
+	HistoryLength = 24 * time.Hour
+	SinceDefault  = time.Hour
+
+	stepNs         = int64(5 * time.Second)
+	minuteNs       = int64(time.Minute)
+	stepsPerMinute = minuteNs / stepNs
+	// Both have room for the one that is under way.
+	stepsKept   = 2*stepsPerMinute + 1
+	minutesKept = int64(HistoryLength/time.Minute) + 1
+	// worstKept is how many requests of each cause the history keeps whole.
+	worstKept = 16
+	// usagePartNs is how much of an idle time gets its usage under one lock.
+	usagePartNs = 20 * minuteNs
+
+	// ProblemAfterDefault is ten times what a write takes on an SD card, and more than a round trip around the world.
+	ProblemAfterDefault = 500 * time.Millisecond
+	// Slowness needs slowStepsMin slow steps, and slowPerQuickStep of them for each quick one.
+	slowStepsMin     = 3
+	slowPerQuickStep = 3
 )
 
 // StallNs is the shortest stall that matters to a log of requests that take longer than after.

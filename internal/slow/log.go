@@ -17,6 +17,9 @@ type Options struct {
 	Now        func() int64  // the monotonic clock
 	Logger     *slog.Logger
 
+	ProblemAfter time.Duration // see Log.Slowness; 0: never
+	Usage        func() Usage  // may be nil
+
 	Writing   func() bool          // reports that a write is at the disk; nil: never
 	Throttled func() time.Duration // for how long a CPU quota has stopped the process so far; nil: never
 }
@@ -26,6 +29,7 @@ type Log struct {
 	o            Options
 	stallNs      int64
 	housekeeping housekeeping
+	history      history
 	counts       [CauseCount]atomic.Uint64 // of the requests that were judged
 	lastWriteAt  atomic.Int64
 	kick         chan struct{} // there are pending requests
@@ -68,10 +72,13 @@ func New(o Options) *Log {
 	if o.Throttled == nil {
 		o.Throttled = func() time.Duration { return 0 }
 	}
-	return &Log{
+	l := &Log{
 		o: o, stallNs: StallNs(o.After), kick: make(chan struct{}, 1), collections: new(collector).since,
 		throttledNs: int64(o.Throttled()), throttledAt: o.Now(),
 	}
+	l.history.init(o.Now())
+	l.readUsage()
+	return l
 }
 
 // submit takes a loop's slow requests, and does not keep the slice.
@@ -80,6 +87,7 @@ func (l *Log) submit(groups []group) {
 	for _, g := range groups {
 		if len(l.pending) == pendingMax {
 			l.counts[Unknown].Add(g.count)
+			l.remember(&entry{group: g}, nil)
 			continue
 		}
 		if l.o.Replicated && g.Appended != 0 && !g.Forwarded {
@@ -96,6 +104,7 @@ func (l *Log) submit(groups []group) {
 
 // Run judges the slow requests until ctx ends.
 func (l *Log) Run(ctx context.Context) {
+	go l.watchUsage(ctx)
 	for {
 		select {
 		case <-ctx.Done():
@@ -123,10 +132,12 @@ func (l *Log) judge(endedBy int64) (more bool) {
 	}
 	timeline := l.timeline(from)
 	for _, g := range due {
-		l.enter(entry{
+		e := entry{
 			group: g, cause: l.causeOf(&g, timeline), housekeeping: l.housekeeping.during(g.life()),
 			arrived: time.Now().Add(time.Duration(g.Arrived - l.o.Now())), shared: g.life(),
-		})
+		}
+		l.remember(&e, timeline)
+		l.enter(e)
 	}
 	return more
 }

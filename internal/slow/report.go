@@ -61,13 +61,18 @@ func (l *Log) Report(endedBy int64) Report {
 	l.judging.Lock()
 	defer l.judging.Unlock()
 	for e := range l.entries.newestFirst {
-		r.Slow = append(r.Slow, Entry{
-			AtMs: e.arrived.UnixMilli(), Route: e.Route, TotalUs: e.life().length() / 1000, Count: e.count,
-			Stages: e.stagesUs(), Cause: e.cause.String(), Housekeeping: e.housekeeping.names(),
-		})
+		r.Slow = append(r.Slow, e.report())
 	}
 	slices.SortStableFunc(r.Slow, func(a, b Entry) int { return cmp.Compare(b.AtMs, a.AtMs) })
 	return r
+}
+
+// report is the one way by which an entry leaves the package, in the slow log and in the history.
+func (e *entry) report() Entry {
+	return Entry{
+		AtMs: e.arrived.UnixMilli(), Route: e.Route, TotalUs: e.life().length() / 1000, Count: e.count,
+		Stages: e.stagesUs(), Cause: e.cause.String(), Housekeeping: e.housekeeping.names(),
+	}
 }
 
 func (g *group) stagesUs() Stages {

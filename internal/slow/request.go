@@ -13,6 +13,7 @@ type Request struct {
 
 	Arrived, Read, Complete, Started, Appended, Committed, Done int64
 
+	Kind      Kind
 	Queued    Wait // what it last waited for before Started
 	Forwarded bool // from Started on, another node served it
 }
@@ -81,6 +82,7 @@ type Recorder struct {
 	log     *Log
 	afterNs int64
 	groups  []group
+	tally   tally
 }
 
 // NewRecorder returns a recorder for one loop.

@@ -14,7 +14,10 @@ type event struct {
 }
 
 // Stall notes that a loop was held up, for one of the causes Paused, CPU, BusyLoop, Overload or Unknown.
-func (l *Log) Stall(from, to int64, cause Cause) { l.note(event{span: span{from, to}, cause: cause}) }
+func (l *Log) Stall(from, to int64, cause Cause) {
+	l.note(event{span: span{from, to}, cause: cause})
+	l.history.rememberStall(span{from, to}, cause)
+}
 
 // LeaderChanged notes that the cluster has lost its leader, has got one, or tries to hand over.
 func (l *Log) LeaderChanged() {
@@ -27,6 +30,7 @@ func (l *Log) Wrote(tookNs int64) {
 	now := l.o.Now()
 	write := span{now - tookNs, now}
 	l.lastWriteAt.Store(now)
+	l.rememberWrite(write)
 	if l.o.Replicated {
 		l.mu.Lock()
 		l.writes.add(write, writesKept)

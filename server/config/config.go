@@ -100,13 +100,14 @@ type Config struct {
 
 	// Operation.
 
-	SlowAfter       time.Duration // a request that takes longer goes into the slow log
-	ServerTiming    bool          // every answer carries Server-Timing
-	LogLevel        string        // "debug", "info", "warn" or "error"
-	LogFormat       string        // "text" or "json"
-	ShutdownTimeout time.Duration // longest wait for open requests at shutdown
-	GCPercent       int           // debug.SetGCPercent
-	MemoryLimit     int64         // the budget of the whole process, bytes; Fit fills it in
+	SlowAfter        time.Duration // a request that takes longer goes into the slow log
+	SlowProblemAfter time.Duration // a minute of requests that take longer is a problem; 0: never
+	ServerTiming     bool          // every answer carries Server-Timing
+	LogLevel         string        // "debug", "info", "warn" or "error"
+	LogFormat        string        // "text" or "json"
+	ShutdownTimeout  time.Duration // longest wait for open requests at shutdown
+	GCPercent        int           // debug.SetGCPercent
+	MemoryLimit      int64         // the budget of the whole process, bytes; Fit fills it in
 
 	given        string // the flags whose settings were given, each between spaces
 	notes        string // warnings that came up in Parse and Resolve, a line each

@@ -383,6 +383,11 @@ func operation(c *Config) []setting {
 			"a request that takes longer goes into the slow log, GET /admin/slow",
 		},
 		{
+			"slow-problem-after", "AYDER_SLOW_PROBLEM_AFTER_MS", formatDuration(slow.ProblemAfterDefault),
+			duration(&c.SlowProblemAfter, 0, hour),
+			"a minute in which most requests take longer is a problem; 0: never",
+		},
+		{
 			"log-level", "AYDER_LOG_LEVEL", "info", choice(&c.LogLevel, "debug", "info", "warn", "error"),
 			"lowest level that is logged",
 		},

@@ -224,6 +224,7 @@ var httpRights = []expectation{
 	route("read", `GET /metrics`, listing),
 	route("read", `GET /metrics_ha`),
 	route("read", `GET /admin/slow`),
+	route("read", `GET /admin/history`),
 	route("read", `GET /admin/timing`),
 	route("read+admin", `GET /admin/timing?reset=1`, wholeServer),
 	route("read", `GET /admin/problems`),

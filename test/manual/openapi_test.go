@@ -313,7 +313,7 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/consume/c/g/0?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
 	{200, "POST", "/broker/commit?timeout_ms=600000", `{"topic":"c","group":"c","partition":0,"offset":1}`, ""},
 	{200, "GET", "/admin/problems?local=0", "", ""},
-	{200, "GET", "/admin/host", "", ""},
+	{200, "GET", "/admin/host?since=1h", "", ""},
 	{200, "GET", "/admin/sealed/status", "", ""},
 	{200, "POST", "/admin/compact", "", ""},
 	{200, "POST", "/admin/erase", `{}`, ""},
@@ -432,6 +432,7 @@ func (d *documentTest) slowLog(s *servertest.Server) {
 		return strings.Contains(string(d.send("GET", "/admin/slow", "", "").Body), `"scrub"`)
 	})
 	d.call(documentCall{200, "GET", "/admin/slow", "", ""})
+	d.call(documentCall{200, "GET", "/admin/history?since=1h&step=5m&totals=0", "", ""})
 }
 
 // profiles meets a trace that is under way by starting one itself: the server runs in this process.

@@ -63,6 +63,7 @@ var arrows = map[string][]string{
 		"link/edges",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
+		"internal/slow",
 	},
 	"api/page": {
 		"internal/headerjson", "api/wire", "broker/problem",

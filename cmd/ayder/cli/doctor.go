@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +19,9 @@ import (
 	"ayder/internal/units"
 )
 
+// olderSlowEntries is the length of a full slow log in the versions without a history.
+const olderSlowEntries = 512
+
 // nodeDiagnostics is what doctor has learnt of one node besides its problems. What it could not see is null.
 type nodeDiagnostics struct {
 	NodeID string           `json:"node_id"`
@@ -24,7 +29,11 @@ type nodeDiagnostics struct {
 	Host   []health.Finding `json:"host"`
 	Unseen []string         `json:"unseen"` // what could not be seen, and why
 
-	slowAfter time.Duration
+	CoversMs int64        `json:"covers_ms"` // how far back Slow goes
+	Times    *slow.Period `json:"times"`
+
+	slowAfter    time.Duration
+	shortBecause string // why it does not go back as far as was asked
 }
 
 // slowCause sums up a node's recent slow requests that have one cause.
@@ -37,7 +46,7 @@ type slowCause struct {
 
 func doctor(f *pflag.FlagSet) func(*session, []string) error {
 	timeout := f.Duration("timeout", health.NodeTimeout, "how long to wait for each node")
-	since := f.Duration("since", doctorSince, "how far back to look for slow requests: "+units.TimeForms)
+	since := f.Duration("since", slow.SinceDefault, "how far back to look, up to a day: "+units.TimeForms)
 	useUnits(f.Lookup("since"), parseSince)
 	return func(s *session, _ []string) error {
 		v, err := s.survey(*timeout)
@@ -63,7 +72,7 @@ func doctor(f *pflag.FlagSet) func(*session, []string) error {
 		} else {
 			var text strings.Builder
 			for _, e := range nodes {
-				e.describe(&text, *since)
+				e.describe(&text)
 			}
 			last := noFaultsLine(problems, nodes)
 			_, err = fmt.Fprint(s.Out, text.String(), "Problems\n", describeProblems(problems, last))
@@ -102,10 +111,12 @@ func (s *session) fetchDiagnostics(n *health.Node, timeout, since time.Duration)
 		return e
 	}
 	c := s.client.of(n.At)
-	see := func(what, path string, v any) bool {
+	fetch := func(path string, query url.Values, v any) error {
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		defer cancel()
-		err := c.fetch(ctx, getCall(path, nil), v)
+		return c.fetch(ctx, getCall(path, query), v)
+	}
+	seen := func(what string, err error) bool {
 		if refusal(err).Status == http.StatusNotFound {
 			e.Unseen = append(e.Unseen, what+": the node's version is too old")
 		} else if err != nil {
@@ -113,15 +124,61 @@ func (s *session) fetchDiagnostics(n *health.Node, timeout, since time.Duration)
 		}
 		return err == nil
 	}
-	var log slow.Report
-	if see("slow requests", "/admin/slow", &log) {
-		e.Slow, e.slowAfter = recentCauses(&log, since), time.Duration(log.SlowAfterUs)*time.Microsecond
+	var history slow.History
+	age := strconv.FormatInt(max(since.Milliseconds(), 1), 10)
+	hostQuery := url.Values{"since": {age}}
+	err := fetch("/admin/history", url.Values{"since": {age}, "totals": {"1"}}, &history)
+	older := refusal(err).Status == http.StatusNotFound
+	if older {
+		hostQuery = nil // which it would refuse
+		var log slow.Report
+		if seen("slow requests", fetch("/admin/slow", nil, &log)) {
+			e.useSlowLog(&log, since)
+		}
+	} else if seen("slow requests", err) {
+		e.useHistory(&history)
 	}
 	var host struct{ Findings []health.Finding }
-	if see("the host", "/admin/host", &host) {
+	if seen("the host", fetch("/admin/host", hostQuery, &host)) {
 		e.Host = host.Findings
+		if older {
+			e.Unseen = append(e.Unseen, "the host's recent past: this version counts commits, stolen time and "+
+				"its CPU quota since its start or the boot")
+		}
 	}
 	return e
+}
+
+func (e *nodeDiagnostics) useHistory(h *slow.History) {
+	e.Times, e.CoversMs = &h.Total, h.CoversMs
+	e.Slow, e.slowAfter = []slowCause{}, time.Duration(h.SlowAfterUs)*time.Microsecond
+	switch {
+	case h.CoversMs >= h.SinceMs:
+	case h.Total.FromMs == h.StartedMs:
+		e.shortBecause = "since the node started"
+	default:
+		e.shortBecause = "which is all that the node keeps"
+	}
+	for _, c := range h.Causes {
+		cause := slowCause{
+			CauseTotal: slow.CauseTotal{Cause: c.Cause, Count: uint64(c.Count), Meaning: c.Meaning, Advice: c.Advice},
+			SlowestUs:  c.MaxUs, LastAgoMs: max(h.NowMs-c.LastMs, 0),
+		}
+		if c.Worst != nil && c.Worst.TotalUs == c.MaxUs {
+			cause.Route = c.Worst.Route
+		}
+		e.Slow = append(e.Slow, cause)
+	}
+}
+
+// useSlowLog is for a node without a history. Its log may have lost entries, and does not say when the node started.
+func (e *nodeDiagnostics) useSlowLog(l *slow.Report, since time.Duration) {
+	e.Slow, e.slowAfter = recentCauses(l, since), time.Duration(l.SlowAfterUs)*time.Microsecond
+	e.CoversMs, e.shortBecause = since.Milliseconds(), "or since the node started"
+	if n := len(l.Slow); n >= olderSlowEntries && l.NowMs-l.Slow[n-1].AtMs < e.CoversMs {
+		e.CoversMs = max(l.NowMs-l.Slow[n-1].AtMs, 0)
+		e.shortBecause = fmt.Sprintf("at most, because this version keeps only %d entries", n)
+	}
 }
 
 // recentCauses goes by the server's clock, and puts the commonest cause first.
@@ -146,7 +203,7 @@ func recentCauses(l *slow.Report, since time.Duration) []slowCause {
 	return causes
 }
 
-func (e *nodeDiagnostics) describe(w *strings.Builder, since time.Duration) {
+func (e *nodeDiagnostics) describe(w *strings.Builder) {
 	line := func(label, text string) {
 		if text != "" {
 			fmt.Fprintf(w, "    %-10s %s\n", printable(label), printable(text))
@@ -160,15 +217,32 @@ func (e *nodeDiagnostics) describe(w *strings.Builder, since time.Duration) {
 		line(f.State, f.Found)
 		line("", f.Advice)
 	}
+	when := "in the last " + readableMs(e.CoversMs)
+	if e.shortBecause != "" {
+		when += ", " + e.shortBecause
+	}
+	if p := e.Times; p != nil && p.Writes.Count+p.Reads.Count+p.Disk.Count > 0 {
+		fmt.Fprintf(w, "  Times %s\n", when)
+		line("writes", describeTimes(p.Writes))
+		line("reads", describeTimes(p.Reads))
+		line("disk", describeTimes(p.Disk))
+		if p.PausedUs > 0 {
+			line("pauses", "The server had work and did not run for "+readableUs(p.PausedUs)+" in all.")
+		}
+	}
 	if e.Slow != nil {
-		fmt.Fprintf(w, "  Requests slower than %v in the last %s\n", e.slowAfter, readableMs(since.Milliseconds()))
+		fmt.Fprintf(w, "  Requests slower than %v %s\n", e.slowAfter, when)
 		if len(e.Slow) == 0 {
 			fmt.Fprintln(w, "    none")
 		}
 	}
 	for _, c := range e.Slow {
-		line(c.Cause, fmt.Sprintf("%d, the last %s ago; the slowest took %s (%s)",
-			c.Count, readableMs(c.LastAgoMs), readableMs(c.SlowestUs/1000), c.Route))
+		text := fmt.Sprintf("%d, the last %s ago; the slowest took %s",
+			c.Count, readableMs(c.LastAgoMs), readableMs(c.SlowestUs/1000))
+		if c.Route != "" {
+			text += " (" + c.Route + ")"
+		}
+		line(c.Cause, text)
 		line("", c.Meaning)
 		line("", c.Advice)
 	}
@@ -176,4 +250,23 @@ func (e *nodeDiagnostics) describe(w *strings.Builder, since time.Duration) {
 		fmt.Fprintf(w, "  Could not see %s\n", printable(what))
 	}
 	fmt.Fprintln(w)
+}
+
+// describeTimes is empty if there were none.
+func describeTimes(t slow.Times) string {
+	if t.Count == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d; half took up to %s, 99%% up to %s, and the slowest %s",
+		t.Count, readableUs(t.P50Us), readableUs(t.P99Us), readableUs(t.MaxUs))
+}
+
+func readableUs(us int64) string {
+	switch {
+	case us < 1000:
+		return fmt.Sprint(us, "µs")
+	case us < 10_000:
+		return oneDecimal(float64(us)/1000) + "ms"
+	}
+	return readableMs(us / 1000)
 }

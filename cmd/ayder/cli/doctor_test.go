@@ -85,7 +85,7 @@ func TestDoctorExplainsWithoutFailing(t *testing.T) {
 	}}
 	all[2].downgrade()
 	out, code := run(t, all[0].URL, "doctor", "--timeout", "1m")
-	mustShow(t, out, code, 0, "slower than 10ms in the last 1h\n    disk       30,",
+	mustShow(t, out, code, 0, "slower than 10ms in the last 1h, or since the node started\n    disk       30,",
 		"paused     12, the last 2s ago; the slowest took 503ms (GET /c)", "It did not run.", "Let it.",
 		"hurts      It swaps.", "Stop that.", "Could not see the host: the node's version is too old",
 		"note: n3: its version cannot report",

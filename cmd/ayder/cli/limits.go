@@ -35,7 +35,6 @@ const (
 	listLimit      = 1000 // keys or groups asked for at once
 	searchMatches  = 50   // that search prints, unless asked otherwise
 	consumeGroup   = "ayder-cli"
-	doctorSince    = time.Hour // how far back doctor looks for slow requests
 	catchUpWait    = time.Hour // of a node that is to vote
 	readyWait      = 5 * time.Minute
 	waitingEvery   = 10 * time.Second // a command that waits for a node says so
