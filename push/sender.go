@@ -25,25 +25,26 @@ const (
 	groupPaused = "the queue group is paused"
 )
 
-// sender runs one endpoint. The runner's goroutine takes jobs, each request has a goroutine, and one more commits the
-// verdicts that have gathered meanwhile.
+// sender runs one endpoint. The runner's goroutine takes jobs, and each request has a goroutine. One of those at a
+// time stays to commit the verdicts that gather, so that an idle endpoint keeps only one stack.
 type sender struct {
 	*Service
 	endpoint
 	runner   *broker.Runner
 	worker   *broker.Worker
 	requests sync.WaitGroup
-	verdicts chan broker.JobVerdict
 	ended    chan struct{}
 
 	spare         atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
 	awaitsMemory  atomic.Bool                  // cleared by whoever frees some
 	adoptOriginAt time.Duration                // when adoptOrigin may be tried
 
-	mu        sync.Mutex
-	gate      gate
-	mustPause bool  // the receiver has answered 410
-	err       error // of a verdict's commit
+	mu         sync.Mutex
+	gate       gate
+	mustPause  bool                // the receiver has answered 410
+	err        error               // of a verdict's commit
+	verdicts   []broker.JobVerdict // that wait for a commit
+	committing bool                // a request's goroutine sees to them
 }
 
 // Run is the broker.RunFunc of Kind.
@@ -72,9 +73,6 @@ func (s *sender) run() (err error) {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
 	s.takeClaim()
-	s.verdicts = make(chan broker.JobVerdict, s.Concurrency)
-	var committer sync.WaitGroup
-	committer.Go(s.commitVerdicts)
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
 
@@ -85,8 +83,6 @@ func (s *sender) run() (err error) {
 	s.spare.Load().Release()
 	defer time.AfterFunc(stopGrace, abandon).Stop()
 	s.requests.Wait()
-	close(s.verdicts)
-	committer.Wait()
 	return err
 }
 
@@ -260,7 +256,7 @@ func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets [
 	s.mustPause = s.mustPause || o.kind == gone
 	s.mu.Unlock()
 	s.worker.Wake()
-	s.verdicts <- broker.JobVerdict{Receipt: job.Receipt, Verdict: verdict}
+	s.commit(broker.JobVerdict{Receipt: job.Receipt, Verdict: verdict})
 }
 
 func (s *sender) count(o outcome, took time.Duration) {
@@ -280,18 +276,26 @@ func (s *sender) count(o outcome, took time.Duration) {
 	s.counters.Micros.Add(uint64(took.Microseconds()))
 }
 
-// commitVerdicts runs until the sender ends. If a commit fails, its jobs come again when the leases end.
-func (s *sender) commitVerdicts() {
-	for first := range s.verdicts {
-		all := []broker.JobVerdict{first}
-		for len(s.verdicts) > 0 && len(all) < 2*concurrencyMax {
-			all = append(all, <-s.verdicts)
-		}
-		if err := s.worker.CommitVerdicts(all); err != nil {
-			s.mu.Lock()
+// commit has a verdict committed. If a commit fails, its jobs come again when the leases end.
+func (s *sender) commit(v broker.JobVerdict) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.verdicts = append(s.verdicts, v)
+	if s.committing {
+		return
+	}
+	s.committing = true
+	for len(s.verdicts) > 0 {
+		n := min(len(s.verdicts), 2*concurrencyMax)
+		some := s.verdicts[:n]
+		s.verdicts = s.verdicts[n:]
+		s.mu.Unlock()
+		err := s.worker.CommitVerdicts(some)
+		s.mu.Lock()
+		if err != nil {
 			s.err = err
-			s.mu.Unlock()
 			s.worker.Wake()
 		}
 	}
+	s.verdicts, s.committing = nil, false
 }
