@@ -58,10 +58,18 @@ func sameDefinition(a, b *engine.Definition) bool {
 }
 
 func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {
-	if err := l.engine.Definitions().Admit(d, r.HasPrefix()); err != nil {
+	if err := l.engine.Definitions().Admit(d, l.broker.options.RunnersFit, r.HasPrefix()); err != nil {
 		return problem.LimitReached.With("%v", err)
 	}
 	return l.broker.options.require(raftlog.FeatureRunners)
+}
+
+// MayAddRunner tells beforehand whether Define would refuse a new runner, so that nothing is made for it in vain.
+func (c *Call) MayAddRunner() error {
+	if err := c.Engine.Definitions().AdmitRunner(c.broker.options.RunnersFit, c.HasPrefix()); err != nil {
+		return problem.LimitReached.With("%v", err)
+	}
+	return nil
 }
 
 // Definitions returns those whose name and topic the token can access, by kind and name.

@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"time"
+
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/netpoll"
 )
 
 // Buffers and caches have their shares of the budget. What clients store has none: keys, topics, delayed jobs and the
@@ -15,9 +18,45 @@ import (
 func (b *Broker) MayGrow() error {
 	if full := b.options.MemoryFull; full != nil && full() {
 		b.wakeRetention() // which frees memory
-		return problem.MemoryFull
+		return b.errMemoryFull()
 	}
 	return nil
+}
+
+// memoryRefusalNs is how long one explanation serves, because a full server may refuse every request.
+const memoryRefusalNs = int64(time.Second)
+
+type memoryRefusal struct {
+	err   error
+	until int64 // by netpoll.Now
+}
+
+// errMemoryFull is problem.MemoryFull with what holds the memory.
+func (b *Broker) errMemoryFull() error {
+	if b.options.ExplainMemory == nil {
+		return problem.MemoryFull
+	}
+	last, now := b.memoryRefusal.Load(), netpoll.Now()
+	if last == nil || now >= last.until {
+		last = &memoryRefusal{problem.MemoryFull.With("%s", b.options.ExplainMemory()), now + memoryRefusalNs}
+		b.memoryRefusal.Store(last)
+	}
+	return last.err
+}
+
+// What the loops keep for one of these while it is idle, together with the engine's part.
+const (
+	queueBytes    = 3000
+	pipelineBytes = 8400
+)
+
+// QueueBytes estimates the memory of the queue groups, without their jobs and the messages that they have read ahead.
+func (b *Broker) QueueBytes() int64 { return int64(b.Engine().QueueCount()) * queueBytes }
+
+// PipelineBytes estimates the memory of the pipelines. A running one has its open windows a second time.
+func (b *Broker) PipelineBytes() int64 {
+	e := b.Engine()
+	return int64(len(e.Pipelines()))*pipelineBytes + 2*e.PipelineStateBytes()
 }
 
 // alwaysAllowedPerPartition is how many groups, and how many producers, a partition takes even while memory is full. So

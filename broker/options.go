@@ -39,6 +39,9 @@ type Options struct {
 	Memory      budget.Budget
 	MemoryFull  func() bool // see MayGrow; may be nil
 	UploadBytes int64       // what the large requests of writers may hold together; 0: no limit
+	RunnersFit  int         // how many runners there is memory for; 0: engine.RunnersMax
+	// ExplainMemory returns the message of problem.MemoryFull. The loops call it, so it must not block. It may be nil.
+	ExplainMemory func() string
 
 	TagTopics bool // new topics get an engine.Topic.Tag, once every member knows of tags
 

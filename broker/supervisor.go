@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ayder/broker/problem"
@@ -17,6 +18,25 @@ const (
 	restartPauseMin = 100 * time.Millisecond
 	restartPauseMax = 5 * time.Second
 )
+
+// runnerBytes is what an idle runner of each kind takes, mostly for the stacks of its goroutines.
+var runnerBytes = map[string]int64{ScheduleKind: 11_000, "push": 19_000, "link": runnerBytesMax}
+
+const runnerBytesMax = 30_000
+
+// RunnersFor returns Options.RunnersFit for a heap of so many bytes, where 0 is a large one. Idle runners take a third
+// of it at most, so they alone never fill the memory.
+func RunnersFor(heapBytes int64) int {
+	if heapBytes == 0 {
+		return engine.RunnersMax
+	}
+	return int(min(heapBytes/3/runnerBytesMax, engine.RunnersMax))
+}
+
+// RunnerBytes estimates the memory of the definitions, and of the runners that are on this node.
+func (b *Broker) RunnerBytes() int64 {
+	return b.Engine().Definitions().Bytes() + b.supervisor.memory.Load()
+}
 
 // RunFunc does the work of one definition, on its own goroutine of the leader, until the runner's context ends. If it
 // returns an error before that, the runner is failing for that reason, and the function is called again after a pause.
@@ -162,6 +182,7 @@ func firstStatus(d *engine.Definition) RunnerStatus {
 type supervisor struct {
 	wanted *engine.Definitions // what the runners were last matched with; nil while none may run
 	term   uint32
+	memory atomic.Int64 // each runner's goroutine adds its estimate for as long as it lives
 
 	mu      sync.Mutex
 	runners map[[2]string]*Runner // the newest of each kind and name, until it has ended
@@ -216,6 +237,8 @@ func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 	s.runners[runnerKey(d)] = r
 	go func() {
 		defer close(r.ended)
+		s.memory.Add(runnerBytes[d.Kind])
+		defer s.memory.Add(-runnerBytes[d.Kind])
 		if last != nil {
 			<-last.ended
 		}

@@ -45,7 +45,7 @@ info:
     three times the sum of `--raft-heartbeat-ms` and `--raft-election-ms`, or its `timeout_ms`. A write that gets `no_leader`,
     `overloaded` or 307 was not stored. A node that started empty answers reads with 503 until it has caught up.
 
-    With full memory, these get 507 `memory_full`: creating keys, topics, partitions, queue groups, schemas, pipelines or topic configs;
+    With full memory, these get 507 `memory_full`, whose message names what holds the most: creating keys, topics, partitions, queue groups, schemas, pipelines or topic configs;
     writing to durable streams; producing with a delay or an idempotency key; and a group's first commit or reset in a partition that
     has 16 other groups. So does a rocket topic, if dropping old messages makes no room. Joining a group then gets 409 `limit_reached`
     once all groups together have 1,024 members. A large response may wait for memory, and gets 503 after 10 seconds; a list, a

@@ -24,7 +24,9 @@ var definitionKind = stateKind{
 const (
 	definitionsTag = 40
 
-	definitionsMax      = 4096
+	// RunnersMax is how many definitions a server takes, however much memory it has.
+	RunnersMax = 4096
+
 	definitionsBytesMax = 4 << 20 // of all bodies together, which are in memory and in every checkpoint
 )
 
@@ -36,7 +38,7 @@ const (
 
 // ErrDefinitionLimit refuses a definition that would exceed a limit.
 var ErrDefinitionLimit = fmt.Errorf("a server has at most %d runners, whose definitions take at most %d MiB; "+
-	"tokens with a prefix may fill three quarters of that", definitionsMax, definitionsBytesMax>>20)
+	"tokens with a prefix may fill three quarters of that", RunnersMax, definitionsBytesMax>>20)
 
 // Definition describes work that the leader does by itself, such as a schedule. The engine only keeps it. One that the
 // engine returns is immutable, and a change replaces the pointer.
@@ -102,18 +104,56 @@ func (ds *Definitions) with(d *Definition) *Definitions {
 	return &next
 }
 
-// Admit checks the limits that d would bring nearer. A tenant gets three quarters of them.
-func (ds *Definitions) Admit(d *Definition, tenant bool) error {
-	quarters := 4
-	if tenant {
-		quarters = 3
+// Runners is how many of the definitions have a runner.
+func (ds *Definitions) Runners() (n int) {
+	for _, d := range ds.All() {
+		if d.Kind != EpochsKind {
+			n++
+		}
 	}
+	return n
+}
+
+// Bytes estimates the memory of the definitions, without that of their runners.
+func (ds *Definitions) Bytes() int64 {
+	if ds == nil {
+		return 0
+	}
+	return int64(len(ds.list)*definitionBytes + ds.bytes)
+}
+
+// Admit checks the limits that d would bring nearer. fit is how many runners the server has memory for.
+func (ds *Definitions) Admit(d *Definition, fit int, tenant bool) error {
 	was, is := cmp.Or(ds, &Definitions{}), ds.with(d)
-	if len(is.list) > max(len(was.list), definitionsMax/4*quarters) ||
-		is.bytes > max(was.bytes, definitionsBytesMax/4*quarters) {
+	switch {
+	case len(is.list) > max(len(was.list), limitFor(tenant, RunnersMax)),
+		is.bytes > max(was.bytes, limitFor(tenant, definitionsBytesMax)):
 		return ErrDefinitionLimit
+	case len(is.list) > len(was.list) && d.Kind != EpochsKind:
+		return ds.AdmitRunner(fit, tenant)
 	}
 	return nil
+}
+
+// AdmitRunner checks that there may be one more runner. The limit holds for new ones only, so a server that was given
+// less memory keeps those that it has.
+func (ds *Definitions) AdmitRunner(fit int, tenant bool) error {
+	switch {
+	case len(ds.All()) >= limitFor(tenant, RunnersMax):
+		return ErrDefinitionLimit
+	case ds.Runners() >= limitFor(tenant, fit):
+		return fmt.Errorf("the server has memory for %d runners (links, push endpoints and schedules), and tokens "+
+			"with a prefix may fill three quarters of that; delete one, or raise --memory-limit", fit)
+	}
+	return nil
+}
+
+// limitFor gives a tenant three quarters of a limit.
+func limitFor(tenant bool, limit int) int {
+	if tenant {
+		return limit * 3 / 4
+	}
+	return limit
 }
 
 // Defining returns the batch with a change of a definition that is not applied yet, or nil.

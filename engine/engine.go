@@ -97,6 +97,8 @@ type Engine struct {
 	kv        [KVBuckets]kvBucket
 	streams   Streams
 
+	indexMemory, offsetMemory, producerMemory topicTally
+
 	configsUsed atomic.Bool // see ConfigsInUse
 }
 

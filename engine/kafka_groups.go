@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -86,6 +87,8 @@ type KafkaGroups struct {
 	byName       map[string][]*KafkaGroup // a list is replaced, never changed
 	generations  Generations
 	asOf, skipTo uint64
+
+	memory atomic.Int64 // their part of Engine.GroupBytes
 }
 
 // KafkaGroups returns the groups of Kafka's protocol that are in the log.
@@ -169,6 +172,7 @@ func (k *KafkaGroups) apply(body []byte, index uint64) error {
 	if k.byName == nil {
 		k.byName = map[string][]*KafkaGroup{}
 	}
+	k.memory.Add(kafkaGroupsBytes(list) - kafkaGroupsBytes(k.byName[c.Name]))
 	k.byName[c.Name] = list
 	if len(list) == 0 {
 		delete(k.byName, c.Name)

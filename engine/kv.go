@@ -82,6 +82,7 @@ type kvBucket struct {
 	dead     int    // deleted keys in the tree
 	tree     btree.Tree
 	keys     atomic.Int64  // that live; written by the owner alone
+	memory   atomic.Int64  // the tree's bytes; as keys
 	end      atomic.Uint64 // next, for other goroutines; written by the owner alone
 	asOf     atomic.Uint64 // index of the last frame that changed this bucket; the owner writes it before end
 }

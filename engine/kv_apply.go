@@ -63,6 +63,7 @@ func (e *Engine) applyKV(sec section) error {
 	}
 	k.asOf.Store(sec.index)
 	k.end.Store(end)
+	k.noteMemory()
 	k.assigned = max(k.assigned, end)
 	return nil
 }
@@ -114,6 +115,7 @@ func (k *kvBucket) dropTombstone(below uint64) bool {
 	k.base = max(k.base, it.CAS)
 	k.tree.Remove(key)
 	k.dead--
+	k.noteMemory()
 	return true
 }
 

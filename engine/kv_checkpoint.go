@@ -132,6 +132,7 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 	k.dead, k.tree = r.dead, r.build.Tree()
 	k.keys.Store(int64(keys) - int64(r.dead))
 	k.end.Store(next)
+	k.noteMemory()
 	if k.dead > kvDeadMax {
 		return fmt.Errorf("%d deleted keys", k.dead)
 	}

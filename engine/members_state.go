@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"ayder/internal/record"
 )
@@ -77,6 +78,8 @@ type Memberships struct {
 	partitions int                      // of all groups together
 	asOf       uint64
 	skipTo     uint64 // asOf when it was restored: replay leaves frames up to here out
+
+	memory atomic.Int64 // their part of Engine.GroupBytes
 }
 
 type pendingChange struct {
@@ -151,6 +154,7 @@ func (g *Memberships) put(m *Membership) {
 func (g *Memberships) count(m *Membership, sign int) {
 	g.members += sign * len(m.members)
 	g.partitions += sign * m.size()
+	g.memory.Add(int64(sign) * m.memoryBytes())
 }
 
 // Name is the group's name.

@@ -121,7 +121,7 @@ func (o *Offsets) rollback() {
 	for g, c := range o.pending {
 		g.pending, g.batch = 0, nil
 		if !g.applied {
-			delete(c.partition.groups, c.name)
+			c.partition.dropGroup(c.name)
 		}
 	}
 	clear(o.pending)
@@ -234,7 +234,7 @@ func (p *Partition) applyDelete(sec section) error {
 	switch {
 	case g == nil:
 	case g.batch == nil:
-		delete(p.groups, string(sec.Body))
+		p.dropGroup(string(sec.Body))
 	default:
 		g.applied = false
 		g.committed = 0

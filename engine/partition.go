@@ -102,6 +102,13 @@ func (p *Partition) group(name []byte) *group {
 		}
 		g = &group{}
 		p.groups[string(name)] = g
+		p.owner.engine.offsetMemory.add(p, offsetBytes+len(name))
 	}
 	return g
+}
+
+// dropGroup forgets a group that the partition has.
+func (p *Partition) dropGroup(name string) {
+	delete(p.groups, name)
+	p.owner.engine.offsetMemory.add(p, -offsetBytes-len(name))
 }

@@ -173,6 +173,7 @@ func (p *Partition) applyRecords(sec section) error {
 		}
 	}
 	p.openIndex(sec.timeMs).add(next, uint64(len(sec.Body)), sec.timeMs)
+	p.countIndex()
 	if sec.Flags&record.FlagSectionDelay != 0 {
 		p.index.addDelays(&sec.Section)
 	}

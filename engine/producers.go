@@ -233,7 +233,10 @@ func (p *Partition) applyProducer(sec section) error {
 		return fmt.Errorf("producer %d wrote %d records at %d, the end is %d: %w",
 			q.Producer, q.Count, sec.Base, p.Next(), ErrDiverged)
 	}
-	p.producerTable().put(q, sec.Base, sec.timeMs)
+	t := p.producerTable()
+	before := len(t.list)
+	t.put(q, sec.Base, sec.timeMs)
+	p.countProducers(len(t.list) - before)
 	key, pending := producerKey{p, q.Producer}, p.owner.producers.pending
 	if pending[key].batches[0].offset <= sec.Base { // no later batch is in flight
 		delete(pending, key)
@@ -325,6 +328,7 @@ func restoreProducers(e *Engine, d *codec.Reader) error {
 		if err := p.producerTable().restore(d); err != nil {
 			return fmt.Errorf("producers of %v: %w", stream, err)
 		}
+		p.countProducers(len(p.producers.list))
 	}
 	return nil
 }

@@ -206,6 +206,7 @@ func (e *Engine) restoreIndex(d *codec.Reader) error {
 	}
 	if p.index != nil {
 		p.index.restore(l)
+		p.countIndex()
 	}
 	return nil
 }

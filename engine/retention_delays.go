@@ -93,7 +93,7 @@ func (s delaySpan) asIndex(floor uint64) *sparseIndex {
 // restore takes over an entry of a checkpoint, which is the index itself or one of its spans.
 func (l *sparseIndex) restore(entry sparseIndex) {
 	if entry.lastMs != delaySpanMs || len(entry.marks) != 1 {
-		entry.delays = l.delays
+		entry.delays, entry.counted = l.delays, l.counted
 		*l = entry
 		return
 	}

@@ -110,6 +110,7 @@ func (p *Partition) applyFloor(sec section) error {
 		timeMs = l.lastMs
 	}
 	l.cut(mark{at.Offset, at.Bytes, timeMs})
+	p.countIndex()
 	p.bytes.Store(l.total - at.Bytes)
 	p.floor.Store(at.Offset)
 	return nil

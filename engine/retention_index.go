@@ -39,6 +39,8 @@ type sparseIndex struct {
 	// lowestCommit spares a floor the look at every group: none has its offset from the floor up to here. It is not
 	// stored, because 0 is always right.
 	lowestCommit uint64
+
+	counted int // its part of Engine.TopicBytes
 }
 
 // openIndex returns the partition's sparse index, made if need be.

@@ -48,7 +48,7 @@ type Schema struct {
 // schemaKey tells schemas apart by what they say.
 type schemaKey [sha256.Size]byte
 
-// Schemas is the registry. Everything except list belongs to the catalogue's loop, or to recovery.
+// Schemas is the registry. Everything except list and memory belongs to the catalogue's loop, or to recovery.
 //
 // The list only grows. Readers load a slice through an atomic pointer and never look past its length, so appending to
 // the same array is safe, and adding one of 10,000 schemas rarely copies anything.
@@ -59,6 +59,8 @@ type Schemas struct {
 	pending pendingSchemas
 	asOf    uint64 // index of the last frame that added one
 	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
+
+	memory atomic.Int64 // see Engine.SchemaBytes
 }
 
 // Schemas returns the registry, in order to add to it. It must be called on the catalogue's shard.
@@ -244,6 +246,7 @@ func (r *Schemas) add(id uint64, body []byte) error {
 	r.list.Store(&list)
 	r.ids[key] = sc.ID
 	r.bytes += len(body)
+	r.memory.Add(int64(schemaBytes + len(body)))
 	r.pending.applied(key, len(body))
 	return nil
 }

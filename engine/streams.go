@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"strings"
+	"sync/atomic"
 	"unique"
 
 	"ayder/engine/internal/btree"
@@ -172,6 +173,8 @@ type Streams struct {
 	table    streamTable
 	pending  map[string]pendingStream
 	head     []byte // scratch
+
+	memory atomic.Int64 // see Engine.StreamBytes; written by the owner alone
 }
 
 // Streams returns the durable streams, which the shard must own.

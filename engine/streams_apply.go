@@ -239,6 +239,7 @@ func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 		}
 		if len(c.data) > 0 {
 			s.appends.add(st.next)
+			st.table.appends++
 		}
 		if c.op == streamDelete {
 			e.freed.Add(1) // its size is not known; this tells the log to look
@@ -248,6 +249,7 @@ func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 		return fmt.Errorf("change of a stream at offset %d: %w", st.next, record.ErrMalformed)
 	}
 	st.asOf, st.assigned = sec.index, max(st.assigned, end)
+	st.noteMemory()
 	return nil
 }
 

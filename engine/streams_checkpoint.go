@@ -124,6 +124,7 @@ func restoreStreams(e *Engine, d *codec.Reader) error {
 		build.Add(path, new(s.item(st.table.place(s))))
 	}
 	st.table.paths = build.Tree()
+	st.noteMemory()
 	slices.SortFunc(forks, func(a, b *DurableStream) int { return int(int64(a.ID - b.ID)) }) // sources first
 	for _, s := range forks {
 		if source := st.table.get([]byte(s.fork.source)); source == nil || !s.inherit(&st.table, source) {

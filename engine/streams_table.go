@@ -25,6 +25,8 @@ type streamTable struct {
 	chunks []*streamChunk
 	free   []uint64 // slots
 	count  int
+
+	appends uint64 // of all streams
 }
 
 type streamChunk struct {
@@ -98,12 +100,14 @@ func (t *streamTable) place(s *DurableStream) uint64 {
 	s.epoch = t.paths.Epoch()
 	t.set(slot, s)
 	t.count++
+	t.appends += s.appends.len()
 	return slot
 }
 
 func (t *streamTable) remove(path []byte) {
 	slot := t.paths.Get(path).Offset
 	t.paths.Remove(path)
+	t.appends -= t.at(slot).appends.len()
 	t.set(slot, nil)
 	t.free = append(t.free, slot)
 	t.count--

@@ -154,6 +154,7 @@ type Catalogue struct {
 
 	pending    pendingTopics // the writer's own
 	partitions int           // of all topics; the writer's own
+	memory     atomic.Int64  // see Engine.TopicBytes
 	retaining  atomic.Int64  // topics that have a policy of their own; read by all shards
 }
 
@@ -279,6 +280,7 @@ func (c *Catalogue) add(t *Topic) {
 	c.changes.Add(1)
 	c.partitions += len(t.partitions)
 	c.retaining.Add(t.retaining())
+	c.memory.Add(t.memoryBytes())
 }
 
 // replace publishes another state of a topic that exists.
@@ -290,6 +292,7 @@ func (c *Catalogue) replace(t *Topic) {
 	c.changes.Add(1)
 	c.partitions += len(t.partitions) - len(old.partitions)
 	c.retaining.Add(t.retaining() - old.retaining())
+	c.memory.Add(t.memoryBytes() - old.memoryBytes())
 }
 
 // remove takes a topic out: its name is free, its id is not.
@@ -299,6 +302,7 @@ func (c *Catalogue) remove(t *Topic) {
 	c.changes.Add(1)
 	c.partitions -= len(t.partitions)
 	c.retaining.Add(-t.retaining())
+	c.memory.Add(-t.memoryBytes())
 }
 
 // skipTo notes that ids up to id were given to topics that do not exist any more.

@@ -121,6 +121,7 @@ func (e *Engine) deleteTopic(t *Topic, index uint64) {
 		e.freed.Add(p.bytes.Load())
 	}
 	e.catalogue.remove(t)
+	e.dropTallies(t)
 	e.deletions.Add(1)
 }
 

@@ -147,6 +147,9 @@ func (s *Service) createGroup(c *broker.Call, topic, group string, change Change
 	if _, err := s.apply(c, nil, change); err != nil { // bad settings must leave no group behind
 		return 0, err
 	}
+	if err := c.MayAddRunner(); err != nil {
+		return 0, err
+	}
 	_, _, err = c.ConfigureQueue(topic, group, false, func(q *engine.QueueSettings) {
 		q.MaxAttempts = 80
 		q.BackoffMs = 5000

@@ -37,6 +37,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		m.Network.BytesSent += uint64(st.BytesOut)
 	}
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
+	m.MemoryHeld = s.memoryUse().byLabel()
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	sessions := s.store.engine.Sessions()
 	m.Sessions, m.SessionsEvicted = sessions.Count, sessions.Evicted

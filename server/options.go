@@ -44,6 +44,8 @@ type Options struct {
 	MemoryBytes int64 // see MachineMemory; 0: unknown
 	// MemoryFull reports whether the heap is too full for more state. The loops call it often. Nil: it never is.
 	MemoryFull func() bool
+	// MemoryHeld is what MemoryFull judges by: the bytes of the live heap and the stacks. Nil: that is unknown.
+	MemoryHeld func() int64
 
 	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
 	FS             aof.FS
@@ -76,6 +78,9 @@ func (o *Options) setDefaults() {
 	o.Peers = cmp.Or[Network](o.Peers, tcp{})
 	if o.MemoryFull == nil {
 		o.MemoryFull = func() bool { return false }
+	}
+	if o.MemoryHeld == nil {
+		o.MemoryHeld = func() int64 { return 0 }
 	}
 }
 
@@ -155,6 +160,7 @@ func (s *Server) brokerOptions() broker.Options {
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(),
+		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory,
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,

@@ -23,10 +23,7 @@ const (
 // is for operators alone.
 func (s *Server) problems(l *health.List, details bool) {
 	if s.o.MemoryFull() {
-		l.Add(health.Problem{
-			Kind: health.MemoryFull, Reason: "its memory is full, so new keys, topics and delayed jobs are refused",
-			Advice: "delete keys, topics or jobs, or give the server more memory (--memory-limit)",
-		})
+		l.Add(s.memoryUse().problem())
 	}
 	if cl := s.store.cluster; cl != nil && cl.DiskHung() > 0 { // its commits need not wait, if the others have them
 		l.Add(health.Problem{

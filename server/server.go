@@ -97,6 +97,7 @@ func Open(o Options) (*Server, error) {
 	}
 	s.secrets.warnOfExpiry()
 	s.warnOfMemory()
+	s.warnOfRunners()
 	if place != nil && !s.store.startArchiving(place, s.broker, s.Abort) {
 		return nil, errors.Join(s.listener.Shutdown(context.Background()), s.store.close())
 	}

@@ -25,8 +25,9 @@ const (
 	heapBaseBytes  = 4 << 20   // what Go applies the percentage to, if less is live
 	heapPercentMin = 25        // of the live heap, all the same
 
-	// The heap is full when so many sixteenths of its limit are live. The rest is for garbage and for checkpoints,
-	// which copy the state. It stops being full somewhat lower, so that it does not alternate with every collection.
+	// The heap is full when so many sixteenths of its limit are held, by live objects or by stacks. The rest is for
+	// garbage, for the runtime's own tables, and for checkpoints, which copy the state. It stops being full somewhat
+	// lower, so that it does not alternate with every collection.
 	heapFullFrom  = 9
 	heapFullUntil = 8
 
@@ -37,11 +38,12 @@ const (
 
 // heap follows the live heap from one collection to the next.
 type heap struct {
-	limit   uint64      // bytes
-	spare   uint64      // bytes of garbage
-	room    uint64      // bytes of garbage at least
-	percent int         // at most, beyond that room
-	full    atomic.Bool // written by watch, read by the loops
+	limit   uint64       // bytes
+	spare   uint64       // bytes of garbage
+	room    uint64       // bytes of garbage at least
+	percent int          // at most, beyond that room
+	full    atomic.Bool  // written by watch, read by the loops
+	held    atomic.Int64 // bytes, as of the last collection; as full
 }
 
 // start sets the collector's limits, and watches the heap for as long as the process lives.
@@ -57,7 +59,6 @@ func (h *heap) start(c *config.Config, logger *slog.Logger) {
 }
 
 func (h *heap) watch(logger *slog.Logger) {
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	inForce, rest := h.percentFor(0), time.Duration(0)
 	for {
 		var due <-chan time.Time
@@ -71,21 +72,37 @@ func (h *heap) watch(logger *slog.Logger) {
 			runtime.GC()
 			rest = heapFullPauseFactor * time.Since(began)
 		}
-		metrics.Read(sample)
-		live := sample[0].Value.Uint64()
+		live, held := measureHeap()
+		h.held.Store(int64(held))
 		want := h.percentFor(live)
 		if d := want - inForce; d > inForce/8 || -d > inForce/8 { // setting it stops the world for a moment
 			debug.SetGCPercent(want)
 			inForce = want
 		}
-		switch full := h.fullAt(live); {
+		switch full := h.fullAt(held); {
 		case h.full.Swap(full) == full:
 		case full:
-			logger.Warn("memory is full: writes that need more are refused", "live_bytes", live, "heap_limit", h.limit)
+			logger.Warn("memory is full: writes that need more are refused", "live_bytes", live,
+				"stack_bytes", held-live, "heap_limit", h.limit)
 		default:
 			logger.Info("memory is available again", "live_bytes", live)
 		}
 	}
+}
+
+// measureHeap returns the live heap, and that with the stacks. Go counts them against its limit too, so with many
+// goroutines it would collect without end long before the live heap looked large.
+func measureHeap() (live, held uint64) {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/stacks:bytes"},
+		{Name: "/memory/classes/os-stacks:bytes"},
+	}
+	metrics.Read(samples)
+	for _, s := range samples {
+		held += s.Value.Uint64()
+	}
+	return samples[0].Value.Uint64(), held
 }
 
 // nextCollection returns a channel that is closed after the collector has run.
@@ -102,10 +119,10 @@ func (h *heap) percentFor(live uint64) int {
 	return max(percent, int(h.room*100/max(live, heapBaseBytes)))
 }
 
-// fullAt reports whether a live heap of so many bytes is full.
-func (h *heap) fullAt(live uint64) bool {
+// fullAt reports whether the heap is full while so many bytes are held.
+func (h *heap) fullAt(held uint64) bool {
 	if h.full.Load() {
-		return live > h.limit/16*heapFullUntil
+		return held > h.limit/16*heapFullUntil
 	}
-	return live > h.limit/16*heapFullFrom
+	return held > h.limit/16*heapFullFrom
 }

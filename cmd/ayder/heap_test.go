@@ -1,6 +1,10 @@
 package main
 
-import "testing"
+import (
+	"runtime"
+	"sync"
+	"testing"
+)
 
 func TestHeapPercent(t *testing.T) {
 	for live, want := range map[uint64]int{
@@ -21,6 +25,21 @@ func TestASmallHeapGetsItsRoom(t *testing.T) {
 		if got := h.percentFor(live); got != want {
 			t.Errorf("%d bytes live: %d percent, want %d", live, got, want)
 		}
+	}
+}
+
+func TestStacksCountAsHeld(t *testing.T) {
+	const goroutines, stackBytesLeast = 8000, 2 << 10
+	var ended sync.WaitGroup
+	defer ended.Wait()
+	end := make(chan struct{})
+	defer close(end)
+	for range goroutines {
+		ended.Go(func() { <-end })
+	}
+	runtime.GC()
+	if live, held := measureHeap(); held < live+goroutines*stackBytesLeast {
+		t.Errorf("%d bytes are held, and %d live", held, live)
 	}
 }
 

@@ -50,7 +50,7 @@ func (p *process) run(c config.Config) error {
 	s, err := server.Open(server.Options{
 		Config: c, Logger: p.log.logger, Version: version, Revision: commit(),
 		Fatal: p.fatal, Restart: p.restart, BeforeReplay: p.tuneRuntime,
-		MemoryBytes: server.MachineMemory(), MemoryFull: p.heap.full.Load,
+		MemoryBytes: server.MachineMemory(), MemoryFull: p.heap.full.Load, MemoryHeld: p.heap.held.Load,
 	})
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The memory of {{ $labels.instance }} is full"
-          description: New keys, topics and delayed jobs get 507. Delete some, or give the server more memory.
+          description: New keys, topics and delayed jobs get 507. Run ayder doctor to see what holds the memory.
 
       - alert: AyderSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ayder_commit_sync_duration_seconds_bucket[1m]))) > 0.1

@@ -352,7 +352,7 @@ tests:
           - exp_labels: {severity: warning, instance: small}
             exp_annotations:
               summary: The memory of small is full
-              description: New keys, topics and delayed jobs get 507. Delete some, or give the server more memory.
+              description: New keys, topics and delayed jobs get 507. Run ayder doctor to see what holds the memory.
 
   - name: one cluster's leader does not hide that another has none
     interval: 1m

@@ -304,6 +304,8 @@ var families = []family{
 		func(s *Sample) float64 { return float64(s.MemoryBudget) }),
 	gauge("memory_full", "Whether writes that need more memory are refused (1) or not (0).",
 		func(s *Sample) float64 { return flag(s.MemoryFull) }),
+	labelled("memory_held_bytes", "Estimate of what each kind of thing holds of the memory that can become full.",
+		collectMemoryHeld, "kind"),
 	gauge("sessions", "Sessions whose last calls are remembered; a client has one for each call at a time.",
 		func(s *Sample) float64 { return float64(s.Sessions) }),
 	counter("sessions_evicted_total", "Sessions forgotten for lack of memory; their retries are refused as uncertain.",
@@ -464,6 +466,12 @@ func collectDisk(read func(*Log) uint64) func(*Sample, *series) {
 func collectCertificates(s *Sample, out *series) {
 	for _, c := range s.Certificates {
 		out.add(prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
+	}
+}
+
+func collectMemoryHeld(s *Sample, out *series) {
+	for kind, bytes := range s.MemoryHeld {
+		out.add(prometheus.GaugeValue, float64(bytes), kind)
 	}
 }
 

@@ -43,6 +43,8 @@ type Sample struct {
 	MemoryBudget int64 // bytes; 0: unknown
 	MemoryFull   bool  // writes that need more are refused
 
+	MemoryHeld map[string]int64 // estimated bytes by kind
+
 	Sessions, SessionsEvicted int64 // of clients
 
 	JobBytes, JobBytesMax int64 // memory that the jobs of queue groups count for, and its limit

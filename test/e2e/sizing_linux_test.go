@@ -2,7 +2,10 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -20,13 +23,53 @@ type sized struct {
 	c *testkit.Client
 }
 
-// liveBytes scrapes the metrics until their garbage has caused collections, and returns the heap after the last one.
-func (z sized) liveBytes() int {
+// heldBytes scrapes the metrics until their garbage has caused collections, and returns the heap after the last one,
+// with the stacks.
+func (z sized) heldBytes() int {
 	const cycles = "go_gc_duration_seconds_count"
 	for until := gaugeOf(z.t, z.s.Addr, cycles) + 3; gaugeOf(z.t, z.s.Addr, cycles) < until; {
 		z.c.MustDo(z.t, "POST", "/broker/query", `{"source":{"topic":"ballast"},"filter":[]}`)
 	}
-	return gaugeOf(z.t, z.s.Addr, "go_memstats_next_gc_bytes") * 10 / 11
+	return gaugeOf(z.t, z.s.Addr, "go_memstats_next_gc_bytes")*10/11 +
+		gaugeOf(z.t, z.s.Addr, "go_memstats_stack_inuse_bytes")
+}
+
+// estimatedBytes is what the server attributes to any kind but "other".
+func (z sized) estimatedBytes() (sum int) {
+	series := regexp.MustCompile(`(?m)^ayder_memory_held_bytes\{kind="(\w+)"\} (.*)`)
+	for _, found := range series.FindAllSubmatch(z.c.MustDo(z.t, "GET", "/metrics?totals=1", "").Body, -1) {
+		value, err := strconv.ParseFloat(string(found[2]), 64)
+		testkit.Must(z.t, err)
+		if string(found[1]) != "other" {
+			sum += int(value)
+		}
+	}
+	return sum
+}
+
+// endpoints has n push endpoints deliver one job each.
+func (z sized) endpoints(n int) {
+	z.topics(n, 1)
+	z.each(n, "PUT", "/broker/queues/topic-%d/g/push", `{"remote":"hook"}`)
+	z.each(n, "POST", "/broker/topics/topic-%d/produce", "1")
+	testkit.Eventually(z.t, "all have delivered", func() bool {
+		return gaugeOf(z.t, z.s.Addr, `ayder_push_requests_total\{result="delivered"\}`) >= n
+	})
+}
+
+// links has n links copy one message each to the centre.
+func (z sized) links(n int, centre *proc.Server) {
+	z.topics(n, 1)
+	z.each(n, "POST", "/broker/topics/topic-%d/produce", "1")
+	there := sized{z.t, centre, centre.Connect(z.t)}
+	there.topics(n, 1)
+	for i := range n {
+		z.c.MustDo(z.t, "PUT", fmt.Sprint("/broker/links/l", i),
+			fmt.Sprintf(`{"remote":"centre","push":"topic-%d","into":"topic-%[1]d"}`, i))
+	}
+	testkit.Eventually(z.t, "all have copied", func() bool {
+		return gaugeOf(z.t, centre.Addr, "ayder_messages_appended_total") >= n
+	})
 }
 
 // each sends n numbered requests over several connections.
@@ -79,14 +122,20 @@ func (z sized) segments(n, partitions int) {
 	}
 }
 
-// TestSizingTable measures the manual's table of what takes memory. Each row is the growth of the live heap, divided by
-// the number of things that were made.
+// TestSizingTable measures the manual's table of what takes memory. Each row is the growth of the live heap and the
+// stacks, divided by the number of things that were made. The server's own estimate must be near that too.
 func TestSizingTable(t *testing.T) {
 	testkit.LongOnly(t)
 	proc.NotEmulated(t, "too slow")
 	manual, err := os.ReadFile("../../docs/guide/operations.md")
 	testkit.Must(t, err)
 	commit := `{"topic":"t","group":"group-%d","partition":0,"offset":0}`
+	centre := proc.Run(t, proc.Options{})
+	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer hook.Close()
+	token := filepath.Join(t.TempDir(), "token")
+	testkit.Must(t, os.WriteFile(token, []byte("dev"), 0o600))
+	remotes := testkit.MustPushFlags(t, "hook "+hook.URL+"\ncentre http://"+centre.Addr+" token-file="+token)
 	for _, row := range []struct {
 		name string
 		n    int
@@ -110,20 +159,26 @@ func TestSizingTable(t *testing.T) {
 			z.c.MustDo(t, "POST", "/broker/topics", `{"name":"out","partitions":1}`)
 			z.each(n, "POST", "/broker/pipelines", `{"name":"p%d","into":"out","query":{"source":{"topic":"t"}}}`)
 		}},
+		{"Push endpoint", 1000, sized.endpoints},
+		{"Link", 1000, func(z sized, n int) { z.links(n, centre) }},
 		{"Idle connection", 3000, func(z sized, n int) { z.connections(n, "/health", "") }},
 		{"Event stream", 3000, func(z sized, n int) {
 			z.connections(n, "/broker/consume/t/g/0", "Accept: text/event-stream\r\n")
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			s := proc.Run(t, proc.Options{Args: []string{"--gc-percent=10", "--loops=1", "--memory-limit=2GiB"}})
+			args := append([]string{"--gc-percent=10", "--loops=1", "--memory-limit=2GiB"}, remotes...)
+			s := proc.Run(t, proc.Options{Args: args})
 			z := sized{t, s, s.Connect(t)}
 			z.c.MustDo(t, "POST", "/broker/topics", `{"name":"t","partitions":1}`)
 			z.each(1000, "POST", "/broker/topics/ballast/produce", `{"a":"`+strings.Repeat("x", 1000)+`"}`)
-			before := z.liveBytes()
+			before, estimatedBefore := z.heldBytes(), z.estimatedBytes()
 			row.make(z, row.n)
-			got := (z.liveBytes() - before) / row.n
-			t.Logf("%d bytes each", got)
+			got, estimated := (z.heldBytes()-before)/row.n, (z.estimatedBytes()-estimatedBefore)/row.n
+			t.Logf("%d bytes each, estimated %d", got, estimated)
+			if !strings.Contains(row.name, "segment") && (estimated > got*2 || estimated < got/2) {
+				t.Error("the server's estimate is far off")
+			}
 			said := regexp.MustCompile(`(?m)^\| ` + row.name + ` \| ([\d,]+) `).FindSubmatch(manual)
 			if said == nil {
 				t.Fatal("the manual has no such row")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -63,6 +64,68 @@ func TestFullMemoryRefusesOnlyWhatNeedsMore(t *testing.T) {
 	}
 	s.SetMemoryFull(true)
 	c.MustDo(t, "DELETE", "/broker/topics/new", "")
+}
+
+func TestFullMemoryNamesWhatHoldsIt(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"wide","partitions":1000}`)
+	s.SetMemoryFull(true)
+	want := []string{"0.1 MiB for topics and partitions", "delete topics, and give new ones fewer partitions"}
+	refusal, err := c.Do("PUT", "/kv/ns/new", []byte("1"))
+	if !isMemoryFull(refusal, err) {
+		t.Fatal(&refusal, err)
+	}
+	for _, said := range []string{string(refusal.Body), string(c.MustDo(t, "GET", "/admin/problems", "").Body)} {
+		if !strings.Contains(said, want[0]) || !strings.Contains(said, want[1]) || strings.Contains(said, "schemas") {
+			t.Error(said)
+		}
+	}
+	clitest.AwaitStatus(t, s.Addr, 1, want...)
+	const series = `ayder_memory_held_bytes{kind="topics"} 1`
+	if r := c.MustDo(t, "GET", "/metrics?totals=1", ""); !bytes.Contains(r.Body, []byte(series)) {
+		t.Errorf("no %s in\n%s", series, r.Body)
+	}
+}
+
+func TestTheLimitOnRunnersFollowsTheBudget(t *testing.T) {
+	t.Parallel()
+	const schedule, fit = `{"cron":"@daily","topic":"jobs"}`, 279
+	r := startPush(t, nil, "--memory-limit=128MiB")
+	var raw []byte
+	for i := range fit {
+		raw = r.c.AppendRequest(raw, "PUT", fmt.Sprint("/broker/schedules/s", i), []byte(schedule))
+	}
+	testkit.Must(t, r.c.Send(raw))
+	for range fit {
+		testkit.Must(t, testkit.Succeeded(r.c.Receive("PUT")))
+	}
+	r.do("PUT", pushEndpoint, `{"remote":"r"}`)
+
+	testkit.Must(t, r.Stop())
+	r.Args = append(r.Args, "--memory-limit=32MiB")
+	r.Start()
+	r.c = r.Connect(t)
+	if !strings.Contains(r.Log(), "more runners than the memory budget allows") {
+		t.Error("the log does not say that the runners do not fit")
+	}
+	r.produce(1, "1")
+	r.next()
+	r.do("PUT", pushEndpoint, `{"concurrency":2}`)
+	r.do("DELETE", "/broker/schedules/s0", "")
+	for target, body := range map[string]string{
+		"/broker/schedules/s0": schedule, pushGroup + "2/push": `{"remote":"r"}`,
+	} {
+		refusal, err := r.c.Do("PUT", target, []byte(body))
+		if err != nil || refusal.ErrorCode() != "limit_reached" ||
+			!bytes.Contains(refusal.Body, fmt.Append(nil, "memory for ", fit, " runners")) {
+			t.Error(&refusal, err)
+		}
+	}
+	r.await(pushGroup+"2", "unknown_queue")
+	r.do("DELETE", "/broker/schedules/s1", "")
+	r.do("PUT", "/broker/schedules/s0", schedule)
 }
 
 // A deleted key takes as much memory as a live one, so deleting would not help while its name is kept.
@@ -140,6 +203,9 @@ func TestLeaderSparesFollowerWhoseMemoryIsFull(t *testing.T) {
 	c.MustDo("POST", "/broker/topics", `{"name":"plain"}`)
 	c.Machine(follower).SetMemoryFull(true)
 	testkit.Eventually(t, "new keys are refused", func() bool { return isMemoryFull(put()) })
+	if r, _ := put(); !bytes.Contains(r.Body, []byte("A follower's memory is full, with about ")) {
+		t.Error(&r)
+	}
 	c.MustDo("POST", "/broker/topics/plain/produce", "1")
 	c.Crash(follower)
 	testkit.Eventually(t, "a node that is gone has no say", func() bool { return testkit.Succeeded(put()) == nil })

@@ -15,7 +15,7 @@ var allowedFolders = slices.Concat(
 	// Our image, our virtual machine and our file systems in memory have these.
 	strings.Fields("ayder copies data image log modules"),
 	// These begin the names of Go's runtime metrics, and the paths and URLs of other programs.
-	strings.Fields("cpu gc associations buckets docker draft minio node_modules"),
+	strings.Fields("cpu gc memory associations buckets docker draft minio node_modules"),
 	// Examples and tests make these up.
 	strings.Fields("chat cmd fresh go hooks in internal membership mycontext no none nor"),
 	strings.Fields("pages proxy python tools typescript"),

@@ -64,6 +64,7 @@ func TestOverviewShowsTheBackup(t *testing.T) {
 	s := proc.Run(t, proc.Options{Args: []string{"--backup-to", dest, "--backup-every", "100ms"}})
 	p.open(s.Addr, "dev", "")
 	p.sees("s old.")
+	p.sees("memory is held by: ")
 	p.sees("single: the backup is failing: ")
 	p.sees("not-mounted")
 	p.mustBeClean()

@@ -7,6 +7,7 @@ type Builder struct {
 	level  []branch // the leaves so far
 	last   []byte   // the last key of the leaf before
 	opened []byte   // the first key of the one that is being filled
+	bytes  int      // of the leaves so far
 }
 
 // Add appends a key above all that came before.
@@ -31,6 +32,7 @@ func (b *Builder) close() {
 	}
 	b.last = append(b.last[:0], b.leaf.at(len(b.leaf.items)-1)...)
 	n := b.leaf.leaf(0, KeyBytesMax)
+	b.bytes += n.leafSize()
 	b.level = append(b.level, branch{sep: sep, node: n, mins: n.mins})
 }
 
@@ -43,7 +45,7 @@ func (b *Builder) Tree() Tree {
 	for len(b.level) > 1 {
 		b.buildParents()
 	}
-	return Tree{root: b.level[0].node}
+	return Tree{root: b.level[0].node, bytes: b.bytes}
 }
 
 // buildParents makes the parents of the level's nodes. Each gets its share of them, so that none has one child alone.

@@ -24,6 +24,9 @@ const (
 	itemsStep    = 8
 	keysStep     = 64 // bytes, at least
 	childrenStep = 8
+
+	leafBytes = 350 // a leaf's node, its branch and its free slots
+	itemBytes = 34  // with what the allocator rounds up
 )
 
 // The keys of two leaves, and one more key, are counted in 16 bits.
@@ -49,6 +52,7 @@ const _ uint = 1<<16 - 1 - 2*leafBytesMax - KeyBytesMax
 type Tree struct {
 	root  *node  // nil: empty
 	epoch uint64 // nodes with another one belong to a snapshot, too
+	bytes int    // of all leaves
 
 	writers [2]leafWriter // scratch
 }
@@ -134,6 +138,17 @@ func (t *Tree) NextDue() uint64 {
 	return min(t.root.mins.due, t.root.mins.date)
 }
 
+// Bytes estimates the memory of the tree, without what only its snapshots keep.
+func (t *Tree) Bytes() int { return t.bytes }
+
+// leafSize is a leaf's part of Tree.Bytes. The common prefix counts twice, because the leaf's separator has it too.
+func (n *node) leafSize() int {
+	if len(n.items) == 0 {
+		return 0
+	}
+	return leafBytes + len(n.items)*itemBytes + len(n.keys) + int(n.common)
+}
+
 // Epoch returns the number of snapshots taken so far.
 func (t *Tree) Epoch() uint64 { return t.epoch }
 
@@ -177,11 +192,14 @@ func (t *Tree) own(n *node) *node {
 // insert puts the item below n, which the tree owns. It returns what n was split into besides itself, nil mostly.
 func (t *Tree) insert(n *node, key []byte, it, before *Item) (right *node, sep string) {
 	if n.children == nil {
+		t.bytes -= n.leafSize()
 		t.fill(n, key, it, before)
-		if len(n.items) <= leafItemsMax && len(n.keys) <= leafBytesMax {
-			return nil, ""
+		if len(n.items) > leafItemsMax || len(n.keys) > leafBytesMax {
+			right, sep = t.splitLeaf(n)
+			t.bytes += right.leafSize()
 		}
-		return t.splitLeaf(n)
+		t.bytes += n.leafSize()
+		return right, sep
 	}
 	i := n.childOf(key)
 	child := t.own(n.children[i].node)
@@ -319,7 +337,9 @@ func (n *node) empty() bool { return len(n.items) == 0 && len(n.children) == 0 }
 // cut removes the key below n, which the tree owns.
 func (t *Tree) cut(n *node, key []byte) {
 	if n.children == nil {
+		t.bytes -= n.leafSize()
 		n.remove(key)
+		t.bytes += n.leafSize()
 		return
 	}
 	i := n.childOf(key)
@@ -352,6 +372,7 @@ func (t *Tree) join(n *node, i int) {
 	a.each(&w.key, func(key []byte, it *Item) bool { w.add(key, it); return true })
 	b.each(&w.key, func(key []byte, it *Item) bool { w.add(key, it); return true })
 	leaf := w.leaf(t.epoch, KeyBytesMax)
+	t.bytes += leaf.leafSize() - a.leafSize() - b.leafSize()
 	n.children[i].node, n.children[i].mins = leaf, leaf.mins
 	n.children = slices.Delete(n.children, i+1, i+2)
 }

@@ -46,6 +46,32 @@ func sameTree(t *testing.T, tree *Tree, want map[string]Item) {
 	checkMins(t, tree.root)
 }
 
+func sizeBelow(n *node) int {
+	if n == nil {
+		return 0
+	}
+	size := n.leafSize()
+	for _, b := range n.children {
+		size += sizeBelow(b.node)
+	}
+	return size
+}
+
+func TestTreeKeepsCountOfItsBytes(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	m := &treeModel{t: t, want: map[string]Item{}}
+	for _, removes := range []int{20, 90} {
+		for n := range uint64(2000) {
+			m.step(rng, n, removes)
+		}
+		for _, tree := range []*Tree{&m.tree, rebuilt(&m.tree)} {
+			if got, want := tree.Bytes(), sizeBelow(tree.root); got != want {
+				t.Errorf("%d bytes, want %d", got, want)
+			}
+		}
+	}
+}
+
 func checkMins(t *testing.T, n *node) minimums {
 	t.Helper()
 	m := minimums{Never, Never, Never}

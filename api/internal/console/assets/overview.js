@@ -24,7 +24,7 @@ export async function show({ main, signal }) {
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
-  main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { 'aria-label': 'Activity' }, activity.node, activity.backup),
+  main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { 'aria-label': 'Activity' }, activity.node, activity.memory, activity.backup),
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
   showClusters(main.lastChild, signal);
   poll(signal, notice, async () => {
@@ -42,6 +42,7 @@ export async function show({ main, signal }) {
 class Activity {
   constructor() {
     this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
+    this.memory = h('p', { hidden: true });
     this.backup = h('p', { hidden: true });
     this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Disk usage' }));
     this.tiles.disk.node.classList.add('tall');
@@ -71,6 +72,8 @@ class Activity {
     moving('requests', grown('requests'), `${count(now.connections)} connections to this node`);
     const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`];
     this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', notes.filter(Boolean).join(' · '));
+    this.memory.hidden = !now.held.length;
+    this.memory.textContent = `Most of this node's memory is held by: ${now.held.map(([kind, size]) => `${kind} ${bytes(size)}`).join(', ')}.`;
     this.backup.hidden = !now.backupEvery;
     this.backup.textContent = `The backup is ${count(Math.round(now.backupAge))} s old.`;
     this.meter.hidden = !now.diskSize;
@@ -85,7 +88,9 @@ function read(metrics) {
     for (const [, value] of metrics.matchAll(new RegExp(`^${name}(?:\\{.*\\})? (\\S+)$`, 'gm'))) total += Number(value);
     return total;
   };
+  const held = [...metrics.matchAll(/^ayder_memory_held_bytes\{kind="(\w+)"\} (\S+)$/gm)].map(([, kind, size]) => [kind.replaceAll('_', ' '), Number(size)]);
   return {
+    held: held.filter(([, size]) => size > 0).sort((a, b) => b[1] - a[1]).slice(0, 3),
     messages: sum('ayder_messages_appended_total'), bytes: sum('ayder_appended_bytes_total'), requests: sum('ayder_http_requests_total'),
     connections: sum('ayder_http_connections'), diskFree: sum('ayder_disk_free_bytes'), diskSize: sum('ayder_disk_size_bytes'),
     backupEvery: sum('ayder_backup_interval_seconds'), backupAge: sum('ayder_backup_age_seconds'),

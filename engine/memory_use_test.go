@@ -1,0 +1,142 @@
+package engine
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+func liveHeap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+// The heap is measured around a recovery, which makes the state and keeps nothing else. An estimate may be higher,
+// because it includes what a leader adds.
+func TestEstimatesAreNearTheHeap(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	long := strings.Repeat("x", 500)
+	stream := func(w *world, path string) {
+		shard, b := w.streamShard()
+		write := &StreamWrite{Path: []byte(path), Data: pathS, ContentType: "a/b", NowMs: w.now}
+		if shard.Streams().Pending(write.Path) == nil {
+			shard.Streams().Create(b, &StreamSpec{ContentType: "a/b"}, write)
+		} else {
+			shard.Streams().Append(b, write)
+		}
+	}
+	for _, row := range []struct {
+		name     string
+		n        int
+		estimate func(*Engine) int64
+		add      func(w *world, name string, i int)
+	}{
+		{"topics", 3000, (*Engine).TopicBytes, func(w *world, name string, _ int) {
+			createTopic(TopicSpec{Name: name, Partitions: 1})(w)
+		}},
+		{"partitions", 50, (*Engine).TopicBytes, func(w *world, name string, _ int) { w.topic(name, 100) }},
+		{"indexes", 1500, (*Engine).TopicBytes, func(w *world, _ string, i int) {
+			if i%100 == 0 {
+				w.topic(fmt.Sprint("t", i/100), 1)
+			}
+			w.later(indexTimeMinMs)
+			w.produce(w.e.TopicByID(uint32(2+i/100)).Partition(0), "v", "")
+			w.commit()
+		}},
+		{"keys", 10_000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", name, "v", KVOptions{})
+		}},
+		{"long keys", 1000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", name+long, "v", KVOptions{})
+		}},
+		{"keys of one prefix", 5000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", long+name, "v", KVOptions{})
+		}},
+		{"streams", 3000, (*Engine).StreamBytes, func(w *world, name string, _ int) { stream(w, name) }},
+		{"appends", 30_000, (*Engine).StreamBytes, func(w *world, _ string, _ int) { stream(w, "s") }},
+		{"offsets", 5000, (*Engine).GroupBytes, func(w *world, name string, _ int) {
+			w.commitOffset(partitionT(w.e), name, 0)
+		}},
+		{"members", 1000, (*Engine).GroupBytes, func(w *world, name string, _ int) { w.join(name, "m", "t") }},
+		{"Kafka's members", 1000, (*Engine).GroupBytes, func(w *world, name string, _ int) {
+			m := &KafkaMember{ID: name, Topics: []string{"t"}, Protocols: []KafkaProtocol{{"range", pathS}}}
+			(&KafkaChange{KafkaGroup: KafkaGroup{KafkaHead{Name: name}, []*KafkaMember{m}}}).Write(w.opener())
+		}},
+		{"producers", 2000, (*Engine).ProducerBytes, func(w *world, _ string, i int) {
+			w.sequenced(partitionT(w.e), Sequence{Producer: uint64(i), Count: 1})
+		}},
+		{"schemas", 1000, (*Engine).SchemaBytes, func(w *world, name string, _ int) {
+			w.register(Schema{Type: schemaAvro, Text: name + long})
+		}},
+	} {
+		w := newWorld(t, Config{})
+		w.topic("t", 1)
+		measure := func(checkpoint []byte, after int) (heap, estimate int64) {
+			before := liveHeap()
+			e := w.recovered(Config{}, checkpoint, after)
+			heap = liveHeap() - before
+			runtime.KeepAlive(checkpoint)
+			return heap, row.estimate(e)
+		}
+		emptyHeap, emptyEstimate := measure(nil, 0)
+		for i := range row.n {
+			row.add(w, fmt.Sprint("name-", i), i)
+			if i%100 == 0 {
+				w.commit()
+			}
+		}
+		w.commit()
+		for after, checkpoint := range map[int][]byte{0: nil, len(w.frames): w.checkpoint()} {
+			heap, estimate := measure(checkpoint, after)
+			heap, estimate = heap-emptyHeap, estimate-emptyEstimate
+			t.Logf("%s after frame %d: %d bytes, estimated %d", row.name, after, heap, estimate)
+			if estimate < heap*2/3 || estimate > heap*5/3 {
+				t.Errorf("the estimate of %s is far off", row.name)
+			}
+		}
+		runtime.KeepAlive(w)
+	}
+}
+
+func TestEstimatesFallWithWhatIsDeleted(t *testing.T) {
+	w := newWorld(t, Config{Shards: 2})
+	w.topic("t", 1)
+	w.grow("t", 2)
+	for i := range uint32(2) {
+		p := w.e.Topic([]byte("t")).Partition(i)
+		w.commitOffset(p, "g", 0)
+		w.sequenced(p, Sequence{Producer: 1, Count: 1})
+	}
+	shard, b := w.streamShard()
+	shard.Streams().Create(b, &StreamSpec{}, &StreamWrite{Path: pathS, Data: pathS, NowMs: w.now})
+	w.join("g", "m", "t")
+	all := func() [4]int64 {
+		return [4]int64{w.e.TopicBytes(), w.e.GroupBytes(), w.e.ProducerBytes(), w.e.StreamBytes()}
+	}
+	before := all()
+	if min(before[0], before[1], before[2], before[3]) <= 0 {
+		t.Fatal(before)
+	}
+	p := partitionT(w.e)
+	w.commitOffset(p, "never applied", 0)
+	p.owner.offsets.rollback()
+	w.open[p.Shard()] = w.newBatch()
+	if all() != before {
+		t.Errorf("%v after a rollback, want %v", all(), before)
+	}
+	w.leave("g", "m")
+	w.drop("t")
+	shard, b = w.streamShard()
+	testkit.Must(t, shard.Streams().Delete(b, pathS, w.now))
+	w.commit()
+	if all() != [4]int64{} {
+		t.Error(all())
+	}
+}
