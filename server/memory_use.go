@@ -32,6 +32,10 @@ var memoryKinds = []memoryKind{
 		bytes:  func(s *Server) int64 { return s.store.engine.IdempotencyKeyBytes() },
 	},
 	{
+		label: "sessions", noun: "clients' sessions", advice: "have programs keep a client instead of making new ones",
+		bytes: func(s *Server) int64 { return s.store.engine.Sessions().Bytes },
+	},
+	{
 		label: "topics", noun: "topics and partitions", advice: "delete topics, and give new ones fewer partitions",
 		bytes: func(s *Server) int64 { return s.store.engine.TopicBytes() },
 	},
