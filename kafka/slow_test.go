@@ -34,6 +34,11 @@ func TestAnswerMadeAheadIsTimedByItsRequest(t *testing.T) {
 		p.fetchOn(req)
 	}
 	s.wantArrivals(t, "Kafka Fetch", from)
+	var h slow.History
+	testkit.Must(t, s.Connect(t).Call("GET", "/admin/history", nil, &h))
+	if h.Total.Reads.Count < 8 || h.Total.Writes.Count == 0 || h.Total.Disk.Count == 0 {
+		t.Errorf("the history has %+v", h.Total)
+	}
 }
 
 func TestRequestAfterABareTokenHasItsOwnArrival(t *testing.T) {

@@ -223,8 +223,8 @@ func (h *history) withWorst(list []entry, e *entry) []entry {
 		age := step - h.stepAt(w.Done)
 		return age > minutesKept*stepsPerMinute || (age >= 0 && w.life().length() <= tookNs)
 	})
-	if len(list) == worstKept { // The one goes that is most like its successor, which then stands for it.
-		ratio := func(i int) float64 { return float64(list[i].life().length()) / float64(list[i+1].life().length()) }
+	if len(list) == worstKept { // The one goes whose neighbours are most alike, and its successor stands for it.
+		ratio := func(i int) float64 { return float64(list[i-1].life().length()) / float64(list[i+1].life().length()) }
 		drop := 1
 		for i := 2; i < len(list)-1; i++ {
 			if ratio(i) < ratio(drop) {

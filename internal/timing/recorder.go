@@ -8,6 +8,7 @@ import (
 // where the histogram rounds.
 type cell struct {
 	histogram *hdrhistogram.Histogram
+	zeros     int64 // values of 0 that the histogram does not have yet; most requests spend no time in the queue
 	sumNs     int64
 	longestNs int64
 }
@@ -35,7 +36,11 @@ func (r *Recorder) Record(route int, stage Stage, ns int64) {
 	if c.histogram == nil {
 		c.histogram = newHistogram()
 	}
-	ns = min(max(ns, 0), valueNsMax)
+	if ns <= 0 {
+		c.zeros++
+		return
+	}
+	ns = min(ns, valueNsMax)
 	if err := c.histogram.RecordValue(ns); err != nil {
 		panic("bug: a clamped value is out of the histogram's range: " + err.Error())
 	}
@@ -60,7 +65,12 @@ func (r *Recorder) Reset() {
 func (r *Recorder) Snapshot() *Snapshot {
 	s := &Snapshot{cells: make([]cell, len(r.cells))}
 	for i := range r.cells {
-		s.cells[i].add(&r.cells[i])
+		c := &r.cells[i]
+		if c.zeros > 0 {
+			_ = c.histogram.RecordValues(0, c.zeros) // which is in range
+			c.zeros = 0
+		}
+		s.cells[i].add(c)
 	}
 	return s
 }

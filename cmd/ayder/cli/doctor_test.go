@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/internal/health"
+	"ayder/internal/slow"
 )
 
 func mustShow(t *testing.T, out string, code, wantCode int, parts ...string) {
@@ -93,6 +94,25 @@ func TestDoctorExplainsWithoutFailing(t *testing.T) {
 	if strings.Contains(out, "Garbage") {
 		t.Errorf("a cause of two hours ago is shown:\n%s", out)
 	}
+}
+
+func TestDoctorSaysWhichTimeItCovers(t *testing.T) {
+	all := stage(t)
+	all[0].routes["/admin/history"] = json.RawMessage(`{"now_ms":9000000,"started_ms":8700000,"since_ms":3600000,
+		"covers_ms":300000,"slow_after_us":10000,
+		"total":{"from_ms":8700000,"writes":{"count":900,"p50_us":700,"p99_us":1500,"max_us":3000000}},
+		"causes":[{"cause":"disk","count":7,"max_us":3000000,"last_ms":8940000,"advice":"Replace it.",
+		"worst":{"route":"POST /a","total_us":3000000}}]}`)
+	full := slow.Report{SlowAfterUs: 10_000, NowMs: 9e6}
+	for range olderSlowEntries {
+		full.Slow = append(full.Slow, slow.Entry{AtMs: full.NowMs - 240e3})
+	}
+	all[1].routes["/admin/slow"], all[1].routes["/admin/host"] = full, struct{}{}
+	out, code := run(t, all[0].URL, "doctor", "--timeout", "1m")
+	mustShow(t, out, code, 0, "writes     900; half took up to 700µs, 99% up to 1.5ms, and the slowest 3s",
+		"in the last 5m, since the node started\n    disk       7, the last 1m ago; the slowest took 3s (POST /a)",
+		"Replace it.", "in the last 4m, at most, because this version keeps only 512 entries",
+		"Could not see the host's recent past")
 }
 
 func TestDoctorHasNoReservationsAboutASoundNode(t *testing.T) {
