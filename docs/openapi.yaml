@@ -2613,7 +2613,7 @@ paths:
         400 `bad_cloudevent`, which names the attribute and its index in the batch, and nothing is stored.
 
         An event is routed by `partition`, or else `key`, or else its `partitionkey` attribute, or else its `source` and `id`.
-        Source and id are also its idempotency key: a repeat within the partition's window (by default an hour and a million keys)
+        Source and id are also its idempotency key: a repeat within the partition's window (by default an hour, if the keys fit `--idempotency-bytes`)
         returns the original offset, whichever batch it is in. `dedupe=0` turns that off, `idempotency_key` replaces it with one
         key for the whole request, and rocket topics do not deduplicate. In those three cases, a batch's keyless events stay
         together.
@@ -3008,7 +3008,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
+                            backup_upkeep, lagging, disk_low, memory_full, idempotency, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
                             group_loss, group_at_risk, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}

@@ -42,7 +42,8 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 		t.Fatal("it is still there")
 	}
 	for i := range 3 {
-		if s := w.e.Shard(i); s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
+		s := w.e.Shard(i)
+		if s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
 			w.come(w.frame(len(w.frames))) // every shard looks at its next frame
 			s.finish(&record.Frame{})
 			if s.keys.windows.Keys()+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {

@@ -39,6 +39,7 @@ func (n *Node) monitor() {
 		n.leaders.check(n)
 		disk.check(n)
 		full.check(n)
+		n.keyBudget.check(n)
 		stuck.check(n)
 		n.restartIfDeposed()
 		leaderless.check(n)

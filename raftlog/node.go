@@ -55,6 +55,7 @@ type Node struct {
 	clockSkew  clockSkew
 	timeouts   *timeouts
 	space      space
+	keyBudget  keyBudget
 	incoming   *incoming
 	outgoing   *outgoing
 

@@ -87,6 +87,10 @@ type Options struct {
 	// MemoryFull reports whether this node has no memory for more state, which its leader is told. It must not block.
 	// May be nil.
 	MemoryFull func() bool
+	// KeyBytes is this node's memory for idempotency keys. OnKeyBytes is told the smallest of all members, again and
+	// again. It must not block. May be nil.
+	KeyBytes   uint64
+	OnKeyBytes func(bytes uint64)
 
 	Logger *slog.Logger
 

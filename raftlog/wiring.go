@@ -35,6 +35,8 @@ func (n *Node) newWiring() *wiring {
 		Shortage:   n.reportShortage,
 		OnShortage: n.space.onShortage,
 		Offer:      n.heartbeatOffer, OnOffer: n.space.onOffer,
+		KeyBytes: o.KeyBytes, OnPeerKeyBytes: n.keyBudget.onPeer,
+		LeaderKeyBytes: n.keyBudget.smallest.Load, OnLeaderKeyBytes: n.keyBudget.smallest.Store,
 		Bulk:    n.withUnusedGroups(n.withLeaderTasks(n.withCleared(n.refilling.withExcerpts(n.outgoing.serveFile)))),
 		Relayed: n.serveRelay,
 		Entry:   n.contiguousEntry, IsApplied: func(index uint64) bool { return n.Applied() >= index },

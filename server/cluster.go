@@ -60,6 +60,8 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen, ReadersWait: b.ReadersWait,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
+		KeyBytes:      uint64(st.engine.Config().IdemBytesMax),
+		OnKeyBytes:    func(bytes uint64) { st.engine.LimitIdempotencyKeyBytes(int64(bytes)) },
 		CheckpointAt:  st.Checkpoint,
 		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
 		OfferFailed:  st.maintenance.OfferFailed,

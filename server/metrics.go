@@ -41,6 +41,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	sessions := s.store.engine.Sessions()
 	m.Sessions, m.SessionsEvicted = sessions.Count, sessions.Evicted
+	m.Idempotency = s.idempotencyMetrics()
 	m.Certificates = s.secrets.certificates()
 	if router := s.secrets.router; router != nil {
 		m.Routing = router.Metrics()

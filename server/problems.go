@@ -25,6 +25,7 @@ func (s *Server) problems(l *health.List, details bool) {
 	if s.o.MemoryFull() {
 		l.Add(s.memoryUse().problem())
 	}
+	s.idempotencyProblem(l)
 	if cl := s.store.cluster; cl != nil && cl.DiskHung() > 0 { // its commits need not wait, if the others have them
 		l.Add(health.Problem{
 			Kind:   health.Stalled,

@@ -119,6 +119,14 @@ groups:
           summary: "The memory of {{ $labels.instance }} is full"
           description: New keys, topics and delayed jobs get 507. Run ayder doctor to see what holds the memory.
 
+      - alert: AyderIdempotencyKeysDropped
+        expr: ayder_idempotency_reach_seconds < ayder_idempotency_window_seconds
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The idempotency keys of {{ $labels.instance }} reach back only {{ $value | humanizeDuration }}"
+          description: A later retry is stored twice. ayder doctor names the limit to raise.
+
       - alert: AyderSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ayder_commit_sync_duration_seconds_bucket[1m]))) > 0.1
         for: 5m

@@ -354,6 +354,22 @@ tests:
               summary: The memory of small is full
               description: New keys, topics and delayed jobs get 507. Run ayder doctor to see what holds the memory.
 
+  - name: idempotency keys that go early
+    interval: 1m
+    input_series:
+      - {series: 'ayder_idempotency_reach_seconds{instance="busy"}', values: '90x10'}
+      - {series: 'ayder_idempotency_window_seconds{instance="busy"}', values: '3600x10'}
+      - {series: 'ayder_idempotency_reach_seconds{instance="calm"}', values: '3600x10'}
+      - {series: 'ayder_idempotency_window_seconds{instance="calm"}', values: '3600x10'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderIdempotencyKeysDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: busy}
+            exp_annotations:
+              summary: The idempotency keys of busy reach back only 1m 30s
+              description: A later retry is stored twice. ayder doctor names the limit to raise.
+
   - name: one cluster's leader does not hide that another has none
     interval: 1m
     input_series:

@@ -30,6 +30,7 @@ const (
 	Lagging        Kind = "lagging"
 	DiskLow        Kind = "disk_low"
 	MemoryFull     Kind = "memory_full"
+	Idempotency    Kind = "idempotency"
 	Slow           Kind = "slow"
 	Certificate    Kind = "certificate"
 	Tokens         Kind = "tokens"
@@ -82,6 +83,7 @@ var Kinds = []KindInfo{
 	{Lagging, Warning, ScopeNodes, true},
 	{DiskLow, Warning, ScopeNodes, true},
 	{MemoryFull, Warning, ScopeOther, false},
+	{Idempotency, Warning, ScopeOther, false},
 	{Slow, Warning, ScopeOther, false},
 	{Certificate, Warning, ScopeOther, false},
 	{Tokens, Warning, ScopeOther, false},

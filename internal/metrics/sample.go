@@ -49,6 +49,8 @@ type Sample struct {
 
 	JobBytes, JobBytesMax int64 // memory that the jobs of queue groups count for, and its limit
 
+	Idempotency Idempotency
+
 	// GroupLagsTotal is how many of them there are, if that is more than GroupLags holds.
 	GroupLagsTotal int
 
@@ -232,4 +234,12 @@ type GroupLag struct {
 	Group, Topic string
 	Partition    uint32
 	Messages     uint64 // that it has not committed
+}
+
+// Idempotency is the figures of the idempotency keys of all partitions and atomic requests.
+type Idempotency struct {
+	Keys              int
+	Bytes, BytesMax   int64  // that they count for, and the limit in force
+	Dropped           uint64 // before they expired
+	ReachMs, WindowMs uint64 // the age below which all are remembered, and what it should be
 }

@@ -325,13 +325,10 @@ func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
 			testkit.Must(t, s.Stop()) // which makes a checkpoint
 			s = s.Again(t)
 			c = s.Connect(t)
-			for i := 0; i < n-step && h.undo != ""; i += step {
+			for i := 0; i < n-step; i += step {
 				if refused := pipelined(t, c, "DELETE", h.undo, "", i, i+step); refused != nil {
 					t.Fatal(refused)
 				}
-			}
-			if h.undo == "" {
-				c.MustDo(t, "DELETE", "/broker/topics/t", "")
 			}
 			testkit.Eventually(t, "there is room again", func() bool {
 				return gaugeOf(t, s.Addr, "ayder_memory_full") == 0 &&

@@ -44,7 +44,7 @@ func (s *testServer) has(window int, timeMs uint64) bool {
 	return has
 }
 
-const never = 1 << 40
+const never = 1 << 30
 
 func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
 	t.Parallel()
@@ -54,13 +54,14 @@ func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
 	}
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 2))
-		limits := Limits{WindowMs: uint64(200 + rng.IntN(2000)), WindowKeys: never, Bytes: int64(2000 + rng.IntN(60_000))}
+		limits := Limits{WindowMs: 200 + rng.Uint64N(2000), WindowKeys: never, Bytes: 2000 + rng.Int64N(60_000)}
 		s := newTestServer(limits, 1+rng.IntN(4), 1+rng.IntN(40))
 		var model []key
 		bytes := func() (sum int64) {
 			seen := make([]bool, len(s.owners))
 			for _, k := range model {
-				if sum += KeyBytes; !seen[k.window] {
+				sum += KeyBytes
+				if !seen[k.window] {
 					seen[k.window], sum = true, sum+WindowBytes
 				}
 			}
@@ -145,7 +146,8 @@ func TestLowerLimitIsReachedInSteps(t *testing.T) {
 	if keys := s.Stats(0).Keys; keys != 100 || !s.has(0, 902) {
 		t.Fatalf("%d keys in the end", keys)
 	}
-	if s.Lower(never); s.Stats(0).BytesMax != 1<<20 {
+	s.Lower(never)
+	if s.Stats(0).BytesMax != 1<<20 {
 		t.Fatal("the limit is above the server's own")
 	}
 }

@@ -68,6 +68,13 @@ type Options struct {
 	OnShortage func(id raft.ServerID, level uint64)
 	Offer      func() (bytes, saved int64, index uint64)
 	OnOffer    func(bytes, saved int64, index uint64)
+	// KeyBytes is this node's memory for idempotency keys. It goes with answers to heartbeats, after Shortage, to the
+	// leader's OnPeerKeyBytes. LeaderKeyBytes goes with heartbeats, after Offer, to the followers' OnLeaderKeyBytes.
+	// The same rules hold as for those.
+	KeyBytes         uint64
+	OnPeerKeyBytes   func(id raft.ServerID, bytes uint64)
+	LeaderKeyBytes   func() uint64
+	OnLeaderKeyBytes func(bytes uint64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
 	// ReadersWait reports whether anybody on this node waits for commits. Must not block. Nil: always.

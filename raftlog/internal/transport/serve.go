@@ -265,6 +265,9 @@ func (c *inbound) takeHeartbeat(a raft.AppendEntriesRequest, rest *codec.Reader)
 		index := readOptional(rest)
 		saved := readOptional(rest)
 		c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
+		if c.t.o.OnLeaderKeyBytes != nil {
+			c.t.o.OnLeaderKeyBytes(readOptional(rest))
+		}
 	}
 	c.t.commitKnown.Store(true)
 	if c.t.o.OnLeaderHeartbeat != nil {
@@ -452,6 +455,7 @@ func (c *inbound) answer(p pending) error {
 		c.out = binary.LittleEndian.AppendUint64(c.out, c.t.nowMs())
 		if c.t.o.Shortage != nil {
 			c.out = binary.LittleEndian.AppendUint64(c.out, c.t.o.Shortage())
+			c.out = binary.LittleEndian.AppendUint64(c.out, c.t.o.KeyBytes)
 		}
 	}
 	return c.wire.send(c.out, time.Now().Add(c.t.o.Timeout))

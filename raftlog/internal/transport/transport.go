@@ -239,6 +239,9 @@ func (t *Transport) appendEntries(
 					bytes, saved, index := t.o.Offer()
 					b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, uint64(bytes)), index)
 					b = binary.LittleEndian.AppendUint64(b, uint64(saved))
+					if t.o.LeaderKeyBytes != nil {
+						b = binary.LittleEndian.AppendUint64(b, t.o.LeaderKeyBytes())
+					}
 				}
 			}
 			return b
@@ -250,6 +253,9 @@ func (t *Transport) appendEntries(
 				t.o.OnPeerClock(id, f.Uint64())
 				if t.o.OnShortage != nil {
 					t.o.OnShortage(id, readOptional(f))
+					if t.o.OnPeerKeyBytes != nil {
+						t.o.OnPeerKeyBytes(id, readOptional(f))
+					}
 				}
 			}
 		},

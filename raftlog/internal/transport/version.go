@@ -15,7 +15,7 @@ const (
 	MinorQueues              // queue groups and delayed messages
 	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts; erasing
 	MinorReaders             // that no reader waits, in answers to AppendEntries
-	MinorHistory             // cursors, event ids and receipts that name their history
+	MinorHistory             // cursors, event ids and receipts that name their history; the keys' budget
 	minorEnd
 )
 

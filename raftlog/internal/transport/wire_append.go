@@ -20,7 +20,8 @@ import (
 // Raft builds heartbeats without a commit index, so we append the leader's, 8 bytes, from which a returning node learns
 // how far behind it is. The response ends with the follower's clock, 8 bytes of Unix milliseconds. After these come the
 // leader's offer (its log's size, its applied index, and what compression saves) and the follower's shortage of space,
-// 8 bytes each. Older versions omit these fields, and ignore them.
+// 8 bytes each. Both end with the memory for idempotency keys, 8 bytes. Older versions omit these fields, and ignore
+// them.
 //
 // The fields of raft's messages that the header's address replaced (Leader, Candidate) are not sent: raft reads them
 // only if that address is empty. appended at is nanoseconds since 1970, 0 for none.
