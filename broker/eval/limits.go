@@ -41,6 +41,8 @@ const (
 	pipeStepRows            = 4 * pipeStepMessages   // rows, likewise
 	pipeMessageRows         = 8 << 20                // bytes of rows that may come of one message
 	pipeArenaKept           = 4 << 20                // memory for rows that a pipeline at work keeps
+	pipeIdleBytes           = 4 << 10                // of messages and rows, whose buffers an idle pipeline may keep
+	pipeReleaseEvery        = 5 * time.Second        // at most, because new decoders compile their schemas again
 	pipeHeldBytes           = 8 << 20                // of messages at hand, shared among the partitions
 	pipeOpenBytesMin        = 16 << 20               // of open windows, however small the budget
 	pipePageBytesMin        = 16 << 10               // bytes of a partition that are read at a time, at least

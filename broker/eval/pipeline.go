@@ -41,9 +41,12 @@ type Executor struct {
 
 	mustSave                 bool   // the step cannot be replayed
 	pauseUntil               int64  // no step is made before, so that a large state is not logged all the time
-	retryAt                  int64  // when to try again without new messages; 0: nothing is held back
+	retryAt                  int64  // when to try again without new messages; 0: there is no need
 	logMs                    uint64 // the log's time
 	visibleBeforeMs, clockMs uint64 // messages stamped between these may have older ones still to come
+
+	usedBytes    int   // of the messages read and the rows made since the last release
+	releaseAfter int64 // the earliest time for the next
 
 	reader  Reader // of the worker that has the executor
 	sources [engine.PipelineInputsMax]pipeSource
@@ -86,7 +89,7 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 type Result struct {
 	Step    *Step // nil: there is nothing to write
 	More    bool  // there is more to do at once
-	RetryAt int64 // when to try again even without new messages; 0: nothing is held back
+	RetryAt int64 // when to try again even without new messages; 0: there is no need
 	Err     error
 }
 
@@ -124,7 +127,9 @@ func (r *Executor) work(w *Worker) (step *Step, more bool, err error) {
 		r.replayed++
 		return nil, true, err
 	}
-	step, err = r.next()
+	if step, err = r.next(); step == nil && err == nil && r.retryAt == 0 {
+		r.release()
+	}
 	return step, step != nil, err
 }
 
@@ -145,11 +150,23 @@ func (r *Executor) build() error {
 			return failPipe("its state cannot be restored: %v", err)
 		}
 	}
-	r.op = op
 	r.steps = r.from.Steps
 	r.stateBytes = len(r.from.State)
+	r.from.State = nil
 	r.stepsSinceState = len(r.from.Journal)
 	r.headers = p.query != nil && p.query.Filter.ReadsHeaders()
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.index = i
+		s.cursors = make(map[uint32]*pipeCursor)
+		s.fill = r.fill
+	}
+	r.setOperator(op)
+	return nil
+}
+
+func (r *Executor) setOperator(op query.Operator) {
+	r.op = op
 	if len(r.pipe.Spec().Inputs) > 1 {
 		r.paced, _ = op.(query.Paced)
 	}
@@ -158,15 +175,10 @@ func (r *Executor) build() error {
 		r.flusher.PauseWhen(r.full)
 	}
 	for i := range r.pipe.Spec().Inputs {
-		s := &r.sources[i]
-		s.index = i
-		s.cursors = make(map[uint32]*pipeCursor)
-		s.fill = r.fill
 		if r.windows != nil {
-			s.clock = r.windows.Clock(i)
+			r.sources[i].clock = r.windows.Clock(i)
 		}
 	}
-	return nil
 }
 
 // schema finds a schema among those that were registered when the step's messages were read.
@@ -422,7 +434,10 @@ func (r *Executor) fill(p *scanPage, at *extent, most, bytes int) error {
 	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
 		at.next = min(max(at.next, r.floor(at)), at.end)
 	}
-	return p.fill(r.reader, at, most, bytes, func() error { return r.skipDeleted(at) })
+	before := p.size()
+	err := p.fill(r.reader, at, most, bytes, func() error { return r.skipDeleted(at) })
+	r.usedBytes += p.size() - before
+	return err
 }
 
 // skipDeleted skips ahead to the first retained message if the next ones have been deleted.
@@ -487,6 +502,7 @@ func (r *Executor) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 		}
 	}
 	r.steps++
+	r.usedBytes += len(r.arena)
 	s.take(r)
 	return s, nil
 }
@@ -504,17 +520,46 @@ func (s *Step) take(r *Executor) {
 	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
 }
 
-// Shrink releases memory that is not needed until there is something to read.
+// Shrink drops the buffers that are cheap to make again, for a pipeline that has nothing to read.
 func (r *Executor) Shrink() {
 	r.arena, r.rows = nil, nil
+	r.message = query.Message{}
 	for i := range r.sources {
-		r.sources[i].oversized = scanPage{}
-		for _, c := range r.sources[i].cursors {
+		s := &r.sources[i]
+		s.oversized, s.peeked = scanPage{}, query.Message{}
+		for _, c := range s.cursors {
 			if c.i >= len(c.page.messages) {
 				c.mergeCursor = mergeCursor{extent: c.extent}
 			}
 		}
 	}
+}
+
+// release gives back all memory but the query's state, or sets retryAt if it has done so lately. The operator's
+// decoders point into the last page, and its tables are as large as they ever were, so it is replaced as in a restart.
+// That copies the state, which is worth it only after as many bytes of messages and rows.
+func (r *Executor) release() {
+	if r.usedBytes <= max(pipeIdleBytes, r.stateBytes) {
+		return
+	}
+	now := netpoll.Now()
+	if now < r.releaseAfter {
+		r.retryAt = r.releaseAfter
+		return
+	}
+	r.usedBytes, r.releaseAfter = 0, now+int64(pipeReleaseEvery)
+	for i := range r.sources {
+		for _, c := range r.sources[i].cursors {
+			c.i, c.next = len(c.page.messages), c.read // what waits for a join's other side is read again
+		}
+	}
+	r.Shrink()
+	op, err := r.op.Renewed()
+	if err != nil {
+		r.env.Logger.Error("bug: a pipeline cannot restore its state", "pipeline", r.pipe.Spec().Name, "error", err)
+		return
+	}
+	r.setOperator(op)
 }
 
 // Counts is what became of the messages that a pipeline has read.

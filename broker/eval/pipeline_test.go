@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -178,6 +179,9 @@ func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 			f.produceTo([]string{"l", "r"}[rng.IntN(2)], rng.IntN(3), line)
 		}
 		for _, s := range steppers {
+			if round%7 == 0 { // a replay does not know where the operator was replaced
+				s.usedBytes, s.releaseAfter = math.MaxInt32, 0
+			}
 			s.drain()
 			again := NewExecutor(s.env, s.pipe, s.kept)
 			for range s.kept.Journal {

@@ -109,6 +109,8 @@ type pageMessage struct {
 	absent                   bool // key and value were left out
 }
 
+const pageMessageBytes = 56
+
 // reset empties the page. Memory that a few large messages took is given back.
 func (p *scanPage) reset() {
 	invariant.Spoil(p.bytes)
@@ -194,6 +196,9 @@ func (p *scanPage) get(i int, m *query.Message) {
 		}
 	}
 }
+
+// size is about the memory that the messages take.
+func (p *scanPage) size() int { return len(p.bytes) + len(p.messages)*pageMessageBytes }
 
 // bytesFrom is what the messages from the i-th on take.
 func (p *scanPage) bytesFrom(i int) int {

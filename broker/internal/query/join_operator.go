@@ -48,6 +48,21 @@ func (j *Join) Operator() (Operator, error) {
 	return o, nil
 }
 
+// Renewed implements Operator.
+func (o *joinOperator) Renewed() (Operator, error) {
+	op, err := o.Join.Operator()
+	if err != nil {
+		return nil, err
+	}
+	next := op.(*joinOperator)
+	err = next.Restore(o.AppendState(nil))
+	next.counted = o.counted
+	for side := range o.tallies {
+		next.tallies[side].firstSkipped = o.tallies[side].firstSkipped
+	}
+	return next, err
+}
+
 // Push implements Operator.
 func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.out, o.bytes = emit, 0

@@ -11,6 +11,9 @@ type Operator interface {
 	// Restore takes what AppendState made. Called first, if at all. An error: the state is of another operator, or
 	// damaged.
 	Restore(state []byte) error
+	// Renewed returns an operator with the same state and counts, but without the buffers that this one has grown and
+	// the messages that its decoders still point to.
+	Renewed() (Operator, error)
 }
 
 // Paced is an Operator of two sources that remembers least when it chooses which to read.

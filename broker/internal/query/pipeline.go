@@ -60,6 +60,18 @@ func (q *Query) Operator() (Operator, error) {
 	return o, nil
 }
 
+// Renewed implements Operator.
+func (o *queryOperator) Renewed() (Operator, error) {
+	op, err := o.q.Operator()
+	if err != nil {
+		return nil, err
+	}
+	next := op.(*queryOperator)
+	next.firstSkipped, next.counted = o.firstSkipped, o.counted
+	next.full, next.openMax = o.full, o.openMax
+	return next, next.Restore(o.AppendState(nil))
+}
+
 // LimitOpen replaces OpenBytesMax for op.
 func LimitOpen(op Operator, bytes int) {
 	if o, ok := op.(*queryOperator); ok {

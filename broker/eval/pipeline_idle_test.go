@@ -1,0 +1,82 @@
+package eval
+
+import (
+	"fmt"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+func liveBytes() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // which empties the pools
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}
+
+func TestAnIdlePipelineKeepsNoPage(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	const join = `"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":1,"ts_field":"ts"}}`
+	f := newStore(t, 1, "l", "r", "silent")
+	var lines []string
+	for i := range 1000 {
+		lines = append(lines, fmt.Sprintf(`{"id":%d,"ts":%d,"note":"\t%s"}`, i, 100*i, strings.Repeat("x", 200)))
+	}
+	lines = append(lines, `{"id":0,"ts":200000,"note":"","more":"\t`+strings.Repeat("x", 200_000)+`"}`)
+	for _, topic := range []string{"l", "r"} {
+		f.produceTo(topic, 0, append(lines, `{"id":0,"ts":300000}`, `{"id":0,"ts":400000}`)...)
+	}
+	for i, c := range []struct {
+		what   string
+		topics []string
+		most   int // a join keeps one chunk for the messages that wait
+	}{
+		{`"query":{"source":{"topic":"l"},"filter":[{"field":"more","op":"ne","value":"a"}]}`, []string{"l"}, 20_000},
+		{`"query":{"source":{"topic":"l"},"window":{"size_ms":150000,"ts_field":"ts"},
+			"aggregate":{"group_by":["id","note"],"measures":[{"op":"count"}]}}`, []string{"l"}, 20_000},
+		{`"join":{"left":{"topic":"l"},"right":{"topic":"r"},` + join, []string{"l", "r"}, 100_000},
+		{`"join":{"left":{"topic":"l"},"right":{"topic":"silent"},` + join, []string{"l", "silent"}, 100_000},
+	} {
+		s := f.pipeline(fmt.Sprint("p", i), c.what, c.topics...)
+		if s.drain() == 0 {
+			t.Errorf("%s has read nothing", c.what)
+		}
+		s.Shrink()
+		with := liveBytes()
+		s.Executor = nil
+		if kept := with - liveBytes(); kept > c.most {
+			t.Errorf("%s keeps %d bytes", c.what, kept)
+		}
+		runtime.KeepAlive(s)
+	}
+}
+
+func TestAPipelineReleasesItsMemorySeldomAndKeepsItsCounts(t *testing.T) {
+	f := newStore(t, 1, "l", "r")
+	s := f.pipeline("p", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},
+		"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":1,"ts_field":"ts"}}`, "l", "r")
+	f.produceTo("l", 0, slices.Concat([]string{"no JSON"}, timed(0, 1000))...)
+	s.releaseAfter = 1 << 62
+	s.drain()
+	op := s.op
+	before, _ := s.Counts()
+	if s.retryAt != s.releaseAfter || before.FirstSkipped[0].Reason == "" {
+		t.Fatalf("it asks to go on at %d, and counts %+v", s.retryAt, before)
+	}
+	s.releaseAfter = 0
+	s.drain()
+	if after, _ := s.Counts(); s.op == op || s.retryAt != 0 || !reflect.DeepEqual(before, after) {
+		t.Errorf("renewed: %v; it goes on at %d, and counts %+v after %+v", s.op != op, s.retryAt, after, before)
+	}
+	f.produceTo("r", 0, timed(0, 1000)...)
+	if read := s.drain(); read != 2001 {
+		t.Errorf("%d messages were read, with those whose page was dropped", read)
+	}
+}
