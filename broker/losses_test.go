@@ -2,6 +2,7 @@ package broker
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ func TestALossIsLoggedAndStopsBeingRecent(t *testing.T) {
 
 	f.sweep(groupTicks+1, other)
 	var writers []engine.Writer
-	f.on(p.Stream(), func(*Loop) { writers = p.Writers() })
+	f.on(p.Stream(), func(*Loop) { writers = slices.Collect(p.Writers().All) })
 	if len(writers) != 0 {
 		t.Errorf("an expired group has left %v", writers)
 	}

@@ -47,7 +47,7 @@ type captured struct {
 	index                   *sparseIndex
 	queues                  []QueueState
 	producers               *producerTable
-	writers                 []Writer
+	writers                 WriterList
 }
 
 type capturedGroup struct {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 
 	"ayder/internal/record"
 )
@@ -191,7 +192,9 @@ var kindCases = map[*stateKind]kindCase{
 			onT(func(_ *Shard, b *record.Batch, p *Partition) { p.MoveWriter(b, "gone", "") }),
 			moveWriter("w", "3"),
 		},
-		show: func(e *Engine) any { return fmt.Sprint(partitionT(e).Writers(), partitionT(e).WriterCount()) },
+		show: func(e *Engine) any {
+			return fmt.Sprint(slices.Collect(partitionT(e).Writers().All), partitionT(e).WriterCount())
+		},
 		live: bothMessages,
 	},
 	&requestKeyKind: {

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"ayder/internal/record"
 )
@@ -68,7 +67,7 @@ func (p *Partition) ReadsFrom(group string) (uint64, bool) {
 
 // Start is ReadsFrom for a group that has no offset in the partition. It allocates nothing while no group has a start.
 func (p *Partition) Start(group []byte) (uint64, bool) {
-	if len(p.writersWith(startWriter)) == 0 {
+	if !p.writerList().hasAny(startWriter) {
 		return 0, false
 	}
 	return p.ReadsFrom(string(group))
@@ -83,7 +82,7 @@ func (p *Partition) EachUncommitted(t *Topic, visit func(group string)) {
 			visit(group)
 		}
 	}
-	for _, w := range p.writersWith(startWriter) {
+	for w := range p.WritersWith(startWriter) {
 		group := w.Name[len(startWriter):]
 		if _, visited := slices.BinarySearch(partial, group); !visited && !p.hasOffset(group) && t.ReadBy(group) {
 			visit(group)
@@ -100,14 +99,7 @@ func (p *Partition) belowFloor(offset uint64) int64 { return int64(max(p.Floor()
 
 // groupWriter returns a group's writer of that kind, with an empty position if there is none.
 func (p *Partition) groupWriter(kind, group string) Writer {
-	all := p.writersWith(kind)
-	i, found := slices.BinarySearchFunc(all, group, func(w Writer, group string) int {
-		return strings.Compare(w.Name[len(kind):], group)
-	})
-	if !found {
-		return Writer{}
-	}
-	return all[i]
+	return p.writerList().get(kind, group)
 }
 
 func (p *Partition) start(group string) (offset uint64, has bool) {
@@ -222,7 +214,7 @@ func (p *Partition) overtake(to, timeMs uint64) {
 
 // EachStart visits the groups for which MarkStarts has logged a start, and that have no offset yet.
 func (p *Partition) EachStart(visit func(group string, offset uint64)) {
-	for _, w := range p.writersWith(startWriter) {
+	for w := range p.WritersWith(startWriter) {
 		group := w.Name[len(startWriter):]
 		if offset, has := p.start(group); has && !p.hasOffset(group) {
 			visit(group, offset)
@@ -263,8 +255,9 @@ func (fl *Floors) MarkStarts(b *record.Batch, t *Topic, p *Partition) (commands 
 			commands++
 		}
 	}
-	starts := p.writersWith(startWriter)
-	for _, w := range starts {
+	count := 0
+	for w := range p.WritersWith(startWriter) {
+		count++
 		if group := w.Name[len(startWriter):]; p.hasOffset(group) {
 			remove(w.Name)
 		} else if !t.ReadBy(group) {
@@ -272,7 +265,6 @@ func (fl *Floors) MarkStarts(b *record.Batch, t *Topic, p *Partition) (commands 
 			remove(w.Name)
 		}
 	}
-	count := len(starts)
 	for _, group := range t.PartialReaders() {
 		if p.groups[group] != nil || count >= partialReadersMax {
 			continue

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"ayder/test/testkit"
@@ -100,7 +101,7 @@ func TestALossWhereAGroupHasNoCommit(t *testing.T) {
 	w.commit()
 	w.wantLoss(p, "gone", Loss{})
 	w.cutAt(p, 62)
-	if all := p.Writers(); len(all) != 1 {
+	if all := slices.Collect(p.Writers().All); len(all) != 1 {
 		t.Errorf("the writers are %v", all)
 	}
 }
@@ -149,7 +150,7 @@ func TestMovingAFloorCostsLittleWithManyGroups(t *testing.T) {
 	w.cutAt(p, 1)
 	p.groups["g0"].committed = 1 // only a look at every group would notice
 	w.cutAt(p, 2)
-	if all := p.Writers(); len(all) != 0 {
+	if all := slices.Collect(p.Writers().All); len(all) != 0 {
 		t.Errorf("a floor far from all groups has looked at them: %v", all)
 	}
 	for _, want := range []int{partialReadersMax, 0} {

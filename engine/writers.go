@@ -1,11 +1,10 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
-	"sort"
 	"strings"
 
 	"ayder/internal/codec"
@@ -36,9 +35,9 @@ type Writer struct {
 
 // writerTable is the writers of a partition.
 type writerTable struct {
-	list   []Writer               // by name
-	shared bool                   // a capture or a reader has list, so it must be copied before it changes
-	moves  map[string]pendingMove // by name
+	list    WriterList
+	counted int                    // of those, how many WriterCount includes
+	moves   map[string]pendingMove // by name
 }
 
 // pendingMove is the last of a writer's moves in flight.
@@ -46,10 +45,6 @@ type pendingMove struct {
 	position string
 	batch    *record.Batch
 	count    int // with those before it
-}
-
-func (t *writerTable) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(t.list, name, func(w Writer, name string) int { return cmp.Compare(w.Name, name) })
 }
 
 // writerTable returns the partition's table, made if need be. Few partitions have one, so the shard keeps them.
@@ -64,31 +59,34 @@ func (p *Partition) writerTable() *writerTable {
 	return s.writers[p]
 }
 
-// Writer returns a writer as it is applied. An unknown one has an empty position.
-func (p *Partition) Writer(name string) Writer {
+// writerList returns the applied writers. The list is valid until one changes.
+func (p *Partition) writerList() WriterList {
 	if t := p.owner.writers[p]; t != nil {
-		if i, known := t.find(name); known {
-			return t.list[i]
-		}
+		return t.list
 	}
-	return Writer{Name: name}
+	return WriterList{}
 }
 
-// Writers returns all that are applied, by name. The list never changes, and any goroutine may read it.
-func (p *Partition) Writers() []Writer {
-	t := p.owner.writers[p]
-	if t == nil {
-		return nil
-	}
-	t.shared = true
-	return t.list
+// Writer returns a writer as it is applied. An unknown one has an empty position.
+func (p *Partition) Writer(name string) Writer {
+	w := p.writerList().get(name, "")
+	w.Name = name
+	return w
+}
+
+// Writers returns a snapshot of all that are applied. Any goroutine may read it.
+func (p *Partition) Writers() WriterList { return p.writerList().snapshot() }
+
+// WritersWith yields the applied writers whose names begin with prefix, in order. None may change meanwhile.
+func (p *Partition) WritersWith(prefix string) iter.Seq[Writer] {
+	return p.writerList().With(prefix, "")
 }
 
 // WriterCount is at least how many writers there will be once the moves in flight are applied, without those
 // of edges and of losses.
 func (p *Partition) WriterCount() int {
 	if t := p.owner.writers[p]; t != nil {
-		return len(t.list) + len(t.moves) - len(t.with(EdgeWriter)) - len(t.with(lostWriter)) - len(t.with(startWriter))
+		return t.counted + len(t.moves)
 	}
 	return 0
 }
@@ -96,23 +94,12 @@ func (p *Partition) WriterCount() int {
 // EdgeWriter begins the names of the writers in which a centre keeps the last contacts of its edges.
 const EdgeWriter = "edge:"
 
-// with returns the writers whose names begin with prefix.
-func (t *writerTable) with(prefix string) []Writer {
-	first, _ := t.find(prefix)
-	rest := t.list[first:]
-	return rest[:sort.Search(len(rest), func(i int) bool { return !strings.HasPrefix(rest[i].Name, prefix) })]
-}
-
-// writersWith returns the applied writers whose names begin with prefix. The list is valid until one changes.
-func (p *Partition) writersWith(prefix string) []Writer {
-	if t := p.owner.writers[p]; t != nil {
-		return t.with(prefix)
-	}
-	return nil
-}
-
 // EdgeWriters returns a copy of the applied writers whose names begin with EdgeWriter.
-func (p *Partition) EdgeWriters() []Writer { return slices.Clone(p.writersWith(EdgeWriter)) }
+func (p *Partition) EdgeWriters() []Writer { return slices.Collect(p.WritersWith(EdgeWriter)) }
+
+func (w Writer) isOfLosses() bool {
+	return strings.HasPrefix(w.Name, lostWriter) || strings.HasPrefix(w.Name, startWriter)
+}
 
 // Position returns what a writer's next move starts from, and the batch that must commit for that to hold, if any.
 func (p *Partition) Position(name string) (string, *record.Batch) {
@@ -149,16 +136,8 @@ func (p *Partition) applyWriter(sec section) error {
 
 func (p *Partition) putWriter(w Writer) {
 	t := p.writerTable()
-	if t.shared {
-		t.list, t.shared = slices.Clone(t.list), false
-	}
-	switch i, known := t.find(w.Name); {
-	case known && w.Position == "":
-		t.list = slices.Delete(t.list, i, i+1)
-	case known:
-		t.list[i] = w
-	case w.Position != "":
-		t.list = slices.Insert(t.list, i, w)
+	if added := t.list.put(w); !w.isOfLosses() && !strings.HasPrefix(w.Name, EdgeWriter) {
+		t.counted += added
 	}
 }
 
@@ -177,8 +156,8 @@ func (s *Shard) dropDeletedWriters() {
 //	extension 41  to the end: topic | partition | time_ms | size | name | size | position
 func (c *Capture) appendWriters(dst []byte) []byte {
 	for p := range c.eachPartition {
-		for _, w := range p.writers {
-			if c.omitsLosses && (strings.HasPrefix(w.Name, lostWriter) || strings.HasPrefix(w.Name, startWriter)) {
+		for w := range p.writers.All {
+			if c.omitsLosses && w.isOfLosses() {
 				continue
 			}
 			dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), w.TimeMs)

@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"math"
-	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -79,18 +78,16 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	initial := Position{}.String()
 	lineages := make([]string, from.Partitions)
 	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
-		all := p.Writers()
-		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
-		for ; i < len(all) && strings.HasPrefix(all[i].Name, prefix); i++ {
-			history, number, _ := strings.Cut(all[i].Name[len(prefix):], ".")
-			if site := siteOf(history); site != "" && site != siteOf(from.History) && all[i].Position != initial {
+		for w := range p.WritersWith(prefix) {
+			history, number, _ := strings.Cut(w.Name[len(prefix):], ".")
+			if site := siteOf(history); site != "" && site != siteOf(from.History) && w.Position != initial {
 				o.NameReused = true
 			}
 			switch n, err := strconv.Atoi(number); {
 			case err != nil || n < 0 || n >= len(stored):
 			case history == from.History && (stored[n] == "" || stored[n] == initial): // a late Open may store it twice
-				o.Into[n], stored[n] = p.Stream().Partition, all[i].Position
-				lineages[n] = p.Writer(all[i].Name + lineageSuffix).Position
+				o.Into[n], stored[n] = p.Stream().Partition, w.Position
+				lineages[n] = p.Writer(w.Name + lineageSuffix).Position
 			case stored[n] == "":
 				o.Into[n] = p.Stream().Partition
 			}

@@ -180,14 +180,14 @@ func describePositions(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var writers []engine.Writer
+	var writers engine.WriterList
 	err = r.Visit(partitions, func(p *engine.Partition) {
 		writers = p.Writers()
 		p.EachGroup(func(name string, committed uint64) {
 			a.Offsets = append(a.Offsets, movedOffset{name, committed, p.Metadata([]byte(name))})
 		})
 	})
-	for _, w := range writers {
+	for w := range writers.All {
 		if engine.ValidName(w.Name) && !strings.HasPrefix(w.Name, broker.MoveWriters) {
 			a.Writers = append(a.Writers, movedWriter{w.Name, w.Position})
 		}

@@ -2,8 +2,8 @@ package plain
 
 import (
 	"cmp"
+	"iter"
 	"slices"
-	"sort"
 	"strings"
 
 	"ayder/api/wire"
@@ -35,12 +35,12 @@ func ListWriters(r *Request) (any, error) {
 	name := r.Query["name"]
 	prefix := r.Query["prefix"]
 	after := r.Query["after"]
-	lists := map[uint32][]engine.Writer{}
+	lists := map[uint32]iter.Seq[engine.Writer]{}
 	err = r.Visit(partitions, func(p *engine.Partition) {
 		if name == "" {
-			lists[p.Stream().Partition] = p.Writers()
-		} else if w := p.Writer(name); w.Position != "" { // which spares the next move a copy of the list
-			lists[p.Stream().Partition] = []engine.Writer{w}
+			lists[p.Stream().Partition] = p.Writers().With(prefix, after)
+		} else if w := p.Writer(name); w.Position != "" && strings.HasPrefix(name, prefix) && name > after {
+			lists[p.Stream().Partition] = slices.Values([]engine.Writer{w})
 		}
 	})
 	if err != nil {
@@ -48,9 +48,8 @@ func ListWriters(r *Request) (any, error) {
 	}
 	page := writerPage{Writers: []writerPosition{}}
 	for partition, list := range lists {
-		first := sort.Search(len(list), func(i int) bool { return list[i].Name >= prefix && list[i].Name > after })
-		for _, w := range list[first:] {
-			if !strings.HasPrefix(w.Name, prefix) || (page.Truncated && w.Name > page.Writers[page.Count-1].Name) {
+		for w := range list {
+			if page.Truncated && w.Name > page.Writers[page.Count-1].Name {
 				break
 			}
 			if engine.ValidName(w.Name) {
