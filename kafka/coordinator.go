@@ -44,6 +44,7 @@ type coordinator struct {
 	mu          sync.Mutex
 	groups      map[string][]*group // by name; a list is replaced, never changed
 	unsaved     map[string][]*group // those with changes that may not be committed, even if they have ended
+	deadlines   deadlines           // has all of groups
 	generations *engine.Generations // the log's, and those on their way there
 	count       int                 // of groups
 	bytes       int                 // that members and assignments take
@@ -192,33 +193,7 @@ func (co *coordinator) updateGroup(g *group) {
 	}
 	g.publishMembers()
 	co.noteChanges(g)
-	co.watch()
-}
-
-func (co *coordinator) watch() {
-	if !co.watching && len(co.groups)+len(co.unsaved) > 0 {
-		co.watching = true
-		due := time.Now().Add(groupsCheckEvery)
-		time.AfterFunc(groupsCheckEvery, func() { co.check(due, time.Now()) })
-	}
-}
-
-// check acts on the deadlines that have passed. If it is late, this node stood still, and could hear nobody meanwhile.
-func (co *coordinator) check(due, now time.Time) {
-	co.mu.Lock()
-	defer co.mu.Unlock()
-	co.watching = false
-	for g := range co.each {
-		if late := now.Sub(due); late > groupsCheckLate {
-			g.postpone(late)
-		}
-		if expired := g.check(now); expired > 0 {
-			co.countExpired(expired)
-		}
-		co.updateGroup(g)
-	}
-	co.startLogging()
-	co.saveInBackground()
+	co.schedule(g)
 	co.watch()
 }
 
@@ -348,6 +323,7 @@ func (co *coordinator) EndTerm() {
 			m.client.claim.Release()
 		}
 		g.assignments.releaseClaims()
+		g.slot = 0
 	}
 	for _, list := range co.unsaved {
 		for _, g := range list {
@@ -356,6 +332,7 @@ func (co *coordinator) EndTerm() {
 	}
 	co.groups = nil
 	co.unsaved = nil
+	co.deadlines = nil
 	co.count = 0
 	co.bytes = 0
 	co.leading = false

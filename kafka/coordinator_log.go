@@ -292,6 +292,7 @@ func (co *coordinator) noteSaveFailed(name string) {
 	for _, g := range co.groups[name] {
 		if !g.isClassic() {
 			g.assignments.saveFailed = true
+			co.schedule(g)
 		}
 	}
 }

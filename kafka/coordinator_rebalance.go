@@ -45,6 +45,8 @@ type group struct {
 	logged              logged
 	notBefore, deadline time.Time // for the present step of a rebalance to end
 	countedBytes        int       // in coordinator.bytes
+	checkAt             time.Time // see firstDeadline
+	slot                int       // in coordinator.deadlines, from 1; 0: it is not there
 }
 
 func (g *group) isClassic() bool { return g.assignments == nil }
