@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -14,6 +13,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
+	"ayder/internal/strictjson"
 )
 
 // Envelope is one line of an NDJSON body with ?envelope=1. Consumed messages and the lines of kcat -J have this form.
@@ -24,7 +24,7 @@ type Envelope struct {
 	Key      *string         `json:"key"`
 	KeyB64   *string         `json:"key_b64"`
 	Headers  Headers         `json:"headers"`
-	Pairs    [][]string      `json:"header_pairs"` // if given, Headers is ignored
+	Pairs    Pairs           `json:"header_pairs"` // if given, Headers is ignored
 	TimeMs   *uint64         `json:"ts_ms"`
 
 	DeliverAtMs *uint64 `json:"deliver_at_ms"`
@@ -113,7 +113,7 @@ func (e *Envelope) Record() (r record.Record, err error) {
 		return r, wire.ErrBadKey
 	}
 	if e.Pairs != nil {
-		r.Headers, err = encodePairs(e.Pairs)
+		r.Headers, err = e.Pairs.encode()
 	} else {
 		r.Headers, err = e.Headers.encode()
 	}
@@ -166,44 +166,42 @@ type Headers struct {
 
 var errHeaders = errors.New("must be an object of strings, or an array of alternating names and values")
 
-// UnmarshalJSON reads an object, or kcat's array.
+// UnmarshalJSON reads an object, or kcat's array. It stops at the first name too many, which encode refuses.
 func (h *Headers) UnmarshalJSON(text []byte) error {
 	if string(text) == "null" {
 		return nil
 	}
-	list, ok := flatten(text)
-	if !ok || len(list)%2 != 0 {
+	if text[0] != '{' && text[0] != '[' {
 		return errHeaders
 	}
 	*h = Headers{values: map[string]string{}}
-	for pair := range slices.Chunk(list, 2) {
-		if value, has := h.values[pair[0]]; !has {
-			h.names = append(h.names, pair[0])
-		} else if value != pair[1] && text[0] == '[' {
-			return fmt.Errorf("has two values for %.100q; a message can have only one", pair[0])
+	var scanner jsonscan.Scanner
+	for item, next := scanner.Element(text, 0); item != nil; item, next = scanner.Element(text, next) {
+		name, isName := stringOf(item)
+		item, next = scanner.Element(text, next)
+		value, isValue := stringOf(item)
+		if !isName || !isValue {
+			return errHeaders
 		}
-		h.values[pair[0]] = pair[1]
+		if before, has := h.values[name]; !has {
+			h.names = append(h.names, name)
+		} else if before != value && text[0] == '[' {
+			return fmt.Errorf("has two values for %.100q; a message can have only one", name)
+		}
+		h.values[name] = value
+		if len(h.names) > wire.HeadersMax+wire.LetterHeaders {
+			break
+		}
 	}
 	return nil
 }
 
-// flatten lists the strings of a valid JSON object or array, names included. A null counts as an empty string.
-func flatten(text []byte) (list []string, ok bool) {
-	if text[0] != '{' && text[0] != '[' {
-		return nil, false
+// stringOf returns the text of a JSON string. A null counts as an empty one.
+func stringOf(item []byte) (text string, ok bool) {
+	if item != nil && item[0] == '"' {
+		return string(valueText(item)), true
 	}
-	var scanner jsonscan.Scanner
-	for item, next := scanner.Element(text, 0); item != nil; item, next = scanner.Element(text, next) {
-		switch item[0] {
-		case '"':
-			list = append(list, string(valueText(item)))
-		case 'n':
-			list = append(list, "")
-		default:
-			return nil, false
-		}
-	}
-	return list, true
+	return "", string(item) == "null"
 }
 
 func (h Headers) encode() (b []byte, err error) {
@@ -239,13 +237,58 @@ func (h Headers) stored(name string) (string, []byte) {
 	return name, []byte(h.values[name])
 }
 
-// encodePairs takes any headers that a Kafka client can write, with those that their dead letter adds.
-func encodePairs(pairs [][]string) ([]byte, error) {
-	if most := record.HeadersMax + wire.LetterHeaders; len(pairs) > most {
-		return nil, problem.BadJSON.With("header_pairs has more than %d headers", most)
+// Pairs are headers as names and values in base64: any that a Kafka client can write, and those of their dead letter.
+type Pairs [][]string
+
+const pairsMax = record.HeadersMax + wire.LetterHeaders
+
+// UnmarshalJSON stops at the first pair too many, and at a pair's third string. encode refuses both.
+func (p *Pairs) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		return nil
+	}
+	if text[0] != '[' {
+		return strictjson.WrongType("an array", text)
+	}
+	*p = Pairs{}
+	var scanner jsonscan.Scanner
+	for item, next := scanner.Element(text, 0); item != nil; item, next = scanner.Element(text, next) {
+		pair, err := readPair(&scanner, item)
+		if err != nil {
+			return strictjson.AtIndex(len(*p), err)
+		}
+		if *p = append(*p, pair); len(*p) > pairsMax {
+			break
+		}
+	}
+	return nil
+}
+
+func readPair(scanner *jsonscan.Scanner, text []byte) (pair []string, err error) {
+	if string(text) == "null" {
+		return nil, nil
+	}
+	if text[0] != '[' {
+		return nil, strictjson.WrongType("an array", text)
+	}
+	for item, next := scanner.Element(text, 0); item != nil; item, next = scanner.Element(text, next) {
+		s, ok := stringOf(item)
+		if !ok {
+			return nil, strictjson.AtIndex(len(pair), strictjson.WrongType("a string", item))
+		}
+		if pair = append(pair, s); len(pair) > 2 {
+			break
+		}
+	}
+	return pair, nil
+}
+
+func (p Pairs) encode() ([]byte, error) {
+	if len(p) > pairsMax {
+		return nil, problem.BadJSON.With("header_pairs has more than %d headers", pairsMax)
 	}
 	b := []byte{}
-	for i, pair := range pairs {
+	for i, pair := range p {
 		if len(pair) != 2 || len(pair[0]) > record.HeaderNameMax {
 			return nil, problem.BadJSON.With(
 				"header_pairs[%d] must be a name of at most %d bytes and a value", i, record.HeaderNameMax)

@@ -118,7 +118,7 @@ type produce struct {
 	Key         *string         `json:"key"`
 	KeyB64      *string         `json:"key_b64"`
 	Headers     ndjson.Headers  `json:"headers"`
-	Pairs       [][]string      `json:"header_pairs"`
+	Pairs       ndjson.Pairs    `json:"header_pairs"`
 	TimeMs      *uint64         `json:"ts_ms"`
 	DeliverAtMs *uint64         `json:"deliver_at_ms"`
 	DelayMs     *int64          `json:"delay_ms"`
