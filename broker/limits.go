@@ -39,11 +39,12 @@ const (
 	queueTurnSteps     = 1024      // of all groups of a loop together: see queues.stepsLeft
 	queueWakeSteps     = 16        // of those, what it costs to run a request or to maintain a group
 
-	queueCountWait   = 3 * time.Second // for the messages that the figures of one answer need
-	tallyMessagesMax = 4096            // that are read for one tally
-	tallyBytesMax    = 1 << 20         // likewise
-	tallySoonMax     = 255             // times that it keeps
-	tallyLeadSlackMs = 1000            // by which those may be off because the clock was set
+	queuesVisitedPerTurn = 256             // for a list of them
+	queueCountWait       = 3 * time.Second // for the messages that the figures of one answer need
+	tallyMessagesMax     = 4096            // that are read for one tally
+	tallyBytesMax        = 1 << 20         // likewise
+	tallySoonMax         = 255             // times that it keeps
+	tallyLeadSlackMs     = 1000            // by which those may be off because the clock was set
 )
 
 // Limits of the workers.

@@ -30,6 +30,11 @@ type pipelines struct {
 	running map[uint32]*pipeline // by id
 	ready   []*pipeline          // whose step waits for a batch
 	timer   Timer
+
+	// reconcile looks at no pipeline unless one is due, or the pipelines or topics have changed since it last did.
+	due          bool // a pipeline is to be started, and nothing will notify it
+	listed       []*engine.Pipeline
+	topicChanges uint64
 }
 
 // The states of a pipeline.
@@ -45,13 +50,14 @@ type pipeline struct {
 	loop     *Loop
 	executor *eval.Executor // nil: to be made
 	busy     bool           // a worker has the executor
-	notified bool           // since the worker began
+	notified bool           // there may be work that no worker has seen
 	step     *eval.Step
 	state    string
 	reason   string
 	counts   eval.Counts
 	inputs   map[record.Stream]*Subscription
-	timer    Timer // for the next try, while messages are held back
+	followed [engine.PipelineInputsMax]uint32 // partitions of each input's topic, when it last subscribed
+	timer    Timer                            // for eval.Result.RetryAt
 }
 
 func (r *pipelines) reconcileIn(d time.Duration) {
@@ -72,26 +78,50 @@ func (r *pipelines) reconcile() {
 		}
 		return
 	}
+	if changes := l.engine.TopicChanges(); r.due || changes != r.topicChanges || !slices.Equal(all, r.listed) {
+		r.listed, r.topicChanges = all, changes
+		r.due = false
+		if !r.startSome() {
+			r.due = true
+			r.reconcileIn(nextTurn)
+			return
+		}
+	}
+	if len(r.running) > 0 {
+		r.reconcileIn(reconcileEvery)
+	}
+}
+
+// startSome makes one turn's share of the missing subscriptions, and reports whether it has reached every pipeline.
+func (r *pipelines) startSome() (done bool) {
+	l := r.loop
 	for id, p := range r.running {
 		if l.engine.PipelineByID(id) == nil {
 			r.stop(p)
 		}
 	}
-	for _, of := range all {
+	l.shard.Work.Add(len(r.listed))
+	steps := 0
+	for _, of := range r.listed {
 		if l.broker.owner(of.Spec().Into) != l {
 			continue
+		}
+		if steps >= walkSteps {
+			return false
 		}
 		p := r.running[of.ID()]
 		if p == nil {
 			p = &pipeline{Pipeline: of, loop: l, state: stateWaiting, inputs: map[record.Stream]*Subscription{}}
 			r.running[of.ID()] = p
 		}
-		p.subscribe()
-		p.start()
+		n := p.subscribe()
+		steps += n
+		l.shard.Work.Add(n)
+		if n > 0 || p.notified || p.executor == nil {
+			p.notify()
+		}
 	}
-	if len(r.running) > 0 {
-		r.reconcileIn(reconcileEvery)
-	}
+	return true
 }
 
 func (r *pipelines) stopAll() {
@@ -103,6 +133,7 @@ func (r *pipelines) stopAll() {
 
 func (r *pipelines) stop(p *pipeline) {
 	delete(r.running, p.ID())
+	r.due = true
 	p.release()
 }
 
@@ -168,59 +199,73 @@ func (p *pipeline) fail(reason string) {
 func (p *pipeline) wait(reason string) {
 	p.state, p.reason = stateWaiting, reason
 	p.executor, p.step = nil, nil
+	p.loop.pipelines.due = true
 }
 
-// subscribe follows the partitions that the pipeline's topics have now.
-func (p *pipeline) subscribe() {
+// subscribe follows the partitions that the pipeline's topics have now, and returns how many it has looked at.
+func (p *pipeline) subscribe() (steps int) {
 	if p.state == stateFailed {
-		return
+		return 0
 	}
 	spec := p.Spec()
 	if p.loop.engine.Partition(spec.Into) == nil {
 		p.fail("the output topic was deleted")
-		return
+		return 0
 	}
 	for i := range spec.Inputs {
-		streams := eval.Streams(p.loop.engine, &spec.Inputs[i])
-		if len(streams) == 0 {
+		t := p.loop.engine.TopicByID(spec.Inputs[i].Topic)
+		if t == nil {
 			p.fail("an input topic was deleted")
-			return
+			break
 		}
-		for _, s := range streams {
+		if t.Partitions() == p.followed[i] {
+			continue
+		}
+		p.followed[i] = t.Partitions()
+		for _, s := range eval.Streams(p.loop.engine, &spec.Inputs[i]) {
+			steps++
 			if p.inputs[s] == nil {
 				p.inputs[s] = new(Subscription)
 				p.loop.Subscribe(p.inputs[s], s, p.notify)
 			}
 		}
 	}
+	return steps
 }
 
+// notify starts the pipeline, unless a worker has it or its step has yet to be written. If it cannot, reconcile tries
+// again.
 func (p *pipeline) notify() {
 	p.notified = true
-	p.start()
+	if p.busy || p.step != nil || p.state == stateFailed {
+		return
+	}
+	if p.busy = p.start(); p.busy {
+		p.notified = false
+	} else {
+		p.loop.pipelines.due = true
+	}
 }
 
-// start gives the executor to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile
-// tries again.
-func (p *pipeline) start() {
+// start reports whether it has given the executor to a worker.
+func (p *pipeline) start() bool {
 	l := p.loop
-	if p.busy || p.step != nil || p.state == stateFailed || !l.mayMaintain() {
-		return
+	if !l.mayMaintain() {
+		return false
 	}
 	if p.executor == nil {
 		into := l.engine.Partition(p.Spec().Into)
 		if into == nil {
-			return
+			return false
 		}
 		progress := l.shard.Steps().Progress(into, p.ID())
 		if progress.InFlight > 0 {
-			return
+			return false
 		}
 		p.executor = eval.NewExecutor(&l.broker.env, p.Pipeline, progress)
 	}
 	executor := p.executor
-	p.notified = false
-	p.busy = l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
+	return l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
 		executor.Work(w, func(r eval.Result) { l.net.Post(func() { p.onWorkDone(executor, r) }) })
 	})
 }
@@ -236,7 +281,7 @@ func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	case l.pipelines.running[p.ID()] != p:
 		return
 	case p.executor != executor:
-		p.start()
+		p.notify()
 		return
 	case eval.IsFinal(r.Err):
 		p.fail(r.Err.Error())
@@ -251,11 +296,12 @@ func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 		p.step = r.Step
 		l.pipelines.ready = append(l.pipelines.ready, p)
 	case r.More || p.notified:
-		p.start()
-	case r.RetryAt != 0:
-		l.SetTimer(&p.timer, r.RetryAt, func(int64) { p.start() })
+		p.notify()
 	default:
 		executor.Shrink()
+		if r.RetryAt != 0 {
+			l.SetTimer(&p.timer, r.RetryAt, func(int64) { p.notify() })
+		}
 	}
 }
 
@@ -312,7 +358,7 @@ func (p *pipeline) write() (done bool) {
 		p.step = nil
 		p.state = stateRunning
 		p.reason = ""
-		p.start()
+		p.notify()
 	}
 	return true
 }

@@ -120,14 +120,16 @@ type QueueStatus struct {
 }
 
 // Name is "topic/group", by which queue groups are sorted.
-func (s *QueueStatus) Name() string { return s.Topic + "/" + s.Group }
+func (s *QueueStatus) Name() string { return queueName(s.Topic, s.Group) }
+
+func queueName(topic, group string) string { return topic + "/" + group }
 
 // capture runs on the group's loop.
 func (s *QueueStatus) capture(l *Loop) {
 	if !s.queue.Exists() {
 		return
 	}
-	s.state, s.backlog = s.queue.Snapshot(), l.queues.backlogCacheOf(s.queue)
+	s.state, s.backlog = s.queue.Snapshot(), backlogCacheOf(s.queue)
 	if q := l.queues.active[s.queue]; q != nil {
 		s.DeadLetterErr = q.move.err
 	}
@@ -158,37 +160,72 @@ func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
 // Queues describes up to limit queue groups whose Name sorts after the given one, among the topics that the token
 // can access. more is how many the limit left out.
 func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, err error) {
-	err = c.OnEachLoop(func(l *Loop) {
-		for q := range l.shard.Queues().All {
-			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil {
-				all = append(all, &QueueStatus{Topic: t.Name(), Group: q.Name(), queue: q})
-			}
-		}
-	})
+	named, err := c.namedQueues(after)
 	if err != nil {
 		return nil, 0, err
 	}
-	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return !c.CanAccess(s.Topic) || s.Name() <= after })
-	slices.SortFunc(all, func(a, b *QueueStatus) int { return cmp.Compare(a.Name(), b.Name()) })
-	all, more = all[:min(len(all), limit)], max(len(all)-limit, 0)
+	named, more = named[:min(len(named), limit)], max(len(named)-limit, 0)
 	shares := make([][]*QueueStatus, len(c.broker.owners))
-	for _, s := range all {
-		n := s.queue.Host().Shard()
-		shares[n] = append(shares[n], s)
+	for _, q := range named {
+		s, n := &QueueStatus{Topic: q.topic, Group: q.group, queue: q.queue}, q.queue.Host().Shard()
+		all, shares[n] = append(all, s), append(shares[n], s)
 	}
 	for n, share := range shares {
 		l := c.broker.loops[n]
-		for some := range slices.Chunk(share, queueStepChanges) {
-			err := c.on(l, func(*Loop) {
-				for _, s := range some {
-					s.capture(l)
-				}
-			})
-			if err != nil {
-				return nil, 0, err
-			}
+		if err := visitQueues(c, l, share, func(s *QueueStatus) { s.capture(l) }); err != nil {
+			return nil, 0, err
 		}
 	}
 	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return s.state == nil })
 	return all, more, c.fillQueueStats(all...)
+}
+
+type namedQueue struct {
+	topic, group, name string
+	queue              *engine.Queue
+}
+
+// namedQueues returns the groups that the token can access and whose Name sorts after the given one, in that order.
+func (c *Call) namedQueues(after string) (all []namedQueue, err error) {
+	for _, l := range c.broker.owners {
+		var listed []*engine.Queue
+		if err := c.on(l, func(*Loop) { listed = l.shard.Queues().List() }); err != nil {
+			return nil, err
+		}
+		all = slices.Grow(all, len(listed))
+		err := visitQueues(c, l, listed, func(q *engine.Queue) {
+			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil && q.Exists() {
+				all = append(all, namedQueue{topic: t.Name(), group: q.Name(), queue: q})
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for i := range all {
+		all[i].name = queueName(all[i].topic, all[i].group)
+	}
+	all = slices.DeleteFunc(all, func(q namedQueue) bool { return !c.CanAccess(q.topic) || q.name <= after })
+	var pace Pacer
+	slices.SortFunc(all, func(a, b namedQueue) int {
+		pace.Step()
+		return cmp.Compare(a.name, b.name)
+	})
+	return all, nil
+}
+
+// visitQueues calls visit on l for each of its groups, a few in each turn.
+func visitQueues[T any](c *Call, l *Loop, groups []T, visit func(T)) error {
+	for some := range slices.Chunk(groups, queuesVisitedPerTurn) {
+		err := c.on(l, func(*Loop) {
+			l.shard.Work.Add(len(some) * queueWakeSteps)
+			for _, q := range some {
+				visit(q)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

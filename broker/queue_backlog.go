@@ -19,11 +19,12 @@ type backlogCache struct {
 	leadMs uint64      // likewise
 }
 
-func (qs *queues) backlogCacheOf(q *engine.Queue) *backlogCache {
-	if qs.backlogCaches[q] == nil {
-		qs.backlogCaches[q] = &backlogCache{busy: make(chan struct{}, 1)}
+// backlogCacheOf must be called on the group's loop.
+func backlogCacheOf(q *engine.Queue) *backlogCache {
+	if q.Tag == nil {
+		q.Tag = &backlogCache{busy: make(chan struct{}, 1)}
 	}
-	return qs.backlogCaches[q]
+	return q.Tag.(*backlogCache)
 }
 
 // lock gives up only if it has to wait beyond the end of ctx.

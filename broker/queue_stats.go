@@ -15,7 +15,9 @@ func (c *Call) fillQueueStats(all ...*QueueStatus) error {
 	e, delays := c.broker.Engine(), map[record.Stream][]engine.Range{}
 	nowMs, leadMs := c.broker.clock.nowAndLead()
 	var unread []*engine.Partition
+	var pace Pacer
 	for _, s := range all {
+		pace.Step()
 		s.Settings = s.state.Settings
 		s.Totals = s.state.Totals
 		s.QueueCounts = s.state.Counts(e, nowMs, leadMs)

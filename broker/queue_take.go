@@ -211,6 +211,7 @@ func (q *Queue) Await(t *Taker, wake func()) {
 func (t *Taker) Cancel() {
 	if t.queue != nil {
 		t.queue.takers.Remove(t.element)
+		t.queue.sweepAgain()
 		*t = Taker{}
 	}
 }

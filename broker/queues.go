@@ -2,7 +2,6 @@ package broker
 
 import (
 	"container/list"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,20 +14,14 @@ import (
 	"ayder/raftlog"
 )
 
-const (
-	queueSweepEvery = time.Second            // for leases of an earlier leader, and messages that retention has removed
-	queueRetryAfter = 100 * time.Millisecond // after the log has refused a change
-)
+const queueRetryAfter = 100 * time.Millisecond // after the log has refused a change
 
 // queues is a loop's part of the queue groups: those of the topics whose partition 0 it owns.
 type queues struct {
-	loop    *Loop
-	active  map[*engine.Queue]*Queue
-	dirty   []*Queue // to be maintained at the end of the turn
-	sweep   Timer
-	unswept []*engine.Queue // those that the current sweep has not reached
-
-	backlogCaches map[*engine.Queue]*backlogCache // of the groups whose figures were asked for
+	loop   *Loop
+	active map[*engine.Queue]*Queue
+	dirty  []*Queue // to be maintained at the end of the turn
+	sweep  queueSweep
 
 	// stepsLeft is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
 	// that is begun is finished, so it may fall a little below zero.
@@ -44,11 +37,12 @@ type Queue struct {
 	loop  *Loop
 	group *engine.Queue
 
-	dirty  bool
-	swept  bool // there was a sweep since it was last maintained
-	idle   int  // sweeps since the last take
-	timer  Timer
-	leadMs uint64 // of the log's time, as the dispatcher was last told
+	dirty    bool
+	swept    bool // there was a sweep since it was last maintained
+	sweepDue bool // it is in queueSweep.due, or in the current sweep
+	idle     int  // sweeps since the last take
+	timer    Timer
+	leadMs   uint64 // of the log's time, as the dispatcher was last told
 
 	stalled bool // the last take waits for space in a batch; a sweep resets this, as that take may have been given up
 
@@ -63,14 +57,11 @@ type Queue struct {
 func (qs *queues) start(l *Loop) {
 	qs.loop = l
 	qs.active = map[*engine.Queue]*Queue{}
-	qs.backlogCaches = map[*engine.Queue]*backlogCache{}
 }
 
 func (qs *queues) endTurn() {
 	l := qs.loop
-	if qs.sweep.slot == 0 && len(qs.unswept) == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
-		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
-	}
+	qs.setSweepTimer()
 	qs.stepsLeft, qs.copiedBytes = queueTurnSteps, 0
 	qs.sweepSome()
 	n := 0
@@ -81,7 +72,7 @@ func (qs *queues) endTurn() {
 		q.maintain()
 	}
 	qs.stepsLeft, qs.copiedBytes = queueTurnSteps, 0
-	if qs.dirty = slices.Delete(qs.dirty, 0, n); len(qs.dirty)+len(qs.unswept) > 0 {
+	if qs.dirty = slices.Delete(qs.dirty, 0, n); len(qs.dirty) > 0 || qs.sweep.running() {
 		l.net.WakeAt(l.net.Now())
 	}
 }
@@ -100,38 +91,14 @@ func (qs *queues) countCopy(bytes int) {
 	}
 }
 
-func (qs *queues) sweepAll(now int64) {
-	maps.DeleteFunc(qs.backlogCaches, func(q *engine.Queue, _ *backlogCache) bool { return !q.Exists() })
-	for group := range qs.active {
-		qs.unswept = append(qs.unswept, group)
-	}
-	if qs.loop.mayMaintain() {
-		for group := range qs.loop.shard.Queues().All {
-			if qs.active[group] == nil {
-				qs.unswept = append(qs.unswept, group)
-			}
-		}
-	}
-	qs.loop.net.WakeAt(now)
-}
-
-// sweepSome leaves half of the turn's steps to the groups that it marks.
-func (qs *queues) sweepSome() {
-	for ; len(qs.unswept) > 0 && qs.stepsLeft > queueTurnSteps/2; qs.unswept = qs.unswept[1:] {
-		group := qs.unswept[0]
-		qs.stepsLeft -= 1 + group.Lanes()
-		if qs.active[group] != nil || (group.Exists() && !group.Idle()) {
-			q := qs.of(group)
-			q.swept, q.stalled = true, false
-			q.markDirty()
-		}
-	}
-	if len(qs.unswept) == 0 {
-		qs.unswept = nil
-	}
-}
-
+// of returns the active form of a group that is about to be used.
 func (qs *queues) of(group *engine.Queue) *Queue {
+	q := qs.activate(group)
+	q.sweepAgain()
+	return q
+}
+
+func (qs *queues) activate(group *engine.Queue) *Queue {
 	q := qs.active[group]
 	if q == nil {
 		q = &Queue{loop: qs.loop, group: group}
@@ -363,6 +330,8 @@ func (q *Queue) maintain() {
 	q.swept = false
 	if swept {
 		q.releaseIfIdle()
+	} else {
+		q.sweepAgain()
 	}
 	if !q.messages.loading {
 		q.resumeTakes(nil)
@@ -377,6 +346,7 @@ func (q *Queue) maintain() {
 	}
 	if !q.group.Exists() || !l.mayMaintain() {
 		q.close()
+		l.queues.sweep.untilFull = 0 // this node may lead again before the sweep can see that it did not
 		return
 	}
 	if q.group.Pending() != nil {
@@ -389,6 +359,9 @@ func (q *Queue) maintain() {
 	}
 	q.wakeTakers()
 	q.moveDeadLetters()
+	if swept && q.needsSweeps() {
+		q.sweepAgain()
+	}
 	if err != nil {
 		q.wakeIn(queueRetryAfter)
 	} else if q.group.Exists() {

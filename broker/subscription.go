@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -55,6 +54,10 @@ type notifier struct {
 
 	watch     Timer
 	unwatched int // feeds at the front of list that watchTopics has yet to look at
+
+	// watchTopics looks at no feed unless a topic has changed since it last began, or a feed is out of date.
+	topicChanges uint64
+	outdated     bool
 }
 
 // Subscribe calls notify at the end of any turn in which a stream, on any loop, may have changed, and within a second
@@ -107,6 +110,7 @@ func (n *notifier) feedOf(s record.Stream) *feed {
 	}
 	f := &feed{stream: s, slot: len(n.list), partitions: n.partitionsOf(s)}
 	n.feeds[s], n.list = f, append(n.list, f)
+	n.outdated = n.outdated || (s.Topic != 0 && f.partitions == 0)
 	if owner := n.loop.broker.owner(s); owner != n.loop {
 		owner.net.Post(func() { owner.notifier.addRemote(s, n.loop.index) })
 	}
@@ -224,11 +228,19 @@ func (n *notifier) flushOutbox() {
 // from its end, so it misses no feed when others are dropped between its turns.
 func (n *notifier) watchTopics(now int64) {
 	n.loop.broker.noteReader()
-	end := min(cmp.Or(n.unwatched, len(n.list)), len(n.list))
+	if changes := n.loop.engine.TopicChanges(); n.unwatched == 0 && (n.outdated || changes != n.topicChanges) {
+		n.unwatched = len(n.list)
+		n.topicChanges, n.outdated = changes, false
+	}
+	end := min(n.unwatched, len(n.list))
 	n.unwatched = max(end-watchedPerTurn, 0)
 	for _, f := range n.list[n.unwatched:end] {
 		count := n.partitionsOf(f.stream)
-		if f.stream.Topic != 0 && len(f.subscriptions) > 0 && (count == 0 || count != f.partitions) {
+		if f.stream.Topic == 0 || (count != 0 && count == f.partitions) {
+			continue
+		}
+		n.outdated = true
+		if len(f.subscriptions) > 0 {
 			f.partitions = count
 			n.changed(f.stream)
 		}

@@ -91,6 +91,7 @@ type Engine struct {
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
+	cuts      atomic.Uint64 // see FloorMoves
 	queues    atomic.Int64  // queue groups
 	jobBytes  atomic.Int64  // see JobBytes
 	wideNames atomic.Bool   // see WideNamesInUse

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -118,6 +119,8 @@ func readShortName(d *codec.Reader) []byte {
 type Queues struct {
 	shard *Shard
 	hosts map[*Partition]struct{} // partitions that have queue groups
+	list  []*Queue                // their groups
+	edits uint64                  // see Edits
 }
 
 // Queues returns the shard's queue groups.
@@ -128,6 +131,9 @@ func (s *Shard) Queues() *Queues { return &s.queues }
 // It belongs to the shard of its topic's partition 0, its host, and all its commands are in that stream. So one loop
 // decides for the whole topic. Applying a command looks at no partition, because other shards may be ahead or behind.
 type Queue struct {
+	Tag any // belongs to whoever drives the shard
+
+	slot       int // in Queues.list
 	host       *Partition
 	state      QueueState    // what was applied; its ID is 0 while the creation is in flight
 	dispatcher *Dispatcher   // nil unless this node leads and has needed it since
@@ -142,14 +148,19 @@ func (p *Partition) Queue(name []byte) *Queue { return p.queues[string(name)] }
 
 // All yields the shard's queue groups, in no particular order.
 func (qs *Queues) All(yield func(*Queue) bool) {
-	for p := range qs.hosts {
-		for _, q := range p.queues {
-			if q.Exists() && !yield(q) {
-				return
-			}
+	for _, q := range qs.list {
+		if q.Exists() && !yield(q) {
+			return
 		}
 	}
 }
+
+// List returns a copy of the list of groups without looking at any, for a caller that goes through them over many
+// turns. Not all of them may exist.
+func (qs *Queues) List() []*Queue { return slices.Clone(qs.list) }
+
+// Edits grows when a group is created, configured or deleted, or changed by another leader.
+func (qs *Queues) Edits() uint64 { return qs.edits }
 
 // Any reports whether the shard has a queue group.
 func (qs *Queues) Any() bool { return len(qs.hosts) > 0 }
@@ -239,7 +250,9 @@ func (p *Partition) openQueue(name string) *Queue {
 		p.owner.queues.hosts[p] = struct{}{}
 	}
 	if p.queues[name] == nil {
-		p.queues[name] = &Queue{host: p, state: QueueState{Name: name, Topic: p.stream.Topic}}
+		qs := &p.owner.queues
+		p.queues[name] = &Queue{slot: len(qs.list), host: p, state: QueueState{Name: name, Topic: p.stream.Topic}}
+		qs.list = append(qs.list, p.queues[name])
 	}
 	return p.queues[name]
 }
@@ -272,10 +285,15 @@ func (q *Queue) remove() {
 	if q.state.ID != 0 {
 		p.owner.engine.queues.Add(-1)
 	}
+	qs := &p.owner.queues
+	last := len(qs.list) - 1
+	qs.list[q.slot], qs.list[last].slot = qs.list[last], q.slot
+	qs.list = slices.Delete(qs.list, last, last+1)
+	qs.edits++
 	delete(p.queues, q.state.Name)
 	if len(p.queues) == 0 {
 		p.queues = nil
-		delete(p.owner.queues.hosts, p)
+		delete(qs.hosts, p)
 	}
 	q.useDeadTopic("")
 	q.releaseTopics(func(uint32) bool { return true })
@@ -302,6 +320,9 @@ func (p *Partition) applyQueue(sec section) error {
 	}
 	if !sec.live {
 		q.dispatcher, q.pending = nil, nil
+	}
+	if !sec.live || sec.Type == record.SectionQueueSettings {
+		p.owner.queues.edits++
 	}
 	switch sec.Type {
 	case record.SectionQueueDelete:

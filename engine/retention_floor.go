@@ -113,8 +113,12 @@ func (p *Partition) applyFloor(sec section) error {
 	p.countIndex()
 	p.bytes.Store(l.total - at.Bytes)
 	p.floor.Store(at.Offset)
+	p.owner.engine.cuts.Add(1)
 	return nil
 }
+
+// FloorMoves grows after the floor of a sealed partition has moved. Any goroutine may ask.
+func (e *Engine) FloorMoves() uint64 { return e.cuts.Load() }
 
 func (fl *Floors) rollback() { clear(fl.pending) }
 
