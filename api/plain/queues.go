@@ -1,6 +1,9 @@
 package plain
 
 import (
+	"cmp"
+	"math"
+
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -159,16 +162,41 @@ func observeQueues(r *Request, s *metrics.Sample) error {
 	if r.flag("totals") {
 		return nil
 	}
-	all, more, err := r.Queues("", metrics.QueueGroupsMax)
-	s.QueueGroupsOmitted = more
+	all, _, err := r.Queues("", math.MaxInt)
+	worst := smallest[*broker.QueueStatus]{most: metrics.QueueGroupsMax, compare: byTrouble, pace: &r.pace}
+	s.QueueTotals = new(metrics.QueueTotals)
 	for _, q := range all {
-		t := q.Totals
-		s.QueueGroups = append(s.QueueGroups, metrics.QueueGroup{
-			Topic: q.Topic, Group: q.Group, Waiting: q.Waiting, InFlight: q.InFlight, Delayed: q.Delayed,
-			OldestMs: q.OldestMs, DeadLetters: q.DeadLetters, DeadPending: q.DeadPending,
-			Delivered: t.Delivered, Retried: t.Retried, Acked: t.Acked, Dead: t.Dead, Expired: t.Expired,
-			Cancelled: t.Cancelled, Paused: q.Settings.Paused,
-		})
+		worst.add(q)
+		s.QueueTotals.Add(queueMetrics(q))
 	}
+	for _, q := range worst.sorted() {
+		s.QueueGroups = append(s.QueueGroups, queueMetrics(q))
+	}
+	s.QueueGroupsOmitted = len(all) - len(s.QueueGroups)
 	return err
+}
+
+func queueMetrics(q *broker.QueueStatus) metrics.QueueGroup {
+	t := q.Totals
+	return metrics.QueueGroup{
+		Topic: q.Topic, Group: q.Group, Waiting: q.Waiting, InFlight: q.InFlight, Delayed: q.Delayed,
+		OldestMs: q.OldestMs, DeadLetters: q.DeadLetters, DeadPending: q.DeadPending,
+		Delivered: t.Delivered, Retried: t.Retried, Acked: t.Acked, Dead: t.Dead, Expired: t.Expired,
+		Cancelled: t.Cancelled, Paused: q.Settings.Paused,
+	}
+}
+
+// byTrouble sorts the groups that an operator most needs to see first. Ages count in whole minutes and ties are broken
+// by name, because a series that comes and goes would fire no alert.
+func byTrouble(a, b *broker.QueueStatus) int {
+	minutes := func(q *broker.QueueStatus) uint64 {
+		if q.OldestMs == nil {
+			return math.MaxUint64
+		}
+		return *q.OldestMs / 60_000
+	}
+	return cmp.Or(cmp.Compare(minutes(b), minutes(a)),
+		cmp.Compare(b.DeadLetters+b.DeadPending, a.DeadLetters+a.DeadPending),
+		cmp.Compare(b.Totals.Expired, a.Totals.Expired), cmp.Compare(b.Totals.Retried, a.Totals.Retried),
+		cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group))
 }

@@ -216,3 +216,19 @@ groups:
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has lost jobs to retention"
           description: The topic's retention is shorter than this group's backlog or retries.
+
+      # The groups with the oldest jobs always have series. For the other kinds of trouble, the totals cover the rest.
+      - alert: AyderQueueTroubleOmitted
+        expr: |
+          max by (trouble) (
+            (
+              label_replace(ayder_queue_groups_dead_letters > on (instance) sum by (instance) (ayder_queue_group_dead_letters + ayder_queue_group_dead_pending), "trouble", "given up on jobs", "", "")
+              or label_replace(delta(ayder_queue_groups_expired[10m]) > 0, "trouble", "lost jobs to retention", "", "")
+              or label_replace(delta(ayder_queue_groups_retried[5m]) / (delta(ayder_queue_groups_delivered[5m]) > 0) > 0.5, "trouble", "repeated more than half of their deliveries", "", "")
+            ) and on (instance) ayder_queue_groups_omitted > 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue groups have {{ $labels.trouble }}"
+          description: There are too many groups for each to have series of its own. GET /broker/queues shows them all.

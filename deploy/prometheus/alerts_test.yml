@@ -324,6 +324,34 @@ tests:
               summary: No node can tell how long the jobs of queue group g of t have waited
               description: Their messages cannot be read in time, so AyderQueueBehind cannot fire. Look for a slow or damaged disk.
 
+  - name: trouble in queue groups that have no series
+    interval: 1m
+    input_series:
+      - {series: 'ayder_queue_groups_omitted{instance="a"}', values: '0x10 7x10'}
+      - {series: 'ayder_queue_group_dead_letters{topic="t",group="g",instance="a"}', values: '1x21'}
+      - {series: 'ayder_queue_group_dead_pending{topic="t",group="g",instance="a"}', values: '0x21'}
+      - {series: 'ayder_queue_groups_dead_letters{instance="a"}', values: '1x10 2x10'}
+      - {series: 'ayder_queue_groups_expired{instance="a"}', values: '0+1x21'}
+      - {series: 'ayder_queue_groups_retried{instance="a"}', values: '0+9x21'}
+      - {series: 'ayder_queue_groups_delivered{instance="a"}', values: '0+10x21'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: AyderQueueTroubleOmitted}
+      - eval_time: 20m
+        alertname: AyderQueueTroubleOmitted
+        exp_alerts:
+          - exp_labels: {severity: warning, trouble: given up on jobs}
+            exp_annotations:
+              summary: Queue groups have given up on jobs
+              description: There are too many groups for each to have series of its own. GET /broker/queues shows them all.
+          - exp_labels: {severity: warning, trouble: lost jobs to retention}
+            exp_annotations:
+              summary: Queue groups have lost jobs to retention
+              description: There are too many groups for each to have series of its own. GET /broker/queues shows them all.
+          - exp_labels: {severity: warning, trouble: repeated more than half of their deliveries}
+            exp_annotations:
+              summary: Queue groups have repeated more than half of their deliveries
+              description: There are too many groups for each to have series of its own. GET /broker/queues shows them all.
+
   - name: an old backup
     interval: 1m
     input_series:

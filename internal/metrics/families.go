@@ -246,6 +246,16 @@ var families = []family{
 		func(q *QueueGroup) float64 { return flag(q.Paused) }),
 	gauge("queue_groups_omitted", "Queue groups omitted from the metrics because there are too many.",
 		func(s *Sample) float64 { return float64(s.QueueGroupsOmitted) }),
+	ofQueueGroups("waiting", "Messages waiting for a worker, in all queue groups.",
+		func(t *QueueTotals) uint64 { return t.Waiting }),
+	ofQueueGroups("dead_letters", "Dead letters of all queue groups, including those not yet written.",
+		func(t *QueueTotals) uint64 { return t.DeadLetters }),
+	ofQueueGroups("delivered", "Attempts of all queue groups that exist.",
+		func(t *QueueTotals) uint64 { return t.Delivered }),
+	ofQueueGroups("retried", "Attempts after a message's first, of all queue groups that exist.",
+		func(t *QueueTotals) uint64 { return t.Retried }),
+	ofQueueGroups("expired", "Messages that retention removed before they were done, in all queue groups that exist.",
+		func(t *QueueTotals) uint64 { return t.Expired }),
 
 	gauge("log_last_index", "Index of the last frame handed to the log.",
 		func(s *Sample) float64 { return float64(s.Log.LastIndex) }),
@@ -439,6 +449,14 @@ func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
 			out.add(kind, read(q), q.Topic, q.Group)
 		}
 	}, "topic", "group")
+}
+
+func ofQueueGroups(name, help string, read func(*QueueTotals) uint64) family {
+	return labelled("queue_groups_"+name, help, func(s *Sample, out *series) {
+		if s.QueueTotals != nil {
+			out.add(prometheus.GaugeValue, float64(read(s.QueueTotals)))
+		}
+	})
 }
 
 func perPartition(name, help string, read func(*Partition) uint64) family {

@@ -41,6 +41,7 @@ func fullSample() *Sample {
 		GroupLosses: []GroupLoss{{Group: "g", Topic: "orders", Lost: 5, AtRisk: 2, LostAtMs: 1500}},
 		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
 		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
+		QueueTotals: &QueueTotals{Waiting: 3},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 		Routing:     &Routing{Clusters: []Routed{{Cluster: "a", Requests: 2}}},
 		Links:       []Link{{Name: "up", Lag: 2}},

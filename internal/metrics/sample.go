@@ -80,6 +80,7 @@ type Sample struct {
 
 	QueueGroups        []QueueGroup // those that are shown
 	QueueGroupsOmitted int
+	QueueTotals        *QueueTotals // with those that are not shown; nil: unknown
 
 	Problems     *health.List // nil: unknown
 	Certificates []Certificate
@@ -205,6 +206,20 @@ type QueueGroup struct {
 	OldestMs                                             *uint64 // nil: unknown
 	Delivered, Retried, Acked, Dead, Expired, Cancelled  uint64
 	Paused                                               bool
+}
+
+// QueueTotals sums up queue groups. A sum falls when a group is deleted, so none is a counter.
+type QueueTotals struct {
+	Waiting, DeadLetters, Delivered, Retried, Expired uint64
+}
+
+// Add counts a group.
+func (t *QueueTotals) Add(q QueueGroup) {
+	t.Waiting += q.Waiting
+	t.DeadLetters += q.DeadLetters + q.DeadPending
+	t.Delivered += q.Delivered
+	t.Retried += q.Retried
+	t.Expired += q.Expired
 }
 
 // Certificate is one that the server depends on.
