@@ -218,7 +218,7 @@ func (c *Call) namedQueues(after string) (all []namedQueue, err error) {
 func visitQueues[T any](c *Call, l *Loop, groups []T, visit func(T)) error {
 	for some := range slices.Chunk(groups, queuesVisitedPerTurn) {
 		err := c.on(l, func(*Loop) {
-			l.shard.Work.Add(len(some) * queueWakeSteps)
+			l.shard.Work.Add(len(some))
 			for _, q := range some {
 				visit(q)
 			}

@@ -103,7 +103,7 @@ func (t *tally) delayed(nowMs uint64) (n uint64, known bool) {
 // tallier brings the tallies of one partition up to date.
 type tallier struct {
 	ctx     context.Context
-	reader  Reader // nil: no worker was free
+	reader  Reader // nil: nothing is read
 	engine  *engine.Engine
 	stream  record.Stream
 	delays  []engine.Range // see Partition.Delays; those behind are dropped

@@ -70,12 +70,11 @@ func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[recor
 			cs.tallies[u.Stream] = w.tallies
 		}
 	}
-	err := c.broker.readers.Do(ctx, c.Scope, func(w *eval.Worker) error {
-		cover(w.Reader())
-		return nil
-	})
-	if err != nil { // what is known may be enough
-		cover(nil)
+	if cover(nil); !whole { // if no worker is free in time, what is known must do
+		_ = c.broker.readers.Do(ctx, c.Scope, func(w *eval.Worker) error {
+			cover(w.Reader())
+			return nil
+		})
 	}
 	for _, tallies := range cs.tallies {
 		for _, t := range tallies {
