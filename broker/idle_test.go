@@ -19,7 +19,8 @@ func TestIdlePipelinesAreLeftAlone(t *testing.T) {
 	}
 	count := func(l *Loop) (subscriptions, busy int) {
 		for _, p := range l.pipelines.running {
-			if subscriptions += len(p.inputs); p.busy {
+			subscriptions += len(p.inputs)
+			if p.busy {
 				busy++
 			}
 		}
@@ -65,12 +66,14 @@ func TestFeedsAreLookedAtOnlyAfterATopicHasChanged(t *testing.T) {
 			l.Subscribe(&all[i], record.Stream{Topic: topic, Partition: uint32(i)}, func() {})
 		}
 		for round, left := range []int{1, 0, 0} {
-			if n.watchTopics(0); n.unwatched != left {
+			n.watchTopics(0)
+			if n.unwatched != left {
 				t.Errorf("round %d leaves %d feeds", round, n.unwatched)
 			}
 		}
 		l.Subscribe(new(Subscription), record.Stream{Topic: topic + 1}, func() {})
-		if n.watchTopics(0); len(n.queue) != 1 {
+		n.watchTopics(0)
+		if len(n.queue) != 1 {
 			t.Error("a subscriber of a topic that was gone already is not notified")
 		}
 	})

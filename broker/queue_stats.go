@@ -70,7 +70,8 @@ func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[recor
 			cs.tallies[u.Stream] = w.tallies
 		}
 	}
-	if cover(nil); !whole { // if no worker is free in time, what is known must do
+	cover(nil)
+	if !whole { // if no worker is free in time, what is known must do
 		_ = c.broker.readers.Do(ctx, c.Scope, func(w *eval.Worker) error {
 			cover(w.Reader())
 			return nil

@@ -44,7 +44,8 @@ func (s *queueSweep) running() bool { return len(s.active)+len(s.listed) > 0 }
 
 // sweepAgain has the next sweep go to q.
 func (q *Queue) sweepAgain() {
-	if s := &q.loop.queues.sweep; !q.sweepDue {
+	s := &q.loop.queues.sweep
+	if !q.sweepDue {
 		q.sweepDue, s.due = true, append(s.due, q.group)
 	}
 }

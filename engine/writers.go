@@ -136,7 +136,8 @@ func (p *Partition) applyWriter(sec section) error {
 
 func (p *Partition) putWriter(w Writer) {
 	t := p.writerTable()
-	if added := t.list.put(w); !w.isOfLosses() && !strings.HasPrefix(w.Name, EdgeWriter) {
+	added := t.list.put(w)
+	if !w.isOfLosses() && !strings.HasPrefix(w.Name, EdgeWriter) {
 		t.counted += added
 	}
 }

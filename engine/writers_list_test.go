@@ -19,7 +19,8 @@ func TestWriterListAndItsSnapshotsAgreeWithAMap(t *testing.T) {
 	for round := range 40 {
 		for range 300 {
 			w, had := Writer{Name: anyName()}, len(model)
-			if delete(model, w.Name); round < 10 || (round >= 30 && random.IntN(2) == 0) {
+			delete(model, w.Name)
+			if round < 10 || (round >= 30 && random.IntN(2) == 0) {
 				w.Position = fmt.Sprint(round)
 				model[w.Name] = w
 			}
@@ -35,7 +36,8 @@ func TestWriterListAndItsSnapshotsAgreeWithAMap(t *testing.T) {
 		prefix, after := name[:1], anyName()
 		var with []Writer
 		for _, name := range slices.Sorted(maps.Keys(model)) {
-			if before = append(before, model[name]); strings.HasPrefix(name, prefix) && name > after {
+			before = append(before, model[name])
+			if strings.HasPrefix(name, prefix) && name > after {
 				with = append(with, model[name])
 			}
 		}
@@ -63,7 +65,8 @@ func TestAChangeAfterASnapshotCopiesFewWriters(t *testing.T) {
 	if copied == 0 || copied > writerChunkMax {
 		t.Errorf("%d writers were copied", copied)
 	}
-	if n := testing.AllocsPerRun(10, func() { list.get(lostWriter, "a-group-with-a-name-that-is-rather-long") }); n != 0 {
+	long := strings.Repeat("g", NameBytesMax)
+	if n := testing.AllocsPerRun(10, func() { list.get(lostWriter, long) }); n != 0 {
 		t.Errorf("a look-up allocates %v times", n)
 	}
 }

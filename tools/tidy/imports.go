@@ -71,7 +71,7 @@ var arrows = map[string][]string{
 	},
 	"api/ndjson": {
 		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
-		"internal/fileformat",
+		"internal/fileformat", "internal/strictjson",
 	},
 	"api/ops": {
 		"api/ndjson", "api/wire", "broker", "broker/problem", "engine", "internal/jsonscan", "internal/record",
