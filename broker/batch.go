@@ -40,6 +40,7 @@ type batcher struct {
 
 	linger      linger
 	clients     closedLoop
+	pace        pace
 	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
 }
 
@@ -329,6 +330,7 @@ func (bs *batcher) closeOpen() *record.Batch {
 	bs.loop.broker.clock.advance(p.batch) // idempotency keys and retention count from the frame's time
 	p.closedMs = p.batch.TimeMs
 	p.submitted = netpoll.Now()
+	bs.pace.submitted = p.submitted
 	if p.lingering.waiters > 0 {
 		p.endLinger()
 	}

@@ -43,6 +43,7 @@ func (bs *batcher) observeClients(done *pendingBatch, at int64) {
 	for next := range bs.uncommitted {
 		waiters += next.clients()
 	}
+	bs.pace.observe(done.submitted, at, waiters)
 	same := waiters == c.waiters
 	c.waiters, c.until = waiters, 0
 	if c.trying {

@@ -18,6 +18,9 @@ type load struct {
 	overlaps bool // a commit may begin before the one before it has ended
 	inFlight int
 
+	iops  int           // the disk takes a tenth of them in each tenth of a second, and stalls for the rest of it,
+	stall time.Duration // or stalls once, for so long
+
 	clients int           // each writes again when it is answered,
 	away    time.Duration // after this long on average,
 	late    time.Duration // but the first takes so much longer,
@@ -39,6 +42,7 @@ type modelClient struct {
 const (
 	modelStep    = int64(25 * time.Microsecond)
 	modelCommits = 400
+	modelSlice   = int64(100 * time.Millisecond)
 )
 
 // latency is the mean of all writes, with or without waiting for a closed loop.
@@ -53,10 +57,13 @@ func (m load) latency(waits bool) time.Duration {
 		bs.clients.pause = math.MaxInt
 	}
 	length := modelCommits * int64(m.commit)
+	if m.iops > 0 || m.stall > 0 {
+		length = 8 * paceWindowNs
+	}
 	due := m.arrivals(random, length)
 	empty := record.NewBatch() // for all commits: the model writes nothing
 	var ends []int64
-	var total, writes, lastEnd int64
+	var total, writes, lastEnd, slice, inSlice int64
 	for now := int64(0); now < length; now += modelStep {
 		for len(ends) > 0 && ends[0] <= now {
 			c := bs.inFlight[0]
@@ -82,7 +89,10 @@ func (m load) latency(waits bool) time.Duration {
 			bs.open.waiters, from.sent = append(bs.open.waiters, Waiter{To: from}), now
 			bs.clients.wrote(now)
 		}
-		if bs.open == nil || bs.clients.holds(bs.open, now) || len(bs.inFlight) == m.inFlight || !bs.worthSubmitting() {
+		if !waits {
+			bs.pace.spacingNs = 0
+		}
+		if _, held := bs.holdUntil(now); bs.open == nil || held || len(bs.inFlight) == m.inFlight || !bs.worthSubmitting() {
 			continue
 		}
 		if m.overlaps {
@@ -90,7 +100,17 @@ func (m load) latency(waits bool) time.Duration {
 		} else {
 			lastEnd = max(now, lastEnd) + about(m.commit, 0.1)
 		}
-		bs.open.submitted = now
+		if m.iops > 0 {
+			if now/modelSlice > slice || inSlice == int64(m.iops/10) {
+				slice, inSlice = max(slice+1, now/modelSlice), 0
+			}
+			inSlice++
+			lastEnd = max(lastEnd, slice*modelSlice+int64(m.commit))
+		}
+		if m.stall > 0 && now > length/4 {
+			lastEnd, m.stall = lastEnd+int64(m.stall), 0
+		}
+		bs.open.submitted, bs.pace.submitted = now, now
 		bs.inFlight = append(bs.inFlight, bs.open)
 		ends = append(ends, lastEnd)
 		bs.open = nil
@@ -143,6 +163,25 @@ func TestWaitingHelpsAClosedLoopAndSparesOthers(t *testing.T) {
 		check("bursts", noLoss, load{commit: 3 * ms / 2, overlaps: true, tick: tick, burst: 8})
 		check("an even pace", noLoss, load{commit: ms, tick: tick / 8, burst: 1})
 		check("a random pace", noLoss, load{commit: ms, tick: tick / 8, burst: 1, random: true})
+	}
+}
+
+func TestPacingHelpsOnALimitedDiskAndSparesOthers(t *testing.T) {
+	const ms = time.Millisecond
+	for why, c := range map[string]struct {
+		most float64
+		load
+	}{
+		"clients that come back one by one": {0.5, load{iops: 500, clients: 64, away: ms / 2}},
+		"writes at their own pace":          {0.6, load{iops: 500, tick: ms / 4, burst: 1, random: true}},
+		"a lone producer":                   {1, load{iops: 500, clients: 1, away: ms / 10}},
+		"a limit that is not reached":       {1.01, load{iops: 20_000, clients: 64, away: ms / 2}},
+		"a quick disk that stalls once":     {1, load{stall: 400 * ms, tick: ms / 4, burst: 1, random: true}},
+	} {
+		c.commit, c.inFlight = ms/7, 2
+		if with, without := c.latency(true), c.latency(false); float64(with) > c.most*float64(without) {
+			t.Errorf("%s: a write takes %v instead of %v", why, with, without)
+		}
 	}
 }
 

@@ -4,7 +4,7 @@ package broker
 //
 // Ordinary clients take their responses one by one, so the first of their next writes would get a commit nearly to
 // themselves. Nothing sleeps for them: the loop takes more turns at once, and stops at the first that brings no write.
-// Only a closedLoop is waited for beyond that.
+// Only a closedLoop and the pace of a limited disk are waited for beyond that.
 type linger struct {
 	expected int   // waiters in the open batch once all have come back
 	seen     int   // waiters at the end of the last turn
@@ -47,11 +47,11 @@ func (bs *batcher) submitUnlessLingering() {
 		l.net.WakeAt(l.net.Now())
 		return
 	}
-	switch {
+	switch until, held := bs.holdUntil(l.net.Now()); {
 	case bs.awaitsWrite():
 		l.net.WakeAt(bs.open.lingering.until)
-	case len(l.waits.retries) == 0 && bs.clients.holds(bs.open, l.net.Now()):
-		l.net.WakeAt(bs.clients.until)
+	case len(l.waits.retries) == 0 && held:
+		l.net.WakeAt(until)
 	default:
 		bs.submitAndRetry()
 	}
