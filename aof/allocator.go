@@ -71,6 +71,7 @@ func (a *allocator) succeeded() {
 	l.mu.Lock()
 	relieved := l.space.full && !a.sparesDropped()
 	a.failing = false
+	l.space.noInodes.Store(false)
 	if relieved {
 		l.space.setFull(false)
 	}
@@ -97,6 +98,7 @@ func (a *allocator) failed(op string, err error) time.Duration {
 	first, changed := !a.failing, l.space.full != NoSpace(err)
 	a.failing = true
 	l.space.setFull(NoSpace(err))
+	l.space.noInodes.Store(errors.Is(err, disk.ErrNoInodes))
 	l.mu.Unlock()
 	if changed {
 		l.space.wakeRefused() // those that wait get another answer now

@@ -30,6 +30,9 @@ type checkpoints struct {
 // must be durable. It sets no size limit, since the payload is already in memory. It blocks, so never call it on a
 // loop.
 func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
+	if err := l.dirChecker.check(); err != nil {
+		return fmt.Errorf("aof: checkpoint at index %d: %w", index, err)
+	}
 	if err := l.noteCommitted(); err != nil {
 		return fmt.Errorf("aof: checkpoint at index %d: %w", index, err)
 	}

@@ -76,6 +76,9 @@ func (r *reclaimer) nextToCompress() (*segment, error) {
 	if i < 0 || segs[i].uncoveredAt == newest { // an idle log must not look at the disk
 		return nil, nil
 	}
+	if err := l.dirChecker.check(); err != nil {
+		return nil, err
+	}
 	if limit, err := l.checkpoints.covered(format.CheckpointsKept); err != nil || segs[i].Last >= limit {
 		segs[i].uncoveredAt = newest
 		return nil, err

@@ -11,7 +11,9 @@ import (
 // same ones.
 var (
 	// ErrFailed is final: nothing is retried.
-	ErrFailed = errors.New("the log has stopped after a failed write or sync")
+	ErrFailed = errors.New("the log has stopped")
+	// ErrDirectoryLost comes with ErrFailed. Package health knows its text.
+	ErrDirectoryLost = errors.New("the data directory is no longer this server's")
 	// ErrNoSpace goes away by itself when space returns.
 	ErrNoSpace = errors.New("no space left for new batches")
 	// ErrBusy is followed by a call of the writer's wake function when the segment is ready.

@@ -100,6 +100,7 @@ func (l *Log) recordWrite(w *groupWrite, took time.Duration, err error) {
 		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", w.last, w.seg.Path(), w.from), err)
 		return
 	}
+	l.dirChecker.noteCommit()
 	l.stats.Commits.Add(1)
 	l.stats.WrittenBytes.Add(uint64(w.to - w.from))
 	l.budget.NoteCommit(took, w.to-w.from)

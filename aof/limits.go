@@ -47,6 +47,13 @@ const (
 	unmapStepBytes     = 2 << 20              // that lose them at once: a huge page
 )
 
+// Limits of the check of the directory.
+const (
+	dirCheckEvery = time.Second            // while there are commits
+	dirCheckAgain = 50 * time.Millisecond  // until a second look confirms that a file has gone
+	dirCheckWait  = 250 * time.Millisecond // of CheckDirectory
+)
+
 // Inner limits.
 const (
 	admitFramesMin         = 2           // largest frames for which Admit keeps capacity, for all writers together

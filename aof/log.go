@@ -79,6 +79,7 @@ type Log struct {
 	checkpoints checkpoints
 	markers     markers
 	reclaimer   reclaimer
+	dirChecker  dirChecker
 }
 
 // Durable is the highest index for which it and all before it are on disk.
@@ -235,6 +236,7 @@ func (l *Log) segmentOf(index uint64) *segment {
 // they do not finish, their memory stays mapped and the error says so.
 func (l *Log) Close() error {
 	l.closeThread()
+	l.dirChecker.end()
 	l.EndReclaim()
 	l.allocator.stopAndWait()
 	l.prefaulter.stopAndWait()

@@ -38,6 +38,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.frames.l = l
 	l.reserve.l = l
 	l.reclaimer.l = l
+	l.dirChecker.init(l)
 	r := &recovery{l: l, apply: apply}
 	if err := r.run(); err != nil {
 		split, closed := errors.Is(err, ErrDamaged) && r.splitAtCheckpoint(), l.Close()
@@ -47,6 +48,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), closed)
 	}
 	if !o.manual {
+		l.dirChecker.start()
 		l.allocator.start(l.allocator.step)
 		l.prefaulter.start(l.prefaulter.step)
 		l.indexer.start(l.indexer.step)

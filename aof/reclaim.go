@@ -96,6 +96,9 @@ func (c *candidate) unrewritable() bool {
 // the writes when messages die at random, but twice the live data in space.) Messages mostly die from the front, and
 // then only one segment per topic is partly dead. That one waits for the rest to expire (reclaim_choice.go).
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
+	if err := l.dirChecker.check(); err != nil {
+		return done, fmt.Errorf("aof: reclaim: %w", err)
+	}
 	return l.reclaimer.run(live, o)
 }
 

@@ -15,6 +15,7 @@ type space struct {
 	framesNeeded   atomic.Int64  // how many Admit keeps capacity for
 	readyForWrites atomic.Bool   // frames has reached need at some time
 	shortage       atomic.Uint32 // a Shortage
+	noInodes       atomic.Bool   // that is why the disk is full
 
 	lacking atomic.Int32 // calls of Log.freeAtOnce that have not been ended
 
@@ -107,6 +108,9 @@ func (l *Log) Full() bool {
 	defer l.mu.Unlock()
 	return l.space.full
 }
+
+// OutOfInodes reports whether the disk is Full only because it can have no more files. Any goroutine; cheap.
+func (l *Log) OutOfInodes() bool { return l.space.noInodes.Load() }
 
 // BlockedOnSpace reports whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
 func (l *Log) BlockedOnSpace() bool {

@@ -313,6 +313,7 @@ var badValues = map[string][]string{
 	"token":           {"", strings.Repeat("t", 129)},
 	"cursor":          {""},
 
+	"ignore_full_disk": {"", "2", "yes"},
 	"event-types":      {strings.Repeat("t", typeListMax+1)},
 	"skip-event-types": {strings.Repeat("t", typeListMax+1)},
 

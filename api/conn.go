@@ -122,6 +122,12 @@ func (c *conn) next(buf []byte) int {
 		return 0
 	}
 	req := &l.parser.Request
+	if c.net.OverLimit() {
+		if !isProbe(req) {
+			return c.refuseOverLimit(req, len(buf))
+		}
+		req.KeepAlive = false
+	}
 	if req.Chunked {
 		return c.beginChunked(req, buf[:n], len(buf))
 	}

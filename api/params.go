@@ -94,6 +94,7 @@ const (
 	pReset
 	pCheck
 	pLocal
+	pIgnoreFullDisk
 	pClusters
 	pSeconds
 	pDebug
@@ -213,6 +214,8 @@ var paramTable = [paramCount]struct {
 	pGC:          {"gc", asBool(nil)},
 	pAge:         {"since", asAge()},
 	pStep:        {"step", asAge()},
+
+	pIgnoreFullDisk: {"ignore_full_disk", asBool(nil)},
 }
 
 // paramName is one spelling of a parameter.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 
 	"ayder/api/proxy"
@@ -8,6 +9,30 @@ import (
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 )
+
+// What a client behind a load balancer gets instead of a redirect. Nothing was done, and both codes are safe to retry.
+var (
+	errNoMemoryToForward = problem.Overloaded.With("This node has no memory free to forward the request; try again")
+	errNoConnToForward   = problem.Overloaded.With("All of this node's connections to the leader are in use; try again")
+	errLeaderOutOfReach  = problem.NoLeader.With("This node cannot forward the request to the leader; try again")
+)
+
+// redirectOr is for a request that this node would forward, but cannot. A load balancer says with Ayder-Redirect: 0
+// that its clients cannot reach a node's own address, and should not learn it.
+func (x *exchange) redirectOr(refusal, redirect error) error {
+	if string(x.req.Lookup("ayder-redirect")) == "0" {
+		return refusal
+	}
+	return redirect
+}
+
+// whyNotSent explains a proxy.ErrNotSent. Only after no_leader is an EventSource kept reconnecting.
+func (x *exchange) whyNotSent(err error) error {
+	if errors.Is(err, proxy.ErrBusy) && wire.Preferred(x.req.Accept) != wire.EventsType {
+		return errNoConnToForward
+	}
+	return errLeaderOutOfReach
+}
 
 // leaderOf returns the leader's address for x. A request that came over TLS stays on TLS or is refused, so that its
 // token and messages never travel in the clear.

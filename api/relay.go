@@ -74,8 +74,10 @@ func (l *loop) toLeader(x *exchange, why error) error {
 	if err != nil {
 		return err
 	}
-	if !l.server.forwards(x) || !x.leasesFit() {
+	if !l.server.forwards(x) {
 		return redirectTo(wire.ErrRedirect, x, to)
+	} else if !x.leasesFit() {
+		return x.redirectOr(errNoMemoryToForward, redirectTo(wire.ErrRedirect, x, to))
 	}
 	l.relay(x, &relay{to: to, change: change}, proxy.Client{Wrote: x.fresh.wrote})
 	return nil
@@ -249,7 +251,7 @@ func (r *relay) failure(l *loop, err error) error {
 	case err == nil:
 		return problem.NoLeader
 	case errors.Is(err, proxy.ErrNotSent): // the client may reach what this node cannot
-		return l.server.redirect(r.x.exchange)
+		return r.x.redirectOr(r.x.whyNotSent(err), l.server.redirect(r.x.exchange))
 	case errors.Is(err, proxy.ErrFull):
 		return problem.Overloaded.With("%v", err)
 	case r.request.Write:

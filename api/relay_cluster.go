@@ -17,8 +17,10 @@ func (l *loop) toCluster(x *exchange, c *routing.Cluster, hash string) error {
 		return wire.ErrBadParameter.With("this call is about one node; send it to a node of cluster %s", c.Name)
 	case err != nil:
 		return err
-	case proxy.Declined(x.req) || !x.leasesFit():
+	case proxy.Declined(x.req):
 		return fromCluster(c, redirectTo(wire.ErrOtherCluster, x, to))
+	case !x.leasesFit():
+		return fromCluster(c, x.redirectOr(errNoMemoryToForward, redirectTo(wire.ErrOtherCluster, x, to)))
 	}
 	l.relay(x, &relay{to: to, cluster: c}, proxy.Client{Routed: routing.Mark(c.Name, hash)})
 	return errLater

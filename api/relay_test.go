@@ -310,3 +310,27 @@ func TestRelayOfHeadKeepsTheLength(t *testing.T) {
 		t.Errorf("%q has the length %s", body, h.Get("Content-Length"))
 	}
 }
+
+func TestNoRedirectBehindABalancer(t *testing.T) {
+	var waiting atomic.Int32
+	busy := newForwarder(t, "auto", scriptedLeader(t, func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadAll(r.Body)
+		waiting.Add(1)
+		<-r.Context().Done()
+	}))
+	for range 4 {
+		c, _ := busy.dial()
+		fmt.Fprint(c, post(relayedWrite, "a"))
+	}
+	defer busy.depose("")
+	waitFor(t, "all connections are in use", func() bool { return waiting.Load() == 4 })
+	cutOff := newForwarder(t, "auto", "127.0.0.1:1")
+	for code, f := range map[string]*clusterFixture{"overloaded": busy, "no_leader": cutOff} {
+		f.expect(307, "POST", relayedWrite, "a")
+		f.expect(307, "POST", relayedWrite, "a", "Ayder-Redirect", "0", "Ayder-Forward", "0")
+		got := f.expect(503, "POST", relayedWrite, "a", "Ayder-Redirect", "0")
+		if got["error"] != code || strings.Contains(fmt.Sprint(got), "127.0.0.1") {
+			t.Errorf("got %v, want %s", got, code)
+		}
+	}
+}

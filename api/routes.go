@@ -241,7 +241,7 @@ func serverRoutes() []route {
 		anywhere, leader = broker.Anywhere, broker.LeaderOnly
 	)
 	return []route{
-		offLoop("GET /ready", plain.Ready, anybody, anywhere, noParams),
+		offLoop("GET /ready", plain.Ready, anybody, anywhere, accepts(pIgnoreFullDisk)),
 		offLoop("GET /leader", plain.Leader, anybody, anywhere, noParams),
 		offLoop("GET /broker/routes", plain.ListRoutes, anybody, anywhere, accepts(pCheck), anyToken),
 		offLoop("GET /metrics", plain.Metrics, read, anywhere, accepts(pTotals)),

@@ -135,7 +135,7 @@ func (bs *batcher) batchFor(refuseAt aof.Shortage, size int) (*pendingBatch, err
 			return nil, ErrStall
 		}
 	case p.shortage >= refuseAt:
-		return nil, problem.DiskFull
+		return nil, bs.loop.broker.errDiskFull()
 	case p.fits(size):
 		return bs.extend(p, size)
 	case bs.submit():
@@ -180,7 +180,7 @@ func (bs *batcher) openBatch(refuseAt aof.Shortage, size int) (*pendingBatch, er
 	case err != nil:
 		return nil, err
 	case shortage >= refuseAt:
-		return nil, problem.DiskFull
+		return nil, bs.loop.broker.errDiskFull()
 	case shortage == aof.NoShortage && bs.loop.mustAwaitEpoch(), !bs.reserveLogSpace(size):
 		return nil, ErrStall
 	}

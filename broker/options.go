@@ -30,6 +30,7 @@ type Options struct {
 	NewReader func() Reader
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had space for writes since the start; nil: always
+	NoInodes  func() bool  // whether a shortage is one of inodes; it must not block, and may be nil
 	// Shortage says what may still be written while Admit returns aof.ErrNoSpace. It must not block. If it is nil,
 	// nothing may.
 	Shortage        func() aof.Shortage

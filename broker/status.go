@@ -118,7 +118,19 @@ func (st *Status) removed() bool {
 }
 
 // NotReadyReason says why writes are not accepted, or nothing.
-func (b *Broker) NotReadyReason() string {
+func (b *Broker) NotReadyReason() string { return b.notReadyReason(b.noSpaceReason) }
+
+// NotServingReason is NotReadyReason for clients that read, commit and delete, which they can on a full disk.
+func (b *Broker) NotServingReason() string {
+	return b.notReadyReason(func(st *Status) string {
+		if b.shortage() != aof.NoShortage {
+			return ""
+		}
+		return b.noSpaceReason(st)
+	})
+}
+
+func (b *Broker) notReadyReason(noSpaceReason func(*Status) string) string {
 	if !b.allRunning() {
 		return "starting"
 	}
@@ -135,9 +147,9 @@ func (b *Broker) NotReadyReason() string {
 	}
 	if b.options.Cluster != nil {
 		st := b.Status()
-		return cmp.Or(st.notReadyReason(), b.noSpaceReason(st))
+		return cmp.Or(st.notReadyReason(), noSpaceReason(st))
 	}
-	return b.noSpaceReason(nil)
+	return noSpaceReason(nil)
 }
 
 // notReadyReason returns the reason that a cluster node should not get clients, or "".
@@ -183,6 +195,18 @@ func (b *Broker) shortage() aof.Shortage {
 	return b.options.Shortage()
 }
 
+func (b *Broker) noInodes() bool { return b.options.NoInodes != nil && b.options.NoInodes() }
+
+var errNoInodes = problem.DiskFull.With("The file system has no inodes left; writes resume when files are deleted")
+
+// errDiskFull is the refusal of a write during a shortage.
+func (b *Broker) errDiskFull() error {
+	if b.noInodes() {
+		return errNoInodes
+	}
+	return problem.DiskFull
+}
+
 // noSpaceReason returns a message if writes are refused for lack of space, or "".
 func (b *Broker) noSpaceReason(st *Status) string {
 	switch {
@@ -192,6 +216,8 @@ func (b *Broker) noSpaceReason(st *Status) string {
 		return ""
 	case st != nil && !st.DiskFull:
 		return "too many other nodes have full disks: writes are refused until data is deleted or space is added"
+	case b.noInodes():
+		return "the file system has no inodes left: nothing more can be stored here until files are deleted"
 	case st != nil && st.Role != raftlog.RoleLeader:
 		return "the disk is full: this node will fall behind unless data is deleted or space is added"
 	}

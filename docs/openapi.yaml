@@ -2798,6 +2798,8 @@ paths:
       operationId: checkReady
       summary: Check that writes are accepted
       security: []
+      parameters:
+        - {name: ignore_full_disk, in: query, description: 'answer 200 even if the disk is full, so that a load balancer still sends consumers and deletions', schema: {type: boolean, default: false}}
       responses:
         '200': {description: Ready, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
         '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed, disk full; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
@@ -3363,7 +3365,7 @@ components:
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections. A client that remembers the leader writes fastest'
+      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections; with the header `Ayder-Redirect: 0`, which is for load balancers, it then answers 503 instead. A client that remembers the leader writes fastest'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}

@@ -165,17 +165,19 @@ func (u *uringLoop) onAccept(index uint64, res int32, flags uint32) {
 
 // accepted gives a new connection to the loop whose turn it is.
 func (a *acceptor) accepted(u *uringLoop, fd int) {
-	if !u.l.srv.admit() {
-		u.refuse(fd, false)
+	from := u.l.srv.opts.originAt(int(a.index))
+	if !u.l.srv.admit(&from) {
+		u.refuse(fd)
 		return
 	}
-	to, from := u.engine.roundRobin(a.next), u.l.srv.opts.originAt(int(a.index))
+	to := u.engine.roundRobin(a.next)
 	a.next++
 	if to == u {
 		u.begin(fd, from)
 		return
 	}
-	to.l.Post(func() { to.begin(fd, from) })
+	admitted := from // a copy, so that only this path allocates
+	to.l.Post(func() { to.begin(fd, admitted) })
 }
 
 // failed rests after a failure that would come again at once.

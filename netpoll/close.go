@@ -42,6 +42,7 @@ func (l *Loop) hangUp(c *Conn) {
 	}
 	if !c.shut {
 		c.shut = true
+		c.noteStage()
 		l.sys.hangUp(c)
 		c.giveUpAt = l.now + ms(drainTotalMs)
 		l.setDeadline(c, l.Now()+l.srv.lingerNs())
@@ -97,7 +98,8 @@ func (l *Loop) freeSlot(c *Conn) {
 		return
 	}
 	l.stats.Closed++
-	l.srv.release()
+	l.srv.release(c.place)
+	c.place = nil
 }
 
 // killAll ends every connection.

@@ -17,6 +17,7 @@ type Conn struct {
 
 	loop   *Loop
 	tls    *session // nil without TLS, and once it has moved
+	place  *place   // nil unless it is in the reserve
 	remote string
 	err    error // for Close
 	id     uint64
@@ -271,6 +272,7 @@ func (c *Conn) Hold(n int) {
 	if c.ended {
 		return
 	}
+	c.noteStage()
 	if c.closing {
 		c.limitClosing()
 	}

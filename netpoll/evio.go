@@ -273,12 +273,13 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 		ec.SetContext(&privateConn{})
 		return nil, opts, evio.None
 	}
-	if !e.srv.admit() {
+	from := e.srv.opts.originAt(ec.AddrIndex())
+	if !e.srv.admit(&from) {
 		e.l.stats.Refused++
 		e.wake()
 		return nil, opts, evio.Close
 	}
-	e.open(ec, e.srv.opts.originAt(ec.AddrIndex()))
+	e.open(ec, from)
 	return nil, opts, evio.None
 }
 
@@ -346,7 +347,7 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 	err := errors.Join(replacePolled(poll, a.fd, fd), unix.Close(a.fd))
 	if err != nil {
 		e.srv.log.Error("cannot take over a TLS connection", "error", err)
-		e.srv.release()
+		e.srv.release(a.from.place)
 		return evio.Close
 	}
 	e.open(ec, a.from)

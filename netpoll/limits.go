@@ -94,6 +94,8 @@ const (
 	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.
 	descriptorsReserved = 128
+	// reserveDivisor limits Options.ConnsReserve to 1/n of the process's descriptors.
+	reserveDivisor = 32
 	// descriptorsPerLoop are set aside as well: a loop's ring, waker and meter, and the segments that a log keeps ready
 	// for it.
 	descriptorsPerLoop = 6

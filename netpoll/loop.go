@@ -188,6 +188,7 @@ func (l *Loop) sleepFor() int64 {
 type origin struct {
 	remote string   // empty: the socket knows
 	tls    *session // nil without TLS
+	place  *place   // nil unless it is in the reserve
 	alt    bool
 	alt2   bool
 }
@@ -201,6 +202,9 @@ func (l *Loop) open(fd int, from origin) *Conn {
 	}
 	if !l.slots.add(c) {
 		return nil
+	}
+	if c.place = from.place; c.place != nil {
+		l.srv.admission.own(c.place, c.evictLater)
 	}
 	l.stats.Accepted++
 	l.stats.Conns++

@@ -5,7 +5,7 @@ package netpoll
 // the unconsumed input. Move does nothing if a response is pending, output is in flight, lent or
 // awaited by AfterSent, or c is closed in the meantime.
 func (c *Conn) Move(to *Loop) {
-	if c.ended || c.closing || c.holds > 0 || c.Queued() > len(c.out) || to == c.loop {
+	if c.ended || c.closing || c.holds > 0 || c.Queued() > len(c.out) || to == c.loop || c.place != nil {
 		return
 	}
 	c.movesTo = to

@@ -24,6 +24,10 @@ type Options struct {
 	OutputMax int    // bytes queued on a connection before it is not read any more
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many
 
+	// ConnsReserve is how many more connections Addr and TLSAddr take beyond ConnsMax, for the handler to answer
+	// briefly; see Conn.OverLimit. With 0 they are closed at once.
+	ConnsReserve int
+
 	PoolBytes      int // of free buffers that a loop keeps for reuse, and all together for large input
 	ReceiveBuffers int // of one io_uring loop; a power of two
 
@@ -63,6 +67,8 @@ func (o *Options) complete() error {
 		return fmt.Errorf("netpoll: %d spared loops", o.Spared)
 	case o.ConnsMax < 0 || o.ConnsMax > connSlotsMax:
 		return fmt.Errorf("netpoll: %d connections: want 1 to %d", o.ConnsMax, connSlotsMax)
+	case o.ConnsReserve < 0 || o.ConnsReserve > connSlotsMax-o.ConnsMax:
+		return fmt.Errorf("netpoll: a reserve of %d connections: want 0 to %d", o.ConnsReserve, connSlotsMax-o.ConnsMax)
 	case o.OutputMax < 0 || o.InputMax < 0:
 		return fmt.Errorf("netpoll: negative limit of input (%d) or output (%d)", o.InputMax, o.OutputMax)
 	case o.Backend != BackendAuto && o.Backend != BackendUring && o.Backend != BackendEvio:

@@ -42,6 +42,7 @@ type Server struct {
 
 	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops
 	refusals      warn.Refusals
+	admission     admission
 	conns         atomic.Int64  // admitted and not released; changed by loops and TLS goroutines
 	refused       atomic.Int64  // TLS connections refused or failed; changed by TLS goroutines
 	openListeners atomic.Int32  // listeners that are open
@@ -145,26 +146,6 @@ func (s *Server) eachTLSListener(do func(*tlsListener)) {
 func (s *Server) wakeAll() {
 	for _, l := range s.loops {
 		l.sys.wake()
-	}
-}
-
-// admit counts one more connection; false: there are too many already, or all are being aborted.
-func (s *Server) admit() bool {
-	if s.phase.Load() == phaseAborting {
-		return false
-	}
-	if s.conns.Add(1) > int64(s.opts.ConnsMax) {
-		s.release()
-		s.refusals.Log(s.log, "connection refused", "", "limit", "the limit of connections is reached")
-		return false
-	}
-	return true
-}
-
-// release takes back an admit. The loops wait for the last one when the server shuts down.
-func (s *Server) release() {
-	if s.conns.Add(-1) == 0 {
-		s.noteEmpty()
 	}
 }
 

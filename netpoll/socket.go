@@ -53,11 +53,13 @@ func openFilesMax() int {
 // its next file stops. Under a very low limit connections still get an eighth.
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
-	allowed := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
+	s.opts.ConnsReserve = min(s.opts.ConnsReserve, max(open/reserveDivisor, 2))
+	others := len(s.loops)*descriptorsPerLoop + descriptorsReserved + s.opts.OwnFiles + s.opts.ConnsReserve
+	allowed := max(open-others, open/8, 1)
 	if allowed < s.opts.ConnsMax {
 		s.log.Warn(
 			"the open file limit caps the number of connections", "open_files", open, "asked_for", s.opts.ConnsMax,
 			"connections", allowed)
-		s.opts.ConnsMax = allowed
+		s.opts.ConnsMax, s.admission.byFiles = allowed, true
 	}
 }

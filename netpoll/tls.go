@@ -76,34 +76,39 @@ func (l *tlsListener) serve() {
 
 // begin counts a new connection and gives it a goroutine.
 func (l *tlsListener) begin(c net.Conn) {
-	if !l.srv.admit() {
+	from := origin{alt: l.alt}
+	if !l.srv.admit(&from) {
 		l.srv.refused.Add(1)
 		_ = c.Close()
 		return
 	}
 	if !l.track(c) {
 		_ = c.Close()
-		l.srv.release()
+		l.srv.release(from.place)
 		return
 	}
+	if from.place != nil {
+		l.srv.admission.own(from.place, func() { go c.Close() }) // Close waits for a read that is under way
+	}
 	l.wg.Go(func() {
-		if err := l.run(c); err != nil {
+		if err := l.run(c, from); err != nil {
 			l.srv.refused.Add(1)
 			l.warn(c, err)
-			l.srv.release()
+			l.srv.release(from.place)
 		}
 	})
 }
 
 // warn logs why a connection did not begin. Health checks hang up without a word, which is no fault.
 func (l *tlsListener) warn(c net.Conn, err error) {
-	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && l.srv.phase.Load() == phaseServing {
+	evicted := errors.Is(err, net.ErrClosed)
+	if !evicted && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && l.srv.phase.Load() == phaseServing {
 		l.srv.refusals.Log(l.srv.log, "TLS connection refused", c.RemoteAddr().String(), "handshake", err.Error())
 	}
 }
 
 // run shakes hands and gives the connection to a loop, which then releases it.
-func (l *tlsListener) run(c net.Conn) error {
+func (l *tlsListener) run(c net.Conn, from origin) error {
 	defer c.Close()
 	s := newSession(c, l.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(l.open, HandshakeMs*time.Millisecond)
@@ -121,7 +126,8 @@ func (l *tlsListener) run(c net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("netpoll: take over the socket: %w", err)
 	}
-	return l.srv.engine.adopt(fd, origin{remote: c.RemoteAddr().String(), tls: s, alt: l.alt})
+	from.remote, from.tls = c.RemoteAddr().String(), s
+	return l.srv.engine.adopt(fd, from)
 }
 
 // reject lets the peer learn why its handshake failed. Closing a socket with unread input would reset it.

@@ -370,13 +370,14 @@ func (u *uringLoop) handOver(c *Conn) {
 	u.l.freeSlot(c)
 	to := c.movesTo.sys.(*uringLoop)
 	fd := c.fd
-	from := origin{c.remote, c.moved.tls, c.alt, c.alt2}
+	from := origin{remote: c.remote, tls: c.moved.tls, alt: c.alt, alt2: c.alt2}
 	with := c.moved
 	to.l.Post(func() {
 		if next := to.l.open(fd, from); next != nil {
 			to.l.arrive(next, with)
 		} else {
-			to.refuse(fd, true)
+			to.refuse(fd)
+			to.l.srv.release(nil)
 		}
 	})
 }
@@ -396,31 +397,30 @@ func (u *uringLoop) onClose(id uint64, res int32, _ uint32) {
 func (u *uringLoop) begin(fd int, from origin) {
 	c := u.l.open(fd, from)
 	if c == nil {
-		u.refuse(fd, true)
+		u.refuse(fd)
+		u.l.srv.release(from.place)
 		return
 	}
 	u.l.handler.Open(c)
 	u.l.updateReceiving(c)
 }
 
-// refuse closes a socket that never became a connection; counted: it was admitted.
-func (u *uringLoop) refuse(fd int, counted bool) {
+// refuse closes a socket that never became a connection.
+func (u *uringLoop) refuse(fd int) {
 	u.l.stats.Refused++
 	_ = unix.Close(fd)
-	if counted {
-		u.l.srv.release()
-	}
 }
 
 // Inject makes a connection of the connected socket fd, which it takes over. For any goroutine. Under evio and after
 // Shutdown it only closes fd.
 func (l *Loop) Inject(fd int) {
 	u, ok := l.sys.(*uringLoop)
-	if !ok || l.Draining() || !l.srv.admit() {
+	var from origin
+	if !ok || l.Draining() || !l.srv.admit(&from) {
 		_ = unix.Close(fd)
 		return
 	}
-	u.adopt(fd, origin{})
+	u.adopt(fd, from)
 }
 
 // adopt is begin for any goroutine, and for a socket that the ring did not accept.

@@ -28,11 +28,12 @@ func (s *Server) observe(m *metrics.Sample) {
 
 	m.Push, m.Backup = s.secrets.push.Counters(), s.store.archiveMetrics()
 	m.Backend, m.BackendReason = s.listener.Backend(), s.listener.Reason()
+	limit := s.listener.ConnLimit()
+	m.Network.ConnsMax, m.Network.ConnsRefused = uint64(limit.Max), uint64(limit.Refused)
 	for _, l := range s.listener.Loops() {
 		st := l.Stats()
 		m.Network.Conns += uint64(st.Conns)
 		m.Network.ConnsAccepted += uint64(st.Accepted)
-		m.Network.ConnsRefused += uint64(st.Refused)
 		m.Network.BytesReceived += uint64(st.BytesIn)
 		m.Network.BytesSent += uint64(st.BytesOut)
 	}
@@ -54,6 +55,7 @@ func (s *Server) observe(m *metrics.Sample) {
 // self is the node-local information that /metrics_ha adds to the cluster's status.
 func (s *Server) self() plain.Self {
 	c := &s.o.Config
+	s.store.log.CheckDirectory() // whoever asks this goes on to ask whether the node is ready
 	self := plain.Self{Version: s.o.Version, DiskFull: s.store.log.Full(), Damaged: len(s.store.log.Damaged())}
 	self.DiskFree, self.DiskSize = s.o.FS.Space(c.DataDir)
 	if c.HA != nil {

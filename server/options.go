@@ -132,6 +132,7 @@ func (s *Server) networkOptions() netpoll.Options {
 		InputMax: c.HeadBytesMax + int(api.EnvelopeBytesMax(c.BodyBytesMax, c.HeadBytesMax)), Logger: s.o.Logger,
 		OwnFiles: forwardConns(c) + routedConns(c) + 2*pushRequests(c),
 		AltAddr:  c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
+		ConnsReserve:   api.ConnsReserve,
 		Spared:         sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
@@ -152,7 +153,7 @@ func (s *Server) brokerOptions() broker.Options {
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.ReadyForWrites,
-		Slow:     s.slow,
+		Slow: s.slow, NoInodes: st.log.OutOfInodes,
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
@@ -196,7 +197,8 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
 			Router: s.secrets.router, Erase: s.store.erase, Edges: s.secrets.edges,
-			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
+			CheckDirectory: s.store.log.CheckDirectory,
+			Problems:       s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

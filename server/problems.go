@@ -10,6 +10,7 @@ import (
 	"ayder/backup/archive"
 	"ayder/internal/health"
 	"ayder/internal/slow"
+	"ayder/netpoll"
 )
 
 const (
@@ -26,6 +27,9 @@ func (s *Server) problems(l *health.List, details bool) {
 		l.Add(s.memoryUse().problem())
 	}
 	s.idempotencyProblem(l)
+	if p, is := connLimitProblem(s.listener.ConnLimit(), netpoll.Now()); is {
+		l.Add(p)
+	}
 	if cl := s.store.cluster; cl != nil && cl.DiskHung() > 0 { // its commits need not wait, if the others have them
 		l.Add(health.Problem{
 			Kind:   health.Stalled,

@@ -16,13 +16,20 @@ import (
 	"ayder/raftlog"
 )
 
-// Ready reports whether writes are accepted.
+// Ready reports whether writes are accepted or, with ignore_full_disk, would be if there were space.
 func Ready(r *Request) (any, error) {
 	type answer struct {
 		Ready  bool   `json:"ready"`
 		Reason string `json:"reason,omitempty"`
 	}
-	if reason := r.Server.Broker.NotReadyReason(); reason != "" {
+	if check := r.Server.CheckDirectory; check != nil {
+		r.YieldTurn(check)
+	}
+	notReady := r.Server.Broker.NotReadyReason
+	if r.flag("ignore_full_disk") {
+		notReady = r.Server.Broker.NotServingReason
+	}
+	if reason := notReady(); reason != "" {
 		return Response{Status: 503, Header: "Retry-After: 1\r\n", value: answer{Reason: reason}}, nil
 	}
 	return answer{Ready: true}, nil

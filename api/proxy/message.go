@@ -90,7 +90,7 @@ func (r *Request) reserve(ctx context.Context, size int) error {
 // hopFields describe how a request came to this node, and are not passed on.
 var hopFields = []string{
 	"host", "connection", "keep-alive", "upgrade", "http2-settings", "te", "trailer", "transfer-encoding",
-	"content-length", "expect", "ayder-forward", "ayder-forwarded",
+	"content-length", "expect", "ayder-forward", "ayder-forwarded", "ayder-redirect",
 }
 
 // IsHopField reports that the leader would not see this field as the client sent it.

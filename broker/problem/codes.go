@@ -80,7 +80,7 @@ var (
 // Failures of the server.
 var (
 	StorageFailed = define("storage_failed",
-		"The log stopped after a failed write or sync; reads still work, writes need a restart")
+		"The log has stopped, and GET /ready says why; reads still work, writes need a restart")
 	Damaged     = define("storage_damaged", "Stored messages failed their checksum; run ayder check")
 	Internal    = define("internal", "Internal server error")
 	Overloaded  = define("overloaded", "The server is overloaded; try again")

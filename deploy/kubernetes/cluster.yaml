@@ -94,8 +94,8 @@ spec:
             httpGet: {path: /health, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
-          readinessProbe:
-            httpGet: {path: /ready, port: http}
+          readinessProbe: # on a full disk, consumers and deletions must still get through
+            httpGet: {path: "/ready?ignore_full_disk=1", port: http}
             periodSeconds: 2
           resources: # the server sizes itself by the limit
             requests: {cpu: 500m, memory: 1Gi}

@@ -50,8 +50,8 @@ groups:
         expr: ayder_storage_failed == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has stopped its log after a failed write or sync"
-          description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
+          summary: "{{ $labels.instance }} has stopped its log"
+          description: Its disk has failed, or its data directory has gone. Run ayder doctor before you restart the node.
 
       - alert: AyderLogDamaged
         expr: ayder_log_damaged_segments > 0

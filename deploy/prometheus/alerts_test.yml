@@ -129,8 +129,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: a has stopped its log after a failed write or sync
-              description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
+              summary: a has stopped its log
+              description: Its disk has failed, or its data directory has gone. Run ayder doctor before you restart the node.
 
   - name: damage that is refilled, and damage that stays
     interval: 15s

@@ -24,6 +24,7 @@ const (
 	DiskFull       Kind = "disk_full"
 	Stalled        Kind = "stalled"
 	NotReady       Kind = "not_ready"
+	ConnLimit      Kind = "connection_limit"
 	Routes         Kind = "routes"
 	Backup         Kind = "backup"
 	BackupUpkeep   Kind = "backup_upkeep"
@@ -77,6 +78,7 @@ var Kinds = []KindInfo{
 	{DiskFull, Critical, ScopeNodes, true},
 	{Stalled, Critical, ScopeNodes, false},
 	{NotReady, Critical, ScopeNodes, true},
+	{ConnLimit, Critical, ScopeOther, false},
 	{Routes, Critical, ScopeOther, false},
 	{Backup, Critical, ScopeOther, false},
 	{BackupUpkeep, Warning, ScopeOther, false},

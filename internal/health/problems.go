@@ -279,6 +279,11 @@ func (v *Survey) emptyAdvice(n *Node) string {
 func (v *Survey) classifyNotReady(n *Node) (kind Kind, advice string) {
 	s := n.Status
 	switch {
+	case strings.Contains(n.NotReady, "the data directory is no longer"):
+		return LogStopped, "stop any other server on that directory, put it back or restore a backup, and restart " +
+			"the node; if its files were deleted, copy what you need from the node first"
+	case strings.Contains(n.NotReady, "no inodes left"):
+		return DiskFull, "delete files on that file system (df -i counts them); the node then resumes automatically"
 	case strings.HasPrefix(n.NotReady, "storage failed"):
 		return LogStopped, "check dmesg, fix or replace the disk, and restart the node; no acknowledged write is lost"
 	case s.DiskFull || strings.Contains(n.NotReady, "full disks") || strings.Contains(n.NotReady, "disk is full"):

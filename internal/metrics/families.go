@@ -42,6 +42,8 @@ var families = []family{
 		func(s *Sample) float64 { return float64(s.Network.BytesSent) }),
 	gauge("http_connections", "Open connections.",
 		func(s *Sample) float64 { return float64(s.Network.Conns) }),
+	gauge("http_connections_max", "The limit of connections, fitted to memory and open files.",
+		func(s *Sample) float64 { return float64(s.Network.ConnsMax) }),
 	counter("http_connections_accepted_total", "Connections accepted.",
 		func(s *Sample) float64 { return float64(s.Network.ConnsAccepted) }),
 	counter("http_connections_refused_total", "Connections refused because of the limit.",

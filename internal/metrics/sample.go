@@ -97,6 +97,7 @@ func (s *Sample) partitions() int { return max(s.PartitionsTotal, len(s.Partitio
 // Network is the sum over all loops of what netpoll counts.
 type Network struct {
 	Conns         uint64 // open now
+	ConnsMax      uint64
 	ConnsAccepted uint64
 	ConnsRefused  uint64 // over the limit
 	BytesReceived uint64

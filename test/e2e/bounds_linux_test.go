@@ -359,7 +359,10 @@ func TestOutOfDescriptors(t *testing.T) {
 		for _, c := range many {
 			c.Close()
 		}
-		testkit.Must(t, s.WaitReady(testkit.HangGuard)) // it may not have seen yet that the others have ended
+		testkit.Eventually(t, "the server has seen that the others have ended", func() bool {
+			r, err := testkit.Ask(s.Addr, "GET", "/metrics", nil)
+			return err == nil && bytes.Contains(r.Body, []byte("\nayder_http_connections 2\n"))
+		})
 		mustServe(t, s)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 
@@ -71,25 +72,69 @@ func TestIdleTimeout(t *testing.T) {
 	}
 }
 
-// At the limit of connections those that the server has are served, and when one ends another gets its place.
+// At the limit of connections those that the server has are served, and so are probes. When one ends, another gets its
+// place.
 func TestConnectionLimit(t *testing.T) {
 	t.Parallel()
-	const limit = 20
-	s := servertest.Start(t, servertest.Options{Args: []string{fmt.Sprint("--conns=", limit)}})
-	var kept []*testkit.Client
-	for len(kept) <= limit {
-		c := s.Connect(t)
-		if _, err := c.Get("/health"); err != nil {
-			break
+	eachBackend(t, func(t *testing.T, o servertest.Options) {
+		const limit = 20
+		o.Args = append(o.Args, fmt.Sprint("--conns=", limit))
+		s := servertest.Start(t, o)
+		var kept []*testkit.Client
+		testkit.Eventually(t, "all connections are taken", func() bool {
+			for len(kept) < limit {
+				c := s.Connect(t)
+				if r, err := c.Get("/broker/topics"); err != nil || r.Status != 200 {
+					return false // one of the start has yet to close
+				}
+				kept = append(kept, c)
+			}
+			return true
+		})
+		for _, path := range []string{"/health", "/ready", "/leader", "/metrics_ha", "/admin/slow", "/admin/host"} {
+			c := s.Connect(t)
+			c.MustDo(t, "GET", path, "")
+			if r, err := c.Get(path); err == nil {
+				t.Errorf("%s keeps its connection: %s", path, &r)
+			}
 		}
-		kept = append(kept, c)
-	}
-	if len(kept) == 0 || len(kept) > limit {
-		t.Errorf("%d connections are served, the limit is %d", len(kept), limit)
-	}
-	for _, c := range kept {
-		c.MustDo(t, "GET", "/health", "")
-		c.Close()
-	}
-	testkit.Eventually(t, "a new connection is served", func() bool { return testkit.Ready(s.Addr) })
+		for path, want := range map[string]string{
+			"/admin/problems": `"connection_limit"`, "/metrics": "ayder_http_connections_max 20\n",
+			"/broker/topics": `"overloaded"`, "/debug/pprof/profile": `"overloaded"`,
+		} {
+			if r, err := s.Connect(t).Get(path); err != nil || !strings.Contains(string(r.Body), want) {
+				t.Errorf("%s: %s, %v; want %s", path, &r, err, want)
+			}
+		}
+		stream := s.Connect(t)
+		stream.Header += "Accept: text/event-stream\r\n"
+		if r, err := stream.Get("/broker/consume/a/g/0"); err == nil {
+			t.Errorf("an EventSource would give up after %s", &r)
+		}
+		for _, c := range kept {
+			c.MustDo(t, "GET", "/broker/topics", "")
+			c.Close()
+		}
+		testkit.Eventually(t, "a new connection is served", func() bool {
+			r, err := testkit.Ask(s.Addr, "GET", "/broker/topics", nil)
+			return err == nil && r.Status == 200
+		})
+	})
+}
+
+// Load balancers must keep sending consumers and deletions to a server whose disk is full.
+func TestReadyButForAFullDisk(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	s.Disk().SetSpace(0)
+	testkit.Eventually(t, "the disk is full", func() bool {
+		for range 10 {
+			_, err := c.Post("/broker/topics/a/produce?partition=0", make([]byte, 100<<10))
+			testkit.Must(t, err)
+		}
+		r, err := c.Get("/ready")
+		return err == nil && strings.Contains(string(r.Body), "the disk is full")
+	})
+	c.MustDo(t, "GET", "/ready?ignore_full_disk=1", "")
 }

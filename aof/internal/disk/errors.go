@@ -11,6 +11,8 @@ var (
 	ErrDamaged    = errors.New("damaged log")
 	ErrLocked     = errors.New("log directory is in use by another process")
 	ErrShortWrite = errors.New("short write")
+	ErrGone       = errors.New("the name no longer leads to the open file")
+	ErrNoInodes   = errors.New("the file system has no inodes left") // comes with an error for which NoSpace is true
 )
 
 // Damage describes what is unreadable and where. It wraps ErrDamaged.

@@ -64,6 +64,20 @@ type File interface {
 	Close() error
 }
 
+// Checker is a lock that can tell whether it still guards the directory of its name. Check blocks. Its error wraps
+// ErrGone if the answer is no; any other means that there was no answer.
+type Checker interface{ Check() error }
+
+type nameChecker interface{ CheckName(path string) error }
+
+// CheckName is like Checker.Check, for whether path still leads to f. It returns nil if f cannot tell.
+func CheckName(f File, path string) error {
+	if c, ok := as[nameChecker](f); ok {
+		return c.CheckName(path)
+	}
+	return nil
+}
+
 // Wrapper is a File that stands for another. The functions of this package look through it.
 type Wrapper interface{ Unwrap() File }
 

@@ -5,7 +5,6 @@ package disk
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
@@ -13,41 +12,16 @@ import (
 )
 
 const (
-	lockName = "LOCK"
 	dirMode  = 0o755
 	fileMode = 0o644
+
+	inodeSpaceBytes = 1 << 20 // of free space, with which any file system that makes inodes as needed could
 )
 
 type osFS struct{}
 
 // OS is the operating system's file system.
 func OS() FS { return osFS{} }
-
-// Lock holds an exclusive flock(2) on dir/LOCK: the kernel gives it up when the process ends, however it ends.
-func (osFS) Lock(dir string) (io.Closer, error) {
-	if err := os.MkdirAll(dir, dirMode); err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, fileMode)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		f.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%s: %w", dir, ErrLocked)
-		}
-		return nil, fmt.Errorf("lock %s: %w", dir, err)
-	}
-	return lockFile{f}, nil
-}
-
-type lockFile struct{ *os.File }
-
-// Close unlocks first, because a child that is being started shares the descriptor and would keep the lock.
-func (f lockFile) Close() error {
-	return errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.File.Close())
-}
 
 func (osFS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
@@ -129,10 +103,24 @@ type osFile struct {
 
 func openFile(path string, flags int) (File, error) {
 	f, err := os.OpenFile(path, flags, fileMode)
+	if errors.Is(err, unix.ENOSPC) && lacksInodes(filepath.Dir(path)) {
+		err = fmt.Errorf("%w: %w", ErrNoInodes, err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return &osFile{File: f}, nil
+}
+
+// lacksInodes reports whether dir has space but can have no more files. XFS also counts no free inodes when it merely
+// lacks the space to make them, and btrfs counts none at all.
+func lacksInodes(dir string) bool {
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) != nil {
+		return false
+	}
+	free, _ := spaceOf(&st)
+	return st.Files > 0 && st.Ffree == 0 && free >= inodeSpaceBytes
 }
 
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) {

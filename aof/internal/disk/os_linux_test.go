@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -92,5 +93,18 @@ func TestSpaceIsCountedInFragments(t *testing.T) {
 		if free, size := spaceOf(&st); free != 128<<20 || size != 256<<20 {
 			t.Errorf("%s: %d of %d bytes are free", name, free, size)
 		}
+	}
+}
+
+func TestALockOnAnOverlayNoticesAMount(t *testing.T) {
+	dir := mountOverlay(t) + "/data"
+	lock, err := OS().Lock(dir)
+	testkit.Must(t, err)
+	defer lock.Close()
+	testkit.Must(t, lock.(Checker).Check())
+	testkit.Must(t, unix.Mount("over", dir, "tmpfs", 0, ""))
+	defer func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) }()
+	if err := lock.(Checker).Check(); !errors.Is(err, ErrGone) {
+		t.Errorf("the check says %v", err)
 	}
 }

@@ -13,11 +13,13 @@ func TestALockEndsThoughAChildSharesItsDescriptor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shared, err := unix.Dup(int(lock.(interface{ Fd() uintptr }).Fd())) // as fork does
-		if err != nil {
-			t.Fatal(err)
+		for _, fd := range []uintptr{lock.(*dirLock).file.Fd(), lock.(*dirLock).dir.Fd()} {
+			shared, err := unix.Dup(int(fd)) // as fork does
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = unix.Close(shared) })
 		}
-		t.Cleanup(func() { _ = unix.Close(shared) })
 		if err := lock.Close(); err != nil {
 			t.Fatal(err)
 		}
