@@ -70,6 +70,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	if err := l.broker.ConfirmLeadership(&x.Request, b); err != nil {
 		return reply{}, err
 	}
+	x.noteTopic()
 	a.keyed = x.args.has(pIdem)
 	w.Soft = x.args.has(pTimeout) && a.refusal == nil && a.kind != ackCommit // whose answer cannot say "not yet"
 	w.Receipt = a.awaitsReceipt(x, l)

@@ -89,6 +89,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 			l.calls--
 			c.x.conn.memory.adopt(claim) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
+			c.x.noteTopic()
 			c.lingerNs = r.LingerNs
 			c.finish(l, &response, r.CommitNs, err)
 		})

@@ -311,6 +311,7 @@ func (c *conn) exchange(req *httpparse.Request, head, body []byte) *exchange {
 		meta: meta{arrived: c.arrivedAt, first: c.firstAt, complete: at, started: at, origin: l.server.cors.of(req)},
 		conn: c, head: head, body: body, req: req,
 	}
+	x.bodySize = uint32(len(body))
 	if req.Method == httpparse.HEAD {
 		x.flags |= isHead
 	}
@@ -395,14 +396,18 @@ func (c *conn) holdResponse(closes bool) {
 // deliver sends an answer that another goroutine or loop has rendered. Its parts are never changed again.
 // Unless it is known to be in order, the other pending responses are earlier ones. pooled follows the parts,
 // and is a buffer of the pool; such a response is always in order.
-func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
+func (c *conn) deliver(t rendered, inOrder bool, pooled []byte, parts ...[]byte) {
+	closes := t.flags&wantsClose != 0
+	timed := c.loop.responder.awaitingSend(&t.meta, t.durable, t.bytes)
 	if c.gone() {
+		c.loop.responder.unsent(timed)
 		c.pending--
 		return
 	}
 	if c.pending > 1 && !inOrder {
 		c.heldResponse = append(c.heldResponse, bytes.Join(parts, nil)...)
 		c.holdResponse(closes)
+		c.loop.responder.unsent(timed)
 		return
 	}
 	c.endIdleWait()
@@ -418,7 +423,7 @@ func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
 	if pooled != nil {
 		c.writePooled(pooled)
 	}
-	c.memory.queued(size)
+	c.memory.queued(size, timed)
 	c.answered(closes)
 }
 

@@ -137,7 +137,7 @@ func (s *eventStream) write(p []byte) {
 	s.conn.net.Reserve(len(p) + chunkBytesMax)
 	s.writeChunk(p, s.conn.net.Write)
 	if !s.busy { // else p is a heartbeat, and the memory is for the next chunk
-		s.conn.memory.queued(len(p))
+		s.conn.memory.queued(len(p), nil)
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *eventStream) write(p []byte) {
 func (s *eventStream) writePooled(p []byte) {
 	if !s.over && len(p) > 0 {
 		s.writeChunk(p, s.conn.writePooled)
-		s.conn.memory.queued(len(p))
+		s.conn.memory.queued(len(p), nil)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/auth"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/internal/slow"
@@ -60,7 +61,10 @@ type meta struct {
 	started   int64             // handler began,
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
-	age       readAge           // of the follower, when it read
+	token     *auth.Scope       // for the slow log, like the next two
+	topicID   uint32
+	bodySize  uint32
+	age       readAge // of the follower, when it read
 	route     uint16
 	flags     metaFlags
 	queued    slow.Wait // what it last waited for before it started
@@ -136,6 +140,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		return nil, err
 	}
 	if !x.owned {
+		x.token = x.Scope
 		if x.abandoned(x.complete) {
 			return nil, wire.ErrAbandoned
 		}
@@ -209,6 +214,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 		err = b.ConfirmLeadership(&x.Request, nil)
 	}
 	if err == nil && !r.later {
+		x.noteTopic()
 		l.responder.finish(x.conn, &x.meta, 0, &r)
 	}
 	return err
@@ -217,8 +223,11 @@ func (x *exchange) Try(b *broker.Loop) error {
 // Refuse implements broker.Task.
 func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	l := x.on(b)
+	if err == errLater { // another goroutine may have x by now
+		return
+	}
+	x.noteTopic()
 	switch there, elsewhere := err.(broker.WrongLoop); {
-	case err == errLater:
 	case elsewhere:
 		l.forward(l.server.loops[there], x)
 	case after != nil:

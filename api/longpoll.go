@@ -118,6 +118,7 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	l := ps.loop
 	l.exclude(x.conn)
 	x.conn.memory.release()
+	x.noteTopic()
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), wait: x.wait, poll: x.poll,
 	}
@@ -194,7 +195,13 @@ func (lp *longPoll) attach(idle bool) {
 }
 
 // cancel is called on the connection's loop when the client has gone.
-func (lp *longPoll) cancel() { lp.loop.net.Post(func() { lp.end() }) }
+func (lp *longPoll) cancel() {
+	lp.loop.net.Post(func() {
+		if lp.end() && lp.meta.queued == slow.ForMemory { // it has asked for any other wait
+			lp.loop.responder.leftWaiting(lp.meta)
+		}
+	})
+}
 
 func (lp *longPoll) notify() {
 	if lp.ready() {

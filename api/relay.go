@@ -130,6 +130,7 @@ func (l *loop) withoutLeader(x *exchange, change *broker.ChangeSignal, why error
 func (r *relay) begin(l *loop) {
 	c := r.x.conn
 	if c.gone() {
+		l.responder.leftWaiting(r.x.meta)
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -217,6 +218,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 		s.close(l)
 		x.conn.net.CloseWhenSent()
 	case x.conn.gone(): // which has cancelled the request, so an error says nothing about the leader
+		l.responder.clientLeft(&x.meta, 0)
 	case err != nil && r.cluster != nil:
 		r.clusterFailed(l, err)
 	case err != nil, a.Status == wire.ErrRedirect.Status: // with that status the other node has done nothing

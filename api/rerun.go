@@ -16,8 +16,14 @@ type detachedRequest struct{ *exchange }
 // detach returns a request that outlives its handler. Its connection runs nothing else until it is answered.
 func (l *loop) detach(x *exchange) detachedRequest {
 	l.exclude(x.conn)
+	x.noteTopic()
 	if x.owned {
 		return detachedRequest{x}
+	}
+	if x.topicID == 0 && len(x.args.topic) > 0 { // it goes to a goroutine or to the leader without being routed
+		if t := l.engine.Topic(x.args.topic); t != nil {
+			x.topicID = t.ID()
+		}
 	}
 	body, buffer := x.body, x.conn.net.Take(x.body)
 	if buffer == nil {
@@ -102,7 +108,11 @@ func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 
 // Abandon implements broker.Task. If the client has left, only a write continues, and only after a Wait.
 func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
-	return (stalled || x.Access != broker.LeaderOnly) && x.conn.loop.broker == b && x.conn.gone()
+	left := (stalled || x.Access != broker.LeaderOnly) && x.conn.loop.broker == b && x.conn.gone()
+	if left {
+		x.conn.loop.responder.leftWaiting(x.meta)
+	}
+	return left
 }
 
 // prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated or

@@ -6,6 +6,7 @@ import (
 
 	"ayder/api/durable"
 	"ayder/api/wire"
+	"ayder/internal/slow"
 	"ayder/internal/timing"
 )
 
@@ -40,6 +41,7 @@ type responder struct {
 	recorder *timing.Recorder
 	date     []byte // "Date: …\r\n"
 	dateAt   int64
+	sending  slow.Request // see awaitingSend
 }
 
 // finish sends a response, or takes it to the loop that owns the connection.
@@ -55,30 +57,34 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 
 // send is finish for a request that was not forwarded. inOrder says that no earlier response is pending.
 func (w *responder) send(c *conn, m *meta, durable int64, r *reply, inOrder bool) {
-	closes := m.flags&wantsClose != 0
+	closes, size := m.flags&wantsClose != 0, m.sentBytes(r)
 	if r.owned && len(r.body) >= lendBytesMin && m.flags&isHead == 0 { // a copy takes a millisecond per megabyte
 		parts := [][]byte{w.renderHead(nil, m, durable, r), r.body, []byte(r.ending())}
-		w.loop.at(c.loop, func() { c.deliver(inOrder, closes, nil, parts...) })
+		t := rendered{*m, durable, size}
+		w.loop.at(c.loop, func() { c.deliver(t, inOrder, nil, parts...) })
 		return
 	}
 	if c.loop == w.loop {
 		if c.gone() {
+			w.clientLeft(m, durable)
 			c.pending--
 			return
 		}
 		if c.pending > 1 && !inOrder { // Earlier responses are pending, so keep it until they are out.
 			c.heldResponse = w.render(c.heldResponse, m, durable, r)
 			c.holdResponse(closes)
+			w.unsent(w.awaitingSend(m, durable, size))
 			return
 		}
 		c.endIdleWait()
 		c.net.SetBuffer(w.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
-		c.memory.queued(len(r.body))
+		c.memory.queued(len(r.body), w.awaitingSend(m, durable, size))
 		c.answered(closes)
 		return
 	}
 	out := w.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
-	c.loop.net.Post(func() { c.deliver(false, closes, nil, out) })
+	t := rendered{*m, durable, size}
+	c.loop.net.Post(func() { c.deliver(t, false, nil, out) })
 }
 
 // finishError is finish for an error.
@@ -144,7 +150,7 @@ func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []b
 	case r.status != 204 && r.status != 304: // which have neither (RFC 9110 section 8.6)
 		dst = appendContent(dst, r)
 	}
-	dst = w.appendTimings(dst, m, durable, at)
+	dst = w.appendTimings(dst, m, durable, at, m.sentBytes(r))
 	dst = append(dst, w.loop.server.cors.header(m.origin)...)
 	dst = append(dst, r.header...)
 	if m.flags&hasBatch != 0 {

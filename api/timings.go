@@ -4,12 +4,13 @@ import (
 	"cmp"
 
 	"ayder/broker"
+	"ayder/internal/budget"
 	"ayder/internal/slow"
 	"ayder/internal/timing"
 )
 
 // appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
-func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
+func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64, bodyBytes int) []byte {
 	route := int(m.route)
 	unread := m.first - m.arrived
 	recv := m.complete - m.first
@@ -34,8 +35,8 @@ func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte
 	w.recorder.Record(route, timing.Total, total)
 	slowLog := w.loop.broker.Slow()
 	slowLog.Count(m.kind(), at, total)
-	if slowLog.IsSlow(at - m.arrived) {
-		r := m.slowRequest(durable, at)
+	if slowLog.IsSlow(at-m.arrived) && bodyBytes < budget.SmallBytes { // see awaitingSend for the others
+		r := w.slowRequest(m, durable, at, bodyBytes)
 		slowLog.Record(&r)
 	}
 	if !w.loop.server.options.ServerTiming {
@@ -58,9 +59,62 @@ func (m *meta) kind() slow.Kind {
 	return slow.Read
 }
 
-func (m *meta) slowRequest(durable, at int64) slow.Request {
+// clientLeft counts a request that gets no response, because its connection has ended. Those are often the slowest.
+func (w *responder) clientLeft(m *meta, durable int64) {
+	at, slowLog := now(), w.loop.broker.Slow()
+	slowLog.Count(m.kind(), at, at-m.arrived)
+	if slowLog.IsSlow(at - m.arrived) {
+		r := w.slowRequest(m, durable, at, 0)
+		slowLog.Record(&r)
+	}
+}
+
+// leftWaiting is clientLeft for a request that is dropped while it waits to be served.
+func (w *responder) leftWaiting(m meta) {
+	m.started = now()
+	w.clientLeft(&m, 0)
+}
+
+// rendered goes with a response to its connection's loop.
+type rendered struct {
+	meta
+	durable int64
+	bytes   int // of its body
+}
+
+// sentBytes is the size of the body that the client gets.
+func (m *meta) sentBytes(r *reply) int {
+	if m.flags&isHead != 0 {
+		return 0
+	}
+	return len(r.body)
+}
+
+// awaitingSend returns the request of a large response that is being queued, which the slow log gets only when that is
+// sent. It is valid until the next call, and nil for a small response, which the kernel takes at once.
+func (w *responder) awaitingSend(m *meta, durable int64, bodyBytes int) *slow.Request {
+	if bodyBytes < budget.SmallBytes {
+		return nil
+	}
+	w.sending = w.slowRequest(m, durable, now(), bodyBytes)
+	return &w.sending
+}
+
+// unsent takes what awaitingSend has returned, if the response is not queued after all.
+func (w *responder) unsent(r *slow.Request) {
+	if r != nil {
+		w.loop.broker.Slow().Sent(r, r.Done)
+	}
+}
+
+// noteTopic keeps the topic that x was routed to, before its meta is used apart from it.
+func (x *exchange) noteTopic() { x.topicID = cmp.Or(x.Stream.Topic, x.topicID) }
+
+func (w *responder) slowRequest(m *meta, durable, at int64, bodyBytes int) slow.Request {
 	r := slow.Request{
 		Route: routeNames[m.route], Kind: m.kind(), Queued: m.queued, Forwarded: m.flags&relayed != 0,
+		Topic: w.loop.server.broker.TopicName(m.topicID), Token: m.token.Name(),
+		Bytes: int(m.bodySize), ResponseBytes: bodyBytes,
 		Arrived: m.arrived, Read: m.first, Complete: m.complete, Started: m.started, Done: at,
 	}
 	if m.appended != 0 { // a commit that has failed was waited for too

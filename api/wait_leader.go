@@ -74,6 +74,7 @@ func (h *heldRequest) end(l *loop) {
 	h.forget()
 	switch x := h.x; {
 	case x.conn.gone():
+		l.responder.leftWaiting(x.meta)
 	case x.abandoned(now()):
 		l.responder.finishError(x.conn, &x.meta, wire.ErrAbandoned)
 	default:

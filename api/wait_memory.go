@@ -9,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
+	"ayder/internal/slow"
 )
 
 // errNoMemory makes a request wait for memory, and is its answer if that takes too long.
@@ -170,13 +171,13 @@ func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) erro
 // finishRendered answers x with a body that offload has made.
 func (l *loop) finishRendered(x detachedRequest, r reply) {
 	c := x.conn
-	closes := x.flags&wantsClose != 0
+	t := rendered{meta: x.meta, bytes: x.sentBytes(&r)}
 	body := append(r.body, r.ending()...)
 	if x.flags&isHead != 0 {
 		body = body[:0]
 	}
 	head := l.responder.renderHead(nil, &x.meta, 0, &r)
-	l.at(c.loop, func() { c.deliver(true, closes, body, head) })
+	l.at(c.loop, func() { c.deliver(t, true, body, head) })
 }
 
 // writePooled queues a buffer of the pool, and returns it there when it is not needed any more.
@@ -229,8 +230,8 @@ func (r *responseMemory) adopt(claim *budget.Claim) {
 func (r *responseMemory) release() { r.claim.Load().Release() }
 
 // queued is called on the connection's loop, which has just been given size bytes. They hold memory until they are
-// sent.
-func (r *responseMemory) queued(size int) {
+// sent, and then the slow log gets timed, unless that is nil.
+func (r *responseMemory) queued(size int, timed *slow.Request) {
 	if size < budget.SmallBytes && r.claim.Load() == nil {
 		return
 	}
@@ -239,7 +240,7 @@ func (r *responseMemory) queued(size int) {
 		claim = l.server.broker.ClaimMemory(r.token)
 	}
 	claim.Resize(size)
-	l.broker.ReleaseWhenSent(r.conn.net, claim)
+	l.broker.ReleaseWhenSent(r.conn.net, claim, timed)
 }
 
 // pageBytes is the size of a page whose client has asked for up to most bytes.

@@ -383,6 +383,7 @@ func (bs *batcher) done(b *record.Batch, err error) {
 		l.apply(p)
 		bs.stats.Observe(at-p.submitted, p.messages, b.Size())
 		l.slow.CountCommit(at, at-p.submitted)
+		l.noteFill(p, at)
 		l.waits.committed(p, at)
 	case lost:
 		bs.stats.Failures.Add(1)

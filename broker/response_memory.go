@@ -5,6 +5,7 @@ import (
 
 	"ayder/internal/auth"
 	"ayder/internal/budget"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 )
 
@@ -40,27 +41,55 @@ type pendingOutput struct {
 	timer       Timer
 	undelivered int    // at the last check
 	denied      uint64 // budget.SemaphoreStats.Denied at the last look
+
+	claim   *budget.Claim // or
+	release func()
+	request slow.Request // whose response it is; zero if that is not timed
 }
 
-// ReleaseWhenSent takes over a claim, and releases it as AfterSent says.
-func (l *Loop) ReleaseWhenSent(c *netpoll.Conn, claim *budget.Claim) {
+// ReleaseWhenSent takes over a claim, and releases it as AfterSent says. If r is not nil, the output is its response,
+// and the slow log gets it then.
+func (l *Loop) ReleaseWhenSent(c *netpoll.Conn, claim *budget.Claim, r *slow.Request) {
 	if claim.Bytes() == 0 {
 		claim.Release()
-	} else {
-		l.AfterSent(c, claim.Release)
+		if r != nil {
+			l.slow.Sent(r, r.Done)
+		}
+		return
 	}
+	d := &pendingOutput{loop: l, conn: c, claim: claim}
+	if r != nil {
+		d.request = *r
+	}
+	d.await()
 }
 
 // AfterSent is netpoll's for output that holds memory: release is called when the kernel has taken all that is queued
 // on c now, or c has ended. Reading slowly costs a client nothing, so one that stalls while others lack memory is cut
 // off.
 func (l *Loop) AfterSent(c *netpoll.Conn, release func()) {
-	d := &pendingOutput{loop: l, conn: c, undelivered: -1}
-	l.SetTimer(&d.timer, l.net.Now()+int64(StallMax/2), d.abortIfStalled)
-	c.AfterSent(func() {
-		l.StopTimer(&d.timer)
-		release()
-	})
+	d := &pendingOutput{loop: l, conn: c, release: release}
+	d.await()
+}
+
+func (d *pendingOutput) await() {
+	d.undelivered = -1
+	d.loop.SetTimer(&d.timer, d.loop.net.Now()+int64(StallMax/2), d.abortIfStalled)
+	d.conn.AfterSent(d.sent)
+}
+
+func (d *pendingOutput) sent() {
+	l := d.loop
+	l.StopTimer(&d.timer)
+	if d.release != nil {
+		d.release()
+	} else {
+		d.claim.Release()
+	}
+	if d.request.Done != 0 {
+		l.slow.Sent(&d.request, netpoll.Now())
+		l.slow.EndTurn() // the turn's own call may have been made, and no other may follow
+	}
 }
 
 func (d *pendingOutput) abortIfStalled(now int64) {

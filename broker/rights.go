@@ -6,6 +6,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/slow"
 )
 
 // Every protocol decides what a token may do through the methods in this file, and tools/tidy lets no other file ask a
@@ -124,6 +125,21 @@ func (r *Request) SubjectName(name string) string {
 func (r *Request) Subjects() []*engine.Subject {
 	foreign := func(s *engine.Subject) bool { return r.SubjectName(s.Name) != s.Name }
 	return slices.DeleteFunc(slices.Clone(r.Engine.Subjects().All()), foreign)
+}
+
+// LimitSlowEntry removes what the token may not know of a slow request: the names and sizes of what it cannot access,
+// and, unless it administers the whole server, who has sent it.
+func (r *Request) LimitSlowEntry(e *slow.Entry) {
+	if r.HasPrefix() || !r.HasRole(auth.Admin) {
+		e.Token = ""
+	}
+	if !r.CanAccess(e.Topic) {
+		e.Topic = ""
+		e.RequestBytes, e.ResponseBytes = 0, 0
+	}
+	if !r.CanAccess(e.FilledBy.Topic) {
+		e.FilledBy = slow.Fill{}
+	}
 }
 
 // narrow returns the prefix of the names that begin with prefix and that the token can access, if there are any.

@@ -70,8 +70,7 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			} else if leave {
 				c.leaveUnanswered(h)
 			}
-			k.endTiming(c, h.key)
-			c.send(answer, memory)
+			c.send(answer, memory, k.endTiming(c, h.key, len(answer)))
 			if err != nil && !c.net.Closed() {
 				c.disconnect("%s was not answered: %v", h.key.Name(), err)
 			} else if leave {
@@ -82,16 +81,16 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 	}()
 }
 
-// endTiming runs on the loop when the call is over.
-func (c *call) endTiming(on *conn, key kmsg.Key) {
+// endTiming runs on the loop when the call is over. Its result is that of recordTimings.
+func (c *call) endTiming(on *conn, key kmsg.Key, answerBytes int) *slow.Request {
 	if waitsForGroup(key) {
 		on.net.RestartClock()
-		return
+		return nil
 	}
 	if c.CommitNs > 0 {
 		c.timings.Appended, c.timings.Committed = c.timings.Started, c.timings.Started+c.CommitNs
 	}
-	on.recordTimings(key, &c.timings)
+	return on.recordTimings(key, &c.timings, c, answerBytes)
 }
 
 // answer serves req, and encodes the response within the memory for answers.

@@ -10,6 +10,7 @@ import (
 	"ayder/broker"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 )
 
@@ -226,7 +227,7 @@ func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
 	h.arrivalTimes = c.arrival
-	h.began = c.loop.net.Now()
+	h.began, h.bytes = c.loop.net.Now(), len(request)
 	c.arrival = arrivalTimes{}
 	if h.key == kmsg.Produce {
 		c.beginProduce(h, request, u)
@@ -286,7 +287,7 @@ func (c *conn) answer(h header, resp kmsg.Response) {
 			return
 		}
 		memory.Resize(size)
-		c.loop.broker.ReleaseWhenSent(c.net, memory)
+		c.loop.broker.ReleaseWhenSent(c.net, memory, nil)
 	}
 }
 
@@ -300,14 +301,15 @@ func (c *conn) write(out []byte, h header, resp kmsg.Response) (size int) {
 }
 
 // send takes over an answer that was made off the loop, and its memory. Copying a large one would hold up the loop.
-func (c *conn) send(answer []byte, memory *budget.Claim) {
+// timed is what recordTimings has returned.
+func (c *conn) send(answer []byte, memory *budget.Claim, timed *slow.Request) {
 	c.loop.stats.BytesSent.Add(uint64(len(answer)))
 	if len(answer) >= budget.SmallBytes {
 		c.net.Lend(answer)
 	} else {
 		c.net.Write(answer)
 	}
-	c.loop.broker.ReleaseWhenSent(c.net, memory)
+	c.loop.broker.ReleaseWhenSent(c.net, memory, timed)
 }
 
 // begin and finish enclose a request that is answered later, and that no other may overtake.

@@ -194,6 +194,8 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 		f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
 		return false
 	}
+	f.timings.Started = c.loop.net.Now()
+	c.recordTimings(kmsg.Fetch, &f.timings, f, 0)
 	f.memory.Release()
 	return true
 }
@@ -620,11 +622,11 @@ func (f *fetch) conclude(answer []byte) {
 	}
 	f.session.noteAnswer(f.reads)
 	c.count(f.header, codeOf(failed))
-	c.recordTimings(kmsg.Fetch, &f.timings)
+	timed := c.recordTimings(kmsg.Fetch, &f.timings, f, max(len(answer), len(f.out)))
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	c.send(answer, f.memory)
+	c.send(answer, f.memory, timed)
 	if len(answer) >= budget.SmallBytes {
 		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
 	}

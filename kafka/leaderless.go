@@ -128,7 +128,7 @@ func isFranzGo(request []byte) bool {
 // would conclude that it lacks a login, and fail the program's records. A response to no request has it try again.
 func (c *conn) leaveUnanswered(h header) {
 	if c.franzGo {
-		c.send(appendAnswer(nil, ^h.correlation, kmsg.NewPtrApiVersionsResponse()), nil)
+		c.send(appendAnswer(nil, ^h.correlation, kmsg.NewPtrApiVersionsResponse()), nil, nil)
 	}
 }
 

@@ -482,7 +482,7 @@ func (p *produce) finish() {
 	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
 		c.pending[n].answer()
-		c.recordTimings(kmsg.Produce, c.pending[n].finalTimings())
+		c.recordTimings(kmsg.Produce, c.pending[n].finalTimings(), c.pending[n], 0)
 		c.pending[n].recycle()
 		c.net.Hold(-1)
 	}

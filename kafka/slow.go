@@ -3,6 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/budget"
 	"ayder/internal/slow"
 	"ayder/netpoll"
 )
@@ -21,7 +22,7 @@ func init() {
 
 // timings has only the times that are known when a request begins.
 func (h *header) timings() slow.Request {
-	return slow.Request{Arrived: h.arrived, Read: h.read, Complete: h.began, Started: h.began}
+	return slow.Request{Arrived: h.arrived, Read: h.read, Complete: h.began, Started: h.began, Bytes: h.bytes}
 }
 
 // finalTimings is for a request that is answered. The time for which a write was parked does not count as its commit.
@@ -36,8 +37,42 @@ func (p *produce) finalTimings() *slow.Request {
 	return &p.timings
 }
 
-// recordTimings is called when a request is answered. A commit that r has begun and not ended ends now.
-func (c *conn) recordTimings(key kmsg.Key, r *slow.Request) {
+// subject is a request that knows its topic. Only the slow log asks, so a quick request does not look for it.
+type subject interface{ mainTopic() string }
+
+// mainTopic is the one with the largest batch.
+func (p *produce) mainTopic() (name string) {
+	most, writes := -1, p.writes
+	for i := range p.req.Topics {
+		for _, part := range p.req.Topics[i].Partitions {
+			if len(writes) == 0 { // it is malformed
+				return ""
+			}
+			if w := &writes[0]; w.partition != nil && len(part.Records) > most {
+				name, most = w.topic, len(part.Records)
+			}
+			writes = writes[1:]
+		}
+	}
+	return name
+}
+
+// mainTopic is that of the partition from which most was read.
+func (f *fetch) mainTopic() (name string) {
+	most := -1
+	for i := range f.reads {
+		if r := &f.reads[i]; r.partition != nil && r.to-r.from > most {
+			name, most = r.name, r.to-r.from
+		}
+	}
+	return name
+}
+
+func (c *call) mainTopic() string { return c.server.broker.TopicName(c.Stream.Topic) }
+
+// recordTimings is called when a request is answered, or its client has left. A commit that r has begun and not ended
+// ends now. If the answer is large, it returns r, which the slow log is to get when that is sent.
+func (c *conn) recordTimings(key kmsg.Key, r *slow.Request, of subject, answerBytes int) *slow.Request {
 	now, slowLog := netpoll.Now(), c.loop.broker.Slow()
 	switch {
 	case key == kmsg.Produce || r.Appended != 0:
@@ -48,12 +83,19 @@ func (c *conn) recordTimings(key kmsg.Key, r *slow.Request) {
 		r.Kind = slow.Other
 	}
 	slowLog.Count(r.Kind, now, now-r.Arrived)
-	if !slowLog.IsSlow(now - r.Arrived) {
-		return
+	large := answerBytes >= budget.SmallBytes
+	if !large && !slowLog.IsSlow(now-r.Arrived) {
+		return nil
 	}
 	r.Route, r.Done = routes[key], now
+	r.Topic, r.Token = of.mainTopic(), c.scope.Name()
+	r.ResponseBytes = answerBytes
 	if r.Appended != 0 && r.Committed == 0 {
 		r.Committed = now
 	}
+	if large {
+		return r
+	}
 	slowLog.Record(r)
+	return nil
 }

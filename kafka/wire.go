@@ -24,6 +24,7 @@ type header struct {
 	correlation int32
 	arrivalTimes
 	began int64 // the loop's time when the whole request was there
+	bytes int   // of the whole request
 }
 
 // readHeader wants headerBytesMin bytes.

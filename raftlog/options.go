@@ -10,6 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/internal/budget"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Peer is another node, or this one, as the configuration names it.
@@ -93,6 +94,7 @@ type Options struct {
 	OnKeyBytes func(bytes uint64)
 
 	Logger *slog.Logger
+	Slow   *slow.Log // learns how long the followers take; may be nil
 
 	// ExtraTimeout is for tests. It is added to raft's timeouts while the node knows that leader, which is empty if it
 	// knows none. Any goroutine calls it, raft's too, so it must not block. May be nil.

@@ -42,6 +42,7 @@ func (n *Node) newWiring() *wiring {
 		Entry:   n.contiguousEntry, IsApplied: func(index uint64) bool { return n.Applied() >= index },
 		HasEntry:        func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
 		OnInstallFailed: o.OfferFailed, NeedsFiles: n.needsFiles,
+		OnAck: o.Slow.Acked,
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)

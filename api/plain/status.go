@@ -177,7 +177,11 @@ func SlowLog(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.Server.Broker.Options().Slow.Report(called), nil
+	report := r.Server.Broker.Options().Slow.Report(called)
+	for i := range report.Slow {
+		r.LimitSlowEntry(&report.Slow[i])
+	}
+	return report, nil
 }
 
 // History returns the node's recent times and slow requests, with all that were answered before the call.
@@ -190,7 +194,13 @@ func History(r *Request) (any, error) {
 	if r.flag("totals") {
 		step = 0
 	}
-	return r.Server.Broker.Options().Slow.History(r.duration("since", slow.SinceDefault), step, called), nil
+	history := r.Server.Broker.Options().Slow.History(r.duration("since", slow.SinceDefault), step, called)
+	for _, c := range history.Causes {
+		if c.Worst != nil {
+			r.LimitSlowEntry(c.Worst)
+		}
+	}
+	return history, nil
 }
 
 // collectTimings has the loops hand over all that they have timed until the time that it returns.

@@ -54,6 +54,16 @@ type Scope struct {
 	limit  *Limit
 	key    ticketKey
 	set    *Tokens // that it is one of
+	name   string
+}
+
+// Name tells the operator which token it is, such as "#3@write/team-": its place in the list or its line in the file
+// stands for the secret. A hash would let its readers test guesses. The name is empty if there is no scope.
+func (s *Scope) Name() string {
+	if s == nil {
+		return ""
+	}
+	return s.name
 }
 
 // Limit is how much the bearer may do. It is nil if there is no limit, or no scope.

@@ -152,6 +152,7 @@ func (t *Tokens) add(text []byte, position int) error {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
 	scope.key, scope.set = newTicketKey(secret), t
+	scope.name = fmt.Sprintf("#%d@%s", position, &scope)
 	return t.insert(&entry{digest: t.hash(secret), scope: scope, position: position})
 }
 

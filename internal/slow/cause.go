@@ -65,7 +65,7 @@ var causes = [CauseCount]struct{ name, meaning, advice string }{
 		"Read the slow log of that node.",
 	},
 	Client: {
-		"client", "The request's bytes arrived slowly.",
+		"client", "The request arrived slowly, or its response was read slowly.",
 		"Check the client, and the network to it.",
 	},
 	Work: {

@@ -4,7 +4,8 @@
 // end of the turn. Meanwhile the log collects a timeline of whatever can hold requests up: stalls of the loops, slow
 // writes, changes of leader, a used-up CPU quota, and housekeeping. A little later, once all of that is known, a
 // goroutine lays the request over the timeline. Each moment of the request goes to the first thing that explains it,
-// or else to what its stage waits for, and the largest share is the cause (attribution.go).
+// or else to what its stage waits for, and the largest share is the cause (attribution.go). An entry also names the
+// follower that it waited for, and the topic that filled the commits (culprit.go).
 //
 // That goroutine sleeps until there is a slow request, so an idle server never wakes. All times are nanoseconds of
 // [Options.Now].

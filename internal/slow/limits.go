@@ -19,6 +19,29 @@ const (
 	periodsKept = 16
 	periodGapNs = int64(20 * time.Millisecond)
 
+	// fillBytesMin is the size from which on a batch is large, and largeCommitsKept how many of those are remembered.
+	// After a slow request, even the quick ones are noted for fillsAfterSlowNs.
+	fillBytesMin     = 64 << 10
+	largeCommitsKept = 512
+	fillsAfterSlowNs = int64(time.Second)
+
+	// slowAcksKept is how many of the followers' slow acks are remembered, and followersKept of how many the last one.
+	slowAcksKept  = 64
+	followersKept = 16
+	// silenceNsMin is how long a write must have waited for a follower's silence to be the reason.
+	silenceNsMin = int64(100 * time.Millisecond)
+
+	// handOverNs is how long a loop takes to begin what a request waits for, and resumeNsMax how long it may take to
+	// finish that after a stall: a write and a round trip.
+	handOverNs  = int64(2 * time.Millisecond)
+	resumeNsMax = int64(25 * time.Millisecond)
+	// quotaDelayNsMax is what a CPU quota adds to one wait for something else: two periods of the usual length.
+	quotaDelayNsMax = int64(200 * time.Millisecond)
+
+	// sendNsPerByte is how long sending may take besides Options.After. It is 10 MB a second, so that the pages of a
+	// sound consumer do not fill the log.
+	sendNsPerByte = 100
+
 	// The shortest stall that is noted is a quarter of Options.After, within these bounds. Timers are not exact enough
 	// for a shorter one.
 	stallNsMin, stallNsMax = int64(2 * time.Millisecond), int64(25 * time.Millisecond)

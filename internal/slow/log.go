@@ -1,6 +1,7 @@
 package slow
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -34,11 +35,16 @@ type Log struct {
 	lastWriteAt  atomic.Int64
 	kick         chan struct{} // there are pending requests
 
+	wantsFillsUntil atomic.Int64 // see Recorder.WantsFill
+
 	// mu is held only to copy, because the loops take it.
 	mu      sync.Mutex
 	pending []group
 	events  ring[event]
 	writes  ring[span]
+
+	largeCommits       ring[largeCommit]
+	slowAcks, lastAcks ring[ack]
 
 	// judging is held while requests are judged, and guards the rest. It is taken before mu.
 	judging     sync.Mutex
@@ -54,6 +60,7 @@ type entry struct {
 	group
 	cause        Cause
 	housekeeping taskSet
+	fill         Fill
 	arrived      time.Time
 	shared       span // the time for which all of them were under way
 }
@@ -62,6 +69,7 @@ type entry struct {
 type logged struct {
 	at, tookNs int64
 	count      uint64 // of the cause, by then
+	named      bool   // it, or a line shortly before it, has said what filled the commits
 }
 
 // New returns an empty log, which needs Run.
@@ -93,9 +101,11 @@ func (l *Log) submit(groups []group) {
 		if l.o.Replicated && g.Appended != 0 && !g.Forwarded {
 			g.write = l.writeAfter(g.Appended, g.Done)
 		}
+		g.follower = l.awaitedFollower(&g.Request)
 		l.pending = append(l.pending, g)
 	}
 	l.mu.Unlock()
+	l.wantsFillsUntil.Store(l.o.Now() + fillsAfterSlowNs)
 	select {
 	case l.kick <- struct{}{}:
 	default:
@@ -130,11 +140,15 @@ func (l *Log) judge(endedBy int64) (more bool) {
 	for i := range due {
 		from = min(from, due[i].Arrived)
 	}
-	timeline := l.timeline(from)
+	timeline, largeCommits := l.timeline(from), l.largeCommitsSince(from)
 	for _, g := range due {
 		e := entry{
 			group: g, cause: l.causeOf(&g, timeline), housekeeping: l.housekeeping.during(g.life()),
 			arrived: time.Now().Add(time.Duration(g.Arrived - l.o.Now())), shared: g.life(),
+		}
+		e.fill = e.filledBy(largeCommits)
+		if e.cause != Follower {
+			e.follower = ""
 		}
 		l.remember(&e, timeline)
 		l.enter(e)
@@ -166,8 +180,10 @@ func (l *Log) enter(e entry) {
 		tasks := old.housekeeping | e.housekeeping
 		shared := old.shared.within(e.shared)
 		if e.life().length() > old.life().length() {
-			*old = e
+			*old, e = e, *old
 		}
+		old.fill = cmp.Or(old.fill, e.fill)
+		old.follower = cmp.Or(old.follower, e.follower)
 		old.count = count
 		old.housekeeping = tasks
 		old.shared = shared
@@ -178,7 +194,8 @@ func (l *Log) enter(e entry) {
 
 func (l *Log) logAtLimitedRate(e *entry) {
 	last, tookNs := &l.logged[e.cause], e.life().length()
-	if last.at != 0 && e.Done-last.at < logEveryNs && tookNs < logWorseFactor*last.tookNs {
+	recent, named := last.at != 0 && e.Done-last.at < logEveryNs, e.fill != Fill{}
+	if recent && tookNs < logWorseFactor*last.tookNs && (last.named || !named) {
 		return
 	}
 	count := l.counts[e.cause].Load()
@@ -186,11 +203,23 @@ func (l *Log) logAtLimitedRate(e *entry) {
 		"cause", e.cause.String(), "route", e.Route, "took", time.Duration(tookNs).Round(time.Microsecond),
 		"requests", count - last.count,
 	}
-	if e.housekeeping != 0 {
-		fields = append(fields, "housekeeping", strings.Join(e.housekeeping.names(), ","))
-	}
+	fields = appendKnown(fields, "topic", e.Topic)
+	fields = appendKnown(fields, "request_bytes", e.Bytes)
+	fields = appendKnown(fields, "response_bytes", e.ResponseBytes)
+	fields = appendKnown(fields, "token", e.Token)
+	fields = appendKnown(fields, "follower", e.follower)
+	fields = appendKnown(fields, "filled_by", e.fill.Topic)
+	fields = appendKnown(fields, "housekeeping", strings.Join(e.housekeeping.names(), ","))
 	l.o.Logger.Info("slow requests", fields...)
-	*last = logged{at: e.Done, tookNs: tookNs, count: count}
+	*last = logged{at: e.Done, tookNs: tookNs, count: count, named: named || (recent && last.named)}
+}
+
+func appendKnown[T comparable](fields []any, key string, value T) []any {
+	var unknown T
+	if value == unknown {
+		return fields
+	}
+	return append(fields, key, value)
 }
 
 // Counts returns how many slow requests each cause has had since the start.

@@ -22,7 +22,8 @@ type CauseTotal struct {
 	Advice  string `json:"advice"`
 }
 
-// Entry is Count requests of one route that one stall has held up. The times are those of the slowest.
+// Entry is Count requests of one route that one stall has held up. All else is of the slowest. Its names are
+// not for every token: see broker.Request.LimitSlowEntry.
 type Entry struct {
 	AtMs         int64    `json:"at_ms"` // when it arrived
 	Route        string   `json:"route"`
@@ -31,6 +32,13 @@ type Entry struct {
 	Stages       Stages   `json:"stages"`
 	Cause        string   `json:"cause"`
 	Housekeeping []string `json:"housekeeping,omitempty"`
+
+	Topic         string `json:"topic,omitempty"`
+	RequestBytes  int    `json:"request_bytes,omitempty"`
+	ResponseBytes int    `json:"response_bytes,omitempty"`
+	Token         string `json:"token,omitempty"`
+	Follower      string `json:"follower,omitempty"`
+	FilledBy      Fill   `json:"filled_by,omitzero"`
 }
 
 // Stages divide Entry.TotalUs.
@@ -40,6 +48,7 @@ type Stages struct {
 	QueueUs     int64 `json:"queue_us"`
 	ServerUs    int64 `json:"server_us"`
 	CommitUs    int64 `json:"commit_us"`
+	SendUs      int64 `json:"send_us,omitempty"`
 	*Replication
 }
 
@@ -72,6 +81,8 @@ func (e *entry) report() Entry {
 	return Entry{
 		AtMs: e.arrived.UnixMilli(), Route: e.Route, TotalUs: e.life().length() / 1000, Count: e.count,
 		Stages: e.stagesUs(), Cause: e.cause.String(), Housekeeping: e.housekeeping.names(),
+		Topic: e.Topic, RequestBytes: e.Bytes, ResponseBytes: e.ResponseBytes, Token: e.Token,
+		Follower: e.follower, FilledBy: e.fill,
 	}
 }
 
@@ -80,7 +91,7 @@ func (g *group) stagesUs() Stages {
 	all := g.stages()
 	stages := Stages{
 		UnreadUs: us(all[unread]), RecvParseUs: us(all[recvParse]), QueueUs: us(all[queue]),
-		ServerUs: us(all[beforeCommit]) + us(all[afterCommit]), CommitUs: us(all[commit]),
+		ServerUs: us(all[beforeCommit]) + us(all[afterCommit]), CommitUs: us(all[commit]), SendUs: us(all[send]),
 	}
 	if g.write != (span{}) {
 		c := all[commit]

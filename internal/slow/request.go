@@ -1,17 +1,24 @@
 package slow
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Request is the life of one request, as times that do not decrease:
 //
-//	Arrived    Read         Complete   Started   Appended   Committed    Done
-//	   |-unread-|-recv_parse-|--queue---|-server--|--commit---|--server---|
+//	Arrived    Read         Complete   Started   Appended   Committed   Answered   Done
+//	   |-unread-|-recv_parse-|--queue---|-server--|--commit---|--server--|--send--|
 //
-// Appended and Committed are 0 if it waited for no commit.
+// Appended and Committed are 0 if it waited for no commit. Answered is 0 unless sending was slow.
 type Request struct {
 	Route string
+	Topic string // the main one, if it has any
+	Token string // its name, and never its secret
 
-	Arrived, Read, Complete, Started, Appended, Committed, Done int64
+	Bytes, ResponseBytes int
+
+	Arrived, Read, Complete, Started, Appended, Committed, Answered, Done int64
 
 	Kind      Kind
 	Queued    Wait // what it last waited for before Started
@@ -41,14 +48,15 @@ const (
 	beforeCommit
 	commit
 	afterCommit
+	send
 
-	stageCount = int(afterCommit) + 1
+	stageCount = int(send) + 1
 )
 
 // stages divides the request's life. Stamps that are out of order give empty stages.
 func (r *Request) stages() (stages [stageCount]span) {
-	from := r.Arrived
-	for i, to := range [stageCount]int64{r.Read, r.Complete, r.Started, r.Appended, r.Committed, r.Done} {
+	from, answered := r.Arrived, cmp.Or(r.Answered, r.Done)
+	for i, to := range [stageCount]int64{r.Read, r.Complete, r.Started, r.Appended, r.Committed, answered, r.Done} {
 		to = min(max(to, from), r.Done)
 		stages[i], from = span{from, to}, to
 	}
@@ -74,6 +82,8 @@ type group struct {
 	longest stage
 	count   uint64
 	write   span // of a cluster node's log: the first that began after Appended; zero if that is not known
+
+	follower string // that it has waited for
 }
 
 // Recorder collects the slow requests of one loop's turn, so that a thousand which one stall has held up cost one lock.
@@ -105,6 +115,17 @@ func (rec *Recorder) Record(r *Request) {
 	g.count++
 	if r.life().length() > g.life().length() {
 		g.Request = *r
+	}
+}
+
+// Sent ends a request whose large response was queued at r.Done, and records it if it was slow. at is when the kernel
+// took the last byte, or the connection ended.
+func (rec *Recorder) Sent(r *Request, at int64) {
+	if at-r.Done > rec.afterNs+int64(r.ResponseBytes)*sendNsPerByte {
+		r.Answered, r.Done = r.Done, at
+	}
+	if rec.IsSlow(r.life().length()) {
+		rec.Record(r)
 	}
 }
 

@@ -42,6 +42,11 @@ type slowCause struct {
 	SlowestUs int64  `json:"slowest_us"`
 	Route     string `json:"route"` // of the slowest
 	LastAgoMs int64  `json:"last_ago_ms"`
+
+	Worst *slow.Entry `json:"worst,omitempty"`
+	// What the slow log's entries of that time name most often.
+	FilledBy string `json:"filled_by,omitempty"`
+	Follower string `json:"follower,omitempty"`
 }
 
 func doctor(f *pflag.FlagSet) func(*session, []string) error {
@@ -137,6 +142,12 @@ func (s *session) fetchDiagnostics(n *health.Node, timeout, since time.Duration)
 		}
 	} else if seen("slow requests", err) {
 		e.useHistory(&history)
+		var log slow.Report
+		if len(e.Slow) > 0 && seen("the culprits of slow requests", fetch("/admin/slow", nil, &log)) {
+			for i := range e.Slow {
+				e.Slow[i].findCulprits(log.Slow, history.Total.FromMs)
+			}
+		}
 	}
 	var host struct{ Findings []health.Finding }
 	if seen("the host", fetch("/admin/host", hostQuery, &host)) {
@@ -165,7 +176,7 @@ func (e *nodeDiagnostics) useHistory(h *slow.History) {
 			SlowestUs:  c.MaxUs, LastAgoMs: max(h.NowMs-c.LastMs, 0),
 		}
 		if c.Worst != nil && c.Worst.TotalUs == c.MaxUs {
-			cause.Route = c.Worst.Route
+			cause.Route, cause.Worst = c.Worst.Route, c.Worst
 		}
 		e.Slow = append(e.Slow, cause)
 	}
@@ -243,6 +254,9 @@ func (e *nodeDiagnostics) describe(w *strings.Builder) {
 			text += " (" + c.Route + ")"
 		}
 		line(c.Cause, text)
+		for _, sentence := range c.describeCulprits() {
+			line("", sentence)
+		}
 		line("", c.Meaning)
 		line("", c.Advice)
 	}

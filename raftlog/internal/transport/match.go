@@ -29,6 +29,7 @@ type Matches struct {
 	local    func() uint64 // durable index of this node
 	lease    func(id raft.ServerID) time.Duration
 	progress func()
+	onAck    func(id string, tookNs int64)
 	stop     <-chan struct{}
 	wake     chan struct{} // has a token after any progress
 
@@ -49,7 +50,7 @@ type peerMatch struct {
 func newMatches(o *Options, stop <-chan struct{}) *Matches {
 	return &Matches{
 		self: raft.ServerID(o.Self().NodeID), voters: o.Voters,
-		local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, stop: stop,
+		local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, onAck: o.OnAck, stop: stop,
 		peers: make(map[raft.ServerID]peerMatch), wake: make(chan struct{}, 1),
 	}
 }
@@ -83,6 +84,9 @@ func (m *Matches) answered(id raft.ServerID, term uint64, sent time.Time, index 
 	m.observe(term)
 	if !m.note(id, term, sent, index) {
 		return
+	}
+	if m.onAck != nil && !sent.IsZero() && slices.Contains(m.voters(), id) {
+		m.onAck(string(id), int64(time.Since(sent)))
 	}
 	m.recompute()
 }

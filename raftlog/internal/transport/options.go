@@ -32,6 +32,9 @@ type Options struct {
 	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It
 	// is not called before a peer has answered this node's first AppendEntries, except by the methods of Matches.
 	Voters func() []raft.ServerID
+	// OnAck is told how long another voter took to acknowledge entries, before anything is committed on that. Must not
+	// block. May be nil.
+	OnAck func(id string, tookNs int64)
 	// MayElect refuses a vote for a candidate whose log ends there, MayCampaign this node's own candidacy. Must not
 	// block. Nil: raft alone decides.
 	MayElect    func(candidate string, lastIndex, lastTerm uint64) error
