@@ -50,7 +50,7 @@ var views = []view{
 	{"#/kv", "theme", nil},
 	{"#/kv/settings/theme", "Value (JSON)", nil},
 	{"#/cluster", "Commit index", []string{"Erase deleted data"}},
-	{"#/latency", "The same as a table", nil},
+	{"#/latency", "recv_parse", nil},
 }
 
 // furnish gives a server something of everything.

@@ -17,7 +17,7 @@ func (p *tab) change(path, statement string) {
 	p.run(`const real = fetch;
 		window.fetch = async (url, options) => {
 			const response = await real(url, options);
-			if (!url.endsWith(` + quoted(path) + `)) return response;
+			if (!url.split("?")[0].endsWith(` + quoted(path) + `)) return response;
 			const data = await response.json();
 			` + statement + `;
 			return Response.json(data);
@@ -32,9 +32,15 @@ func (p *tab) latency(addr, path, statement string) {
 	p.view("#/latency")
 }
 
+// The parts of the latency page's last panel.
+const (
+	routeChoice = `document.querySelector("main > :last-child select")`
+	stagesTable = `document.querySelector("main > :last-child tbody")`
+)
+
 func TestLatencyOpensOnTheBusiestRouteThatCommits(t *testing.T) {
 	p, s := newTab(t), server(t)
-	const chosen = `document.querySelector("select")?.value`
+	const chosen = routeChoice + `?.value`
 	for range 9 {
 		_, _ = s.Connect(t).Post("/broker/topics/t/produce?partition=bad", nil)
 		_, _ = s.Connect(t).Get("/no/such")
@@ -46,28 +52,61 @@ func TestLatencyOpensOnTheBusiestRouteThatCommits(t *testing.T) {
 		post(t, s, "/broker/topics/t/produce-ndjson?partition=0", "1")
 	}
 	p.until(chosen + `.endsWith("/produce-ndjson")`)
-	p.sees("Wait for the disk")
+	p.until(stagesTable + `.innerText.includes("commit")`)
 	for range 9 {
 		post(t, s, "/kv/a/b", "1")
 	}
-	p.until(`document.querySelector("select").textContent.includes("/kv/")`)
+	p.until(routeChoice + `.textContent.includes("/kv/")`)
 	p.until(chosen + `.endsWith("/produce-ndjson")`)
 	p.mustBeClean()
 }
 
-// Of 1,000 requests ten have lain unread, so their median belongs between the 99th and the 99.9th percentile.
-func TestUnreadIsPlottedAmongAllRequests(t *testing.T) {
+// slowHour is a history in which writes took 2 ms, then ceased, and in the last minute took 900 ms.
+const slowHour = `const times = (us) => ({ count: us && 10, p50_us: us, p99_us: us, max_us: us }), now = data.now_ms;
+	Object.assign(data, { started_ms: 0, since_ms: 36e5, covers_ms: 36e5, step_ms: 6e4 });
+	data.total = { ...data.total, from_ms: now - 36e5, to_ms: now, writes: times(9e5), reads: times(0) };
+	data.steps = Array.from({ length: 60 }, (_, i) => ({
+		from_ms: now - (60 - i) * 6e4, to_ms: now - (59 - i) * 6e4,
+		writes: times(i < 30 ? 2000 : i === 59 ? 9e5 : 0), reads: times(0),
+	}));
+	data.causes = [{ cause: "follower", count: 10, last_ms: now, meaning: "It waited.", advice: "Look.", worst: {
+		route: "Kafka Produce", total_us: 9e5, follower: "n3", filled_by: { topic: "imports", bytes: 2 << 20 },
+	} }, { cause: "gc", count: 2 }]`
+
+func TestOverviewShowsLatencyAndItsMainCause(t *testing.T) {
 	p, s := newTab(t), server(t)
+	p.open(s.Addr, "dev", "")
+	p.sees("since it started")
 	post(t, s, "/broker/topics/t/produce?partition=0", "1")
-	p.latency(s.Addr, "/admin/timing", `for (const { stages } of data.routes) {
-		stages.total.count = 1000;
-		stages.unread = { ...stages.total, count: 10 };
-	}`)
-	p.sees("only the waits of 1 ms or more")
-	p.until(`(() => {
-		const [total, unread] = [".s0", ".s5"].map((line) => [...document.querySelector(".plot polyline" + line).points]);
-		return unread[0].x > total[2].x && unread.at(-1).x === total.at(-1).x;
-	})()`)
+	p.fill("Covering", "120000")
+	p.until(`document.querySelector(".history .plot")`)
+
+	p.change("/admin/history", slowHour)
+	p.fill("Covering", "3600000")
+	for _, want := range []string{
+		"writes in the last 1 h, in steps of 1 min", "Main cause: follower", "10 of 12 requests over 10 ms",
+		"imports filled the commits with 2 MiB\nwaited for n3", "Also: gc (2)",
+	} {
+		p.sees(want)
+	}
+	p.until(`document.querySelector(".history .plot path").getAttribute("d").split("M").length === 3`) // it has a gap
+	p.size(320, 700)
+	p.until(`document.documentElement.scrollWidth <= innerWidth`)
+	p.fill("Times of", "reads")
+	p.sees("This node has had no reads in the last 1 h.")
+	p.mustBeClean()
+}
+
+func TestANodeWithoutAHistory(t *testing.T) {
+	p, s := newTab(t), server(t)
+	p.open(s.Addr, "dev", "#/kv")
+	p.run(`const real = fetch; window.fetch = (url, o) => real(url.replace("/admin/history", "/admin/none"), o)`)
+	for _, v := range [][2]string{{"#/", "single (this node)"}, {"#/latency", "recv_parse"}} {
+		p.view(v[0])
+		p.sees(v[1])
+		p.sees("version keeps no history")
+		p.until(`!document.querySelector("main .notice").checkVisibility()`)
+	}
 	p.mustBeClean()
 }
 
@@ -90,6 +129,7 @@ func TestSlowRequestsOfTheServerAreShown(t *testing.T) {
 	p.until(`document.querySelector(".stages")?.textContent`)
 	p.run(`document.querySelector(".entries .more").click()`) // Loading the page may have been slow too.
 	p.until(`document.querySelector(".entries tbody")?.innerText.includes("/produce")`)
+	p.sees("token #1@read+write+admin")
 	p.until(`document.querySelector(".lanes .bars") && document.querySelector(".causes dd").textContent`)
 	p.mustBeClean()
 }
@@ -111,6 +151,8 @@ const fullSlowLog = `window.start ??= data.now_ms;
 	data.slow = Array.from({ length: 512 }, (_, i) => ({
 		at_ms: start - 1e4 * (i >> 1), cause: ["disk", "paused", "gc", "cpu"][(i >> 1) % 4], count: 2,
 		route: "POST /broker/topics/{topic}/produce-ndjson", total_us: 503000, housekeeping: ["checkpoint"],
+		topic: "a-topic-with-a-name-that-is-rather-long-for-a-phone.events.v2", request_bytes: 2048, token: "#2@write",
+		filled_by: { topic: "imports", bytes: 1 << 20 },
 		stages: { unread_us: 103000, server_us: 40, commit_us: 400000, batching_us: 5, own_disk_us: 399000 },
 	}));
 	window.polls = (window.polls ?? 0) + 1`
@@ -122,10 +164,12 @@ func TestAFullSlowLog(t *testing.T) {
 	p.sees("1,024 requests over 10 ms")
 	p.sees("are only counted")
 	p.sees("1,000 requests since the start")
-	p.sees("commit 400 ms (own disk 399 ms)\nunread 103 ms\n")
-	p.sees("checkpoint")
+	p.sees("commit 400 ms (own_disk 399 ms)\nunread 103 ms\n")
+	p.sees("imports filled the commits with 1 MiB")
+	p.sees("events.v2, 2 KiB in\ntoken #2@write\nhousekeeping: checkpoint")
+	p.until(`document.querySelector(".entries tbody tr").getBoundingClientRect().top < innerHeight`)
 	p.until(`document.querySelector(".lanes").ariaLabel.includes("paused: 256 requests, up to 503 ms.")`)
-	p.until(`document.querySelectorAll(".entries tbody tr").length === 20`)
+	p.until(`document.querySelectorAll(".entries tbody tr").length === 10`)
 	p.until(`document.querySelectorAll(".lanes *").length < 40 && document.documentElement.scrollWidth <= innerWidth`)
 	for _, width := range []int64{1240, 900, 320} {
 		p.size(width, 700)
@@ -145,7 +189,7 @@ func TestAFullSlowLog(t *testing.T) {
 		}`)
 	p.until(`polls > 0`)
 	p.keys(enter)
-	p.until(`changes === 1 && document.querySelectorAll(".entries tbody tr").length === 120`)
+	p.until(`changes === 1 && document.querySelectorAll(".entries tbody tr").length === 110`)
 
 	p.fill("Period", "60000")
 	p.fill("Cause", "gc")

@@ -235,10 +235,10 @@ func TestLatency(t *testing.T) {
 		c.MustProduce(t, "busy", 0, []byte("message"))
 	}
 	p.open(s.Addr, "dev", "#/latency")
-	p.until(`document.querySelectorAll(".plot polyline").length >= 4`)
-	p.until(`document.querySelector("select").value === "POST /broker/topics/{topic}/produce"`)
-	p.until(`document.querySelector("tbody tr").innerText.includes("200")`)
-	if at := p.ask(`document.querySelector(".plot").ariaLabel`); !strings.Contains(at, "the table below") {
+	p.until(`document.querySelectorAll(".history .plot path").length === 3`)
+	p.until(routeChoice + `.value === "POST /broker/topics/{topic}/produce"`)
+	p.until(stagesTable + `.innerText.includes("200")`)
+	if at := p.ask(`document.querySelector(".history .plot").ariaLabel`); !strings.Contains(at, "in the last") {
 		t.Errorf("the plot is called %q", at)
 	}
 	p.press("Start anew")

@@ -1,7 +1,7 @@
 // Small charts, drawn as SVG with attributes and classes only.
 
 import { h, s } from './dom.js';
-import { compact, dateTime } from './format.js';
+import { compact, dateTime, micros } from './format.js';
 
 const kept = 60; // points of a sparkline
 
@@ -127,44 +127,26 @@ export function lanePlot({ width, first, last, low, lanes, label }) {
   return node;
 }
 
-// Percentiles are marked on an axis on which each further nine takes the same room: at -log10(1 - p).
-const nines = [[50, 0.30103], [90, 1], [99, 2], [99.9, 3], [99.99, 4], [99.999, 5]];
 const margin = { left: 58, right: 14, top: 12, bottom: 34 };
 
-// percentilePlot draws series of {name, points: [[nines, µs], …]} on two logarithmic axes.
-export function percentilePlot({ width, height, series, label, format }) {
-  const all = series.flatMap((line) => line.points);
-  const right = Math.max(2, ...all.map(([x]) => x));
-  const low = 10 ** Math.floor(Math.log10(Math.max(1, Math.min(...all.map(([, y]) => Math.max(1, y))))));
-  const high = 10 ** Math.ceil(Math.log10(Math.max(low * 10, ...all.map(([, y]) => y))));
-  const x = (v) => margin.left + (width - margin.left - margin.right) * (v - nines[0][1]) / (right - nines[0][1]);
-  const y = (v) => height - margin.bottom - (height - margin.top - margin.bottom) * Math.log10(Math.max(v, low) / low) / Math.log10(high / low);
+// latencyPlot draws series of [[ms, µs], …] over time, on a logarithmic scale. A line has a gap where its point is null.
+export function latencyPlot({ width, height, first, last, series, label }) {
+  const powers = series.flat().filter(Boolean).map(([, us]) => Math.log10(Math.max(1, us)));
+  const low = Math.floor(Math.min(...powers)), high = Math.max(low + 1, Math.ceil(Math.max(...powers)));
+  const x = (ms) => margin.left + (width - margin.left - margin.right) * (ms - first) / Math.max(1, last - first);
+  const y = (power) => height - margin.bottom - (height - margin.top - margin.bottom) * (power - low) / (high - low);
   const node = s('svg', { class: 'plot', width, height, viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': label });
-  for (let v = low; v <= high; v *= 10) {
-    node.append(s('line', { class: 'grid', x1: margin.left, x2: width - margin.right, y1: y(v), y2: y(v) }),
-      s('text', { class: 'tick', x: margin.left - 8, y: y(v) + 4, 'text-anchor': 'end' }, format(v)));
+  for (let power = low; power <= high; power++) {
+    node.append(s('line', { class: 'grid', x1: margin.left, x2: width - margin.right, y1: y(power), y2: y(power) }),
+      s('text', { class: 'tick', x: margin.left - 8, y: y(power) + 4, 'text-anchor': 'end' }, micros(10 ** power)));
   }
-  let free = 0; // from here on there is room for a number
-  for (const [p, v] of nines.filter(([, v]) => v <= right + 0.001)) {
-    node.append(s('line', { class: 'grid', x1: x(v), x2: x(v), y1: margin.top, y2: height - margin.bottom }));
-    const label = `${p}%`, half = label.length * 4;
-    if (x(v) - half < free || x(v) + half > width) continue;
-    node.append(s('text', { class: 'tick', x: x(v), y: height - margin.bottom + 18, 'text-anchor': 'middle' }, label));
-    free = x(v) + half + 4;
+  for (const [ms, name] of timeTicks(first, last, width).filter(([ms]) => x(ms) < width - 34)) {
+    node.append(s('text', { class: 'tick', x: x(ms), y: height - margin.bottom + 20, 'text-anchor': 'middle' }, name));
   }
-  series.forEach((line, i) => {
-    const points = line.points.map(([px, py]) => [x(px).toFixed(1), y(py).toFixed(1)]);
-    node.append(s('polyline', { class: `line s${line.style ?? i}`, points: points.map((p) => p.join(',')).join(' ') }),
-      ...points.map(([cx, cy]) => s('circle', { class: `point s${line.style ?? i}`, cx, cy, r: 3 })));
+  series.forEach((points, style) => {
+    const places = points.map((p) => p && [x(p[0]).toFixed(1), y(Math.log10(Math.max(1, p[1]))).toFixed(1)]);
+    node.append(s('path', { class: `line s${style}`, d: places.map((p, i) => (p ? `${places[i - 1] ? 'L' : 'M'}${p.join(' ')}` : '')).join('') }),
+      ...places.filter((p, i) => p && !places[i - 1] && !places[i + 1]).map(([cx, cy]) => s('circle', { class: `point s${style}`, cx, cy, r: 3 })));
   });
   return node;
-}
-
-// pointsOf are the percentiles that so many samples can tell, and the maximum at its place.
-export function pointsOf(stage) {
-  const keys = ['p50_us', 'p90_us', 'p99_us', 'p99_9_us', 'p99_99_us', 'p99_999_us'];
-  const end = Math.min(Math.log10(stage.count), 6);
-  const points = nines.map(([, at], i) => [at, stage[keys[i]]]).filter(([at], i) => i === 0 || at < end);
-  if (end > points.at(-1)[0]) points.push([end, stage.max_us]);
-  return points;
 }

@@ -1,47 +1,41 @@
-// How long requests take, per stage: percentiles since the start of the node or the last reset, as a plot and as a table.
-// Below them stand the slow requests.
+// How long requests take: the slow ones, the node's history, and each call's percentiles by stage.
 
-import { h, text, field, Table } from './dom.js';
+import { h, field, Table } from './dom.js';
 import { call, get } from './api.js';
 import { Notice, poll } from './poll.js';
-import { legend, percentilePlot, pointsOf } from './chart.js';
+import { HistoryPanel } from './history.js';
+import { panel } from './parts.js';
 import { count, micros } from './format.js';
 import { SlowRequests } from './slow.js';
 
-const stages = [
-  ['total', 'Total'], ['commit', 'Wait for the disk'], ['server', 'Handler'], ['queue', 'Wait for the handler'], ['recv_parse', 'Receive and parse'],
-  ['unread', 'Unread'],
-];
+const stages = ['total', 'unread', 'recv_parse', 'queue', 'commit', 'server'];
 const percentiles = [['50%', 'p50_us'], ['90%', 'p90_us'], ['99%', 'p99_us'], ['99.9%', 'p99_9_us'], ['99.99%', 'p99_99_us'], ['99.999%', 'p99_999_us'], ['Max', 'max_us']];
 
 export async function show({ main, signal, say }) {
   const notice = new Notice();
   const choice = h('select', {});
   const reset = h('button', { type: 'button' }, 'Start anew');
-  const summary = h('p', { class: 'summary' });
-  const figure = h('div', { class: 'figure' });
   const table = new Table('Percentiles per stage', [
-    { name: 'Stage', text: (r) => r.label }, { name: 'Requests', num: true, text: (r) => count(r.count) },
+    { name: 'Stage', text: (r) => r.name }, { name: 'Requests', num: true, text: (r) => count(r.count) },
     ...percentiles.map(([name, key]) => ({ name, num: true, text: (r) => micros(r[key]) })),
   ], (r) => r.name, 'Nothing was measured yet.');
   table.node.classList.add('broad');
-  const aboutUnread = h('p', { class: 'hint', hidden: true }, 'Unread is the time before the server read a request. Its row has only the waits of 1 ms or more.');
+  const aboutUnread = h('p', { class: 'hint', hidden: true }, 'The row unread has only the waits of 1 ms or more.');
   const slow = new SlowRequests();
-  main.append(h('h1', {}, 'Latency'), notice.node,
-    h('div', { class: 'panel controls' }, field('Request', choice), h('div', { class: 'actions' }, reset)),
-    h('section', { class: 'panel', 'aria-label': 'Plot' }, summary, legend(stages.map(([, label]) => label)), figure),
-    h('section', { class: 'panel' }, h('h2', {}, 'The same as a table'), table.node, aboutUnread), ...slow.nodes);
+  main.append(h('h1', {}, 'Latency'), notice.node, ...slow.nodes, new HistoryPanel('All requests over time', signal).node,
+    panel('Stages of each call', h('p', { class: 'summary' }, 'These count from the node’s start, or from when somebody pressed Start anew. ',
+      h('a', { href: new URL('../docs/latency#stages', import.meta.url) }, 'The manual explains the stages.')),
+    h('div', { class: 'filters' }, field('Request', choice), h('div', { class: 'actions' }, reset)), table.node, aboutUnread));
 
   let routes = [], settled = false;
   const draw = () => {
     const route = routes.find((r) => r.route === choice.value);
-    const rows = route ? stages.map(([name, label], style) => ({ name, label, style, ...route.stages[name] })).filter((r) => r.count > 0) : [];
-    text(summary, route ? `${route.route} on this node: percentiles on a logarithmic axis` : 'Nothing was measured yet.');
+    const rows = route ? stages.map((name) => ({ name, ...route.stages[name] })).filter((r) => r.count > 0) : [];
     table.update(rows);
     aboutUnread.hidden = !rows.some((r) => r.name === 'unread');
-    plot(figure, route?.route, rows);
   };
   const refresh = async () => {
+    slow.update(await get('/admin/slow', { signal }));
     ({ routes } = await get('/admin/timing', { signal }));
     routes.sort(byInterest);
     offer(choice, routes);
@@ -50,7 +44,6 @@ export async function show({ main, signal, say }) {
       settled = commits(routes[0]) > 0;
     }
     draw();
-    slow.update(await get('/admin/slow', { signal }));
   };
   choice.addEventListener('change', () => {
     settled = true;
@@ -65,11 +58,12 @@ export async function show({ main, signal, say }) {
       notice.show(e);
     }
   });
-  const resized = new ResizeObserver(() => {
-    draw();
+  let width;
+  const resized = new ResizeObserver(() => width !== slow.figure.clientWidth && requestAnimationFrame(() => {
+    width = slow.figure.clientWidth;
     slow.draw();
-  });
-  resized.observe(figure);
+  }));
+  resized.observe(slow.figure);
   signal.addEventListener('abort', () => resized.disconnect());
   poll(signal, notice, refresh, 3000);
 }
@@ -86,22 +80,4 @@ const byInterest = (a, b) => commits(b) - commits(a) || writes(b) - writes(a) ||
 function offer(choice, routes) {
   const known = new Set(Array.from(choice.options, (o) => o.value));
   choice.append(...routes.filter((r) => !known.has(r.route)).map((r) => h('option', { value: r.route }, r.route)));
-}
-
-// amongAll are the points of a stage that is recorded only for the slowest requests. If those are one in a hundred, their
-// median is the 99.5th percentile of all.
-function amongAll(stage, total) {
-  const shift = Math.log10(total.count / stage.count), end = pointsOf(total).at(-1)[0];
-  return pointsOf(stage).map(([nines, us]) => [Math.min(nines + shift, end), us]);
-}
-
-function plot(figure, route, rows) {
-  const width = figure.clientWidth;
-  if (!rows.length || !width) {
-    figure.replaceChildren();
-    return;
-  }
-  const series = rows.map((r) => ({ style: r.style, points: r.name === 'unread' ? amongAll(r, rows[0]) : pointsOf(r) }));
-  const label = `Latency of ${route} by percentile, one line per stage; the table below has the figures.`;
-  figure.replaceChildren(percentilePlot({ width, height: Math.max(240, Math.min(380, width / 2)), series, label, format: micros }));
 }

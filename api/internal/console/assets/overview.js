@@ -1,4 +1,4 @@
-// The server at a glance: problems, incoming messages, lagging groups, large topics and nodes.
+// The server at a glance: problems, incoming messages, latency, lagging groups, large topics and nodes.
 
 import { h, Table } from './dom.js';
 import { clusterStatus, get } from './api.js';
@@ -9,6 +9,7 @@ import { largestTopics } from './names.js';
 import { nodeRows, nodeTable } from './nodes.js';
 import { showClusters } from './clusters.js';
 import { problemsPanel } from './problems.js';
+import { HistoryPanel } from './history.js';
 import { Rates } from './topics.js';
 import { bytes, count, rate } from './format.js';
 
@@ -25,6 +26,7 @@ export async function show({ main, signal }) {
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
   main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { 'aria-label': 'Activity' }, activity.node, activity.memory, activity.backup),
+    new HistoryPanel('Latency', signal, h('p', {}, h('a', { href: '#/latency' }, 'See the slow requests'))).node,
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
   showClusters(main.lastChild, signal);
   poll(signal, notice, async () => {

@@ -1,17 +1,26 @@
-// The slow requests of this node: a time line with a lane for each cause, what the causes mean, and the entries as a table.
+// The slow requests of this node: the entries as a table, a time line with a lane for each cause, and what the causes mean.
 
 import { h, text, field, select, updating, Table } from './dom.js';
 import { lanePlot } from './chart.js';
 import { panel } from './parts.js';
-import { count, micros, moment, plural, sum } from './format.js';
+import { bytes, count, micros, moment, plural, sum } from './format.js';
 
 const periods = [[0, 'All'], [36e5, 'Last hour'], [6e5, 'Last 10 min'], [6e4, 'Last minute']];
 const spanMsLeast = 60000; // of the time line
-const rowsAtFirst = 20;
+const rowsAtFirst = 10;
 const stageShareLeast = 0.01; // of a request's time; a shorter stage explains nothing
 
-const stages = { unread_us: 'unread', recv_parse_us: 'receive and parse', queue_us: 'wait for the handler', server_us: 'handler', commit_us: 'commit' };
-const commitParts = { batching_us: 'batching', own_disk_us: 'own disk', followers_us: 'followers' };
+const stages = ['unread', 'recv_parse', 'queue', 'server', 'commit', 'send'];
+const commitParts = ['batching', 'own_disk', 'followers'];
+
+// culprits are phrases about who had a part in an entry of the slow log. The server leaves out what the token may not see.
+export const culprits = (e) => [
+  e.filled_by && `${e.filled_by.topic} filled the commits with ${bytes(e.filled_by.bytes)}`,
+  e.follower && `waited for ${e.follower}`,
+  [e.topic && `topic ${e.topic}`, e.request_bytes && `${bytes(e.request_bytes)} in`, e.response_bytes && `${bytes(e.response_bytes)} out`].filter(Boolean).join(', '),
+  e.token && `token ${e.token}`,
+  e.housekeeping && `housekeeping: ${e.housekeeping.join(', ')}`,
+].filter(Boolean);
 
 export class SlowRequests {
   constructor() {
@@ -26,17 +35,17 @@ export class SlowRequests {
     this.table = new Table('Slow requests, newest first', [
       { name: 'Time', text: (e) => moment(e.at_ms) },
       { name: 'Cause', text: (e) => e.cause },
+      { name: 'Culprits', text: (e) => culprits(e).join('\n') },
       { name: 'Request', text: (e) => e.route },
       { name: 'Requests', num: true, text: (e) => count(e.count) },
       { name: 'Longest', num: true, text: (e) => micros(e.total_us) },
       { name: 'Its stages', node: stagesCell },
-      { name: 'Housekeeping', text: (e) => e.housekeeping?.join(', ') || 'none' },
     ], (e) => e.key);
     this.table.most = rowsAtFirst;
     this.table.node.classList.add('broad', 'entries');
-    this.entries = panel('The last slow requests', h('p', { class: 'hint' }, 'Requests that one stall held up share a row.'), this.table.node);
-    this.entries.hidden = true;
-    this.nodes = [panel('Slow requests by cause', this.summary, this.filters, this.figure, this.seen, this.others), this.entries];
+    this.table.node.hidden = true;
+    this.scale = h('p', { class: 'summary', hidden: true }, 'A taller bar took longer, on a logarithmic scale.');
+    this.nodes = [panel('Slow requests', this.summary, this.filters, this.table.node), panel('Their causes', this.scale, this.figure, this.seen, this.others)];
   }
 
   // update takes a response of /admin/slow.
@@ -72,9 +81,9 @@ export class SlowRequests {
     const dropped = sum(this.log.causes, (c) => c.count) > requestsOf(slow) ? ' Others are only counted.' : '';
     text(this.summary, !slow.length ? `No request on this node has taken more than ${micros(after)} since its start.`
       : !shown.length ? 'No slow request matches.'
-        : `${plural(requestsOf(shown), 'request')} over ${micros(after)} on this node. A taller bar took longer, on a logarithmic scale.${dropped}`);
+        : `${plural(requestsOf(shown), 'request')} over ${micros(after)} on this node. Those that one stall held up share a row, which describes the slowest.${dropped}`);
     this.filters.hidden = !slow.length;
-    this.entries.hidden = this.figure.hidden = !shown.length;
+    this.table.node.hidden = this.scale.hidden = this.figure.hidden = !shown.length;
     this.table.update(shown);
     const width = this.figure.clientWidth, times = shown.map((e) => e.at_ms);
     if (!width) return this.figure.replaceChildren();
@@ -100,9 +109,10 @@ function lanesOf(entries, causes) {
 function stagesCell() {
   const node = h('span', { class: 'stages' });
   return updating(node, (e) => {
-    const longest = (names) => Object.keys(names).filter((key) => e.stages[key] >= stageShareLeast * e.total_us).sort((a, b) => e.stages[b] - e.stages[a]);
-    const told = (key) => `${stages[key] ?? commitParts[key]} ${micros(e.stages[key])}`;
+    const us = (name) => e.stages[`${name}_us`];
+    const longest = (names) => names.filter((name) => us(name) >= stageShareLeast * e.total_us).sort((a, b) => us(b) - us(a));
+    const told = (name) => `${name} ${micros(us(name))}`;
     const parts = longest(commitParts).map(told).join(', ');
-    text(node, longest(stages).map((key) => (key === 'commit_us' && parts ? `${told(key)} (${parts})` : told(key))).join('\n'));
+    text(node, longest(stages).map((name) => (name === 'commit' && parts ? `${told(name)} (${parts})` : told(name))).join('\n'));
   });
 }
