@@ -3593,7 +3593,7 @@ components:
     SlowCause: {type: string, enum: [unknown, paused, cpu, gc, busy_loop, overload, disk, follower, election, leader, client, work]}
     SlowEntry:
       type: object
-      description: The requests of one route that one stall held up. The times are those of the slowest.
+      description: The requests of one route that one stall held up. All else is of the slowest. Names and sizes that the token cannot access are absent.
       required: [at_ms, route, total_us, count, stages, cause]
       properties:
         at_ms: {type: integer, format: int64, description: when it arrived}
@@ -3601,6 +3601,16 @@ components:
         total_us: {type: integer, format: int64}
         count: {type: integer, format: int64}
         cause: {$ref: '#/components/schemas/SlowCause'}
+        topic: {type: string}
+        request_bytes: {type: integer, format: int64}
+        response_bytes: {type: integer, format: int64}
+        token: {type: string, description: 'its place in the list or its line in the file, and its scope, as in `#3@write/team-`. Only for an `admin` without a prefix'}
+        follower: {type: string, description: the id of the node that the leader waited for}
+        filled_by:
+          type: object
+          description: The topic that has most of the bytes in the large commits of that time.
+          required: [topic, bytes]
+          properties: {topic: {type: string}, bytes: {type: integer, format: int64}}
         housekeeping:
           type: array
           description: What the node was doing meanwhile. `urgent` says that one of the others did not give way to commits.
@@ -3615,6 +3625,7 @@ components:
             queue_us: {type: integer, format: int64}
             server_us: {type: integer, format: int64}
             commit_us: {type: integer, format: int64}
+            send_us: {type: integer, format: int64, description: present if a large response was slow to send}
             batching_us: {type: integer, format: int64, description: until the leader's disk begins its next write}
             own_disk_us: {type: integer, format: int64, description: that write}
             followers_us: {type: integer, format: int64}

@@ -78,7 +78,7 @@ func TestAnImportIsNamedToThoseWhoMaySeeIt(t *testing.T) {
 		"own": {`"topic":"t"`, `_bytes"`}, "far": nil,
 	} {
 		c := s.Connect(t)
-		c.Token = token
+		c.Header = "Host: x\r\nAuthorization: Bearer " + token + "\r\n"
 		seen := string(c.MustDo(t, "GET", "/admin/slow", "").Body) + string(c.MustDo(t, "GET", "/admin/history", "").Body)
 		var got []string
 		for _, name := range []string{`"imports"`, `"topic":"t"`, `"token"`, `_bytes"`} {
@@ -158,8 +158,8 @@ func TestTheSlowFollowerIsNamed(t *testing.T) {
 	c := servertest.StartCluster(t, 3, servertest.Options{})
 	testkit.Retry(t, func() error { // a busy machine may add a pause or an election
 		first := c.Leader()
-		leader, late := newSlowNode(t, c.Machine(first)), c.Machine(c.Others(first)[1])
-		withSlowDisks(func() { leader.client.MustDo(t, "POST", produceTo+"&write_concern=all", "x") }, late)
+		leader, late := newSlowNode(t, c.Machine(first)), c.Others(first)[1]
+		withSlowDisks(func() { leader.client.MustDo(t, "POST", produceTo+"&concern=sync-all", "x") }, c.Machine(late))
 		_, err := leader.find(func(e slow.Entry) bool { return e.Cause == "follower" && e.Follower == late.ID })
 		return err
 	})
