@@ -26,8 +26,9 @@ export class HistoryPanel {
     this.figure = h('div', { class: 'figure' });
     this.cause = h('div', { class: 'main-cause' });
     this.filters = h('div', { class: 'filters' }, field('Times of', this.kind), field('Covering', this.period));
-    this.body = h('div', { class: 'beside', hidden: true }, h('div', {}, this.facts.node, this.figure), h('div', {}, this.cause, more));
-    this.node = h('section', { class: 'panel history' }, h('h2', {}, title), this.summary, this.filters, this.body);
+    this.times = h('div', { hidden: true }, this.facts.node, this.figure);
+    this.aside = h('div', { hidden: true }, this.cause, more);
+    this.node = h('section', { class: 'panel history' }, h('div', {}, h('h2', {}, title), this.summary, this.filters, this.times), this.aside);
     let width;
     const resized = new ResizeObserver(() => width !== this.figure.clientWidth && requestAnimationFrame(() => {
       width = this.figure.clientWidth;
@@ -50,7 +51,7 @@ export class HistoryPanel {
     }
     if (since !== Number(this.period.value)) return;
     this.history = history;
-    this.body.hidden = !history;
+    this.times.hidden = this.aside.hidden = !history;
     this.draw();
   }
 
@@ -61,8 +62,8 @@ export class HistoryPanel {
     const when = `in the last ${duration(covers, 2)}${covers < since && total.from_ms === started ? ', since it started' : ''}`;
     text(this.summary, all.count ? `This node’s ${name} ${when}, in steps of ${duration(step)}.` : `This node has had no ${name} ${when}.`);
     this.filters.hidden = false;
-    this.facts.node.hidden = !all.count;
-    this.facts.update({ ...Object.fromEntries(lines.map(([key, label]) => [label, micros(all[key])])), Count: count(all.count) });
+    this.times.hidden = !all.count;
+    this.facts.update({ Median: `≤ ${micros(all.p50_us)}`, '99%': `≤ ${micros(all.p99_us)}`, Slowest: micros(all.max_us), Count: count(all.count) });
     this.explain();
     const width = this.figure.clientWidth;
     if (!all.count || !width) return this.figure.replaceChildren();
@@ -77,7 +78,7 @@ export class HistoryPanel {
     const paragraphs = !main ? [[`No request took more than ${micros(after)} in that time.`]] : [
       [`${count(main.count)} of ${plural(sum(causes, (c) => c.count), 'request')} over ${micros(after)}, the last ${duration(Math.max(now - main.last_ms, 0), 2)} ago.`],
       [main.meaning],
-      worst && [[`The slowest took ${micros(worst.total_us)}: ${worst.route}`, ...culprits(worst)].join('\n'), 'stages'],
+      worst && [`${[`The slowest took ${micros(worst.total_us)}: ${worst.route}`, ...culprits(worst)].join('; ')}.`],
       [main.advice, 'hint'],
       others.length && [`Also: ${others.map((c) => `${c.cause} (${count(c.count)})`).join(', ')}.`, 'hint'],
     ].filter(Boolean);

@@ -25,8 +25,8 @@ export async function show({ main, signal }) {
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
-  main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { 'aria-label': 'Activity' }, activity.node, activity.memory, activity.backup),
-    new HistoryPanel('Latency', signal, h('p', {}, h('a', { href: '#/latency' }, 'See the slow requests'))).node,
+  main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { class: 'activity', 'aria-label': 'Activity' }, activity.node, activity.memory, activity.backup),
+    new HistoryPanel('Latency', signal, h('p', {}, h('a', { href: '#/latency' }, 'More about latency'))).node,
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
   showClusters(main.lastChild, signal);
   poll(signal, notice, async () => {

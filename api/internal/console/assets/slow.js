@@ -25,6 +25,7 @@ export const culprits = (e) => [
 export class SlowRequests {
   constructor() {
     this.summary = h('p', { class: 'summary' });
+    this.commonest = h('p', { hidden: true });
     this.period = select({ onchange: () => this.draw() }, periods);
     this.cause = select({ onchange: () => this.draw() }, [['', 'All']]);
     this.filters = h('div', { class: 'filters', hidden: true }, field('Period', this.period), field('Cause', this.cause));
@@ -35,8 +36,8 @@ export class SlowRequests {
     this.table = new Table('Slow requests, newest first', [
       { name: 'Time', text: (e) => moment(e.at_ms) },
       { name: 'Cause', text: (e) => e.cause },
-      { name: 'Culprits', text: (e) => culprits(e).join('\n') },
       { name: 'Request', text: (e) => e.route },
+      { name: 'Culprits', text: (e) => culprits(e).join('\n') },
       { name: 'Requests', num: true, text: (e) => count(e.count) },
       { name: 'Longest', num: true, text: (e) => micros(e.total_us) },
       { name: 'Its stages', node: stagesCell },
@@ -45,7 +46,7 @@ export class SlowRequests {
     this.table.node.classList.add('broad', 'entries');
     this.table.node.hidden = true;
     this.scale = h('p', { class: 'summary', hidden: true }, 'A taller bar took longer, on a logarithmic scale.');
-    this.nodes = [panel('Slow requests', this.summary, this.filters, this.table.node), panel('Their causes', this.scale, this.figure, this.seen, this.others)];
+    this.nodes = [panel('Slow requests', this.summary, this.commonest, this.filters, this.table.node), panel('Their causes', this.scale, this.figure, this.seen, this.others)];
   }
 
   // update takes a response of /admin/slow.
@@ -82,6 +83,8 @@ export class SlowRequests {
     text(this.summary, !slow.length ? `No request on this node has taken more than ${micros(after)} since its start.`
       : !shown.length ? 'No slow request matches.'
         : `${plural(requestsOf(shown), 'request')} over ${micros(after)} on this node. Those that one stall held up share a row, which describes the slowest.${dropped}`);
+    text(this.commonest, [commonest(shown, (e) => e.filled_by?.topic, 'Writes to'), commonest(shown, (e) => e.follower, 'The follower')].join(' ').trim());
+    this.commonest.hidden = !this.commonest.textContent;
     this.filters.hidden = !slow.length;
     this.table.node.hidden = this.scale.hidden = this.figure.hidden = !shown.length;
     this.table.update(shown);
@@ -96,6 +99,14 @@ export class SlowRequests {
 }
 
 const requestsOf = (entries) => sum(entries, (e) => e.count);
+
+// commonest is a sentence about the culprit of one kind that the entries name most often, which the newest rows may not show.
+function commonest(entries, nameOf, kind) {
+  const requests = new Map();
+  for (const e of entries.filter(nameOf)) requests.set(nameOf(e), (requests.get(nameOf(e)) ?? 0) + e.count);
+  const [most] = [...requests].sort((a, b) => b[1] - a[1]);
+  return most ? `${kind} ${most[0]} had a part in ${count(most[1])} of them.` : '';
+}
 
 // lanesOf keeps the server's order of causes, so that lanes do not change places.
 function lanesOf(entries, causes) {
