@@ -33,6 +33,18 @@ func (n slowNode) await(what string, match func(slow.Entry) bool) {
 	})
 }
 
+// repeatUntilNamed plants a culprit as often as it takes, because a busy machine keeps adding causes of its own.
+func repeatUntilNamed(t *testing.T, plant func() error) {
+	t.Helper()
+	var err error
+	if !testkit.Within(testkit.HangGuard, func() bool {
+		err = plant()
+		return err == nil
+	}) {
+		t.Fatal(err)
+	}
+}
+
 // holdDisk makes the writes hang until the returned function is called. The channel tells that one has begun.
 func holdDisk(s *servertest.Server) (begun <-chan struct{}, release func()) {
 	writing, released := make(chan struct{}, 1), make(chan struct{})
@@ -57,7 +69,7 @@ func TestAnImportIsNamedToThoseWhoMaySeeIt(t *testing.T) {
 	lines := strings.Repeat(`{"line":"`+strings.Repeat("x", 200)+`"}`+"\n", 1000)
 	large.client.MustDo(t, "POST", "/broker/topics/imports/produce-ndjson?partition=0", "1")
 	var found slow.Entry
-	testkit.Retry(t, func() (err error) { // a busy machine may add a longer pause of its own
+	repeatUntilNamed(t, func() (err error) {
 		withSlowDisks(func() {
 			large.send("POST", "/broker/topics/imports/produce-ndjson?partition=0", lines)
 			small.produce()
@@ -96,7 +108,7 @@ func TestSlowLogCountsAWriteWhoseClientHasLeft(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Args: []string{"--loops=1", "--shards=1"}})
 	n := newSlowNode(t, s)
-	testkit.Retry(t, func() error { // the write that hangs may be one of housekeeping
+	repeatUntilNamed(t, func() error { // the loop may see the commit before the reset
 		begun, release := holdDisk(s)
 		gone := s.Connect(t)
 		testkit.Must(t, gone.Send(gone.AppendRequest(nil, "POST", "/kv/a/b", []byte("gave up"))))
@@ -124,7 +136,7 @@ func TestSlowReadersAreNamedOverHTTPAndKafka(t *testing.T) {
 	testkit.Must(t, reader.Conn.SetReadBuffer(32<<10))
 	testkit.Must(t, kafka.SetReadBuffer(32<<10))
 	fetch := fetchAt(0, 0)
-	testkit.Retry(t, func() error {
+	repeatUntilNamed(t, func() error {
 		testkit.Must(t, reader.Send(reader.AppendRequest(nil, "GET", "/broker/consume/t/g/0?offset=0", nil)))
 		_, err := kafka.Write(kafkawire.Encode(fetch))
 		testkit.Must(t, err)
@@ -156,7 +168,7 @@ func TestTheSlowFollowerIsNamed(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
-	testkit.Retry(t, func() error { // a busy machine may add a pause or an election
+	repeatUntilNamed(t, func() error {
 		first := c.Leader()
 		leader, late := newSlowNode(t, c.Machine(first)), c.Others(first)[1]
 		withSlowDisks(func() { leader.client.MustDo(t, "POST", produceTo+"&concern=sync-all", "x") }, c.Machine(late))
