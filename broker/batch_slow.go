@@ -32,10 +32,13 @@ func mainTopic(b *record.Batch) (id uint32, bytes int) {
 	own := record.Frame{Header: record.Header{Kind: record.KindBatch}, Payload: b.Bytes()[record.FrameHeaderBytes:]}
 	lead, it := 0, own.Iter()
 	for s, ok := it.Next(); ok; s, ok = it.Next() {
-		if s.Stream.Topic == id {
-			lead += len(s.Body)
-		} else if lead -= len(s.Body); lead < 0 {
-			id, lead = s.Stream.Topic, -lead
+		switch size := len(s.Body); {
+		case s.Stream.Topic == id:
+			lead += size
+		case size <= lead:
+			lead -= size
+		default:
+			id, lead = s.Stream.Topic, size-lead
 		}
 	}
 	it = own.Iter()

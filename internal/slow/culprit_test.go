@@ -20,7 +20,7 @@ func TestAStallIsBlamedOnlyForWhatItAdded(t *testing.T) {
 		happens    []func(*rig)
 		want       Cause
 	}{
-		{"pauses beside slow followers", spending(commit, 100, 1000), true, []func(*rig){quickWrite, throttled}, Follower},
+		{"pauses and followers", spending(commit, 100, 1000), true, []func(*rig){quickWrite, throttled}, Follower},
 		{"the pauses alone", spending(commit, 100, 220), true, []func(*rig){quickWrite, throttled}, Paused},
 		{"pauses beside a slow client", spending(recvParse, 100, 1000), false, []func(*rig){throttled}, Client},
 		{"pauses during its own work", spending(beforeCommit, 100, 1000), false, []func(*rig){throttled}, Paused},

@@ -91,7 +91,8 @@ func TestAnImportIsNamedToThoseWhoMaySeeIt(t *testing.T) {
 	} {
 		c := s.Connect(t)
 		c.Header = "Host: x\r\nAuthorization: Bearer " + token + "\r\n"
-		seen := string(c.MustDo(t, "GET", "/admin/slow", "").Body) + string(c.MustDo(t, "GET", "/admin/history", "").Body)
+		seen := string(c.MustDo(t, "GET", "/admin/slow", "").Body)
+		seen += string(c.MustDo(t, "GET", "/admin/history", "").Body)
 		var got []string
 		for _, name := range []string{`"imports"`, `"topic":"t"`, `"token"`, `_bytes"`} {
 			if strings.Contains(seen, name) {

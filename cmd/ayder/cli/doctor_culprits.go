@@ -14,7 +14,8 @@ func (c *slowCause) findCulprits(entries []slow.Entry, fromMs int64) {
 		for i := range entries {
 			e := &entries[i]
 			if name := nameOf(e); name != "" && e.Cause == c.Cause && e.AtMs+e.TotalUs/1000 >= fromMs {
-				if requests[name] += e.Count; requests[name] > requests[found] {
+				requests[name] += e.Count
+				if requests[name] > requests[found] {
 					found = name
 				}
 			}
