@@ -31,7 +31,9 @@ func (c *dirChecker) init(l *Log) {
 
 func (c *dirChecker) start() {
 	if c.lock != nil {
-		c.commits, c.asks, c.stop = make(chan struct{}, 1), make(chan chan struct{}), make(chan struct{})
+		c.commits = make(chan struct{}, 1)
+		c.asks = make(chan chan struct{})
+		c.stop = make(chan struct{})
 		go c.run()
 	}
 }

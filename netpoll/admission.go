@@ -143,7 +143,8 @@ func (a *admission) evictOne() {
 func (a *admission) own(p *place, end func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p.end = end; p.evicted {
+	p.end = end
+	if p.evicted {
 		end()
 	}
 }

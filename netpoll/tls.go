@@ -101,8 +101,8 @@ func (l *tlsListener) begin(c net.Conn) {
 
 // warn logs why a connection did not begin. Health checks hang up without a word, which is no fault.
 func (l *tlsListener) warn(c net.Conn, err error) {
-	evicted := errors.Is(err, net.ErrClosed)
-	if !evicted && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && l.srv.phase.Load() == phaseServing {
+	hungUp, evicted := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed)
+	if !hungUp && !evicted && l.srv.phase.Load() == phaseServing {
 		l.srv.refusals.Log(l.srv.log, "TLS connection refused", c.RemoteAddr().String(), "handshake", err.Error())
 	}
 }

@@ -197,8 +197,8 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
 			Router: s.secrets.router, Erase: s.store.erase, Edges: s.secrets.edges,
+			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
 			CheckDirectory: s.store.log.CheckDirectory,
-			Problems:       s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

@@ -42,7 +42,8 @@ func TestMissingInodesAreCalledThat(t *testing.T) {
 	d := memoryDisk(t, diskBytes)
 	testkit.Must(t, exec.Command("mount", "-o", "remount,nr_inodes=100", d.Mount).Run())
 	s := proc.Run(t, proc.Options{Dir: filepath.Join(d.Mount, "data")})
-	c, p, others := s.Connect(t), piecesOf(t, s), filepath.Join(d.Mount, "others")
+	c, p := s.Connect(t), piecesOf(t, s)
+	others := filepath.Join(d.Mount, "others")
 	testkit.Must(t, os.Mkdir(others, 0o755))
 	files := 0
 	testkit.Eventually(t, "writes are refused for lack of inodes", func() bool {
