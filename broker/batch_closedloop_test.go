@@ -92,7 +92,8 @@ func (m load) latency(waits bool) time.Duration {
 		if !waits {
 			bs.pace.spacingNs = 0
 		}
-		if _, held := bs.holdUntil(now); bs.open == nil || held || len(bs.inFlight) == m.inFlight || !bs.worthSubmitting() {
+		_, held := bs.holdUntil(now)
+		if bs.open == nil || held || len(bs.inFlight) == m.inFlight || !bs.worthSubmitting() {
 			continue
 		}
 		if m.overlaps {
