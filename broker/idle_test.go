@@ -141,3 +141,21 @@ func TestQueueGroupsAreVisitedInSteps(t *testing.T) {
 		t.Errorf("%d groups in the first step: %v", visited, err)
 	}
 }
+
+// Nothing else need give an idle loop another turn.
+func TestTheTurnThatEndsASweepSetsTheNext(t *testing.T) {
+	f := newFixture(t, 1)
+	f.create("t", 1)
+	_, _, err := f.call().ConfigureQueue("t", "g", false, func(*engine.QueueSettings) {})
+	testkit.Must(t, err)
+	f.on(Catalogue, func(l *Loop) {
+		qs := &l.queues
+		l.StopTimer(&qs.sweep.timer)
+		qs.sweep.untilFull = 0
+		qs.beginSweep(l.net.Now())
+		qs.endTurn()
+		if qs.sweep.running() || qs.sweep.timer.slot == 0 {
+			t.Errorf("no sweep is to follow; the last is running: %v", qs.sweep.running())
+		}
+	})
+}

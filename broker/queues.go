@@ -61,9 +61,9 @@ func (qs *queues) start(l *Loop) {
 
 func (qs *queues) endTurn() {
 	l := qs.loop
-	qs.setSweepTimer()
 	qs.stepsLeft, qs.copiedBytes = queueTurnSteps, 0
 	qs.sweepSome()
+	qs.setSweepTimer() // after the sweep's last step, because an idle loop may have no next turn
 	n := 0
 	// Those that are marked from here on belong to the next turn.
 	for due := len(qs.dirty); n < due && (n == 0 || qs.stepsLeft > 0); n++ {
