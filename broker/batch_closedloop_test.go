@@ -186,6 +186,18 @@ func TestPacingHelpsOnALimitedDiskAndSparesOthers(t *testing.T) {
 	}
 }
 
+func TestASlowDiskIsNotPacedHoweverManyCommitsOverlap(t *testing.T) {
+	const ms = int64(time.Millisecond)
+	for _, took := range []int64{5 * ms, 20 * ms} {
+		var p pace
+		for at := took; at < 3*paceWindowNs; at += ms {
+			if p.observe(at-took, at, 64); p.spacingNs != 0 {
+				t.Fatalf("commits that all take %v are spaced by %v", time.Duration(took), time.Duration(p.spacingNs))
+			}
+		}
+	}
+}
+
 func TestWhichClientsAreWaitedFor(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	for why, c := range map[string]struct {

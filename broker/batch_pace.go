@@ -4,7 +4,8 @@ const (
 	paceWindowNs   = 500e6 // over which a disk is judged
 	paceStallNs    = 5e6   // a commit that takes longer has probably met the limit
 	paceStallsMin  = 3     // in a window: a quick disk also stalls now and then
-	paceQuickMin   = 4     // commits for each stall, or the disk is simply slow
+	paceQuickNs    = 2.5e6 // a commit that takes less is quick
+	paceQuickMin   = 3     // quick commits for each stall, or the disk is simply slow
 	paceSpacingMin = 100e3 // below it, pacing ends
 )
 
@@ -26,7 +27,8 @@ type pace struct {
 // paceWindow is what the commits since a time have met.
 type paceWindow struct {
 	began, stalledUntil, stalledNs int64
-	commits, stalls, clients       int
+	commits, quick, stalls         int
+	clients                        int
 }
 
 // observe takes the end of a commit, and the clients that were waiting for it or for later ones.
@@ -36,6 +38,9 @@ func (p *pace) observe(submitted, at int64, clients int) {
 		*p = pace{window: paceWindow{began: submitted}}
 	}
 	w.commits++
+	if at-submitted < paceQuickNs {
+		w.quick++
+	}
 	w.clients = max(w.clients, clients)
 	if stall := at - max(submitted, w.stalledUntil); stall >= paceStallNs { // overlapping commits share a stall
 		w.stalls++
@@ -56,7 +61,7 @@ func (p *pace) adjust(lengthNs int64) {
 		stalledMin = lengthNs / 8
 	}
 	p.clients, p.spacingNs = w.clients, p.spacingNs*3/4
-	if w.stalls >= paceStallsMin && w.commits >= paceQuickMin*w.stalls && w.stalledNs >= stalledMin {
+	if w.stalls >= paceStallsMin && w.quick >= paceQuickMin*w.stalls && w.stalledNs >= stalledMin {
 		p.spacingNs = min(lengthNs/int64(w.commits), closedLoopWaitMaxNs)
 	}
 	if p.spacingNs < paceSpacingMin || p.clients < closedLoopClientsMin {
