@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"maps"
+	"math"
 	"time"
 
 	"ayder/aof"
@@ -36,6 +37,16 @@ type Members struct {
 	groups    map[string]map[string]*session // by the keys of membership and member
 	timer     Timer
 	unchecked int // groups at the front of Memberships.All that the current check has not reached
+
+	// No group is looked at before firstEnd, unless something has changed. A heartbeat only puts an end off.
+	firstEnd int64 // of the sessions, as the last check found them; 0: it has left something to do
+	changes  memberChanges
+}
+
+// memberChanges is what may give the groups something to do before a session ends.
+type memberChanges struct {
+	members, topics uint64
+	term            uint32
 }
 
 // Members returns the loop's part of the consumer groups.
@@ -77,6 +88,7 @@ func (ms *Members) expire(now int64) {
 	ms.watch()
 	if !l.mayMaintain() {
 		clear(ms.groups)
+		ms.firstEnd = 0
 		return
 	}
 	if late > sessionsLate {
@@ -85,6 +97,13 @@ func (ms *Members) expire(now int64) {
 				one.lastHeard = now
 			}
 		}
+	}
+	if ms.unchecked == 0 {
+		changes := memberChanges{l.shard.Memberships().AsOf(), l.engine.TopicChanges(), l.term.number}
+		if now <= ms.firstEnd && changes == ms.changes {
+			return
+		}
+		ms.firstEnd, ms.changes = math.MaxInt64, changes
 	}
 	groups := l.shard.Memberships().All()
 	ms.unchecked = min(cmp.Or(ms.unchecked, len(groups)), len(groups))
@@ -107,7 +126,9 @@ func (ms *Members) expire(now int64) {
 func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 	var over []string
 	for _, member := range m.Members() {
-		if now-ms.session(m.Key(), member.ID).lastHeard > int64(member.SessionMs)*1e6 {
+		end := ms.session(m.Key(), member.ID).lastHeard + int64(member.SessionMs)*1e6
+		ms.firstEnd = min(ms.firstEnd, end)
+		if now > end {
 			over = append(over, member.ID)
 		}
 	}
@@ -124,6 +145,7 @@ func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 			l.counters.MembersExpired.Add(uint64(len(over)))
 		}
 	case l.shard.Memberships().Outdated(m):
+		ms.firstEnd = 0
 		_, _ = l.shard.Memberships().Refresh(l.batches.opener(aof.NoCommits), m)
 	}
 }

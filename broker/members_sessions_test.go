@@ -62,6 +62,7 @@ func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
 		for _, m := range l.shard.Memberships().All() {
 			l.members.session(m.Key(), "a").lastHeard -= int64(time.Hour)
 		}
+		l.members.firstEnd = 0
 		l.SetTimer(&l.members.timer, l.net.Now(), l.members.expire)
 		l.fireTimers(l.net.Now())
 		if l.counters.MembersExpired.Load() > groups/2 {
@@ -71,6 +72,48 @@ func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
 	testkit.Eventually(t, "all have expired", func() (all bool) {
 		f.on(Catalogue, func(l *Loop) { all = len(l.shard.Memberships().All()) == 0 })
 		return all
+	})
+}
+
+func TestGroupsAreCheckedOnlyWhenSomethingIsDue(t *testing.T) {
+	f := newFixture(t, 1)
+	f.create("t", 1)
+	testkit.Must(t, joinAs("a")(f.call()))
+	checks := func(l *Loop, after time.Duration) bool {
+		clear(l.members.groups) // a check begins the session again
+		now := l.net.Now() + int64(after)
+		l.StopTimer(&l.members.timer)
+		l.members.timer.at = now
+		l.members.expire(now)
+		return len(l.members.groups) > 0
+	}
+	f.on(Catalogue, func(l *Loop) {
+		checks(l, 0)
+		if checks(l, time.Minute) {
+			t.Error("a group is checked while its session lasts")
+		}
+	})
+
+	testkit.Must(t, f.call().GrowTopic("t", 2))
+	testkit.Eventually(t, "the group to have the new partition", func() (has bool) {
+		f.on(Catalogue, func(l *Loop) {
+			checks(l, 0)
+			all := l.shard.Memberships()
+			has = !all.Outdated(all.All()[0])
+		})
+		return has
+	})
+
+	f.on(Catalogue, func(l *Loop) { checks(l, 0) })
+	brief := member("b")
+	brief.SessionMs = 200_000
+	_, err := f.call().Join("g", brief)
+	testkit.Must(t, err)
+	f.on(Catalogue, func(l *Loop) {
+		checks(l, 0)
+		if !checks(l, 250*time.Second) {
+			t.Error("a group is not checked when the shorter session of a new member ends")
+		}
 	})
 }
 

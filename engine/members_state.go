@@ -87,6 +87,9 @@ type pendingChange struct {
 	topics []topicSize
 }
 
+// AsOf is the index of the last frame that has changed a membership.
+func (g *Memberships) AsOf() uint64 { return g.asOf }
+
 // Of returns a group's memberships. The list is the caller's to read until the next command is applied.
 func (g *Memberships) Of(group string) []*Membership { return g.byGroup[group] }
 
