@@ -191,7 +191,8 @@ func TestASlowDiskIsNotPacedHoweverManyCommitsOverlap(t *testing.T) {
 	for _, took := range []int64{5 * ms, 20 * ms} {
 		var p pace
 		for at := took; at < 3*paceWindowNs; at += ms {
-			if p.observe(at-took, at, 64); p.spacingNs != 0 {
+			p.observe(at-took, at, 64)
+			if p.spacingNs != 0 {
 				t.Fatalf("commits that all take %v are spaced by %v", time.Duration(took), time.Duration(p.spacingNs))
 			}
 		}
