@@ -431,6 +431,15 @@ func (d *documentTest) slowLog(s *servertest.Server) {
 		testkit.Must(d, err)
 		return strings.Contains(string(d.send("GET", "/admin/slow", "", "").Body), `"scrub"`)
 	})
+	// The rarer members come from an entry that is planted before the server's start, so that no stall explains it.
+	const from, to = -int64(time.Second), -int64(time.Second / 2)
+	recorder := s.Broker().Options().Slow.NewRecorder()
+	recorder.Filled(from, to, slow.Fill{Topic: "slow", Bytes: 1 << 20})
+	recorder.Record(&slow.Request{
+		Route: "planted", Arrived: from, Read: from, Complete: from, Started: from, Appended: from,
+		Committed: to, Answered: to, Done: to + int64(time.Millisecond),
+	})
+	recorder.EndTurn()
 	d.call(documentCall{200, "GET", "/admin/slow", "", ""})
 	d.call(documentCall{200, "GET", "/admin/history?since=1h&step=5m&totals=0", "", ""})
 }
@@ -784,7 +793,7 @@ var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
 	"BackupList.incomplete", "ClusterStatus.leader_changes", "ClusterStatus.cluster_id", "Error.uncertain",
-	".batching_us", ".own_disk_us", ".followers_us",
+	".batching_us", ".own_disk_us", ".followers_us", "SlowEntry.follower",
 	"HistoryPeriod.quota", "HistoryPeriod.steal", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 }
