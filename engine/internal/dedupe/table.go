@@ -5,6 +5,9 @@ import "runtime"
 const (
 	slotsMin     = 16
 	migrateSlots = 32 // moved to a resized table per operation
+
+	largeSlots = 1 << 20 // from so many on, clearing a new table takes milliseconds
+	pageSlots  = 512     // in a page of memory
 )
 
 // table is a hash table with linear probing that finds a key's position in a window's deque.
@@ -16,14 +19,17 @@ const (
 // back, so there are no tombstones.
 //
 // Resizing is incremental: the old table stays readable, every operation moves a few of its slots, and each slot is in
-// exactly one of the two. Nothing is added to the old table, so tombstones there do no harm.
+// exactly one of the two. Nothing is added to the old table, so tombstones there do no harm. A large table is
+// made by another goroutine, and the present one goes on filling meanwhile.
 //
 //	Invariant: every slot names an entry between the deque's head and tail
 type table struct {
-	slots []uint64 // a power of two, at most three quarters full
+	slots []uint64 // a power of two, at most three quarters full, or seven eighths while next is made
 	used  int      // slots in use, the old table's not counted
 	old   []uint64 // being emptied, nil mostly
 	moved int      // slots of old that were moved already
+
+	next chan []uint64 // brings a large table; nil mostly
 }
 
 const tombstone = 1 // in old: was here. Never a slot, whose bit 32 is set.
@@ -84,7 +90,7 @@ func (t *table) put(h Hash, seq uint64, q *keyDeque) {
 		t.old[i] = tombstone
 	}
 	if (t.used+1)*4 > len(t.slots)*3 {
-		t.resize(max(slotsMin, 2*len(t.slots)))
+		t.resize(max(slotsMin, 2*len(t.slots)), (t.used+1)*8 > len(t.slots)*7)
 	}
 	t.insert(slotOf(h, seq))
 }
@@ -100,7 +106,7 @@ func (t *table) remove(h Hash, seq uint64) {
 		t.old[i] = tombstone
 	}
 	if t.old == nil && len(t.slots) > slotsMin && t.used*4 < len(t.slots) {
-		t.resize(len(t.slots) / 2)
+		t.resize(len(t.slots)/2, false)
 	}
 }
 
@@ -140,15 +146,48 @@ func (t *table) closeGap(i int) {
 }
 
 // resize starts moving to a table of n slots. The steps of migrate are long enough that the move before
-// is over by then; if it is not, it ends here.
-func (t *table) resize(n int) {
-	n = max(n, slotsMin)
+// is over by then; if it is not, it ends here. Unless it is urgent, it does nothing until a large table is ready.
+func (t *table) resize(n int, urgent bool) {
+	slots := t.newSlots(n, urgent)
+	if slots == nil {
+		return
+	}
 	t.migrate(len(t.old))
 	t.old, t.moved = t.slots, 0
-	t.slots, t.used = make([]uint64, n), 0
+	t.slots, t.used = slots, 0
 	if len(t.old) == 0 {
 		t.old = nil
 	}
+}
+
+// newSlots returns n empty slots, or nil if they are not urgent and still being made.
+func (t *table) newSlots(n int, urgent bool) []uint64 {
+	for n >= largeSlots {
+		ready := len(t.next) > 0
+		if t.next == nil {
+			t.next = make(chan []uint64, 1)
+			go makeSlots(n, t.next)
+		}
+		if !ready && !urgent {
+			return nil
+		}
+		slots := <-t.next
+		t.next = nil
+		if len(slots) == n { // or else the table was about to go the other way
+			return slots
+		}
+	}
+	t.next = nil
+	return make([]uint64, n)
+}
+
+// makeSlots also writes to every page, or the next puts would each wait for the kernel to provide one.
+func makeSlots(n int, to chan<- []uint64) {
+	slots := make([]uint64, n)
+	for i := 0; i < n; i += pageSlots {
+		slots[i] = 0
+	}
+	to <- slots
 }
 
 // reserve makes an empty table large enough for n keys.

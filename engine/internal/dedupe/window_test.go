@@ -212,3 +212,28 @@ func TestSnapshotStays(t *testing.T) {
 		}
 	}
 }
+
+func TestAPutDoesNotWaitForALargeTable(t *testing.T) {
+	const slots = largeSlots / 2
+	w := &Window{}
+	w.Reserve(slots * 3 / 4)
+	hash := func(n int) Hash { return Hash{uint64(n) * 0x9E3779B97F4A7C15, uint64(n)} }
+	fill := func(keys int) {
+		for w.Len() < keys {
+			w.Put(Entry{Hash: hash(w.Len()), Count: 1}, 1000, 1<<30)
+		}
+	}
+	fill(slots*3/4 + 1)
+	if len(w.table.slots) != slots {
+		t.Fatalf("a put has made a table of %d slots", len(w.table.slots))
+	}
+	fill(slots*7/8 + 1)
+	if len(w.table.slots) != 2*slots {
+		t.Fatalf("%d keys are in %d slots", w.Len(), len(w.table.slots))
+	}
+	for n := 0; n < w.Len(); n += 7 {
+		if w.Lookup(hash(n), 0, 1000) == nil {
+			t.Fatalf("key %d is missing", n)
+		}
+	}
+}
