@@ -23,7 +23,8 @@ var (
 		"one, so the server no longer knows whether this one was stored. It has not stored it now")
 	errForgotten = problem.Uncertain.With("The server may have forgotten the session since the first attempt, " +
 		"so it does not know whether that was stored. It has not stored the retry. Sessions last for an hour, or " +
-		"for less if very many clients come and go: see ayder_sessions_evicted_total")
+		"for less if very many clients come and go: see ayder_sessions_evicted_total, and during an upgrade " +
+		"ayder_idempotency_reach_seconds")
 )
 
 // KeepsSession reports whether a call is remembered in its session. Otherwise it is an ordinary key: a member of an

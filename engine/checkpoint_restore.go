@@ -38,6 +38,7 @@ func (e *Engine) Restore(payload []byte) error {
 		s.dropDeleted()
 	}
 	e.keyBudget.NoteRestored()
+	e.noteRestoredCalls()
 	return checkEnd(&d)
 }
 

@@ -93,7 +93,7 @@ func (p *Partition) applyKeys(sec section) error {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
 			k := dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count}
-			if r.IsCall && p.owner.engine.putCall(key, k, &sec) {
+			if p.owner.engine.putCall(key, r.IsCall, k, &sec) {
 				p.owner.keys.removePending(pendingKey{p.stream, k.Hash})
 			} else {
 				keys = append(keys, k)

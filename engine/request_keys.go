@@ -133,7 +133,7 @@ func (e *Engine) applyRequestKey(sec section) error {
 	h := dedupe.Sum(key)
 	delete(ks.pending, pendingRequest{prefix, h})
 	k := dedupe.Entry{Hash: h, First: sec.index, TimeMs: sec.timeMs}
-	if sec.Base != baseOfCall || !e.putCall(key, k, &sec) {
+	if !e.putCall(key, sec.Base == baseOfCall, k, &sec) {
 		ks.put(prefix, k)
 	}
 	ks.asOf = sec.index

@@ -58,7 +58,7 @@ func (e *Engine) Sessions() SessionStats {
 type Attempt struct {
 	First Append // if it is a Duplicate, there was one
 
-	// If not 0, sessions whose last calls were up to this time are forgotten, and this call's may be among them.
+	// If not 0, calls up to this time are forgotten, and this one may be among them.
 	ForgottenMs uint64
 }
 
@@ -89,9 +89,9 @@ func (e *Engine) findCall(stream record.Stream, key []byte, h dedupe.Hash) (Atte
 	case dedupe.Superseded:
 		return Attempt{}, ErrSuperseded
 	case dedupe.Unknown:
-		return Attempt{ForgottenMs: e.sessions.ForgottenMs()}, nil
+		return Attempt{ForgottenMs: max(e.sessions.ForgottenMs(), e.keyBudget.DroppedCallMs())}, nil
 	}
-	return Attempt{}, nil
+	return Attempt{ForgottenMs: e.keyBudget.DroppedCallMs()}, nil
 }
 
 // storedCall finds a key that is the last call of a session. Its retry may come as an ordinary key, through a proxy
@@ -104,13 +104,28 @@ func (e *Engine) storedCall(stream record.Stream, key []byte, h dedupe.Hash) (Ap
 	return a.First, a.First.Duplicate
 }
 
-// putCall remembers a call of a section, and reports whether the key is one.
-func (e *Engine) putCall(key []byte, k dedupe.Entry, sec *section) bool {
+// putCall remembers a key of a section in its session, and reports whether it has. Without the flag, a call stays an
+// ordinary key, as in a cluster with an older member. Its retry must be refused once a limit may have dropped it.
+func (e *Engine) putCall(key []byte, flagged bool, k dedupe.Entry, sec *section) bool {
+	if !flagged {
+		if IsCall(key) {
+			e.keyBudget.NoteCall(k.TimeMs)
+		}
+		return false
+	}
 	c, ok := dedupe.CallOf(key, k.Hash)
 	if ok {
 		e.sessions.Put(c, dedupe.Result{Stream: sec.Stream, First: k.First, Count: k.Count, Index: sec.index}, k.TimeMs)
 	}
 	return ok
+}
+
+// noteRestoredCalls is called after a checkpoint was loaded. That has only the hashes of keys, so any of them may be a
+// call, unless sessions were in use by then.
+func (e *Engine) noteRestoredCalls() {
+	if e.sessions.Len() == 0 && e.sessions.ForgottenMs() == 0 {
+		e.keyBudget.NoteCall(e.shards[CatalogueShard].timeMs)
+	}
 }
 
 // capturedResult is one result of a session's last call.

@@ -190,3 +190,79 @@ func TestOptionalExtensionIsAWriterWithoutAPosition(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The checkpoint has forgotten a session, and replay brings it back with the call before its last.
+func TestAnEarlierCallDoesNotVouchForAForgottenOne(t *testing.T) {
+	config := Config{Shards: 3, SessionBytesMax: 500}
+	w := newWorld(t, config)
+	topic := w.topic("t", 2)
+	early, late := topic.Partition(0), topic.Partition(1)
+	from, captures := len(w.frames), make([]*Capture, config.Shards)
+	captures[early.Shard()] = early.owner.Capture()
+	write := func(p *Partition, key []byte) {
+		w.later(1)
+		_, _ = w.call(p, key)
+		w.commit()
+	}
+	write(early, callKey(0, 1))
+	write(late, callKey(0, 2))
+	wrote := w.now
+	for session := range 5 {
+		write(late, callKey(1+session, 1))
+	}
+	for i, s := range w.e.shards {
+		if s != early.owner {
+			captures[i] = s.Capture()
+		}
+	}
+	e := w.recovered(config, EncodeCaptures(captures), from)
+	p := e.Partition(late.stream)
+	if found, err := p.owner.FindCall(p, callKey(0, 2), w.now); err != nil || found.ForgottenMs < wrote {
+		t.Errorf("a call of %d looks new: %+v %v", wrote, found, err)
+	}
+}
+
+// In a cluster with an older member a call is an ordinary key, which the limits of keys may drop.
+func TestACallThatWasDroppedAsAKeyCountsAsForgotten(t *testing.T) {
+	for _, config := range []Config{{IdemKeysMax: 3}, {IdemBytesMax: 2*dedupe.WindowBytes + 6*dedupe.KeyBytes}} {
+		w := newWorld(t, config)
+		p := w.topic("t", 1).Partition(0)
+		write := func(key []byte) {
+			w.later(1)
+			w.produce(p, "v", string(key))
+			w.e.requestKeys.Add(w.open[CatalogueShard], "", key, false)
+			w.commit()
+		}
+		flood := func() {
+			for range 20 {
+				write(fmt.Append(nil, w.now))
+			}
+		}
+		forgottenMs := func(e *Engine, key []byte) uint64 {
+			p := e.Partition(p.stream)
+			produce, _ := p.owner.FindCall(p, key, w.now)
+			request, _ := e.requestKeys.FindCall(key)
+			return min(produce.ForgottenMs, request.ForgottenMs)
+		}
+		flood()
+		if ms := forgottenMs(w.e, callKey(1, 1)); ms != 0 {
+			t.Errorf("other programs' keys put calls up to %d in doubt", ms)
+		}
+		write(callKey(1, 1))
+		wrote := w.now
+		flood()
+		if ms := forgottenMs(w.e, callKey(1, 1)); ms != wrote {
+			t.Errorf("a call of %d was dropped, and calls up to %d are in doubt", wrote, ms)
+		}
+		if ms := forgottenMs(w.recovered(config, w.checkpoint(), len(w.frames)), callKey(1, 1)); ms < wrote {
+			t.Errorf("after a restart calls up to %d are in doubt, not up to %d", ms, wrote)
+		}
+		_, _ = w.call(p, callKey(2, 1))
+		write(callKey(2, 2))
+		wrote = w.now
+		flood()
+		if ms := forgottenMs(w.e, callKey(2, 2)); ms != wrote {
+			t.Errorf("a known session's call of %d was dropped, and calls up to %d are in doubt", wrote, ms)
+		}
+	}
+}

@@ -33,20 +33,21 @@ type Budget struct {
 	bytes    atomic.Int64
 
 	dropped               atomic.Uint64 // keys that had not expired
-	byBytes, byWindowKeys newestDrop
+	byBytes, byWindowKeys newestKey     // that each limit has dropped
+	call                  newestKey     // that may be a session's call
 }
 
-// newestDrop is the time of the newest key that a limit has dropped, or 0.
-type newestDrop struct{ timeMs atomic.Uint64 }
+// newestKey is the time of the newest key of some kind, or 0.
+type newestKey struct{ timeMs atomic.Uint64 }
 
-func (d *newestDrop) note(timeMs uint64) {
+func (d *newestKey) note(timeMs uint64) {
 	for old := d.timeMs.Load(); old < timeMs && !d.timeMs.CompareAndSwap(old, timeMs); {
 		old = d.timeMs.Load()
 	}
 }
 
 // reachMs is the age below which the limit has dropped no key, or else the window.
-func (d *newestDrop) reachMs(nowMs, windowMs uint64) uint64 {
+func (d *newestKey) reachMs(nowMs, windowMs uint64) uint64 {
 	timeMs := d.timeMs.Load()
 	if timeMs == 0 {
 		return windowMs
@@ -100,11 +101,19 @@ func (b *Budget) oldest() (oldest *Set, othersMs uint64) {
 }
 
 // noteDrop is told of each key that a limit drops.
-func (b *Budget) noteDrop(by *newestDrop, timeMs, nowMs uint64) {
+func (b *Budget) noteDrop(by *newestKey, timeMs, nowMs uint64) {
 	if !Expired(timeMs, nowMs, b.limits.WindowMs) {
 		b.dropped.Add(1)
 		by.note(timeMs)
 	}
+}
+
+// NoteCall is told before a session's call is put as an ordinary key.
+func (b *Budget) NoteCall(timeMs uint64) { b.call.note(timeMs) }
+
+// DroppedCallMs is the time up to which a limit may have dropped such calls, or 0. Ask for it after Lookup.
+func (b *Budget) DroppedCallMs() uint64 {
+	return min(b.call.timeMs.Load(), max(b.byBytes.timeMs.Load(), b.byWindowKeys.timeMs.Load()))
 }
 
 // NoteRestored is called after a checkpoint was loaded, which does not say what was dropped before it. Keys that are at

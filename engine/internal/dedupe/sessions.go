@@ -137,6 +137,9 @@ func (t *Sessions) Judge(c Call, stream record.Stream) (Result, Verdict) {
 	switch {
 	case s == nil:
 		return Result{}, Unknown
+	case c.Number > s.Number && s.TimeMs <= t.forgottenMs.Load():
+		// Replay, or a shard that lags, may have brought a forgotten session back with a call before its last.
+		return Result{}, Unknown
 	case c.Number > s.Number:
 		return Result{}, New
 	case c != s.Call:
