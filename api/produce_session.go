@@ -5,6 +5,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
 )
 
@@ -16,6 +17,10 @@ var (
 		"the header Ayder-Session must be first, or retry_ms= and the milliseconds since the first attempt was sent")
 	errSessionKey = wire.ErrBadParameter.With("with Ayder-Session the idempotency key must be SESSION.NUMBER, "+
 		"with a random SESSION of %d to %d bytes", engine.SessionNameMin, engine.SessionNameMax)
+
+	// After problem.Uncertain a client may send the call in a new session, so it must mean that nothing was stored.
+	errCallInParts = problem.CommitTimeout.With("Some of the messages are stored, and the server no longer knows " +
+		"whether the others are; retry with the same idempotency_key")
 )
 
 // readSession decodes the header Ayder-Session of a route that takes idempotency keys. It is a header so that older

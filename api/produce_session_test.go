@@ -100,6 +100,23 @@ func TestARetryOfAForgottenSessionIsRefused(t *testing.T) {
 	}
 }
 
+// With a timeout, a batch is stored loop by loop. The first loop finds the call new, and the next one cannot tell.
+func TestUncertainMeansThatThisAttemptStoredNothing(t *testing.T) {
+	oneSession := func(o *settings) { o.Engine = engine.New(engine.Config{Shards: 3, SessionBytesMax: 1}) }
+	f := newFixture(t, "auto", stopClock, oneSession, func(o *settings) { o.Loops = 4 })
+	f.create(3)
+	const inParts = 4
+	f.sessionCall(200, 0, "1", "first")
+	f.advance(time.Second)
+	f.sessionCall(200, inParts, "1", "first")
+	f.sessionCall(504, inParts, "2", "retry_ms=10")
+	stored := f.messagesIn("t")
+	f.sessionCall(409, inParts, "2", "retry_ms=20")
+	if now := f.messagesIn("t"); now != stored {
+		t.Errorf("%d messages after the refusal, not %d", now, stored)
+	}
+}
+
 func TestCallsAreOrdinaryKeysUntilAllMembersKnowSessions(t *testing.T) {
 	var upgraded atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })

@@ -85,7 +85,9 @@ func (s splitter) store() (_ reply, err error) {
 	}
 	options := make([]engine.ProduceOptions, len(partitions))
 	for i, p := range partitions {
-		if options[i], err = x.checkCall(l.broker, p); err != nil {
+		if options[i], err = x.checkCall(l.broker, p); err != nil && at.storedAny() {
+			return reply{}, errCallInParts
+		} else if err != nil {
 			return reply{}, err
 		}
 	}
@@ -253,6 +255,9 @@ func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Part
 func (at *placement) apart() bool {
 	return slices.ContainsFunc(at.partitions, func(n uint32) bool { return n != at.partitions[0] })
 }
+
+// storedAny reports whether this request has appended a message that was not there before.
+func (at *placement) storedAny() bool { return len(at.offsets)-at.left > at.known }
 
 // put notes where a message is.
 func (at *placement) put(message int, offset uint64, known bool) {
