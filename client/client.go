@@ -158,6 +158,9 @@ type Request struct {
 	// AutoKey gives a produce or an atomic write an idempotency key as [Client.Produce] does, unless Query has one. It
 	// implies Idempotent.
 	AutoKey bool
+	// Shrink, if set, is called when the request is refused as too large. If it makes the request smaller and returns
+	// true, that is sent with the same idempotency key. So the response may be about an earlier, larger attempt.
+	Shrink func(*Request) bool
 	// ReadOnly marks a POST that changes nothing, so that it is treated like a GET.
 	ReadOnly bool
 	// Wait is how long the server may be silent on purpose, as in a long poll.

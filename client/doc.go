@@ -24,7 +24,7 @@
 // [ReportDuplicate] tells whether such a key had been used.
 //
 // A context's deadline covers all attempts of a call. Its error also matches [ErrUnreachable] if the server was down,
-// and [ErrTimeout] if it was slow.
+// and [ErrTimeout] if it was slow. If no attempt had failed yet and no write is in doubt, it is just the context's.
 //
 // # Failovers
 //

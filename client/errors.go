@@ -8,8 +8,9 @@ import (
 	"net/http"
 )
 
-// Failures of the network, for errors.Is. When a call's deadline passes, its error matches [context.DeadlineExceeded]
-// and also the cause: ErrUnreachable, ErrTimeout or the server's last refusal.
+// Failures of the network, for errors.Is. When a call's deadline passes, its error matches [context.DeadlineExceeded].
+// If an attempt had failed, or a write is in doubt, it also matches the cause: ErrUnreachable, ErrTimeout or the
+// server's last refusal.
 var (
 	// ErrUncertain accompanies the error of a write that the server may have carried out.
 	ErrUncertain = errors.New("the request may or may not have taken effect")
@@ -90,6 +91,11 @@ func (e netError) Unwrap() error { return e.error }
 func connected(err error) bool {
 	e, ok := errors.AsType[netError](err)
 	return ok && (e.sent || connected(e.error))
+}
+
+func isTooLarge(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Status == http.StatusRequestEntityTooLarge
 }
 
 // classify reports whether another attempt could succeed, and whether this one may have taken effect.

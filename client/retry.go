@@ -20,8 +20,16 @@ func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response
 	return c.retry(ctx, &q, read)
 }
 
-// retry makes the attempts of a request.
+// retry makes the attempts of a request, in each of its sizes.
 func (c *Client) retry(ctx context.Context, q *Request, read func(*http.Response) error) error {
+	err := c.retryUnchanged(ctx, q, read)
+	for q.Shrink != nil && isTooLarge(err) && q.Shrink(q) {
+		err = c.retryUnchanged(ctx, q, read)
+	}
+	return err
+}
+
+func (c *Client) retryUnchanged(ctx context.Context, q *Request, read func(*http.Response) error) error {
 	r := retrier{Client: c, request: q, pause: pauseMin}
 	for ctx.Err() == nil || q.begun != nil {
 		s := c.clientFor(q).current.Load()
@@ -167,16 +175,12 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	return sleep(ctx, wait) && !r.keyExpired()
 }
 
-// noteCutShort notes whether s was down or slow in an attempt that has ended with the context.
+// noteCutShort notes that s was slow in an attempt that has ended with the context.
 func (r *retrier) noteCutShort(s *server, err error) {
-	_, failed := errors.AsType[netError](err)
 	_, refused := errors.AsType[*Error](r.last)
 	switch {
-	case !failed:
+	case r.last == nil && r.request.uncertainAt.IsZero(): // Programs compare this error with the context's by ==.
 	case !connected(err):
-		if r.last == nil {
-			r.last = fmt.Errorf("%w at %s", ErrUnreachable, s.Host)
-		}
 	case r.request.Wait > 0: // The server may be silent on purpose.
 	case refused: // The attempt may have had only a moment, so the refusal may well be the cause.
 		r.last = fmt.Errorf("%w at %s, after: %w", ErrTimeout, s.Host, r.last)

@@ -202,26 +202,55 @@ func TestOnlyTheCallersKeyMakesADuplicate(t *testing.T) {
 	}
 }
 
+func refuseDial(*http.Request) (*http.Response, error) {
+	return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+}
+
+func stallDial(r *http.Request) (*http.Response, error) {
+	_, err := after(time.Hour, r)
+	return nil, &net.OpError{Op: "dial", Err: err}
+}
+
+func stallResponse(r *http.Request) (*http.Response, error) { return after(time.Hour, r) }
+
+// Programs compare the error with ==.
+func TestADeadlineWithoutAFailureOrADoubtIsTheContextsOwnError(t *testing.T) {
+	get := func(ctx context.Context, c *Client, _ ...ProduceOption) error {
+		_, err := c.Do(ctx, Request{Path: "/"})
+		return err
+	}
+	for _, tt := range []struct {
+		what, servers string
+		network       network
+		call          func(context.Context, *Client, ...ProduceOption) error
+	}{
+		{"a slow read", "a", stallResponse, get},
+		{"a read without a connection", "a", stallDial, get},
+		{"a write without a connection", "a", stallDial, writes["Produce"]},
+		{"a write that waits for the health check", "a,b", stallResponse, writes["Atomic"]},
+	} {
+		simulate(t, tt.servers, Options{}, tt.network, func(t *testing.T, c *Client) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := tt.call(ctx, c); err != context.DeadlineExceeded {
+				t.Errorf("%s: %v", tt.what, err)
+			}
+		})
+	}
+}
+
 func TestADeadlineSaysWhetherTheServerWasDownOrSlow(t *testing.T) {
-	refuse := func(*http.Request) (*http.Response, error) {
-		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
-	}
-	drop := func(r *http.Request) (*http.Response, error) {
-		_, err := after(time.Hour, r)
-		return nil, &net.OpError{Op: "dial", Err: err}
-	}
-	stall := func(r *http.Request) (*http.Response, error) { return after(time.Hour, r) }
 	for _, tt := range []struct {
 		what, servers string
 		first, later  network
 		want          error
 		uncertain     bool
 	}{
-		{"down", "a", refuse, refuse, ErrUnreachable, false},
-		{"cut off", "a", drop, refuse, ErrUnreachable, false},
-		{"slow", "a", stall, refuse, ErrTimeout, true},
-		{"down, and then slow", "a", refuse, stall, ErrTimeout, true},
-		{"too slow for the health check", "a,b", stall, stall, ErrTimeout, false},
+		{"down", "a", refuseDial, refuseDial, ErrUnreachable, false},
+		{"down, and then cut off", "a", refuseDial, stallDial, ErrUnreachable, false},
+		{"slow", "a", stallResponse, refuseDial, ErrTimeout, true},
+		{"down, and then slow", "a", refuseDial, stallResponse, ErrTimeout, true},
+		{"down, and then too slow for the health check", "a,b", refuseDial, stallResponse, ErrTimeout, false},
 	} {
 		for name, call := range writes {
 			if name == "Producer" && tt.what != "down" && tt.what != "slow" {

@@ -32,7 +32,7 @@ type call struct {
 	asks    bool          // a POST that changes nothing the first time either
 	wait    time.Duration // how long the server may be silent on purpose
 
-	base ayder.Request // that the library's worker has made; it has fields that only the library knows
+	base ayder.Request // has the other fields; one that the library's worker has made has some that only it knows
 }
 
 func (q *call) writes() bool { return q.method != http.MethodGet && !q.asks }

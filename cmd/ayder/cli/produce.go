@@ -20,6 +20,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	ayder "ayder/client"
 	"ayder/internal/fileformat"
 	"ayder/internal/jsonscan"
 )
@@ -332,12 +333,8 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 		if p.blank(line) {
 			continue
 		}
-		for stored.Count == 0 {
-			piece := lines[i:min(i+most, len(lines))]
-			stored, err = p.sendPiece(piece, id, where)
-			if tooLarge(err) && len(piece) > 1 {
-				most = (len(piece) + 1) / 2
-			} else if err != nil {
+		if stored.Count == 0 {
+			if stored, err = p.sendPiece(lines[i:], &most, id, where); err != nil {
 				return i, err
 			}
 		}
@@ -358,8 +355,31 @@ func (p *producer) blank(line []byte) bool {
 
 func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }
 
-// sendPiece appends lines in one request.
-func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored produced, err error) {
+// sendPiece appends up to *most lines in one request, and halves that number while the request is too large. All sizes
+// have the same idempotency key, because a larger one whose response was lost may have been stored.
+func (p *producer) sendPiece(lines [][]byte, most *int, id string, where url.Values) (produced, error) {
+	lines = lines[:min(*most, len(lines))]
+	q := p.linesCall(p.linesBody(lines), where)
+	q.base.Shrink = func(r *ayder.Request) bool {
+		path, hasLines := strings.CutSuffix(r.Path, "-ndjson")
+		if count := bytes.Count(r.Body, []byte("\n")); hasLines && count > 1 {
+			*most = (count + 1) / 2
+			r.Body = p.linesBody(lines[:*most])
+			return true
+		}
+		if p.json || !hasLines {
+			return false
+		}
+		// The line may fit without its envelope.
+		r.Path, r.Body = path, lines[0]
+		r.Query = maps.Clone(r.Query)
+		r.Query.Del("envelope")
+		return true
+	}
+	return p.request(q, id)
+}
+
+func (p *producer) linesBody(lines [][]byte) []byte {
 	size := len(lines)
 	for _, line := range lines {
 		size += len(line)
@@ -368,11 +388,7 @@ func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (store
 	for _, line := range lines {
 		body = p.appendLine(body, line)
 	}
-	stored, err = p.request(p.linesCall(body, where), id)
-	if tooLarge(err) && len(lines) == 1 && !p.json { // it may fit without its envelope
-		return p.request(p.call("/produce", lines[0], where), id)
-	}
-	return stored, err
+	return body
 }
 
 // appendLine adds a message to the body of a linesCall.

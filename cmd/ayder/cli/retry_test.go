@@ -4,14 +4,18 @@ package cli
 // servers, behind a network that loses answers, are in test/integration/client_faults_test.go.
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
@@ -216,5 +220,50 @@ func TestARetryThatCannotBeJudgedIsNoConflict(t *testing.T) {
 	}), "produce", "t", "--key", "k", "--null")
 	if code != 1 || !strings.Contains(out, "409 uncertain") || !strings.Contains(out, errUncertain.Error()) {
 		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+// The first response is lost, and from then on the server takes only small requests. Like a real one, it answers a key
+// that it knows with the count that it has stored.
+func TestWhatIsTooLargeAfterALostResponseIsStoredOnce(t *testing.T) {
+	for _, input := range []string{"a\nb\nc\nd\n", strings.Repeat("a", 20) + "\n"} {
+		for _, storesFirst := range []bool{true, false} {
+			var mu sync.Mutex
+			var firstKey string
+			counts, stored := map[string]int{}, 0
+			server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+				mu.Lock()
+				defer mu.Unlock()
+				body, _ := io.ReadAll(r.Body)
+				key, first := r.URL.Query().Get("idempotency_key"), firstKey == ""
+				if first {
+					firstKey = key
+				} else if state := r.Header.Get("Ayder-Session"); key == firstKey && state == "first" {
+					t.Error("a retry does not tell its age")
+				}
+				if !first && len(body) > 30 {
+					http.Error(w, `{"error":"too_large"}`, http.StatusRequestEntityTooLarge)
+					return
+				}
+				if counts[key] == 0 && (storesFirst || !first) {
+					counts[key] = max(1, bytes.Count(body, []byte("\n")))
+					stored += counts[key]
+				}
+				if first {
+					panic(http.ErrAbortHandler)
+				}
+				fmt.Fprintf(w, `{"count":%d}`, counts[key])
+			})
+			file := filepath.Join(t.TempDir(), "input")
+			if err := os.WriteFile(file, []byte(input), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			out, code := run(t, server, "produce", "t", file, "--partition", "0")
+			mu.Lock()
+			if code != 0 || stored != strings.Count(input, "\n") {
+				t.Errorf("%q: %d stored, exit status %d: %s", input, stored, code, out)
+			}
+			mu.Unlock()
+		}
 	}
 }
