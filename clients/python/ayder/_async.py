@@ -68,6 +68,8 @@ class AsyncConsumer(AsyncGenerator[T, None]):
 class AsyncProducer(Sender):
     """Is like Producer, and sends whenever its event loop gets a turn. Any number of tasks may share one.
 
+    Calls of send keep the order in which they began, also while they wait. One that is cancelled may still be sent.
+
     Flush it before its event loop ends, as `async with` does. Otherwise it stops, and logs that messages may be lost.
     """
 

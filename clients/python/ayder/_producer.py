@@ -8,7 +8,7 @@ import math
 import os
 import sys
 import threading
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from time import monotonic
@@ -45,7 +45,8 @@ class Lane:
 
     def __init__(self) -> None:
         self.waiting = deque[str]()  # These lines are the next batch.
-        self.accepted = 0  # These three count bytes. Only senders change this one.
+        self.blocked = OrderedDict[Signal, str]()  # The lines of tasks that wait for room, while `waiting` has some.
+        self.accepted = 0  # These three count bytes. Among threads, only senders change this one.
         self.taken = 0
         self.stored = 0
         self.sending = threading.Lock()  # Nobody waits for it. Its holder looks at `waiting` after releasing it.
@@ -55,12 +56,22 @@ class Lane:
 
     def add(self, line: str, batch_bytes: int) -> bool:
         """Tells whether the line has fitted."""
-        accepted = self.accepted + len(line) + 1
-        if self.waiting and (accepted - self.taken > batch_bytes or len(self.waiting) >= BATCH_MESSAGES_MAX):
+        size = len(line) + 1
+        full = len(self.waiting) >= BATCH_MESSAGES_MAX or self.accepted + size - self.taken > batch_bytes
+        if full and self.waiting:
             return False
-        self.accepted = accepted
+        self.accepted += size  # A signal handler may have sent a message since the check.
         self.waiting.append(line)
         return True
+
+    def offer(self, line: str, batch_bytes: int) -> bool:
+        """Is add for a line that must not overtake those that are blocked."""
+        return not self.blocked and self.add(line, batch_bytes)
+
+    def admit(self, batch_bytes: int) -> None:
+        while self.blocked and self.add(next(iter(self.blocked.values())), batch_bytes):
+            admitted, _ = self.blocked.popitem(last=False)
+            admitted.set()
 
     def take(self) -> bytes:
         body = "\n".join([self.waiting.popleft() for _ in range(len(self.waiting))]).encode()
@@ -89,7 +100,7 @@ class Batcher:
 
     async def send(self, message: Message, until: float) -> None:
         line = envelope(message)
-        lane = self._add(line, message.key) or await self._wait(partial(self._add, line, message.key), until)
+        lane = self._add(line, message.key) or await self._wait_for_room(line, message.key, until)
         if not lane:
             raise UnavailableError("the message is not sent: earlier batches are too slow for the deadline")
         if not (lane.starting or lane.sending.locked()):
@@ -130,23 +141,45 @@ class Batcher:
         elif any(lane.waiting for lane in self._lanes):
             self._fail(ClosedError(why))
 
-    def _add(self, line: str, key: bytes | str | None) -> Lane | None:
-        """Returns the lane that has taken the line, or None if there is no room."""
+    def _check_open(self) -> None:
         if self.errors:
             self._told = True
             raise self.errors[0].with_traceback(None)
         if self.closed or self.transport.closing.is_set:
             raise ClosedError("the producer is closed" if self.closed else "the client is closed")
-        lanes, batch_bytes = self._lanes, self._settings.batch_bytes
+
+    def _lane_of(self, key: bytes | str | None) -> Lane:
+        lanes = self._lanes
+        return lanes[self._turn if key is None or len(lanes) == 1 else crc32(to_bytes(key)) % len(lanes)]
+
+    def _add(self, line: str, key: bytes | str | None) -> Lane | None:
+        """Returns the lane that has taken the line, or None if there is no room."""
+        self._check_open()
         with self._adding:
-            if key is not None and len(lanes) > 1:
-                lane = lanes[crc32(to_bytes(key)) % len(lanes)]
-                return lane if lane.add(line, batch_bytes) else None
-            for _ in lanes:
-                if (lane := lanes[self._turn]).add(line, batch_bytes):
+            for _ in self._lanes:
+                if (lane := self._lane_of(key)).offer(line, self._settings.batch_bytes):
                     return lane
-                self._turn = (self._turn + 1) % len(lanes)
+                if key is not None:
+                    break
+                self._turn = (self._turn + 1) % len(self._lanes)
         return None
+
+    async def _wait_for_room(self, line: str, key: bytes | str | None, until: float) -> Lane | None:
+        """The calls of tasks have an order to keep, as in asyncio.gather. Those of threads have none."""
+
+        def is_admitted() -> bool:
+            if not admitted.is_set:
+                self._check_open()
+            return admitted.is_set
+
+        if isinstance(self.transport.io, Threads):
+            return await self._wait(partial(self._add, line, key), until)
+        lane, admitted = self._lane_of(key), Signal()
+        lane.blocked[admitted] = line
+        try:
+            return lane if await self._wait(is_admitted, until) else None
+        finally:
+            lane.blocked.pop(admitted, None)
 
     async def _wait_for_stored(self, until: float) -> bool:
         sent = [(lane, lane.accepted) for lane in self._lanes]
@@ -231,6 +264,8 @@ class Batcher:
 
     async def _store(self, lane: Lane) -> None:
         body = lane.take()
+        if not (self.closed or self.transport.closing.is_set):
+            lane.admit(self._settings.batch_bytes)
         self._notify()
         await self._settings.store(self.transport, body)
         if self.errors:

@@ -309,6 +309,43 @@ class ProducerTest(Scripted):
 
         asyncio.run(flush())
 
+    def test_sends_of_tasks_keep_their_order_while_they_wait(self) -> None:
+        async def gather() -> None:
+            async with self.connect_async() as client, client.producer("t", batch_bytes=2 * LINE_BYTES) as producer:
+                sends = [asyncio.create_task(producer.send(value)) for value in ["a", "large", "b", "x", *"cdefghij"]]
+                first = await asyncio.to_thread(self.next)
+                sends.pop(3).cancel()
+                with self.assertRaisesRegex(ayder.UnavailableError, "not sent"):
+                    await producer.send("y", deadline=0)
+                values = first.answer().values
+                while len(values) < len("alargebcdefghij"):
+                    values += (await asyncio.to_thread(self.next)).answer().values
+                await asyncio.gather(*sends)
+            self.assertEqual(values, "alargebcdefghij")
+
+        asyncio.run(gather())
+
+    def test_a_send_that_interrupts_another_is_counted_for_the_flush(self) -> None:
+        class Interrupting(int):
+            """The comparison with this limit stands for a signal handler, which sends."""
+
+            def __le__(self, other: int) -> bool:
+                while interruptions:
+                    producer.send(interruptions.pop())
+                return False
+
+        producer, first = self.begin()
+        producer.send("b")
+        interruptions = ["c"]
+        with patch("ayder._producer.BATCH_MESSAGES_MAX", Interrupting()):
+            producer.send("d")
+        first.answer()
+        self.assertEqual(self.next().answer().values, "bcd")
+        producer.flush()
+        producer.send("e")
+        self.assertRaises(ayder.UncertainError, producer.flush, deadline=0)
+        self.next().answer()
+
     def test_an_idle_producer_has_no_thread(self) -> None:
         before = set(threading.enumerate())
         producer, first = self.begin()
