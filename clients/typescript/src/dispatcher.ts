@@ -23,7 +23,10 @@ let checked: { fetch: unknown; isNodes: boolean } | undefined;
 export function findDispatcher(): Dispatcher | undefined {
   const dispatcher = (globalThis as { [dispatcherKey]?: Dispatcher })[dispatcherKey];
   if (!dispatcher) return undefined;
-  if (checked?.fetch !== fetch) checked = { fetch, isNodes: String(fetch).includes("internal/deps/undici") };
+  if (checked?.fetch !== fetch) {
+    // A wrapper's own toString may give the text of what it wraps.
+    checked = { fetch, isNodes: Function.prototype.toString.call(fetch).includes("internal/deps/undici") };
+  }
   return checked.isNodes ? dispatcher : undefined;
 }
 

@@ -1,12 +1,16 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { abortable, onAbort } from "./abort.js";
-import { AyderError, UncertainError } from "./errors.js";
+import { type CallOptions, type Limits, limitsOf } from "./deadline.js";
+import { AyderError, UnavailableError, UncertainError } from "./errors.js";
 import { Turns } from "./turns.js";
-import { type Abortable, type Data, envelope, type Message, toBytes, wrongType } from "./values.js";
+import { type Data, envelope, type Message, toBytes, wrongType } from "./values.js";
 
 const batchBytesDefault = 512 << 10;
 /** This is the server's limit for a batch that is routed by key. */
 const batchMessagesMax = 100_000;
+const waitingBytesDefault = 64 << 20;
+/** A call of `send` that waits takes about this much memory besides its message. */
+const blockedBytes = 1 << 10;
 
 export interface ProducerOptions {
   /**
@@ -16,6 +20,11 @@ export interface ProducerOptions {
   inFlight?: number;
   /** Limits the size of a request, unless a single message is larger. The default is 512 KiB. */
   batchBytes?: number;
+  /**
+   * Limits the memory of the calls of `send` that wait for room in a batch, unless there is only one. Each counts as
+   * its message and 1 KiB. The default is 64 MiB.
+   */
+  waitingBytes?: number;
   /** Gets all messages. */
   partition?: number;
   /** Stops the producer at once, and gives up the messages that it holds. To keep them, call `close` instead. */
@@ -24,7 +33,7 @@ export interface ProducerOptions {
 
 /**
  * Sends messages to one topic in the background. While one batch is under way the next one fills, so batches grow with
- * the load and no message waits for a timer. It holds at most twice `inFlight` batches.
+ * the load and no message waits for a timer. It holds at most twice `inFlight` batches, and `waitingBytes`.
  *
  * If a batch fails in spite of retries, the producer stops, so that no later message overtakes it. All its methods then
  * throw that error, and only the messages before the last successful `flush` are certain to be stored. If no call is
@@ -36,13 +45,17 @@ export interface ProducerOptions {
 export interface Producer extends AsyncDisposable {
   /**
    * Copies a message into a batch, and waits if that is full. If it throws, the message is not sent. Calls keep their
-   * order even if you do not await them, but then nothing limits the memory of those that wait.
+   * order even if you do not await them. It throws UnavailableError at its deadline, and if `waitingBytes` are in use.
+   * The producer then goes on.
    */
-  send(value: Data | null, options?: Omit<Message, "value"> & Abortable): Promise<void>;
-  /** Waits until the messages of all earlier calls of `send` are durable. Its signal ends only the wait. */
-  flush(options?: Abortable): Promise<void>;
+  send(value: Data | null, options?: Omit<Message, "value"> & CallOptions): Promise<void>;
+  /**
+   * Waits until the messages of all earlier calls of `send` are durable. Its signal and its deadline end only the wait,
+   * the latter with UncertainError.
+   */
+  flush(options?: CallOptions): Promise<void>;
   /** Refuses further messages, and flushes. */
-  close(options?: Abortable): Promise<void>;
+  close(options?: CallOptions): Promise<void>;
 }
 
 /** An encoded message. Numbers count the calls of `send`. */
@@ -125,6 +138,24 @@ function hash(key: Data): number {
   return sum >>> 0;
 }
 
+/** Runs a wait with a signal that also ends it at the deadline. It then throws what `late` makes of the reason. */
+async function within(
+  { signal, deadline }: Limits,
+  wait: (signal?: AbortSignal) => Promise<void>,
+  late: (options: ErrorOptions) => Error,
+): Promise<void> {
+  try {
+    await (deadline ? deadline.run(signal, wait) : wait(signal));
+  } catch (cause) {
+    throw deadline?.caused(cause) ? late({ cause }) : cause;
+  }
+}
+
+const notSent = (options: ErrorOptions) =>
+  new UnavailableError("the message is not sent: earlier batches are too slow for the deadline", options);
+const notFlushed = (options: ErrorOptions) =>
+  new UncertainError("the messages may or may not be stored: their batches are too slow for the deadline", options);
+
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 export class BatchingProducer implements Producer {
@@ -132,6 +163,8 @@ export class BatchingProducer implements Producer {
   readonly #store: (lines: string) => Promise<unknown>;
   readonly #warn: (message: string, cause?: unknown) => void;
   readonly #batchBytes: number;
+  readonly #waitingBytesMax: number;
+  #waitingBytes = 0;
   readonly #signal?: AbortSignal;
   readonly #lanes: Lane[];
   /** The index of the lane for messages without a key. */
@@ -148,7 +181,7 @@ export class BatchingProducer implements Producer {
 
   constructor(
     topic: string,
-    { inFlight = 1, batchBytes = batchBytesDefault, signal }: ProducerOptions,
+    { inFlight = 1, batchBytes = batchBytesDefault, waitingBytes = waitingBytesDefault, signal }: ProducerOptions,
     store: (lines: string) => Promise<unknown>,
     warn: (message: string, cause?: unknown) => void,
   ) {
@@ -156,34 +189,35 @@ export class BatchingProducer implements Producer {
     this.#store = store;
     this.#warn = warn;
     this.#batchBytes = positive("batchBytes", batchBytes);
+    this.#waitingBytesMax = positive("waitingBytes", waitingBytes);
     this.#signal = signal;
     this.#lanes = Array.from({ length: positive("inFlight", inFlight) }, () => new Lane());
   }
 
-  async send(value: Data | null, options: Omit<Message, "value"> & Abortable = {}): Promise<void> {
+  async send(value: Data | null, options: Omit<Message, "value"> & CallOptions = {}): Promise<void> {
     if (typeof options !== "object") throw wrongType("the options", "an object such as { key }", options);
     if (this.#failure) throw this.#failure.error;
     if (this.#closed) throw new AyderError("the producer is closed");
-    const { key, headers, delayMs, signal } = options;
+    const { key, headers, delayMs } = options;
+    const limits = limitsOf(options);
     this.#signal?.throwIfAborted();
-    signal?.throwIfAborted();
+    limits.signal?.throwIfAborted();
     const text = envelope({ value, key, headers, delayMs });
     const line = { number: ++this.#sent, text, bytes: utf8Length(text) + 1 };
     const full = this.#enqueue(line, key);
-    if (full) await this.#block(full, line, signal);
+    if (full) await within(limits, (signal) => this.#block(full, line, signal), notSent);
     else if (performance.now() >= this.#turns.dueAt) await this.#giveTurns();
   }
 
-  async flush({ signal }: Abortable = {}): Promise<void> {
-    const last = this.#sent;
-    while (!this.#failure && this.#lanes.some((lane) => lane.oldest <= last)) await this.#nextEnd(signal);
+  async flush(options: CallOptions = {}): Promise<void> {
+    await within(limitsOf(options), (signal) => this.#waitForStored(this.#sent, signal), notFlushed);
     if (!this.#failure) return;
     const { error } = this.#failure;
     if (error instanceof UncertainError || !(this.#doubt || this.#lanes.some((lane) => lane.sending))) throw error;
     throw new UncertainError(`some messages may or may not be stored: ${error}`, { cause: error });
   }
 
-  close(options?: Abortable): Promise<void> {
+  close(options?: CallOptions): Promise<void> {
     this.#closed = true;
     return this.flush(options);
   }
@@ -222,15 +256,23 @@ export class BatchingProducer implements Producer {
   }
 
   #block(lane: Lane, line: Line, signal?: AbortSignal): Promise<void> {
+    if (this.#waitingBytes > 0 && this.#waitingBytes + line.bytes + blockedBytes > this.#waitingBytesMax) {
+      throw new UnavailableError("the message is not sent: await each send, or raise waitingBytes");
+    }
+    this.#waitingBytes += line.bytes + blockedBytes;
     let forget: () => void;
     return new Promise<void>((resolve, reject) => {
       const blocked = { line, resolve, reject };
       lane.blocked.add(blocked);
       forget = onAbort(signal, () => {
-        lane.blocked.delete(blocked);
+        this.#unblock(lane, blocked);
         reject(signal?.reason);
       });
     }).finally(() => forget());
+  }
+
+  #unblock(lane: Lane, blocked: Blocked): void {
+    if (lane.blocked.delete(blocked)) this.#waitingBytes -= blocked.line.bytes + blockedBytes;
   }
 
   /** A loop that awaits only `send` would keep the requests from going on until a batch is full. */
@@ -239,6 +281,10 @@ export class BatchingProducer implements Producer {
       this.#turning = undefined;
     });
     return this.#turning;
+  }
+
+  async #waitForStored(last: number, signal?: AbortSignal): Promise<void> {
+    while (!this.#failure && this.#lanes.some((lane) => lane.oldest <= last)) await this.#nextEnd(signal);
   }
 
   async #nextEnd(signal?: AbortSignal): Promise<void> {
@@ -276,7 +322,7 @@ export class BatchingProducer implements Producer {
     lane.open = new Batch();
     for (const blocked of lane.blocked) {
       if (!lane.open.add(blocked.line, this.#batchBytes)) break;
-      lane.blocked.delete(blocked);
+      this.#unblock(lane, blocked);
       blocked.resolve();
     }
     return lane.sending;

@@ -277,6 +277,56 @@ test("a producer holds two batches, and further messages wait in order", async (
   await assert.rejects(producer.send("y"), /closed/);
 });
 
+test("sends that nobody awaits are refused beyond a limit, which frees as they leave", async () => {
+  const { own, attempts, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1, waitingBytes: 25_000 });
+  const send = (letter: string, signal?: AbortSignal) => producer.send(letter.repeat(10_000), { signal });
+  for (const letter of "ab") await send(letter);
+  const stop = new AbortController();
+  const sends = [send("c"), assert.rejects(send("x", stop.signal), { name: "AbortError" })];
+  await assert.rejects(send("y"), { name: "UnavailableError", message: /not sent.*waitingBytes/ });
+  stop.abort();
+  sends.push(send("d"));
+  await Promise.all([answer(0), sends[0]]);
+  sends.push(send("e"));
+  await Promise.all([...sends, producer.close(), ...[1, 2, 3, 4].map((i) => answer(i))]);
+  assert.equal(attempts.map((attempt) => valuesOf(attempt)[0]?.[0]).join(""), "abcde");
+});
+
+test("a deadline ends only the wait of a producer's call", async () => {
+  const { own, attempts, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1 });
+  await producer.flush({ deadlineMs: 0 });
+  for (const value of "ab") await producer.send(value, { deadlineMs: 0 });
+  for (const deadlineMs of [0, 1]) {
+    await assert.rejects(producer.send("x", { deadlineMs }), { name: "UnavailableError", message: /not sent/ });
+    await assert.rejects(producer.flush({ deadlineMs }), UncertainError);
+  }
+  await assert.rejects(producer.send("x", { deadlineMs: Number.NaN }), /deadlineMs must be/);
+  await assert.rejects(producer.close({ deadlineMs: 1 }), UncertainError);
+  await Promise.all([producer.close({ deadlineMs: Infinity }), answer(0), answer(1)]);
+  assert.deepEqual(attempts.flatMap(valuesOf), ["a", "b"]);
+});
+
+test("a produce uses the program's dispatcher, and its fetch even if that prints as Node's", async (t) => {
+  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatch = t.mock.method(dispatcher, "dispatch");
+  await client.produce("proxied", "a");
+  assert.ok(dispatch.mock.calls.some((call) => JSON.stringify(call.arguments[0]).includes("proxied/produce")));
+  const original = fetch;
+  t.after(() => {
+    globalThis.fetch = original;
+  });
+  const seen: string[] = [];
+  const traced: typeof fetch = (url, init) => {
+    seen.push(String(url));
+    return original(url, init);
+  };
+  globalThis.fetch = Object.assign(traced, { toString: () => String(original) });
+  await client.produce("proxied", "b");
+  assert.ok(seen.some((url) => url.includes("proxied/produce")));
+});
+
 test("a small message does not overtake a large one that waits", async () => {
   const { own, attempts } = recording(stored);
   const producer = own.producer("t", { batchBytes: twoLines });
