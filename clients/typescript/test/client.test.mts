@@ -326,7 +326,7 @@ test("a busy member sends heartbeats and rejoins", async () => {
 
 test("heartbeats go on during a commit", async () => {
   await fill("held", "a");
-  for await (const { text } of client.consume("held", "held", { sessionMs: 3000 })) {
+  for await (const { text } of client.consume("held", "held", { sessionMs: 3000, commitEachPage: true })) {
     if (text === "b") break;
     await fill("held", "b");
   }
