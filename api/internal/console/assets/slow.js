@@ -36,7 +36,7 @@ export class SlowRequests {
     this.table = new Table('Slow requests, newest first', [
       { name: 'Time', text: (e) => moment(e.at_ms) },
       { name: 'Cause', text: (e) => e.cause },
-      { name: 'Request', text: (e) => e.route },
+      { name: 'Request', node: (e) => h('span', {}, e.route.split(/(?=\/)/).map((part) => [part, h('wbr')])) },
       { name: 'Culprits', text: (e) => culprits(e).join('\n') },
       { name: 'Requests', num: true, text: (e) => count(e.count) },
       { name: 'Longest', num: true, text: (e) => micros(e.total_us) },
