@@ -73,6 +73,11 @@ func (r *refusal) Error() string {
 	return strings.Join(strings.Fields(fmt.Sprintf("%.300s (%d %.60s)", r.Message, r.status, r.Code)), " ")
 }
 
+// notImplemented goes by the code too, which some stores send with the status 400.
+func (r *refusal) notImplemented() bool {
+	return r.status == http.StatusNotImplemented || r.Code == "NotImplemented"
+}
+
 func (r *refusal) keysExpired() bool {
 	return r.Code == "ExpiredToken" || r.Code == "ExpiredTokenException" || r.Code == "TokenRefreshRequired"
 }

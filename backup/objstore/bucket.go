@@ -1,13 +1,11 @@
 package objstore
 
 import (
-	"bytes"
 	"context"
 	"crypto/md5"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"net"
@@ -32,6 +30,7 @@ type bucket struct {
 	client       http.Client
 
 	unconditional atomic.Bool // the server has refused If-None-Match as not implemented
+	firstVersion  atomic.Bool // the server knows only the first version of listings
 	answered      atomic.Bool // a request has succeeded, so the endpoint is right
 }
 
@@ -97,10 +96,10 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 	_, err := b.do(ctx, request{
 		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: (*answer).isWriteResult,
 	})
-	switch status := refusalIn(err).status; {
-	case once && status == http.StatusPreconditionFailed:
+	switch r := refusalIn(err); {
+	case once && r.status == http.StatusPreconditionFailed:
 		return ErrExists
-	case once && status == http.StatusNotImplemented:
+	case once && r.notImplemented():
 		if err = b.Put(ctx, name, data, false); err == nil { // so it was the condition that the server refused
 			b.unconditional.Store(true)
 		}
@@ -110,67 +109,37 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 
 func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 	data, err := b.do(ctx, request{method: http.MethodGet, key: b.key(name), accepts: (*answer).isObject})
-	if refusalIn(err).Code == noSuchKey {
-		return nil, ErrNotFound
-	}
-	return data, err
+	return data, b.explainMissing(ctx, name, err)
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: (*answer).isWriteResult})
-	if refusalIn(err).Code == noSuchKey { // some providers say so
+	if err = b.explainMissing(ctx, name, err); errors.Is(err, ErrNotFound) { // some providers say so
 		return nil
 	}
 	return err
 }
 
-// page is a part of a listing.
-type page struct {
-	XMLName               xml.Name
-	IsTruncated           *bool
-	NextContinuationToken string
-	EncodingType          string
-	Contents              []struct{ Key, StorageClass string }
-}
-
-// decode tells whether an answer is a page. Some stores have a name of their own for its root.
-func (p *page) decode(a *answer) bool {
-	*p = page{}
-	return xml.NewDecoder(bytes.NewReader(a.body)).Decode(p) == nil &&
-		(p.XMLName.Local == "ListBucketResult" || p.IsTruncated != nil)
-}
-
-func (b *bucket) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
-	prefix := b.key(folder) + "/"
-	query := url.Values{"list-type": {"2"}, "encoding-type": {"url"}, "prefix": {prefix}}
-	if after != "" {
-		query.Set("start-after", prefix+after)
+// explainMissing turns a refusal into ErrNotFound if the object does not exist. Some stores deny access to a missing
+// object unless the key may list the whole bucket, so then a listing decides.
+func (b *bucket) explainMissing(ctx context.Context, name string, err error) error {
+	r := refusalIn(err)
+	if r.Code == noSuchKey {
+		return ErrNotFound
+	} else if r.Code != "AccessDenied" || errors.Is(err, ErrUnavailable) {
+		return err
 	}
-	for {
-		var p page
-		if _, err := b.do(ctx, request{method: http.MethodGet, query: query, accepts: p.decode}); err != nil {
+	failed := b.list(ctx, b.key(name), "", 0, func(key, _ string) error {
+		if key == b.key(name) {
 			return err
 		}
-		for _, object := range p.Contents {
-			key := object.Key
-			if plain, err := url.QueryUnescape(key); err == nil && p.EncodingType == "url" {
-				key = plain
-			}
-			name, ok := strings.CutPrefix(key, prefix)
-			if !ok {
-				return fmt.Errorf("%s lists %.100q under %s: check the endpoint", b.endpoint, key, prefix)
-			} else if name <= after {
-				continue
-			}
-			if err := visit(Entry{Name: name, Archived: b.endpoint.archives(object.StorageClass)}); err != nil {
-				return err
-			}
-		}
-		if p.IsTruncated == nil || !*p.IsTruncated {
-			return nil
-		} else if p.NextContinuationToken == "" || p.NextContinuationToken == query.Get("continuation-token") {
-			return fmt.Errorf("%s ends a listing early, and does not say how to go on", b.endpoint)
-		}
-		query.Set("continuation-token", p.NextContinuationToken)
+		return nil
+	})
+	switch {
+	case failed == nil:
+		return ErrUnlisted
+	case errors.Is(failed, ErrUnavailable) || ctx.Err() != nil:
+		return failed
 	}
+	return err
 }

@@ -287,19 +287,21 @@ func TestAPutIsRepeatedWithTheSameBytes(t *testing.T) {
 
 // Such a store then looks like one that ignores the condition, which the caller finds out.
 func TestAStoreThatRefusesConditionsGetsNone(t *testing.T) {
-	requests := 0
-	b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
-		requests++
-		if r.Header.Get("If-None-Match") != "" {
-			return reply(501, s3Error("NotImplemented"))
+	for _, status := range []int{501, 400} {
+		requests := 0
+		b := bucketOn(t, at(somewhere), func(r *http.Request) (*http.Response, error) {
+			requests++
+			if r.Header.Get("If-None-Match") != "" {
+				return reply(status, s3Error("NotImplemented"))
+			}
+			return reply(200, "")
+		})
+		for range 2 {
+			testkit.Must(t, b.Put(t.Context(), "f/1", []byte("x"), true))
 		}
-		return reply(200, "")
-	})
-	for range 2 {
-		testkit.Must(t, b.Put(t.Context(), "f/1", []byte("x"), true))
-	}
-	if requests != 3 {
-		t.Errorf("%d requests", requests)
+		if requests != 3 {
+			t.Errorf("status %d: %d requests", status, requests)
+		}
 	}
 }
 

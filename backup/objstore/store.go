@@ -16,6 +16,10 @@ var (
 	ErrExists   = errors.New("the object exists already")
 	ErrArchived = errors.New("the object has been moved to a storage class that cannot be read")
 
+	// ErrUnlisted is an ErrNotFound that only a listing vouches for: the store has refused to read the object, as it
+	// would for a key that can read nothing.
+	ErrUnlisted = fmt.Errorf("%w in the listing", ErrNotFound)
+
 	// ErrUnavailable marks a transient failure: no connection, no answer in time, or a request to wait.
 	ErrUnavailable = errors.New("the store is unavailable")
 )
@@ -35,7 +39,7 @@ type Store interface {
 	// Put stores an object, whole or not at all. With once, it returns ErrExists instead of replacing one. That may
 	// be its own, if it has repeated a request whose answer was lost.
 	Put(ctx context.Context, name string, data []byte, once bool) error
-	// Get returns an object, ErrArchived, or ErrNotFound if the store itself says that there is none.
+	// Get returns an object, ErrArchived, or ErrNotFound if the store itself says or lists that there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List visits the objects in a folder that sort after a name, which may be empty, in any order.
 	List(ctx context.Context, folder, after string, visit func(Entry) error) error
