@@ -121,7 +121,7 @@ func (f *follower) mustRestore(points int) {
 		stored := func(file *File, use func(string) error) error { return use(file.path(f.backup)) }
 		w := l.planFrom(&p, p.Index)
 		write := func(to *destination) error { return got.copy(w, to, stored) }
-		testkit.Must(f, restoreInto(f.TempDir(), w, false, write))
+		testkit.Must(f, restoreInto(f.TempDir(), w, Target{}, write))
 		if got.Messages != p.Index-1 {
 			f.Errorf("point %d, at index %d, has %d messages", p.Seq, p.Index, got.Messages)
 		}

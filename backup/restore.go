@@ -21,7 +21,12 @@ type Target struct {
 	Compress bool // the segments before the checkpoint, as they are written
 	Salvage  bool // of a damaged continuous backup, restore what is readable instead of failing
 
-	// Finish, if not nil, is the last part of a whole restore from a snapshot. If it fails, the restore is unfinished.
+	// Successor says that the new log takes the place of the one in a continuous backup, and that Finish fences the old
+	// one off. Only then may the last segment keep its id, although it grows.
+	Successor bool
+
+	// Finish, if not nil, is the last part of a restore. The directory is complete, but still locked and marked, and
+	// stays unfinished if Finish fails. It may open the log, but must write no frame.
 	Finish func() error
 }
 
@@ -52,7 +57,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, restoreInto(dir, w, t.Compress, func(to *destination) (err error) {
+	return r, restoreInto(dir, w, t, func(to *destination) (err error) {
 		if r.OK() {
 			err = r.note(r.copy(w, to, func(f *File, use func(path string) error) error { return use(f.path(from)) }))
 		}
@@ -177,7 +182,11 @@ func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(st
 		}
 		last := min(f.Last, w.index)
 		err := with(f, func(path string) error {
-			got, err := c.Segment(path, f.Size, w.index)
+			segment := c.Segment
+			if to.keepsID(f) {
+				segment = c.SameSegment
+			}
+			got, err := segment(path, f.Size, w.index)
 			if err == nil && got != last {
 				err = fmt.Errorf("%w: %s ends with index %d", errDamaged, path, got)
 			}

@@ -42,11 +42,12 @@ type destination struct {
 	dir     string
 	copier  *repair.Copier
 	cold    func(*File) bool // the segment is to be compressed
+	keepsID func(*File) bool // the segment is to keep its seed and frames, if none has to be changed
 	adopted map[*File]bool   // segments that an earlier restore has copied
 }
 
 // restoreInto has write fill a directory that holds no log. The marker is there until that has succeeded.
-func restoreInto(dir string, w *plan, compress bool, write func(*destination) error) error {
+func restoreInto(dir string, w *plan, t Target, write func(*destination) error) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -61,7 +62,8 @@ func restoreInto(dir string, w *plan, compress bool, write func(*destination) er
 		return fmt.Errorf("%s: another restore is running there", dir)
 	}
 	d := &destination{dir: dir, copier: repair.NewCopier(aof.OS(), dir, asSingleNode), adopted: map[*File]bool{}}
-	d.cold = func(f *File) bool { return compress && w.checkpoint != nil && f.Last < w.checkpoint.Last }
+	d.cold = func(f *File) bool { return t.Compress && w.checkpoint != nil && f.Last < w.checkpoint.Last }
+	d.keepsID = func(*File) bool { return false }
 	if err = d.begin(w); err == nil {
 		err = write(d)
 	}
@@ -70,6 +72,11 @@ func restoreInto(dir string, w *plan, compress bool, write func(*destination) er
 	}
 	if err := errors.Join(err, restoreOwner(dir)); err != nil {
 		return fmt.Errorf("restore into %s: %w", dir, err)
+	}
+	if t.Finish != nil {
+		if err := t.Finish(); err != nil {
+			return err
+		}
 	}
 	if err := os.Remove(filepath.Join(dir, RestoreMarker)); err != nil {
 		return err

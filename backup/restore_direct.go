@@ -37,7 +37,10 @@ func RestoreFrom(
 		d.total += f.Size
 	}
 	r := &Restored{}
-	return r, restoreInto(dir, w, t.Compress, func(to *destination) error {
+	return r, restoreInto(dir, w, t, func(to *destination) error {
+		// The new log may continue the backup, which need not store again what keeps its id. No history adds to a
+		// segment that another follows.
+		to.keepsID = func(f *File) bool { return f.Last < w.index || t.Successor }
 		for f := range to.adopted {
 			d.done += f.Size
 		}
@@ -52,11 +55,7 @@ func RestoreFrom(
 			return use(f.path(dir))
 		})
 		if err == nil {
-			err = aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
-			if err == nil && t.Finish != nil {
-				err = t.Finish()
-			}
-			return err
+			return aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
 		}
 		if snapshots == nil || r.note(err) != nil {
 			return err

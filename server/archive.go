@@ -27,9 +27,9 @@ const (
 	ownerCheckMax   = 10 * time.Second // for which a start waits to hear whether its only copy is still its own
 )
 
-// openArchive returns the place of the continuous backup, or nil, and restores from it if the settings ask for that.
+// openArchive returns the place of the continuous backup, or nil. It makes no request.
 func openArchive(o *Options) (*archive.Archive, error) {
-	b, dir := &o.Config.Backup, o.Config.DataDir
+	b := &o.Config.Backup
 	if b.To == "" {
 		return nil, nil
 	}
@@ -40,29 +40,47 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if o.BackupStore != nil {
 		a = a.On(o.BackupStore)
 	}
-	if !b.RestoreIfEmpty || !backup.HoldsNoLog(dir) {
-		return a, nil
+	return a, nil
+}
+
+// restoreAndOpen calls open, after a restore from a if the settings ask for that. It takes the backup over only once
+// open has succeeded. If another server has uploaded meanwhile, it calls undo, restores the rest, and opens again.
+func restoreAndOpen(o *Options, a *archive.Archive, open, undo func() error) error {
+	b, dir := &o.Config.Backup, o.Config.DataDir
+	if a == nil || !b.RestoreIfEmpty || !backup.HoldsNoLog(dir) {
+		return open()
 	}
 	var shown time.Time
+	var openErr error
 	retrying := a.Retrying(func(err error, left time.Duration) {
 		o.Logger.Warn("cannot read the backup; trying again", "from", b.To, "error", err, "for", left)
 	})
-	compress := o.Config.CompressAfter != 0
-	r, err := retrying.TakeOver(context.Background(), dir, compress, b.Every, o.Logger, func(done, total int64) {
-		if time.Since(shown) >= restoreProgress {
-			shown = time.Now()
-			o.Logger.Info("restoring", "from", b.To, "bytes", done, "of", total)
-		}
+	r, err := retrying.TakeOver(context.Background(), archive.Successor{
+		Dir: dir, Compress: o.Config.CompressAfter != 0, Every: b.Every, Logger: o.Logger, Close: undo,
+		Progress: func(done, total int64) {
+			if time.Since(shown) >= restoreProgress {
+				shown = time.Now()
+				o.Logger.Info("restoring", "from", b.To, "bytes", done, "of", total)
+			}
+		},
+		Open: func() error {
+			o.finishingRestore = true
+			openErr = open()
+			o.finishingRestore = false
+			return openErr
+		},
 	})
 	switch {
+	case openErr != nil:
+		return openErr
 	case errors.Is(err, archive.ErrEmpty):
 		o.Logger.Info("there is no backup to restore yet", "from", b.To)
+		return open()
 	case err != nil:
-		return nil, fmt.Errorf("restore-if-empty: %w", err)
-	default:
-		o.Logger.Info("restored", "from", b.To, "index", r.Index, "written", backup.ShowTime(r.TimeMs))
+		return fmt.Errorf("restore-if-empty: %w", err)
 	}
-	return a, nil
+	o.Logger.Info("restored", "from", b.To, "index", r.Index, "written", backup.ShowTime(r.TimeMs))
+	return nil
 }
 
 // startArchiving begins the continuous backup. An unreachable destination must not keep the server from starting.

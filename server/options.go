@@ -56,6 +56,8 @@ type Options struct {
 	// See raftlog.Options for these two.
 	RaftExtraTimeout func(leader string) time.Duration
 	ClockSkew        func() time.Duration
+
+	finishingRestore bool // the mark of an unfinished restore in the data directory is this start's own
 }
 
 // Network carries Raft's connections between nodes.

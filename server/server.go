@@ -35,13 +35,16 @@ type Server struct {
 	store    *store
 	broker   *broker.Broker
 	http     *api.Server
-	kafka    *kafka.Server // nil without a Kafka listener
+	kafka    *kafka.Server     // nil without a Kafka listener
+	prepared *netpoll.Prepared // the loops, until they listen
 	listener *netpoll.Server
 	aborting sync.Mutex // held by Abort until Raft has stopped, which must be before the log closes
 }
 
 // Open recovers the node's state from its directory and binds its addresses. A cluster node also starts Raft. Clients
 // wait until Serve is called, which must follow.
+//
+// What other servers would notice comes after all that can fail: the claim of a backup, Raft, and the first upload.
 func Open(o Options) (*Server, error) {
 	o.setDefaults()
 	// Unlike NumCPU, GOMAXPROCS respects a container's CPU limit. It is read first, because BeforeReplay may raise it.
@@ -62,36 +65,27 @@ func Open(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.slow = s.newSlowLog()
-	network, err := netpoll.Prepare(s.networkOptions())
+	place, err := openArchive(&s.o)
 	if err != nil {
 		return nil, err
 	}
-	c.Loops, c.Shards = network.Loops(), min(c.Shards, network.Loops())
+	if s.prepared, err = netpoll.Prepare(s.networkOptions()); err != nil {
+		return nil, err
+	}
+	c.Loops, c.Shards = s.prepared.Loops(), min(c.Shards, s.prepared.Loops())
 	if o.BeforeReplay != nil {
 		o.BeforeReplay(c)
 	}
-	place, err := openArchive(&s.o)
-	if err == nil {
-		s.store, err = openStore(&s.o, s.slow)
-	}
+	err = restoreAndOpen(&s.o, place, func() error { return s.openParts(exposition) }, s.closeUnserved)
 	if err != nil {
-		network.Close()
-		return nil, err
-	}
-	s.broker = broker.New(s.brokerOptions())
-	if router := s.secrets.router; router != nil {
-		if err := router.Attach(s.broker); err != nil {
-			network.Close()
-			return nil, errors.Join(SettingsError{err}, s.store.close())
+		if s.prepared != nil {
+			s.prepared.Close()
 		}
-	}
-	s.http = api.NewServer(s.broker, s.apiOptions(exposition))
-	if s.listener, err = network.Listen(s.withKafka(s.http)); err != nil {
-		return nil, errors.Join(err, s.store.close())
+		return nil, err
 	}
 	if cl := s.store.cluster; cl != nil {
 		if err := cl.start(s.store, s.broker); err != nil {
-			return nil, errors.Join(err, s.listener.Shutdown(context.Background()), s.store.close())
+			return nil, errors.Join(err, s.closeUnserved())
 		}
 		s.secrets.nodes = cl.tls
 	}
@@ -99,10 +93,42 @@ func Open(o Options) (*Server, error) {
 	s.warnOfMemory()
 	s.warnOfRunners()
 	if place != nil && !s.store.startArchiving(place, s.broker, s.Abort) {
-		return nil, errors.Join(s.listener.Shutdown(context.Background()), s.store.close())
+		return nil, s.closeUnserved()
 	}
 	s.store.startBackground(s.broker)
 	return s, nil
+}
+
+// openParts opens the store and the front ends, and binds the addresses. It changes nothing outside the data directory.
+func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
+	if s.prepared == nil { // an earlier try has used the loops up
+		if s.prepared, err = netpoll.Prepare(s.networkOptions()); err != nil {
+			return err
+		}
+	}
+	if s.store, err = openStore(&s.o, s.slow); err != nil {
+		return err
+	}
+	s.broker = broker.New(s.brokerOptions())
+	if router := s.secrets.router; router != nil {
+		if err := router.Attach(s.broker); err != nil {
+			return errors.Join(SettingsError{err}, s.store.close())
+		}
+	}
+	s.http = api.NewServer(s.broker, s.apiOptions(exposition))
+	s.listener, err = s.prepared.Listen(s.withKafka(s.http))
+	s.prepared = nil
+	if err != nil {
+		return errors.Join(err, s.store.close())
+	}
+	return nil
+}
+
+// closeUnserved undoes openParts.
+func (s *Server) closeUnserved() error {
+	err := s.listener.Shutdown(context.Background())
+	s.broker.Abandon()
+	return errors.Join(err, s.store.close())
 }
 
 // Serve answers clients until the node has stopped, and then closes the log. Call it once.

@@ -180,7 +180,7 @@ func (st *store) maintenanceOptions() maintenance.Options {
 // files: installed is the index at which they end.
 func prepareDir(o *Options) (installed uint64, err error) {
 	c := &o.Config
-	if backup.RestoreUnfinished(o.FS, c.DataDir) {
+	if !o.finishingRestore && backup.RestoreUnfinished(o.FS, c.DataDir) {
 		return 0, fmt.Errorf("%s: a restore into it did not finish: restore again", c.DataDir)
 	}
 	if c.HA != nil {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -16,7 +17,8 @@ import (
 // original, and their files must never be confused. So every frame is verified and sealed again at the same position,
 // with the same index and time.
 //
-// Each copied frame marks all earlier ones as durable and committed, which makes any later damage provable.
+// Each such frame marks all earlier ones as durable and committed, which makes any later damage provable. Only
+// SameSegment leaves a file's seed and frames as they are.
 type Copier struct {
 	fs     aof.FS
 	dir    string
@@ -37,6 +39,19 @@ func NewCopier(fsys aof.FS, dir string, change func(f *record.Frame)) *Copier {
 // Segment copies the first size bytes of a segment's copy at from, up to the frame with index upTo, and syncs. last is
 // the index of the last frame; what is missing or damaged before upTo is an error.
 func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err error) {
+	return c.segment(from, size, upTo, false)
+}
+
+// SameSegment is Segment for a copy that differs from the original only in its header's log id, so that a backup which
+// has the one need not store the other. The two then have the same id as pieces. So if a frame has to be changed, the
+// copy gets a new seed after all.
+func (c *Copier) SameSegment(from string, size int64, upTo uint64) (last uint64, err error) {
+	return c.segment(from, size, upTo, true)
+}
+
+var errFrameChanges = errors.New("a frame has to be changed")
+
+func (c *Copier) segment(from string, size int64, upTo uint64, same bool) (last uint64, err error) {
 	in, err := c.fs.Open(from, aof.ReadOnly)
 	if err != nil {
 		return 0, err
@@ -51,13 +66,20 @@ func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err
 			return 0, err
 		}
 	}
-	h.Log, h.Seed = c.id, format.RandomSeed()
+	h.Log = c.id
 	out := &zeroFiller{at: aof.BlockBytes}
 	if out.file, err = c.fs.Open(format.SegmentPath(c.dir, first), aof.Create); err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, out.file.Close()) }()
-	info, err := c.frames(out, &h, from, size, upTo)
+	var info PieceInfo
+	if same {
+		info, err = c.frames(out, &h, from, size, upTo, true)
+	}
+	if !same || errors.Is(err, errFrameChanges) {
+		h.Seed, out.at = format.RandomSeed(), aof.BlockBytes
+		info, err = c.frames(out, &h, from, size, upTo, false)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -70,9 +92,9 @@ func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err
 	return info.Last, out.file.Sync()
 }
 
-// frames copies the frames.
+// frames copies the frames. With same, it returns errFrameChanges instead of changing one.
 func (c *Copier) frames(
-	out *zeroFiller, h *format.SegmentHeader, from string, size int64, upTo uint64,
+	out *zeroFiller, h *format.SegmentHeader, from string, size int64, upTo uint64, same bool,
 ) (PieceInfo, error) {
 	var failed error
 	info, err := ScanPiece(c.fs, from, size, func(f *record.Frame, pos int64) bool {
@@ -82,8 +104,12 @@ func (c *Copier) frames(
 		if failed = f.Validate(); failed != nil {
 			return false
 		}
-		f.Staged, f.Durable = f.Index-1, f.Index-1
-		failed = out.frame(*f, pos, h.Seed, c.change)
+		if !same {
+			f.Staged, f.Durable = f.Index-1, f.Index-1
+		}
+		if failed = out.frame(*f, pos, h.Seed, c.change); failed == nil && same && !out.wrote(f) {
+			failed = errFrameChanges
+		}
 		return failed == nil && f.Index < upTo
 	})
 	switch {
@@ -148,6 +174,12 @@ func (z *zeroFiller) frame(f record.Frame, pos int64, seed uint64, change func(*
 		return err
 	}
 	return z.write(z.buf)
+}
+
+// wrote reports whether the last frame was written as f is.
+func (z *zeroFiller) wrote(f *record.Frame) bool {
+	h, err := record.ReadHeader(z.buf)
+	return err == nil && h == f.Header && bytes.Equal(z.buf[record.FrameHeaderBytes:], f.Payload)
 }
 
 func (z *zeroFiller) zeros(to int64) error {

@@ -127,15 +127,31 @@ var (
 	})
 )
 
+// decodeBuffers are for compress.
+var decodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// compress appends a zstd frame to dst. It decodes that again, or a fault of the encoder would show only in a restore.
+func compress(encode func(plain, dst []byte) []byte, plain, dst []byte) ([]byte, error) {
+	all := encode(plain, dst)
+	buffer := decodeBuffers.Get().(*[]byte)
+	defer decodeBuffers.Put(buffer)
+	var err error
+	if *buffer, err = decoder().DecodeAll(all[len(dst):], (*buffer)[:0]); err != nil || !bytes.Equal(*buffer, plain) {
+		return nil, errors.New("its compressed bytes do not decode to the original")
+	}
+	return all, nil
+}
+
 // seal makes an object. Encryption binds it to its name, so nobody without the key can swap it for another.
-func (a *Archive) seal(name string, plain []byte) []byte {
-	if a.key == nil {
-		return encoder().EncodeAll(plain, append([]byte(magic), version, 0))
+func (a *Archive) seal(name string, plain []byte) ([]byte, error) {
+	object, err := compress(encoder().EncodeAll, plain, append([]byte(magic), version, 0))
+	if err != nil || a.key == nil {
+		return object, wrap(name, err)
 	}
 	nonce := make([]byte, a.key.NonceSize())
 	rand.Read(nonce)
 	head := append(append([]byte(magic), version, 1), nonce...)
-	return a.key.Seal(head, nonce, encoder().EncodeAll(plain, nil), []byte(name))
+	return a.key.Seal(head, nonce, object[headerBytes:], []byte(name)), nil
 }
 
 // get fetches an object and undoes seal.
@@ -150,14 +166,14 @@ func (a *Archive) get(ctx context.Context, name string) ([]byte, error) {
 	return b, nil
 }
 
-// verify reads an object of a known state again. sum is that of the object, or of the chunk in it. Whatever is wrong
-// with its header is damage, since it was written with this key.
+// verify reads an object of a known state again. sum is that of the object, or of the chunk in it. Without one, the
+// checksum of its zstd frame has to do. A wrong header is damage, since it was written with this key.
 func (a *Archive) verify(ctx context.Context, name, sum string) error {
 	b, err := a.store.Get(ctx, name)
 	if err != nil {
 		return err
 	}
-	if b, err = a.unseal(name, b); err != nil || (sumOf(b) != sum && sumOf(afterFirstLine(b)) != sum) {
+	if b, err = a.unseal(name, b); err != nil || (sum != "" && sumOf(b) != sum && sumOf(afterFirstLine(b)) != sum) {
 		return fmt.Errorf("%w: %s has changed", errDamaged, name)
 	}
 	return nil

@@ -30,14 +30,14 @@ func (w *Writer) maintain(ctx context.Context, failing bool) (mustCatchUp bool) 
 	if w.audits.failed || (failing && (w.expirable() > 0 || len(w.uploads.unused) > 0)) {
 		interval /= auditRetriesPerInterval
 	}
-	if now := w.o.Now(); now.Sub(w.audits.beganAt).Abs() >= interval {
+	mustPlan := w.rereadPlanDue() && !failing && !w.audits.failed
+	if now := w.o.Now(); mustPlan || now.Sub(w.audits.beganAt).Abs() >= interval {
 		w.audits.beganAt = now
 		err := w.audit(ctx, failing)
 		w.audits.failed = err != nil
 		if outage := failing && errors.Is(err, objstore.ErrUnavailable); !outage && ctx.Err() == nil {
 			w.warn(WarnAudit, wrap("it cannot be checked, or nothing expires", err))
 		}
-		w.planRereads()
 	} else if !failing {
 		if err := w.reread(ctx); err != nil && ctx.Err() == nil {
 			w.audits.failed = true
@@ -148,13 +148,14 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 	return w.uploadIfDue(ctx)
 }
 
-// auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, and
-// returns some of the objects that are garbage if oldest is the first point to keep.
+// auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, plans
+// the rereads that are due, and returns some of the objects that are garbage if oldest is the first point to keep.
 func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
 	kept := oldest.objects()
 	unseen := w.newest.objects()
 	head := w.newest.Seq
 	unlisted := maps.Clone(unseen)
+	plan := w.newRereadPlan(unseen)
 	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
 	for _, folder := range []string{steps, blobs} {
 		err := w.a.store.List(ctx, folder, "", func(e objstore.Entry) error {
@@ -162,20 +163,25 @@ func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool
 			seq, ours := numberOf(e.Name)
 			_, isKept := kept[object]
 			delete(unlisted, object)
-			if !e.Archived {
+			bad := e.Archived || w.rereads.changed[object]
+			if !bad {
 				delete(unseen, object)
 			}
 			switch {
 			case !ours || seq > head:
 			case !isKept && seq <= oldest.Seq:
+				delete(w.rereads.changed, object)
 				if oldest.Seq > 0 && len(garbage) < garbageMax &&
 					(w.storeState.probeTries == 0 || object != w.probeName()) {
 					garbage = append(garbage, object)
 				}
-			case (isKept || object == stepName(seq)) && !e.Archived:
+			case (isKept || object == stepName(seq)) && !bad:
 				earlier--
-			case !isKept && folder == blobs && e.Archived:
+				plan.offerListed(object)
+			case !isKept && folder == blobs && bad:
 				earlier++
+			case folder == blobs && !bad && seq > 0:
+				plan.offerListed(object)
 			}
 			return w.uploadIf(ctx, uploading)
 		})
@@ -198,6 +204,7 @@ func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool
 		w.warnOfEarlierStates(earlier > 0 || oldest.Seq == 0)
 	}
 	w.noteLost(unseen)
+	w.beginRereads(plan)
 	return garbage, nil
 }
 

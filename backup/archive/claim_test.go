@@ -9,8 +9,16 @@ import (
 	"testing"
 
 	"ayder/backup"
+	"ayder/backup/archive"
 	"ayder/test/testkit"
 )
+
+func successor(dir string) archive.Successor {
+	nothing := func() error { return nil }
+	return archive.Successor{
+		Dir: dir, Logger: slog.New(slog.DiscardHandler), Progress: noProgress, Open: nothing, Close: nothing,
+	}
+}
 
 // The old server uploads once more while the new one restores, and is then restarted.
 func TestATakeOverHasTheLastUploadOfTheOldServer(t *testing.T) {
@@ -25,8 +33,9 @@ func TestATakeOverHasTheLastUploadOfTheOldServer(t *testing.T) {
 		r.write(100)
 		r.round()
 	})
-	got, err := r.archive(r.store).TakeOver(t.Context(), dir, false, 0, slog.New(slog.NewTextHandler(&said, nil)),
-		func(int64, int64) { upload() })
+	s := successor(dir)
+	s.Logger, s.Progress = slog.New(slog.NewTextHandler(&said, nil)), func(int64, int64) { upload() }
+	got, err := r.archive(r.store).TakeOver(t.Context(), s)
 	if err != nil || got.Index != r.index() || !strings.Contains(said.String(), "another server still backs up") {
 		t.Fatalf("%+v, %v: %s", got, err, &said)
 	}

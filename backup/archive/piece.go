@@ -26,6 +26,15 @@ func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error
 	return b, nil
 }
 
+// logHas reports whether a piece has the bytes of a chunk at pos.
+func (w *Writer) logHas(p *aof.Piece, pos int64, c chunk) (bool, error) {
+	b, err := w.readLog(w.uploads.buffer, p, pos, c.Size)
+	if err == nil && cap(b) <= 2*chunkBytes {
+		w.uploads.buffer = b
+	}
+	return err == nil && sumOf(b) == c.Sum, err
+}
+
 func (w *Writer) knownDamaged(p *aof.Piece) bool {
 	return !p.IsCheckpoint() && slices.Contains(w.log.Damaged(), p.First)
 }

@@ -99,8 +99,11 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 // may leave the log meanwhile.
 func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bool) (files []file, err error) {
 	held := make(map[string]file, len(w.newest.Files))
-	for _, f := range w.newest.Files {
-		held[keyOf(&f.Piece)] = f
+	restored := w.newest.Point != nil && w.newest.Point.Log != c.Log
+	if !restored { // or the same ids stand for files with another header
+		for _, f := range w.newest.Files {
+			held[keyOf(&f.Piece)] = f
+		}
 	}
 	for _, p := range c.Pieces { // before anything is read or sent in vain
 		if f, has := held[keyOf(&p)]; !withDamage && !f.Damaged && (!has || f.Size != p.Size) && w.knownDamaged(&p) {
@@ -108,6 +111,9 @@ func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bo
 		}
 	}
 	pieces, err := w.choosePieces(c, held)
+	if err == nil && restored {
+		err = w.inheritFiles(ctx, pieces)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,11 @@ func (a *Archive) ForgetOldestSegment(ctx context.Context, store objstore.Store)
 	}
 	s.Files = slices.Delete(s.Files, i, i+1)
 	head, _ := json.Marshal(s.step)
-	if err := store.Put(ctx, stepName(s.Seq), a.seal(stepName(s.Seq), append(head, '\n')), false); err != nil {
+	object, err := a.seal(stepName(s.Seq), append(head, '\n'))
+	if err != nil {
+		return err
+	}
+	if err := store.Put(ctx, stepName(s.Seq), object, false); err != nil {
 		return err
 	}
 	return store.List(ctx, steps, number(s.Seq), func(e objstore.Entry) error {

@@ -2,48 +2,90 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"time"
 )
 
-// rereadSchedule has a Writer read the newest state's objects again, since a listing does not show that their bytes
-// have changed.
+// rereadSchedule has a Writer read all objects that the archive keeps again, since a listing does not show that their
+// bytes have changed.
 //
-// Each period takes the objects whose sums begin with the next range of 32-bit numbers, which wraps around, and reads
+// Each period takes the objects whose names hash to the next range of 32-bit numbers, which wraps around, and reads
 // them at an even rate. The first range begins at random, so a server that is often restarted reads all objects, too.
+// An audit finds the objects, because only a listing has those of the earlier states.
 type rereadSchedule struct {
 	nextRangeStart *uint32
-	unread         [][2]string // objects and their sums
+	unread         [][2]string // objects and their sums, where those are known
 	plannedAt      time.Time
 	readPause      time.Duration
 	readAt         time.Time
-	changedUpTo    uint64 // the newest step when an object was last found changed
+	changedUpTo    uint64          // the newest step when an object of its state was last found changed
+	changed        map[string]bool // objects that only earlier states need, until they expire
 }
 
-func (w *Writer) planRereads() {
-	now, period := w.o.Now(), min(w.maintenanceInterval(), w.o.Reread)
-	if period == 0 || len(w.rereads.unread) > 0 || now.Sub(w.rereads.plannedAt).Abs() < period {
-		return
+func (w *Writer) rereadPeriod() time.Duration { return min(w.maintenanceInterval(), w.o.Reread) }
+
+// rereadPlanDue reports that the next audit is to plan a period.
+func (w *Writer) rereadPlanDue() bool {
+	period := w.rereadPeriod()
+	return period > 0 && len(w.rereads.unread) == 0 && w.o.Now().Sub(w.rereads.plannedAt).Abs() >= period
+}
+
+// rereadPlan collects the objects of one period. A nil one takes none.
+type rereadPlan struct {
+	start, width uint32
+	sums         map[string]string
+}
+
+// newRereadPlan begins with the objects of the newest state, which a listing may not show yet. It returns nil if no
+// plan is due.
+func (w *Writer) newRereadPlan(newest map[string]string) *rereadPlan {
+	if !w.rereadPlanDue() || w.phase.isBroken() {
+		return nil
 	}
 	if w.rereads.nextRangeStart == nil {
 		w.rereads.nextRangeStart = new(rand.Uint32())
 	}
-	width := uint32(float64(period) / float64(w.o.Reread) * math.MaxUint32)
-	for object, sum := range w.newest.objects() {
-		if at, _ := strconv.ParseUint(sum[:min(len(sum), 8)], 16, 32); uint32(at)-*w.rereads.nextRangeStart <= width {
-			w.rereads.unread = append(w.rereads.unread, [2]string{object, sum})
-		}
+	width := uint32(float64(w.rereadPeriod()) / float64(w.o.Reread) * math.MaxUint32)
+	p := &rereadPlan{start: *w.rereads.nextRangeStart, width: width, sums: map[string]string{}}
+	for object, sum := range newest {
+		p.offer(object, sum)
 	}
-	*w.rereads.nextRangeStart += width + 1
-	w.rereads.readPause = period / time.Duration(2*len(w.rereads.unread)+1)
-	w.rereads.readAt, w.rereads.plannedAt = now, now
+	return p
+}
+
+func (p *rereadPlan) offer(object, sum string) {
+	if at, _ := strconv.ParseUint(sumOf([]byte(object))[:8], 16, 32); uint32(at)-p.start <= p.width {
+		p.sums[object] = sum
+	}
+}
+
+// offerListed takes a step or a blob, whose name has its sum. It leaves out the unfinished files of a directory.
+func (p *rereadPlan) offerListed(object string) {
+	if p != nil && p.sums[object] == "" && !strings.Contains(object, ".") {
+		_, sum, _ := strings.Cut(object, "-")
+		p.offer(object, sum)
+	}
+}
+
+// beginRereads begins the period of a plan, which may be nil.
+func (w *Writer) beginRereads(p *rereadPlan) {
+	if p == nil {
+		return
+	}
+	for object, sum := range p.sums {
+		w.rereads.unread = append(w.rereads.unread, [2]string{object, sum})
+	}
+	*w.rereads.nextRangeStart += p.width + 1
+	w.rereads.readPause = w.rereadPeriod() / time.Duration(2*len(w.rereads.unread)+1)
+	w.rereads.readAt, w.rereads.plannedAt = w.o.Now(), w.audits.beganAt
 }
 
 // reread reads the objects that are due.
 func (w *Writer) reread(ctx context.Context) error {
-	w.planRereads()
 	now := w.o.Now()
 	due := min(int(now.Sub(w.rereads.readAt).Abs()/max(w.rereads.readPause, 1)), len(w.rereads.unread), rereadsPerRound)
 	if due > 0 {
@@ -61,6 +103,10 @@ func (w *Writer) reread(ctx context.Context) error {
 			w.warnOfEarlierStates(true)
 			w.noteLost(map[string]string{object: sum})
 			return nil
+		}
+		if errors.Is(err, errDamaged) { // a missing one may have expired, which the audit can tell
+			w.rereads.changed[object] = true
+			w.warnOfEarlierStates(true)
 		}
 	}
 	return nil

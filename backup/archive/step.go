@@ -249,7 +249,9 @@ func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64,
 // confirmEmpty asks for the first step, because a proxy or a lagging index can answer a listing with nothing.
 func (a *Archive) confirmEmpty(ctx context.Context) error {
 	_, err := a.store.Get(ctx, stepName(1))
-	if errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, objstore.ErrUnlisted) { // that would take the listing's word twice
+		return a.probeReading(ctx)
+	} else if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
 	return cmp.Or(err, fmt.Errorf("%w: it lists no objects, but returns one", objstore.ErrUnavailable))

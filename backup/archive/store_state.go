@@ -6,11 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"ayder/aof"
-	"ayder/backup/objstore"
 )
 
 // storeState is what a Writer needs to notice that its store has changed, and what it has found out about the store.
@@ -173,11 +171,16 @@ func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []m
 	ours := last == nil && w.newest.Seq >= head
 	if last != nil {
 		point, files := cmp.Or(last.Point, s.Point), s.Files
+		if s.Point != nil && s.Point.Log != point.Log {
+			files = nil // they are those of the log before a restore
+		}
 		s.step, s.sum = *last, sum
 		s.Point, s.Files = point, files
-		pieces := byKey(c)
-		ours = last.Writer == w.id ||
-			slices.ContainsFunc(last.Files, func(f file) bool { return pieces[keyOf(&f.Piece)] != nil })
+		if ours = last.Writer == w.id; !ours && sum != w.o.Origin {
+			if ours, err = w.logHasFramesOf(last, c); err != nil {
+				return err
+			}
+		}
 	}
 	if ours && (s.Point == nil || s.Point.Log != c.Log) {
 		s.Point, s.Files = &point{Log: c.Log}, nil
@@ -187,6 +190,24 @@ func (w *Writer) identifyBrokenArchive(ctx context.Context, s *state, points []m
 	}
 	s.Seq = head
 	return nil
+}
+
+// logHasFramesOf reports whether a step adds frames of this log. The segment's id does not tell, since a restored log
+// may share it with the one before. Only if the log cannot be read there does the id decide.
+func (w *Writer) logHasFramesOf(s *step, c *aof.Contents) (bool, error) {
+	if s.Point != nil || len(s.Files) != 1 || len(s.Files[0].Chunks) == 0 {
+		return false, nil
+	}
+	f := &s.Files[0]
+	p, last := byKey(c)[keyOf(&f.Piece)], f.Chunks[len(f.Chunks)-1]
+	if p == nil || p.Size < f.Size {
+		return p != nil && w.knownDamaged(p), nil
+	}
+	has, err := w.logHas(p, f.Size-last.Size, last)
+	if unreadable(err) {
+		return true, nil
+	}
+	return has || w.knownDamaged(p), err
 }
 
 // mayContinue is false for a log that is neither this one nor can be the one that this was restored from.
@@ -228,43 +249,4 @@ func (a *Archive) lastReadable(ctx context.Context, after, head uint64) (_ *step
 		}
 	}
 	return nil, "", nil
-}
-
-func (w *Writer) probeName() string { return blobs + "/" + number(0) + "-" + w.id }
-
-// probePermissions tries the kinds of request that a load does not, so that even an idle server names a missing right.
-// If it is cut short, expiry removes its object.
-func (w *Writer) probePermissions(ctx context.Context) error {
-	if w.storeState.probed {
-		return nil
-	}
-	if err := w.putIdempotent(ctx, w.probeName(), []byte(w.id)); err != nil {
-		return err
-	}
-	if b, err := w.a.store.Get(ctx, w.probeName()); err != nil || string(b) != w.id {
-		return cmp.Or(err, errors.New("the store does not return what was written to it"))
-	}
-	w.storeState.probed = true
-	w.probeConditions(ctx)
-	return nil
-}
-
-// probeConditions writes the test object again. No backup depends on the answer. A store that allows one write of a
-// name in a second is asked again in the next rounds.
-func (w *Writer) probeConditions(ctx context.Context) {
-	err := w.a.store.Put(ctx, w.probeName(), []byte(w.id), true)
-	if errors.Is(err, objstore.ErrUnavailable) && w.storeState.probeTries < probeTriesMax {
-		w.storeState.probeTries++
-		return
-	}
-	w.storeState.probeTries, w.storeState.unconditional = 0, err == nil || errors.Is(err, objstore.ErrUnavailable)
-	if err == nil {
-		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same destination "+
-			"would overwrite this backup", "to", w.a.name)
-	} else if !errors.Is(err, objstore.ErrExists) {
-		w.o.Logger.Warn("cannot tell whether the store has conditional writes", "to", w.a.name, "error", err)
-	}
-	if err := w.a.store.Delete(ctx, w.probeName()); err != nil {
-		w.o.Logger.Warn("cannot delete from the backup, so nothing will expire", "to", w.a.name, "error", err)
-	}
 }

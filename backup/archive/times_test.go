@@ -174,7 +174,7 @@ func TestAPointWithoutItsMarkerAfterALoss(t *testing.T) {
 		mustBeRestorable()
 
 		// Its successor adds a claim, and dies too. The third one goes on with the backup.
-		_, err := a.TakeOver(t.Context(), t.TempDir(), false, 0, slog.New(slog.DiscardHandler), noProgress)
+		_, err := a.TakeOver(t.Context(), successor(t.TempDir()))
 		_, again := a.Source(t.Context(), backup.Target{})
 		testkit.Must(t, errors.Join(err, again))
 		mustBeRestorable()

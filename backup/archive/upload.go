@@ -110,16 +110,16 @@ func logDamaged(p *aof.Piece) error { return fmt.Errorf("%s is damaged: %w", p.N
 // transfer puts the blobs of a piece, a few at the same time.
 type transfer struct {
 	w    *Writer
-	key  string
+	key  string          // of the piece whose chunks are being added
 	ctx  context.Context // ends when one has failed
 	puts *errgroup.Group
 
 	mu      sync.Mutex
-	arrived []chunk
+	arrived map[chunk]string // and the keys of their pieces
 }
 
 func (w *Writer) newTransfer(ctx context.Context, p *aof.Piece) *transfer {
-	t := &transfer{w: w, key: keyOf(p)}
+	t := &transfer{w: w, key: keyOf(p), arrived: map[chunk]string{}}
 	t.puts, t.ctx = errgroup.WithContext(ctx)
 	t.puts.SetLimit(transfersMax)
 	return t
@@ -136,13 +136,17 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 	if inline {
 		return c
 	}
-	object := w.a.seal(c.object(), b)
+	key := t.key
+	object, err := w.a.seal(c.object(), b)
 	t.puts.Go(func() error {
+		if err != nil {
+			return err
+		}
 		err := w.putIdempotent(t.ctx, c.object(), object)
 		if err == nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			t.arrived = append(t.arrived, c)
+			t.arrived[c] = key
 		}
 		return err
 	})
@@ -152,8 +156,8 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 // wait ends the transfer. What has arrived is not sent again, even if the rest has failed.
 func (t *transfer) wait() error {
 	err := t.puts.Wait()
-	for _, c := range t.arrived {
-		t.w.uploads.reusableBlobs[c.Sum], t.w.uploads.unused[c] = c.Seq, t.key
+	for c, key := range t.arrived {
+		t.w.uploads.reusableBlobs[c.Sum], t.w.uploads.unused[c] = c.Seq, key
 	}
 	return err
 }

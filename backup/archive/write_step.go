@@ -18,11 +18,15 @@ type stepObject struct {
 }
 
 // nextStep makes s the step that follows a state.
-func (a *Archive) nextStep(after *state, s step, inline []byte) *stepObject {
+func (a *Archive) nextStep(after *state, s step, inline []byte) (*stepObject, error) {
 	s.Seq, s.Prev = after.Seq+1, after.sum
 	head, _ := json.Marshal(s) // numbers and strings only
 	name, plain := stepName(s.Seq), slices.Concat(head, []byte("\n"), inline)
-	return &stepObject{name, plain, a.seal(name, plain)}
+	sealed, err := a.seal(name, plain)
+	if err != nil {
+		return nil, err
+	}
+	return &stepObject{name, plain, sealed}, nil
 }
 
 // putStep writes a step, or returns errChanged if another has its number. A request that has failed may have arrived,
@@ -48,9 +52,11 @@ func (a *Archive) findStep(ctx context.Context, s *stepObject) error {
 	return err
 }
 
-func (w *Writer) writeStep(ctx context.Context, s step, inline []byte) error {
+func (w *Writer) writeStep(ctx context.Context, s step, inline []byte) (err error) {
 	s.Writer = w.id
-	w.pendingStep = w.a.nextStep(&w.newest, s, inline)
+	if w.pendingStep, err = w.a.nextStep(&w.newest, s, inline); err != nil {
+		return err
+	}
 	clear(w.uploads.unused)
 	if i := slices.IndexFunc(s.Files, func(f file) bool { return f.Damaged }); i >= 0 {
 		w.report(damagedInBoth(s.Files[i].Name)) // first, so that it is never healthy with this step

@@ -45,7 +45,7 @@ type Log interface {
 type Options struct {
 	Every   time.Duration // between two calls of Round
 	Keep    time.Duration // how far back a restore must be able to go
-	Reread  time.Duration // within which all that the newest state needs is read again; 0: never
+	Reread  time.Duration // within which all that the archive keeps is read again; 0: never
 	Origin  string        // the checksum of the step that this log was restored from, or empty
 	Replica bool          // the log is a cluster node's, whose files may be replaced by the leader's
 	Now     func() time.Time
@@ -82,6 +82,8 @@ type Writer struct {
 	o   Options
 	id  string // random, and part of every step, so that it knows its own
 
+	pagesOfOne objstore.Store // the archive's, for probePaging
+
 	phase       phase
 	newest      state // the log as the archive has it after its last step
 	points      []marker
@@ -104,6 +106,8 @@ type Writer struct {
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
 	w := &Writer{log: log, o: o, id: rand.Text(), lost: map[string]bool{}}
 	w.a = a.On(badBlockStore{countingStore{a.store, &w.Stats}})
+	w.rereads.changed = map[string]bool{}
+	w.pagesOfOne = countingStore{objstore.WithPagesOfOne(a.store), &w.Stats}
 	w.Stats.FreshMs.Store(o.Now().UnixMilli())
 	return w
 }
@@ -221,7 +225,7 @@ func (w *Writer) uploadFramesAndPoint(ctx context.Context, optionalPoint, compar
 			return err
 		}
 	}
-	if err := w.probePermissions(ctx); err != nil {
+	if err := w.probeStore(ctx); err != nil {
 		return err
 	}
 	c, err := w.uploadNewFrames(ctx)
