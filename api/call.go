@@ -58,6 +58,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
 		Accept: bytes.Clone(x.req.Accept), IfNoneMatch: bytes.Clone(x.req.IfNoneMatch),
 		AcceptEncoding: bytes.Clone(x.req.Lookup("accept-encoding")),
+		OverLimit:      x.conn.overLimit,
 		TrailingSlash:  bytes.HasSuffix(x.req.Path, []byte("/")),
 		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
 	}

@@ -39,6 +39,7 @@ type conn struct {
 	paused       bool // net shows no input
 	served       bool // a request has been executed
 	continued    bool // the interim answer to Expect has been sent for the request coming in
+	overLimit    bool // its last request is a probe beyond the limit of connections
 
 	needed    int                // size of the request coming in, once its head has told it
 	upload    *budget.Claim      // its memory, if it is large
@@ -126,7 +127,7 @@ func (c *conn) next(buf []byte) int {
 		if !isProbe(req) {
 			return c.refuseOverLimit(req, len(buf))
 		}
-		req.KeepAlive = false
+		req.KeepAlive, c.overLimit = false, true
 	}
 	if req.Chunked {
 		return c.beginChunked(req, buf[:n], len(buf))

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -12,7 +13,7 @@ import (
 // probe, or a refusal.
 const ConnsReserve = 128
 
-var errConnLimit = problem.Overloaded.With("The server has reached its limit of connections; try again")
+var errConnLimit = problem.Overloaded.With(proxy.ConnLimitMessage)
 
 // isProbe reports whether req only asks how this node is, as health checks, scrapes and the doctor do. None of these
 // calls waits for long or streams, and without a body they take no memory for uploads.

@@ -2802,7 +2802,7 @@ paths:
         - {name: ignore_full_disk, in: query, description: 'answer 200 even if the disk is full, so that a load balancer still sends consumers and deletions', schema: {type: boolean, default: false}}
       responses:
         '200': {description: Ready, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
-        '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed, disk full; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
+        '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed, disk full; in a cluster: no leader, no majority, catching up, at the limit of connections)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
   /leader:
     get:
       operationId: checkLeader
@@ -2811,7 +2811,7 @@ paths:
       security: []
       responses:
         '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: true}}}}}}
-        '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: false}}}}}}
+        '503': {description: 'It is not the leader, cannot be certain of it, or is a cluster node at its limit of connections', content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: false}, reason: {type: string}}}}}}
   /broker/routes:
     get:
       operationId: listRoutes

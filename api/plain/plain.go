@@ -86,6 +86,7 @@ type Request struct {
 	Secure        bool // it came over TLS
 
 	TrailingSlash bool // the path ends with one, which changes what relative addresses in a page mean
+	OverLimit     bool // it is a probe on a connection beyond the limit
 
 	// Progress reports that the response is taking a while. A client that accepts JSON lines is sent the line, and
 	// later the response as the last line. Any goroutine may call it.

@@ -9,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
 	"ayder/internal/timing"
@@ -29,23 +30,36 @@ func Ready(r *Request) (any, error) {
 	if r.flag("ignore_full_disk") {
 		notReady = r.Server.Broker.NotServingReason
 	}
-	if reason := notReady(); reason != "" {
+	if reason := cmp.Or(notReady(), r.whyElsewhere()); reason != "" {
 		return Response{Status: 503, Header: "Retry-After: 1\r\n", value: answer{Reason: reason}}, nil
 	}
 	return answer{Ready: true}, nil
+}
+
+// whyElsewhere says why new clients should go to another node, or "". Load balancers and the libraries choose a node by
+// Ready and Leader, and would keep coming back to one that refuses their connections.
+func (r *Request) whyElsewhere() string {
+	if r.OverLimit && len(r.Server.Broker.Status().Members) > 1 {
+		return health.AtConnLimit
+	}
+	return ""
 }
 
 // Leader responds 200 only on the leader, for load balancers. Unlike Ready it does so even with a full disk, because
 // the deletions that free space have to reach the leader. It is as certain as a read with consistency=leader.
 func Leader(r *Request) (any, error) {
 	type answer struct {
-		Leader bool `json:"leader"`
+		Leader bool   `json:"leader"`
+		Reason string `json:"reason,omitempty"`
 	}
 	r.Access = broker.Coordinated
 	if r.Server.Broker.Status().Role != raftlog.RoleLeader || r.Confirm() != nil {
 		return Response{Status: 503, value: answer{}}, nil
 	}
 	response := Response{Status: 200, value: answer{Leader: true}}
+	if reason := r.whyElsewhere(); reason != "" {
+		response = Response{Status: 503, value: answer{Reason: reason}}
+	}
 	if router := r.Server.Router; router != nil {
 		response.Header = router.Report()
 	}

@@ -138,6 +138,14 @@ func (a *Answer) Refuses(p *problem.Error) bool {
 	return a.Status >= 400 && bytes.Contains(a.Body, []byte(`"error":"`+p.Code+`"`))
 }
 
+// ConnLimitMessage tells the refusal of a connection from other overloads. Nodes of later releases go by it.
+const ConnLimitMessage = "The server has reached its limit of connections; try again"
+
+// RefusesConn reports that the node did nothing because it had no room for the connection. Another may have.
+func (a *Answer) RefusesConn() bool {
+	return a.Refuses(problem.Overloaded) && bytes.Contains(a.Body, []byte(ConnLimitMessage))
+}
+
 // respell undoes what net/http does to the names that scripts look for.
 var respell = map[string]string{"Etag": "ETag", "Www-Authenticate": "WWW-Authenticate"}
 

@@ -142,6 +142,7 @@ func (c *Cluster) round(
 	ctx context.Context, r *proxy.Request, once bool, stream func(*proxy.Answer),
 ) (*proxy.Answer, error) {
 	var why error
+	var noRoom *proxy.Answer
 	first := int(c.current.Load())
 	for i := range c.nodes {
 		at := (first + i) % len(c.nodes)
@@ -150,6 +151,8 @@ func (c *Cluster) round(
 		switch {
 		case err == nil && (a.Status == wire.ErrRedirect.Status || a.Refuses(problem.NodeRemoved)):
 			why = errNoLeader
+		case err == nil && a.RefusesConn():
+			noRoom = a
 		case err == nil:
 			c.current.CompareAndSwap(int32(first), int32(at))
 			c.mu.Lock()
@@ -166,6 +169,9 @@ func (c *Cluster) round(
 		default:
 			why = cmp.Or(why, err)
 		}
+	}
+	if noRoom != nil { // the cluster is not down, and the connections that are open still serve
+		return noRoom, nil
 	}
 	return nil, unserved{why}
 }

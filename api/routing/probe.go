@@ -109,11 +109,13 @@ func (c *Cluster) probe(i int, hash string) Status {
 	defer response.Body.Close()
 	c.proxy.Reached(n.Target)
 	_, _ = io.CopyN(io.Discard, response.Body, probeBytes)
-	if response.StatusCode != http.StatusOK {
+	report := response.Header.Get("Ayder-Routes")
+	if response.StatusCode == http.StatusOK {
+		c.current.Store(int32(i))
+	} else if report == "" { // a leader at its limit of connections still reports, but wants no more requests
 		return Status{State: stateNoLeader, Reason: errNoLeader.Error()}
 	}
-	c.current.Store(int32(i))
-	s := c.judge(response.Header.Get("Ayder-Routes"), hash)
+	s := c.judge(report, hash)
 	s.Leader = n.URL()
 	return s
 }

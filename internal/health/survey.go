@@ -238,6 +238,9 @@ func (v *Survey) ask(ctx context.Context, n *Node) {
 	}
 }
 
+// AtConnLimit is the reason of GET /ready on a cluster node that lacks only room for more connections.
+const AtConnLimit = "this node has reached its limit of connections"
+
 func (v *Survey) askStatus(ctx context.Context, n *Node) error {
 	began := time.Now()
 	body, err := v.Get(ctx, n.At, "/metrics_ha", nil)
@@ -253,6 +256,9 @@ func (v *Survey) askStatus(ctx context.Context, n *Node) error {
 	_, err = v.Get(ctx, n.At, "/ready", nil)
 	if n.NotReady = refusal(err).Reason; err != nil && n.NotReady == "" {
 		return err
+	}
+	if n.NotReady == AtConnLimit { // the node's own problems have that
+		n.NotReady = ""
 	}
 	n.Status = status
 	return nil

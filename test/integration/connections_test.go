@@ -122,6 +122,42 @@ func TestConnectionLimit(t *testing.T) {
 	})
 }
 
+// Balancers and the libraries go where /ready and /leader send them, so a node without room must not attract them.
+func TestANodeAtItsLimitSendsClientsElsewhere(t *testing.T) {
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{"--conns=20"}})
+	leader := c.Leader()
+	overLimit := func(path string) (r testkit.Response) {
+		for {
+			conn, err := testkit.Dial(leader.Addr())
+			testkit.Must(t, err)
+			t.Cleanup(conn.Close)
+			r, err = conn.Get(path)
+			testkit.Must(t, err)
+			if _, err := conn.Get("/health"); err != nil { // otherwise it has taken one of the places
+				return r
+			}
+		}
+	}
+	for _, path := range []string{"/leader", "/ready", "/ready?ignore_full_disk=1"} {
+		if r := overLimit(path); r.Status != 503 {
+			t.Errorf("%s: %s", path, &r)
+		}
+	}
+	testkit.Eventually(t, "/leader has the word that haproxy.cfg looks for", func() bool {
+		return strings.Contains(string(overLimit("/leader").Body), "limit")
+	})
+	if r := overLimit("/health"); r.Status != 200 {
+		t.Errorf("/health: %s", &r)
+	}
+	testkit.Eventually(t, "another node reports the limit, and only that", func() bool {
+		overLimit("/health")
+		r, err := c.Ask(c.Others(leader)[0], "GET", "/admin/problems", nil)
+		return err == nil && strings.Contains(string(r.Body), `"connection_limit"`) &&
+			!strings.Contains(string(r.Body), `"not_ready"`)
+	})
+}
+
 // Load balancers must keep sending consumers and deletions to a server whose disk is full.
 func TestReadyButForAFullDisk(t *testing.T) {
 	t.Parallel()
