@@ -292,6 +292,7 @@ var singleCalls = []documentCall{
 	{200, "DELETE", "/broker/groups/g", "", ""},
 	{200, "GET", "/health", "", ""},
 	{200, "GET", "/ready", "", ""},
+	{200, "GET", "/ready?ignore_full_disk=1", "", ""},
 	{200, "GET", "/leader", "", ""},
 	{200, "GET", "/metrics", "", ""},
 	{200, "GET", "/metrics?totals=1", "", ""},
