@@ -2,6 +2,7 @@ package aof
 
 import (
 	"ayder/aof/internal/pacing"
+	"ayder/aof/internal/plan"
 	"ayder/internal/slow"
 )
 
@@ -20,25 +21,41 @@ func (l *Log) newBudget() *pacing.Budget {
 func (l *Log) urgent(task slow.Task) bool {
 	switch task {
 	case slow.NewSegment, slow.Index: // the allocator waits for the indexer's lock
-		return !l.space.hasCapacity() || l.shortOfSpace()
+		return !l.space.hasCapacity() || l.ShortOfSpace()
 	case slow.Delete:
 		return l.reclaimer.erasing.Load() > 0 // which waits for all that was removed before
 	case slow.Compression:
-		return l.reclaimer.erasing.Load() > 0 || l.shortOfSpace() // it holds the lock that erasing needs
+		return l.reclaimer.erasing.Load() > 0 || l.ShortOfSpace() // it holds the lock that erasing needs
 	case slow.Checkpoint, slow.Rewrite, slow.Compaction:
-		return l.shortOfSpace()
+		return l.ShortOfSpace()
 	}
 	return false
 }
 
-// shortOfSpace reports whether the next few segments and checkpoints may not fit.
-func (l *Log) shortOfSpace() bool {
+// ShortOfSpace reports whether the next few segments and checkpoints may not fit.
+func (l *Log) ShortOfSpace() bool {
 	needed := shortSegments * l.o.SegmentBytes
 	if l.o.CheckpointBytes != nil {
 		needed += 2 * l.o.CheckpointBytes()
 	}
+	return l.lacks(needed) || l.Full() || l.space.lacking.Load() > 0
+}
+
+// lacks reports whether the disk is known to have less free space than that.
+func (l *Log) lacks(bytes int64) bool {
 	free, size := l.o.FS.Space(l.dir)
-	return (size > 0 && free < uint64(needed)) || l.Full() || l.space.lacking.Load() > 0
+	return size > 0 && free < uint64(bytes)
+}
+
+// spaceLeft is what the planner is told.
+func (l *Log) spaceLeft() plan.Space {
+	switch {
+	case l.Full():
+		return plan.Full
+	case l.lacks(scarceSegments * l.o.SegmentBytes):
+		return plan.Short
+	}
+	return plan.Ample
 }
 
 // freeAtOnce is for a write that has found no space. That can come without warning, because the file system does not
@@ -49,7 +66,7 @@ func (l *Log) freeAtOnce() (end func()) {
 	return func() { l.space.lacking.Add(-1) }
 }
 
-func (l *Log) freesAtOnce() bool { return l.o.manual || l.shortOfSpace() }
+func (l *Log) freesAtOnce() bool { return l.o.manual || l.ShortOfSpace() }
 
 // Background returns the log's file system for the owner's own background work. All that is read, written or removed
 // through it stays within the log's budget. It belongs to one goroutine.

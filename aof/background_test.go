@@ -80,9 +80,9 @@ func TestRemovingStopsAtWhatHasBecomeNeeded(t *testing.T) {
 
 // On a slow machine every rest is over before the next piece, so none is cut short. This test therefore looks at what
 // the budget is told, and those of package pacing show in simulated time that an urgent task does not rest.
-func TestCompressionHurriesWhileAnErasureWaitsForIt(t *testing.T) {
+func TestCompressionHurriesAndGivesWayToAnErasure(t *testing.T) {
 	r := newRig(t, small, (*aof.Options).Compressing)
-	r.fill(3, 3000)
+	r.fill(4, 3000)
 	r.cover()
 	var eraser sync.WaitGroup
 	var syncs, urgentSyncs int
@@ -90,23 +90,25 @@ func TestCompressionHurriesWhileAnErasureWaitsForIt(t *testing.T) {
 		mustEqual(t, r.log.Urgent(slow.Compression), false)
 		eraser.Go(func() { _, _, _ = r.log.SealForErasure(aof.Erasure{}, 0) })
 		testkit.Eventually(t, "the erasure", r.log.Erasing)
-		r.fs.Pace(func(int) {
-			syncs++
-			if r.log.Urgent(slow.Compression) {
-				urgentSyncs++
-			}
-		})
 	})
-	_, err := r.log.Compress(func(s record.Stream, offsets aof.Range, timeMs uint64) uint64 {
+	r.fs.Pace(func(int) {
 		erase()
-		return allLasting(s, offsets, timeMs)
+		syncs++
+		if r.log.Urgent(slow.Compression) {
+			urgentSyncs++
+		}
 	})
+	o := compressing
+	o.CompressFor = time.Hour
+	done, err := r.log.Reclaim(floors{}.live(), o)
 	eraser.Wait()
 	r.fs.Pace(nil)
 	if u := r.log.Housekeeping()[slow.Compression]; err != nil || u.Bytes == 0 || syncs == 0 || urgentSyncs < syncs {
 		t.Errorf("it was urgent at %d of %d syncs: %+v, %v", urgentSyncs, syncs, u, err)
 	}
-	mustEqual(t, r.log.Urgent(slow.Compression), false)
+	mustEqual(t, []any{done.Compressed, r.log.Urgent(slow.Compression)}, []any{1, false})
+	done, err = r.log.Reclaim(floors{}.live(), o)
+	mustEqual(t, []any{done.Compressed, err}, []any{2, nil})
 }
 
 // A paced checkpoint may last for several segments, and each keeps its memory until it has a sidecar.

@@ -3,12 +3,12 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
-	"slices"
+	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
-	"ayder/internal/record"
 	"ayder/internal/slow"
 )
 
@@ -21,41 +21,40 @@ func MarkForCompression(fsys FS, dir string) error {
 	return errors.Join(WriteSynced(fsys, filepath.Join(dir, CompressMarker), nil), fsys.SyncDir(dir))
 }
 
-// RetainedFunc returns how many of a stream's offsets will stay long enough to be worth compressing. timeMs is that of
-// the last frame in their segment.
-type RetainedFunc func(s record.Stream, offsets Range, timeMs uint64) uint64
+// compressSome compresses some of the segments that the plan names, and begins no further one after a time. It gives
+// way to an erasure, which waits for the lock.
+func (r *reclaimer) compressSome(planned []int, segs []*segment, d time.Duration, done *Reclaimed) error {
+	l, began := r.l, time.Now()
+	done.Postponed = done.Postponed || len(planned) > 0
+	for n, i := range planned {
+		s := segs[i]
+		if d == 0 || (n > 0 && time.Since(began) >= d) || r.erasing.Load() > 0 {
+			break
+		}
+		s.plainUntil = l.o.ColdBefore() + compressRetryMs
+		switch err := r.compress(s); {
+		case disk.Failed(err) || r.stopErr() != nil:
+			return errors.Join(err, r.stopErr())
+		case err == nil && s.removed.Load():
+			done.Compressed++
+		case err != nil && !errors.Is(err, format.ErrGone) && !errors.Is(err, ErrDamaged):
+			done.NotCompressed = fmt.Errorf("aof: compress %s: %w", s.Path(), err)
+			return nil
+		}
+	}
+	return nil
+}
 
-// Compress takes the oldest segment that is due by Options.ColdBefore, and replaces its file with a cold one. It
-// returns false if none was due, and during an erasure. A segment that fails, or most of which will not last, is left
-// for an hour. Like Reclaim, it rests beside commits, touches only what both checkpoints cover, and is ended by
-// EndReclaim.
-func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
-	r := &l.reclaimer
-	if r.erasing.Load() > 0 { // or else each segment that is erased would wait for one to be compressed
-		return false, nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, err := r.nextToCompress()
-	if s == nil {
-		return false, err
-	}
-	s.plainUntil = l.o.ColdBefore() + compressRetryMs
-	if !r.mostlyRetained(s, lasting) || !s.replacing.CompareAndSwap(false, true) {
-		return true, nil
+func (r *reclaimer) compress(s *segment) error {
+	l := r.l
+	if !s.replacing.CompareAndSwap(false, true) {
+		return nil
 	}
 	defer s.replacing.Store(false)
 	defer l.o.Slow.Begin(slow.Compression).End()
 	defer l.allocator.kick() // it may be waiting for the space
-	err = l.reserve.withSurplus(func() error { return newRewriter(l, slow.Compression, s).compress() })
-	if disk.Failed(err) {
-		l.fail("compress a segment", err)
-		err = l.Err()
-	}
-	if err == nil || errors.Is(err, format.ErrGone) || errors.Is(err, ErrDamaged) {
-		return true, nil
-	}
-	return false, fmt.Errorf("aof: compress %s: %w", s.Path(), err)
+	write := func() error { return newRewriter(l, slow.Compression, s).compress() }
+	return l.reserve.beforeSpares(write, l.reserve.releaseSurplus)
 }
 
 // worthCompressing reports whether a plain segment is large enough, and ends before a time.
@@ -63,44 +62,29 @@ func (l *Log) worthCompressing(s *format.Segment, beforeMs uint64) bool {
 	return !s.Cold() && s.End >= l.o.coldBytesMin && s.MaxTime < beforeMs
 }
 
-func (r *reclaimer) nextToCompress() (*segment, error) {
-	l, beforeMs := r.l, r.l.o.ColdBefore()
-	if err := r.stopErr(); err != nil {
-		return nil, err
-	}
-	newest := l.checkpoints.newest.Load()
-	segs, n := r.sealedSegments(newest, 0)
-	i := slices.IndexFunc(segs[:n], func(s *segment) bool {
-		return l.worthCompressing(s.Segment, beforeMs) && s.plainUntil <= beforeMs && s.damage.Load() == nil
-	})
-	if i < 0 || segs[i].uncoveredAt == newest { // an idle log must not look at the disk
-		return nil, nil
-	}
-	if err := l.dirChecker.check(); err != nil {
-		return nil, err
-	}
-	if limit, err := l.checkpoints.covered(format.CheckpointsKept); err != nil || segs[i].Last >= limit {
-		segs[i].uncoveredAt = newest
-		return nil, err
-	}
-	return segs[i], nil
+// compressible reports whether a sealed segment is to be compressed once it is old enough.
+func (l *Log) compressible(s *segment, beforeMs uint64) bool {
+	return l.worthCompressing(s.Segment, math.MaxUint64) && s.plainUntil <= beforeMs && s.damage.Load() == nil
 }
 
-// mostlyRetained reports whether at least half of the segment's messages will, by their size.
-func (r *reclaimer) mostlyRetained(s *segment, lasting RetainedFunc) bool {
-	runs, _ := r.l.table(s) // without it nothing lasts, and the segment is tried again later
-	var all, lasts float64
-	for _, run := range runs {
-		n := min(lasting(run.Stream, Range{run.First, run.Next}, s.MaxTime), run.Messages)
-		all, lasts = all+float64(run.Bytes), lasts+float64(run.Bytes)*float64(n)/float64(run.Messages)
+// DueForCompression counts the plain segments that are old enough. It does not look at the disk, so an idle owner can
+// ask whether another Reclaim is of use. It waits for one that is at work.
+func (l *Log) DueForCompression() (n int) {
+	l.reclaimer.mu.Lock()
+	defer l.reclaimer.mu.Unlock()
+	beforeMs := l.o.ColdBefore()
+	for _, s := range l.reclaimer.sealedSegments() {
+		if l.compressible(s, beforeMs) && s.MaxTime < beforeMs {
+			n++
+		}
 	}
-	return lasts > 0 && 2*lasts >= all
+	return n
 }
 
 // compress replaces the rewriter's one segment with the same in a cold file.
 func (w *rewriter) compress() error {
 	l, s := w.l, w.in[0]
-	in, err := l.openFor(w.job, s)
+	in, err := l.openForPass(w.job, s)
 	if err != nil {
 		return l.reportDamage(s, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -17,15 +18,18 @@ import (
 	"ayder/test/testkit"
 )
 
-func allLasting(_ record.Stream, r aof.Range, _ uint64) uint64 { return r.Next - r.First }
+// compressing are the options of a pass that compresses one segment with all its frames.
+var compressing = aof.ReclaimOptions{CompressAfter: time.Hour, CompressFor: time.Nanosecond}
 
 // compress compresses all that is due.
 func (r *rig) compress() {
 	r.t.Helper()
-	for more := true; more; {
-		var err error
-		more, err = r.log.Compress(allLasting)
-		testkit.Must(r.t, err)
+	for r.log.DueForCompression() > 0 {
+		done, err := r.log.Reclaim(floors{}.live(), compressing)
+		testkit.Must(r.t, errors.Join(err, done.NotCompressed))
+		if done.Compressed+done.Rewritten == 0 {
+			return
+		}
 	}
 }
 
@@ -213,16 +217,29 @@ func TestWhatIsYoungOrWillNotLastStaysPlain(t *testing.T) {
 	r.o.ColdBefore = func() uint64 { return before }
 	r.reopen()
 	r.compress()
-	before = 1000
-	_, err := r.log.Compress(func(_ record.Stream, r aof.Range, _ uint64) uint64 { return (r.Next - r.First) / 3 })
-	testkit.Must(t, err)
-	r.compress()
 	mustEqual(t, r.coldBytes(), 0)
-	before += 60 * 60 * 1000
-	r.compress()
-	if r.coldBytes() == 0 {
-		t.Error("it was never looked at again")
+	o := compressing
+	o.Floors, o.ExpiringBytes = floors{}.live().(aof.Floors), math.MaxInt64
+	o.Expiry = func(run aof.Run) (time.Duration, bool) { return time.Minute, run.Stream == one }
+	for _, hours := range []uint64{0, 2, 3} { // for which it has been due
+		before = 1000 + hours*uint64(time.Hour.Milliseconds())
+		done, err := r.log.Reclaim(o.Floors, o)
+		testkit.Must(t, err)
+		mustEqual(t, done.Compressed == 1, hours == 3)
 	}
+}
+
+func TestRewritingAndCompressingAreOnePass(t *testing.T) {
+	t.Parallel()
+	r := eventLog(t, 3)
+	before, dead := r.fs.Traffic(), floors{two: r.next[two] - 1}
+	done, err := r.log.Reclaim(dead.live(), compressing)
+	testkit.Must(t, err)
+	mustEqual(t, []int{done.Rewritten, done.Compressed, r.log.DueForCompression()}, []int{3, 0, 0})
+	if written := r.fs.Traffic().Sub(before).WrittenBytes; written > 2*r.coldBytes() {
+		t.Errorf("%d bytes were written for %d", written, r.coldBytes())
+	}
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: {dead[two]}})
 }
 
 func TestErasingAndReclaimingColdSegments(t *testing.T) {
@@ -245,23 +262,6 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 		t.Errorf("%+v, %d of %d bytes are left", done, r.coldBytes(), before)
 	}
 	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: {dead[two]}})
-}
-
-func TestCompressionGivesWay(t *testing.T) {
-	t.Parallel()
-	r := eventLog(t, 1)
-	r.events(one)
-	var during []any
-	_, _, err := r.log.Erase(aof.Erasure{Live: floors{}.live(), Only: func(record.Stream, aof.Usage) bool {
-		more, err := r.log.Compress(allLasting) // it must not queue up for the lock
-		during = append(during, more, err)
-		return true
-	}}, 1)
-	mustEqual(t, fmt.Sprint(during, err), "[false <nil>] <nil>")
-	r.compress()
-	if r.coldBytes() == 0 {
-		t.Error("compression has not resumed")
-	}
 }
 
 // garbling is a disk that stores one byte of each new segment wrongly.
@@ -297,8 +297,9 @@ func TestTheOriginalStaysUnlessTheColdFileReadsBack(t *testing.T) {
 		r.o.FS = garbling{r.fs, at}
 		r.reopen()
 		paths := r.fs.Paths()
-		if _, err := r.log.Compress(allLasting); !strings.Contains(fmt.Sprint(err), "does not read back") {
-			t.Fatal(at, err)
+		done, err := r.log.Reclaim(floors{}.live(), compressing)
+		if err != nil || !strings.Contains(fmt.Sprint(done.NotCompressed), "does not read back") {
+			t.Fatal(at, done, err)
 		}
 		mustEqual(t, fmt.Sprint(r.coldBytes(), r.log.Damaged(), r.fs.Paths()), fmt.Sprint(0, []int{}, paths))
 	}

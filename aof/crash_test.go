@@ -38,7 +38,7 @@ const (
 
 // crashRun is one run.
 type crashRun struct {
-	compressed int // segments that Compress has taken
+	combined int // passes that have rewritten and compressed at once
 
 	diskFaults
 	fs       *aoftest.MemFS

@@ -177,12 +177,12 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 		return s, err
 	}
 	w := countLive(runs, e.Live)
-	switch c := (candidate{s: s, live: w.keptBytes()}); {
-	case s.partlyIndexed || c.unrewritable():
-	case c.live == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
-		_, err = r.dropDead([]candidate{c}, func(candidate) bool { return false }, done)
+	switch kept := w.keptBytes(); {
+	case s.partlyIndexed || (kept > 0 && s.unreadable()):
+	case kept == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
+		err = r.dropDead([]*segment{s}, func(*segment) bool { return false }, done)
 	default:
-		_, err = r.rewrite([]candidate{c}, e.Live, done)
+		_, err = r.rewrite([]*segment{s}, s.Cold() && BlockBytes+kept >= l.o.coldBytesMin, e.Live, done)
 	}
 	if err == nil && !s.removed.Load() { // rewrite leaves alone what it cannot read, or what is being refilled
 		err = ErrDamaged

@@ -78,10 +78,9 @@ func (t *Thread) Written(err error) {
 }
 
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.
-func (l *Log) RewriteAll(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
-	segs, _ := l.reclaimer.sealedSegments(0, o.KeepBytes)
-	for _, s := range segs {
-		if _, err := l.reclaimer.rewrite([]candidate{{s: s}}, live, &done); err != nil {
+func (l *Log) RewriteAll(live Liveness, _ ReclaimOptions) (done Reclaimed, err error) {
+	for _, s := range l.reclaimer.sealedSegments() {
+		if _, err := l.reclaimer.rewrite([]*segment{s}, s.Cold(), live, &done); err != nil {
 			return done, err
 		}
 	}

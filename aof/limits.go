@@ -41,6 +41,7 @@ const (
 	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
 	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited
 	shortSegments      = 4                    // space is short when so many no longer fit
+	scarceSegments     = 2                    // and then small gains are worth a rewrite
 	sweepStepBytes     = 256 << 10            // that a sweep reads between two pauses
 	prefaultAheadBytes = 1 << 20              // of the log's end
 	prefaultStepBytes  = 256 << 10            // that get their pages at once
@@ -78,10 +79,7 @@ const (
 	imagesKept             = 1               // images kept mapped for the next spare
 	closeWait              = 5 * time.Second // Close waits that long for writes in flight
 	poolQueueLength        = inFlightMaxLimit
-	deadDivisor            = 4        // a segment is rewritten when 1/n of it is dead
-	smallFilesMax          = 4        // neighbouring small segments: so many become one
-	gainBytesMin           = 64 << 10 // that rewriting must free
-	excerptBytes           = 1 << 20  // of frames, at which an excerpt ends
-	refillWaitAttempts     = 4        // attempts for which a refill waits for frames as they were written
-	quarantineFreeSegments = 2        // segments that must fit beside a copy in the quarantine
+	excerptBytes           = 1 << 20 // of frames, at which an excerpt ends
+	refillWaitAttempts     = 4       // attempts for which a refill waits for frames as they were written
+	quarantineFreeSegments = 2       // segments that must fit beside a copy in the quarantine
 )

@@ -39,7 +39,7 @@ type Options struct {
 	// (log_start.go). Any goroutine. May be nil.
 	KeepFrom func() uint64
 
-	// ColdBefore returns the time before which a segment must end to be compressed, by Compress or as it arrives in a
+	// ColdBefore returns the time before which a segment must end to be compressed, by Reclaim or as it arrives in a
 	// Splice. Any goroutine; must not block. Nil: 0, so none is.
 	ColdBefore func() (timeMs uint64)
 

@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/plan"
 )
 
 // ReclaimOptions configure one call of Reclaim.
@@ -21,13 +23,19 @@ type ReclaimOptions struct {
 	NeededBytes int64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// Floors, if set, lets segments wait for messages that are about to expire, instead of copying those. It says where
-	// each stream is losing its messages in order. Nothing is taken for dead because of it.
+	// Floors, if set, lets segments wait for messages that will expire, instead of copying those. It says where each
+	// stream is losing its messages in order. Nothing is taken for dead because of it.
 	Floors Floors
-	// ExpiringBytes limits the dead data in the segments that wait.
+	// Expiry adds to Floors what the streams' policies foretell. It may be nil.
+	Expiry ExpiryFunc
+	// ExpiringBytes limits the space that segments keep because they wait.
 	ExpiringBytes int64
-	// Now is compared with that of earlier calls, to tell for how long the floors have stood still.
+	// Now is compared with that of earlier calls, to tell whether messages are late to expire.
 	Now time.Time
+	// CompressAfter is the age that Options.ColdBefore stands for. If it is 0, only what was cold is compressed.
+	CompressAfter time.Duration
+	// CompressFor is the time after which no further segment is begun only to compress it. If it is 0, none is.
+	CompressFor time.Duration
 	// SampleBytes limits the segments that are read only to learn how much of them is dead (reclaim_estimate.go). 0: no
 	// limit.
 	SampleBytes int64
@@ -35,6 +43,7 @@ type ReclaimOptions struct {
 	Dry bool
 
 	sampled int64 // of SampleBytes
+	state   plan.State
 }
 
 // Reclaimed is what a pass did.
@@ -46,38 +55,27 @@ type Reclaimed struct {
 	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
 	// Postponed says that a later pass may free more, even if nothing else dies and no checkpoint is made.
 	Postponed bool
+
+	Compressed    int   // segments that were compressed with all their frames
+	NotCompressed error // why one was not. It is left for an hour, and the pass has gone on
 }
 
-// reclaimer chooses the segments to drop or rewrite. It works on the goroutine that calls Reclaim.
+// reclaimer tells package plan about the segments, and carries out its plan, on the goroutine that calls Reclaim.
 type reclaimer struct {
 	l        *Log
 	mu       sync.Mutex   // held by the one Reclaim that is at work
 	stopping atomic.Bool  // tells it that the log is about to be closed
-	erasing  atomic.Int32 // calls that erase, to which Compress gives way
+	erasing  atomic.Int32 // calls that erase, to which compression gives way
 	keepFrom uint64       // what Options.KeepFrom has said; under mu
 	passes   uint64       // so far; under mu
 }
 
-// candidate is a segment and what rewriting it would come to.
-type candidate struct {
-	s                *segment
-	live             int64 // bytes of frames that would stay, about
-	atSpliceBoundary bool  // it must be the first of its group (Log.atSpliceBoundary)
+// unreadable reports that the frames of the segment cannot be copied.
+func (s *segment) unreadable() bool { return s.malformed || s.damage.Load() != nil }
 
-	expiring bool // it is not rewritten yet (awaitsExpiry)
-}
-
-// gain is what rewriting frees, in bytes.
-func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
-
-// unrewritable reports that the segment cannot be rewritten, because live data in it may be unreadable.
-func (c *candidate) unrewritable() bool {
-	return c.live > 0 && (c.s.malformed || c.s.damage.Load() != nil)
-}
-
-// Reclaim frees the disk space of data that live reports as dead, and returns when there is nothing more to gain for
-// now. Beside commits it mostly rests. Any goroutine may call it, one at a time. It returns an error if the
-// log has failed or is closing. A damaged segment is left alone until nothing in it is live.
+// Reclaim frees the disk space of data that live reports as dead, compresses old segments, and returns when there is
+// nothing more to gain for now. Beside commits it mostly rests. Any goroutine may call it, one at a time. It returns an
+// error if the log has failed or is closing. A damaged segment is left alone until nothing in it is live.
 //
 // Raising a floor or deleting a topic takes effect immediately for clients. The space is freed here, a segment at a
 // time:
@@ -85,16 +83,14 @@ func (c *candidate) unrewritable() bool {
 //	oldest segments with no live data            removed (drop.go)
 //	segments with enough dead data               rewritten without it (rewrite.go), neighbours into one file
 //	neighbours that became small                 merged, to keep the number of files in proportion
+//	old segments                                 compressed, in the same pass or by themselves (compress.go)
 //
 // A segment is left alone while a restart may need its frames: those at or after the older of the two checkpoints,
 // since either may be damaged. So space is freed only as checkpoints advance; Reclaimed.Waiting reports how much a
 // newer one would free. A replicated log also leaves its newest segments alone (KeepBytes), because a rewritten frame
 // cannot be sent to a peer as an entry.
 //
-// Rewriting live bytes is expensive, so a file is rewritten only once a quarter of it is dead. In the worst case, with
-// every file just below that threshold, the disk holds 4/3 of the live data. (A threshold of half would need a third of
-// the writes when messages die at random, but twice the live data in space.) Messages mostly die from the front, and
-// then only one segment per topic is partly dead. That one waits for the rest to expire (reclaim_choice.go).
+// Package plan decides which of these happens to a segment, and when.
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
 	if err := l.dirChecker.check(); err != nil {
 		return done, fmt.Errorf("aof: reclaim: %w", err)
@@ -107,29 +103,24 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	began, before := time.Now(), l.DiskBytes()
-	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
-	var cs []candidate
-	if err = r.preserveLogStart(); err == nil {
-		cs, err = r.candidates(live, &o, full, &done)
+	o.state = plan.State{
+		SegmentBytes: l.o.SegmentBytes, Space: l.spaceLeft(), WaitingBytes: o.ExpiringBytes,
+		CompressAfter: o.CompressAfter,
 	}
-	spared := o.oldestSpared(cs)
-	needed := func(c candidate) bool { return c.s.Last >= spared && c.s.Last >= o.Needed() }
-	if i := slices.IndexFunc(cs, needed); i >= 0 {
-		cs, done.Postponed = cs[:i], true
+	var segs []*segment
+	var known []plan.Segment
+	if err = r.preserveLogStart(); err == nil {
+		segs, known, err = r.survey(live, &o, &done)
 	}
 	if err == nil {
-		cs, err = r.dropDead(cs, needed, &done)
-	}
-	if err == nil && full {
-		cs, err = nil, r.rewriteUrgently(cs, live, &done)
-	}
-	groups := rewriteGroups(cs, l.o.SegmentBytes)
-	done.Postponed = done.Postponed || len(groups) > 0 // one may be given up, and new files may be merged
-	for err == nil && len(groups) > 0 && !l.Full() && !needed(groups[0][len(groups[0])-1]) {
-		var rest []candidate
-		rest, err = r.rewrite(groups[0], live, &done)
-		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
+		needed := o.keepNeeded(segs, known, &done)
+		p := plan.Make(known, o.state)
+		done.Waiting, done.Postponed = p.Uncovered, done.Postponed || p.Waits
+		err = r.free(p, segs, known, live, needed, &done)
+		if err == nil || NoSpace(err) { // a compressed copy may still fit
+			err = cmp.Or(r.compressSome(p.Compress, segs, o.CompressFor, &done), err)
+		}
 	}
 	l.summarize()
 	l.budget.AwaitFreed()
@@ -149,17 +140,57 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	return done, nil
 }
 
-// oldestSpared is the index from which the candidates may stay if they are needed.
-func (o *ReclaimOptions) oldestSpared(cs []candidate) uint64 {
-	oldest, dead := uint64(math.MaxUint64), int64(0)
-	for _, c := range slices.Backward(cs) {
-		dead += c.gain()
+// keepNeeded marks the segments that another node needs, within NeededBytes. It returns a function that tells whether
+// one has become needed since.
+func (o *ReclaimOptions) keepNeeded(segs []*segment, known []plan.Segment, done *Reclaimed) func(*segment) bool {
+	spared, dead := uint64(math.MaxUint64), int64(0)
+	for i, k := range slices.Backward(known) {
+		if !k.Covered || k.Kept {
+			continue
+		}
+		dead += k.Gain()
 		if o.Needed == nil || dead > o.NeededBytes {
 			break
 		}
-		oldest = c.s.First
+		spared = segs[i].First
 	}
-	return oldest
+	needed := func(s *segment) bool { return s.Last >= spared && s.Last >= o.Needed() }
+	for i, s := range segs {
+		if k := &known[i]; k.Covered && !k.Kept && needed(s) {
+			k.Kept, done.Postponed = true, true
+		}
+	}
+	return needed
+}
+
+// free removes and rewrites what the plan says. If the disk fills meanwhile, that needs another plan.
+func (r *reclaimer) free(
+	p plan.Plan, segs []*segment, known []plan.Segment, live Liveness, needed func(*segment) bool, done *Reclaimed,
+) error {
+	l, wasFull := r.l, r.l.Full()
+	if err := r.dropDead(segs[:p.Remove], needed, done); err != nil {
+		return err
+	}
+	for _, step := range p.Rewrite {
+		done.Postponed = done.Postponed || !wasFull // one may be given up, and new files may be merged
+		for from := step.From; from < step.To; {
+			group := segs[from:step.To]
+			if (l.Full() && !wasFull) || needed(group[len(group)-1]) || (step.Marginal && l.spaceLeft() == plan.Ample) {
+				break
+			}
+			size := int64(BlockBytes)
+			for _, k := range known[from:step.To] {
+				size += k.Live
+			}
+			left, err := r.rewrite(group, step.Cold && size >= l.o.coldBytesMin, live, done)
+			if err != nil {
+				return err
+			}
+			l.allocator.kick()
+			from = step.To - left
+		}
+	}
+	return nil
 }
 
 // EndReclaim aborts a running Reclaim, even in the middle of a segment, and all later ones, because the log is about to
@@ -180,88 +211,81 @@ func (r *reclaimer) stopErr() error {
 	return nil
 }
 
-// candidates assesses the segments that may be touched, oldest first, and notes in done what has to wait.
-func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done *Reclaimed) ([]candidate, error) {
+// survey returns the sealed segments, oldest first, and what the planner needs to know of each.
+func (r *reclaimer) survey(live Liveness, o *ReclaimOptions, done *Reclaimed) ([]*segment, []plan.Segment, error) {
+	l := r.l
 	if err := r.stopErr(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	limit, err := r.l.checkpoints.covered(format.CheckpointsKept)
+	limit, err := l.checkpoints.covered(format.CheckpointsKept)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var cs []candidate
-	segs, covered := r.sealedSegments(limit, o.KeepBytes)
+	segs := r.sealedSegments()
 	if err := r.reestimateSummaries(segs, live, o, done); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	known, beforeMs := make([]plan.Segment, len(segs)), l.o.ColdBefore()
 	for i, s := range segs {
 		w, complete, err := r.cachedEstimate(s, live, o)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		c := candidate{s: s, live: w.liveBytes(s)}
-		r.l.mu.Lock()
-		c.atSpliceBoundary = r.l.atSpliceBoundary(s)
-		r.l.mu.Unlock()
-		if full {
-			c.live = min(c.live, w.keptBytes())
+		k := &known[i]
+		*k = plan.Segment{
+			Size: s.Size, Stored: s.FileBytes(), Used: s.End - BlockBytes, Live: w.liveBytes(s), Age: r.age(s),
+			Cold: s.Cold(), Compressible: o.CompressAfter > 0 && l.compressible(s, beforeMs),
+			CompressIn: between(beforeMs, s.MaxTime+1),
+			Covered:    s.Last < limit && !o.Dry, Removable: s.Last < r.keepFrom, Unreadable: s.unreadable(),
+		}
+		l.mu.Lock()
+		k.StartsFile = l.atSpliceBoundary(s)
+		l.mu.Unlock()
+		if o.state.Space == plan.Full {
+			k.Live = min(k.Live, w.keptBytes())
 		}
 		if s.partlyIndexed {
-			c.live = s.Size
+			k.Live = s.Size
 		}
-		c.expiring = r.awaitsExpiry(&c, &w, o)
-		done.Postponed = done.Postponed || !complete || c.expiring || (c.live > 0 && s.damage.Load() != nil)
-		switch {
-		case i < covered && !o.Dry:
-			cs = append(cs, c)
-		case c.expiring || c.unrewritable():
-		case c.wasteful(r.l.o.SegmentBytes) || (full && c.worthUrgentRewrite()):
-			done.Waiting += c.gain()
+		if o.state.MayWait(k) {
+			k.Deaths = r.deaths(s, &w, live, o)
 		}
+		done.Postponed = done.Postponed || !complete || (k.Live > 0 && s.damage.Load() != nil)
 	}
-	return cs, nil
+	for i, keep := len(segs)-1, o.KeepBytes; i >= 0 && keep >= segs[i].Size; i-- {
+		known[i].Kept, keep = true, keep-segs[i].Size
+	}
+	return segs, known, nil
 }
 
-// sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first
-// covered of them lie before limit.
-func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, covered int) {
+// sealedSegments lists the sealed segments that have their sidecar.
+func (r *reclaimer) sealedSegments() []*segment {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.segs)
-	for n > 0 && (!l.segs[n-1].indexed || keep >= l.segs[n-1].Size) {
+	for n > 0 && !l.segs[n-1].indexed {
 		n--
-		if l.segs[n].indexed {
-			keep -= l.segs[n].Size
-		}
 	}
-	segs = append(segs, l.segs[:n]...)
-	for covered < n && segs[covered].Last < limit {
-		covered++
-	}
-	return segs, covered
+	return slices.Clone(l.segs[:n])
 }
 
-// dropDead removes the oldest segments if nothing in them is alive, and returns the candidates that are left. Their
-// space comes back slowly, so it asks again and again whether they have become needed.
-func (r *reclaimer) dropDead(cs []candidate, needed func(candidate) bool, done *Reclaimed) ([]candidate, error) {
-	n := 0
-	for n < len(cs) && cs[n].live == 0 && cs[n].s.Last < r.keepFrom {
-		n++
-	}
-	for some := range slices.Chunk(cs[:n], dropsAtOnce) {
+// dropDead removes the oldest segments, in which nothing is alive. Their space comes back slowly, so it asks again and
+// again whether they have become needed.
+func (r *reclaimer) dropDead(oldest []*segment, needed func(*segment) bool, done *Reclaimed) error {
+	for some := range slices.Chunk(oldest, dropsAtOnce) {
 		r.l.budget.AwaitFreed()
 		last := some[len(some)-1]
 		if needed(last) {
 			done.Postponed = true
-			return nil, nil
+			return nil
 		}
-		if err := r.l.DropBefore(last.s.Last + 1); err != nil {
-			return nil, err
+		if err := r.l.DropBefore(last.Last + 1); err != nil {
+			return err
 		}
 		done.Dropped += len(some)
 	}
-	return cs[n:], nil
+	return nil
 }
 
 // rollEarly seals the active segment before it is full. The unused part stays zero until it is rewritten. It returns

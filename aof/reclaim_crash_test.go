@@ -27,7 +27,7 @@ const forever = 1 << 30
 func TestReclaimCrash(t *testing.T) {
 	withSeeds(t, crashSeedsMin, func(t *testing.T, first, end uint64) {
 		var all aof.Reclaimed
-		compressed := 0
+		combined := 0
 		for seed := first; seed < end; seed++ {
 			var run *crashRun
 			if err := runCrashOf(seed, nil, func(r *crashRun) { run = r; reclaiming(r) }); err != nil {
@@ -35,12 +35,14 @@ func TestReclaimCrash(t *testing.T) {
 			}
 			all.Dropped += run.gave.Dropped
 			all.Rewritten += run.gave.Rewritten
-			compressed += run.compressed
+			all.Compressed += run.gave.Compressed
+			combined += run.combined
 			all.Files += run.gave.Files
 		}
 		seeds := int(end - first)
-		t.Logf("%d seeds: %d segments dropped, %d rewritten into %d", seeds, all.Dropped, all.Rewritten, all.Files)
-		if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten || compressed < seeds/4 {
+		t.Logf("%d seeds: %+v; %d passes have rewritten and compressed at once", seeds, all, combined)
+		if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten ||
+			all.Compressed < seeds/8 || combined < seeds/8 {
 			t.Error("too little happened to show anything")
 		}
 	})
@@ -113,15 +115,21 @@ func (r *crashRun) reclaim() error {
 	if r.rewriteAll {
 		reclaim = r.log.RewriteAll
 	}
-	done, err := reclaim(r, aof.ReclaimOptions{KeepBytes: r.rng.Int64N(2) * r.segment})
+	o := aof.ReclaimOptions{}
+	if r.rng.IntN(3) == 0 {
+		o = compressing
+	}
+	o.KeepBytes = r.rng.Int64N(2) * r.segment
+	coldBefore, _ := r.log.Compressed()
+	done, err := reclaim(r, o)
 	r.gave.Dropped += done.Dropped
 	r.gave.Rewritten += done.Rewritten
 	r.gave.Files += done.Files
-	for more := err == nil; more && r.rng.IntN(3) == 0; {
-		if more, err = r.log.Compress(allLasting); more {
-			r.compressed++
-		}
+	r.gave.Compressed += done.Compressed
+	if cold, _ := r.log.Compressed(); cold > coldBefore && done.Compressed == 0 {
+		r.combined++
 	}
+	err = errors.Join(err, done.NotCompressed)
 	if r.power.left == 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/plan"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -20,7 +21,7 @@ import (
 
 const (
 	samplePoints  = 512
-	sampleDivisor = 2 * urgentDeadDivisor // partly dead runs below 1/n of a segment are too small to matter
+	sampleDivisor = 2 * plan.ShortDeadDivisor // partly dead runs below 1/n of a segment are too small to matter
 )
 
 // sample is records of a segment, each chosen with a chance in proportion to its size.
@@ -44,7 +45,6 @@ type liveEstimate struct {
 	share    float64 // how much of mixed is alive; by the number of records, until a sample corrects it
 	alive    uint64  // records
 	sections float64 // that hold them, about
-	expiring float64 // bytes of sections that are about to expire
 	partly   map[record.Stream]bool
 }
 
@@ -95,6 +95,14 @@ func (w *liveEstimate) needsSample(s *segment) bool {
 	return int64(w.mixed) >= s.Size/sampleDivisor && s.damage.Load() == nil
 }
 
+// decided reports whether s is wasteful even if all of its partly dead runs count as alive. A sample would then read
+// all of it for nothing.
+func (w *liveEstimate) decided(s *segment, st plan.State) bool {
+	most := *w
+	most.share = 1
+	return st.Wasteful(&plan.Segment{Size: s.Size, Live: most.liveBytes(s)})
+}
+
 // applySample replaces the share by that of the sample, if that has anything to say.
 func (w *liveEstimate) applySample(x *sample, live Liveness) {
 	if x.alive != w.alive {
@@ -121,17 +129,18 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 		return w, false, err
 	}
 	w = countLive(runs, live)
-	for _, run := range runs {
-		w.expiring += r.expiringBytes(run, o.Floors)
-	}
 	if !w.needsSample(s) {
 		return w, true, r.stopErr()
 	}
 	if s.sample.of != w.all {
-		if s.Size <= o.ExpiringBytes && r.expiresSoon(s, &w, w.liveBytes(s), o) {
+		if o.state.Space == plan.Ample && w.decided(s, o.state) {
+			return w, true, r.stopErr()
+		}
+		known := plan.Segment{Age: r.age(s), Deaths: r.deaths(s, &w, live, o)}
+		if s.Size <= o.ExpiringBytes && known.Dying() {
 			return w, false, r.stopErr() // under retention, every segment would be read just before it is removed
 		}
-		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadDivisor {
+		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/plan.DeadDivisor {
 			if o.sampled >= o.SampleBytes {
 				w.share = 1
 				return w, false, r.stopErr()
@@ -140,7 +149,7 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 		}
 		job := r.l.budget.Begin(slow.Rewrite)
 		defer job.End()
-		file, err := r.l.openFor(job, s)
+		file, err := r.l.openForPass(job, s)
 		if r.l.reportDamage(s, err) != nil {
 			return w, false, r.stopErr()
 		}

@@ -440,13 +440,13 @@ func TestReclaimKeepsAndHolds(t *testing.T) {
 	}
 }
 
-// Damage in what should be rewritten leaves it as it is; where nothing is alive nobody has to read.
+// Damage in what should be copied leaves its segment as it is; where nothing is alive nobody has to read.
 func TestReclaimMeetsDamage(t *testing.T) {
 	r := newRig(t, small)
 	r.mixed(8, 2000)
 	r.cover()
 	path := r.path(".aof", 2)
-	r.edit(path, func(b []byte) { b[2*aof.BlockBytes] ^= 1 })
+	r.edit(path, func(b []byte) { b[bytes.Index(b, []byte("{2 7}"))] ^= 1 })
 	was, _ := r.fs.Get(path)
 	live := floors{one: r.next[one]}.live()
 	r.reclaim(live)
@@ -523,16 +523,21 @@ func TestReclaimPowerLoss(t *testing.T) {
 	withSeeds(t, 6, func(t *testing.T, first, end uint64) {
 		left := 0
 		for seed := first; seed < end; seed++ {
+			o := aof.ReclaimOptions{}
+			if seed%2 == 1 { // the same pass compresses
+				o = compressing
+			}
 			for step := 1; ; step++ {
 				s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: forever}
-				r := newRig(t, small, func(o *aof.Options) { o.FS = s })
+				r := newRig(t, small, (*aof.Options).Compressing, func(o *aof.Options) { o.FS = s })
 				r.fs = s.MemFS
 				r.mixed(9, 2000)
 				r.cover()
 				f := floors{one: r.next[one] - 2}
 				s.left = step
-				_, err := r.log.Reclaim(f.live(), aof.ReclaimOptions{})
+				_, err := r.log.Reclaim(f.live(), o)
 				if err == nil {
+					mustEqual(t, r.coldBytes() > 0, o.CompressAfter > 0)
 					break
 				}
 				mustBe(t, err, errDark)

@@ -128,23 +128,24 @@ func growFile(f File, end, size int64) (int64, error) {
 // WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for
 // writes that help to free space. It blocks, and may be called from any goroutine.
 func (l *Log) WithReserve(write func() error) error {
-	return l.reserve.retryWithSpace(write, func() error { return l.files.removeIfThere(l.reserve.path()) })
+	return l.reserve.retryWithSpace(write, write, l.reserve.remove)
 }
 
-// withSurplus is WithReserve for a write that may free nothing. Another program can take whatever is released, so the
-// part that checkpoints need stays: without them nothing can be deleted.
-func (r *reserveFile) withSurplus(write func() error) error {
-	return r.retryWithSpace(write, func() error {
-		if r.l.o.CheckpointBytes == nil {
-			return nil
+// beforeSpares is WithReserve for a large file that replaces another. Where space is short, the next spare waits until
+// that is done. It could otherwise find no space beside both files, and have writes refused for a moment.
+func (r *reserveFile) beforeSpares(write, release func() error) error {
+	return r.retryWithSpace(func() error {
+		if r.l.ShortOfSpace() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
 		}
-		_, checkpoints := r.targetBytes()
-		return r.resize(min(checkpoints, disk.BlockDown(r.size())))
-	})
+		return write()
+	}, write, release)
 }
 
-func (r *reserveFile) retryWithSpace(write, release func() error) error {
-	err := write()
+// retryWithSpace runs first. If that finds the disk full, it runs write with the space that release has given up.
+func (r *reserveFile) retryWithSpace(first, write, release func() error) error {
+	err := first()
 	if !NoSpace(err) {
 		return err
 	}
@@ -157,6 +158,18 @@ func (r *reserveFile) retryWithSpace(write, release func() error) error {
 		return err
 	}
 	return write()
+}
+
+func (r *reserveFile) remove() error { return r.l.files.removeIfThere(r.path()) }
+
+// releaseSurplus is remove for a write that may free nothing. Another program can take whatever is released, so the
+// part that checkpoints need stays: without them nothing can be deleted.
+func (r *reserveFile) releaseSurplus() error {
+	if r.l.o.CheckpointBytes == nil {
+		return nil
+	}
+	_, checkpoints := r.targetBytes()
+	return r.resize(min(checkpoints, disk.BlockDown(r.size())))
 }
 
 // RollIntoReserve keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a

@@ -61,29 +61,34 @@ func newRewriter(l *Log, task slow.Task, in ...*segment) *rewriter {
 	return &rewriter{l: l, dir: l.dir, in: in, job: job, pause: l.pauser(job)}
 }
 
-// rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
-// reserve, because a disk can lack the space for a copy long before it counts as full.
-func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
-	defer r.l.o.Slow.Begin(slow.Rewrite).End()
-	err = r.l.WithReserve(func() error {
-		rest, err = r.tryRewrite(group, live, done)
+// rewrite makes one file of a group, or of its first segments if they fill it, and returns how many are left. It may
+// use the reserve, because a disk can lack the space for a copy long before it counts as full.
+func (r *reclaimer) rewrite(group []*segment, compressed bool, live Liveness, done *Reclaimed) (left int, err error) {
+	task := slow.Rewrite
+	compresses := compressed && !slices.ContainsFunc(group, (*segment).Cold)
+	if compresses {
+		task = slow.Compression
+	}
+	defer r.l.o.Slow.Begin(task).End()
+	err = r.l.reserve.beforeSpares(func() error {
+		w := newRewriter(r.l, task, group...)
+		w.compressed, w.job.Quota = compressed, pacing.RewriteQuota
+		left, err = w.rewrite(live, done)
 		return err
-	})
-	return rest, err
+	}, r.l.reserve.remove)
+	if compresses && errors.Is(err, cold.ErrUnverified) { // the dead data must go all the same
+		done.NotCompressed = fmt.Errorf("aof: compress %s: %w", group[0].Path(), err)
+		return r.rewrite(group, false, live, done)
+	}
+	return left, err
 }
 
-func (r *reclaimer) tryRewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
-	l := r.l
-	if !group[0].s.replacing.CompareAndSwap(false, true) {
-		return nil, nil
+func (w *rewriter) rewrite(live Liveness, done *Reclaimed) (left int, err error) {
+	l, group := w.l, w.in
+	if !group[0].replacing.CompareAndSwap(false, true) {
+		return 0, nil
 	}
-	defer group[0].s.replacing.Store(false)
-	w, size := newRewriter(l, slow.Rewrite), int64(BlockBytes)
-	for _, c := range group {
-		w.in, size = append(w.in, c.s), size+c.live
-	}
-	// What is left of a cold segment could otherwise take more space than all of it did.
-	w.compressed = size >= l.o.coldBytesMin && slices.ContainsFunc(w.in, (*segment).Cold)
+	defer group[0].replacing.Store(false)
 	side, err := w.writeFiles(func() error { return w.copyAllLive(live) })
 	if err == nil {
 		err = w.install(side)
@@ -92,23 +97,23 @@ func (r *reclaimer) tryRewrite(group []candidate, live Liveness, done *Reclaimed
 	case err == nil:
 		done.Rewritten += len(w.in)
 		done.Files++
-		return group[len(w.in):], nil
+		return len(group) - len(w.in), nil
 	case w.installed:
-		return nil, err
+		return 0, err
 	}
 	w.discard(side)
 	if w.reading != nil && errors.Is(l.reportDamage(w.reading, err), ErrDamaged) {
-		return nil, nil // the next pass does without it
+		return 0, nil // the next pass does without it
 	}
 	if w.reading != nil && errors.Is(err, record.ErrMalformed) {
 		l.o.Logger.Error("a segment is not rewritten", "segment", w.reading.Path(), "err", err)
 		w.reading.malformed = true
-		return nil, nil
+		return 0, nil
 	}
 	if errors.Is(err, format.ErrGone) {
-		return nil, nil // dropped meanwhile
+		return 0, nil // dropped meanwhile
 	}
-	return nil, err
+	return 0, err
 }
 
 // paths of what is being made.
@@ -246,12 +251,12 @@ func (w *rewriter) copyLive(s *segment, live Liveness) error {
 	if len(w.alive) == 0 {
 		return nil // it need not even be readable
 	}
-	file, err := w.l.openFor(w.job, s)
+	file, err := w.l.openForPass(w.job, s)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	err = s.ScanAll(s.WalkPaced(file, w.pause), w.copyFrame)
+	err = w.scanLive(s, file)
 	disk.DropCache(file)
 	return err
 }

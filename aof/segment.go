@@ -31,8 +31,7 @@ type segment struct {
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
 	unwritten int64
 
-	plainUntil  uint64 // Compress leaves it alone until Options.ColdBefore reaches this; under reclaimer.mu
-	uncoveredAt uint64 // the newest checkpoint when Compress found the older one too old; under reclaimer.mu
+	plainUntil uint64 // it is not compressed until Options.ColdBefore reaches this; under reclaimer.mu
 
 	damage         atomic.Pointer[Damage]      // the first that was met; nil: none is known
 	placeholder    bool                        // Open could not read it (placeholder.go); constant
@@ -43,7 +42,7 @@ type segment struct {
 	refillAttempts int                         // to refill it; Refill's own
 	sample         sample                      // of its records; Reclaim's and RollIntoReserve's own
 	malformed      bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
-	expiry         expiry                      // under reclaimer.mu
+	forecast       forecast                    // under reclaimer.mu
 
 	// lost is nil unless this is the placeholder of a lost front, which held nothing alive but these offsets. Constant.
 	lost map[record.Stream]Range

@@ -41,8 +41,8 @@ func (l *Log) checkpointedSegments() []*segment {
 	if l.Err() != nil {
 		return nil
 	}
-	segs, covered := l.reclaimer.sealedSegments(l.checkpoints.newest.Load(), 0)
-	return segs[:covered]
+	newest := l.checkpoints.newest.Load()
+	return slices.DeleteFunc(l.reclaimer.sealedSegments(), func(s *segment) bool { return s.Last >= newest })
 }
 
 // summarizeAmong summarizes each row of segments that cannot get longer, if it has enough runs to be worth a file.

@@ -4,16 +4,17 @@ import (
 	"slices"
 
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/plan"
 )
 
 // summaryEstimates is what Reclaim has last found in the members of a summary. Estimating that again means reading
 // their stream tables, which is done only if the summary's own runs show a change. Under reclaimer.mu.
 type summaryEstimates struct {
 	members    []liveEstimate
-	seen       deadBytes // when they were estimated
-	pass       uint64    // in which they were
-	checked    uint64    // the last pass that has looked for a change
-	incomplete bool      // one of them still lacks its sample, or the pass has ended early
+	seen       float64 // deadBytes when they were estimated
+	pass       uint64  // in which they were
+	checked    uint64  // the last pass that has looked for a change
+	incomplete bool    // one of them still lacks its sample, or the pass has ended early
 }
 
 // estimatesFor keeps dry passes apart. They have another Liveness, so each kind would undo what the other has found.
@@ -24,9 +25,6 @@ func (y *summary) estimatesFor(o *ReclaimOptions) *summaryEstimates {
 	return &y.estimates
 }
 
-// deadBytes is about how many bytes of a summary are dead or already gone, and how many are about to expire.
-type deadBytes struct{ dead, expiring float64 }
-
 // allAlive is the estimates of a summary in which nothing has died.
 func allAlive(totals []format.Total) summaryEstimates {
 	members := make([]liveEstimate, len(totals))
@@ -36,33 +34,33 @@ func allAlive(totals []format.Total) summaryEstimates {
 	return summaryEstimates{members: members}
 }
 
-func (r *reclaimer) deadBytesOf(y *summary, live Liveness, floors Floors) (d deadBytes) {
+// deadBytes is about how many bytes of a summary are dead or already gone.
+func (y *summary) deadBytes(live Liveness) (bytes float64) {
 	for i := range y.Runs {
 		run := &y.Runs[i]
 		dead := run.Next - run.First - live.Count(run.Stream, run.First, run.Next)
-		d.dead += float64(run.Bytes) * float64(dead) / float64(run.Messages)
-		d.expiring += r.expiringBytes(run, floors)
+		bytes += float64(run.Bytes) * float64(dead) / float64(run.Messages)
 	}
-	return d
+	return bytes
 }
 
 // reestimateSummaries renews the estimates of the summaries in which much has died. A few keys may die in all of them
 // all the time, so those with small changes take turns, one in each pass, unless o sets no limit to reading or the disk
-// is full.
+// lacks space.
 func (r *reclaimer) reestimateSummaries(segs []*segment, live Liveness, o *ReclaimOptions, done *Reclaimed) error {
 	r.passes++
-	all := o.SampleBytes == 0 || r.l.Full()
+	all := o.SampleBytes == 0 || o.state.Space != plan.Ample
 	var next *summary
 	for _, s := range segs {
 		y := s.summary.Load()
 		if y == nil || y.members[0] != s {
 			continue
 		}
-		x, now := y.estimatesFor(o), r.deadBytesOf(y, live, o.Floors)
+		x, now := y.estimatesFor(o), y.deadBytes(live)
 		x.checked = r.passes
-		switch died := now.dead - x.seen.dead; {
+		switch died := now - x.seen; {
 		case now == x.seen && !x.incomplete:
-		case all || died < 0 || died >= float64(r.l.o.SegmentBytes/urgentDeadDivisor):
+		case all || died < 0 || died >= float64(r.l.o.SegmentBytes/plan.ShortDeadDivisor):
 			if err := r.reestimate(y, live, o); err != nil {
 				return err
 			}
@@ -79,7 +77,7 @@ func (r *reclaimer) reestimateSummaries(segs []*segment, live Liveness, o *Recla
 
 func (r *reclaimer) reestimate(y *summary, live Liveness, o *ReclaimOptions) error {
 	x := y.estimatesFor(o)
-	x.seen = r.deadBytesOf(y, live, o.Floors)
+	x.seen = y.deadBytes(live)
 	x.pass = r.passes
 	x.incomplete = false
 	for i, s := range y.members {

@@ -27,7 +27,7 @@ func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
 		w.job.Quota = pacing.AtOnce
 	}
 	defer w.reader.Close()
-	sealed, _ := l.reclaimer.sealedSegments(0, 0)
+	sealed := l.reclaimer.sealedSegments()
 	wanted := func(r format.StreamRun) bool { return cursors[r.Stream].wants(r.First, r.Next) }
 	var skipped *summary
 	for _, s := range sealed {

@@ -53,7 +53,11 @@ func (st *store) sealed(last uint64) {
 	c := &st.checkpoints
 	c.segments.Add(1)
 	grown := c.grownBytes.Add(st.o.Config.SegmentBytes)
-	if grown < maintenance.LogBytesPerCheckpointByte*c.bytes.Load() || c.capture.Load() == nil {
+	if c.capture.Load() == nil {
+		return
+	}
+	if grown < maintenance.LogBytesPerCheckpointByte*c.bytes.Load() {
+		st.maintenance.Wake() // it makes checkpoints if space is short
 		return
 	}
 	index := st.log.Durable() // read before the shards are asked: what they encode includes all of it

@@ -112,13 +112,14 @@ func (c comparison) runLatency(l *lab) error {
 	})
 }
 
-// housekeepingCounts adds up the bytes that the nodes' tasks have moved, and the scans of compaction, which moves none
-// if it finds its messages in memory.
+// housekeepingCounts adds up the bytes of the nodes' messages, those that their tasks have moved, and the scans of
+// compaction, which moves none if it finds its messages in memory.
 func housekeepingCounts(l *lab, server string) map[string]float64 {
-	counts := map[string]float64{}
+	counts, nodes := map[string]float64{}, float64(len(l.addrs(server)))
 	for _, addr := range l.addrs(server) {
 		metrics, _ := scrape(addr) // a task without a figure counts as idle, and the page says so
 		counts[" scans"] += metrics["ayder_cleaner_scans_total"]
+		counts[" message bytes"] += metrics["ayder_appended_bytes_total"] * nodes // only the leader counts them
 		for name, count := range metrics {
 			if task, ok := strings.CutPrefix(name, `ayder_housekeeping_bytes_total{task="`); ok {
 				counts[" task "+strings.TrimSuffix(task, `"}`)] += count
@@ -188,14 +189,20 @@ func (c comparison) reportLatency(l *lab, b *strings.Builder) {
 		fmt.Fprintf(b, "Requests over 10 ms, by the slow log's causes: %s.\n\n", causes)
 	}
 	var tasks []string
+	moved := 0.0
 	for _, name := range slices.Sorted(maps.Keys(l.facts)) {
 		if task, ok := strings.CutPrefix(name, c.part+" task "); ok {
 			tasks = append(tasks, fmt.Sprintf("%s %.0f", task, l.median(name)/mib))
+			moved += l.median(name)
 		}
 	}
 	if len(tasks) > 0 {
 		fmt.Fprintf(b, "MiB that housekeeping read, wrote or freed on all nodes: %s. ", strings.Join(tasks, ", "))
 		fmt.Fprintf(b, "Scans of the compacted topic: %.0f.\n\n", l.median(c.part+" scans"))
+	}
+	if sent := l.median(c.part + " message bytes"); sent > 0 {
+		const text = "bytes that housekeeping moves for each byte of messages"
+		targets(b, []target{{text: text, value: moved / sent, limit: 4, atMost: true, decimal: 2}})
 	}
 	l.errorsNote(b, c.part)
 }

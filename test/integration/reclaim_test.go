@@ -355,7 +355,8 @@ func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
 		"a short disk": {func(s *servertest.Server, _ *tenant.Tenant) { s.Disk().SetSpace(5 << 20) }, 0},
 	} {
 		t.Run(what, func(t *testing.T) {
-			s := servertest.Start(t, oneLoop)
+			// A pass that is due for compression would drop the deleted messages too.
+			s := servertest.Start(t, servertest.Options{Args: []string{"--loops=1", "--compress-after=off"}})
 			u, client := &tenant.Tenant{TB: t, Addr: s.Addr}, s.Connect(t)
 			rewritten := func() bool { return strings.Contains(s.Log(), "rewritten=1") }
 			for n := range 100 {

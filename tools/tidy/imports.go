@@ -139,6 +139,7 @@ var arrows = map[string][]string{
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
+	"aof/internal/plan":   {"aof/internal/disk"},
 	"aof/internal/pacing": {"aof/internal/disk", "internal/slow"},
 	"aof/internal/disk":   {"internal/atomicfile", "internal/uring"},
 	// Raft around the same log.

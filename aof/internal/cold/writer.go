@@ -41,7 +41,9 @@ type Writer struct {
 func NewWriter(fsys disk.FS, path string, seed uint64, pause func() error) (w *Writer, err error) {
 	w = &Writer{fs: fsys, path: path, pause: pause, end: disk.BlockBytes, pos: disk.BlockBytes}
 	w.table.seed, w.sorter.byStream = seed, map[uint64]*streamSections{}
+	// Text without repeats, such as hexadecimal or base64, shrinks only by the coding of its letters.
 	w.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
+		zstd.WithAllLitEntropyCompression(true),
 		zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false)) // the options are valid
 	if w.buf, w.free, err = disk.AnonBlocks(writeBlocks); err != nil {
 		return nil, err

@@ -184,6 +184,16 @@ func DropCacheBefore(f File, pos int64) {
 	}
 }
 
+// aheadReader is a File of which the system reads more than it is asked for.
+type aheadReader interface{ NoReadAhead() }
+
+// NoReadAhead has the system read only what is asked for through f, where that is possible.
+func NoReadAhead(f File) {
+	if r, ok := as[aheadReader](f); ok {
+		r.NoReadAhead()
+	}
+}
+
 // preallocator is a File that can allocate its full size up front, so a full disk is detected before megabytes are
 // written.
 type preallocator interface{ Reserve(off, size int64) error }

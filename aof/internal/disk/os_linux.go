@@ -73,6 +73,9 @@ func (f *osFile) DropCache(before int64) {
 	_ = unix.Fadvise(int(f.Fd()), 0, before, unix.FADV_DONTNEED)
 }
 
+// NoReadAhead implements aheadReader.
+func (f *osFile) NoReadAhead() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) }
+
 // WriteBack implements backWriter. File systems that lack the call leave everything to Sync.
 func (f *osFile) WriteBack() error {
 	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)

@@ -47,6 +47,9 @@ const (
 	readerWaitMax  = time.Minute // after which a file is left to its reader, who frees it at once
 )
 
+// RewriteQuota is enough for segments that are half dead, so the disk holds at most twice the live data.
+const RewriteQuota = 3
+
 // quotas are the bytes that a task may read, write or free without resting, for each byte by which the log grows. They
 // keep it ahead of any producer. The other tasks can wait.
 var quotas = [slow.TaskCount]int64{
@@ -54,7 +57,7 @@ var quotas = [slow.TaskCount]int64{
 	slow.Index:      16, // the next spare waits for it
 	slow.Checkpoint: 1,  // it is encoded and written halfway to the next one
 	slow.Delete:     2,
-	slow.Rewrite:    3, // enough for segments that are half dead, so the disk holds at most twice the live data
+	slow.Rewrite:    RewriteQuota,
 	slow.Compaction: 2,
 	slow.Backup:     4,
 	slow.CatchUp:    4,

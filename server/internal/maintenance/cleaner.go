@@ -116,7 +116,7 @@ func (c *cleaner) tick(now time.Time) {
 	}
 	c.applied, c.lastRound = applied, now
 	c.refreshPartitions()
-	c.plan(thorough)
+	c.plan(thorough || c.m.Log.ShortOfSpace())
 	err := c.cleanDue()
 	c.advanceCleared()
 	if now.Sub(c.lastSaved) >= progressSaveInterval {

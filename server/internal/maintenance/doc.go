@@ -1,5 +1,5 @@
-// Package maintenance is a node's background work on its log's sealed segments. It decides what is to be done and when.
-// Package aof changes the files.
+// Package maintenance is a node's background work on its log's sealed segments. It decides when that runs, and tells
+// package aof what is dead and what will be. That plans what happens to each segment, and changes the files.
 //
 // # Who may touch a sealed segment
 //
@@ -7,8 +7,8 @@
 // replaced by a rename.
 //
 //	who          on which goroutine           does what                                        through aof.Log's
-//	reclaiming   the reclaimer's              removes, rewrites and merges, where that pays    Reclaim
-//	compression  the reclaimer's, afterwards  replaces a file with a compressed one            Compress
+//	reclaiming   the reclaimer's              removes, rewrites, merges and compresses,        Reclaim
+//	                                          as aof's planner decides
 //	compaction   the cleaner's, or Erase's    reads, and lists the live offsets for the above  Sweep
 //	                                          rewrites, if dead messages must go at once       Erase
 //	erasing      the caller of Erase          removes or rewrites all that hold deleted data   Erase
@@ -27,9 +27,9 @@
 //  2. Both checkpoints pass its last frame, so that no restart replays it. Only then may it be removed, rewritten or
 //     compressed. Reclaiming, compaction and erasing ask the Node for checkpoints; compression just waits.
 //  3. In a cluster, a list of live records counts only once there is a checkpoint as new as the list. Reclaiming also
-//     spares what a lagging follower needs, within a budget and unless the disk is full. Erasing waits for that
+//     spares what a lagging follower needs, within a budget and unless space is short. Erasing waits for that
 //     follower for a limited time, and compaction does not plan a forced rewrite while there is one.
-//  4. From then on the first four come in any order. Compression gives way to aof.Log.Erase, and that lets reclaiming
+//  4. From then on the first three come in any order. Compression gives way to aof.Log.Erase, and that lets reclaiming
 //     in between two segments. A damaged segment with live data is left to a refill or a repair.
 //
 // # Under which lock
@@ -38,16 +38,16 @@
 //
 //	Maintainer.erasing  one Erase at a time
 //	cleaner.mu          one round of compaction, also the one with which Erase begins
-//	reclaimer.mu        one Reclaim; one segment of Compress or Erase. Held from choosing a segment to replacing it
+//	reclaimer.mu        one Reclaim; one segment of Erase. Held from choosing a segment to replacing it
 //	checkpoints.mu      while a checkpoint is written or verified, or asked what it covers
-//	reserve.mu          while a write that has found the disk full uses the reserved space
+//	reserve.mu          while a write uses the reserved space, or keeps spares from taking the last free space
 //	Log.maintenance     while a new file is put in place, or a segment is removed or truncated
 //	marker.mu           while a marker is renamed; nothing is taken under it
 //	Log.lookupMu        against lookups by index, and a splice's choice of segments
 //	files.renameMu      against readers that open the file by its name
 //	Log.mu              for the list of segments
 //
-// So at most one of the first four writes a segment at any time. A refill does not take reclaimer.mu. It and a rewrite
+// So at most one of the first three writes a segment at any time. A refill does not take reclaimer.mu. It and a rewrite
 // both claim the flag segment.replacing, which stands for the temporary names, and the loser gives up. Only the first
 // segment of a merge is claimed, so every writer checks under lookupMu, just before its rename, that its input is still
 // the log's, and else discards its copy. The same check keeps a merge from crossing the end of what a splice has kept.

@@ -23,7 +23,9 @@ import (
 // cluster node frees nothing by a list until there is a later checkpoint, because a restarted follower briefly serves
 // the checkpoint's state, until it learns what is committed.
 //
-// Beside producers a pass is slow (see aof.Reclaim). Later passes pick up what it left.
+// Beside producers a pass is slow (see aof.Reclaim). Later passes pick up what it left. The same passes compress.
+//
+// Passes, lists and checkpoints are all put off to save work, but never for longer than the free space allows.
 
 // LogBytesPerCheckpointByte is how much the log must grow, or shrink, to pay for a checkpoint.
 const LogBytesPerCheckpointByte = 4
@@ -33,11 +35,14 @@ const (
 	reclaimInterval       = 10 * time.Second // between passes while nothing new has died
 	checkpointIntervalMin = 20 * time.Second // between checkpoints that are made to free space
 	checkpointIntervalMax = time.Hour        // after which they need only free as much as they take
+	compressPollInterval  = time.Minute      // or CompressAfter, if that is less
+	compressTimeSlice     = time.Second      // after which a pass ends its compression, so that dead data gets its turn
 	keyListInterval       = 30 * time.Second // between lists of the live keys
 	keyListPauseFactor    = 10               // Also wait this many times as long as the last list took, with its rests.
 	snapshotTimeout       = time.Minute      // for the loops' snapshots
 	reclaimSampleBytes    = 256 << 20        // of segments that a pass reads to estimate their dead data
 	segmentsForFollowers  = 2                // the newest ones, which a cluster node leaves alone
+	segmentsHeldBlindly   = 4                // of dead data, where the free space is not known
 	heldSpaceDivisor      = 3                // free space ÷ this may be dead data that is left for later
 )
 
@@ -49,17 +54,21 @@ type reclaimer struct {
 	freed          uint64    // grows when something dies; at the last pass
 	idleAt         progress  // at which a pass has left nothing to do
 	lastPass       time.Time // when the last pass ended
+	passSealed     uint64    // Checkpoints.Sealed when it began
 	lastCheckpoint time.Time // when the last checkpoint was made for the sake of space
 	lastError      string    // that was logged
 	lastFrontError string
 
 	compressAt        time.Time // when to look for segments to compress
+	due               int       // how many there were at the last look
+	compressing       bool      // the last pass has compressed some, so there may be more
 	lastCompressError string
 
 	keys         *engine.LiveRecords // nil: there has never been a key or a stream
 	keysIndex    uint64              // index of the last frame that may be in keys
 	keysEnd      uint64              // the ends of all buckets' streams when the last list was made, added up
 	keysListedAt time.Time
+	keysSealed   uint64 // Checkpoints.Sealed at that time
 
 	lists map[record.Stream]*liveList // the cleaner's, during a tick
 }
@@ -97,27 +106,51 @@ func (r *reclaimer) tick(now time.Time) {
 	lists := r.m.cleaner.lists.Load()
 	r.lists = lists.of
 	defer func() { r.lists = nil }()
-	if !r.requested {
-		defer r.compress()
-	}
 	defer r.dropLostFront()
 	if r.m.Log.Full() {
 		r.endPass(r.fullDiskPass())
 		return
 	}
 	at := r.progress(lists)
-	if !r.lastPass.IsZero() && (at == r.idleAt || (at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval)) {
+	urged := r.lastPass.IsZero() || r.compressionDue()
+	if !urged && (at == r.idleAt ||
+		(at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval && !r.fillsUp(r.passSealed))) {
 		return
 	}
 	began := time.Now()
 	r.freed, r.idleAt = at.freed, progress{}
-	listed := r.now.Sub(r.keysListedAt) >= keyListInterval && r.listKeys() // if so, the loops have caught up with at
+	r.passSealed = at.sealed
+	r.compressing = false
+	stale := r.now.Sub(r.keysListedAt) >= keyListInterval || r.fillsUp(r.keysSealed)
+	listed := stale && r.listKeys() // if so, the loops have caught up with at
 	finished, err := r.normalPass()
 	if listed && finished {
 		r.idleAt = at
 	}
 	r.lastPass = now.Add(time.Since(began))
 	r.endPass(err)
+}
+
+// fillsUp reports whether the log has grown by more dead data than the disk could afford, since it had sealed so many
+// segments.
+func (r *reclaimer) fillsUp(sealed uint64) bool {
+	grown := int64(r.m.Node.Checkpoints().Sealed-sealed) * r.m.SegmentBytes
+	return grown > 0 && !r.affords(grown)
+}
+
+// affords reports whether so many bytes of dead data may stay for a while.
+func (r *reclaimer) affords(bytes int64) bool {
+	return bytes < r.heldBytesMax() && !r.m.Log.ShortOfSpace()
+}
+
+// compressionDue reports whether segments have become old enough, or the last pass has left some.
+func (r *reclaimer) compressionDue() bool {
+	if r.m.CompressAfter == 0 || (r.now.Before(r.compressAt) && !r.compressing) {
+		return false
+	}
+	before := r.due
+	r.due, r.compressAt = r.m.Log.DueForCompression(), r.now.Add(min(r.m.CompressAfter, compressPollInterval))
+	return r.compressing || (r.due > 0 && r.due != before)
 }
 
 // dropLostFront ends the report of lost oldest segments once their messages have been deleted or have expired. The
@@ -130,6 +163,9 @@ func (r *reclaimer) dropLostFront() {
 }
 
 func (r *reclaimer) rest() time.Duration {
+	if r.compressing {
+		return 0
+	}
 	rest := restMax
 	if r.idleAt != r.progress(r.m.cleaner.lists.Load()) {
 		rest = r.lastPass.Add(reclaimInterval).Sub(r.now)
@@ -154,7 +190,8 @@ func (r *reclaimer) normalPass() (finished bool, err error) {
 	if err == nil && r.awaitsCheckpoint() {
 		done, err = r.pass(true)
 	}
-	heldBack := done.Waiting >= max(r.m.SegmentBytes/2, 2*r.m.Node.Checkpoints().Bytes)
+	heldBack := done.Waiting >= r.m.SegmentBytes/2 &&
+		(done.Waiting >= 2*r.m.Node.Checkpoints().Bytes || !r.affords(done.Waiting))
 	if err == nil && heldBack && r.checkpoint(done.Waiting) {
 		done, err = r.pass(false)
 	}
@@ -185,16 +222,31 @@ func (r *reclaimer) fullDiskPass() error {
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
 func (r *reclaimer) reclaimAll(first floorFunc) (freed bool, err error) {
 	o := aof.ReclaimOptions{SampleBytes: reclaimSampleBytes}
-	done, err := r.m.Log.Reclaim(r.liveness(first), o)
+	done, err := r.reclaim(r.liveness(first), o)
 	if done.Waiting > 0 && r.m.Node.CheckpointBoth() {
-		done, err = r.m.Log.Reclaim(r.liveness(first), o)
+		done, err = r.reclaim(r.liveness(first), o)
 	}
 	return done.Dropped+done.Rewritten > 0, err
+}
+
+// reclaim adds compression to the options of a pass. One that somebody waits for compresses only what it rewrites.
+func (r *reclaimer) reclaim(live liveness, o aof.ReclaimOptions) (aof.Reclaimed, error) {
+	o.CompressAfter = r.m.CompressAfter
+	if !r.requested {
+		o.CompressFor = compressTimeSlice
+	}
+	done, err := r.m.Log.Reclaim(live, o)
+	r.compressing = r.compressing || done.Compressed > 0
+	if done.Compressed > 0 || done.NotCompressed != nil {
+		r.m.warnOnce(&r.lastCompressError, "cannot compress a segment", done.NotCompressed)
+	}
+	return done, err
 }
 
 // listKeys makes a new list of the live records, if something has happened since the last one. False: the loops did not
 // answer.
 func (r *reclaimer) listKeys() bool {
+	r.keysSealed = r.m.Node.Checkpoints().Sealed
 	taken := make(chan []engine.LiveSnapshot, 1)
 	r.m.broker.LiveSnapshots(func(all []engine.LiveSnapshot) { taken <- all })
 	select {
@@ -231,24 +283,29 @@ func (r *reclaimer) awaitsCheckpoint() bool {
 // pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
 func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 	held := r.heldBytesMax()
-	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
+	o := aof.ReclaimOptions{Now: r.now, Dry: dry}
 	if !r.requested {
-		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSampleBytes
+		o.Floors, o.Expiry = r.firstExpiring, r.m.expiry
+		o.ExpiringBytes, o.SampleBytes = held, reclaimSampleBytes
 	}
 	if cl := r.m.Cluster; cl != nil {
-		o.KeepBytes = segmentsForFollowers * r.m.SegmentBytes
+		// The next spare comes first.
+		o.KeepBytes = min(segmentsForFollowers*r.m.SegmentBytes, held*heldSpaceDivisor-r.m.SegmentBytes)
 		o.Needed, o.NeededBytes = cl.Needed, held
 	}
 	live := r.liveness(r.m.Engine.NeededFrom)
 	if dry {
 		live.keys, live.lists = r.keys, r.lists
 	}
-	return r.m.Log.Reclaim(live, o)
+	return r.reclaim(live, o)
 }
 
 // heldBytesMax is how much dead data the disk can afford to keep for a while.
 func (r *reclaimer) heldBytesMax() int64 {
-	free, _ := r.m.FS.Space(r.m.Dir)
+	free, size := r.m.FS.Space(r.m.Dir)
+	if size == 0 { // the file system does not tell
+		free = uint64(heldSpaceDivisor * segmentsHeldBlindly * r.m.SegmentBytes)
+	}
 	return int64(min(free, math.MaxInt64) / heldSpaceDivisor)
 }
 
@@ -273,7 +330,10 @@ func (r *reclaimer) liveness(first floorFunc) liveness {
 // checkpoint renews both to free so many bytes, if that is not too soon and something was applied since the last time.
 func (r *reclaimer) checkpoint(frees int64) bool {
 	c, interval := r.m.Node.Checkpoints(), checkpointIntervalMin
-	if frees < min(LogBytesPerCheckpointByte*2*c.Bytes, r.heldBytesMax()) {
+	switch {
+	case !r.affords(frees):
+		interval = 0
+	case frees < LogBytesPerCheckpointByte*2*c.Bytes:
 		interval = checkpointIntervalMax
 	}
 	if r.now.Sub(r.lastCheckpoint) < interval || r.m.Node.Synced() <= c.Both {

@@ -1,0 +1,34 @@
+package maintenance
+
+import (
+	"math"
+	"time"
+
+	"ayder/aof"
+	"ayder/engine"
+)
+
+// expiryMax is the time beyond which an expiry counts as none.
+const expiryMax = 100 * 365 * 24 * time.Hour
+
+// expiry implements aof.ExpiryFunc. For a limit of size, the partition is taken to grow as it has since the run began.
+func (m *Maintainer) expiry(run aof.Run) (time.Duration, bool) {
+	s := run.Stream
+	t := m.Engine.TopicByID(s.Topic)
+	if t == nil || engine.IsInternal(s) {
+		return 0, false
+	}
+	policy := m.Engine.Retention(t, s.Partition)
+	nowMs, inMs := float64(m.Clock.Now().UnixMilli()), math.Inf(1)
+	if policy.TTLMs > 0 {
+		inMs = float64(run.LastMs) + float64(policy.TTLMs) - nowMs
+	}
+	if policy.MaxBytes > 0 {
+		bytesPerMs := float64(max(m.Log.BytesFrom(s, run.First), 1)) / max(nowMs-float64(run.FirstMs), 1)
+		inMs = min(inMs, (float64(policy.MaxBytes)-float64(m.Log.BytesFrom(s, run.Next)))/bytesPerMs)
+	}
+	if inMs > float64(expiryMax.Milliseconds()) {
+		return 0, false
+	}
+	return time.Duration(max(inMs, 0)) * time.Millisecond, true
+}
