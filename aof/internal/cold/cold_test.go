@@ -113,7 +113,7 @@ func TestBackgroundWorkPausesWithinAStripe(t *testing.T) {
 	p := Paced(memFile{b: x.cold}, int64(len(x.plain)), func() error { pauses++; return nil })
 	_, err := p.ReadAt(make([]byte, 1), disk.BlockBytes)
 	steps, reading := len(x.plain)/stepBytes, pauses // decoding and assembling each go over all bytes
-	err = errors.Join(err, p.src.verify(int64(len(x.cold))))
+	err = errors.Join(err, p.src.verify(int64(len(x.cold)), checksum{to: disk.BlockBytes}))
 	if err != nil || reading <= steps || pauses-reading < steps-1 {
 		t.Errorf("%d steps; %d pauses, %d of them while reading: %v", steps, pauses, reading, err)
 	}

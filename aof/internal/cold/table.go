@@ -106,14 +106,42 @@ func Recognize(f disk.File) (size int64, seed uint64, err error) {
 }
 
 // Verify checks every stored byte of a file of that length. Readers do not notice damage to what is stored twice.
-func Verify(f disk.File, length int64) error { return (&source{file: f}).verify(length) }
+func Verify(f disk.File, length int64) error {
+	return (&source{file: f}).verify(length, checksum{to: disk.BlockBytes})
+}
 
-func (s *source) verify(length int64) error {
+// checksum is that of a file's bytes after the header block, up to a position.
+type checksum struct {
+	sum, to uint32
+}
+
+// summedFile takes the checksum of a file that is read in order, so that verifying need not read it again. It also
+// reads what its reader skips.
+type summedFile struct {
+	disk.File
+	checksum
+}
+
+func (f *summedFile) ReadAt(p []byte, off int64) (int, error) {
+	if to := int64(f.to); off > to {
+		if _, err := f.ReadAt(make([]byte, off-to), to); err != nil {
+			return 0, err
+		}
+	}
+	n, err := f.File.ReadAt(p, off)
+	if seen := int(int64(f.to) - off); seen >= 0 && seen < n {
+		f.sum, f.to = crc32.Update(f.sum, crc32.IEEETable, p[seen:n]), uint32(off)+uint32(n)
+	}
+	return n, err
+}
+
+// verify reads what follows the part whose checksum is known.
+func (s *source) verify(length int64, known checksum) error {
 	if err := s.loadAt(TableFrom); err != nil {
 		return err
 	}
-	sum, end := uint32(0), uint32(length-tableBytes)
-	for p := (extent{pos: disk.BlockBytes}); p.pos < end; p.pos = p.end() {
+	sum, end := known.sum, uint32(length-tableBytes)
+	for p := (extent{pos: known.to}); p.pos < end; p.pos = p.end() {
 		p.size = min(writeBlocks*disk.BlockBytes, end-p.pos)
 		b, err := s.read(p)
 		if err = cmp.Or(err, s.step(len(b))); err != nil {

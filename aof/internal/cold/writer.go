@@ -183,16 +183,19 @@ func (w *Writer) verify(header []byte) error {
 	if err := p.src.load(); err != nil {
 		return err
 	}
+	summed := &summedFile{f, checksum{to: disk.BlockBytes}}
+	p.src.file = summed
 	for _, s := range p.src.stripes {
 		if err := p.expand(s); err != nil {
 			return err
 		}
 	}
+	p.src.file = f
 	r := Reader{source: p.src}
 	for _, want := range w.entries {
 		if e, err := r.entryAfter(want.stream, want.next-1); e != want {
 			return cmp.Or(err, damaged(want.block.pos, "the directory lacks it"))
 		}
 	}
-	return p.src.verify(int64(w.pos) + tableBytes)
+	return p.src.verify(int64(w.pos)+tableBytes, summed.checksum)
 }
