@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -163,6 +164,9 @@ func (s *slowRenames) Rename(from, to string) error {
 }
 
 func TestADirectoryStaysLockedWithoutItsLockFile(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux marks the directory")
+	}
 	t.Parallel()
 	dir := t.TempDir()
 	lock, err := aof.OS().Lock(dir)

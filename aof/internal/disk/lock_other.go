@@ -2,18 +2,10 @@
 
 package disk
 
-import (
-	"errors"
-	"os"
+import "os"
 
-	"golang.org/x/sys/unix"
-)
+// markDir leaves it to LOCK. These systems have one set of locks for flock(2) and fcntl(2), and a restore and the
+// readers of a backup flock the directory themselves.
+func markDir(*os.File) (taken bool) { return false }
 
-// markDir locks a directory, and reports whether somebody else has. Where the file system cannot, LOCK has to do.
-func markDir(dir *os.File) (taken bool) {
-	return errors.Is(unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
-}
-
-func unmarkDir(dir *os.File) {
-	_ = unix.Flock(int(dir.Fd()), unix.LOCK_UN) // closing does it too
-}
+func unmarkDir(*os.File) {}

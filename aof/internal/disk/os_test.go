@@ -25,3 +25,23 @@ func TestALockEndsThoughAChildSharesItsDescriptor(t *testing.T) {
 		}
 	}
 }
+
+// A restore, and a reader of a backup, flock a directory in which a log or a backup is then locked.
+func TestALockLeavesFlockOfItsDirectoryToOthers(t *testing.T) {
+	dir := t.TempDir()
+	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		t.Fatal(err)
+	}
+	lock, err := OS().Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
