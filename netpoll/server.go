@@ -114,6 +114,7 @@ func (s *Server) noteEmpty() {
 func (s *Server) Shutdown(ctx context.Context) error {
 	if s.gated.CompareAndSwap(false, true) {
 		close(s.gate) // never served: the loops end without having begun
+		s.eachTLSListener((*tlsListener).close)
 	}
 	s.beginDrain()
 	s.phase.CompareAndSwap(phaseDraining, phaseEnding)

@@ -69,10 +69,9 @@ func Open(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.prepared, err = netpoll.Prepare(s.networkOptions()); err != nil {
+	if err := s.prepareLoops(); err != nil {
 		return nil, err
 	}
-	c.Loops, c.Shards = s.prepared.Loops(), min(c.Shards, s.prepared.Loops())
 	if o.BeforeReplay != nil {
 		o.BeforeReplay(c)
 	}
@@ -99,10 +98,19 @@ func Open(o Options) (*Server, error) {
 	return s, nil
 }
 
+// prepareLoops fits the settings to the number of loops that the process can have now.
+func (s *Server) prepareLoops() (err error) {
+	c := &s.o.Config
+	if s.prepared, err = netpoll.Prepare(s.networkOptions()); err == nil {
+		c.Loops, c.Shards = s.prepared.Loops(), min(c.Shards, s.prepared.Loops())
+	}
+	return err
+}
+
 // openParts opens the store and the front ends, and binds the addresses. It changes nothing outside the data directory.
 func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
 	if s.prepared == nil { // an earlier try has used the loops up
-		if s.prepared, err = netpoll.Prepare(s.networkOptions()); err != nil {
+		if err := s.prepareLoops(); err != nil {
 			return err
 		}
 	}
