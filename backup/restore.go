@@ -25,6 +25,9 @@ type Target struct {
 	// one off. Only then may the last segment keep its id, although it grows.
 	Successor bool
 
+	// NewID has the names of segments that must not keep their ids in a restore from a continuous backup.
+	NewID map[string]bool
+
 	// Finish, if not nil, is the last part of a restore. The directory is complete, but still locked and marked, and
 	// stays unfinished if Finish fails. It may open the log, but must write no frame.
 	Finish func() error

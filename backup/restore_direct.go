@@ -40,7 +40,7 @@ func RestoreFrom(
 	return r, restoreInto(dir, w, t, func(to *destination) error {
 		// The new log may continue the backup, which need not store again what keeps its id. No history adds to a
 		// segment that another follows.
-		to.keepsID = func(f *File) bool { return f.Last < w.index || t.Successor }
+		to.keepsID = func(f *File) bool { return (f.Last < w.index || t.Successor) && !t.NewID[f.Name] }
 		for f := range to.adopted {
 			d.done += f.Size
 		}

@@ -112,6 +112,9 @@ func (r *copyJob) copy() error {
 		if err := r.checkSource(c); err != nil {
 			return err
 		}
+		if err := r.removeCopiesOfOtherLogs(c); err != nil {
+			return err
+		}
 		if err = r.checkDivergence(c); err == nil {
 			err = r.copyPieces(c)
 		}
@@ -140,6 +143,25 @@ func (r *copyJob) checkSource(c *aof.Contents) error {
 	}
 	for i := range c.Pieces {
 		if err := checkPiece(&c.Pieces[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeCopiesOfOtherLogs is for a first run that was interrupted, after which the log was restored. The two logs may
+// have segments of the same name and id, and no list says yet whose the copies are.
+func (r *copyJob) removeCopiesOfOtherLogs(c *aof.Contents) error {
+	if r.list.Log != "" {
+		return nil
+	}
+	for _, p := range c.Pieces {
+		path := r.pathOf(&p)
+		if i, err := repair.ScanPiece(aof.OS(), path, aof.BlockBytes, nil); err != nil || i.Log == c.Log {
+			continue
+		}
+		r.fetched = slices.DeleteFunc(r.fetched, func(f File) bool { return f.Name == p.Name && f.ID == p.ID })
+		if err := os.Remove(path); err != nil {
 			return err
 		}
 	}

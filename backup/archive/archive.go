@@ -47,6 +47,7 @@ const (
 	idleStoreCheckInterval  = time.Hour // otherwise
 	auditRetriesPerInterval = 24        // after an audit has failed, and while uploads may be failing for lack of room
 	garbageMax              = 20_000    // names that an audit keeps in memory; it lists again for more
+	rereadsMax              = 50_000    // names that a period of the reread keeps in memory
 	rereadsPerRound         = 16
 	lastStepsTried          = 8 // steps from the end of a broken archive, to find one that can be read
 	probeTriesMax           = 8

@@ -45,6 +45,26 @@ func (w *Writer) inheritFiles(ctx context.Context, pieces []aof.Piece) (err erro
 	return nil
 }
 
+// unfitToInherit names the files of which the newest point has objects that a restore of s does not read. Damage in
+// those may be the very reason for restoring an earlier state, so the new log must not build on them.
+func (s *Source) unfitToInherit(ctx context.Context) map[string]bool {
+	seq := newestMarked(s.points)
+	if s.base.seq >= seq {
+		return nil
+	}
+	var newest state
+	err := s.a.applySteps(ctx, &newest, seq, seq, never)
+	unfit, read := map[string]bool{}, s.objects()
+	for _, f := range s.Files {
+		unfit[f.Name] = err != nil
+	}
+	for _, f := range newest.Files {
+		inherited := f.Chunks[min(1, len(f.Chunks)):]
+		unfit[f.Name] = slices.ContainsFunc(inherited, func(c chunk) bool { return read[c.object()] == "" })
+	}
+	return unfit
+}
+
 // mayInherit leaves out files that are too small to be worth a second object.
 func mayInherit(p *aof.Piece, parent *file) bool {
 	if parent.Damaged || parent.Size <= inlineBytes || len(parent.Chunks) == 0 {

@@ -1,12 +1,15 @@
 package archive_test
 
 import (
+	"context"
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/archive/archivetest"
@@ -136,4 +139,54 @@ func TestADisplacedServerDoesNotAdoptItsSuccessorsSteps(t *testing.T) {
 	next.restart()
 	next.round()
 	next.mustRestore(next.store, next.index())
+}
+
+// A later point has joined the frames of small steps into a blob, which a restore from before that point does not read.
+func TestARestoreToAnEarlierPointInheritsNoDamage(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := newRig(t)
+	for len(r.segmentIDs()) < 2 {
+		r.writeNoise(60_000)
+		r.round()
+	}
+	earlier := r.index()
+	r.rewrite()
+	joined := slices.MaxFunc(r.store.namesIn("blobs"), func(a, b string) int {
+		return len(r.store.objects[a]) - len(r.store.objects[b])
+	})
+	r.store.objects[joined] = r.store.objects[joined][:100]
+	next, _ := r.restored(r.store, backup.Target{Index: &earlier})
+	next.round()
+	next.mustRestore(next.store, earlier)
+}
+
+// The copy has no list yet that would name its log, and its segment has the id of the successor's.
+func TestAnUnfinishedCopyGoesOnAfterADeployment(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	r.write(200) // the successor lacks this frame
+	dir := t.TempDir()
+	_, err := backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, dir, backup.Options{})
+	testkit.Must(t, err)
+	testkit.Must(t, os.Remove(filepath.Join(dir, "backup.json")))
+	r = r.deploy()
+	r.write(300)
+	_, err = backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, dir, backup.Options{})
+	testkit.Must(t, err)
+	got, err := backup.Restore(dir, t.TempDir(), backup.Target{})
+	if err != nil || !got.OK() || got.Index != r.index() {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// logSource is a log as a backup.Source.
+type logSource struct{ log archivetest.Log }
+
+func (s logSource) Contents(context.Context) (*aof.Contents, error) { return s.log.Contents() }
+
+func (s logSource) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
+	return s.log.ReadPiece(p.Name, p.ID, b, off)
 }

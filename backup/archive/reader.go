@@ -52,6 +52,7 @@ func (a *Archive) Restore(
 	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
+	t.NewID = src.unfitToInherit(ctx)
 	var snapshots backup.Snapshots
 	if t.Salvage {
 		snapshots = a.snapshots(ctx, src.points, src.Seq)

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -15,11 +16,13 @@ import (
 //
 // Each period takes the objects whose names hash to the next range of 32-bit numbers, which wraps around, and reads
 // them at an even rate. The first range begins at random, so a server that is often restarted reads all objects, too.
-// An audit finds the objects, because only a listing has those of the earlier states.
+// An audit finds the objects, because only a listing has those of the earlier states. If a range has too many, it and
+// its period are shortened.
 type rereadSchedule struct {
 	nextRangeStart *uint32
 	unread         [][2]string // objects and their sums, where those are known
 	plannedAt      time.Time
+	period         time.Duration // that began then
 	readPause      time.Duration
 	readAt         time.Time
 	changedUpTo    uint64          // the newest step when an object of its state was last found changed
@@ -30,13 +33,14 @@ func (w *Writer) rereadPeriod() time.Duration { return min(w.maintenanceInterval
 
 // rereadPlanDue reports that the next audit is to plan a period.
 func (w *Writer) rereadPlanDue() bool {
-	period := w.rereadPeriod()
-	return period > 0 && len(w.rereads.unread) == 0 && w.o.Now().Sub(w.rereads.plannedAt).Abs() >= period
+	r := &w.rereads
+	return w.rereadPeriod() > 0 && len(r.unread) == 0 && w.o.Now().Sub(r.plannedAt).Abs() >= r.period
 }
 
 // rereadPlan collects the objects of one period. A nil one takes none.
 type rereadPlan struct {
 	start, width uint32
+	period       time.Duration
 	sums         map[string]string
 }
 
@@ -49,17 +53,27 @@ func (w *Writer) newRereadPlan(newest map[string]string) *rereadPlan {
 	if w.rereads.nextRangeStart == nil {
 		w.rereads.nextRangeStart = new(rand.Uint32())
 	}
-	width := uint32(float64(w.rereadPeriod()) / float64(w.o.Reread) * math.MaxUint32)
-	p := &rereadPlan{start: *w.rereads.nextRangeStart, width: width, sums: map[string]string{}}
+	period := w.rereadPeriod()
+	width := uint32(float64(period) / float64(w.o.Reread) * math.MaxUint32)
+	p := &rereadPlan{start: *w.rereads.nextRangeStart, width: width, period: period, sums: map[string]string{}}
 	for object, sum := range newest {
 		p.offer(object, sum)
 	}
 	return p
 }
 
+func (p *rereadPlan) covers(object string) bool {
+	at, _ := strconv.ParseUint(sumOf([]byte(object))[:8], 16, 32)
+	return uint32(at)-p.start <= p.width
+}
+
 func (p *rereadPlan) offer(object, sum string) {
-	if at, _ := strconv.ParseUint(sumOf([]byte(object))[:8], 16, 32); uint32(at)-p.start <= p.width {
+	if p.covers(object) {
 		p.sums[object] = sum
+	}
+	if len(p.sums) > rereadsMax {
+		p.width, p.period = p.width/2, p.period/2
+		maps.DeleteFunc(p.sums, func(object, _ string) bool { return !p.covers(object) })
 	}
 }
 
@@ -80,7 +94,8 @@ func (w *Writer) beginRereads(p *rereadPlan) {
 		w.rereads.unread = append(w.rereads.unread, [2]string{object, sum})
 	}
 	*w.rereads.nextRangeStart += p.width + 1
-	w.rereads.readPause = w.rereadPeriod() / time.Duration(2*len(w.rereads.unread)+1)
+	w.rereads.period = p.period
+	w.rereads.readPause = p.period / time.Duration(2*len(w.rereads.unread)+1)
 	w.rereads.readAt, w.rereads.plannedAt = w.o.Now(), w.audits.beganAt
 }
 

@@ -1,0 +1,36 @@
+package archive
+
+import (
+	"testing"
+	"time"
+)
+
+func TestALargeArchiveIsRereadInShorterPeriods(t *testing.T) {
+	t.Parallel()
+	const objects = rereadsMax + rereadsMax/5
+	began := time.Unix(1e9, 0)
+	now := began
+	w := &Writer{o: Options{Keep: 720 * time.Hour, Reread: 24 * time.Hour, Now: func() time.Time { return now }}}
+	read := map[string]bool{}
+	for ; now.Sub(began) < w.o.Reread; now = now.Add(time.Second) {
+		plan := w.newRereadPlan(nil)
+		if plan == nil {
+			continue
+		}
+		for seq := range uint64(objects) {
+			plan.offerListed(stepName(seq + 1))
+		}
+		w.audits.beganAt = now
+		w.beginRereads(plan)
+		if len(w.rereads.unread) > rereadsMax {
+			t.Fatalf("%d names are kept in memory", len(w.rereads.unread))
+		}
+		for _, object := range w.rereads.unread {
+			read[object[0]] = true
+		}
+		w.rereads.unread = nil
+	}
+	if len(read) != objects {
+		t.Errorf("%d of %d objects are read", len(read), objects)
+	}
+}
