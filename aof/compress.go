@@ -67,6 +67,10 @@ func (l *Log) compressible(s *segment, beforeMs uint64) bool {
 	return l.worthCompressing(s.Segment, math.MaxUint64) && s.plainUntil <= beforeMs && s.damage.Load() == nil
 }
 
+func (l *Log) dueForCompression(s *segment, beforeMs uint64) bool {
+	return l.compressible(s, beforeMs) && s.MaxTime < beforeMs
+}
+
 // DueForCompression counts the plain segments that are old enough. It does not look at the disk, so an idle owner can
 // ask whether another Reclaim is of use. It waits for one that is at work.
 func (l *Log) DueForCompression() (n int) {
@@ -74,7 +78,7 @@ func (l *Log) DueForCompression() (n int) {
 	defer l.reclaimer.mu.Unlock()
 	beforeMs := l.o.ColdBefore()
 	for _, s := range l.reclaimer.sealedSegments() {
-		if l.compressible(s, beforeMs) && s.MaxTime < beforeMs {
+		if l.dueForCompression(s, beforeMs) {
 			n++
 		}
 	}

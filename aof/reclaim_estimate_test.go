@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"ayder/aof"
 	"ayder/internal/record"
@@ -137,5 +138,19 @@ func TestRollingIntoTheReserveEstimatesTheActiveSegment(t *testing.T) {
 		alive := set(func(offset uint64) bool { return offset < first || ((offset-first)%10 == 0) == largeAlive })
 		mustBe(t, r.log.RollIntoReserve(alive), nil)
 		mustEqual(t, r.log.Segments() > segments, !largeAlive)
+	}
+}
+
+func TestASegmentThatIsDueForCompressionIsReadOnce(t *testing.T) {
+	t.Parallel()
+	const segments = 3
+	r := eventLog(t, segments)
+	before := r.fs.Traffic()
+	o := aof.ReclaimOptions{CompressAfter: time.Hour, CompressFor: time.Hour}
+	done, err := r.log.Reclaim(set(func(offset uint64) bool { return offset%10 != 0 }), o)
+	mustBe(t, err, nil)
+	mustEqual(t, done.Compressed, segments)
+	if read, plain := r.fs.Traffic().Sub(before).ReadBytes, segments*r.o.SegmentBytes; read > plain*5/4 {
+		t.Errorf("%d bytes were read to compress %d", read, plain)
 	}
 }
