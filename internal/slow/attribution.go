@@ -90,8 +90,8 @@ func (l *Log) waitOf(g *group, s span, timeline []event) wait {
 }
 
 // prolongedBy returns the part of a stall that has added to the wait. That is all of it if it kept the wait from
-// beginning, or if the wait ended as soon as the loop had run for a moment. If the loop ran on and the request still
-// waited, it would have done so without the stall too.
+// beginning, or if the wait ended as soon as the loop had run for a moment. If the loop ran on, or ran again and again,
+// and the request still waited, it would have done so without the stall too.
 func (w *wait) prolongedBy(stall event) span {
 	if stall.quota { // it is a sum of many stops, whose times are not known
 		to := min(stall.to, w.to)
@@ -102,11 +102,14 @@ func (w *wait) prolongedBy(stall event) span {
 	}
 	momentNs := max(min(stall.length(), resumeNsMax), stall.length()/10)
 	for _, end := range w.ends {
-		ranNs := int64(0)
+		ranNs, resumes := int64(0), 0
 		for _, part := range w.running {
-			ranNs += part.within(span{stall.to, end}).length()
+			if ns := part.within(span{stall.to, end}).length(); ns > 0 {
+				ranNs += ns
+				resumes++
+			}
 		}
-		if end > stall.from && ranNs <= momentNs {
+		if end > stall.from && ranNs <= momentNs && resumes <= resumesMax {
 			return stall.span
 		}
 	}

@@ -12,6 +12,11 @@ func TestAStallIsBlamedOnlyForWhatItAdded(t *testing.T) {
 			r.stall(at, at+30, Paused)
 		}
 	}
+	starved := func(r *rig) { // the loop wakes late from each of its short sleeps
+		for at := int64(103); at < 900; at += 67 {
+			r.stall(at, at+65, CPU)
+		}
+	}
 	quickWrite := func(r *rig) { r.wrote(100, 101) }
 	for _, c := range []struct {
 		name       string
@@ -28,6 +33,12 @@ func TestAStallIsBlamedOnlyForWhatItAdded(t *testing.T) {
 		{"pauses beside a slow disk", spending(commit, 100, 1000), false, []func(*rig){
 			throttled, func(r *rig) { r.wrote(100, 1000) },
 		}, Disk},
+		{"a busy machine and a slow disk", spending(commit, 100, 910), false, []func(*rig){
+			starved, func(r *rig) { r.wrote(100, 910) },
+		}, Disk},
+		{"a busy machine and followers", spending(commit, 100, 910), true, []func(*rig){quickWrite, starved}, Follower},
+		{"a busy machine and a slow client", spending(recvParse, 100, 910), false, []func(*rig){starved}, Client},
+		{"a busy machine alone", spending(commit, 100, 370), true, []func(*rig){quickWrite, starved}, CPU},
 		{"a quota beside slow followers", spending(commit, 100, 1000), true, []func(*rig){
 			quickWrite, func(r *rig) { r.throttled = 675 * time.Millisecond },
 		}, Follower},

@@ -35,6 +35,8 @@ const (
 	// finish that after a stall: a write and a round trip.
 	handOverNs  = int64(2 * time.Millisecond)
 	resumeNsMax = int64(25 * time.Millisecond)
+	// resumesMax is how often a loop may have to run for that. Each time, a busy machine can hold it up anew.
+	resumesMax = 3
 	// quotaDelayNsMax is what a CPU quota adds to one wait for something else: two periods of the usual length.
 	quotaDelayNsMax = int64(200 * time.Millisecond)
 
@@ -79,6 +81,8 @@ const (
 	// Slowness needs slowStepsMin slow steps, and slowPerQuickStep of them for each quick one.
 	slowStepsMin     = 3
 	slowPerQuickStep = 3
+	// seriesGapNs is the longest pause within one Series.
+	seriesGapNs = 3 * stepNs
 )
 
 // StallNs is the shortest stall that matters to a log of requests that take longer than after.

@@ -26,7 +26,9 @@ import (
 const (
 	produceRoute = "POST /broker/topics/{topic}/produce"
 	produceTo    = "/broker/topics/t/produce?partition=0"
-	plantedStall = 100 * time.Millisecond
+
+	plantedStall    = 100 * time.Millisecond
+	plantedStallMax = 8 * plantedStall
 )
 
 // slowNode is a node at which causes are planted.
@@ -47,19 +49,28 @@ func (n slowNode) report() (r slow.Report) {
 	return r
 }
 
-// names has plant make a request to a route slow, and returns its entry, which must have the cause. A busy machine may
-// add a longer stall of its own.
-func (n slowNode) names(cause slow.Cause, route string, plant func()) (found slow.Entry) {
+// names has plant make a request to a route slow, and returns its entry, which must have the cause. A busy machine adds
+// stalls of its own, which are rightly blamed if they are longer, or sends the request only when the cause is over.
+// Such an attempt does not count, and the next one plants a longer stall.
+func (n slowNode) names(cause slow.Cause, route string, plant func(stall time.Duration)) (found slow.Entry) {
 	n.Helper()
-	testkit.Retry(n, func() error {
+	stall := plantedStall
+	attempt := func() (counts bool) {
 		time.Sleep(2 * time.Millisecond) // the last attempt's requests arrived in an earlier millisecond
 		from := time.Now().UnixMilli()
-		plant()
+		plant(stall)
+		stall = min(2*stall, plantedStallMax)
 		found = slow.Entry{}
 		for _, e := range n.report().Slow {
 			if e.Route == route && e.AtMs >= from-1 && e.TotalUs > found.TotalUs {
 				found = e
 			}
+		}
+		return found.Cause == cause.String() || !slices.Contains([]string{"paused", "cpu", "unknown", ""}, found.Cause)
+	}
+	testkit.Retry(n, func() error {
+		if !testkit.Within(testkit.HangGuard, attempt) {
+			n.Fatalf("%s: want %s, but every attempt was disturbed: %+v", route, cause, found)
 		}
 		if found.Cause != cause.String() {
 			return fmt.Errorf("%s: want %s, got %+v", route, cause, found)
@@ -98,8 +109,12 @@ func (n slowNode) produceWhileLoopDoes(do func()) testkit.Response {
 
 // withSlowDisks makes the writes take long while do runs.
 func withSlowDisks(do func(), servers ...*servertest.Server) {
+	withWritesTaking(plantedStall, do, servers...)
+}
+
+func withWritesTaking(stall time.Duration, do func(), servers ...*servertest.Server) {
 	for _, s := range servers {
-		s.Disk().Pace(func(int) { time.Sleep(plantedStall) })
+		s.Disk().Pace(func(int) { time.Sleep(stall) })
 		defer s.Disk().Pace(nil)
 	}
 	do()
@@ -124,25 +139,25 @@ func awaitQuiet() {
 
 // plantLocalCauses plants those that a node can have by itself. The quota and the stopped process are in test/e2e.
 func (n slowNode) plantLocalCauses(disks ...*servertest.Server) {
-	n.names(slow.Disk, produceRoute, func() { withSlowDisks(n.produce, disks...) })
-	n.names(slow.Client, produceRoute, func() {
+	n.names(slow.Disk, produceRoute, func(stall time.Duration) { withWritesTaking(stall, n.produce, disks...) })
+	n.names(slow.Client, produceRoute, func(stall time.Duration) {
 		request := n.client.AppendRequest(nil, "POST", produceTo, []byte("xy"))
 		testkit.Must(n, n.client.Send(request[:len(request)-1]))
-		time.Sleep(plantedStall)
+		time.Sleep(stall)
 		testkit.Must(n, n.client.Send(request[len(request)-1:]))
 		n.receive()
 	})
-	n.names(slow.BusyLoop, produceRoute, func() {
+	n.names(slow.BusyLoop, produceRoute, func(stall time.Duration) {
 		n.produceWhileLoopDoes(func() {
-			for until := threadTime() + plantedStall; threadTime() < until; {
+			for until := threadTime() + stall; threadTime() < until; {
 			}
 		})
 	})
-	n.names(slow.Paused, produceRoute, func() {
+	n.names(slow.Paused, produceRoute, func(stall time.Duration) {
 		awaitQuiet()
-		n.produceWhileLoopDoes(func() { time.Sleep(plantedStall) })
+		n.produceWhileLoopDoes(func() { time.Sleep(stall) })
 	})
-	n.names(slow.Unknown, produceRoute, func() {
+	n.names(slow.Unknown, produceRoute, func(time.Duration) {
 		var over atomic.Bool
 		n.produceWhileLoopDoes(func() { // it waits for another thread, as it would for a lock
 			go func() {
@@ -158,8 +173,10 @@ func (n slowNode) plantLocalCauses(disks ...*servertest.Server) {
 	lines := strings.Repeat(`{"a":1}`+"\n", 5000)
 	n.client.MustDoMany(n, 60, "POST", func(int) (string, string) { return "/broker/topics/q/produce-ndjson", lines })
 	const query = `{"source":{"topic":"q"},"aggregate":{"measures":[{"op":"sum","field":"a"}]}}`
-	n.names(slow.Work, "POST /broker/query", func() { n.client.MustDo(n, "POST", "/broker/query", query) })
-	n.names(slow.Overload, produceRoute, func() {
+	n.names(slow.Work, "POST /broker/query", func(time.Duration) {
+		n.client.MustDo(n, "POST", "/broker/query", query)
+	})
+	n.names(slow.Overload, produceRoute, func(time.Duration) {
 		both := n.client.AppendRequest(nil, "POST", "/broker/query", []byte(query))
 		testkit.Must(n, n.client.Send(n.client.AppendRequest(both, "POST", produceTo, []byte("x"))))
 		n.receive()
@@ -174,8 +191,8 @@ func (n slowNode) plantCollection() {
 	for range 3_000_000 {
 		chain = &link{chain}
 	}
-	plant := func() { n.produceWhileLoopDoes(runtime.GC) }
-	plant() // the length of a collection is judged by those since the last stall
+	plant := func(time.Duration) { n.produceWhileLoopDoes(runtime.GC) }
+	plant(0) // the length of a collection is judged by those since the last stall
 	n.report()
 	n.names(slow.GC, produceRoute, plant)
 	runtime.KeepAlive(chain)
@@ -215,15 +232,15 @@ func TestEachCauseIsNamed(t *testing.T) {
 		leader, follower := newSlowNode(t, c.Machine(first)), newSlowNode(t, c.Machine(others[0]))
 		leader.plantLocalCauses(leader.server, follower.server, c.Machine(others[1]))
 
-		slowFollowers := func(n slowNode) func() {
-			return func() { withSlowDisks(n.produce, follower.server, c.Machine(others[1])) }
+		slowFollowers := func(n slowNode) func(time.Duration) {
+			return func(stall time.Duration) { withWritesTaking(stall, n.produce, follower.server, c.Machine(others[1])) }
 		}
 		stages := leader.names(slow.Follower, produceRoute, slowFollowers(leader)).Stages
 		if stages.Replication == nil || 2*stages.FollowersUs < stages.CommitUs {
 			t.Errorf("the commit of %d µs is split into %+v", stages.CommitUs, stages.Replication)
 		}
 		follower.names(slow.Leader, produceRoute, slowFollowers(follower))
-		follower.names(slow.Election, produceRoute, func() {
+		follower.names(slow.Election, produceRoute, func(time.Duration) {
 			c.Lead(first)
 			c.Crash(first)
 			defer c.Start(first)
@@ -270,8 +287,8 @@ func TestPipelinedWritesWaitForTheDiskToo(t *testing.T) {
 		target := fmt.Sprint("/broker/topics/four/produce?partition=", i)
 		writes = n.client.AppendRequest(writes, "POST", target, []byte("x"))
 	}
-	n.names(slow.Disk, produceRoute, func() {
-		withSlowDisks(func() {
+	n.names(slow.Disk, produceRoute, func(stall time.Duration) {
+		withWritesTaking(stall, func() {
 			testkit.Must(t, n.client.Send(writes))
 			for range 4 {
 				n.receive()
@@ -330,8 +347,8 @@ func TestSlowLogOfKafkaAndOfWaits(t *testing.T) {
 		}
 		return nil
 	})
-	n.names(slow.Disk, "Kafka Produce", func() {
-		withSlowDisks(func() {
+	n.names(slow.Disk, "Kafka Produce", func(stall time.Duration) {
+		withWritesTaking(stall, func() {
 			_, err := kafkawire.Ask[*kmsg.ProduceResponse](conn, kafkaProduce(-1))
 			testkit.Must(t, err)
 		}, n.server)
@@ -409,7 +426,7 @@ func TestBackupIsNamedWhileItWrites(t *testing.T) {
 	s.Start()
 	<-writing
 	n := newSlowNode(t, s)
-	e := n.names(slow.Disk, produceRoute, func() { withSlowDisks(n.produce, s) })
+	e := n.names(slow.Disk, produceRoute, func(stall time.Duration) { withWritesTaking(stall, n.produce, s) })
 	if !slices.Contains(e.Housekeeping, "backup") {
 		t.Errorf("housekeeping is %q", e.Housekeeping)
 	}
