@@ -94,6 +94,7 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	if turnsAway(err, e) {
 		l.warn(c, m, e)
 	}
+	w.noteRefusal(c, m, err, e.Code, e.Message)
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
 	}

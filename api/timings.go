@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/internal/budget"
 	"ayder/internal/slow"
 	"ayder/internal/timing"
@@ -57,6 +58,14 @@ func (m *meta) kind() slow.Kind {
 		return slow.Write
 	}
 	return slow.Read
+}
+
+// noteRefusal counts the calls about data that the server had no room for. The limit of connections is a problem of its
+// own, and a call whose client has left is cancelled with the same code.
+func (w *responder) noteRefusal(c *conn, m *meta, err error, code, message string) {
+	if code == problem.Overloaded.Code && err != errConnLimit && m.kind() != slow.Other && !c.closed.Load() {
+		w.loop.broker.Slow().Refused(now(), message)
+	}
 }
 
 // clientLeft counts a request that gets no response, because its connection has ended. Those are often the slowest.

@@ -147,3 +147,20 @@ func TestPipelinedLargeBodiesKeepTheirBytes(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedUploadsCountAsOverload(t *testing.T) {
+	f := uploadFixture(t, "auto")
+	log := f.broker.Options().Slow
+	earlier, from := log.NewRecorder(), now()
+	const seeded = 100 // a series that lasts beyond the test, so that the log reports it
+	for i := range int64(seeded) {
+		earlier.Refused(from+i*10e9, "")
+	}
+	for range 3 { // the last finds no memory
+		f.announce(t, produceStart)
+	}
+	f.announce(t, "POST /broker/topics/t/produce HTTP/1.1\r\n") // is refused for another reason
+	if r, _ := log.Refusals(); r.Count != seeded+1 || !strings.Contains(r.Reason, "--upload-bytes") {
+		t.Errorf("%+v", r)
+	}
+}

@@ -3010,7 +3010,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
+                            backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
                             group_loss, group_at_risk, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -3536,7 +3536,7 @@ components:
         total: {$ref: '#/components/schemas/HistoryPeriod'}
         causes:
           type: array
-          description: those of `total`, the commonest first
+          description: those of `total`, in the same order
           items:
             type: object
             required: [cause, count, max_us, last_ms, meaning, advice]
@@ -3562,7 +3562,7 @@ components:
         disk: {$ref: '#/components/schemas/HistoryTimes'}
         slow:
           type: array
-          description: the slow requests by cause, the commonest first
+          description: the slow requests by cause; the one whose requests took most time together comes first
           items:
             type: object
             required: [cause, count, max_us]

@@ -37,6 +37,16 @@ func (s *Server) problems(l *health.List, details bool) {
 			Advice: "check the disk (dmesg, iostat); the node stops if this lasts ten seconds",
 		})
 	}
+	if refusals, is := s.slow.Refusals(); is {
+		l.Add(overloadProblem(refusals, details))
+	}
+	if elections, is := s.slow.Elections(); is {
+		l.Add(health.Problem{
+			Kind:   health.Elections,
+			Reason: "its leader has kept changing for " + wholeSeconds(elections.Covers) + ", and writes wait each time",
+			Advice: "the nodes' logs say why; check their pauses, their disks and the network between them",
+		})
+	}
 	if slowness, is := s.slow.Slowness(); is {
 		l.Add(slowProblem(slowness))
 	}
@@ -67,6 +77,15 @@ func (s *Server) problems(l *health.List, details bool) {
 	s.store.backupWarnings(l, details)
 }
 
+func overloadProblem(r slow.Series, details bool) health.Problem {
+	return health.Problem{
+		Kind: health.Overloaded,
+		Reason: fmt.Sprintf("it has refused %d requests for overload in the last %s", r.Count, wholeSeconds(r.Covers)) +
+			reasonForOperators(r.Reason, details),
+		Advice: "find the clients that send too much, or that send or read slowly (ss -tn), or give it more memory",
+	}
+}
+
 func slowProblem(s slow.Slowness) health.Problem {
 	clause := func(sentences string) string {
 		return strings.TrimSuffix(strings.ToLower(sentences[:1])+sentences[1:], ".")
@@ -89,14 +108,14 @@ func (st *store) backupWarnings(l *health.List, details bool) {
 		if reason := st.archive.Stats.Warnings[kind].Load(); reason != nil {
 			l.Add(health.Problem{
 				Kind: health.BackupUpkeep, Advice: backupAdvice[kind],
-				Reason: "the backup needs attention" + backupReason(*reason, details),
+				Reason: "the backup needs attention" + reasonForOperators(*reason, details),
 			})
 		}
 	}
 }
 
-// backupReason is for operators alone, because it may name the destination.
-func backupReason(reason string, details bool) string {
+// reasonForOperators keeps from a tenant what may name the backup's destination, or another cluster.
+func reasonForOperators(reason string, details bool) string {
 	if details {
 		return ": " + reason
 	}
@@ -123,7 +142,7 @@ func (st *store) backupProblem(details bool) (p health.Problem, is bool) {
 	default:
 		return p, false
 	}
-	p.Reason += backupReason(failure.Reason, details)
+	p.Reason += reasonForOperators(failure.Reason, details)
 	return p, true
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"ayder/internal/slow"
 	"ayder/netpoll"
+	"ayder/server/config"
 )
 
 // newSlowLog returns the node's slow log. It must not run before the store is open.
@@ -16,11 +17,14 @@ func (s *Server) newSlowLog() *slow.Log {
 	c, root := &s.o.Config, os.DirFS("/")
 	return slow.New(slow.Options{
 		After: c.SlowAfter, Replicated: c.HA != nil, Now: netpoll.Now, Logger: s.o.Logger,
-		ProblemAfter: c.SlowProblemAfter, Usage: func() slow.Usage { return usage(root) },
+		ProblemAfter: problemAfter(c), Usage: func() slow.Usage { return usage(root) },
 		Writing:   func() bool { return s.store.log.Writing() },
 		Throttled: func() time.Duration { return throttledTime(root) },
 	})
 }
+
+// problemAfter is at most the commit timeout. A write that takes longer fails, so it would never reach a higher limit.
+func problemAfter(c *config.Config) time.Duration { return min(c.SlowProblemAfter, c.CommitTimeout) }
 
 // stallCauses are the causes of the requests that a loop's stall holds up.
 var stallCauses = [...]slow.Cause{

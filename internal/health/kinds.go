@@ -32,6 +32,8 @@ const (
 	DiskLow        Kind = "disk_low"
 	MemoryFull     Kind = "memory_full"
 	Idempotency    Kind = "idempotency"
+	Overloaded     Kind = "overloaded"
+	Elections      Kind = "elections"
 	Slow           Kind = "slow"
 	Certificate    Kind = "certificate"
 	Tokens         Kind = "tokens"
@@ -86,6 +88,8 @@ var Kinds = []KindInfo{
 	{DiskLow, Warning, ScopeNodes, true},
 	{MemoryFull, Warning, ScopeOther, false},
 	{Idempotency, Warning, ScopeOther, false},
+	{Overloaded, Warning, ScopeOther, false},
+	{Elections, Warning, ScopeOther, false}, // a rolling restart causes them itself
 	{Slow, Warning, ScopeOther, false},
 	{Certificate, Warning, ScopeOther, false},
 	{Tokens, Warning, ScopeOther, false},

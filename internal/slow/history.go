@@ -205,6 +205,7 @@ func (l *Log) remember(e *entry, timeline []event) {
 	h.change(h.stepAt(e.Done), func(t *totals) {
 		slow := &t.slow[e.cause]
 		slow.count += int64(e.count)
+		slow.sumMs += int64(e.count) * (tookNs/1e6 + 1)
 		slow.maxNs = max(slow.maxNs, tookNs)
 	})
 	h.lastAt[e.cause] = max(h.lastAt[e.cause], e.Done)

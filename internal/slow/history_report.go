@@ -15,7 +15,7 @@ type History struct {
 	StepMs      int64          `json:"step_ms"`
 	SlowAfterUs int64          `json:"slow_after_us"`
 	Total       Period         `json:"total"`
-	Causes      []HistoryCause `json:"causes"` // of Total, the commonest first
+	Causes      []HistoryCause `json:"causes"` // of Total, in its order
 	Steps       []Period       `json:"steps"`  // oldest first
 }
 
@@ -28,7 +28,7 @@ type Period struct {
 	Commits Times `json:"commits"`
 	Disk    Times `json:"disk"`
 
-	Slow     []CauseTimes `json:"slow"` // the commonest first
+	Slow     []CauseTimes `json:"slow"` // the one that took most time first
 	PausedUs int64        `json:"paused_us"`
 	Steal    *Steal       `json:"steal,omitempty"` // nil: the kernel does not tell
 	Quota    *Quota       `json:"quota,omitempty"` // nil: there is none, or the kernel does not tell
@@ -160,7 +160,10 @@ func (t *totals) period(ever Usage) Period {
 			p.Slow = append(p.Slow, CauseTimes{causes[c].name, slow.count, slow.maxNs / 1000, Cause(c)})
 		}
 	}
-	slices.SortStableFunc(p.Slow, func(a, b CauseTimes) int { return cmp.Compare(b.Count, a.Count) })
+	// By their number, many requests just over the threshold would hide a few that took seconds.
+	slices.SortStableFunc(p.Slow, func(a, b CauseTimes) int {
+		return cmp.Compare(t.slow[b.cause].sumMs, t.slow[a.cause].sumMs)
+	})
 	if ever[BusyUs] > 0 {
 		p.Steal = &Steal{t.usage[BusyUs], t.usage[StolenUs]}
 	}

@@ -183,6 +183,20 @@ func TestTheWorstRequestOutlivesTheSlowLog(t *testing.T) {
 	}
 }
 
+func TestTheCauseThatTookMostTimeComesFirst(t *testing.T) {
+	n := newNode(false)
+	for at := int64(0); at < 300*second; at += 5 * second {
+		n.write(at, at+2*second)
+		for i := range int64(10) {
+			from := at + 3*second + 100*i
+			n.serve(Write, recvParse, from, from+12)
+		}
+	}
+	if c := n.ask(0, time.Hour, 0).Causes; len(c) != 2 || c[0].Cause != "disk" || c[0].Count >= c[1].Count {
+		t.Errorf("%+v", c)
+	}
+}
+
 func TestPausesAndUsageCountInTheirOwnTime(t *testing.T) {
 	n := newNode(false)
 	n.now = 62 * second * ms
@@ -211,6 +225,7 @@ func TestADayTakesLittleMemory(t *testing.T) {
 	}
 	for _, c := range []Cause{Disk, CPU, Client} {
 		busy.slow[c].count, busy.slow[c].maxNs = 200, 30*ms
+		busy.slow[c].sumMs = 3000
 	}
 	busy.pausedNs, busy.usage = 50*ms, Usage{60e6, 1e5}
 	for minute := range 2 * minutesKept {

@@ -31,6 +31,8 @@ type Log struct {
 	stallNs      int64
 	housekeeping housekeeping
 	history      history
+	refusals     series
+	elections    series
 	counts       [CauseCount]atomic.Uint64 // of the requests that were judged
 	lastWriteAt  atomic.Int64
 	kick         chan struct{} // there are pending requests

@@ -23,6 +23,7 @@ func (l *Log) Stall(from, to int64, cause Cause) {
 func (l *Log) LeaderChanged() {
 	now := l.o.Now()
 	l.note(event{span: span{now, now}, cause: Election})
+	l.elections.add(now, "")
 }
 
 // Wrote notes that a synced write of the log has just ended.

@@ -19,7 +19,7 @@ const (
 // totals is what has happened in some stretch of time.
 type totals struct {
 	times    [kindCount]histogram
-	slow     [CauseCount]struct{ count, maxNs int64 }
+	slow     [CauseCount]struct{ count, maxNs, sumMs int64 }
 	pausedNs int64
 	usage    Usage
 }
@@ -30,6 +30,7 @@ func (t *totals) add(other *totals) {
 	}
 	for c, slow := range other.slow {
 		t.slow[c].count += slow.count
+		t.slow[c].sumMs += slow.sumMs
 		t.slow[c].maxNs = max(t.slow[c].maxNs, slow.maxNs)
 	}
 	t.pausedNs += other.pausedNs
@@ -49,6 +50,7 @@ func (t *totals) numbers(visit func(*int64)) {
 	for c := range t.slow {
 		visit(&t.slow[c].count)
 		visit(&t.slow[c].maxNs)
+		visit(&t.slow[c].sumMs)
 	}
 	visit(&t.pausedNs)
 	for i := range t.usage {
