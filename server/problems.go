@@ -43,7 +43,7 @@ func (s *Server) problems(l *health.List, details bool) {
 	if elections, is := s.slow.Elections(); is {
 		l.Add(health.Problem{
 			Kind:   health.Elections,
-			Reason: "its leader has kept changing for " + wholeSeconds(elections.Covers) + ", and writes wait each time",
+			Reason: "its leader has kept changing for " + wholeSeconds(elections.Covers) + ", which delays writes",
 			Advice: "the nodes' logs say why; check their pauses, their disks and the network between them",
 		})
 	}

@@ -233,7 +233,9 @@ func TestEachCauseIsNamed(t *testing.T) {
 		leader.plantLocalCauses(leader.server, follower.server, c.Machine(others[1]))
 
 		slowFollowers := func(n slowNode) func(time.Duration) {
-			return func(stall time.Duration) { withWritesTaking(stall, n.produce, follower.server, c.Machine(others[1])) }
+			return func(stall time.Duration) {
+				withWritesTaking(stall, n.produce, follower.server, c.Machine(others[1]))
+			}
 		}
 		stages := leader.names(slow.Follower, produceRoute, slowFollowers(leader)).Stages
 		if stages.Replication == nil || 2*stages.FollowersUs < stages.CommitUs {
