@@ -143,7 +143,9 @@ func TestSessionsGrowOnlyWithConcurrentCalls(t *testing.T) {
 	if len(idle.stack) != idleSessionsMax {
 		t.Errorf("%d idle sessions", len(idle.stack))
 	}
-	if s := newKeySession(); s.next().key == s.next().key {
+	original := newKeySession()
+	clone := original
+	if original.next().key == clone.next().key {
 		t.Error("a cloned machine would repeat its original's key")
 	}
 }
