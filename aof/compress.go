@@ -71,18 +71,18 @@ func (l *Log) dueForCompression(s *segment, beforeMs uint64) bool {
 	return l.compressible(s, beforeMs) && s.MaxTime < beforeMs
 }
 
-// DueForCompression counts the plain segments that are old enough. It does not look at the disk, so an idle owner can
-// ask whether another Reclaim is of use. It waits for one that is at work.
-func (l *Log) DueForCompression() (n int) {
+// DueForCompression lists the first indexes of the plain segments that are old enough. It does not look at the disk, so
+// an idle owner can ask whether another Reclaim is of use. It waits for one that is at work.
+func (l *Log) DueForCompression() (firsts []uint64) {
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
 	beforeMs := l.o.ColdBefore()
 	for _, s := range l.reclaimer.sealedSegments() {
 		if l.dueForCompression(s, beforeMs) {
-			n++
+			firsts = append(firsts, s.First)
 		}
 	}
-	return n
+	return firsts
 }
 
 // compress replaces the rewriter's one segment with the same in a cold file.

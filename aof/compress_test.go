@@ -24,7 +24,7 @@ var compressing = aof.ReclaimOptions{CompressAfter: time.Hour, CompressFor: time
 // compress compresses all that is due.
 func (r *rig) compress() {
 	r.t.Helper()
-	for r.log.DueForCompression() > 0 {
+	for len(r.log.DueForCompression()) > 0 {
 		done, err := r.log.Reclaim(floors{}.live(), compressing)
 		testkit.Must(r.t, errors.Join(err, done.NotCompressed))
 		if done.Compressed+done.Rewritten == 0 {
@@ -235,7 +235,7 @@ func TestRewritingAndCompressingAreOnePass(t *testing.T) {
 	before, dead := r.fs.Traffic(), floors{two: r.next[two] - 1}
 	done, err := r.log.Reclaim(dead.live(), compressing)
 	testkit.Must(t, err)
-	mustEqual(t, []int{done.Rewritten, done.Compressed, r.log.DueForCompression()}, []int{3, 0, 0})
+	mustEqual(t, []int{done.Rewritten, done.Compressed, len(r.log.DueForCompression())}, []int{3, 0, 0})
 	if written := r.fs.Traffic().Sub(before).WrittenBytes; written > 2*r.coldBytes() {
 		t.Errorf("%d bytes were written for %d", written, r.coldBytes())
 	}

@@ -53,8 +53,12 @@ type Reclaimed struct {
 	Files     int   // new files
 	Freed     int64 // bytes of disk
 	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
-	// Postponed says that a later pass may free more, even if nothing else dies and no checkpoint is made.
+	// Postponed says that the next pass may free more, even if nothing else dies and no checkpoint is made.
 	Postponed bool
+	// WaitFor is the time after which that is so because a segment's wait may end; 0: none waits.
+	WaitFor time.Duration
+	// WaitsFrom is the first index of the oldest segment that is worth rewriting, but waits; 0: there is none.
+	WaitsFrom uint64
 
 	Compressed    int   // segments that were compressed with all their frames
 	NotCompressed error // why one was not. It is left for an hour, and the pass has gone on
@@ -116,7 +120,10 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	if err == nil {
 		needed := o.keepNeeded(segs, known, &done)
 		p := plan.Make(known, o.state)
-		done.Waiting, done.Postponed = p.Uncovered, done.Postponed || p.Waits
+		done.Waiting, done.WaitFor = p.Uncovered, p.WaitFor
+		if len(p.Waiting) > 0 {
+			done.WaitsFrom = segs[p.Waiting[0]].First
+		}
 		err = r.free(p, segs, known, live, needed, &done)
 		if err == nil || NoSpace(err) { // a compressed copy may still fit
 			err = cmp.Or(r.compressSome(p.Compress, segs, o.CompressFor, &done), err)

@@ -60,8 +60,8 @@ func TestReclaimDoesNotWaitForExpiryForEver(t *testing.T) {
 			r.cover()
 			r.log.SetTime(uint64(c.age.Milliseconds()))
 			f := floors{one: 8}
-			mustEqual(t, r.reclaimAt(0, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
-			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
+			ends := r.reclaimAt(0, f, math.MaxInt64).WaitFor
+			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{WaitFor: ends - c.waits, WaitsFrom: 1})
 			mustEqual(t, r.reclaimAt(c.then, f, c.budget).Rewritten, 1)
 			r.reopenAndExpect(map[record.Stream][]uint64{one: from(8, r.next[one])})
 		})
@@ -104,4 +104,18 @@ func TestReclaimSeldomCopiesSurvivorsAgain(t *testing.T) {
 		t.Errorf("%d files are left", n)
 	}
 	mustEqual(t, r.offsets(two), from(0, segments))
+}
+
+// The floor of stream one stands still, while a small record of stream two dies every day.
+func TestAFewDeathsDoNotProlongAWait(t *testing.T) {
+	const day = 24 * time.Hour
+	r := newRig(t, small)
+	r.many(two, 10, 16)
+	r.fill(4, 2000)
+	r.cover()
+	r.log.SetTime(uint64((7 * day).Milliseconds()))
+	for days := range uint64(3) {
+		done := r.reclaimAt(time.Duration(days)*day, floors{one: 8, two: days + 1}, math.MaxInt64)
+		mustEqual(t, done.Rewritten == 1, days == 2)
+	}
 }

@@ -2,12 +2,14 @@ package aof
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sort"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
+	"ayder/internal/record"
 )
 
 // A pass takes from the disk only what it needs: nothing while the segment is in memory, and else the frames that the
@@ -53,6 +55,22 @@ func (f *mirroredFile) ReadAt(p []byte, off int64) (int, error) {
 type indexedFrame struct {
 	pos  uint32
 	live bool
+
+	// One of its sections.
+	stream record.Stream
+	base   uint64
+}
+
+// check makes sure that f is the frame that was indexed. One that the disk has put in the wrong place has a good
+// checksum, and the indexes of frames that are skipped are not known.
+func (x *indexedFrame) check(f *record.Frame) error {
+	it := f.Iter()
+	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		if sec.Type == record.SectionRecords && sec.Stream == x.stream && sec.Base == x.base {
+			return nil
+		}
+	}
+	return fmt.Errorf("index %d lacks offset %d of %v", f.Index, x.base, x.stream)
 }
 
 // scanLive calls copyFrame for at least those frames of s that have something alive.
@@ -73,6 +91,9 @@ func (w *rewriter) scanLive(s *segment, file File) error {
 			window.Ahead = int(min(end-pos, zeroChunkBytes))
 		}
 		frame, bad, err := window.Frame(pos, s.Seed)
+		if bad == nil && err == nil {
+			bad = at.check(&frame)
+		}
 		if bad != nil {
 			return w.damageAt(s, file, pos, bad)
 		}
@@ -141,7 +162,8 @@ func (w *rewriter) indexedFrames(s *segment) (frames []indexedFrame) {
 				next = entries[k+1].Base
 			}
 			n := sort.Search(len(alive), func(n int) bool { return alive[n].Next > e.Base })
-			frames = append(frames, indexedFrame{e.Frame, n < len(alive) && alive[n].First < next})
+			live := n < len(alive) && alive[n].First < next
+			frames = append(frames, indexedFrame{e.Frame, live, run.Stream, e.Base})
 		}
 	}
 	slices.SortFunc(frames, func(a, b indexedFrame) int { return cmp.Compare(a.pos, b.pos) })

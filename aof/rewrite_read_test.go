@@ -2,6 +2,7 @@ package aof_test
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"ayder/aof"
@@ -70,4 +71,19 @@ func TestARewriteReadsFramesThatArePartlyAlive(t *testing.T) {
 		mustEqual(t, r.reclaim(floors{dead: aof.AllDead}.live()).Rewritten, 1)
 		r.reopenAndExpect(map[record.Stream][]uint64{alive: from(0, r.next[alive])})
 	}
+}
+
+// A disk that writes to the wrong place leaves a frame whose checksum holds.
+func TestARewriteNoticesAnotherFrameInThePlaceOfALiveOne(t *testing.T) {
+	t.Parallel()
+	r := thirdAlive(t, 1)
+	r.edit(r.segment(1), func(b []byte) {
+		frame := func(s record.Stream) []byte {
+			const headerBytes = record.FrameHeaderBytes + record.SectionHeaderBytes + record.RecordHeaderBytes
+			return b[bytes.Index(b, fmt.Appendf(nil, "%v 5.", s))-headerBytes:][:20_000]
+		}
+		copy(frame(two), frame(one))
+	})
+	r.reclaim(floors{one: aof.AllDead}.live())
+	mustEqual(t, r.log.Damaged(), "[1]")
 }

@@ -5,6 +5,7 @@ package plan
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -75,8 +76,9 @@ type Plan struct {
 	Rewrite  []Step // without their dead data
 	Compress []int  // segments that keep all their frames
 
-	Uncovered int64 // bytes that the plan would also free if checkpoints covered all segments
-	Waits     bool  // time alone may bring more to do
+	Uncovered int64         // bytes that the plan would also free if checkpoints covered all segments
+	Waiting   []int         // segments that are worth rewriting, but wait
+	WaitFor   time.Duration // until time alone may end a wait; 0: nothing waits
 }
 
 // Gain is what rewriting frees, before compression.
@@ -129,7 +131,12 @@ func Make(segs []Segment, st State) (p Plan) {
 	st.limitWaiting(segs, actions)
 	for i := range segs {
 		s := &segs[i]
-		p.Waits = p.Waits || actions[i] == wait
+		if actions[i] == wait {
+			p.WaitFor = min(cmp.Or(p.WaitFor, math.MaxInt64), st.waitEnds(s))
+			if st.worthRewriting(s) {
+				p.Waiting = append(p.Waiting, i)
+			}
+		}
 		switch {
 		case !s.Covered:
 			if actions[i] == rewrite {

@@ -158,10 +158,10 @@ func TestAnyLogKeepsWithinItsBounds(t *testing.T) {
 
 func TestSingleDecisions(t *testing.T) {
 	const (
-		nothing, waits      = "{0 [] [] 0 false}", "{0 [] [] 0 true}"
-		removed             = "{1 [] [] 0 false}"
-		rewritten, marginal = "{0 [{0 1 false false}] [] 0 false}", "{0 [{0 1 false true}] [] 0 false}"
-		compressed, both    = "{0 [] [0] 0 false}", "{0 [{0 1 true false}] [] 0 false}"
+		nothing, waits      = "{0 [] [] 0 [] 0s}", "{0 [] [] 0 [0] 21s}"
+		removed             = "{1 [] [] 0 [] 0s}"
+		rewritten, marginal = "{0 [{0 1 false false}] [] 0 [] 0s}", "{0 [{0 1 false true}] [] 0 [] 0s}"
+		compressed, both    = "{0 [] [0] 0 [] 0s}", "{0 [{0 1 true false}] [] 0 [] 0s}"
 	)
 	soon, late := []Death{{time.Second, 1}}, []Death{{-time.Hour, 1}}
 	for name, c := range map[string]struct {
@@ -179,7 +179,7 @@ func TestSingleDecisions(t *testing.T) {
 		"it is unreadable":        {0.5, Full, func(s *Segment) { s.Unreadable = true }, nothing},
 		"all is dead":             {1, Ample, func(s *Segment) { s.Unreadable = true }, removed},
 		"the log must begin here": {1, Ample, func(s *Segment) { s.Removable = false }, rewritten},
-		"a restart needs it":      {1, Full, func(s *Segment) { s.Covered = false }, "{0 [] [] 67104768 false}"},
+		"a restart needs it":      {1, Full, func(s *Segment) { s.Covered = false }, "{0 [] [] 67104768 [] 0s}"},
 		"a follower needs it":     {1, Ample, func(s *Segment) { s.Kept = true }, nothing},
 		"it is old":               {0.1, Ample, func(s *Segment) { s.Compressible = true }, compressed},
 		"old and half dead":       {0.5, Ample, func(s *Segment) { s.Compressible = true }, both},

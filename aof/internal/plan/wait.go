@@ -86,8 +86,29 @@ func (st State) waits(s *Segment) bool {
 	if !s.due() {
 		return s.rewritable() && st.waitCost(s) <= waitCostMax
 	}
-	left := s.CompressIn + (CompressLateFactor-1)*min(st.CompressAfter, math.MaxInt64/CompressLateFactor)
+	left := st.compressLatestIn(s)
 	return st.Space == Ample && left > 0 && (s.diesWithin(left) || (s.Kept && st.Wasteful(s)))
+}
+
+func (st State) compressLatestIn(s *Segment) time.Duration {
+	return s.CompressIn + (CompressLateFactor-1)*min(st.CompressAfter, math.MaxInt64/CompressLateFactor)
+}
+
+// waitEnds is the least time for which a segment goes on waiting if nothing happens. A wait only gets cheaper, until
+// what it is for is due or too late.
+func (st State) waitEnds(s *Segment) time.Duration {
+	least := time.Duration(math.MaxInt64)
+	if s.due() {
+		least = st.compressLatestIn(s)
+	} else if s.Compressible {
+		least = s.CompressIn
+	}
+	for _, d := range s.Deaths {
+		if left := d.In + s.lateness(); left > 0 {
+			least = min(least, left)
+		}
+	}
+	return least
 }
 
 // limitWaiting ends the costliest waits, until the disk can afford the others, and the dead data that stays is no more

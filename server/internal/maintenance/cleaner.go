@@ -74,6 +74,7 @@ type liveList struct {
 	index uint64 // of the last frame that the scan may have seen
 	made  time.Time
 	used  atomic.Bool // the reclaimer has made a pass with it
+	waits atomic.Bool // its last pass has put off the rewrite of a segment that the scan has read
 }
 
 // partitionState is a partition's compaction progress.

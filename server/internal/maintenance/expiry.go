@@ -8,10 +8,16 @@ import (
 	"ayder/engine"
 )
 
-// expiryMax is the time beyond which an expiry counts as none.
-const expiryMax = 100 * 365 * 24 * time.Hour
+const (
+	expiryMax = 100 * 365 * 24 * time.Hour // beyond which an expiry counts as none
 
-// expiry implements aof.ExpiryFunc. For a limit of size, the partition is taken to grow as it has since the run began.
+	// A partition has stopped growing if it has had no message for 1/n of the time since a run began.
+	stoppedDivisor = 4
+	stoppedMin     = time.Minute
+)
+
+// expiry implements aof.ExpiryFunc. For a limit of size, the partition is taken to grow as it has since the run began,
+// unless it has stopped.
 func (m *Maintainer) expiry(run aof.Run) (time.Duration, bool) {
 	s := run.Stream
 	t := m.Engine.TopicByID(s.Topic)
@@ -23,8 +29,9 @@ func (m *Maintainer) expiry(run aof.Run) (time.Duration, bool) {
 	if policy.TTLMs > 0 {
 		inMs = float64(run.LastMs) + float64(policy.TTLMs) - nowMs
 	}
-	if policy.MaxBytes > 0 {
-		bytesPerMs := float64(max(m.Log.BytesFrom(s, run.First), 1)) / max(nowMs-float64(run.FirstMs), 1)
+	ageMs, quietMs := max(nowMs-float64(run.FirstMs), 1), nowMs-float64(run.StreamEndMs)
+	if policy.MaxBytes > 0 && quietMs <= max(ageMs/stoppedDivisor, float64(stoppedMin.Milliseconds())) {
+		bytesPerMs := float64(max(m.Log.BytesFrom(s, run.First), 1)) / ageMs
 		inMs = min(inMs, (float64(policy.MaxBytes)-float64(m.Log.BytesFrom(s, run.Next)))/bytesPerMs)
 	}
 	if inMs > float64(expiryMax.Milliseconds()) {

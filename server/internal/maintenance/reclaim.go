@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"ayder/aof"
@@ -35,6 +36,7 @@ const (
 	reclaimInterval       = 10 * time.Second // between passes while nothing new has died
 	checkpointIntervalMin = 20 * time.Second // between checkpoints that are made to free space
 	checkpointIntervalMax = time.Hour        // after which they need only free as much as they take
+	waitIntervalMax       = time.Hour        // between passes while segments wait and nothing else happens
 	compressPollInterval  = time.Minute      // or CompressAfter, if that is less
 	compressTimeSlice     = time.Second      // after which a pass ends its compression, so that dead data gets its turn
 	keyListInterval       = 30 * time.Second // between lists of the live keys
@@ -53,6 +55,8 @@ type reclaimer struct {
 	requested      bool      // somebody waits for it, so nothing is left for later
 	freed          uint64    // grows when something dies; at the last pass
 	idleAt         progress  // at which a pass has left nothing to do
+	waitEnds       time.Time // but for segments that wait at least until then; zero: none does
+	waitsFrom      uint64    // see aof.Reclaimed
 	lastPass       time.Time // when the last pass ended
 	passSealed     uint64    // Checkpoints.Sealed when it began
 	lastCheckpoint time.Time // when the last checkpoint was made for the sake of space
@@ -60,7 +64,7 @@ type reclaimer struct {
 	lastFrontError string
 
 	compressAt        time.Time // when to look for segments to compress
-	due               int       // how many there were at the last look
+	due               []uint64  // those that there were at the last look
 	compressing       bool      // the last pass has compressed some, so there may be more
 	lastCompressError string
 
@@ -113,7 +117,7 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	at := r.progress(lists)
 	urged := r.lastPass.IsZero() || r.compressionDue()
-	if !urged && (at == r.idleAt ||
+	if !urged && (r.idle(at) ||
 		(at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval && !r.fillsUp(r.passSealed))) {
 		return
 	}
@@ -129,6 +133,11 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	r.lastPass = now.Add(time.Since(began))
 	r.endPass(err)
+}
+
+// idle reports whether a pass would find nothing new.
+func (r *reclaimer) idle(at progress) bool {
+	return at == r.idleAt && (r.waitEnds.IsZero() || (r.now.Before(r.waitEnds) && !r.m.Log.ShortOfSpace()))
 }
 
 // fillsUp reports whether the log has grown by more dead data than the disk could afford, since it had sealed so many
@@ -150,7 +159,7 @@ func (r *reclaimer) compressionDue() bool {
 	}
 	before := r.due
 	r.due, r.compressAt = r.m.Log.DueForCompression(), r.now.Add(min(r.m.CompressAfter, compressPollInterval))
-	return r.compressing || (r.due > 0 && r.due != before)
+	return r.compressing || (len(r.due) > 0 && !slices.Equal(r.due, before))
 }
 
 // dropLostFront ends the report of lost oldest segments once their messages have been deleted or have expired. The
@@ -167,8 +176,10 @@ func (r *reclaimer) rest() time.Duration {
 		return 0
 	}
 	rest := restMax
-	if r.idleAt != r.progress(r.m.cleaner.lists.Load()) {
+	if !r.idle(r.progress(r.m.cleaner.lists.Load())) {
 		rest = r.lastPass.Add(reclaimInterval).Sub(r.now)
+	} else if !r.waitEnds.IsZero() {
+		rest = r.waitEnds.Sub(r.now)
 	}
 	if r.m.CompressAfter != 0 {
 		rest = min(rest, r.compressAt.Sub(r.now))
@@ -237,10 +248,27 @@ func (r *reclaimer) reclaim(live liveness, o aof.ReclaimOptions) (aof.Reclaimed,
 	}
 	done, err := r.m.Log.Reclaim(live, o)
 	r.compressing = r.compressing || done.Compressed > 0
+	if err == nil {
+		r.noteWaits(done, o.Dry)
+	}
 	if done.Compressed > 0 || done.NotCompressed != nil {
 		r.m.warnOnce(&r.lastCompressError, "cannot compress a segment", done.NotCompressed)
 	}
 	return done, err
+}
+
+// noteWaits remembers what a pass has put off. A dry one follows a real one, and adds to that.
+func (r *reclaimer) noteWaits(done aof.Reclaimed, dry bool) {
+	if !dry {
+		r.waitEnds, r.waitsFrom = time.Time{}, 0
+	}
+	ends := r.now.Add(min(done.WaitFor, waitIntervalMax))
+	if done.WaitFor > 0 && (r.waitEnds.IsZero() || ends.Before(r.waitEnds)) {
+		r.waitEnds = ends
+	}
+	if done.WaitsFrom > 0 && (r.waitsFrom == 0 || done.WaitsFrom < r.waitsFrom) {
+		r.waitsFrom = done.WaitsFrom
+	}
 }
 
 // listKeys makes a new list of the live records, if something has happened since the last one. False: the loops did not
@@ -345,6 +373,7 @@ func (r *reclaimer) checkpoint(frees int64) bool {
 
 func (r *reclaimer) endPass(err error) {
 	for _, l := range r.lists {
+		l.waits.Store(r.waitsFrom > 0 && r.waitsFrom <= l.index)
 		l.used.Store(true)
 	}
 	r.m.warnOnce(&r.lastError, "cannot reclaim disk space", err)

@@ -179,7 +179,8 @@ func (c *cleaner) loadProgress() {
 	}
 }
 
-// saveProgress writes it if it has changed. A scan counts only once the reclaimer has had time to act on its list.
+// saveProgress writes it if it has changed. A scan counts only once the reclaimer has had time to act on its list, and
+// no longer puts that off: a restart forgets the list.
 func (c *cleaner) saveProgress() error {
 	var all []savedProgress
 	order := func(a, b record.Stream) int {
@@ -187,7 +188,8 @@ func (c *cleaner) saveProgress() error {
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(c.partitions), order) {
 		n := c.partitions[s].savedProgress
-		if l := c.partitions[s].list; l != nil && (!l.used.Load() || c.now.Sub(l.made) < progressSaveInterval) {
+		l := c.partitions[s].list
+		if l != nil && (!l.used.Load() || l.waits.Load() || c.now.Sub(l.made) < progressSaveInterval) {
 			n.Scanned = 0
 		}
 		all = append(all, n)
