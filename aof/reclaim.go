@@ -42,7 +42,8 @@ type ReclaimOptions struct {
 	// Dry frees nothing, and reports all that could be freed as Waiting.
 	Dry bool
 
-	sampled int64 // of SampleBytes
+	sampled int64  // of SampleBytes
+	covered uint64 // both checkpoints cover the segments that end before it
 	state   plan.State
 }
 
@@ -228,6 +229,7 @@ func (r *reclaimer) survey(live Liveness, o *ReclaimOptions, done *Reclaimed) ([
 	if err != nil {
 		return nil, nil, err
 	}
+	o.covered = limit
 	segs := r.sealedSegments()
 	if err := r.reestimateSummaries(segs, live, o, done); err != nil {
 		return nil, nil, err

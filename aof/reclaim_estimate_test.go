@@ -154,3 +154,15 @@ func TestASegmentThatIsDueForCompressionIsReadOnce(t *testing.T) {
 		t.Errorf("%d bytes were read to compress %d", read, plain)
 	}
 }
+
+// On an idle log no checkpoint may ever come for it.
+func TestNoSampleWaitsForACompressionThatNeedsACheckpoint(t *testing.T) {
+	t.Parallel()
+	r := eventLog(t, 0)
+	for r.log.Segments() < 2 {
+		r.events(one, two)
+	}
+	done, err := r.log.Reclaim(set(func(offset uint64) bool { return offset%10 != 0 }), compressing)
+	mustBe(t, err, nil)
+	mustEqual(t, done.Postponed, false)
+}
