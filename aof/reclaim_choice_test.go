@@ -60,8 +60,11 @@ func TestReclaimDoesNotWaitForExpiryForEver(t *testing.T) {
 			r.cover()
 			r.log.SetTime(uint64(c.age.Milliseconds()))
 			f := floors{one: 8}
-			ends := r.reclaimAt(0, f, math.MaxInt64).WaitFor
-			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{WaitFor: ends - c.waits, WaitsFrom: 1})
+			first := r.reclaimAt(0, f, math.MaxInt64)
+			want := aof.Reclaimed{Postponed: true, WaitFor: first.WaitFor, WaitsFrom: 1} // its sample is put off too
+			mustEqual(t, first, want)
+			want.WaitFor -= c.waits
+			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), want)
 			mustEqual(t, r.reclaimAt(c.then, f, c.budget).Rewritten, 1)
 			r.reopenAndExpect(map[record.Stream][]uint64{one: from(8, r.next[one])})
 		})
