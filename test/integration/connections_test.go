@@ -91,7 +91,7 @@ func TestConnectionLimit(t *testing.T) {
 			}
 			return true
 		})
-		for _, path := range []string{"/health", "/ready", "/leader", "/metrics_ha", "/admin/slow", "/admin/host"} {
+		for _, path := range []string{"/health", "/ready", "/leader", "/metrics_ha", "/admin/slow"} {
 			c := s.Connect(t)
 			c.MustDo(t, "GET", path, "")
 			if r, err := c.Get(path); err == nil {
@@ -100,11 +100,14 @@ func TestConnectionLimit(t *testing.T) {
 		}
 		for path, want := range map[string]string{
 			"/admin/problems": `"connection_limit"`, "/metrics": "ayder_http_connections_max 20\n",
-			"/broker/topics": `"overloaded"`, "/debug/pprof/profile": `"overloaded"`,
+			"/admin/host": `"findings"`, "/broker/topics": `"overloaded"`, "/debug/pprof/profile": `"overloaded"`,
 		} {
-			if r, err := s.Connect(t).Get(path); err != nil || !strings.Contains(string(r.Body), want) {
-				t.Errorf("%s: %s, %v; want %s", path, &r, err, want)
-			}
+			testkit.Retry(t, func() error { // the checks of a node give up after two seconds
+				if r, err := s.Connect(t).Get(path); err != nil || !strings.Contains(string(r.Body), want) {
+					return fmt.Errorf("%s: %s, %v; want %s", path, &r, err, want)
+				}
+				return nil
+			})
 		}
 		stream := s.Connect(t)
 		stream.Header += "Accept: text/event-stream\r\n"
@@ -126,9 +129,8 @@ func TestConnectionLimit(t *testing.T) {
 func TestANodeAtItsLimitSendsClientsElsewhere(t *testing.T) {
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{"--conns=20"}})
-	leader := c.Leader()
 	overLimit := func(path string) (r testkit.Response) {
-		for {
+		for leader := c.Leader(); ; { // a busy machine may bring an election between two calls
 			conn, err := testkit.Dial(leader.Addr())
 			testkit.Must(t, err)
 			t.Cleanup(conn.Close)
@@ -152,7 +154,7 @@ func TestANodeAtItsLimitSendsClientsElsewhere(t *testing.T) {
 	}
 	testkit.Eventually(t, "another node reports the limit, and only that", func() bool {
 		overLimit("/health")
-		r, err := c.Ask(c.Others(leader)[0], "GET", "/admin/problems", nil)
+		r, err := c.Ask(c.Follower(), "GET", "/admin/problems", nil)
 		return err == nil && strings.Contains(string(r.Body), `"connection_limit"`) &&
 			!strings.Contains(string(r.Body), `"not_ready"`)
 	})
