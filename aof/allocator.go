@@ -41,11 +41,19 @@ func (a *allocator) step() time.Duration {
 	a.releaseImages()
 	a.evictImages()
 	a.useHugePages()
+	alone := l.reserve.crowded()
+	if alone {
+		l.reserve.writing.Lock()
+		defer l.reserve.writing.Unlock()
+	}
 	l.reserve.mu.Lock()
 	defer l.reserve.mu.Unlock()
 	freeing := l.budget.Freeing() > 0 // asked first, because a failed attempt removes a file too
 	err := l.reserve.fill()
 	for a.spareWanted() {
+		if !alone && l.reserve.crowded() { // the last spare was taken at once, or a large write has begun
+			return time.Nanosecond
+		}
 		if err == nil {
 			err = a.addSpare()
 		}

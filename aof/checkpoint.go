@@ -59,7 +59,7 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	header := info.HeaderOf(payload)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
 	write := func() error { return disk.WriteAtomically(l.budget.Job(slow.Checkpoint), path, header, payload) }
-	if err := l.reserve.beforeSpares(write, l.reserve.remove); err != nil {
+	if err := l.reserve.beforeSpares(int64(len(payload)), write, l.reserve.remove); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
 	c.newest.Store(max(index, c.newest.Load()))

@@ -54,7 +54,7 @@ func (r *reclaimer) compress(s *segment) error {
 	defer l.o.Slow.Begin(slow.Compression).End()
 	defer l.allocator.kick() // it may be waiting for the space
 	write := func() error { return newRewriter(l, slow.Compression, s).compress() }
-	return l.reserve.beforeSpares(write, l.reserve.releaseSurplus)
+	return l.reserve.beforeSpares(s.Size, write, l.reserve.releaseSurplus)
 }
 
 // worthCompressing reports whether a plain segment is large enough, and ends before a time.

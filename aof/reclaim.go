@@ -58,12 +58,14 @@ type Reclaimed struct {
 	Postponed bool
 	// WaitFor is the time after which that is so because a segment's wait may end; 0: none waits.
 	WaitFor time.Duration
-	// WaitsFrom is the first index of the oldest segment that is worth rewriting, but waits; 0: there is none.
+	// WaitsFrom is the first index of the oldest segment that may be worth rewriting, but waits; 0: there is none.
 	WaitsFrom uint64
 
 	Compressed    int   // segments that were compressed with all their frames
 	NotCompressed error // why one was not. It is left for an hour, and the pass has gone on
 }
+
+func (d *Reclaimed) noteWaiting(s *segment) { d.WaitsFrom = min(cmp.Or(d.WaitsFrom, s.First), s.First) }
 
 // reclaimer tells package plan about the segments, and carries out its plan, on the goroutine that calls Reclaim.
 type reclaimer struct {
@@ -107,7 +109,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	l := r.l
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	began, before := time.Now(), l.DiskBytes()
+	began := time.Now()
 	defer l.allocator.kick() // it may be waiting for the space
 	o.state = plan.State{
 		SegmentBytes: l.o.SegmentBytes, Space: l.spaceLeft(), WaitingBytes: o.ExpiringBytes,
@@ -123,7 +125,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		p := plan.Make(known, o.state)
 		done.Waiting, done.WaitFor = p.Uncovered, p.WaitFor
 		if len(p.Waiting) > 0 {
-			done.WaitsFrom = segs[p.Waiting[0]].First
+			done.noteWaiting(segs[p.Waiting[0]])
 		}
 		err = r.free(p, segs, known, live, needed, &done)
 		if err == nil || NoSpace(err) { // a compressed copy may still fit
@@ -132,7 +134,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	}
 	l.summarize()
 	l.budget.AwaitFreed()
-	done.Freed = before - l.DiskBytes()
+	done.Freed = fileBytes(segs) - fileBytes(r.successors(segs))
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
 			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
@@ -259,6 +261,9 @@ func (r *reclaimer) survey(live Liveness, o *ReclaimOptions, done *Reclaimed) ([
 		if o.state.MayWait(k) {
 			k.Deaths = r.deaths(s, &w, live, o)
 		}
+		if !complete {
+			done.noteWaiting(s)
+		}
 		done.Postponed = done.Postponed || !complete || (k.Live > 0 && s.damage.Load() != nil)
 	}
 	for i, keep := len(segs)-1, o.KeepBytes; i >= 0 && keep >= segs[i].Size; i-- {
@@ -277,6 +282,13 @@ func (r *reclaimer) sealedSegments() []*segment {
 		n--
 	}
 	return slices.Clone(l.segs[:n])
+}
+
+// successors lists what has become of the oldest sealed segments. Those that were sealed since are left out.
+func (r *reclaimer) successors(segs []*segment) []*segment {
+	return slices.DeleteFunc(r.sealedSegments(), func(s *segment) bool {
+		return len(segs) == 0 || s.First > segs[len(segs)-1].Last
+	})
 }
 
 // dropDead removes the oldest segments, in which nothing is alive. Their space comes back slowly, so it asks again and

@@ -136,7 +136,7 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 		if o.state.Space == plan.Ample && w.decided(s, o.state) {
 			return w, true, r.stopErr()
 		}
-		if o.state.Space == plan.Ample && o.CompressAfter > 0 && s.Last < o.covered &&
+		if o.state.Space == plan.Ample && o.CompressAfter > 0 && o.CompressFor > 0 && s.Last < o.covered &&
 			r.l.dueForCompression(s, r.l.o.ColdBefore()) {
 			return w, false, r.stopErr() // that pass reads it anyway, and a sample of the cold file costs less
 		}

@@ -166,3 +166,25 @@ func TestNoSampleWaitsForACompressionThatNeedsACheckpoint(t *testing.T) {
 	mustBe(t, err, nil)
 	mustEqual(t, done.Postponed, false)
 }
+
+// Such a pass is one that somebody waits for. The number of dead records alone promises no gain here.
+func TestAPassThatDoesNotCompressSamplesWhatIsDue(t *testing.T) {
+	t.Parallel()
+	r := unevenRig(t, true)
+	r.o.Compressing()
+	r.reopen()
+	done, err := r.log.Reclaim(set(func(offset uint64) bool { return !isLarge(offset) }),
+		aof.ReclaimOptions{CompressAfter: time.Hour})
+	mustEqual(t, []any{done.Rewritten, err}, []any{4, nil})
+}
+
+// The owner must not forget what is dead in a segment before that has been weighed.
+func TestASegmentThatLacksItsSampleWaits(t *testing.T) {
+	t.Parallel()
+	r := unevenRig(t, true)
+	for pass := range 4 {
+		done, err := r.log.Reclaim(set(func(offset uint64) bool { return !isLarge(offset) }),
+			aof.ReclaimOptions{SampleBytes: sampledSegment})
+		mustEqual(t, []any{done.WaitsFrom > 0, err}, []any{pass < 3, nil})
+	}
+}

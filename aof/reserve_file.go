@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -20,6 +21,11 @@ type reserveFile struct {
 	// mu is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
 	// checkpoints.mu, before Log.maintenance.
 	mu sync.Mutex
+
+	// writing is shared by the calls of beforeSpares, and held alone by an allocator that must wait for them. Taken
+	// after checkpoints.mu, before mu.
+	writing  sync.RWMutex
+	promised atomic.Int64 // bytes that those calls may take
 }
 
 const (
@@ -131,16 +137,39 @@ func (l *Log) WithReserve(write func() error) error {
 	return l.reserve.retryWithSpace(write, write, l.reserve.remove)
 }
 
-// beforeSpares is WithReserve for a large file that replaces another. Where space is short, the next spare waits until
-// that is done. It could otherwise find no space beside both files, and have writes refused for a moment.
-func (r *reserveFile) beforeSpares(write, release func() error) error {
+// beforeSpares is WithReserve for a large file of about so many bytes, which replaces another. If the next spare may
+// not fit beside both files, it waits until that is done. It would otherwise have writes refused for a moment.
+func (r *reserveFile) beforeSpares(bytes int64, write, release func() error) error {
 	return r.retryWithSpace(func() error {
+		r.promised.Add(bytes)
+		defer r.promised.Add(-bytes)
 		if r.l.ShortOfSpace() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
+			r.awaitSpare()
 		}
+		r.writing.RLock()
+		defer r.writing.RUnlock()
 		return write()
 	}, write, release)
+}
+
+// awaitSpare waits for one that is being made, and so has not been able to heed a promise.
+func (r *reserveFile) awaitSpare() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+}
+
+// crowded reports whether the next spares must wait for the calls of beforeSpares.
+func (r *reserveFile) crowded() bool {
+	l, promised := r.l, r.promised.Load()
+	if promised == 0 || !l.ShortOfSpace() {
+		return false
+	}
+	needed := promised + int64(l.allocator.sparesWanted())*l.o.SegmentBytes
+	if l.o.CheckpointBytes != nil {
+		whole, _ := r.targetBytes()
+		needed += max(whole-r.size(), 0)
+	}
+	return l.Full() || l.space.lacking.Load() > 0 || l.lacks(needed)
 }
 
 // retryWithSpace runs first. If that finds the disk full, it runs write with the space that release has given up.

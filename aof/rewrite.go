@@ -70,7 +70,8 @@ func (r *reclaimer) rewrite(group []*segment, compressed bool, live Liveness, do
 		task = slow.Compression
 	}
 	defer r.l.o.Slow.Begin(task).End()
-	err = r.l.reserve.beforeSpares(func() error {
+	bytes := max(group[0].FileBytes(), min(fileBytes(group), r.l.o.SegmentBytes)) // a merge ends at about that size
+	err = r.l.reserve.beforeSpares(bytes, func() error {
 		w := newRewriter(r.l, task, group...)
 		w.compressed, w.job.Quota = compressed, pacing.RewriteQuota
 		left, err = w.rewrite(live, done)

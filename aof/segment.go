@@ -54,6 +54,14 @@ type segment struct {
 // freeFrom is what can still be appended from pos on, in whole blocks.
 func (s *segment) freeFrom(pos int64) int64 { return s.Size - disk.BlockUp(pos) }
 
+// fileBytes is the space that sealed segments take.
+func fileBytes(segs []*segment) (total int64) {
+	for _, s := range segs {
+		total += s.FileBytes()
+	}
+	return total
+}
+
 // acquireImage returns the segment's image with a reference, or nil.
 func (s *segment) acquireImage() *image {
 	m := s.img.Load()
