@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ayder/test/testkit"
 )
 
 var sessionKey = regexp.MustCompile(`^([A-Z2-7]{13})\.(\d+)\.[A-Z2-7]{8}$`)
@@ -299,7 +301,7 @@ func TestAQuickProduceAllocatesOnlyItsKeyAndTarget(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if allocations > 2 {
+	if allocations > 2 && !testkit.Race { // the race detector moves one more to the heap
 		t.Errorf("%v allocations", allocations)
 	}
 }
