@@ -24,7 +24,7 @@ func IsInternal(s record.Stream) bool { return s.Topic == internalTopic }
 type Config struct {
 	Shards        int    // parts that one loop each owns, 1 if zero, at most ShardsMax
 	IdemWindowMs  uint64 // how long an idempotency key is remembered
-	IdemKeysMax   int    // idempotency keys remembered per partition, the newest ones; no limit if zero
+	IdemKeysMax   int    // idempotency keys remembered per partition, the newest ones
 	IdemBytesMax  int64  // memory of all idempotency keys together, beyond which the oldest go
 	TopicsMax     int    // topics
 	PartitionsMax int    // partitions of all topics together
@@ -53,7 +53,7 @@ func DefaultConfig() (c Config) {
 func (c *Config) setDefaults() {
 	c.IdemWindowMs = cmp.Or(c.IdemWindowMs, idemWindowDefaultMs)
 	c.Shards = min(cmp.Or(max(c.Shards, 0), 1), ShardsMax)
-	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysTotalMax), idemKeysTotalMax)
+	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysDefault), idemKeysTotalMax)
 	c.IdemBytesMax = cmp.Or(max(c.IdemBytesMax, 0), idemBytesDefault)
 	c.TopicsMax = min(cmp.Or(max(c.TopicsMax, 0), topicsDefault), topicsTotalMax)
 	c.RocketBytesMax = cmp.Or(max(c.RocketBytesMax, 0), rocketTotalDefault)

@@ -22,6 +22,7 @@ const (
 	idemKeysTotalMax    = 1 << 28   // what Config.IdemKeysMax may at most allow
 	topicsDefault       = 100_000   // topics
 	partitionsDefault   = 1_000_000 // partitions of all topics together: 128 MiB of heap when all are empty
+	idemKeysDefault     = 1_000_000 // idempotency keys remembered per partition
 	idemBytesDefault    = 2 << 30   // memory of all idempotency keys: 26 million
 	idemWindowDefaultMs = 3_600_000 // how long a key is remembered: one hour
 	idemPrefixBytes     = 4         // the count before an idempotency key in a record

@@ -32,8 +32,8 @@ func (s *Server) idempotencyProblem(l *health.List) {
 	remedy := "raise --memory-limit or --idempotency-bytes"
 	switch {
 	case stats.ReachByWindowKeysMs < stats.ReachByBytesMs:
-		cause = fmt.Sprintf("a partition or a prefix keeps only %d", c.IdempotencyKeys)
-		remedy = "raise or remove --idempotency-keys"
+		cause = fmt.Sprintf("a partition or a prefix keeps only %d", s.store.engine.Config().IdemKeysMax)
+		remedy = "raise --idempotency-keys"
 	case stats.BytesMax < c.IdempotencyBytes:
 		remedy += " on the smallest node"
 	}

@@ -54,7 +54,7 @@ type Config struct {
 	Rocket            bool          // topics created without a mode keep their messages in memory only
 	RocketBytes       int64         // memory of all such topics together, bytes
 	IdempotencyWindow time.Duration // how long an idempotency key is remembered
-	IdempotencyKeys   int           // how many are remembered per partition; 0: no limit
+	IdempotencyKeys   int           // how many are remembered per partition
 	IdempotencyBytes  int64         // memory of all of them together
 	CompressAfter     time.Duration // the age from which segments are compressed; 0: never; or CompressAuto
 	GroupRetention    time.Duration // how long an unused group keeps its offsets; 0: forever

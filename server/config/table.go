@@ -238,8 +238,8 @@ func topics(c *Config) []setting {
 			"how long an idempotency key is remembered; 0: the default",
 		},
 		{
-			"idempotency-keys", "AYDER_IDEMPOTENCY_KEYS", "0", number(&c.IdempotencyKeys, 0, 100_000_000),
-			"idempotency keys remembered per partition; 0: as many as fit",
+			"idempotency-keys", "AYDER_IDEMPOTENCY_KEYS", strconv.Itoa(d.IdemKeysMax),
+			number(&c.IdempotencyKeys, 0, 100_000_000), "idempotency keys remembered per partition; 0: the default",
 		},
 		{
 			"idempotency-bytes", "AYDER_IDEMPOTENCY_BYTES", units.FormatSize(d.IdemBytesMax),

@@ -18,7 +18,7 @@ func (c *Config) Warnings() []string {
 		}
 	}
 	zero("idempotency-window", c.IdempotencyWindow.Milliseconds() == 0)
-	zero("idempotency-keys", c.IdempotencyKeys == 0 && c.isSet("idempotency-keys"))
+	zero("idempotency-keys", c.IdempotencyKeys == 0)
 	zero("raft-priority-hold-ms", c.RaftPriorityHold == 0)
 	return warnings
 }
