@@ -49,6 +49,7 @@ func TestDefaults(t *testing.T) {
 		CompressAfter:    CompressAuto,
 		Backup:           Backup{Every: 10 * time.Second, Keep: 720 * time.Hour, Reread: 720 * time.Hour},
 		GroupRetention:   35 * 24 * time.Hour,
+		IdempotencyKeys:  1_000_000,
 		IdempotencyBytes: 2 * gib,
 		Compat:           "off",
 		CommitIs:         "next", RequestLineBytesMax: 8 << 10, HeadBytesMax: 32 << 10, HeadFieldsMax: 100,
