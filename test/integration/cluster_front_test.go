@@ -22,7 +22,8 @@ func TestALostFrontIsRefilledAndNotCopied(t *testing.T) {
 	lost := c.Nodes[0]
 	empty := c.Nodes[1]
 	sound := c.Nodes[2]
-	c.Stop(c.Nodes...)
+	c.Stop(empty) // first: if it saw a hand-over that lost did not, it would rightly refuse its vote
+	c.Stop(lost, sound)
 	loseFront(c.Machine(lost), string(c.slabs[0][:20]))
 	for _, path := range filesLike(c.Machine(empty), "checkpoint-*") { // so that it puts its whole log aside
 		c.Machine(empty).Disk().Delete(path)

@@ -25,13 +25,14 @@ func TestWhenSegmentsAreCompressed(t *testing.T) {
 	for name, c := range map[string]struct {
 		setting, retention string
 		upgraded, cold     bool
+		writes             bool // its producer goes on
 	}{
 		"a new directory":  {setting: "auto", cold: true},
 		"an old directory": {setting: "auto", upgraded: true},
 		"turned on":        {setting: "1h", upgraded: true, cold: true},
 		"turned off":       {setting: "off"},
 		"about to expire":  {setting: "auto", retention: `"ttl_ms":6000000`},
-		"about to go over": {setting: "auto", retention: `"max_bytes":9900000`},
+		"about to go over": {setting: "auto", retention: `"max_bytes":9900000`, writes: true},
 		"kept for long":    {setting: "auto", retention: `"ttl_ms":60000000,"max_bytes":99000000`, cold: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,8 +60,12 @@ func TestWhenSegmentsAreCompressed(t *testing.T) {
 			if isCold(s.Server) {
 				t.Error("compressed too early")
 			}
-			s.Pass(15 * time.Minute)
 			client := s.Connect(t)
+			if c.writes {
+				client.MustProduce(t, "t", 0, []byte("still here"))
+			}
+			s.Pass(15 * time.Minute)
+			client = s.Connect(t) // the other has been idle for too long
 			none := bodyHas(client.MustDo(t, "GET", "/metrics", ""), "\nayder_log_compressed_bytes 0\n")
 			if isCold(s.Server) != c.cold || (c.cold && none) {
 				t.Errorf("compressed: %v; by the metrics: %v", isCold(s.Server), !none)
