@@ -795,7 +795,7 @@ var clusterOnly = []string{
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
 	"BackupList.incomplete", "ClusterStatus.leader_changes", "ClusterStatus.cluster_id", "Error.uncertain",
 	".batching_us", ".own_disk_us", ".followers_us", "SlowEntry.follower",
-	"HistoryPeriod.quota", "HistoryPeriod.steal", // these depend on the host
+	"HistoryPeriod.quota", "HistoryPeriod.steal", ".findings[].advice", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 }
 
