@@ -1,15 +1,13 @@
 // Package bench holds everything that measures ayder, and nothing that ayder needs.
 //
 //	ayder-bench/   load generator: closed and open loop, this server and its peers
-//	suite/         the standard set: starts servers, runs rounds, writes a report and the page
+//	suite/         the standard set: starts servers, runs rounds, writes a report and the pages
 //	peers/         how each compared server and cluster is started, as real processes
-//	peers/etcd/    etcd and its client, a module of its own
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	floor/         a C program that does the least that a durable server can
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	calls/         ten million calls of the Go library, to a server with little memory
-//	streams/       durable streams: appends, many readers, a million streams
-//	queues/        queue groups: rate beside NATS and Redis, and a large backlog
+//	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
 //	backlog/       the Go clients of ayder, NATS and Kafka with a backlog, a module of its own
@@ -20,10 +18,8 @@
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
 //	machines.sh    the latency test, on four machines
-//	slowdisk/      a file system whose syncs take a set time, and whose bandwidth can be limited
-//	publish.sh     makes BENCHMARKS.md of one run, and a section of features.md of each feature's
-//	results/       every round of the page's run, and its full report
-//	features.json  every round behind features.md
+//	publish.sh     makes BENCHMARKS.md and features.md of one run
+//	results/       every round of the published run, and its report
 //
 // Two habits hold everywhere here. A comparison is made in one run, in interleaved
 // rounds, and its median is reported: two runs on a shared machine differ by more

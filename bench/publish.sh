@@ -1,6 +1,6 @@
 #!/bin/sh
-# Publishes a run of bench/run.sh. A run of the page's parts replaces BENCHMARKS.md, bench/pictures and bench/results as
-# a whole. Each feature that a run has measured replaces its section of bench/features.md.
+# Publishes a run of bench/run.sh. It replaces BENCHMARKS.md, bench/features.md, bench/pictures and bench/results as a
+# whole. A run that lacks one of the default parts is refused.
 #
 #   bench/publish.sh [DIR]           the run in DIR (default: OUT, or bench/out)
 #   bench/publish.sh bench/results   the published run again, after a change to the pages' text in bench/suite

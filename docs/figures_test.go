@@ -10,8 +10,8 @@ import (
 )
 
 // A figure that is copied goes stale. Measurements stand on two generated pages, with their method and date:
-// BENCHMARKS.md has one run of the whole, and bench/features.md a run for each feature. Other pages link to them, and
-// only the README's headline repeats some.
+// BENCHMARKS.md and bench/features.md, which are of the same run. Other pages link to them, and only the README's
+// headline repeats some.
 
 // measurement matches what only a benchmark can tell: rates, fine-grained times and sizes, and ratios of speed.
 var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99)[^ ]* \d|` +
@@ -38,11 +38,17 @@ func TestMeasurementsStayInBenchmarks(t *testing.T) {
 }
 
 func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
-	origin := regexp.MustCompile(`^.+\n\n(Ayder \d\S+( \(\w+\))?, \d{4}-\d\d-\d\d, .+ cores|` +
-		"No figures are published)\\. `PARTS=")
-	for _, section := range strings.Split(textOf(t, "bench/features.md"), "\n## ")[1:] {
-		if !origin.MatchString(section) {
-			t.Errorf("no version, date, machine and command in\n%s", section)
+	sections := strings.Split(textOf(t, "bench/features.md"), "\n## ")
+	origin := regexp.MustCompile(`(?m)^(Ayder \d\S+ \(\w+\), \d{4}-\d\d-\d\d), .+ cores\.$`)
+	if found := origin.FindStringSubmatch(sections[0]); found == nil {
+		t.Errorf("no version, commit, date and machine in\n%s", sections[0])
+	} else if !strings.Contains(textOf(t, "BENCHMARKS.md"), found[1]) {
+		t.Errorf("the features are of %s, and BENCHMARKS.md is not", found[1])
+	}
+	command := regexp.MustCompile("^.+\n\n`PARTS=\\w+ bench/run.sh`\n")
+	for _, section := range sections[1:] {
+		if !command.MatchString(section) {
+			t.Errorf("no command in\n%s", section)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func (t *topic) produce() (float64, error) {
 		return 0, err
 	}
 	defer c.Close()
-	if _, err := kadm.NewClient(c).CreateTopic(ctx, 1, int16(*nodes), t.configs, t.name); err != nil {
+	if _, err := kadm.NewClient(c).CreateTopic(ctx, 1, 1, t.configs, t.name); err != nil {
 		return 0, err
 	}
 	value := randomValues()

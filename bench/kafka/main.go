@@ -2,8 +2,7 @@
 // same client. It starts the servers, takes the loads in turns, and prints the medians as a table.
 //
 //	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
-//	go run -C bench/kafka . -nodes 1
-//	go run -C bench/kafka . -leave -warmup 1
+//	go run -C bench/kafka .
 //
 // With the arguments "lines BROKERS TOPIC" it is only a producer, for the suite's part pauses. "go-lines" is the same
 // with package client.
@@ -24,31 +23,24 @@ import (
 	"ayder/bench/peers"
 	"ayder/bench/result"
 	"ayder/test/testkit"
-	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/proc"
 )
 
 const recordBytes = 100
 
 var (
-	ayder     = flag.String("ayder", "../../bin/ayder", "the server `program`")
-	loader    = flag.String("bench", "../../bin/ayder-bench", "the ayder-bench `program`")
-	file      = flag.String("json", "", "`file` for the figures")
-	jars      = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
-	dir       = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
-	library   = flag.Bool("library", false, "measure package client instead, beside wrk and franz-go")
-	atomics   = flag.Bool("atomic", false, "measure atomic requests instead, beside Kafka's transactions")
-	leaving   = flag.Bool("leave", false, "measure instead how long a group of ten pauses when one member leaves")
-	jvmWarmup = flag.Duration("jvm-warmup", 40*time.Second, "how long Kafka runs transactions before the rounds")
-	wrk       = flag.String("wrk", "wrk", "the wrk `program`; empty: leave it out")
-	nodes     = flag.Int("nodes", 1, "nodes of each server")
-	rounds    = flag.Int("rounds", 5, "rounds that count")
-	warmup    = flag.Int("warmup", 2, "rounds before them, for the JVM")
-	records   = flag.Int("records", 2_000_000, "records of a load in batches")
-	duration  = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
+	ayder    = flag.String("ayder", "../../bin/ayder", "the server `program`")
+	loader   = flag.String("bench", "../../bin/ayder-bench", "the ayder-bench `program`")
+	file     = flag.String("json", "", "`file` for the figures")
+	jars     = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
+	dir      = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
+	rounds   = flag.Int("rounds", 5, "rounds that count")
+	warmup   = flag.Int("warmup", 2, "rounds before them, for the JVM")
+	records  = flag.Int("records", 2_000_000, "records of a load in batches")
+	duration = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
 )
 
-// load is one row of the table. run returns messages per second, unless the name says otherwise.
+// load is one row of the table. run returns messages per second.
 type load struct {
 	name, server string
 	run          func() (float64, error)
@@ -74,23 +66,10 @@ func main() {
 }
 
 func measure(work string) (err error) {
-	if *atomics {
-		return measureAtomic(work)
-	}
-	if *leaving {
-		return measureLeaving(work)
-	}
 	http, ours, stop, err := startAyder(work)
 	defer stop()
 	if err != nil {
 		return err
-	}
-	if *library {
-		loads, err := libraryLoads(work, http, ours)
-		if err != nil {
-			return err
-		}
-		return takeTurns(work, "| client | load | median |", loads)
 	}
 	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), singleLoads(ours), httpLoads(http))
 	if *jars != "" {
@@ -102,10 +81,10 @@ func measure(work string) (err error) {
 		loads = slices.Concat(loads, kafkaLoads("Kafka, synced", theirs, new("1")),
 			kafkaLoads("Kafka, defaults (no sync)", theirs, nil))
 	}
-	return takeTurns(work, "| server | load | messages/s |", loads)
+	return takeTurns(work, loads)
 }
 
-func takeTurns(work, heading string, loads []*load) error {
+func takeTurns(work string, loads []*load) error {
 	for round := -*warmup; round < *rounds; round++ {
 		for _, l := range loads {
 			if err := exec.Command("sync", "-f", work).Run(); err != nil { // Kafka leaves dirty pages
@@ -122,7 +101,7 @@ func takeTurns(work, heading string, loads []*load) error {
 		}
 	}
 	facts := result.Facts{}
-	fmt.Println(heading, "least | most |\n|---|---|--:|--:|--:|")
+	fmt.Println("| server | load | messages/s | least | most |\n|---|---|--:|--:|--:|")
 	for _, l := range loads {
 		facts.Add(l.server+": "+l.name, l.rates...)
 		slices.Sort(l.rates)
@@ -136,23 +115,16 @@ func takeTurns(work, heading string, loads []*load) error {
 }
 
 func startAyder(work string) (http, kafka []string, stop func(), err error) {
-	c, err := cluster.New(*nodes, proc.Options{Bin: *ayder, Dir: filepath.Join(work, "ayder")})
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		return nil, nil, func() {}, err
 	}
-	if *nodes == 1 {
-		c.Nodes[0].Members = nil
+	o := proc.Options{Bin: *ayder, Dir: filepath.Join(work, "ayder"), Args: []string{"--kafka-listen", addr}}
+	s, err := proc.Start(o)
+	if err != nil {
+		return nil, nil, func() {}, err
 	}
-	for _, n := range c.Nodes {
-		addr, err := testkit.FreeAddr()
-		if err != nil {
-			return nil, nil, func() {}, err
-		}
-		n.Options.Args, kafka = []string{"--kafka-listen", addr}, append(kafka, addr)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
-	defer cancel()
-	return c.Addrs(), kafka, func() { _ = c.Kill() }, c.Boot(ctx, c.Nodes...)
+	return []string{s.Addr}, []string{addr}, func() { _ = s.Kill() }, nil
 }
 
 func startKafka(work string) (addrs []string, stop func(), err error) {
@@ -161,7 +133,7 @@ func startKafka(work string) (addrs []string, stop func(), err error) {
 	if err != nil {
 		return nil, func() {}, err
 	}
-	specs, err := peers.Kafka(path, work, *nodes)
+	specs, err := peers.Kafka(path, work, 1)
 	if err == nil {
 		running, err = peers.StartAll(context.Background(), specs, work)
 	}

@@ -47,11 +47,11 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.ayder, "ayder", "bin/ayder", "the server")
 	f.StringVar(&c.nats, "nats", "", "nats-server; left out if not given")
 	f.StringVar(&c.bench, "bench", "", "ayder-bench; without it, no producer is timed")
-	f.IntVar(&c.readings, "readings", 10_000_000, "in the backlog; NATS gets a tenth")
+	f.IntVar(&c.readings, "readings", 3_000_000, "in the backlog; NATS gets a fifth")
 	f.IntVar(&c.edges, "edges", 1000, "idle edges")
 	f.IntVar(&c.rounds, "rounds", 3, "rounds")
-	f.DurationVar(&c.duration, "d", 2*time.Second, "of a measurement that does not wait for the whole backlog")
-	f.DurationVar(&c.idle, "idle", time.Minute, "how long idle edges are watched")
+	f.DurationVar(&c.duration, "d", 1500*time.Millisecond, "of a measurement that does not wait for the whole backlog")
+	f.DurationVar(&c.idle, "idle", 30*time.Second, "how long idle edges are watched")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -62,8 +62,8 @@ func run(args []string, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, c.facts.Save(*file), os.RemoveAll(c.dir)) }()
 	systems := []system{{"Ayder", c.readings, true, startAyder}}
 	if c.nats != "" {
-		systems = append(systems, system{"NATS", c.readings / 10, false, startSyncedNATS},
-			system{"NATS, unsynced", c.readings / 10, true, startNATS})
+		systems = append(systems, system{"NATS", c.readings / 5, false, startSyncedNATS},
+			system{"NATS, unsynced", c.readings / 5, true, startNATS})
 	}
 	for range c.rounds {
 		for _, s := range systems {
@@ -93,7 +93,7 @@ func (c *config) report(out io.Writer, systems []system) {
 			}
 		}
 	}
-	fmt.Fprintf(out, "\n\nAyder drains %d readings of one partition, and unsynced NATS a tenth as many.\n", c.readings)
+	fmt.Fprintf(out, "\n\nAyder drains %d readings of one partition, and unsynced NATS a fifth as many.\n", c.readings)
 	fmt.Fprintf(out, "The other rates are over %v. NATS compresses with s2_fast.\n", c.duration)
 	fmt.Fprintf(out, "The p99 is that of %d writes a second to another topic of the edge.\n", producerRate)
 	fmt.Fprintf(out, "Drained ÷ NDJSON batches of %d on %d connections (%.0f k/s): %.2f.\n",

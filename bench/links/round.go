@@ -82,8 +82,8 @@ func (y system) round(s *sites) error {
 		return err
 	}
 	t := trial{y, s, c}
-	if err := cmp.Or(t.timeProducer(alone), t.during("near", t.drainNear),
-		t.during("busy", func(string) error { return t.timeProducer(beside) })); err != nil {
+	if err := cmp.Or(t.timeProducer(alone, ""), t.during("near", t.drainNear),
+		t.during("busy", func(name string) error { return t.timeProducer(beside, name) })); err != nil {
 		return err
 	}
 	s.line.roundTrip.Store(int64(farRoundTrip))
@@ -141,15 +141,18 @@ func (t trial) drainNear(name string) error {
 
 // drainFar times the producer first, which gives the copy time to find its page size.
 func (t trial) drainFar(name string) error {
-	if err := t.timeProducer(farBy); err != nil {
+	if err := t.timeProducer(farBy, name); err != nil {
 		return err
 	}
 	rate, err := t.perSecond(name, t.duration)
-	t.note(far, rate*float64(len(readings[0]))/1e6)
+	if rate > 0 { // Otherwise the copy had ended before.
+		t.note(far, rate*float64(len(readings[0]))/1e6)
+	}
 	return err
 }
 
-func (t trial) timeProducer(figure string) error {
+// timeProducer notes nothing if the copy that it names, if any, has ended before the producer.
+func (t trial) timeProducer(figure, copyName string) error {
 	if t.bench == "" {
 		return nil
 	}
@@ -158,6 +161,11 @@ func (t trial) timeProducer(figure string) error {
 	var r result.Result
 	if err = cmp.Or(err, json.Unmarshal(text, &r)); err != nil {
 		return fmt.Errorf("ayder-bench: %w", err)
+	}
+	if copyName != "" {
+		if n, err := t.arrived(copyName); n >= t.backlog || err != nil {
+			return err
+		}
 	}
 	t.note(figure, r.Latency.P99/1000)
 	return nil

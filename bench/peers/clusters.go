@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -118,24 +117,3 @@ func appendTo(file, text string) error {
 	}
 	return f.Close()
 }
-
-// EtcdCluster is count members of an etcd cluster. It says what it has to say from warnings on only, in its favour.
-func EtcdCluster(binary, dir string, count int) ([]Spec, error) {
-	nodes, err := place(dir, count)
-	if err != nil {
-		return nil, err
-	}
-	members := list(nodes, func(n *cluster.Node) string { return n.ID + "=http://" + n.RaftAddr() })
-	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
-		client, peer := "http://"+n.Addr(), "http://"+n.RaftAddr()
-		return Spec{Name: "etcd-" + n.ID, Addr: n.Addr(), Ready: etcdReady, Argv: []string{
-			binary, "--name", n.ID, "--data-dir", filepath.Join(dir, n.ID, "data"), "--log-level", "warn",
-			"--listen-client-urls", client, "--advertise-client-urls", client,
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--initial-cluster", members, "--initial-cluster-state", "new",
-		}}, nil
-	})
-}
-
-// etcdReady wants a member that says it is healthy, which it is not without a leader.
-func etcdReady(addr string) error { return httpOK(addr, "/health") }

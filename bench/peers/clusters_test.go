@@ -31,34 +31,15 @@ func TestNATSCluster(t *testing.T) {
 	}
 }
 
-func TestEtcdCluster(t *testing.T) {
-	all, err := EtcdCluster("etcd", t.TempDir(), 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	line := strings.Join(all[2].Argv, " ")
-	if !strings.Contains(line, "--name n3") || !strings.Contains(line, "--listen-client-urls http://"+all[2].Addr) ||
-		strings.Count(line, "=http://") != 3 {
-		t.Errorf("etcd: %s", line)
-	}
-}
-
 func TestNoPlaceForACluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for name, err := range map[string]error{
-		"nats": second(NATSCluster("nats", file, 3)),
-		"etcd": second(EtcdCluster("etcd", file, 3)),
-	} {
-		if err == nil {
-			t.Errorf("%s: a file was taken for a directory", name)
-		}
+	if _, err := NATSCluster("nats", file, 3); err == nil {
+		t.Error("a file was taken for a directory")
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func TestStartAllAndKillAll(t *testing.T) {
 	all := []Spec{fake(t, "serve"), fake(t, "serve"), fake(t, "serve")}

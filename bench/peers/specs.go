@@ -2,7 +2,6 @@ package peers
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -64,18 +63,15 @@ func Floor(binary, addr, dir string, mib int) (Spec, error) {
 }
 
 // httpReady wants 200 from GET /ready.
-func httpReady(addr string) error { return httpOK(addr, "/ready") }
-
-// httpOK wants 200 from a GET.
-func httpOK(addr, path string) error {
+func httpReady(addr string) error {
 	client := http.Client{Timeout: askMax, Transport: &http.Transport{DisableKeepAlives: true}}
-	r, err := client.Get("http://" + addr + path)
+	r, err := client.Get("http://" + addr + "/ready")
 	if err != nil {
 		return err
 	}
 	defer r.Body.Close()
 	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("GET %s: %s", path, r.Status)
+		return fmt.Errorf("GET /ready: %s", r.Status)
 	}
 	_, err = io.Copy(io.Discard, io.LimitReader(r.Body, 1<<20))
 	return err
@@ -117,14 +113,4 @@ func connects(addr string) error {
 		return err
 	}
 	return s.Close()
-}
-
-// SlowDisk mounts a disk on dir that writes so many MB a second and syncs at once. Its files lie beside dir.
-func SlowDisk(binary, dir string, mbPerS int) (Spec, error) {
-	const marker = "mounted"
-	files := dir + ".disk"
-	return Spec{
-		Name: "slowdisk", Argv: []string{binary, "-sync", "0", "-write-mb", strconv.Itoa(mbPerS), files, dir},
-		Ready: func(string) error { _, err := os.Stat(filepath.Join(dir, marker)); return err },
-	}, errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(filepath.Join(files, marker), 0o755))
 }

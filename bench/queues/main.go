@@ -1,9 +1,7 @@
 // Command queues measures queue groups on real servers.
 //
 //	queues rate    take and acknowledge beside synced produce, NATS and Redis
-//	queues scale   memory, restarts and the time of a take with a large backlog
 //	queues push    pushes a second beside a pulling worker, and the time from produce to arrival
-//	queues refuse  pushes a second to a receiver that refuses some jobs, beside one that refuses none
 package main
 
 import (
@@ -28,7 +26,6 @@ type config struct {
 	rounds             int
 	duration           time.Duration
 	connections        int
-	ordered            bool
 	out                io.Writer
 	facts              result.Facts
 }
@@ -44,9 +41,9 @@ func run(args []string, out io.Writer) (err error) {
 	parts := map[string]struct {
 		run  func(*config) error
 		jobs int
-	}{"rate": {rate, 100_000}, "scale": {scale, 10_000_000}, "push": {push, 50_000}, "refuse": {refuse, 100_000}}
+	}{"rate": {rate, 100_000}, "push": {push, 50_000}}
 	if len(args) == 0 || parts[args[0]].run == nil {
-		return errors.New("usage: queues rate|scale|push|refuse [flags] [-- flags of ayder]")
+		return errors.New("usage: queues rate|push [flags] [-- flags of ayder]")
 	}
 	c, part := &config{out: out, facts: result.Facts{}}, parts[args[0]]
 	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)
@@ -54,11 +51,10 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.nats, "nats", "", "rate: nats-server; left out if not given")
 	f.StringVar(&c.redis, "redis", "", "rate: redis-server; left out if not given")
 	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
-	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round; scale: that wait, with a tenth delayed and a hundredth in flight")
-	f.IntVar(&c.rounds, "rounds", 5, "rate, push, refuse: rounds")
+	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round")
+	f.IntVar(&c.rounds, "rounds", 5, "rounds")
 	f.DurationVar(&c.duration, "d", time.Minute, "rate: a round ends after this long, even if jobs are left")
-	f.IntVar(&c.connections, "connections", 64, "rate, push, refuse: connections")
-	f.BoolVar(&c.ordered, "ordered", false, "scale: the group keeps the order of each key")
+	f.IntVar(&c.connections, "connections", 64, "connections")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
@@ -83,13 +79,4 @@ func run(args []string, out io.Writer) (err error) {
 func quantile[T cmp.Ordered](values []T, q float64) T {
 	slices.Sort(values)
 	return values[int(q*float64(len(values)-1)+0.5)]
-}
-
-// taken is the answer to a take.
-type taken struct{ Messages []struct{ Receipt string } }
-
-// description is what the server says about a queue group.
-type description struct {
-	Waiting, Delayed int
-	InFlight         int `json:"in_flight"`
 }

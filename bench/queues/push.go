@@ -28,16 +28,10 @@ type receiver struct {
 	*httptest.Server
 	left    atomic.Int64
 	arrived chan time.Time // when left has reached 0
-
-	refuses atomic.Pointer[refusals] // nil: nothing
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	_, _ = io.Copy(io.Discard, request.Body)
-	if bad := r.refuses.Load(); bad != nil && bad.has(request) {
-		w.WriteHeader(http.StatusBadRequest)
-		return
-	}
 	if r.left.Add(-1) == 0 {
 		r.arrived <- time.Now()
 	}
@@ -72,8 +66,8 @@ func (r *receiver) worker(w *wire, group string, _ int) (func() error, error) {
 	}, nil
 }
 
-// withReceiver calls measure with a server whose remote r is the receiver.
-func withReceiver(c *config, measure func(*receiver, *trial) error) (err error) {
+// push starts a server whose remote r is the receiver.
+func push(c *config) (err error) {
 	r := &receiver{arrived: make(chan time.Time, 1)}
 	r.Server = httptest.NewServer(r)
 	defer r.Close()
@@ -82,27 +76,27 @@ func withReceiver(c *config, measure func(*receiver, *trial) error) (err error) 
 	if err != nil {
 		return err
 	}
-	var t trial
-	err = t.start(proc.Options{Bin: c.ayder, Dir: filepath.Join(c.dir, "data"), Args: append(flags, c.flags...)})
+	s, err := proc.Start(proc.Options{Bin: c.ayder, Dir: filepath.Join(c.dir, "data"), Args: append(flags, c.flags...)})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, t.server.Kill()) }()
-	return measure(r, &t)
+	defer func() { err = errors.Join(err, s.Kill()) }()
+	return r.besidePuller(c, s.Addr)
 }
 
-func push(c *config) error {
-	return withReceiver(c, func(r *receiver, t *trial) error { return r.besidePuller(c, t) })
-}
-
-func (r *receiver) besidePuller(c *config, t *trial) error {
-	if _, err := fillAyder(t.server.Addr, c.jobs); err != nil {
+func (r *receiver) besidePuller(c *config, addr string) error {
+	if _, err := fillAyder(addr, c.jobs); err != nil {
 		return err
 	}
-	puller := contender{addr: t.server.Addr, connect: r.worker}
+	client, err := testkit.Dial(addr)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	puller := contender{addr: addr, connect: r.worker}
 	for round := range c.rounds {
 		group := fmt.Sprint("g", round)
-		if err := cmp.Or(r.round(c, t.client, group), puller.round(c, group+"-pull")); err != nil {
+		if err := cmp.Or(r.round(c, client, group), puller.round(c, group+"-pull")); err != nil {
 			return err
 		}
 	}

@@ -17,10 +17,8 @@ func TestEveryPartRuns(t *testing.T) {
 	nats, _ := exec.LookPath("nats-server") // a peer that is not here is left out
 	redis, _ := exec.LookPath("redis-server")
 	for want, args := range map[string][]string{
-		"take and ack":               {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
-		"| waiting | 1000 | 10000 |": {"scale", "-jobs=10000"},
-		"With ÷ without":             {"refuse", "-jobs=2000", "-rounds=1"},
-		"Push ÷ pull":                {"push", "-jobs=500", "-rounds=1"},
+		"take and ack": {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
+		"Push ÷ pull":  {"push", "-jobs=500", "-rounds=1"},
 	} {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()

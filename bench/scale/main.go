@@ -9,12 +9,6 @@
 //
 // "cpu" is the server's processor time. "wait" is the producer's longest wait in the median round, and in brackets in
 // the worst one; the row "no call" shows how much of that is the machine's own.
-//
-//	go run ./bench/scale -neighbours NEW
-//
-// This measures the same producer's waits, and the server's peak memory, beside clients that ask for too much: slow
-// followers of a large message, large reads of every reading route, delayed jobs and purges. The last column says how
-// many of them were served, or how many jobs were kept or purged. The row "nobody" is the machine's own.
 package main
 
 import (
@@ -38,27 +32,16 @@ func main() {
 	rounds := flag.Int("rounds", 5, "of each call")
 	file := flag.String("json", "", "`file` for the last binary's figures")
 	facts := result.Facts{}
-	n := neighbourhood{slowFor: time.Second, facts: facts}
-	neighbours := flag.Bool("neighbours", false, "measure a producer beside other clients instead")
-	flag.IntVar(&n.clients, "clients", 1000, "neighbours that follow or read at once")
-	flag.IntVar(&n.jobs, "jobs", 1_000_000, "that neighbours purge; they delay ten times as many")
-	flag.StringVar(&n.memory, "memory", "256MiB", "the budget of a server with neighbours")
-	flag.StringVar(&n.only, "only", "", "run only the neighbours whose row contains this `text`")
 	flag.Parse()
 	if flag.NArg() == 0 || *topics < 100 || *rounds < 1 {
-		fmt.Fprintln(os.Stderr, "usage: scale [-topics N, at least 100] [-rounds N] [-neighbours] BINARY...")
+		fmt.Fprintln(os.Stderr, "usage: scale [-topics N, at least 100] [-rounds N] BINARY...")
 		os.Exit(2)
 	}
 	measure := func(size string, topics int) error {
 		t := trial{topics: topics, rounds: *rounds, size: size, facts: facts}
 		return compare(os.Stdout, flag.Args(), strings.Fields(*args), t)
 	}
-	var err error
-	if *neighbours {
-		err = n.compare(os.Stdout, flag.Args(), strings.Fields(*args))
-	} else {
-		err = errors.Join(measure("tenth", *topics/10), measure("full", *topics))
-	}
+	err := errors.Join(measure("tenth", *topics/10), measure("full", *topics))
 	if err = errors.Join(err, facts.Save(*file)); err != nil {
 		fmt.Fprintln(os.Stderr, "scale:", err)
 		os.Exit(1)

@@ -4,7 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"ayder/bench/result"
 	"ayder/test/testkit"
@@ -25,23 +24,6 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	}
 	if result.Median(run.facts["full GET /metrics"]) <= 0 {
 		t.Error(run.facts)
-	}
-}
-
-func TestEveryNeighbourIsServed(t *testing.T) {
-	testkit.LongOnly(t)
-	var out strings.Builder
-	n := neighbourhood{clients: 2, jobs: 100, slowFor: 10 * time.Millisecond, memory: "256MiB", facts: result.Facts{}}
-	if err := n.compare(&out, []string{proc.Binary(t)}, nil); err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(out.String()) {
-		if strings.HasPrefix(line, "reads") && !strings.HasSuffix(line, " 2 of 2\n") {
-			t.Error(line)
-		}
-	}
-	if strings.Count(out.String(), "p99") != len(loads(n.only)) || result.Median(n.facts["purge longest"]) <= 0 {
-		t.Error(out.String(), n.facts)
 	}
 }
 

@@ -50,9 +50,6 @@ func (l *lab) closedTable(b *strings.Builder, partName string, servers []string)
 	for _, client := range []string{wrkClient, benchClient} {
 		for _, server := range servers {
 			row, rounds := []string{server, client}, 0
-			if server == etcdThree {
-				row[1] = "etcd's own"
-			}
 			for _, n := range produceConnections {
 				s := l.find(partName, server, closedLoad(client, n))
 				row, rounds = append(row, produceColumns(s)...), rounds+s.rounds

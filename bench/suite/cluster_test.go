@@ -250,18 +250,17 @@ func TestClusterReport(t *testing.T) {
 	add(threePlain, asyncConcern, 70_000, 800, 7, 9)
 	add(natsR3, "1", 1100, 900, 1, 1)
 	add(natsR3, "64", 31_000, 2000, 1, 1)
-	add(etcdThree, "64", 7000, 9000, 1, 1)
+	add(natsR3, "400", 7000, 9000, 1, 1)
 	l.runs[6].Result.LeaderMoved = true
 	var b strings.Builder
 	reportCluster(l, &b)
 	for _, want := range []string{
-		"| etcd ×3 | etcd's own | – |",
 		"| ayder ×3 | ayder-bench | 2.0 k | 500 µs | 1000 µs | 12.0 + 8.0 (3.0) | 60 k |",
 		"| async: the leader's disk | 70 k |", "| sync-majority: two disks of three | 60 k |",
 		"| ayder ×3 ÷ nats R3, ayder-bench -c 1 | ≥ 1.70 × | 1.82 × | met |",
 		"| ayder ×3 ÷ nats R3, ayder-bench -c 400 | ≥ 2.30 × | – | – |",
 		"| ayder ×3 ÷ floor ×3, ayder-bench -c 1 | ≥ 0.60 × | 0.50 × | **missed** |",
-		"- etcd ×3, 64, round 1: **another node led in the end**",
+		"- nats R3, 400, round 1: **another node led in the end**",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())

@@ -32,7 +32,7 @@ func TestBuildsAlternate(t *testing.T) {
 
 func TestComparisonReport(t *testing.T) {
 	l := testLab(t, settings{
-		builds: []string{"ayder " + baseline, "/no/ayder"}, wrk: "/no/wrk", parts: []string{"compare3", "tails"},
+		builds: []string{"/no/old", "/no/ayder"}, wrk: "/no/wrk", parts: []string{"compare3", "tails"},
 	})
 	add := func(part, server, load string, rate, cpu, p999 float64) {
 		node := result.Server{CPU: result.CPU{PerMillionS: cpu}}
@@ -50,17 +50,11 @@ func TestComparisonReport(t *testing.T) {
 	text := l.report()
 	for _, want := range []string{
 		"| 64 | ayder B ×3 | 36 k | 1.80 | 30 k to 50 k | 15.0 | 0.50 |",
-		"| ayder B ×3 ÷ ayder A ×3, wrk -c 64 | ≥ 1.00 × | 1.80 × | met |",
 		"| 500 µs | 1.00 | 1500 µs | 1.50 |",
-		"5 k/s, beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
-	}
-	l.builds[0] = "/no/other"
-	if text := l.report(); strings.Contains(text, "| target |") {
-		t.Errorf("targets against a build that is not the baseline:\n%s", text)
 	}
 }
 

@@ -21,31 +21,18 @@ func goals(l *lab) []goal {
 		}
 	}
 	mb := func(part, load string) figure { return of(part, load, func(s summary) float64 { return s.mbPerS }) }
-	cpu := func(part, load string) figure { return of(part, load, summary.totalCPU) }
-	p50 := func(load string) figure { return of("pages", load, func(s summary) float64 { return s.latency.P50 }) }
 	fixed := func(v float64) figure { return func(string) float64 { return v } }
 	theirs := func(load string) figure { return fixed(l.find("batches", kafka, load).mbPerS) }
 	over := func(a, b figure) figure { return func(build string) float64 { return ratio(a(build), b(build)) } }
 	written := of("writes", largeLoad, func(s summary) float64 { return s.written })
 	limit := func(fact string) figure { return fixed(l.median(fact)) }
 	third := fixed(l.median("writes3"+diskWrites) / clusterNodes)
-	keyed := over(cpu("keyed", keyedSeven), cpu("keyed", fixedLoad))
-	keyed3 := over(cpu("keyed3", keyedSeven), cpu("keyed3", keyedOne))
-	tls := over(cpu("tls", smallLoad+overTLS), cpu("tls", smallLoad))
-	beside := over(p50(besideLoad), p50(aloneLoad))
 	batches := over(mb("batches", batchesLoad), theirs(batchesLoad+kafkaDefaults))
 	const atMost, atLeast = true, false
 	return []goal{
 		{"bytes to the disk ÷ bytes of large messages", 1.1, atMost, written},
 		{"1 MiB writes ÷ the disk", 0.6, atLeast, over(mb("writes", largeLoad), limit("writes"+diskWrites))},
 		{"on three nodes ÷ a third of it", 0.4, atLeast, over(mb("writes3", largeLoad), third)},
-		{"a producer's p50 beside one reader of full pages ÷ alone", 1.5, atMost, beside},
-		{"CPU of a small write with TLS ÷ without", 1.35, atMost, tls},
-		{"CPU of a keyed write on 7 loops ÷ one to a fixed partition", 1.1, atMost, keyed},
-		{"CPU of a keyed write on three nodes, 7 loops ÷ 1", 1.6, atMost, keyed3},
-		{"warm JSON pages ÷ loopback", 0.15, atLeast, over(mb("pages", pagesLoad), limit("pages"+loopback))},
-		{"cold Kafka fetch ÷ the disk", 0.25, atLeast, over(mb("cold", coldOne), limit("cold"+diskReads))},
-		{"of 64 partitions ÷ of one", 0.9, atLeast, over(mb("cold", coldMany), mb("cold", coldOne))},
 		{"`kafka-consumer-perf-test` ÷ real Kafka", 1, atLeast, over(mb("batches", perfLoad), theirs(perfLoad))},
 		{"ready-made batches, synced ÷ Kafka unsynced", 1, atLeast, batches},
 	}

@@ -23,7 +23,6 @@ const (
 	threePlain = "ayder ×3"
 	threeTLS   = "ayder ×3, mTLS"
 	natsR3     = "nats R3"
-	etcdThree  = "etcd ×3"
 	kafkaThree = "kafka ×3"
 	floorThree = "floor ×3"
 
@@ -55,8 +54,6 @@ func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
 		return true, l.startAyders(name, proc.Options{Bin: l.ayder, Dir: dir})
 	case name == natsR3 && l.nats != "":
 		specs, err = peers.NATSCluster(l.nats, dir, clusterNodes)
-	case name == etcdThree && l.etcd != "" && l.etcdBench != "":
-		specs, err = peers.EtcdCluster(l.etcd, dir, clusterNodes)
 	case name == floorThree && l.floor != "":
 		start = peers.StartBackwards
 		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
@@ -169,13 +166,6 @@ func (g *group) boot(ctx context.Context, nodes ...*cluster.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, electionMax)
 	defer cancel()
 	return g.Boot(ctx, nodes...)
-}
-
-// client goes to the leader itself, so that no follower's forwarding is part of what it measures.
-func (g *group) client() *cluster.Client {
-	c := g.NewClient(0)
-	c.Header, c.KeepAlive = "Ayder-Forward: 0\r\n", true
-	return c
 }
 
 // leader waits until a node leads with a majority behind it.

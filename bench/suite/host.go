@@ -23,7 +23,6 @@ func (l *lab) host() map[string]string {
 		"redis":       firstLine(output(l.redis, "--version")),
 		"nats":        firstLine(output(l.nats, "--version")),
 		"kafka":       kafkaVersion(l.kafka),
-		"etcd":        firstLine(output(l.etcd, "--version")),
 	}
 	for i, program := range l.builds {
 		facts[buildName(i)] = describeBuild(program)

@@ -30,8 +30,7 @@ func (l *lab) measureWhenIdle(partName string, cells []cell, round int) error {
 // awaitIdleFiles waits until nothing below dir has changed for a while, and ayder has no spare segment half made.
 //
 // A server that has just started, or has just been under load, goes on for a while: ayder fills spare segments with
-// zeros, etcd allocates the next files of its log. On a shared disk that is the next measurement's noise. So each one
-// begins when the server's files are idle.
+// zeros. On a shared disk that is the next measurement's noise. So each one begins when the server's files are idle.
 func (l *lab) awaitIdleFiles(dir string) error {
 	if l.calm <= 0 {
 		return nil

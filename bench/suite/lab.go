@@ -281,9 +281,6 @@ func (l *lab) measure(c cell) (*result.Result, error) {
 	}
 	args := append(l.target(c.server), "-d", l.duration.String(), "-warmup", l.warmup.String())
 	args = append(args, c.args...)
-	if c.server == etcdThree {
-		return l.etcdPuts(args)
-	}
 	return l.runBench(args)
 }
 
@@ -310,11 +307,6 @@ func (l *lab) target(server string) []string {
 // the report shows them.
 func (l *lab) runBench(args []string) (*result.Result, error) {
 	return l.runLoadGenerator(l.bench, append(args, "-json", "-", "-allow-errors"))
-}
-
-// etcdPuts is generate for etcd, which has a load generator of its own with fewer flags.
-func (l *lab) etcdPuts(args []string) (*result.Result, error) {
-	return l.runLoadGenerator(l.etcdBench, args)
 }
 
 func (l *lab) runLoadGenerator(program string, args []string) (*result.Result, error) {

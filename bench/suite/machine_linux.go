@@ -1,11 +1,8 @@
 package main
 
 import (
-	"errors"
-	"io/fs"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,19 +36,4 @@ func diskRates(name string, size int, limit time.Duration) (write, read float64,
 	write = pass(f.WriteAt)
 	read = pass(f.ReadAt)
 	return write, read, err
-}
-
-// evict drops the files below dir, and no others, from the page cache.
-func evict(dir string) error {
-	return filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return ignoreMissing(err)
-		}
-		f, err := os.Open(name)
-		if err != nil {
-			return ignoreMissing(err)
-		}
-		defer f.Close()
-		return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)) // dirty pages would stay
-	})
 }

@@ -10,5 +10,3 @@ import (
 func diskRates(string, int, time.Duration) (write, read float64, err error) {
 	return 0, 0, errors.ErrUnsupported
 }
-
-func evict(string) error { return errors.ErrUnsupported }

@@ -1,4 +1,5 @@
-// Command suite runs the measurements, and makes a report and BENCHMARKS.md of them. bench/run.sh builds and starts it.
+// Command suite runs the measurements, and makes a report, BENCHMARKS.md and bench/features.md of them. bench/run.sh
+// builds and starts it.
 //
 // Each part starts the servers that it compares, as real processes with fresh data directories, and measures them in
 // alternating rounds.
@@ -7,23 +8,22 @@
 //	lab.go      starting servers and running the load generator
 //	group.go    clusters; idle.go waits until they have nothing to do
 //	netns.go    a cluster in network namespaces
-//	fleet.go    several clusters with routes
 //	gaps.go     the time between a client's acknowledgements; scrape.go reads a server's metrics
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
-//	fetch.go    a third, for Kafka's fetch; events.go writes real events in that protocol
-//	machine.go  the limits of the disk and of loopback; goals.go holds builds against them
+//	fetch.go    a third, for Kafka's fetch
+//	machine.go  the limit of the disk; goals.go holds builds against it
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
 //	libraries/  the programs in Python and JavaScript that the part libraries runs
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
 //	peers.go    the other systems in the page's table of throughput
-//	features.go bench/features.md, in which each feature has its own run
+//	features.go bench/features.md, from the same run.json
 //	publish.go  puts a run into the repository
 //	markdown.go tables and verdicts
 //	host.go     the machine and the programs
 //
-// After each part it writes run.json, report.md and page.md to -out, where logs go too. A part that fails
+// After each part it writes run.json, report.md, page.md and features.md to -out, where logs go too. A part that fails
 // does not stop the others, but the exit code is 1. A later start with the same programs replaces only the parts that
 // it runs.
 package main
@@ -63,15 +63,13 @@ type settings struct {
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
-	events   string // file for the part history
-	messages int64  // of the restart part
+	messages int64 // of the restart part
 
 	calm time.Duration // files at rest for so long before a cluster is measured
 
-	kills            int      // of the part pauses
-	storeMiB, gapMiB int      // of the catchup part
-	nodeFlags        []string // of every node of a cluster of ayder, and of builds
-	builds           []string // of ayder, to compare with the first
+	kills     int      // of the part pauses
+	nodeFlags []string // of every node of a cluster of ayder, and of builds
+	builds    []string // of ayder, to compare with the first
 
 	kafka       string        // directory of its jars
 	kafkaWarmup time.Duration // at most
@@ -79,8 +77,7 @@ type settings struct {
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, redis, nats, floor string
 	wrk, iggy                        string
-	tools, reference                 string
-	etcd, etcdBench                  string
+	tools                            string
 	floorMiB                         int
 }
 
@@ -90,22 +87,20 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f := flag.NewFlagSet("suite", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("parts", "",
-		"`parts` to run, separated by blanks (default: those of BENCHMARKS.md): limits "+strings.Join(partNames(), " "))
+		"`parts` to run, separated by blanks (default: all that are published): "+strings.Join(partNames(), " "))
 	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
 	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
 	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
-	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of writes, topics, jobs, streams and records by this")
+	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of writes, topics, jobs and records by this")
 	f.StringVar(&s.publish, "publish", "", "measure nothing, and publish this run.json `file` in the repository -out")
-	f.StringVar(&s.tools, "tools", "", "`directory` with scale, queues, streams, slowdisk and kafka-clients")
-	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
+	f.StringVar(&s.tools, "tools", "", "`directory` with scale, queues, links, kafka-clients and libraries")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
 	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart part")
-	f.StringVar(&s.events, "events", "", "`file` with a JSON event in each line, for the part history")
 	f.StringVar(&s.ayder, "ayder", "bin/ayder", "server `program`")
 	f.StringVar(&s.bench, "bench", "", "ayder-bench `program`")
 	f.StringVar(&s.wrk, "wrk", "", "wrk `program`")
@@ -119,10 +114,10 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
-	s.parts, s.nodeFlags = expandParts(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
+	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
 	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
-		s.parts = namesOf(pagePlan)
+		s.parts = namesOf(releasePlan)
 	}
 	return s, s.check()
 }
@@ -132,10 +127,6 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 	f.DurationVar(&s.calm, "calm", 200*time.Millisecond,
 		"files are unchanged for so long before a cluster is measured; 0: do not wait")
 	f.IntVar(&s.kills, "kills", 6, "of leaders in the part pauses, and as many cuts")
-	f.IntVar(&s.storeMiB, "store-mib", 5120, "of the larger store in the catchup part; the other has a tenth")
-	f.IntVar(&s.gapMiB, "gap-mib", 200, "that a follower misses there")
-	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
-	f.StringVar(&s.etcdBench, "etcd-bench", "", "its load generator, a `program`")
 }
 
 // check refuses what could not run.
@@ -195,6 +186,6 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 			fmt.Fprintln(log, "suite:", err)
 		}
 	}
-	fmt.Fprintln(log, "wrote page.md, report.md and", recordFile, "in", l.out)
+	fmt.Fprintln(log, "wrote page.md, features.md, report.md and", recordFile, "in", l.out)
 	return errors.Join(failed...)
 }

@@ -23,12 +23,12 @@ func pageOf(t *testing.T, r *record) string {
 	return b.String()
 }
 
-// madeUpRun has every part of the page. Only the floor, and Kafka's fetch, are faster than Ayder.
+// madeUpRun has every part, and figures for the page. Only the floor, and Kafka's fetch, are faster than Ayder.
 func madeUpRun() *record {
 	const server = "ayder 0.4.0 (0123456789012345678901234567890123456789)"
 	r := &record{Date: "2001-02-03", Parts: map[string]partRecord{}, Host: map[string]string{
 		"ayder": server, "ayder A": "`ayder`, " + server, "processor": "Z80, 2 cores", "kernel": "6.1.0",
-		"file system": "ext4", "redis": "v=7.0.15", "nats": "v2.15.2", "kafka": "4.4.0", "etcd": "3.7.3",
+		"file system": "ext4", "redis": "v=7.0.15", "nats": "v2.15.2", "kafka": "4.4.0",
 	}}
 	l := &lab{log: io.Discard, facts: result.Facts{}}
 	for _, s := range []struct {
@@ -84,7 +84,7 @@ func madeUpRun() *record {
 		l.fact("latency"+work, mib)
 		l.fact("latency3"+work, mib)
 	}
-	for _, name := range namesOf(pagePlan) {
+	for _, name := range namesOf(releasePlan) {
 		p := partRecord{Rounds: 1, ElapsedS: 120, Facts: result.Facts{}}
 		p.Runs = slices.DeleteFunc(slices.Clone(l.runs), func(s sample) bool { return s.Part != name })
 		r.Parts[name] = p
@@ -196,23 +196,11 @@ func TestPageShowsLosses(t *testing.T) {
 	run := func(part, server, load string, rate float64, errs map[string]int64) sample {
 		return sample{part, server, load, 0, &result.Result{RequestsPerS: rate, MessagesPerS: rate, Errors: errs}}
 	}
-	tail := func(server string, p99, p999 float64) sample {
-		latency := result.Percentiles{P99: p99, P999: p999}
-		return sample{"collector", server, "5 k/s" + besideQueries, 0, &result.Result{Latency: latency}}
-	}
 	r := &record{
 		Host: map[string]string{
-			"wrk": "4", "ayder": "ayder v0.3.0 (abc)",
-			"ayder A": "`old`, ayder eede8f5", "ayder B": "`ayder`, ayder v0.3.0 (abc)",
+			"wrk": "4", "ayder": "ayder v0.3.0 (abc)", "ayder A": "`ayder`, ayder v0.3.0 (abc)",
 		},
 		Parts: map[string]partRecord{
-			"compare3": {Runs: []sample{
-				run("compare3", "ayder A ×3", "1, wrk", 1000, nil), run("compare3", "ayder B ×3", "1, wrk", 1400, nil),
-				run("compare3", "ayder A ×3", "64, wrk", 2e4, nil), run("compare3", "ayder B ×3", "64, wrk", 1e4, nil),
-			}},
-			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
-				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
-			}},
 			"produce": {Runs: []sample{run("produce", uring, "64", 1000, nil)}},
 			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
 				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
@@ -220,20 +208,14 @@ func TestPageShowsLosses(t *testing.T) {
 			}},
 		},
 	}
-	const missed = "| Three nodes ÷ 0.2.0 | ≥ 1.00 | 1.40, **0.50**, – | **missed** |"
 	text := pageOf(t, r)
 	for _, want := range []string{
-		missed, "| unsynced Kafka | 150 % | 50 % | – | – |", "7 requests to ayder uring **failed**",
-		"beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
+		"| unsynced Kafka | 150 % | 50 % | – | – |", "7 requests to ayder uring **failed**",
 		"higher with unsynced Kafka (1 connection).", "`kafka`, Kafka's JVM was **not fully warm**",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
-	}
-	r.Host["ayder A"] = "another build"
-	if strings.Contains(pageOf(t, r), missed) {
-		t.Error("another build is shown as the baseline")
 	}
 }
 

@@ -25,15 +25,10 @@ const backupAbout = "Fresh servers take turns, one without a backup and one that
 	"clock that jumps, and writes to a directory. Their messages are generated JSON. " +
 	"Each object costs one more request when it expires."
 
-const restoreAbout = "A server with a continuous backup in MinIO is filled with generated JSON. At a tenth and at " +
-	"the end, `ayder restore` takes the bucket. That includes syncing the files, and opening the log once."
-
 const (
 	backedUp       = "ayder backup"
 	backupMeasured = 3 // times the usual duration, so that a measurement has several uploads
 	backupEvery    = 10 * time.Second
-	restoreBytes   = 5 << 30
-	restoreLines   = 6000 // of a request, which is nearly 1 MiB
 )
 
 var (
@@ -45,8 +40,8 @@ var (
 )
 
 // withS3 runs MinIO for as long as use takes. If it is not installed, nothing happens.
-func withS3(l *lab, parent string, use func(scratch string) error) error {
-	dir, err := os.MkdirTemp(parent, "ayder-s3-")
+func withS3(l *lab, use func(scratch string) error) error {
+	dir, err := os.MkdirTemp("/dev/shm", "ayder-s3-") // a real bucket is not on the server's disk
 	if err != nil {
 		return err
 	}
@@ -65,7 +60,7 @@ func withS3(l *lab, parent string, use func(scratch string) error) error {
 func bucketOf(dir string) string { return "s3://" + proc.S3Bucket + "/" + filepath.Base(dir) }
 
 func runBackup(l *lab) error {
-	return withS3(l, "/dev/shm", func(scratch string) (err error) { // a real bucket is not on the server's disk
+	return withS3(l, func(scratch string) (err error) {
 		servers := []string{uring, backedUp}
 		for round := 0; round < l.rounds && err == nil; round++ {
 			for _, server := range servers {
@@ -100,20 +95,23 @@ func awaitBackup(l *lab) error {
 		return err
 	}
 	defer c.Close()
-	want := fmt.Sprintf("\nayder_backup_index %g\n", float64(archivetest.Log{Client: c}.Committed()))
+	want := float64(archivetest.Log{Client: c}.Committed())
 	if !testkit.Within(testkit.HangGuard, func() bool {
-		r, _ := c.Get("/metrics")
-		return strings.Contains(string(r.Body), want)
+		metrics, _ := scrape(l.firstAddr(backedUp))
+		return metrics["ayder_backup_index"] >= want
 	}) {
 		return errors.New("the backup does not catch up")
 	}
 	return nil
 }
 
+const orderObject = `{"id":%d,"time":"2026-01-%02dT12:00:00Z","customer":"customer-%d","city":"New York",` +
+	`"amount":%d.%02d,"paid":%t,"note":"leave it at door %d, then ring"}` + "\n"
+
 // jsonLines generates messages that compress like real ones.
 func jsonLines(first, count int) (b []byte) {
 	for n := first; n < first+count; n++ {
-		b = fmt.Appendf(b, importObject, n, 1+n%28, n%99991, n%997, n%100, n%3 == 0, n%50)
+		b = fmt.Appendf(b, orderObject, n, 1+n%28, n%99991, n%997, n%100, n%3 == 0, n%50)
 	}
 	return b
 }
@@ -191,68 +189,4 @@ func reportBackup(l *lab, b *strings.Builder) {
 	table(b, []string{"day", "MiB written", "requests", "MiB uploaded"}, days)
 	targets(b, goals)
 	l.errorsNote(b, "backup")
-}
-
-func runRestore(l *lab) error {
-	return withS3(l, l.work, func(string) error {
-		return l.withFresh(backedUp, func() error { return fillAndRestore(l) })
-	})
-}
-
-func fillAndRestore(l *lab) error {
-	c, err := testkit.Dial(l.firstAddr(backedUp))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	var bodies [16][]byte // far more than compression looks back
-	for i := range bodies {
-		bodies[i] = jsonLines(i*restoreLines, restoreLines)
-	}
-	requests := 0
-	written := 0
-	large := restoreBytes / max(l.shrink, 1)
-	for i, size := range []string{"small", "large"} {
-		for ; written < []int{large / 10, large}[i] && err == nil; requests++ {
-			body := bodies[requests%len(bodies)]
-			written += len(body)
-			_, err = c.ProduceLines("t", requests%8, body)
-		}
-		if err = errors.Join(err, awaitBackup(l), l.awaitIdleFiles(l.dirs[backedUp])); err != nil {
-			return err
-		}
-		l.fact("restore GiB, "+size, float64(written)/(1<<30))
-		for round := 0; round < l.rounds && err == nil; round++ {
-			err = restoreOnce(l, size, requests*restoreLines)
-		}
-	}
-	return err
-}
-
-func restoreOnce(l *lab, size string, messages int) error {
-	dir, began := filepath.Join(l.work, "restored"), time.Now()
-	p, peak, err := runToEnd(l, proc.Command{
-		Argv: []string{l.ayder, "restore", bucketOf(l.dirs[backedUp]), dir}, Env: proc.S3Env(l.s3),
-	})
-	if err != nil {
-		return err
-	}
-	if !strings.Contains(p.Log(), fmt.Sprintf("messages %d,", messages)) {
-		return fmt.Errorf("restore %d messages: %s", messages, p.Log())
-	}
-	l.fact("restore seconds, "+size, time.Since(began).Seconds())
-	l.fact("restore rss, "+size, float64(peak)/(1<<20))
-	return os.RemoveAll(dir)
-}
-
-func reportRestore(l *lab, b *strings.Builder) {
-	var rows [][]string
-	for _, size := range []string{"small", "large"} {
-		if seconds := l.median("restore seconds, " + size); seconds > 0 {
-			rows = append(rows, []string{
-				number(l.median("restore GiB, " + size)), number(seconds), whole(l.median("restore rss, " + size)),
-			})
-		}
-	}
-	table(b, []string{"GiB of messages", "seconds", "peak RSS MiB"}, rows)
 }

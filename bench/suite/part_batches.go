@@ -84,7 +84,11 @@ func fillForReaders(l *lab, target []string) error {
 }
 
 func fetchTopic(l *lab, part, server, addr string, pid, round int) error {
-	return l.fetchOnce(part, cell{server: server, load: fetchLoad}, round, addr, pid, "read", 1)
+	r, err := fetchAll(addr, pid, "read")
+	if err == nil {
+		l.addSample(part, cell{server: server, load: fetchLoad}, round, r)
+	}
+	return err
 }
 
 // perfTest runs the class behind kafka-consumer-perf-test.sh, with that script's heap.

@@ -8,7 +8,7 @@ import (
 )
 
 // clusterServers are in the order of a round: what is compared closest runs one after the other.
-var clusterServers = []string{threeTLS, threePlain, floorThree, natsR3, etcdThree}
+var clusterServers = []string{threeTLS, threePlain, floorThree, natsR3}
 
 // Loads that only ayder knows, at 64 connections.
 const (
@@ -19,8 +19,8 @@ const (
 
 const clusterAbout = "Three processes of each on this one machine and disk, 64-byte messages, one per request, sent " +
 	"to the leader, answered when a majority has them on disk; every connection has one request outstanding. " +
-	"`" + natsR3 + "` is a JetStream stream with three replicas and `sync_interval: always`; `" + etcdThree + "` is " +
-	"gRPC puts by etcd's own client. Each round starts every cluster with fresh data, one at a time; medians. CPU is " +
+	"`" + natsR3 + "` is a JetStream stream with three replicas and `sync_interval: always`. " +
+	"Each round starts every cluster with fresh data, one at a time; medians. CPU is " +
 	"seconds of the leader and of a follower (the mean of both) per million requests, of the client in brackets. " +
 	"`" + floorThree + "` sends each commit to two followers and waits for its own disk and one of theirs."
 

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"ayder/bench/peers"
 	"ayder/bench/result"
 )
 
@@ -17,12 +16,7 @@ const (
 		"on fresh data, in reverse order every other round. Ratios are to build A. CPU is that of all nodes together."
 	tailsAbout = "Open loop by `ayder-bench`, 64 connections, synced messages of 64 bytes, alone and beside two " +
 		"clients that run queries over 100,000 messages without a pause. The builds take turns. Ratios are to build A."
-	collectorAbout = "The same loads beside queries, with `--gc-percent 10`. At its default the garbage collector " +
-		"hardly runs."
 )
-
-// baseline is the version that the targets of a comparison refer to.
-const baseline = "0.2.0"
 
 // tailRates are requests per second.
 var tailRates = []int{5_000, 20_000, 50_000}
@@ -35,8 +29,6 @@ type comparison struct {
 	suffix string // of the servers' names: timesThree for clusters
 }
 
-var collector = comparison{"collector", ""}
-
 // comparisons are the parts that need -compare.
 func comparisons() []part {
 	one, three := comparison{"compare", ""}, comparison{"compare3", timesThree}
@@ -46,9 +38,8 @@ func comparisons() []part {
 		{three.part, "Builds compared, three nodes", compareAbout, three.runRates, three.reportRates},
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
-		{collector.part, "Tail latency while collecting garbage", collectorAbout, runCollector, collector.reportTails},
 		{costs.part, "What a write on three nodes costs", costsAbout, runCosts, reportCosts},
-	}, slices.Concat(limitParts(), housekeepingParts())...)
+	}, slices.Concat(bytesParts(), housekeepingParts())...)
 }
 
 // buildName gives builds letters, since their files often have the same name.
@@ -70,11 +61,6 @@ func (l *lab) current() string { return buildName(max(len(l.builds)-1, 0)) }
 // describeBuild tells what stands behind a letter.
 func describeBuild(program string) string {
 	return fmt.Sprintf("`%s`, %s", filepath.Base(program), firstLine(output(program, "version")))
-}
-
-// againstBaseline reports whether build A of a record is the baseline. The targets then judge the last build.
-func (l *lab) againstBaseline() bool {
-	return len(l.builds) > 1 && versionOf(l.builds[0]) == baseline
 }
 
 func (c comparison) servers(l *lab) (names []string) {
@@ -160,14 +146,6 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 		"connections of " + client, "build", "messages/s", "ratio", "range", "CPU µs/message", "ratio", "p50", "p99",
 	}, rows)
 	l.errorsNote(b, c.part)
-	if l.againstBaseline() {
-		targets(b, c.rateTargets(l))
-	}
-}
-
-func (c comparison) rateTargets(l *lab) []target {
-	noSlower := rateTarget{buildName(0) + c.suffix, l.compareClient(), [3]float64{1, 1, 1}}
-	return l.rateTargets(c.part, l.current()+c.suffix, []rateTarget{noSlower})
 }
 
 func (c comparison) runTails(l *lab) error {
@@ -185,33 +163,19 @@ func (c comparison) runTails(l *lab) error {
 		}
 		for _, rate := range tailRates {
 			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
-			if c != collector {
-				if err := l.measureAndRecord(c.part, load, round); err != nil {
-					return err
-				}
+			if err := l.measureAndRecord(c.part, load, round); err != nil {
+				return err
 			}
-			before := l.collections(node)
 			if err := l.onceBesideQueries(c.part, node.Addr, load, round); err != nil {
 				return err
 			}
-			l.fact(c.part+" collections "+server, float64(l.collections(node)-before))
 		}
 		return nil
 	})
 }
 
-func runCollector(l *lab) error {
-	l.nodeFlags = slices.Concat(l.nodeFlags, []string{"--gc-percent", "10"})
-	return collector.runTails(l)
-}
-
-// buildEnv makes a build log each garbage collection, and keeps it from busy-polling, as 0.2.0 does by default.
-var buildEnv = []string{"GODEBUG=gctrace=1", "AYDER_BUSY_POLL_MS=0"}
-
-// collections is how many a traced node has logged.
-func (l *lab) collections(node *peers.Process) int {
-	return strings.Count(contents(filepath.Join(l.out, node.Name+".log")), "\ngc ")
-}
+// buildEnv keeps a build from busy-polling, which some do by default.
+var buildEnv = []string{"AYDER_BUSY_POLL_MS=0"}
 
 func (c comparison) reportTails(l *lab, b *strings.Builder) {
 	servers := c.servers(l)
@@ -234,25 +198,4 @@ func (c comparison) reportTails(l *lab, b *strings.Builder) {
 	}
 	table(b, []string{"load", "build", "answered/s", "queries/s", "p50", "p99", "ratio", "p99.9", "ratio"}, rows)
 	l.errorsNote(b, c.part)
-	if l.againstBaseline() {
-		targets(b, c.tailTargets(l, servers[len(servers)-1]))
-	}
-}
-
-// tailTargets judge each rate alone, and then each rate beside queries.
-func (c comparison) tailTargets(l *lab, ours string) (list []target) {
-	for _, beside := range []string{"", besideQueries} {
-		if c == collector && beside == "" {
-			continue
-		}
-		for _, rate := range tailRates {
-			load := rateLoad(rate) + beside
-			s, a := l.find(c.part, ours, load).latency, l.find(c.part, buildName(0)+c.suffix, load).latency
-			list = append(list, target{
-				text: "the worse ratio of p99 and p99.9, " + load, limit: 1, atMost: true, unit: " ×",
-				decimal: 2, value: max(ratio(s.P99, a.P99), ratio(s.P999, a.P999)),
-			})
-		}
-	}
-	return list
 }

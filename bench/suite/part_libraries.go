@@ -21,13 +21,15 @@ const (
 	librariesBatch = 100
 	// librariesMax ends a program that waits for a message which never comes.
 	librariesMax = 5 * time.Minute
+	// librariesWarmupMax bounds each of the two times that Kafka warms up: for the batches, and for the backlog.
+	librariesWarmupMax = time.Minute
 )
 
 const librariesAbout = "One program writes 64-byte messages to one partition, and waits until each batch of 100 is " +
 	"synced. It then reads them in a group, checks that each comes once and in order, and waits for a commit after " +
 	"every 100. Kafka syncs each request and each commit. NATS has `sync_interval: always`, but confirms an " +
-	"acknowledgement before it is on disk. Its messages are published all at once, or as an atomic batch. Kafka's " +
-	"clients and nats.js fetch ahead while they commit. CPU is the program's µs for a message."
+	"acknowledgement before it is on disk. Its messages are published all at once, or as an atomic batch. All " +
+	"clients but nats.py fetch ahead. CPU is the program's µs for a message."
 
 // kafkaSyncing is a broker that syncs all topics, also that of the commits.
 const kafkaSyncing = "kafka, syncing"
@@ -50,10 +52,7 @@ type libraryFigure struct {
 }
 
 var (
-	loneProduces = []libraryLoad{
-		{"Python, 0.3.0", "0.3.0/load.py", "ayder", uring, 1},
-		{"Python, today", "load.py", "ayder", uring, 1},
-	}
+	loneProduce = libraryLoad{"Python, one message", "load.py", "ayder", uring, 1}
 	// Ours is the first of each language.
 	batchLoads = []libraryLoad{
 		{"Python, ayder", "load.py", "ayder", uring, librariesBatch},
@@ -83,6 +82,7 @@ func runLibraries(l *lab) error {
 	if l.kafka == "" {
 		return all()
 	}
+	l.kafkaWarmup = min(l.kafkaWarmup, librariesWarmupMax)
 	return withKafka(l, kafkaSyncing, all)
 }
 
@@ -101,7 +101,7 @@ func (l *lab) libraryRounds(facts string, on func(server string, round int) erro
 
 // runLibrariesOn runs a server's loads, backwards in every other round.
 func (l *lab) runLibrariesOn(server string, round int) error {
-	loads := slices.Concat(loneProduces, batchLoads)
+	loads := append([]libraryLoad{loneProduce}, batchLoads...)
 	if round%2 == 1 {
 		slices.Reverse(loads)
 	}
@@ -214,13 +214,8 @@ func reportLibraries(l *lab, b *strings.Builder) {
 	table(b, []string{"in batches", "produced/s", "ayder ÷ it", "CPU", "consumed/s", "ayder ÷ it", "CPU"}, rows)
 	warmNote(l, b, librariesPart)
 
-	rows = nil
-	for _, c := range loneProduces {
-		s := find(c, "produce")
-		rows = append(rows, []string{c.name, whole(ratio(1e6, s.messagesPerS)), whole(s.clientCPU)})
-	}
-	table(b, []string{"a lone, blocking produce", "µs", "CPU"}, rows)
-	gain := ratio(find(loneProduces[1], "produce").messagesPerS, find(loneProduces[0], "produce").messagesPerS)
-	lone := target{text: "lone produces from Python ÷ those of 0.3.0", value: gain, limit: 1, decimal: 2}
-	targets(b, append(reportBacklogs(l, b), lone))
+	lone := find(loneProduce, "produce")
+	table(b, []string{"a lone, blocking produce", "µs", "CPU"},
+		[][]string{{"Python, ayder", whole(ratio(1e6, lone.messagesPerS)), whole(lone.clientCPU)}})
+	reportBacklogs(l, b)
 }

@@ -86,12 +86,13 @@ func (l *lab) readBacklog(server string, round int) error {
 }
 
 // reportBacklogs writes nothing for a run without them.
-func reportBacklogs(l *lab, b *strings.Builder) (ratios []target) {
+func reportBacklogs(l *lab, b *strings.Builder) {
 	size := func(server string) float64 { return l.median(backlogFacts + " " + server) }
 	if size(uring) == 0 {
-		return nil
+		return
 	}
 	var rows [][]string
+	var ratios []target
 	var ours summary
 	for _, c := range backlogReaders {
 		s := l.find(librariesPart, c.name, backlogLoad)
@@ -111,5 +112,5 @@ func reportBacklogs(l *lab, b *strings.Builder) (ratios []target) {
 	fmt.Fprintf(b, backlogAbout, whole(size(uring)), whole(size(nats)))
 	table(b, []string{"with a backlog", "consumed/s", "least", "most", "CPU"}, rows)
 	warmNote(l, b, backlogFacts)
-	return ratios
+	targets(b, ratios)
 }

@@ -27,33 +27,18 @@ var toolAbouts = map[string]string{
 	"scale": "Every topic has eight partitions, a message and a group. *cpu* is the server's processor time. " +
 		"*wait* is the longest wait of a producer that does not sync, in the median round and in the " +
 		"worst one.",
-	"neighbours": "One producer's waits beside many clients that ask for much at once, with the server's memory.",
-	"queues":     "Workers take and acknowledge one job at a time. The servers take turns.",
+	"queues": "Workers take and acknowledge one job at a time. The servers take turns.",
 	"push": "The server posts jobs to a receiver on loopback, in turns with a worker that pulls and posts " +
 		"them.",
-	"refuse": "The receiver answers a random tenth of the jobs, and a run of them in the middle, with status " +
-		"400.",
 	"links": "An edge's backlog of sensor readings goes to a centre, by a link or by a NATS leaf node. A proxy " +
 		"between them counts bytes and can add a round trip of 100 ms.",
-	"backlog": "One work queue with many waiting jobs, at a tenth of its size and whole.",
-	"appends": "Appends by `wrk`, beside produce and beside the protocol's reference server.",
-	"readers": "Live readers wait for appends, here and at the protocol's reference server.",
-	"streams": "Memory, starts and single calls with many small streams.",
-	"library": "Package `client` in turns with the fastest other client for each job.",
-	"atomic": "Each request has two messages and a key, on 64 connections. The other producers' p99 is in µs, " +
-		"alone and beside 1,000 such requests a second. Kafka does the same in transactions.",
-	"leave":    "Ten franz-go members with default settings read 30 partitions, and one of them leaves.",
-	"clients":  "Records of 100 bytes through Ayder's Kafka port, beside its HTTP port and beside Kafka.",
-	"clients3": "Records of 100 bytes through the Kafka ports of three nodes, beside HTTP and beside Kafka.",
+	"clients": "Records of 100 bytes through Ayder's Kafka port, beside its HTTP port and beside Kafka.",
 }
 
 func toolParts() (list []part) {
 	for _, t := range []tool{
 		{"scale", "Lists, uploads and starts", "scale", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-topics", max(100_000/l.shrink, 1000), l.ayder)
-		}},
-		{"neighbours", "Beside greedy clients", "scale -neighbours", func(l *lab) []string {
-			return words("-clients", max(1000/l.shrink, 10), "-jobs", 1_000_000/l.shrink, l.ayder)
 		}},
 		{"queues", "Work queues", "queues rate", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-d", l.duration, "-jobs", 120_000/l.shrink,
@@ -62,44 +47,18 @@ func toolParts() (list []part) {
 		{"push", "Push", "queues push", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-jobs", 50_000/l.shrink, "-ayder", l.ayder)
 		}},
-		{"refuse", "Push to a receiver that refuses jobs", "queues refuse", func(l *lab) []string {
-			return words("-rounds", l.rounds, "-jobs", 100_000/l.shrink, "-ayder", l.ayder)
-		}},
 		{"links", "Links", "links", func(l *lab) []string {
-			return words("-rounds", l.rounds, "-readings", 10_000_000/l.shrink, "-edges", 1000/l.shrink,
+			return words("-rounds", l.rounds, "-readings", 3_000_000/l.shrink, "-edges", 1000/l.shrink,
 				"-ayder", l.ayder, "-bench", l.bench, "-nats", l.nats)
 		}},
-		{"backlog", "A large backlog", "queues scale", func(l *lab) []string {
-			return words("-jobs", 10_000_000/l.shrink, "-ayder", l.ayder)
+		{"clients", "Kafka clients, one node", "kafka-clients", func(l *lab) []string {
+			return words("-rounds", l.rounds, "-d", l.duration, "-records", 1_000_000/l.shrink,
+				"-ayder", l.ayder, "-bench", l.bench, "-kafka", l.kafka)
 		}},
-		{"appends", "Appends to durable streams", "streams -parts appends", (*lab).streamsArgs},
-		{"readers", "Readers of durable streams", "streams -parts readers", (*lab).streamsArgs},
-		{"streams", "Many durable streams", "streams -parts many", (*lab).streamsArgs},
-		{"library", "The Go client", "kafka-clients -library", func(l *lab) []string {
-			return append(l.clientsArgs(), "-wrk", l.wrk, "-warmup", "1")
-		}},
-		{"atomic", "Atomic writes", "kafka-clients -atomic", func(l *lab) []string {
-			return append(l.clientsArgs(), "-warmup", "1")
-		}},
-		{"leave", "A member leaves a Kafka group", "kafka-clients -leave", func(l *lab) []string {
-			return append(l.clientsArgs(), "-warmup", "1")
-		}},
-		{"clients", "Kafka clients, one node", "kafka-clients -nodes 1", (*lab).clientsArgs},
-		{"clients3", "Kafka clients, three nodes", "kafka-clients -nodes 3", (*lab).clientsArgs},
 	} {
 		list = append(list, part{t.part, t.title, toolAbouts[t.part], t.run, t.report})
 	}
 	return list
-}
-
-func (l *lab) streamsArgs() []string {
-	return words("-rounds", l.rounds, "-d", l.duration, "-readers", 10_000/l.shrink, "-streams", 1_000_000/l.shrink,
-		"-reference", l.reference, l.ayder)
-}
-
-func (l *lab) clientsArgs() []string {
-	return words("-rounds", l.rounds, "-d", l.duration, "-records", 1_000_000/l.shrink,
-		"-ayder", l.ayder, "-bench", l.bench, "-kafka", l.kafka)
 }
 
 func words(values ...any) (list []string) {

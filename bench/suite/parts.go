@@ -20,20 +20,14 @@ type part struct {
 func parts() []part {
 	return slices.Concat(latencyParts(), []part{
 		{"produce", "Synced produce", produceAbout, runProduce, reportProduce},
-		{"import", "Importing a file", importAbout, runImport, reportImport},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
-		{"compaction", "Compaction by key", compactionAbout, runCompaction, reportCompaction},
 		{"backup", "Continuous backup", backupAbout, runBackup, reportBackup},
-		{"restore", "Restoring a continuous backup", restoreAbout, runRestore, reportRestore},
-		{historyPart, "History", historyAbout, runHistory, reportHistory},
 		{"cluster", "Clusters of three", clusterAbout, runCluster, reportCluster},
 		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
 		{librariesPart, "Libraries beside their peers", librariesAbout, runLibraries, reportLibraries},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
-		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
-		{"routes", "Several clusters", routesAbout, runRoutes, reportRoutes},
 	}, comparisons(), toolParts())
 }
 
@@ -60,61 +54,32 @@ var pagePlan = []step{
 	{"latency3", 1},
 }
 
-// featurePlan has the sections of bench/features.md, in their order.
+// featurePlan has the sections of bench/features.md, in their order. They take about 13 minutes on two cores.
 var featurePlan = []step{
-	{"queues", 5},
-	{"backlog", 1},
-	{"push", 5},
-	{"refuse", 5},
-	{"atomic", 5},
-	{"appends", 3},
-	{"readers", 1},
-	{"streams", 1},
-	{"import", 1},
-	{"library", 5},
-	{librariesPart, 5},
+	{librariesPart, 3},
 	{"clients", 3},
-	{"leave", 5},
-	{"compaction", 1},
-	{historyPart, 5},
-	{"backup", 8},
-	{"restore", 1},
+	{"queues", 3},
+	{"push", 3},
 	{"links", 3},
-	{"routes", 5},
+	{"backup", 4},
 	{"restart", 3},
-	{"catchup", 1},
-	{"pages", 5},
-	{"cold", 5},
-	{"tls", 5},
-	{"keyed", 5},
-	{"keyed3", 5},
 	{"scale", 3},
-	{"neighbours", 1},
 }
 
+// releasePlan is what a run measures by default, and what it must have to be published.
+var releasePlan = slices.Concat(pagePlan, featurePlan)
+
 // plan gives parts their rounds.
-var plan = slices.Concat(pagePlan, featurePlan, []step{
+var plan = slices.Concat(releasePlan, []step{
 	{"compare", 5},
 	{"compare3", 5},
 	{"tails", 5},
 	{"tails3", 5},
-	{"collector", 5},
 })
 
 func namesOf(steps []step) (names []string) {
 	for _, s := range steps {
 		names = append(names, s.part)
-	}
-	return names
-}
-
-// expandParts reads a list of parts, in which one word stands for several.
-func expandParts(list string) (names []string) {
-	for _, name := range strings.Fields(list) {
-		if name == "limits" {
-			name = limitNames
-		}
-		names = append(names, strings.Fields(name)...)
 	}
 	return names
 }

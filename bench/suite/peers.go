@@ -22,7 +22,6 @@ var allPeers = []peer{
 	{"unsynced Iggy", "one", "iggy", iggyDefaults, ""},
 	{"the floor", "three", "cluster", floorThree, ""},
 	{"NATS", "three", "cluster", natsR3, ""},
-	{"etcd", "three", "cluster", etcdThree, ""},
 	{"Kafka", "three", "kafka3", kafkaThree, kafkaSynced},
 	{"unsynced Kafka", "three", "kafka3", kafkaThree, kafkaDefaults},
 }

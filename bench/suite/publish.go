@@ -13,41 +13,28 @@ import (
 
 // Where published files lie in the repository.
 const (
-	publishedPage  = "BENCHMARKS.md"
-	resultsDir     = "bench/results"
-	picturesDir    = "bench/pictures"
-	featuresRecord = "bench/features.json"
-	featuresPage   = "bench/features.md"
+	publishedPage     = "BENCHMARKS.md"
+	resultsDir        = "bench/results"
+	picturesDir       = "bench/pictures"
+	publishedFeatures = "bench/features.md"
 )
 
-// publish puts a run into the repository at root. The page is replaced as a whole, by a run that has its latency. Each
-// feature that the run has replaces that feature's section. Nothing is written if the run is refused.
+// publish puts a run into the repository at root, in place of all that the last one left. Nothing is written if the run
+// is refused.
 func publish(file, root string, log io.Writer) error {
 	r, err := readRecord(file)
 	if err != nil {
 		return err
 	}
-	if err := r.checkOneCommit(); err != nil {
+	if err := errors.Join(r.checkOneCommit(), r.checkComplete()); err != nil {
 		return err
 	}
-	f, err := readFeatures(filepath.Join(root, featuresRecord))
+	files, err := r.publishedFiles()
 	if err != nil {
 		return err
 	}
-	f.update(r)
-	files := map[string][]byte{featuresPage: f.page()}
-	if files[featuresRecord], err = marshal(f); err != nil {
+	if err := os.RemoveAll(filepath.Join(root, picturesDir)); err != nil {
 		return err
-	}
-	if r.hasPageParts() {
-		page, err := r.publishedFiles()
-		if err != nil {
-			return err
-		}
-		maps.Copy(files, page)
-		if err := os.RemoveAll(filepath.Join(root, picturesDir)); err != nil {
-			return err
-		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		path := filepath.Join(root, name)
@@ -61,6 +48,11 @@ func publish(file, root string, log io.Writer) error {
 	}
 	for _, problem := range r.problems() {
 		fmt.Fprintln(log, "the page says:", problem)
+	}
+	for _, name := range namesOf(featurePlan) {
+		if p := r.Parts[name]; p.Error != "" || !p.hasFigures() {
+			fmt.Fprintf(log, "%s says that part %s failed or measured nothing\n", publishedFeatures, name)
+		}
 	}
 	return nil
 }
@@ -76,22 +68,25 @@ func (r *record) checkOneCommit() error {
 	return nil
 }
 
-func (r *record) hasPageParts() bool {
-	return slices.ContainsFunc(pagePlan, func(s step) bool { return r.Parts[s.part].Rounds > 0 })
+// checkComplete refuses a run that lacks a part, because nothing is ever filled up from another run.
+func (r *record) checkComplete() error {
+	lacking := slices.DeleteFunc(namesOf(releasePlan), func(name string) bool { return r.Parts[name].Rounds > 0 })
+	if len(lacking) > 0 {
+		return fmt.Errorf("the run lacks parts: measure PARTS=%q into the same OUT", strings.Join(lacking, " "))
+	}
+	return nil
 }
 
 // publishedFiles are the record's files, by their paths in the repository.
 func (r *record) publishedFiles() (map[string][]byte, error) {
-	if len(measuredSetups(r.figures())) == 0 {
-		return nil, errors.New("the run has only some parts of BENCHMARKS.md, which is never filled up from another " +
-			"run: measure the rest into the same OUT")
-	}
 	files, err := r.files()
 	published := map[string][]byte{}
 	for name, text := range files {
 		switch {
 		case name == pageFile:
 			published[publishedPage] = text
+		case name == featuresFile:
+			published[publishedFeatures] = text
 		case filepath.Ext(name) == ".svg":
 			published[picturesDir+"/"+name] = text
 		default:

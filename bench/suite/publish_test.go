@@ -31,16 +31,10 @@ func publishedIn(t *testing.T, root string) map[string]string {
 }
 
 func TestWhatIsPublishedIsGenerated(t *testing.T) {
-	f, err := readFeatures("../../" + featuresRecord)
-	testkit.Must(t, err)
 	r, err := readRecord("../results/" + recordFile)
 	testkit.Must(t, err)
 	files, err := r.publishedFiles()
-	if err != nil {
-		t.Error(err)
-		files = map[string][]byte{}
-	}
-	files[featuresPage] = f.page()
+	testkit.Must(t, err)
 	for name, made := range files {
 		if string(made) != contents("../../"+name) {
 			t.Errorf("%s is not what the suite makes of its run; use bench/publish.sh bench/results", name)
@@ -51,8 +45,8 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 func TestPublishReplacesTheWholePage(t *testing.T) {
 	root, r := t.TempDir(), madeUpRun()
 	testkit.Must(t, publishRun(t, r, root))
-	delete(r.Parts, "latency3")
-	delete(r.Parts, "batches")
+	r.Parts["latency3"] = partRecord{Rounds: 1}
+	r.Parts["batches"] = partRecord{Rounds: 1}
 	testkit.Must(t, publishRun(t, r, root))
 	files := publishedIn(t, root)
 	checkText(t, files[publishedPage], true, "bench/pictures/latency.svg")
@@ -64,10 +58,11 @@ func TestPublishReplacesTheWholePage(t *testing.T) {
 
 func TestPublishRefusesBeforeItWrites(t *testing.T) {
 	for name, spoil := range map[string]func(*record){
-		"local changes": func(r *record) { r.Host["ayder"] += "-dirty" },
-		"no commit":     func(r *record) { r.Host["ayder"] = "ayder devel" },
-		"two builds":    func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
-		"a few parts":   func(r *record) { r.Parts = map[string]partRecord{"pauses": r.Parts["pauses"]} },
+		"local changes":            func(r *record) { r.Host["ayder"] += "-dirty" },
+		"no commit":                func(r *record) { r.Host["ayder"] = "ayder devel" },
+		"two builds":               func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
+		"a part of the page lacks": func(r *record) { delete(r.Parts, "batches") },
+		"a feature lacks":          func(r *record) { delete(r.Parts, "push") },
 	} {
 		root, r := t.TempDir(), madeUpRun()
 		spoil(r)
@@ -77,25 +72,19 @@ func TestPublishRefusesBeforeItWrites(t *testing.T) {
 	}
 }
 
-func TestEachFeatureKeepsItsNewestRun(t *testing.T) {
-	root := t.TempDir()
-	for _, step := range []struct{ part, date, fault string }{
-		{"queues", "2001-01-01", ""},
-		{"push", "2002-01-01", ""},
-		{"push", "2003-01-01", ""},
-		{"push", "1999-01-01", ""},
-		{"queues", "2004-01-01", "it failed"},
-	} {
-		r := madeUpRun()
-		r.Date = step.date
-		r.Parts = map[string]partRecord{step.part: {Rounds: 1, Ended: step.date, Error: step.fault, Printed: "figures"}}
-		testkit.Must(t, publishRun(t, r, root))
-	}
-	files := publishedIn(t, root)
-	checkText(t, files[featuresPage], true, "## Links\n\nNo figures",
-		"## Work queues\n\nAyder 0.4.0 (01234567), 2001-01-01, Z80, 2 cores. `PARTS=queues bench/run.sh`",
-		"## Push\n\nAyder 0.4.0 (01234567), 2003-01-01")
-	if files[publishedPage] != "" {
-		t.Error("a run of features has replaced the page")
-	}
+func TestFeaturesAreOfTheLastRunAlone(t *testing.T) {
+	root, r := t.TempDir(), madeUpRun()
+	r.Parts["links"] = partRecord{Rounds: 1, Printed: "earlier figures"}
+	testkit.Must(t, publishRun(t, r, root))
+	r = madeUpRun()
+	r.Date = "2002-01-01"
+	r.Parts["queues"] = partRecord{Rounds: 1, Printed: "figures of queues"}
+	r.Parts["push"] = partRecord{Rounds: 1, Printed: "half a table", Error: "it broke"}
+	testkit.Must(t, publishRun(t, r, root))
+	page := publishedIn(t, root)[publishedFeatures]
+	checkText(t, page, true, "features\n\nAyder 0.4.0 (01234567), 2002-01-01, Z80, 2 cores.\n",
+		"## Links\n\n`PARTS=links bench/run.sh`\n\nThis was **not measured**.",
+		"## Push\n\n`PARTS=push bench/run.sh`\n\nThis part **failed**", "half a table",
+		"## Work queues\n\n`PARTS=queues bench/run.sh`\n\nWorkers", "figures of queues")
+	checkText(t, page, false, "earlier figures")
 }

@@ -21,12 +21,12 @@ func TestRealCluster(t *testing.T) {
 		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
-	names := []string{"cold", "tails", "writes", "pages", "keyed"}
+	names := []string{"tails", "writes"}
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
 		testkit.Must(t, network.Close())
-		names = append(names, "pauses", "catchup")
+		names = append(names, "pauses")
 		build := exec.Command("go", "build", "-C", "../kafka", "-buildvcs=false", "-o", bin+"/kafka-clients")
 		if text, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("go build: %v\n%s", err, text)
@@ -37,7 +37,7 @@ func TestRealCluster(t *testing.T) {
 		nodeFlags: testkit.SmallLog,
 		shrink:    100, rounds: 1, duration: time.Second,
 		kills: 1,
-		tools: bin, storeMiB: 10, gapMiB: 20, parts: names,
+		tools: bin, parts: names,
 		builds: []string{filepath.Join(bin, "ayder")},
 	})
 	for _, name := range l.parts {
@@ -47,11 +47,9 @@ func TestRealCluster(t *testing.T) {
 		}
 	}
 	wants := map[string][]string{
-		"tails":   {"| 5 k/s, beside queries | ayder A |"},
-		"cold":    {"| cold fetch, 64 partitions | ayder A |", "the disk reads"},
-		"pages":   {"| 5 k/s beside a reader | ayder A |", "loopback carries"},
-		"pauses":  {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},
-		"catchup": {"| 10 | missed 20 MiB, ", "| 10 | one bit | "},
+		"tails":  {"| 5 k/s, beside queries | ayder A |"},
+		"writes": {"| 1 MiB writes | ayder A |", "the disk reads"},
+		"pauses": {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},
 	}
 	if lost, twice := l.most("pauses lost"), l.most("pauses twice"); lost+twice > 0 {
 		t.Errorf("of what real clients wrote, %v messages are lost and %v are there twice", lost, twice)
@@ -90,7 +88,7 @@ func TestRealLibraries(t *testing.T) {
 	})
 	p, _ := findPart(librariesPart)
 	testkit.Must(t, l.runPart(p))
-	for _, name := range []string{"Python, today", "Python, ayder", "Node, ayder"} {
+	for _, name := range []string{loneProduce.name, "Python, ayder", "Node, ayder"} {
 		for _, load := range []string{"produce", "consume"} {
 			if l.find(librariesPart, name, load).messagesPerS == 0 {
 				t.Errorf("not measured: %s, %s", name, load)
@@ -101,37 +99,5 @@ func TestRealLibraries(t *testing.T) {
 		if c.server == uring && l.find(librariesPart, c.name, backlogLoad).messagesPerS == 0 {
 			t.Errorf("not measured: %s, %s", c.name, backlogLoad)
 		}
-	}
-}
-
-func TestRealRoutes(t *testing.T) {
-	testkit.LongOnly(t)
-	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
-		t.Skip("slowdisk needs root and FUSE")
-	}
-	bin := t.TempDir()
-	for _, dir := range []string{"../ayder-bench", "../slowdisk", "../../cmd/ayder"} {
-		build := exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", bin+"/")
-		if text, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("go build: %v\n%s", err, text)
-		}
-	}
-	l := testLab(t, settings{
-		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), tools: bin,
-		nodeFlags: testkit.SmallLog, shrink: 10, rounds: 1, duration: 50 * time.Millisecond,
-	})
-	p, _ := findPart("routes")
-	testkit.Must(t, l.runPart(p))
-	for _, target := range routesTargets(l) {
-		if !target.measured() {
-			t.Errorf("not measured: %s", target.text)
-		}
-	}
-	limit := l.median(routesFact("disk MB/s"))
-	if mb := l.median(routesFact("MB/s", direct, 1)); mb > 1.5*limit {
-		t.Errorf("%v MB/s on disks of %v", mb, limit)
-	}
-	if n := l.most(routesFact("stored", "killed")); n > 0 {
-		t.Errorf("a killed cluster has stored %v writes", n)
 	}
 }

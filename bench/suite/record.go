@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	recordFile = "run.json"
-	reportFile = "report.md"
-	pageFile   = "page.md"
+	recordFile   = "run.json"
+	reportFile   = "report.md"
+	pageFile     = "page.md"
+	featuresFile = "features.md"
 )
 
 // record is everything that one run has measured.
@@ -118,7 +119,7 @@ func marshal(v any) ([]byte, error) {
 	return append(lineStart.ReplaceAll(text, []byte("\n$0")), '\n'), err
 }
 
-// files are the record itself, and the report, the page and the charts that are made of it.
+// files are the record itself, and the report, the pages and the charts that are made of it.
 func (r *record) files() (map[string][]byte, error) {
 	var report, page bytes.Buffer
 	text, err := marshal(r)
@@ -127,6 +128,7 @@ func (r *record) files() (map[string][]byte, error) {
 	files[recordFile] = text
 	files[reportFile] = append(bytes.TrimSpace(report.Bytes()), '\n')
 	files[pageFile] = page.Bytes()
+	files[featuresFile] = r.featuresPage()
 	return files, err
 }
 
@@ -139,7 +141,7 @@ func (r *record) save(dir string) error {
 	return err
 }
 
-// writeReport writes the scorecard and every table of every part.
+// writeReport writes the scorecard and every table of every part, except those of the features.
 func (r *record) writeReport(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Measured %s\n\n", r.Date)
@@ -159,6 +161,7 @@ func (r *record) writeReport(w io.Writer) error {
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
 	l.scorecard(&b)
 	goalsTable(l, &b)
+	l.parts = slices.DeleteFunc(l.parts, isFeature)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
 }

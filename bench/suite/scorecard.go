@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// scorecard is the table of all targets. A row holds related targets, and is missed if one of them is.
+// scorecard is the table of the targets for throughput. A row holds related targets, and is missed if one of them is.
 func (l *lab) scorecard(b *strings.Builder) {
 	one, three := l.produceTargets(), l.clusterTargets()
 	rows := [][]string{
@@ -15,16 +15,9 @@ func (l *lab) scorecard(b *strings.Builder) {
 		targetRow("Three nodes ÷ floor, wrk", three[:3]...),
 		targetRow("Three nodes ÷ floor, ayder-bench", three[3:6]...),
 		targetRow("Three nodes ÷ NATS", three[6:]...),
-		targetRow("Restart: seconds, MiB", l.restartTargets()[:2]...),
-		targetRow("2, 3 clusters ÷ 1, limited disks", routesTargets(l)[:2]...),
-		targetRow("p99 beside a killed, a frozen cluster ÷ all up: direct, forwarded", routesTargets(l)[2:]...),
-	}
-	if l.againstBaseline() {
-		rows = append(rows, targetRow("One node ÷ "+baseline, comparison{"compare", ""}.rateTargets(l)...),
-			targetRow("Three nodes ÷ "+baseline, comparison{"compare3", timesThree}.rateTargets(l)...))
 	}
 	b.WriteString("## Targets\n\nThree rates are at 1, 64 and 400 connections. Misses are bold.\n\n")
-	targetsTable(b, append(rows, l.toolTargets()...))
+	targetsTable(b, rows)
 }
 
 const notMeasured = "not measured"
@@ -37,6 +30,7 @@ func targetsTable(b *strings.Builder, rows [][]string) {
 	}
 }
 
+// toolTargets are those of the features that other programs measure.
 func (l *lab) toolTargets() [][]string {
 	atLeast := func(limit float64, a, b string) target {
 		return target{value: ratio(l.median(a), l.median(b)), limit: limit, decimal: 2}
@@ -53,14 +47,9 @@ func (l *lab) toolTargets() [][]string {
 		}
 		return t
 	}
-	growth := func(name string) target {
-		value := ratio(l.median("backlog: full "+name), l.median("backlog: tenth "+name))
-		return target{value: value, limit: 10, atMost: true, decimal: 1}
-	}
 	const (
-		appends = "appends: ayder "
-		kafka   = "clients: ayder, Kafka face: "
-		http    = "clients: ayder, HTTP: "
+		kafka = "clients: ayder, Kafka face: "
+		http  = "clients: ayder, HTTP: "
 	)
 	single := func(load string) target { return atLeast(0.85, kafka+load, http+load) }
 	return [][]string{
@@ -77,11 +66,6 @@ func (l *lab) toolTargets() [][]string {
 			value: ratio(l.median("push: produce to arrival, p50 µs"), 2*l.median("push: synced write, p50 µs")+1000),
 			limit: 1, atMost: true, decimal: 2,
 		}),
-		targetRow("Tenfold backlog, growth of memory, start, take",
-			growth("resident after that"), growth("start, kill -9"), growth("one take, median")),
-		targetRow("Append ÷ produce: 1, 100 streams",
-			atLeast(0.9, appends+"append to one stream", appends+"produce to one partition"),
-			atLeast(0.9, appends+"append to 100 streams", appends+"produce to one partition")),
 		targetRow("Kafka protocol ÷ HTTP: batches, reads",
 			atLeast(0.5, kafka+"franz-go produces", http+"NDJSON batches of franz-go's size"),
 			atLeast(1, kafka+"fetches, not decoded", http+"pages of 1000, not decoded")),

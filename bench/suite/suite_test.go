@@ -102,13 +102,12 @@ func TestParse(t *testing.T) {
 	if err != nil || len(s.parts) != 2 || s.rounds != 2 || s.messages != 8_000_000 {
 		t.Errorf("%+v, %v", s, err)
 	}
-	s, err = parse([]string{"-bench", "b", "-parts", "limits"}, io.Discard)
-	if err != nil || len(s.parts) < 2 || !slices.Equal(s.builds, []string{s.ayder}) {
-		t.Errorf("parts %v of the builds %v: %v", s.parts, s.builds, err)
+	if !slices.Equal(s.builds, []string{s.ayder}) {
+		t.Errorf("the builds are %v", s.builds)
 	}
 	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
-	if err != nil || !slices.Equal(s.parts, namesOf(pagePlan)) {
-		t.Errorf("the page's plan is not the default: %v, %v", s.parts, err)
+	if err != nil || !slices.Equal(s.parts, namesOf(releasePlan)) {
+		t.Errorf("the release's plan is not the default: %v, %v", s.parts, err)
 	}
 	for _, args := range [][]string{
 		nil,
@@ -199,16 +198,18 @@ func TestWholeRun(t *testing.T) {
 		t.Error("a part without its program did not fail")
 	}
 	check("report.md", true, "## Builds compared", "| ayder uring | ayder-bench | 1.0 k |", "≥ 0.95 ×", "**Failed:**")
+	check(featuresFile, true, "`PARTS=queues bench/run.sh`\n\nThis part **failed**")
 	if err := start("-parts", "queues", "-tools", tools); err != nil {
 		t.Fatal(err)
 	}
-	check("report.md", true, "## Builds compared", "a table of queues")
-	check("report.md", true, "| 64 | ayder A | 1.0 k | 1.00 |", "| ≥ 0.50 | **0.40** | **missed** |")
-	check("report.md", false, "**Failed:**")
+	check("report.md", true, "## Builds compared", "| 64 | ayder A | 1.0 k | 1.00 |")
+	check("report.md", false, "**Failed:**", "a table of queues")
+	check(featuresFile, true, "a table of queues", "| ≥ 0.50 | **0.40** | **missed** |")
+	check(featuresFile, false, "**failed**")
 	if err := start("-parts", "compare", "-node-flags", "--other"); err != nil {
 		t.Fatal(err)
 	}
-	check("report.md", false, "a table of queues")
+	check(featuresFile, false, "a table of queues")
 	check(recordFile+".old", true, "a table of queues")
 	if left, _ := filepath.Glob(filepath.Join(out, "data-*")); len(left) > 0 {
 		t.Errorf("data left behind: %v", left)

@@ -186,7 +186,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
 		"api", "internal/fileformat", "broker/internal/schema", "kafka/recordbatch", "link",
-		"aof/internal/cold", "tools/damagetest", "bench/suite", "backup/archive",
+		"aof/internal/cold", "tools/damagetest", "backup/archive",
 	},
 	"github.com/minio/minio-go/v7": {"backup/objstore"},
 	"golang.org/x/crypto":          {"backup/archive"},
@@ -206,9 +206,7 @@ var modules = map[string][]string{
 	"github.com/twmb/avro":             {"broker/internal/schema"},
 	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
 	"google.golang.org/protobuf":       {"broker/internal/schema"},
-	"github.com/yuin/goldmark":         {"docs"}, // the guide
-	"github.com/hanwen/go-fuse/v2":     {"bench/slowdisk"},
-	"go.etcd.io/etcd/client/v3":        {"bench/..."},
+	"github.com/yuin/goldmark":         {"docs"},                         // the guide
 	"github.com/twmb/franz-go":         {"bench/kafka", "bench/backlog"}, // in modules of their own
 	"github.com/nats-io/nats.go":       {"bench/backlog"},
 	"github.com/IBM/sarama":            {},

@@ -57,7 +57,7 @@ def with_ayder(tally):
 
     with ayder.Client(address, token="dev") as client:
         client.request("POST", "/broker/topics", {"name": topic, "partitions": 1})
-        if size == 1:  # This uses only what release 0.3.0 has.
+        if size == 1:
             for (value,) in tally.batches():
                 client.produce(topic, value)
             for record in client.consume(topic, topic):
