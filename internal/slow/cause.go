@@ -69,8 +69,8 @@ var causes = [CauseCount]struct{ name, meaning, advice string }{
 		"Check the client, and the network to it.",
 	},
 	Work: {
-		"work", "The request itself had much to do, as a query, a long list or a read of old messages has.",
-		"Ask for less at a time. It does not hold up other requests.",
+		"work", "The request itself had much to do, such as a query, long list, large write or read of old messages.",
+		"Send or ask for less at a time. A large write also holds up other writes.",
 	},
 }
 

@@ -243,7 +243,8 @@ func topics(c *Config) []setting {
 		},
 		{
 			"idempotency-bytes", "AYDER_IDEMPOTENCY_BYTES", units.FormatSize(d.IdemBytesMax),
-			size(&c.IdempotencyBytes, mib, 1024*gib), "total memory for idempotency keys; the oldest are dropped first",
+			size(&c.IdempotencyBytes, mib, 1024*gib),
+			"memory for all idempotency keys, oldest dropped first; the default follows the machine's",
 		},
 		{
 			"group-retention", "AYDER_GROUP_RETENTION_MS", "840h", duration(&c.GroupRetention, 0, 3650*24*hour),
@@ -311,7 +312,8 @@ func cluster(c *Config) []setting {
 		},
 		{
 			"raft-lease-ms", "AYDER_RAFT_LEASE_MS", formatDuration(d.Lease),
-			duration(&c.RaftLease, raftTimeoutMin, hour), "a leader steps down after this long without a majority",
+			duration(&c.RaftLease, raftTimeoutMin, hour),
+			"a leader steps down after this long without a majority; its crash pauses writes as long",
 		},
 		{
 			"raft-commit-timeout-ms", "AYDER_RAFT_COMMIT_TIMEOUT_MS", formatDuration(d.CommitTimeout),
