@@ -144,7 +144,7 @@ step_packages() {
 
 step_bench() {
 	need namespaces
-	AYDER_TEST_LONG=1 all_tests ./bench/...
+	AYDER_TEST_LONG=1 all_tests ./bench/... && go test -C bench/goclients -count=1 ./...
 }
 
 step_planted-faults() {

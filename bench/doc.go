@@ -10,14 +10,14 @@
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
-//	backlog/       the Go clients of ayder, NATS and Kafka with a backlog, a module of its own
+//	goclients/     each system through its Go library: delivery, and a backlog; a module of its own
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
-//	chart/         latency by percentile, as SVG
+//	chart/         latencies as SVG
 //	plot/          the .hgrm files of ayder-bench -hgrm as one SVG chart
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
-//	machines.sh    the latency test, on four machines
+//	machines.sh    the latency of writes, on four machines
 //	publish.sh     makes BENCHMARKS.md and features.md of one run
 //	results/       every round of the published run, and its report
 //

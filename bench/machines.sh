@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the latency test of BENCHMARKS.md on four Linux machines that ssh reaches without a question. At each rate, three
+# Measures the latency of synced writes on four Linux machines that ssh reaches without a question. At each rate, three
 # nodes with housekeeping take writes by the clock on 400 connections, and name the causes of the slow ones. Then the
 # floor takes the same writes. So far this script has only been run on loopback.
 #

@@ -1,15 +1,15 @@
 #!/bin/sh
 # Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   bench/run.sh                                             all that is published, in about 70 minutes on two cores
+#   bench/run.sh                                             all that is published, in about an hour on two cores
 #   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it
 # measures. With other programs it starts anew, and the earlier run.json becomes run.json.old.
 #
 #   PARTS     by default those of BENCHMARKS.md:
-#               at a fixed rate: latency latency3 (Ayder), peers peers3 (the floor, NATS and Redis)
-#               throughput: produce cluster iggy, and with Kafka's latency: kafka kafka3
+#               from producer to consumer, at a fixed rate: delivery delivery3
+#               throughput: produce cluster iggy kafka kafka3
 #               bytes: writes writes3 batches
 #               three nodes in network namespaces, as root: pauses
 #             and then those of bench/features.md:
@@ -19,12 +19,12 @@
 #               with a DUR of some minutes: housekeeping housekeeping3
 #   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go)
-#   DUR       the length of a measurement (1s; wrk takes whole seconds)
+#   DUR       the length of a measurement (1s; wrk takes whole seconds); a turn of delivery is five times as long
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the part restart (8000000)
 #   KILLS     of leaders in the part pauses, and as many cuts (6)
-#   SHRINK    divides the numbers of writes at a fixed rate, and of topics, jobs and records (1)
+#   SHRINK    divides the numbers of keys, topics, jobs and records (1)
 #   OUT       where page.md, features.md, report.md, run.json, charts and logs go, and data meanwhile (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
 #   AYDER     the server (bin/ayder, which `make build` leaves; built here if missing)
@@ -34,7 +34,7 @@
 #   PEERS     those to look for or build (redis nats kafka floor)
 #             Kafka needs Maven and Java 17 or later
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (200s; at most 60s in
-#             the part libraries)
+#             the part libraries, and twice as long for delivery)
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   REDIS, NATS, KAFKA (its jars)  to use instead of those that are found or built
 #
@@ -82,7 +82,7 @@ get_library_loads() {
 	bin/clients/bin/pip install -q --target "$to" -r bench/suite/libraries/requirements.txt || return
 	cp bench/suite/libraries/package.json "$BIN" || return
 	npm install --silent --no-audit --ignore-scripts --prefix "$BIN" || return # Node also looks in the directory above.
-	go build -C bench/backlog -buildvcs=false -o "$to/" . || return
+	go build -C bench/goclients -buildvcs=false -o "$to/" ./backlog || return
 	cp bench/suite/libraries/load.* bench/suite/libraries/backlog.* "$to"
 }
 
@@ -93,7 +93,10 @@ get_floor() {
 
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/suite ./bench/scale ./bench/queues ./bench/links
-parts=" ${PARTS:-pauses libraries clients} " # Of the default parts, only these need more.
+parts=" ${PARTS:-delivery pauses libraries clients} " # Of the default parts, only these need more.
+case $parts in
+*" delivery"*) go build -C bench/goclients -buildvcs=false -o "$BIN/" ./delivery ;;
+esac
 case $parts in
 *" clients "* | *" pauses "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;;
 esac

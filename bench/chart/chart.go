@@ -1,7 +1,7 @@
-// Package chart draws latency distributions as one SVG.
+// Package chart draws latencies as SVG: whole distributions, or some percentiles with their spread.
 //
-// The horizontal axis counts nines: 90 %, 99 %, 99.9 % … are equally far apart, since each step leaves a tenth of the
-// requests of the one before. The vertical axis is usually logarithmic too, because servers differ by factors.
+// A distribution's horizontal axis counts nines: 90 %, 99 %, 99.9 % … are equally far apart, since each step leaves a
+// tenth of the requests of the one before. Times are usually logarithmic too, because servers differ by factors.
 //
 // The picture is written by hand, with one style sheet that follows the reader's light or dark mode. A plotting library
 // would be the largest dependency of the project, for a dozen lines and some text.
@@ -90,12 +90,7 @@ func (c *chart) place(nines, ms float64) (x, y float64) {
 // svg writes the picture.
 func (c *chart) svg() string {
 	var b strings.Builder
-	fmt.Fprintf(&b,
-		`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img">`+"\n",
-		width, height, width, height)
-	fmt.Fprintf(&b, "<title>%s</title>\n<style>%s</style>\n", html.EscapeString(c.title), style)
-	fmt.Fprintf(&b, `<rect class="ground" width="%d" height="%d"/>`+"\n", width, height)
-	label(&b, "title", "middle", width/2, 26, c.title)
+	begin(&b, c.title, height)
 	c.grid(&b)
 	for i, l := range c.lines {
 		c.draw(&b, l, colours[i])
@@ -140,9 +135,23 @@ func (c *chart) draw(b *strings.Builder, l Line, colour string) {
 func (c *chart) legend(b *strings.Builder, index int, name string) {
 	x := float64(left + legendColumn*(index%legendColumns))
 	y := float64(height - 32 + 20*(index/legendColumns))
-	fmt.Fprintf(b, `<line class="line" stroke="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`+"\n", colours[index],
-		x, y-4, x+22, y-4)
+	bar(b, colours[index], x, x+22, y-4)
 	label(b, "", "start", x+28, y, name)
+}
+
+// begin opens a picture, with its background and title.
+func begin(b *strings.Builder, title string, height int) {
+	fmt.Fprintf(b,
+		`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img">`+"\n",
+		width, height, width, height)
+	fmt.Fprintf(b, "<title>%s</title>\n<style>%s</style>\n", html.EscapeString(title), style)
+	fmt.Fprintf(b, `<rect class="ground" width="%d" height="%d"/>`+"\n", width, height)
+	label(b, "title", "middle", width/2, 26, title)
+}
+
+func bar(b *strings.Builder, colour string, x1, x2, y float64) {
+	fmt.Fprintf(b, `<line class="line" stroke="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`+"\n",
+		colour, x1, y, x2, y)
 }
 
 func segment(b *strings.Builder, x1, y1, x2, y2 float64) {

@@ -6,6 +6,7 @@
 //   floor follower ADDRESS FILE MIB
 //
 // A leader with followers sends them each commit, and waits for its own disk and one of theirs.
+// It sends each commit on to the last client whose request had the method SUBSCRIBE.
 // An address is IPV4:PORT, or only a port on loopback.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -50,6 +51,7 @@ static long file_bytes, file_offset;
 static char batch[BATCH_BYTES];
 static long batch_bytes;
 static int waiting[CLIENTS_MAX], waiting_count; // the clients whose messages are in the batch
+static int reader = -1;
 
 static struct pollfd followers[FOLLOWERS_MAX];
 static int follower_count;
@@ -82,7 +84,7 @@ static void write_all(int fd, const void *bytes, size_t n) {
 			poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1);
 			continue;
 		}
-		p += must(written, "write to another node");
+		p += must(written, "write to a follower or the reader");
 		n -= written;
 	}
 }
@@ -132,6 +134,8 @@ static void commit(void) {
 	sync_batch();
 	if (follower_count > 0)
 		await_a_follower(number);
+	if (reader >= 0)
+		write_all(reader, batch, frame.bytes);
 	for (int i = 0; i < waiting_count; i++)
 		if (write(waiting[i], response, sizeof response - 1) < 0 && errno != EPIPE && errno != ECONNRESET &&
 		    errno != EBADF)
@@ -144,8 +148,11 @@ static void receive(int fd) {
 	struct client *c = clients[fd];
 	ssize_t n = read(fd, c->input + c->used, sizeof c->input - c->used);
 	if (n <= 0) {
-		if (n == 0 || errno != EAGAIN)
-			close(fd);
+		if (n < 0 && errno == EAGAIN)
+			return;
+		if (fd == reader)
+			reader = -1;
+		close(fd);
 		return;
 	}
 	c->used += n;
@@ -154,6 +161,11 @@ static void receive(int fd) {
 		int body_bytes = length ? atoi(length + 16) : 0, request_bytes = body - c->input + body_bytes;
 		if (c->used < request_bytes)
 			return;
+		if (c->input[0] == 'S') {
+			reader = fd;
+			c->used = 0;
+			return;
+		}
 		memset(batch + batch_bytes, 0, RECORD_HEADER_BYTES);
 		memcpy(batch + batch_bytes + RECORD_HEADER_BYTES, body, body_bytes);
 		batch_bytes += RECORD_HEADER_BYTES + body_bytes;

@@ -12,8 +12,6 @@ import (
 	"sort"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-
-	"ayder/internal/hgrm"
 )
 
 // Result is one run of the load generator.
@@ -39,8 +37,7 @@ type Result struct {
 	Latency Percentiles  `json:"latency"`
 	SendLag *Percentiles `json:"send_lag,omitempty"`
 
-	// Distribution is the latency in ms. The suite adds it to the runs that it draws.
-	Distribution []hgrm.Point `json:"distribution,omitempty"`
+	Delivery *Delivery `json:"delivery,omitempty"` // only if there was a consumer
 
 	// StolenPercent is the share of all cores' time for which the host paused this virtual machine.
 	StolenPercent float64 `json:"stolen_percent,omitempty"`

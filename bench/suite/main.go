@@ -12,12 +12,13 @@
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	fetch.go    a third, for Kafka's fetch
 //	machine.go  the limit of the disk; goals.go holds builds against it
+//	busy.go     a server with every kind of housekeeping; causes.go reads its slow log
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
 //	libraries/  the programs in Python and JavaScript that the part libraries runs
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
-//	peers.go    the other systems in the page's table of throughput
+//	peers.go    the other systems in the page's table of throughput; delivery_table.go has its first tables
 //	features.go bench/features.md, from the same run.json
 //	publish.go  puts a run into the repository
 //	markdown.go tables and verdicts
@@ -92,9 +93,9 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
 	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
-	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of writes, topics, jobs and records by this")
+	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of keys, topics, jobs and records by this")
 	f.StringVar(&s.publish, "publish", "", "measure nothing, and publish this run.json `file` in the repository -out")
-	f.StringVar(&s.tools, "tools", "", "`directory` with scale, queues, links, kafka-clients and libraries")
+	f.StringVar(&s.tools, "tools", "", "`directory` with delivery, scale, queues, links, kafka-clients and libraries")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")

@@ -43,8 +43,8 @@ func (r record) render(w io.Writer) error {
 		"current":   l.current,
 		"list":      func(items ...string) []string { return items },
 		"problems":  r.problems,
-		"setups":    func() []latencySetup { return measuredSetups(l) },
-		"lower":     func(s latencySetup) string { return s.lowerLatencies() },
+		"tables":    func() []deliveryTable { return deliveryTables(l) },
+		"spread":    spreadText,
 		"peers":     func(nodes string) []peer { return measuredPeers(l, nodes) },
 		"percent":   func(p peer, load string) string { return withUnit(whole(p.percent(l, load)), " %") },
 		"faster":    func(nodes string) string { return fasterPeers(l, nodes) },
@@ -108,9 +108,9 @@ func (r record) commit() string {
 	return hash[:min(len(hash), 8)]
 }
 
-// minutes is how long the parts of the page took.
+// minutes is how long the parts of both pages took.
 func (r record) minutes() (all float64) {
-	for _, name := range namesOf(pagePlan) {
+	for _, name := range namesOf(releasePlan) {
 		all += r.Parts[name].ElapsedS / 60
 	}
 	return all
@@ -123,7 +123,6 @@ func (r record) programs() string {
 	for _, p := range [][2]string{
 		{"Redis", r.Host["redis"]},
 		{"NATS", r.Host["nats"]},
-		{"etcd", r.Host["etcd"]},
 		{"Kafka", r.Host["kafka"]},
 		{"Iggy", l.printed["iggy"]},
 	} {

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"testing"
 
 	"ayder/bench/result"
-	"ayder/internal/hgrm"
 )
 
 // pageOf returns the page, followed by the report.
@@ -31,26 +29,7 @@ func madeUpRun() *record {
 		"file system": "ext4", "redis": "v=7.0.15", "nats": "v2.15.2", "kafka": "4.4.0",
 	}}
 	l := &lab{log: io.Discard, facts: result.Facts{}}
-	for _, s := range []struct {
-		part, server string
-		scale        float64
-	}{
-		{"latency", "ayder A", 1},
-		{"peers", floor, 0.8},
-		{"peers", nats, 2},
-		{"peers", redis, 1.3},
-		{"kafka", kafka, 3},
-		{"latency3", "ayder A ×3", 3},
-		{"peers3", floorThree, 2},
-		{"peers3", natsR3, 5},
-		{"kafka3", kafkaThree, 9},
-	} {
-		writes := int64(theirWrites)
-		if strings.HasPrefix(s.part, "latency") {
-			writes = ourWrites
-		}
-		l.addSample(s.part, cell{server: s.server, load: latencyLoad}, 0, madeUpLatency(s.server, writes, s.scale))
-	}
+	addMadeUpDeliveries(l)
 	add := func(part, server, load string, rate float64) {
 		l.addSample(part, cell{server: server, load: load}, 0, &result.Result{MessagesPerS: rate, MessageBytes: kib})
 	}
@@ -79,31 +58,12 @@ func madeUpRun() *record {
 		l.fact(pauseFact("cut", client), 1205)
 	}
 	l.facts.Add("pauses lost", 0, 0, 0)
-	l.fact(comparison{part: "latency3"}.causesFact("ayder A ×3", latencyLoad)+"disk", 7)
-	for _, work := range []string{" task rewrite", " scans", " task compression", " task backup"} {
-		l.fact("latency"+work, mib)
-		l.fact("latency3"+work, mib)
-	}
 	for _, name := range namesOf(releasePlan) {
 		p := partRecord{Rounds: 1, ElapsedS: 120, Facts: result.Facts{}}
 		p.Runs = slices.DeleteFunc(slices.Clone(l.runs), func(s sample) bool { return s.Part != name })
 		r.Parts[name] = p
 	}
 	maps.Copy(r.Parts["pauses"].Facts, l.facts)
-	return r
-}
-
-// madeUpLatency doubles with each nine.
-func madeUpLatency(server string, writes int64, scale float64) *result.Result {
-	at := func(nines float64) float64 { return scale * 250 * math.Pow(2, nines) }
-	rate := float64(rateOf(server))
-	r := &result.Result{RatePerS: rate, RequestsPerS: rate, StolenPercent: 0.4, Latency: result.Percentiles{
-		Count: writes, P50: at(0.3), P90: at(1), P99: at(2), P999: at(3), P9999: at(4), P99999: at(5), Max: at(6),
-	}}
-	for nines := 0.0; nines <= 6; nines += 0.25 {
-		point := hgrm.Point{Value: at(nines) / 1000, Percentile: 1 - math.Pow(10, -nines)}
-		r.Distribution = append(r.Distribution, point)
-	}
 	return r
 }
 
@@ -123,31 +83,13 @@ func TestPageOfAWholeRun(t *testing.T) {
 	}
 	page := string(files[pageFile])
 	checkText(t, page, true,
-		"| Ayder | 2,000/s | 1,001 k | 0.31 | 1.0 | 2.0 | 4.0 | 8.0 | 16 | 0.4 % |",
-		"| Kafka | 1,000/s | 100 k | 0.92 | 3.0 | 6.0 | 12 | – | 48 | 0.4 % |",
-		"- On one node, latency is lower with the floor (p50, p99, p99.9, p99.99).",
 		"- On three nodes, throughput is higher with the floor (1, 64 and 400 connections, batches).",
-		"#causes): disk 7.", "took 26 minutes",
+		"took 38 minutes",
 		"| Redis | 50 % |", "- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
-	checkText(t, page, false, "Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
-	checkText(t, string(files["latency.svg"]), true, "Redis, 2,000/s", "99.999 %")
-	checkText(t, string(files["latency3.svg"]), false, "Redis", "99.9999 %")
-	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 850 {
+	checkText(t, page, false, "| Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
+	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 950 {
 		t.Errorf("the page has %d words; move some to the report", words)
 	}
-}
-
-func TestPageWarnsOfDoubtfulLatency(t *testing.T) {
-	r := madeUpRun()
-	facts := r.Parts["pauses"].Facts
-	facts["kafka3 latency compiler percent"] = []float64{20}
-	delete(facts, "latency scans")
-	r.Parts["peers"].Runs[1].Result.RequestsPerS /= 2
-	r.Parts["peers"].Runs[2].Result.StolenPercent = 7
-	r.Parts["latency"].Runs[0].Result.Latency.Count = 999_999
-	checkText(t, pageOf(t, r), true, "Kafka's JVM was **not fully warm**", "Ayder's compaction **found no work**",
-		"**not kept** by NATS", "**often paused** for Redis",
-		"| Ayder | 2,000/s | 1,000 k | 0.31 | 1.0 | 2.0 | 4.0 | – |")
 }
 
 func TestPageShowsSlowerLibraries(t *testing.T) {
@@ -184,7 +126,7 @@ func TestBacklogsAreJudgedInEachLanguage(t *testing.T) {
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
 	for _, claim := range []string{
-		"| met |", "**missed**", "NaN", "Inf", "<no value>", "is higher", "es faster", "## Latency", "was warm",
+		"| met |", "**missed**", "NaN", "Inf", "<no value>", "is higher", "es faster", "## Delivery",
 	} {
 		if strings.Contains(text, claim) {
 			t.Errorf("%q in\n%s", claim, text)

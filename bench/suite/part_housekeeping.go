@@ -1,17 +1,10 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"maps"
-	"os"
-	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"ayder/bench/result"
-	"ayder/test/testkit"
 )
 
 const housekeepingAbout = "Synced messages of 4 KiB by the clock, 1,000 a second to one node and 500 to three. " +
@@ -22,12 +15,7 @@ const housekeepingAbout = "Synced messages of 4 KiB by the clock, 1,000 a second
 	"Each turn is on fresh data. The last build's busy turn is three times as long as the others, which it is held " +
 	"against. Ratios are to the last build when it only appends."
 
-const (
-	housekeepingKeys    = 1_000_000
-	housekeepingScrapes = 15 * time.Second
-
-	appending, busy = "appends", "busy"
-)
+const appending, busy = "appends", "busy"
 
 // housekeepingParts compare what a server's own work costs its producers.
 func housekeepingParts() []part {
@@ -55,76 +43,6 @@ func (c comparison) busyTurn(l *lab, server string, round int) error {
 	return withBusy(l, server, func() error { return c.produceSteadily(l, server, busy, round) })
 }
 
-// withBusy is withFresh for a build that has every kind of housekeeping to do.
-func withBusy(l *lab, server string, use func() error) error {
-	backups, err := os.MkdirTemp(l.work, "backup")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(backups)
-	usual := l.nodeFlags
-	defer func() { l.nodeFlags = usual }()
-	l.nodeFlags = slices.Concat(usual, words("--compress-after", "20s", "--backup-to", backups,
-		"--idempotency-window", "24h", "--idempotency-keys", fmt.Sprint(housekeepingKeys/3)))
-	return l.withFresh(server, func() error {
-		if err := makeBusy(l, server); err != nil {
-			return err
-		}
-		defer every(housekeepingScrapes, func() { scrapeAll(l, server) })()
-		return use()
-	})
-}
-
-// makeBusy creates the topics, and fills the memory of idempotency keys.
-func makeBusy(l *lab, server string) error {
-	for _, call := range [][2]string{
-		{"/broker/topics", `{"name":"bench","partitions":3}`},
-		{"/broker/topics", `{"name":"state","partitions":1,"compact":true}`},
-		{"/broker/retention", `{"topic":"bench","partition":0,"max_bytes":33554432}`},
-		{"/broker/retention", `{"topic":"bench","partition":1,"max_bytes":33554432}`},
-	} {
-		if err := testkit.Succeeded(testkit.Ask(l.firstAddr(server), "POST", call[0], []byte(call[1]))); err != nil {
-			return err
-		}
-	}
-	keys := housekeepingKeys / max(l.shrink, 1)
-	_, err := l.measure(newCell(server, busy, fmt.Sprint("-partitions 3 -idempotent -size 8 -pipeline 16 -n ", keys)))
-	return err
-}
-
-// every calls f once in each period, until stop is called.
-func every(period time.Duration, f func()) (stop func()) {
-	over := make(chan struct{})
-	var running sync.WaitGroup
-	running.Go(func() {
-		for ticks := time.Tick(period); ; f() {
-			select {
-			case <-over:
-				return
-			case <-ticks:
-			}
-		}
-	})
-	return func() {
-		close(over)
-		running.Wait()
-	}
-}
-
-// addrs are those of a server, or of all nodes of a cluster.
-func (l *lab) addrs(server string) []string {
-	if g := l.groups[server]; g != nil {
-		return g.Addrs()
-	}
-	return []string{l.firstAddr(server)}
-}
-
-func scrapeAll(l *lab, server string) {
-	for _, addr := range l.addrs(server) {
-		_, _ = testkit.Ask(addr, "GET", "/metrics", nil) // only its cost matters
-	}
-}
-
 // produceSteadily measures a turn.
 func (c comparison) produceSteadily(l *lab, server, load string, round int) error {
 	rate := 1000
@@ -143,63 +61,10 @@ func (c comparison) produceSteadily(l *lab, server, load string, round int) erro
 	if err := l.awaitIdleFiles(l.dirs[server]); err != nil {
 		return err
 	}
-	return c.besideLoad(l, newCell(server, load, keyed), func() error {
+	defer c.noteCauses(l, server, load)()
+	return l.besideLoads([]cell{newCell(server, load, keyed)}, func() error {
 		return l.measureAndRecord(c.part, newCell(server, load, measured), round)
 	})
-}
-
-// besideLoad measures while a second load runs, and notes the causes of the slow requests of both.
-func (c comparison) besideLoad(l *lab, second cell, measure func() error) error {
-	server, load := second.server, second.load
-	before, beside := slowCauses(l, server), make(chan error, 1)
-	go func() {
-		_, err := l.measure(second)
-		beside <- err
-	}()
-	err := errors.Join(measure(), <-beside)
-	for cause, count := range slowCauses(l, server) {
-		l.fact(c.causesFact(server, load)+cause, count-before[cause])
-	}
-	return err
-}
-
-func (c comparison) causesFact(server, load string) string {
-	return fmt.Sprintf("%s %s %s cause ", c.part, server, load)
-}
-
-// slowCauses adds up the nodes' counts of slow requests. A release without a slow log has none.
-func slowCauses(l *lab, server string) map[string]float64 {
-	counts := map[string]float64{}
-	for _, addr := range l.addrs(server) {
-		var log struct {
-			Causes []struct {
-				Cause string
-				Count float64
-			}
-		}
-		if r, err := testkit.Ask(addr, "GET", "/admin/slow", nil); err != nil || r.JSON(&log) != nil {
-			continue
-		}
-		for _, c := range log.Causes {
-			counts[c.Cause] += c.Count
-		}
-	}
-	return counts
-}
-
-func (c comparison) causesText(l *lab, server, load string) string {
-	var texts []string
-	for _, name := range slices.Sorted(maps.Keys(l.facts)) {
-		cause, ok := strings.CutPrefix(name, c.causesFact(server, load))
-		sum := 0.0
-		for _, count := range l.facts[name] {
-			sum += count
-		}
-		if ok && sum > 0 {
-			texts = append(texts, cause+" "+whole(sum))
-		}
-	}
-	return strings.Join(texts, ", ")
 }
 
 func (c comparison) reportHousekeeping(l *lab, b *strings.Builder) {

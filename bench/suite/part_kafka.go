@@ -19,7 +19,7 @@ const (
 		"and is asked for `acks=all`. With its **defaults** it answers without syncing. **Synced** is a topic with " +
 		"`flush.messages=1`, which syncs each request on its own. Ayder syncs in every row. Kafka's own producers " +
 		"collect messages into batches, so the last rows have batches. CPU is µs of the server per request, of the " +
-		"client in brackets. After the rounds the same JVM takes synced writes at a fixed rate, as the other peers do."
+		"client in brackets."
 	kafka3About = "The same with three nodes and three replicas. `acks=all` waits for every replica that is in " +
 		"sync, normally all three; ayder waits for two disks of three. CPU is the leader's + a follower's."
 )
@@ -83,12 +83,7 @@ func (m kafkaComparison) run(l *lab) error {
 	ours := func(round int) error {
 		return l.withFresh(m.ours, func() error { return l.measureWhenIdle(m.part, brokerCells(m.ours), round) })
 	}
-	return withKafka(l, m.theirs, func() error {
-		if err := warmRounds(l, m.part, m.theirs, theirs, ours); err != nil {
-			return err
-		}
-		return measureKafkaLatency(l, m.part, m.theirs)
-	})
+	return withKafka(l, m.theirs, func() error { return warmRounds(l, m.part, m.theirs, theirs, ours) })
 }
 
 // withKafka is withFresh for Kafka.
@@ -110,26 +105,30 @@ func (l *lab) writeDirtyPages() error {
 // warmRounds measures Kafka and then the rest in each round. Kafka's turn is repeated, and its figures dropped, until
 // the JIT compilers took little of it or the time for warming up is spent. One quiet turn does not show that a JVM
 // stays warm: a path that is seldom taken, such as a new segment, makes it compile its largest methods again.
+// Without Kafka, only the rest is measured.
 func warmRounds(l *lab, part, server string, theirs, rest func(round int) error) error {
 	var spent time.Duration
-	for round := 0; round < l.rounds; {
-		begin, kept := time.Now(), len(l.runs)
-		percent, err := compilerPercent(l.groups[server], func() error { return theirs(round) })
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(l.log, "%s: compilers took %.1f %% of its time\n", server, percent)
-		if percent > warmPercent && spent < l.kafkaWarmup {
+	for round := range l.rounds {
+		for l.isRunning(server) {
+			begin, kept := time.Now(), len(l.runs)
+			percent, err := compilerPercent(l.groups[server], func() error { return theirs(round) })
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(l.log, "%s: compilers took %.1f %% of its time\n", server, percent)
+			if percent <= warmPercent || spent >= l.kafkaWarmup {
+				l.fact(part+" compiler percent", percent)
+				break
+			}
 			l.runs, spent = l.runs[:kept], spent+time.Since(begin)
-			continue
 		}
-		l.fact(part+" compiler percent", percent)
 		if err := rest(round); err != nil {
 			return err
 		}
-		round++
 	}
-	l.fact(part+" warm-up seconds", spent.Seconds())
+	if spent > 0 {
+		l.fact(part+" warm-up seconds", spent.Seconds())
+	}
 	return nil
 }
 
@@ -175,7 +174,6 @@ func (m kafkaComparison) report(l *lab, b *strings.Builder) {
 	}
 	table(b, brokerHeading, rows)
 	warmNote(l, b, m.part)
-	latencyTable(l, b, m.part)
 	l.errorsNote(b, m.part)
 }
 

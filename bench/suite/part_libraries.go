@@ -86,17 +86,8 @@ func runLibraries(l *lab) error {
 	return withKafka(l, kafkaSyncing, all)
 }
 
-// libraryRounds is warmRounds, or measures only the others if there is no Kafka.
 func (l *lab) libraryRounds(facts string, on func(server string, round int) error, others func(round int) error) error {
-	if l.kafka != "" {
-		return warmRounds(l, facts, kafkaSyncing, func(round int) error { return on(kafkaSyncing, round) }, others)
-	}
-	for round := range l.rounds {
-		if err := others(round); err != nil {
-			return err
-		}
-	}
-	return nil
+	return warmRounds(l, facts, kafkaSyncing, func(round int) error { return on(kafkaSyncing, round) }, others)
 }
 
 // runLibrariesOn runs a server's loads, backwards in every other round.

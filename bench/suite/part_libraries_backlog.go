@@ -27,7 +27,7 @@ var backlogSizes = map[string]int{uring: 6_000_000, kafkaSyncing: 6_000_000, nat
 // backlogWays tell the programs which client to use.
 var backlogWays = map[string]string{uring: "ayder", kafkaSyncing: "kafka", nats: "nats"}
 
-// backlogReaders are bench/backlog and its twins. Ours is the first of each language.
+// backlogReaders are bench/goclients/backlog and its twins. Ours is the first of each language.
 var backlogReaders = []libraryLoad{
 	{name: "Go, ayder", script: backlogLoad, server: uring},
 	{name: "Go, nats.go", script: backlogLoad, server: nats},

@@ -18,7 +18,7 @@ type part struct {
 
 // parts lists all of them in the report's order.
 func parts() []part {
-	return slices.Concat(latencyParts(), []part{
+	return slices.Concat(deliveryParts(), []part{
 		{"produce", "Synced produce", produceAbout, runProduce, reportProduce},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
 		{"backup", "Continuous backup", backupAbout, runBackup, reportBackup},
@@ -37,8 +37,10 @@ type step struct {
 	rounds int
 }
 
-// pagePlan measures BENCHMARKS.md, in about 55 minutes on two cores. Two thirds of that are the parts at a fixed rate.
+// pagePlan measures BENCHMARKS.md.
 var pagePlan = []step{
+	{"delivery", 12},
+	{"delivery3", 12},
 	{"produce", 3},
 	{"cluster", 3},
 	{"pauses", 1},
@@ -47,14 +49,10 @@ var pagePlan = []step{
 	{"batches", 3},
 	{"iggy", 3},
 	{"kafka", 3},
-	{"peers", 1},
-	{"latency", 1},
 	{"kafka3", 3},
-	{"peers3", 1},
-	{"latency3", 1},
 }
 
-// featurePlan has the sections of bench/features.md, in their order. They take about 13 minutes on two cores.
+// featurePlan has the sections of bench/features.md, in their order.
 var featurePlan = []step{
 	{librariesPart, 3},
 	{"clients", 3},

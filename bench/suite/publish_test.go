@@ -45,13 +45,14 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 func TestPublishReplacesTheWholePage(t *testing.T) {
 	root, r := t.TempDir(), madeUpRun()
 	testkit.Must(t, publishRun(t, r, root))
-	r.Parts["latency3"] = partRecord{Rounds: 1}
+	checkText(t, publishedIn(t, root)[picturesDir+"/"+deliveryChartFile], true, "<svg")
+	r.Parts["delivery"] = partRecord{Rounds: 1}
+	r.Parts["delivery3"] = partRecord{Rounds: 1}
 	r.Parts["batches"] = partRecord{Rounds: 1}
 	testkit.Must(t, publishRun(t, r, root))
 	files := publishedIn(t, root)
-	checkText(t, files[publishedPage], true, "bench/pictures/latency.svg")
-	checkText(t, files[publishedPage], false, "latency3.svg", "fetch")
-	if files[picturesDir+"/latency.svg"] == "" || files[picturesDir+"/latency3.svg"] != "" {
+	checkText(t, files[publishedPage], false, deliveryChartFile, "fetch")
+	if files[picturesDir+"/"+deliveryChartFile] != "" {
 		t.Error("the pictures are not those of the last run")
 	}
 }

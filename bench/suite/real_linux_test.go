@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,20 +18,14 @@ import (
 func TestRealCluster(t *testing.T) {
 	testkit.LongOnly(t)
 	bin := t.TempDir()
-	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench",
-		"../../cmd/ayder").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, text)
-	}
+	build(t, "go", "build", "-o", bin+"/", "../ayder-bench", "../../cmd/ayder")
 	names := []string{"tails", "writes"}
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
 		testkit.Must(t, network.Close())
 		names = append(names, "pauses")
-		build := exec.Command("go", "build", "-C", "../kafka", "-buildvcs=false", "-o", bin+"/kafka-clients")
-		if text, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("go build: %v\n%s", err, text)
-		}
+		build(t, "go", "build", "-C", "../kafka", "-buildvcs=false", "-o", bin+"/kafka-clients")
 	}
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"),
@@ -76,13 +71,8 @@ func TestRealLibraries(t *testing.T) {
 	testkit.Must(t, os.Mkdir(bin+"/node_modules", 0o755))
 	testkit.Must(t, os.Symlink(clients+"/typescript", bin+"/node_modules/ayder"))
 	testkit.Must(t, os.CopyFS(bin+"/libraries/ayder", os.DirFS(clients+"/python/ayder")))
-	if text, err := exec.Command("go", "build", "-o", bin+"/", "../../cmd/ayder").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, text)
-	}
-	build := exec.Command("go", "build", "-C", "../backlog", "-buildvcs=false", "-o", bin+"/libraries/")
-	if text, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, text)
-	}
+	build(t, "go", "build", "-o", bin+"/", "../../cmd/ayder")
+	build(t, "go", "build", "-C", "../goclients/backlog", "-buildvcs=false", "-o", bin+"/libraries/")
 	l := testLab(t, settings{
 		ayder: bin + "/ayder", tools: bin, rounds: 1, shrink: 100, duration: 50 * time.Millisecond,
 	})
@@ -99,5 +89,44 @@ func TestRealLibraries(t *testing.T) {
 		if c.server == uring && l.find(librariesPart, c.name, backlogLoad).messagesPerS == 0 {
 			t.Errorf("not measured: %s, %s", c.name, backlogLoad)
 		}
+	}
+}
+
+// TestRealDelivery has Ayder and the floor take their turns, on one node and on three.
+func TestRealDelivery(t *testing.T) {
+	testkit.LongOnly(t)
+	bin := t.TempDir()
+	build(t, "go", "build", "-o", bin+"/", "../ayder-bench", "../../cmd/ayder")
+	build(t, "go", "build", "-C", "../goclients/delivery", "-buildvcs=false", "-o", bin+"/")
+	build(t, "cc", "-o", bin+"/floor", "../floor/floor.c")
+	l := testLab(t, settings{
+		ayder: bin + "/ayder", builds: []string{bin + "/ayder"}, bench: bin + "/ayder-bench", tools: bin,
+		floor: bin + "/floor", floorMiB: 1, nodeFlags: testkit.SmallLog,
+		rounds: 2, shrink: 1000, duration: 50 * time.Millisecond,
+	})
+	for i, d := range deliveries {
+		l.runs = nil
+		testkit.Must(t, l.runPart(deliveryParts()[i]))
+		var order []string
+		for _, s := range l.runs {
+			order = append(order, s.Server)
+			if got := s.Result.Delivery.Count; got != int64(d.rate/4) {
+				t.Errorf("%s delivered %d messages in a quarter of a second, at %d a second", s.Server, got, d.rate)
+			}
+		}
+		theirs, busy := floor+d.suffix, d.busyServer(l)
+		if want := []string{d.ayder, theirs, busy, busy, busy, busy, theirs, d.ayder}; !slices.Equal(order, want) {
+			t.Errorf("the turns were %q, want %q", order, want)
+		}
+	}
+}
+
+func build(t *testing.T, compiler string, args ...string) {
+	t.Helper()
+	if _, err := exec.LookPath(compiler); err != nil {
+		t.Skip(err)
+	}
+	if text, err := exec.Command(compiler, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s %q: %v\n%s", compiler, args, err, text)
 	}
 }

@@ -119,12 +119,15 @@ func marshal(v any) ([]byte, error) {
 	return append(lineStart.ReplaceAll(text, []byte("\n$0")), '\n'), err
 }
 
-// files are the record itself, and the report, the pages and the charts that are made of it.
+// files are the record itself, and the report, the pages and the chart that are made of it.
 func (r *record) files() (map[string][]byte, error) {
 	var report, page bytes.Buffer
 	text, err := marshal(r)
 	err = errors.Join(err, r.writeReport(&report), r.render(&page))
-	files := latencyCharts(r.figures())
+	files := map[string][]byte{}
+	if svg := deliveryChart(r.figures()); svg != nil {
+		files[deliveryChartFile] = svg
+	}
 	files[recordFile] = text
 	files[reportFile] = append(bytes.TrimSpace(report.Bytes()), '\n')
 	files[pageFile] = page.Bytes()

@@ -30,17 +30,24 @@ type summary struct {
 // totalCPU is that of all nodes together.
 func (s summary) totalCPU() float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
 
-// find takes the median of what was measured for a cell; rounds is 0 if nothing was.
-func (l *lab) find(partName, server, load string) summary {
-	var list []*result.Result
-	var rates []float64
-	s := summary{}
+// results are all rounds of a cell.
+func (l *lab) results(partName, server, load string) (list []*result.Result) {
 	for _, r := range l.runs {
 		if r.Part == partName && r.Server == server && r.Load == load {
 			list = append(list, r.Result)
-			rates = append(rates, r.Result.RequestsPerS)
-			s.errors += r.Result.ErrorCount()
 		}
+	}
+	return list
+}
+
+// find takes the median of what was measured for a cell; rounds is 0 if nothing was.
+func (l *lab) find(partName, server, load string) summary {
+	list := l.results(partName, server, load)
+	var rates []float64
+	s := summary{}
+	for _, r := range list {
+		rates = append(rates, r.RequestsPerS)
+		s.errors += r.ErrorCount()
 	}
 	s.rounds = len(list)
 	if s.rounds > 0 {
@@ -105,6 +112,16 @@ func medianPercentiles[T any](list []T, of func(T) result.Percentiles) result.Pe
 
 // fact keeps a figure that is not a run of ayder-bench.
 func (l *lab) fact(name string, value float64) { l.facts.Add(name, value) }
+
+// noteIncrease keeps as facts how much each of some counters grows until end is called.
+func (l *lab) noteIncrease(prefix string, counters func() map[string]float64) (end func()) {
+	before := counters()
+	return func() {
+		for name, count := range counters() {
+			l.fact(prefix+name, count-before[name])
+		}
+	}
+}
 
 // median is the median of a fact, 0 if there is none.
 func (l *lab) median(name string) float64 { return result.Median(l.facts[name]) }

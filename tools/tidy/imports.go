@@ -161,7 +161,6 @@ var arrows = map[string][]string{
 	"bench/...":              {"test/testkit/...", "bench/...", "internal/hgrm"},
 	"bench/suite": { // simulates days of a continuous backup
 		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore", "internal/clock", "aof",
-		"internal/hgrm",
 	},
 	"tools/...":  {"internal/codec", "internal/record", "internal/authority", "test/testkit/...", "tools/..."},
 	"tools/tidy": {},
@@ -206,9 +205,10 @@ var modules = map[string][]string{
 	"github.com/twmb/avro":             {"broker/internal/schema"},
 	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
 	"google.golang.org/protobuf":       {"broker/internal/schema"},
-	"github.com/yuin/goldmark":         {"docs"},                         // the guide
-	"github.com/twmb/franz-go":         {"bench/kafka", "bench/backlog"}, // in modules of their own
-	"github.com/nats-io/nats.go":       {"bench/backlog"},
+	"github.com/yuin/goldmark":         {"docs"},                               // the guide
+	"github.com/twmb/franz-go":         {"bench/kafka", "bench/goclients/..."}, // in modules of their own
+	"github.com/nats-io/nats.go":       {"bench/goclients/..."},
+	"github.com/redis/go-redis/v9":     {"bench/goclients/..."},
 	"github.com/IBM/sarama":            {},
 	"github.com/segmentio/kafka-go":    {},
 

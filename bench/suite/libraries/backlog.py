@@ -1,4 +1,4 @@
-"""The twin of bench/backlog, which explains the arguments, and fills the topic that this reads."""
+"""The twin of bench/goclients/backlog, which explains the arguments, and fills the topic that this reads."""
 
 import asyncio
 import json

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ayder/bench/procfs"
+	"ayder/bench/result"
+)
+
+const probeInterval = 20 * time.Millisecond
+
+type producer struct {
+	turn
+	system system
+	fail   context.CancelCauseFunc
+	start  time.Duration // when message 0 is due
+
+	// These are indexed by number. Each element has one writer, and is read after that has ended.
+	sent, acked []time.Duration
+}
+
+// measure runs a turn beside its consumer. The result has the CPU time of the processes pids.
+func (t turn) measure(s system, consume consumer, pids []int) (*result.Result, error) {
+	ctx, fail := context.WithCancelCause(context.Background())
+	defer fail(nil)
+	p := &producer{
+		turn: t, system: s, fail: fail,
+		sent: make([]time.Duration, t.count()), acked: make([]time.Duration, t.count()),
+	}
+	joined := make(chan struct{})
+	var delivered []time.Duration
+	var consuming sync.WaitGroup
+	consuming.Go(func() {
+		var err error
+		if delivered, err = consume(ctx, func() { close(joined) }); err != nil {
+			fail(fmt.Errorf("consume: %w", err))
+		}
+	})
+	producing, cancel := t.withDeadline(ctx)
+	defer cancel()
+	p.probeUntil(producing, joined)
+	watch, err := p.produceAll(producing, pids)
+	if err != nil {
+		fail(err)
+	}
+	consuming.Wait()
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	r, err := p.result(delivered)
+	return r, errors.Join(err, watch.End(r))
+}
+
+func (p *producer) probeUntil(ctx context.Context, joined <-chan struct{}) {
+	for ctx.Err() == nil {
+		p.produce(ctx, p.message(probe))
+		select {
+		case <-joined:
+			return
+		case <-time.After(probeInterval):
+		}
+	}
+}
+
+func (p *producer) produce(ctx context.Context, value []byte) {
+	if err := p.system.produce(ctx, value); err != nil {
+		p.fail(fmt.Errorf("produce: %w", err))
+	}
+}
+
+func (p *producer) due(number int) time.Duration {
+	return p.start + time.Duration(number)*time.Second/time.Duration(p.rate)
+}
+
+// produceAll gives each message a goroutine, so that none waits for the one before. Its watch begins after the warm-up.
+func (p *producer) produceAll(ctx context.Context, pids []int) (watch *procfs.Watch, err error) {
+	timer, err := newTimer()
+	if err != nil {
+		return nil, err
+	}
+	defer timer.close()
+	var underWay sync.WaitGroup
+	defer underWay.Wait()
+	p.start = now()
+	for number := 0; number < p.count() && ctx.Err() == nil; number++ {
+		if number == p.firstMeasured() {
+			if watch, err = procfs.Begin(pids...); err != nil {
+				return nil, err
+			}
+			// Reading about a JVM's threads takes milliseconds, which must not make messages late.
+			p.start += now() - p.due(number-1)
+		}
+		value := p.message(number)
+		if err := timer.sleep(p.due(number) - now()); err != nil {
+			return nil, err
+		}
+		underWay.Go(func() {
+			p.sent[number] = now()
+			p.produce(ctx, value)
+			p.acked[number] = now()
+		})
+	}
+	return watch, ctx.Err()
+}
+
+// sinceDue has an element for each measured message.
+func (p *producer) sinceDue(times []time.Duration) (waits []time.Duration) {
+	for number := p.firstMeasured(); number < len(times); number++ {
+		waits = append(waits, times[number]-p.due(number))
+	}
+	return waits
+}
+
+func (p *producer) result(delivered []time.Duration) (*result.Result, error) {
+	count := int64(p.messagesIn(p.duration))
+	elapsed := (max(slices.Max(p.acked), slices.Max(delivered)) - p.due(p.firstMeasured()-1)).Seconds()
+	delivery, err := result.NewDelivery(p.sinceDue(delivered))
+	return &result.Result{
+		Workload: "delivery", RatePerS: float64(p.rate), MessageBytes: messageBytes, ElapsedS: elapsed,
+		Requests: count, RequestsPerS: float64(count) / elapsed,
+		Messages: count, MessagesPerS: float64(count) / elapsed,
+		SendLag:  new(result.OfWaits(p.sinceDue(p.sent))),
+		Latency:  result.OfWaits(p.sinceDue(p.acked)),
+		Delivery: delivery,
+	}, err
+}

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ayder/bench/chart"
+	"ayder/bench/result"
+)
+
+const (
+	deliveryChartFile = "delivery.svg"
+	busyRow           = "Ayder with housekeeping"
+
+	// pausedPercentMax is the share of time that the host may take before the page warns of a row.
+	pausedPercentMax = 2
+)
+
+// deliveryTable is one node or three, as the page shows it. Ayder is its first row.
+type deliveryTable struct {
+	Nodes string
+	Rows  []deliveryRow
+	Notes []string // what a reader has to know about the rows
+}
+
+type deliveryRow struct {
+	Name   string
+	server string
+	turns  []*result.Result
+}
+
+// deliveryColumns are the figures that each turn has, in µs. The chart shows the first two.
+var deliveryColumns = []struct {
+	name string
+	of   func(*result.Result) float64
+}{
+	{"consumer p50", func(r *result.Result) float64 { return r.Delivery.P50 }},
+	{"consumer p99", func(r *result.Result) float64 { return r.Delivery.P99 }},
+	{"producer p50", func(r *result.Result) float64 { return r.Latency.P50 }},
+	{"producer p99", func(r *result.Result) float64 { return r.Latency.P99 }},
+}
+
+// Spreads has an element for each of deliveryColumns, in ms.
+func (r deliveryRow) Spreads() (spreads []result.Spread) {
+	for _, column := range deliveryColumns {
+		var values []float64
+		for _, turn := range r.turns {
+			values = append(values, column.of(turn)/1000)
+		}
+		spreads = append(spreads, result.SpreadOf(values))
+	}
+	return spreads
+}
+
+func spreadText(s result.Spread) string {
+	return fmt.Sprintf("%s (%s–%s)", number(s.Median), number(s.Low), number(s.High))
+}
+
+// Tail is the consumer's p99.9 and longest wait in all turns together, in µs. They show what a median of turns hides.
+func (r deliveryRow) Tail() ([]float64, error) {
+	all, err := result.MergeDeliveries(r.turns)
+	if !all.Supports(0.999) {
+		all.P999 = 0
+	}
+	return []float64{all.P999, all.Max}, err
+}
+
+func (r deliveryRow) pausedPercent() float64 {
+	return middle(r.turns, func(turn *result.Result) float64 { return turn.StolenPercent })
+}
+
+func (r deliveryRow) fellBehind() bool {
+	return middle(r.turns, func(turn *result.Result) float64 { return turn.RequestsPerS / turn.RatePerS }) < 0.99
+}
+
+// Load describes the turns, which are the same for all rows.
+func (t deliveryTable) Load() string {
+	turns := t.Rows[0].turns
+	return fmt.Sprintf("%s messages a second, in %d turns of %g s", whole(turns[0].RatePerS), len(turns),
+		float64(turns[0].Messages)/turns[0].RatePerS)
+}
+
+// deliveryTables leaves out a part in which Ayder was not measured.
+func deliveryTables(l *lab) (tables []deliveryTable) {
+	for _, d := range deliveries {
+		if t := d.table(l); len(t.Rows) > 0 && t.Rows[0].server == d.ayder {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+func (d deliveryPart) table(l *lab) deliveryTable {
+	t := deliveryTable{Nodes: d.nodes}
+	var paused []string
+	for _, row := range []deliveryRow{
+		{Name: "Ayder", server: d.ayder},
+		{Name: busyRow, server: d.busyServer(l)},
+		{Name: "NATS", server: d.nats},
+		{Name: "Redis", server: d.redis},
+		{Name: "Kafka", server: kafka + d.suffix},
+		{Name: "the floor", server: floor + d.suffix},
+	} {
+		if row.server == "" {
+			continue
+		}
+		row.turns = l.results(d.part, row.server, deliveryLoad)
+		if len(row.turns) == 0 {
+			t.Notes = append(t.Notes, "There are **no figures** for "+row.Name+".")
+			continue
+		}
+		t.Rows = append(t.Rows, row)
+		t.Notes = append(t.Notes, d.notes(l, row)...)
+		if row.pausedPercent() > pausedPercentMax {
+			paused = append(paused, row.Name)
+		}
+	}
+	if len(paused) > 0 {
+		t.Notes = append(t.Notes, "The host **often paused** the machine for "+inWords(paused)+".")
+	}
+	return t
+}
+
+func (d deliveryPart) notes(l *lab, row deliveryRow) (notes []string) {
+	if causes := d.causesText(l, row.server, deliveryLoad); causes != "" {
+		notes = append(notes, "Slow requests of "+row.Name+": "+causes+".")
+	}
+	if idle := idleTasks(l, d.part); row.Name == busyRow && len(idle) > 0 {
+		notes = append(notes, "Ayder's "+inWords(idle)+" **found no work**.")
+	}
+	if strings.HasPrefix(row.server, kafka) && !l.warm(d.part) {
+		notes = append(notes, coldJVM)
+	}
+	if row.fellBehind() {
+		notes = append(notes, "The rate was **not kept** by "+row.Name+".")
+	}
+	return notes
+}
+
+// Shorter names the systems whose waits are below ours by more than the spread, each with those columns.
+func (t deliveryTable) Shorter() string {
+	var texts []string
+	ours := t.Rows[0].Spreads()
+	for _, row := range t.Rows[1:] {
+		var columns []string
+		for i, theirs := range row.Spreads() {
+			if theirs.High < ours[i].Low {
+				columns = append(columns, deliveryColumns[i].name)
+			}
+		}
+		if len(columns) == len(deliveryColumns) {
+			columns = []string{"every p50 and p99"}
+		}
+		if len(columns) > 0 && row.Name != busyRow {
+			texts = append(texts, row.Name+" ("+strings.Join(columns, ", ")+")")
+		}
+	}
+	return inWords(texts)
+}
+
+// deliveryChart is nil for a run without deliveries.
+func deliveryChart(l *lab) []byte {
+	var panels []chart.Panel
+	for _, t := range deliveryTables(l) {
+		panel := chart.Panel{Title: t.Nodes + ", " + whole(t.Rows[0].turns[0].RatePerS) + " a second"}
+		for _, row := range t.Rows {
+			panel.Rows = append(panel.Rows, chart.Row{Name: row.Name, Spreads: row.Spreads()[:2]})
+		}
+		panels = append(panels, panel)
+	}
+	if len(panels) == 0 {
+		return nil
+	}
+	return []byte(chart.Spreads("From producer to consumer, synced to disk", []string{"p50", "p99"}, panels))
+}
+
+// report has what the page leaves out.
+func (d deliveryPart) report(l *lab, b *strings.Builder) {
+	var rows [][]string
+	for _, row := range d.table(l).Rows {
+		s := l.find(d.part, row.server, deliveryLoad)
+		var p99s []float64
+		for _, turn := range row.turns {
+			p99s = append(p99s, turn.Delivery.P99/1000)
+		}
+		rows = append(rows, []string{
+			row.Name, fmt.Sprint(s.rounds),
+			number(middle(row.turns, func(r *result.Result) float64 { return r.Delivery.P90 / 1000 })),
+			number(slices.Min(p99s)), number(slices.Max(p99s)),
+			number(middle(row.turns, func(r *result.Result) float64 { return r.SendLag.P50 / 1000 })),
+			whole(s.totalCPU()), whole(s.clientCPU), fmt.Sprintf("%.1f %%", row.pausedPercent()),
+		})
+	}
+	table(b, []string{
+		"consumer, ms", "turns", "p90", "best p99", "worst p99", "sent late, p50", "CPU of all nodes",
+		"of the producer", "paused",
+	}, rows)
+	warmNote(l, b, d.part)
+	reportMovedBytes(l, b, d.part)
+}
