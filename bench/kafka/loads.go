@@ -40,7 +40,7 @@ func kafkaLoads(server string, addrs []string, flush *string) []*load {
 
 // singleLoads send one record a request to ayder. The suite's parts kafka and kafka3 do that with Kafka itself.
 func singleLoads(addrs []string) []*load {
-	const server = "ayder, Kafka face"
+	const server = "ayder, Kafka port"
 	single := []string{"-target", "kafka", "-topic", "single"}
 	return []*load{
 		{name: "single records, 1 connection", server: server, run: bench(addrs, append(single, "-c", "1")...)},

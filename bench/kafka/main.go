@@ -1,4 +1,4 @@
-// Command kafka measures the Kafka face: beside the HTTP face of the same server, and beside Kafka itself with the
+// Command kafka measures the Kafka port: beside the HTTP port of the same server, and beside Kafka itself with the
 // same client. It starts the servers, takes the loads in turns, and prints the medians as a table.
 //
 //	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
@@ -71,7 +71,7 @@ func measure(work string) (err error) {
 	if err != nil {
 		return err
 	}
-	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), singleLoads(ours), httpLoads(http))
+	loads := slices.Concat(kafkaLoads("ayder, Kafka port", ours, nil), singleLoads(ours), httpLoads(http))
 	if *jars != "" {
 		theirs, stop, err := startKafka(work)
 		defer stop()

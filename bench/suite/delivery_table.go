@@ -13,7 +13,7 @@ const (
 	deliveryChartFile = "delivery.svg"
 	busyRow           = "Ayder with housekeeping"
 
-	// pausedPercentMax is the share of time that the host may take before the page warns of a row.
+	// pausedPercentMax is the share of time that the host may take before the page counts a turn as paused.
 	pausedPercentMax = 2
 )
 
@@ -30,25 +30,21 @@ type deliveryRow struct {
 	turns  []*result.Result
 }
 
-// deliveryColumns are the figures that each turn has, in µs. The chart shows the first two.
+// deliveryColumns are the figures that each turn has, in ms. The chart shows the first two.
 var deliveryColumns = []struct {
 	name string
 	of   func(*result.Result) float64
 }{
-	{"consumer p50", func(r *result.Result) float64 { return r.Delivery.P50 }},
-	{"consumer p99", func(r *result.Result) float64 { return r.Delivery.P99 }},
-	{"producer p50", func(r *result.Result) float64 { return r.Latency.P50 }},
-	{"producer p99", func(r *result.Result) float64 { return r.Latency.P99 }},
+	{"consumer p50", func(r *result.Result) float64 { return r.Delivery.P50 / 1000 }},
+	{"consumer p99", func(r *result.Result) float64 { return r.Delivery.P99 / 1000 }},
+	{"producer p50", func(r *result.Result) float64 { return r.Latency.P50 / 1000 }},
+	{"producer p99", func(r *result.Result) float64 { return r.Latency.P99 / 1000 }},
 }
 
 // Spreads has an element for each of deliveryColumns, in ms.
 func (r deliveryRow) Spreads() (spreads []result.Spread) {
 	for _, column := range deliveryColumns {
-		var values []float64
-		for _, turn := range r.turns {
-			values = append(values, column.of(turn)/1000)
-		}
-		spreads = append(spreads, result.SpreadOf(values))
+		spreads = append(spreads, result.SpreadOf(r.values(column.of)))
 	}
 	return spreads
 }
@@ -66,15 +62,29 @@ func (r deliveryRow) Tail() ([]float64, error) {
 	return []float64{all.P999, all.Max}, err
 }
 
-func (r deliveryRow) pausedPercent() float64 {
-	return middle(r.turns, func(turn *result.Result) float64 { return turn.StolenPercent })
+func (r deliveryRow) values(of func(*result.Result) float64) (values []float64) {
+	for _, turn := range r.turns {
+		values = append(values, of(turn))
+	}
+	return values
+}
+
+func stolenPercent(r *result.Result) float64 { return r.StolenPercent }
+
+func countAbove(values []float64, limit float64) (count int) {
+	for _, v := range values {
+		if v > limit {
+			count++
+		}
+	}
+	return count
 }
 
 func (r deliveryRow) fellBehind() bool {
 	return middle(r.turns, func(turn *result.Result) float64 { return turn.RequestsPerS / turn.RatePerS }) < 0.99
 }
 
-// Load describes the turns, which are the same for all rows.
+// Load describes the turns that alternate.
 func (t deliveryTable) Load() string {
 	turns := t.Rows[0].turns
 	return fmt.Sprintf("%s messages a second, in %d turns of %g s", whole(turns[0].RatePerS), len(turns),
@@ -112,14 +122,22 @@ func (d deliveryPart) table(l *lab) deliveryTable {
 		}
 		t.Rows = append(t.Rows, row)
 		t.Notes = append(t.Notes, d.notes(l, row)...)
-		if row.pausedPercent() > pausedPercentMax {
-			paused = append(paused, row.Name)
+		if turns := countAbove(row.values(stolenPercent), pausedPercentMax); turns > 0 {
+			paused = append(paused, fmt.Sprint(row.Name, " ", turns))
 		}
 	}
 	if len(paused) > 0 {
-		t.Notes = append(t.Notes, "The host **often paused** the machine for "+inWords(paused)+".")
+		const format = "Turns in which the host **paused** the machine for over %d %% of the time: %s."
+		t.Notes = append(t.Notes, fmt.Sprintf(format, pausedPercentMax, strings.Join(paused, ", ")))
 	}
 	return t
+}
+
+// serverNotes name work that a peer does and Ayder does not.
+var serverNotes = map[string]string{
+	natsR3: "NATS also replicates and syncs its consumer's state for each message; with that state in memory, it " +
+		"delivers sooner.",
+	kafkaThree: "Kafka waits for all three replicas, and the others for two.",
 }
 
 func (d deliveryPart) notes(l *lab, row deliveryRow) (notes []string) {
@@ -129,8 +147,11 @@ func (d deliveryPart) notes(l *lab, row deliveryRow) (notes []string) {
 	if idle := idleTasks(l, d.part); row.Name == busyRow && len(idle) > 0 {
 		notes = append(notes, "Ayder's "+inWords(idle)+" **found no work**.")
 	}
-	if strings.HasPrefix(row.server, kafka) && !l.warm(d.part) {
-		notes = append(notes, coldJVM)
+	if note := serverNotes[row.server]; note != "" {
+		notes = append(notes, note)
+	}
+	if cold := countAbove(l.facts[d.part+" compiler percent"], warmPercent); cold > 0 && row.server == kafka+d.suffix {
+		notes = append(notes, fmt.Sprintf("In %d of its turns, %s", cold, coldJVM))
 	}
 	if row.fellBehind() {
 		notes = append(notes, "The rate was **not kept** by "+row.Name+".")
@@ -145,7 +166,7 @@ func (t deliveryTable) Shorter() string {
 	for _, row := range t.Rows[1:] {
 		var columns []string
 		for i, theirs := range row.Spreads() {
-			if theirs.High < ours[i].Low {
+			if theirs.High < ours[i].Low && number(theirs.High) != number(ours[i].Low) { // as the table rounds
 				columns = append(columns, deliveryColumns[i].name)
 			}
 		}
@@ -180,16 +201,13 @@ func (d deliveryPart) report(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, row := range d.table(l).Rows {
 		s := l.find(d.part, row.server, deliveryLoad)
-		var p99s []float64
-		for _, turn := range row.turns {
-			p99s = append(p99s, turn.Delivery.P99/1000)
-		}
+		p99s := row.values(deliveryColumns[1].of)
 		rows = append(rows, []string{
 			row.Name, fmt.Sprint(s.rounds),
 			number(middle(row.turns, func(r *result.Result) float64 { return r.Delivery.P90 / 1000 })),
 			number(slices.Min(p99s)), number(slices.Max(p99s)),
 			number(middle(row.turns, func(r *result.Result) float64 { return r.SendLag.P50 / 1000 })),
-			whole(s.totalCPU()), whole(s.clientCPU), fmt.Sprintf("%.1f %%", row.pausedPercent()),
+			whole(s.totalCPU()), whole(s.clientCPU), fmt.Sprintf("%.1f %%", middle(row.turns, stolenPercent)),
 		})
 	}
 	table(b, []string{

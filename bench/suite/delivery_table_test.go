@@ -52,20 +52,31 @@ func TestOnlyADifferenceBeyondTheSpreadIsALoss(t *testing.T) {
 	checkText(t, string(deliveryChart(r.figures())), true, "three nodes, 500 a second", busyRow, "Redis")
 }
 
+func TestBracketsThatPrintAlikeShowNoLoss(t *testing.T) {
+	row := func(micros float64) deliveryRow {
+		turn := madeUpTurn(1)
+		turn.Latency.P50 = micros
+		return deliveryRow{turns: []*result.Result{turn}}
+	}
+	if text := (deliveryTable{Rows: []deliveryRow{row(1140), row(1060)}}).Shorter(); text != "" {
+		t.Errorf("1.1 ms is shorter than 1.1 ms: %s", text)
+	}
+}
+
 func TestPageWarnsOfDoubtfulDeliveries(t *testing.T) {
 	r := madeUpRun()
 	warnings := []string{
-		"Kafka's JVM was **not fully warm**", "Ayder's compaction **found no work**", "**not kept** by NATS",
-		"**often paused** the machine for NATS", "**no figures** for Redis",
+		"In 1 of its turns, Kafka's JVM", "Ayder's compaction **found no work**", "**not kept** by NATS",
+		"2 % of the time: NATS 1.", "**no figures** for Redis",
 	}
 	checkText(t, pageOf(t, r), false, warnings...)
 	facts := r.Parts["pauses"].Facts
-	facts["delivery3 compiler percent"] = []float64{20}
+	facts["delivery3 compiler percent"] = []float64{1, 20, 1}
 	delete(facts, "delivery scans")
 	for _, turn := range r.figures().results("delivery", nats, deliveryLoad) {
 		turn.RequestsPerS /= 2
-		turn.StolenPercent = 7
 	}
+	r.figures().results("delivery", nats, deliveryLoad)[0].StolenPercent = 7
 	p := r.Parts["delivery"]
 	p.Runs = slices.DeleteFunc(p.Runs, func(s sample) bool { return s.Server == redis })
 	r.Parts["delivery"] = p

@@ -50,7 +50,6 @@ func (r record) render(w io.Writer) error {
 		"faster":    func(nodes string) string { return fasterPeers(l, nodes) },
 		"libraries": func(load string) string { return fasterLibraries(l, load) },
 		"slower":    func(ours, theirs float64) bool { return ratio(theirs, ours) >= 1.005 },
-		"warm":      l.warm,
 		"fact":      l.median,
 		"most":      l.most,
 		"times":     func(name string) int { return len(l.facts[name]) },

@@ -87,7 +87,7 @@ func TestPageOfAWholeRun(t *testing.T) {
 		"took 38 minutes",
 		"| Redis | 50 % |", "- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
 	checkText(t, page, false, "| Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
-	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 950 {
+	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 1000 {
 		t.Errorf("the page has %d words; move some to the report", words)
 	}
 }

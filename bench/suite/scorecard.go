@@ -48,7 +48,7 @@ func (l *lab) toolTargets() [][]string {
 		return t
 	}
 	const (
-		kafka = "clients: ayder, Kafka face: "
+		kafka = "clients: ayder, Kafka port: "
 		http  = "clients: ayder, HTTP: "
 	)
 	single := func(load string) target { return atLeast(0.85, kafka+load, http+load) }
