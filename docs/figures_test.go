@@ -53,7 +53,8 @@ func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
 	}
 }
 
-var bareNumber = regexp.MustCompile(`^ [\d,.]+ $`)
+// bareNumber matches a cell with a number, and perhaps its spread.
+var bareNumber = regexp.MustCompile(`^ ([\d,.]+) (\(.+\) )?$`)
 
 // withUnits gives the bare numbers of a table the unit of its first heading, if that ends in ", ms".
 func withUnits(page string) string {
@@ -63,8 +64,8 @@ func withUnits(page string) string {
 		cells := strings.Split(line, "|")
 		inMs = len(cells) > 1 && (inMs || strings.HasSuffix(cells[1], ", ms "))
 		for i, cell := range cells {
-			if inMs && bareNumber.MatchString(cell) {
-				cells[i] += "ms "
+			if inMs {
+				cells[i] = bareNumber.ReplaceAllString(cell, " $1 ms ")
 			}
 		}
 		b.WriteString(strings.Join(cells, "|"))
@@ -96,12 +97,11 @@ func TestHeadlineAgreesWithBenchmarks(t *testing.T) {
 	}
 }
 
-// headline is the README's first paragraph on speed.
+// headline is what the README says before its first section.
 func headline(t *testing.T) string {
 	t.Helper()
-	_, section, _ := strings.Cut(withoutCode(textOf(t, "README.md")), "\n## Speed and limits\n\n")
-	paragraph, _, _ := strings.Cut(section, "\n\n")
-	return paragraph
+	text, _, _ := strings.Cut(withoutCode(textOf(t, "README.md")), "\n## ")
+	return text
 }
 
 // unmeasured lists the figures in text that no figure in benchmarks rounds to. It ignores where they stand, so that
@@ -165,8 +165,8 @@ func TestPlantedFiguresAreFound(t *testing.T) {
 	if want := []string{"78,000", "1.4 ms", "19 ms"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	const tables = "| one node, ms | rate | p99 |\n|---|--:|--:|\n| Ayder | 2,000/s | 0.62 |\n\n| MB | 7.5 |\n"
-	got = unmeasured("at 2,000 a second, p99 is 0.6 ms and not 7.5 ms", withUnits(tables))
+	const tables = "| one node, ms | p99 |\n|---|--:|\n| Ayder | 0.62 (0.5–7.5) |\n\n| MB | 7.5 |\n"
+	got = unmeasured("p99 is 0.6 ms and not 7.5 ms", withUnits(tables))
 	if want := []string{"7.5 ms"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
