@@ -2,8 +2,11 @@ package api
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
+
+	"ayder/internal/binarypage"
 )
 
 // seriesReader is member a of group g, which polls in a series.
@@ -51,6 +54,22 @@ func (f *fixture) eachSeries(do func(*pollSeries)) {
 			do(s)
 		}
 	})
+}
+
+// The Go library decodes exactly this form quickly (client/page_series.go), and any other slowly.
+func TestABinaryPageOfASeriesEndsAsTheGoLibraryExpects(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	r, _ := f.beginSeries()
+	f.put(0, "a")
+	_, page, _ := f.raw("GET", r.path(), "", "Accept", binarypage.Accept)
+	_, end, err := binarypage.Split(page)
+	const want = `^{"count":1,"partitions":\[{"topic":"t","partition":0,"count":1,"next_offset":1,` +
+		`"committed_offset":null,"history":"[^"]+"}],"truncated":false,"page":"\w+",` +
+		`"heartbeat_ms":\d+,"generation":\d+}$`
+	if err != nil || !regexp.MustCompile(want).Match(end) {
+		t.Errorf("%q, %v", end, err)
+	}
 }
 
 func TestSeriesGoesOnAfterItsLastPage(t *testing.T) {

@@ -75,6 +75,9 @@ func (p *page) decodeBinary(body []byte) (err error) {
 	if p.binary, body, err = binarypage.Split(body); err != nil {
 		return err
 	}
+	if p.decodeSeriesEnd(body) {
+		return nil
+	}
 	err = json.Unmarshal(body, p)
 	if len(p.Messages) > 0 {
 		return binarypage.ErrSizes
