@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // eachWay runs f on every backend with one loop, and with four where a backend has them.
@@ -49,6 +50,39 @@ func (f *fixture) put(p int, values ...string) {
 	for _, v := range values {
 		f.putOne("t", p, v)
 	}
+}
+
+// The subscriber stands for a reader whose page takes long. The producer's connection is on any of the loops.
+func TestAProducerDoesNotWaitForReaders(t *testing.T) {
+	eachWay(t, func(t *testing.T, backend string, loops int) {
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
+		f.createTopic("t", 1)
+		e := f.broker.Engine()
+		stream := e.Topic([]byte("t")).Partition(0).Stream()
+		owner := f.server.loops[e.ShardOf(stream)]
+		for range loops {
+			c, r := f.dial()
+			answered, inTime := make(chan struct{}), make(chan bool, 1)
+			var reader broker.Subscription
+			owner.on(func() {
+				owner.broker.Subscribe(&reader, stream, func() {
+					owner.broker.Unsubscribe(&reader)
+					select {
+					case <-answered:
+						inTime <- true
+					case <-time.After(testkit.HangGuard / 2):
+						inTime <- false
+					}
+				})
+			})
+			fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "m"))
+			answer(t, r, "POST")
+			close(answered)
+			if !<-inTime {
+				t.Fatal("the response was sent only after the reader had been served")
+			}
+		}
+	})
 }
 
 func TestLongPollIsAnsweredByTheMessage(t *testing.T) {

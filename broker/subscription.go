@@ -10,7 +10,6 @@ import (
 
 const (
 	notifyPerTurn    = 64 // subscriptions, so that ten thousand of them hold up no producer
-	notifyAtFirst    = 2  // in the turn of a write, whose response is sent only at the turn's end
 	watchTopicsEvery = time.Second
 	watchedPerTurn   = 4096 // feeds
 )
@@ -50,7 +49,6 @@ type notifier struct {
 	queue   []*feed           // with notifications due
 	forward []*feed           // of whose change the other loops have yet to be told
 	outbox  [][]record.Stream // for other loops, by index
-	behind  bool              // the last turn has left notifications
 
 	watch     Timer
 	unwatched int // feeds at the front of list that watchTopics has yet to look at
@@ -178,11 +176,11 @@ func (n *notifier) flush() {
 	if len(n.queue)+len(n.forward) == 0 {
 		return
 	}
-	done := 0
-	budget := notifyAtFirst
-	if n.behind {
-		budget = notifyPerTurn
+	n.flushOutbox()
+	if len(n.queue) > 0 {
+		n.loop.net.Flush() // so that no producer's response waits while readers' pages are made
 	}
+	done, budget := 0, notifyPerTurn
 	for ; done < len(n.queue) && budget > 0; done++ { // subscribers may make it longer
 		f := n.queue[done]
 		for ; f.unnotified > 0 && budget > 0; budget-- {
@@ -195,9 +193,7 @@ func (n *notifier) flush() {
 		}
 	}
 	n.queue = slices.Delete(n.queue, 0, done)
-	n.flushOutbox()
-	n.behind = len(n.queue) > 0
-	if n.behind {
+	if len(n.queue)+len(n.forward) > 0 {
 		n.loop.net.WakeAt(n.loop.net.Now())
 	}
 }

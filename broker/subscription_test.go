@@ -27,28 +27,6 @@ func TestBusyStreamDoesNotKeepOthersFromBeingNotified(t *testing.T) {
 	})
 }
 
-// The turn that applies a write also sends its response, which must not wait for the pages of many readers.
-func TestFewSubscribersAreNotifiedInTheTurnOfAWrite(t *testing.T) {
-	f := newFixture(t, 1)
-	stream := f.create("t", 1).Partition(0).Stream()
-	f.on(Catalogue, func(l *Loop) {
-		readers, notified := make([]Subscription, 10), 0
-		for i := range readers {
-			l.Subscribe(&readers[i], stream, func() { notified++ })
-		}
-		for range 2 {
-			notified = 0
-			l.notifier.changed(stream)
-			l.notifier.flush()
-			first := notified
-			l.notifier.flush()
-			if first != notifyAtFirst || notified != len(readers) {
-				t.Errorf("%d were notified in the first turn, and %d after the second", first, notified)
-			}
-		}
-	})
-}
-
 func TestGrowthIsNoticedInStepsWhileFeedsAreDropped(t *testing.T) {
 	f := newFixture(t, 1)
 	topic := f.create("t", 1).ID()

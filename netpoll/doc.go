@@ -9,7 +9,7 @@
 //	   wait ◀── one send per connection that has output ◀── Handler.BeforeWait ◀── Handler.Close of the dead
 //
 // Everything that arrives in a turn can therefore be committed as one group in BeforeWait. Everything written during a
-// turn goes out in one send per connection, submitted by the same system call that waits.
+// turn goes out in one send per connection, submitted by the same system call that waits, or sooner by Loop.Flush.
 //
 // There are two backends; Listen picks one and reports why. uring (Linux ≥ 6.1) uses multishot accept and receive. The
 // kernel picks receive buffers from a ring shared by all connections, so an idle connection holds none. Sends are

@@ -113,8 +113,9 @@ func (l *Loop) TryPost(fn func()) bool {
 	return true
 }
 
-// Send is Post to a loop of the same server, put off until BeforeWait has returned. All that a turn has for one loop
-// then costs one lock and one wake-up. Functions that were sent keep their order, but a later Post may overtake them.
+// Send is Post to a loop of the same server, put off until BeforeWait returns or calls Flush. All that a turn has for
+// one loop then costs one lock and one wake-up. Functions that were sent keep their order, but a later Post may
+// overtake them.
 func (l *Loop) Send(to *Loop, fn func()) {
 	box := &l.outbox[to.index]
 	if len(*box) == 0 {
@@ -133,6 +134,17 @@ func (l *Loop) postOutbox() {
 		*box = (*box)[:0]
 	}
 	l.addressees = l.addressees[:0]
+}
+
+// Flush sends now what would wait for the end of the turn: the connections' output, and the functions given to Send.
+// It is for BeforeWait, ahead of work that those need not wait for.
+func (l *Loop) Flush() {
+	sends := l.stats.Sends
+	l.postOutbox()
+	l.flush()
+	if l.ring != nil && l.stats.Sends > sends {
+		_ = l.ring.Submit() // an error comes again with the wait
+	}
 }
 
 // endTurn runs everything between dispatching events and the next wait.
