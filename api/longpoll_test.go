@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unsafe"
 
 	"ayder/broker"
 	"ayder/internal/record"
-	"ayder/test/testkit"
 )
 
 // eachWay runs f on every backend with one loop, and with four where a backend has them.
@@ -52,35 +52,30 @@ func (f *fixture) put(p int, values ...string) {
 	}
 }
 
-// The subscriber stands for a reader whose page takes long. The producer's connection is on any of the loops.
+// Each loop has a subscriber, which stands for a reader whose page takes long.
 func TestAProducerDoesNotWaitForReaders(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.createTopic("t", 1)
-		e := f.broker.Engine()
-		stream := e.Topic([]byte("t")).Partition(0).Stream()
-		owner := f.server.loops[e.ShardOf(stream)]
-		for range loops {
-			c, r := f.dial()
-			answered, inTime := make(chan struct{}), make(chan bool, 1)
-			var reader broker.Subscription
-			owner.on(func() {
-				owner.broker.Subscribe(&reader, stream, func() {
-					owner.broker.Unsubscribe(&reader)
-					select {
-					case <-answered:
-						inTime <- true
-					case <-time.After(testkit.HangGuard / 2):
-						inTime <- false
-					}
-				})
+		stream := f.broker.Engine().Topic([]byte("t")).Partition(0).Stream()
+		var unanswered sync.Mutex
+		f.onLoops(func(l *loop) {
+			l.broker.Subscribe(new(broker.Subscription), stream, func() {
+				unanswered.Lock()
+				defer unanswered.Unlock()
 			})
-			fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "m"))
-			answer(t, r, "POST")
-			close(answered)
-			if !<-inTime {
-				t.Fatal("the response was sent only after the reader had been served")
+		})
+		for range 10 * loops {
+			for range 4 { // Earlier notifications pass from loop to loop, and end.
+				f.awaitLoops()
 			}
+			func() {
+				c, r := f.dial() // It is on the next loop, and has not moved to the partition's.
+				unanswered.Lock()
+				defer unanswered.Unlock()
+				fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "m"))
+				answer(t, r, "POST")
+			}()
 		}
 	})
 }

@@ -198,6 +198,7 @@ func (n *notifier) flush() {
 	}
 }
 
+// flushOutbox uses Send, as the responses of forwarded writes do, so that no notification overtakes those.
 func (n *notifier) flushOutbox() {
 	for _, f := range n.forward {
 		f.remoteDue = false
@@ -211,7 +212,7 @@ func (n *notifier) flushOutbox() {
 			continue
 		}
 		there := n.loop.broker.loops[i]
-		there.net.Post(func() {
+		n.loop.net.Send(there.net, func() {
 			for _, s := range streams {
 				there.notifier.changed(s)
 			}
