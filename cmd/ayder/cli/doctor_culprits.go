@@ -44,7 +44,7 @@ func (c *slowCause) describeCulprits() (sentences []string) {
 	add(worst.Follower != "", "waited for %s", worst.Follower)
 	add(worst.FilledBy.Topic != "", "commits filled by %s", worst.FilledBy.Topic)
 	if len(parts) > 0 {
-		sentences = append(sentences, "That one: "+strings.Join(parts, ", ")+".")
+		sentences = append(sentences, "The slowest: "+strings.Join(parts, ", ")+".")
 	}
 	if c.FilledBy != "" {
 		sentences = append(sentences, "The topic whose writes filled the commits most often is "+c.FilledBy+".")

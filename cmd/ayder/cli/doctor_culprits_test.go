@@ -21,7 +21,7 @@ func TestDoctorNamesTheCulprits(t *testing.T) {
 	var text strings.Builder
 	(&nodeDiagnostics{Slow: []slowCause{c}}).describe(&text)
 	for _, want := range []string{
-		"That one: topic orders, 2KiB in, token #2@write, waited for n2.",
+		"The slowest: topic orders, 2KiB in, token #2@write, waited for n2.",
 		"most often is imports.", "most often is n3.",
 	} {
 		if !strings.Contains(text.String(), want) {

@@ -24,6 +24,9 @@ func checkHealth(f *pflag.FlagSet) func(*session, []string) error {
 		"check that it accepts writes: not recovering, has a leader, disk healthy")
 	wait := f.Duration("wait", 0, "how long to wait for it")
 	return func(s *session, _ []string) error {
+		if f.Changed("retry") {
+			s.warn("--retry does not apply to this command; use --wait")
+		}
 		s.client.retry = *wait
 		s.client.failFast.Store(*wait == 0)
 		q := call{method: http.MethodGet, path: "/health", repeat: true}

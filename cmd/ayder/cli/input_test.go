@@ -177,6 +177,14 @@ func TestReadsDoNotWaitForServersThatAreDown(t *testing.T) {
 	}
 }
 
+func TestHealthSaysThatItIgnoresRetry(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+	defer s.Close()
+	if out, code := run(t, s.URL, "health", "--retry", "5s"); code != 0 || !strings.Contains(out, "use --wait") {
+		t.Errorf("%d: %s", code, out)
+	}
+}
+
 func TestSeparatorsStandForThemselves(t *testing.T) {
 	for typed, meant := range map[string]string{
 		`\t`: "\t", `|\x1f`: "|\x1f", `\xfe`: "\xfe", "\xfe": "\xfe", `\`: `\`, `\\`: `\\`, `\n`: `\n`,
