@@ -4421,7 +4421,7 @@ components:
           partition: {type: integer, format: int64}
           reason:
             enum: [restored, recreated, deleted, repaired]
-            description: '`restored`: the log went back to `to`. `recreated`: the position is of another topic. `deleted`, `repaired`: the messages in between are gone'
+            description: '`restored`: the log went back to `to`. `recreated`: the position is of another topic, or of a restore that a second one has undone. `deleted`, `repaired`: the messages in between are gone'
           from: {type: integer, format: int64, description: where the reader was}
           to: {type: integer, format: int64, description: where it goes on}
     TopicPage:

@@ -104,7 +104,7 @@ func restoreTwice(s restorable, p *program, commits bool) {
 	s.restore(saved)
 	s.produce(0, "g")
 	p.gets("a,b,c,wait,restored 4 2,d,e,f,restored 5 2,g")
-	p.warned("the log was restored", 2)
+	p.warned("the log was restored to an earlier state, so offsets from 2 on may now have other messages", 2)
 }
 
 func restoreBeforeTheJoin(s restorable, launch func() *program) {

@@ -12,7 +12,7 @@ from typing import Any, Literal, NamedTuple
 SHOWN_LENGTH_MAX = 200
 RESET_CAUSES = {
     "restored": "the log was restored to an earlier state",
-    "recreated": "the topic was made anew",
+    "recreated": "the topic was made anew, or a second restore has undone the first",
     "deleted": "unread messages were deleted",
     "repaired": "unread messages were lost in a repair",
     "rewound": "the group's offset has gone back",
@@ -152,9 +152,11 @@ class Reset:
     """A reader that was at `from_offset` goes on at `to_offset`. The reason is one of these:
 
     restored: the log went back to `to_offset`, and other messages get the offsets from there on.
-    recreated: the position is of another topic, and `to_offset` is this one's earliest.
+    recreated: the position is of another topic, or of a restore that was undone. `to_offset` is the earliest.
     deleted, repaired: retention or a deletion, or a repair, took the messages in between.
     rewound: the group's offset went back, and the log is not known to have changed.
+
+    After the first two, a member goes on at its group's offset, which need not be `to_offset`.
     """
 
     topic: str
@@ -165,6 +167,9 @@ class Reset:
 
     def __str__(self) -> str:
         effect = f"reading goes on at offset {self.to_offset} instead of {self.from_offset}"
+        if self.reason in ("restored", "recreated"):
+            effect = f"offsets from {self.to_offset} on may now have other messages"
+            effect += f"; the reader was at {self.from_offset}"
         return f"{self.topic}/{self.partition}: {RESET_CAUSES.get(self.reason, self.reason)}, so {effect}"
 
 

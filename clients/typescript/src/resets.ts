@@ -11,14 +11,14 @@ export interface Reset {
   partition: number;
   /**
    * - "restored": the log went back to `to`, and other messages get the offsets from there on.
-   * - "recreated": the position is of another topic, and `to` is this one's earliest offset.
+   * - "recreated": the position is of another topic, or of a restore that was undone. `to` is the earliest offset.
    * - "deleted", "repaired": retention or a deletion, or a repair, took the messages from `from` up to `to`.
    * - "rewound": the group's offset went back, and the log is not known to have changed.
    */
   reason: "restored" | "recreated" | "deleted" | "repaired" | "rewound";
   /** The reader was at this offset. */
   from: bigint;
-  /** It goes on at this one. */
+  /** It goes on at this one. After "restored" or "recreated", a member goes on at its group's offset instead. */
   to: bigint;
 }
 
@@ -34,7 +34,7 @@ export interface WireResets {
 
 const causes: Record<Reset["reason"], string> = {
   restored: "the log was restored to an earlier state",
-  recreated: "the topic was made anew",
+  recreated: "the topic was made anew, or a second restore has undone the first",
   deleted: "unread messages were deleted",
   repaired: "unread messages were lost in a repair",
   rewound: "the group's offset has gone back",
@@ -50,8 +50,11 @@ export function resetsOf(error: unknown): Reset[] {
 
 export async function tell(transport: Transport, reader: string, reset: Reset, options: ResetOptions): Promise<void> {
   const { reason, from, to } = reset;
-  const what = `${causes[reason] ?? reason}, so reading goes on at offset ${to} instead of ${from}`;
-  transport.warn(`${reader}: ${nameOf(reset)}: ${what}`);
+  const effect =
+    reason === "restored" || reason === "recreated"
+      ? `offsets from ${to} on may now have other messages; the reader was at ${from}`
+      : `reading goes on at offset ${to} instead of ${from}`;
+  transport.warn(`${reader}: ${nameOf(reset)}: ${causes[reason] ?? reason}, so ${effect}`);
   await options.onReset?.(reset);
 }
 
