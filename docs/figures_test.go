@@ -1,7 +1,6 @@
 package docs
 
 import (
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -11,7 +10,7 @@ import (
 
 // A figure that is copied goes stale. Measurements stand on two generated pages, with their method and date:
 // BENCHMARKS.md and bench/features.md, which are of the same run. Other pages link to them, and only the README's
-// headline repeats some.
+// headline repeats some, which bench/publish.sh writes too.
 
 // measurement matches what only a benchmark can tell: rates, fine-grained times and sizes, and ratios of speed.
 var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99)[^ ]* \d|` +
@@ -54,7 +53,7 @@ func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
 }
 
 // bareNumber matches a cell with a number, and perhaps its spread.
-var bareNumber = regexp.MustCompile(`^ ([\d,.]+) (\(.+\) )?$`)
+var bareNumber = regexp.MustCompile(`^ ([\d,.]+)[↑↓]? (\(.+\) )?$`)
 
 // withUnits gives the bare numbers of a table the unit of its first heading, if that ends in ", ms".
 func withUnits(page string) string {
@@ -88,66 +87,11 @@ func strayFigures(text, benchmarks string) []string {
 	return found
 }
 
-func TestHeadlineAgreesWithBenchmarks(t *testing.T) {
-	if !measurement.MatchString(headline(t)) {
-		t.Fatal("the README's headline has no measurement")
-	}
-	for _, found := range unmeasured(headline(t), withUnits(textOf(t, "BENCHMARKS.md"))) {
-		t.Errorf("the README's headline says %s, but no figure in BENCHMARKS.md rounds to that", found)
-	}
-}
-
 // headline is what the README says before its first section.
 func headline(t *testing.T) string {
 	t.Helper()
 	text, _, _ := strings.Cut(withoutCode(textOf(t, "README.md")), "\n## ")
 	return text
-}
-
-// unmeasured lists the figures in text that no figure in benchmarks rounds to. It ignores where they stand, so that
-// the tables are free to change.
-func unmeasured(text, benchmarks string) (missing []string) {
-	measured := figure.FindAllStringSubmatch(benchmarks, -1)
-	for _, m := range figure.FindAllStringSubmatch(strings.Join(strings.Fields(text), " "), -1) {
-		claim := parseFigure(m)
-		if !slices.ContainsFunc(measured, func(m []string) bool { return parseFigure(m).roundsTo(claim) }) {
-			missing = append(missing, m[0])
-		}
-	}
-	return missing
-}
-
-type quantity struct {
-	value, step float64 // step is the value of its last significant digit
-	unit        string
-}
-
-func (q quantity) roundsTo(claim quantity) bool {
-	return q.unit == claim.unit && math.Abs(q.value-claim.value) <= claim.step/2
-}
-
-// parseFigure converts a match of figure to a plain count, or to microseconds. Sizes keep their unit.
-func parseFigure(m []string) quantity {
-	digits := m[1] + m[3]
-	value, _ := strconv.ParseFloat(strings.ReplaceAll(digits, ",", ""), 64)
-	step := 1.0
-	if _, fraction, ok := strings.Cut(digits, "."); ok {
-		step = math.Pow10(-len(fraction))
-	} else if strings.HasSuffix(digits, ",000") {
-		step = 1000
-	}
-	scale, unit := 1.0, m[2]
-	switch unit {
-	case "k":
-		scale, unit = 1e3, ""
-	case "M":
-		scale, unit = 1e6, ""
-	case "ms":
-		scale, unit = 1e3, "µs"
-	case "s":
-		scale, unit = 1e6, "µs"
-	}
-	return quantity{value * scale, step * scale, unit}
 }
 
 func TestPlantedFiguresAreFound(t *testing.T) {
@@ -160,14 +104,5 @@ func TestPlantedFiguresAreFound(t *testing.T) {
 		if found := strayFigures(text, benchmarks); (found != nil) != stray {
 			t.Errorf("%q: found %q", text, found)
 		}
-	}
-	got := unmeasured("77,000 writes (p99 1.5 ms), or 78,000 (p99 1.4 ms) in 19 MiB and 19 ms", benchmarks)
-	if want := []string{"78,000", "1.4 ms", "19 ms"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	const tables = "| one node, ms | p99 |\n|---|--:|\n| Ayder | 0.62 (0.5–7.5) |\n\n| MB | 7.5 |\n"
-	got = unmeasured("p99 is 0.6 ms and not 7.5 ms", withUnits(tables))
-	if want := []string{"7.5 ms"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -86,15 +86,15 @@ func FloorCluster(binary, dir string, count int) ([]Spec, error) {
 	})
 }
 
-// NATSCluster is count JetStream servers that sync every message.
-func NATSCluster(binary, dir string, count int) ([]Spec, error) {
+// NATSCluster is count JetStream servers, each as NATS or UnsyncedNATS describes it.
+func NATSCluster(single func(binary, addr, dir string) (Spec, error), binary, dir string, count int) ([]Spec, error) {
 	nodes, err := place(dir, count)
 	if err != nil {
 		return nil, err
 	}
 	routes := list(nodes, func(n *cluster.Node) string { return fmt.Sprintf("%q", "nats://"+n.RaftAddr()) })
 	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
-		s, err := NATS(binary, n.Addr(), n.Options.Dir)
+		s, err := single(binary, n.Addr(), n.Options.Dir)
 		if err != nil {
 			return s, err
 		}

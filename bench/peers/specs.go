@@ -41,6 +41,13 @@ func NATS(binary, addr, dir string) (Spec, error) {
 	return NATSWith(binary, addr, dir, "sync_interval: always", "")
 }
 
+// UnsyncedNATS is a JetStream server with its defaults, which syncs every two minutes.
+func UnsyncedNATS(binary, addr, dir string) (Spec, error) {
+	s, err := NATSWith(binary, addr, dir, "", "")
+	s.Name += "-unsynced"
+	return s, err
+}
+
 // NATSWith is a server with further settings, of JetStream and of its own.
 func NATSWith(binary, addr, dir, jetstream, server string) (Spec, error) {
 	file := filepath.Join(dir, "nats.conf")

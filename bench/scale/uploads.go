@@ -64,7 +64,7 @@ func (t *trial) slowUploads() error {
 	t.note("senders refused", float64(refused))
 	t.note("upload MiB", float64(during.RSSPeak>>20))
 	t.note("upload memory returned s", took.Seconds())
-	t.add("slow uploads", fmt.Sprintf("%d of %d refused, %d MiB, returned after %s",
+	t.add("slow uploads", fmt.Sprintf("%d of %d refused, %d MiB held, returned after %s ms",
 		refused, senders, during.RSSPeak>>20, ms(took)))
 	return err
 }

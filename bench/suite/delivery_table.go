@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,10 @@ const (
 
 	// pausedPercentMax is the share of time that the host may take before the page counts a turn as paused.
 	pausedPercentMax = 2
+
+	// A difference counts if it has the same sign in so many of twelve rounds, which chance does once in 26 times.
+	// The spreads cannot decide that, because they also hold the machine's drift, which the turns of a round share.
+	clearRounds, ofRounds = 10, 12
 )
 
 // deliveryTable is one node or three, as the page shows it. Ayder is its first row.
@@ -49,10 +54,6 @@ func (r deliveryRow) Spreads() (spreads []result.Spread) {
 	return spreads
 }
 
-func spreadText(s result.Spread) string {
-	return fmt.Sprintf("%s (%s–%s)", number(s.Median), number(s.Low), number(s.High))
-}
-
 // Tail is the consumer's p99.9 and longest wait in all turns together, in µs. They show what a median of turns hides.
 func (r deliveryRow) Tail() ([]float64, error) {
 	all, err := result.MergeDeliveries(r.turns)
@@ -84,10 +85,13 @@ func (r deliveryRow) fellBehind() bool {
 	return middle(r.turns, func(turn *result.Result) float64 { return turn.RequestsPerS / turn.RatePerS }) < 0.99
 }
 
+// Rate is the messages a second.
+func (t deliveryTable) Rate() string { return whole(t.Rows[0].turns[0].RatePerS) }
+
 // Load describes the turns that alternate.
 func (t deliveryTable) Load() string {
 	turns := t.Rows[0].turns
-	return fmt.Sprintf("%s messages a second, in %d turns of %g s", whole(turns[0].RatePerS), len(turns),
+	return fmt.Sprintf("%s messages a second, in %d turns of %g s", t.Rate(), len(turns),
 		float64(turns[0].Messages)/turns[0].RatePerS)
 }
 
@@ -111,6 +115,7 @@ func (d deliveryPart) table(l *lab) deliveryTable {
 		{Name: "Redis", server: d.redis},
 		{Name: "Kafka", server: kafka + d.suffix},
 		{Name: "the floor", server: floor + d.suffix},
+		{Name: "unsynced NATS", server: d.nats + unsynced},
 	} {
 		if row.server == "" {
 			continue
@@ -123,7 +128,7 @@ func (d deliveryPart) table(l *lab) deliveryTable {
 		t.Rows = append(t.Rows, row)
 		t.Notes = append(t.Notes, d.notes(l, row)...)
 		if turns := countAbove(row.values(stolenPercent), pausedPercentMax); turns > 0 {
-			paused = append(paused, fmt.Sprint(row.Name, " ", turns))
+			paused = append(paused, fmt.Sprint(row.Name, " ", turns, " of ", len(row.turns)))
 		}
 	}
 	if len(paused) > 0 {
@@ -159,21 +164,49 @@ func (d deliveryPart) notes(l *lab, row deliveryRow) (notes []string) {
 	return notes
 }
 
-// Shorter names the systems whose waits are below ours by more than the spread, each with those columns.
+// compare returns -1 if a row's wait in a column is clearly shorter than Ayder's, +1 if it is clearly longer, and
+// otherwise 0. The turns of a row that has not alternated with Ayder's cannot be paired.
+func (t deliveryTable) compare(row deliveryRow, column int) int {
+	of := deliveryColumns[column].of
+	ours, theirs := t.Rows[0].values(of), row.values(of)
+	if len(theirs) != len(ours) {
+		return 0
+	}
+	rounds := map[int]int{}
+	for round := range ours {
+		rounds[cmp.Compare(theirs[round], ours[round])]++
+	}
+	for sign, count := range rounds {
+		if count*ofRounds >= len(ours)*clearRounds {
+			return sign
+		}
+	}
+	return 0
+}
+
+// Cells are a row's spreads as text, with an arrow where they clearly differ from Ayder's.
+func (t deliveryTable) Cells(row deliveryRow) (cells []string) {
+	for i, s := range row.Spreads() {
+		arrow := map[int]string{-1: "↓", +1: "↑"}[t.compare(row, i)]
+		cells = append(cells, fmt.Sprintf("%s%s (%s–%s)", number(s.Median), arrow, number(s.Low), number(s.High)))
+	}
+	return cells
+}
+
+// Shorter names the systems whose waits are clearly below ours, each with those columns.
 func (t deliveryTable) Shorter() string {
 	var texts []string
-	ours := t.Rows[0].Spreads()
-	for _, row := range t.Rows[1:] {
+	for _, row := range t.Rows {
 		var columns []string
-		for i, theirs := range row.Spreads() {
-			if theirs.High < ours[i].Low && number(theirs.High) != number(ours[i].Low) { // as the table rounds
-				columns = append(columns, deliveryColumns[i].name)
+		for i, column := range deliveryColumns {
+			if t.compare(row, i) < 0 {
+				columns = append(columns, column.name)
 			}
 		}
 		if len(columns) == len(deliveryColumns) {
 			columns = []string{"every p50 and p99"}
 		}
-		if len(columns) > 0 && row.Name != busyRow {
+		if len(columns) > 0 {
 			texts = append(texts, row.Name+" ("+strings.Join(columns, ", ")+")")
 		}
 	}
@@ -184,7 +217,7 @@ func (t deliveryTable) Shorter() string {
 func deliveryChart(l *lab) []byte {
 	var panels []chart.Panel
 	for _, t := range deliveryTables(l) {
-		panel := chart.Panel{Title: t.Nodes + ", " + whole(t.Rows[0].turns[0].RatePerS) + " a second"}
+		panel := chart.Panel{Title: t.Nodes + ", " + t.Rate() + " a second"}
 		for _, row := range t.Rows {
 			panel.Rows = append(panel.Rows, chart.Row{Name: row.Name, Spreads: row.Spreads()[:2]})
 		}

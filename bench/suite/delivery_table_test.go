@@ -19,11 +19,12 @@ func madeUpTurn(ms float64) *result.Result {
 	}
 }
 
-// addMadeUpDeliveries gives each server five turns, one with a stall. NATS is ahead of Ayder by less than the spread.
+// addMadeUpDeliveries gives each server five turns, one with a stall.
 func addMadeUpDeliveries(l *lab) {
 	for _, d := range deliveries {
 		scales := map[string]float64{
-			d.ayder: 1, d.busyServer(l): 1.5, d.nats: 0.9, d.redis: 2, kafka + d.suffix: 3, floor + d.suffix: 0.5,
+			d.ayder: 1, d.busyServer(l): 1.5, d.nats: 1, d.nats + unsynced: 1, d.redis: 2, kafka + d.suffix: 3,
+			floor + d.suffix: 0.5,
 		}
 		delete(scales, "")
 		for server, scale := range scales {
@@ -31,6 +32,7 @@ func addMadeUpDeliveries(l *lab) {
 				l.addSample(d.part, cell{server: server, load: deliveryLoad}, round, madeUpTurn(scale*ms))
 			}
 		}
+		l.addSample(d.part, cell{server: d.busyServer(l), load: deliveryLoad}, 5, madeUpTurn(1))
 		l.facts.Add(d.causesFact(d.ayder, deliveryLoad)+"disk", 3, 4)
 		for _, work := range []string{" task rewrite", " scans", " task compression", " task backup"} {
 			l.fact(d.part+work, mib)
@@ -38,36 +40,29 @@ func addMadeUpDeliveries(l *lab) {
 	}
 }
 
-func TestOnlyADifferenceBeyondTheSpreadIsALoss(t *testing.T) {
+func TestOnlyADifferenceInNearlyEveryRoundCounts(t *testing.T) {
 	r := madeUpRun()
+	turns := r.figures().results("delivery", nats, deliveryLoad)
+	for _, turn := range turns[1:] {
+		turn.Latency.P50 *= 0.9
+	}
 	checkText(t, pageOf(t, r), true,
 		"On one node, each gets 500 messages a second, in 5 turns of 5 s:",
 		"| Ayder | 1.2 (1.0–1.4) | 3.6 (3.0–4.2) | 0.60 (0.50–0.70) | 1.8 (1.5–2.1) | 30 | 30 |",
+		"| Ayder with housekeeping | 1.7 (", "| Redis | 2.4↑ (", "| 0.60 (0.45–0.63) |",
 		"- On one node, waits are shorter with the floor (every p50 and p99).",
 		"Slow requests of Ayder: disk 7.")
-	for _, turn := range r.figures().results("delivery", nats, deliveryLoad) {
-		turn.Latency.P50 /= 2
-	}
-	checkText(t, pageOf(t, r), true, "- On one node, waits are shorter with NATS (producer p50) and the floor")
+	turns[0].Latency.P50 *= 0.9
+	checkText(t, pageOf(t, r), true,
+		"| 0.54↓ (0.45–0.63) |", "- On one node, waits are shorter with NATS (producer p50) and the floor")
 	checkText(t, string(deliveryChart(r.figures())), true, "three nodes, 500 a second", busyRow, "Redis")
-}
-
-func TestBracketsThatPrintAlikeShowNoLoss(t *testing.T) {
-	row := func(micros float64) deliveryRow {
-		turn := madeUpTurn(1)
-		turn.Latency.P50 = micros
-		return deliveryRow{turns: []*result.Result{turn}}
-	}
-	if text := (deliveryTable{Rows: []deliveryRow{row(1140), row(1060)}}).Shorter(); text != "" {
-		t.Errorf("1.1 ms is shorter than 1.1 ms: %s", text)
-	}
 }
 
 func TestPageWarnsOfDoubtfulDeliveries(t *testing.T) {
 	r := madeUpRun()
 	warnings := []string{
 		"In 1 of its turns, Kafka's JVM", "Ayder's compaction **found no work**", "**not kept** by NATS",
-		"2 % of the time: NATS 1.", "**no figures** for Redis",
+		"2 % of the time: NATS 1 of 5.", "**no figures** for Redis",
 	}
 	checkText(t, pageOf(t, r), false, warnings...)
 	facts := r.Parts["pauses"].Facts

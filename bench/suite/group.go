@@ -26,7 +26,8 @@ const (
 	kafkaThree = "kafka ×3"
 	floorThree = "floor ×3"
 
-	timesThree = " ×3" // makes a cluster's name of a build's
+	timesThree = " ×3"       // makes a cluster's name of a build's
+	unsynced   = " unsynced" // makes the name of NATS with its defaults of nats or natsR3
 )
 
 // clusterNodes is how many processes a cluster has.
@@ -53,7 +54,9 @@ func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
 	case name == threePlain || name == threeTLS:
 		return true, l.startAyders(name, proc.Options{Bin: l.ayder, Dir: dir})
 	case name == natsR3 && l.nats != "":
-		specs, err = peers.NATSCluster(l.nats, dir, clusterNodes)
+		specs, err = peers.NATSCluster(peers.NATS, l.nats, dir, clusterNodes)
+	case name == natsR3+unsynced && l.nats != "":
+		specs, err = peers.NATSCluster(peers.UnsyncedNATS, l.nats, dir, clusterNodes)
 	case name == floorThree && l.floor != "":
 		start = peers.StartBackwards
 		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
@@ -63,7 +66,7 @@ func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
 		specs, err = peers.Kafka(l.kafka, dir, 1, "log.flush.interval.messages=1", "offsets.topic.num.partitions=1")
 	case name == kafkaThree && l.kafka != "":
 		specs, err = peers.Kafka(l.kafka, dir, clusterNodes)
-	case isThree || name == natsR3:
+	case isThree || strings.HasPrefix(name, natsR3):
 		fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 		return true, nil
 	default:

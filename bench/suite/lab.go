@@ -170,6 +170,8 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.Redis(l.redis, addr, dir)
 	case name == nats && l.nats != "":
 		return peers.NATS(l.nats, addr, dir)
+	case name == nats+unsynced && l.nats != "":
+		return peers.UnsyncedNATS(l.nats, addr, dir)
 	case name == iggySynced || name == iggyDefaults:
 		return peers.Iggy(l.iggy, addr, dir, name == iggySynced)
 	case name == floor && l.floor != "":
@@ -265,6 +267,13 @@ func (l *lab) measureAndRecord(partName string, c cell, round int) error {
 	}
 	l.addSample(partName, c, round, r)
 	time.Sleep(l.pause)
+	return l.syncIfUnsynced(c.server)
+}
+
+func (l *lab) syncIfUnsynced(server string) error {
+	if strings.HasSuffix(server, unsynced) {
+		return l.writeDirtyPages()
+	}
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -85,10 +86,11 @@ func TestPageOfAWholeRun(t *testing.T) {
 	checkText(t, page, true,
 		"- On three nodes, throughput is higher with the floor (1, 64 and 400 connections, batches).",
 		"took 38 minutes",
-		"| Redis | 50 % |", "- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
-	checkText(t, page, false, "| Iggy", "libraries", "not fully warm", "no work", "not kept", "large batches")
-	if words := len(strings.Fields(strings.ReplaceAll(page, "|", ""))); words > 1000 {
-		t.Errorf("the page has %d words; move some to the report", words)
+		"| Redis | 50 % (50–50) |",
+		"- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
+	checkText(t, page, false, "| Iggy", "our library", "not fully warm", "no work", "not kept", "large batches")
+	if words := len(strings.Fields(regexp.MustCompile(`(?m)^\|.*`).ReplaceAllString(page, ""))); words > 700 {
+		t.Errorf("the page has %d words beside its tables; move some to the report", words)
 	}
 }
 
@@ -100,7 +102,7 @@ func TestPageShowsSlowerLibraries(t *testing.T) {
 		consumes("Python, ayder", 10), consumes("Python, nats.py", 20),
 		consumes("Node, ayder", 50), consumes("Node, kafkajs", 40),
 	}}}})
-	checkText(t, text, true, "- Consuming small batches is faster with nats.py than with [our libraries]")
+	checkText(t, text, true, "- Consuming small batches is faster with nats.py in Python than with [our library]")
 	checkText(t, text, false, "Producing is", "a backlog")
 }
 
@@ -115,7 +117,7 @@ func TestBacklogsAreJudgedInEachLanguage(t *testing.T) {
 			reads("Node, ayder", 30), reads("Node, kafkajs", 10),
 		},
 	}}}
-	checkText(t, pageOf(t, r), true, "- Consuming a backlog is faster with franz-go than with")
+	checkText(t, pageOf(t, r), true, "- Consuming a backlog is faster with franz-go in Go than with")
 	checkText(t, r.figures().report(), true,
 		"| a backlog in Go: ayder ÷ nats.go | ≥ 1.00 | 2.00 | met |",
 		"| a backlog in Go: ayder ÷ franz-go | ≥ 1.00 | 0.50 | **missed** |",
@@ -146,13 +148,15 @@ func TestPageShowsLosses(t *testing.T) {
 			"produce": {Runs: []sample{run("produce", uring, "64", 1000, nil)}},
 			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
 				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
+				run("kafka", uring, "1", 10, nil), run("kafka", kafka, "1"+kafkaDefaults, 200, nil),
+				run("kafka", uring, "1", 100, nil), run("kafka", kafka, "1"+kafkaDefaults, 9, nil),
 				run("kafka", kafka, "1"+kafkaDefaults, 150, nil), run("kafka", kafka, "64"+kafkaDefaults, 500, nil),
 			}},
 		},
 	}
 	text := pageOf(t, r)
 	for _, want := range []string{
-		"| unsynced Kafka | 150 % | 50 % | – | – |", "7 requests to ayder uring **failed**",
+		"| unsynced Kafka | 150 % (90–200) | 50 % (50–50) | – | – |", "7 requests to ayder uring **failed**",
 		"higher with unsynced Kafka (1 connection).", "`kafka`, Kafka's JVM was **not fully warm**",
 	} {
 		if !strings.Contains(text, want) {

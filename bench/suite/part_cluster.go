@@ -8,7 +8,7 @@ import (
 )
 
 // clusterServers are in the order of a round: what is compared closest runs one after the other.
-var clusterServers = []string{threeTLS, threePlain, floorThree, natsR3}
+var clusterServers = []string{threeTLS, threePlain, floorThree, natsR3, natsR3 + unsynced}
 
 // Loads that only ayder knows, at 64 connections.
 const (

@@ -10,7 +10,7 @@ import (
 	"ayder/bench/result"
 )
 
-const deliveryAbout = "Synced messages of 1 KiB by the clock, from a producer through one partition to the member " +
+const deliveryAbout = "Messages of 1 KiB by the clock, from a producer through one partition to the member " +
 	"of a group, by `bench/goclients/delivery`. [The guide](../../docs/guide/benchmarks.md#method) has the method. " +
 	"*Sent late* is the client's own delay, which every wait includes. CPU is µs for a message. *Paused* is the " +
 	"share of the cores' time that the host took."
@@ -49,7 +49,7 @@ func (d deliveryPart) busyServer(l *lab) string { return l.current() + d.suffix 
 
 // run keeps every server running through all rounds, so that none is measured just after its start.
 func (d deliveryPart) run(l *lab) error {
-	servers := []string{d.ayder, d.nats, floor + d.suffix}
+	servers := []string{d.ayder, d.nats, d.nats + unsynced, floor + d.suffix}
 	if d.redis != "" {
 		servers = append(servers, d.redis)
 	}
@@ -96,10 +96,11 @@ func (d deliveryPart) turn(l *lab, server string, round int) error {
 		defer d.noteCauses(l, server, deliveryLoad)()
 	}
 	r, err := l.runDelivery(server, d.rate)
-	if err == nil {
-		l.addSample(d.part, cell{server: server, load: deliveryLoad}, round, r)
+	if err != nil {
+		return err
 	}
-	return err
+	l.addSample(d.part, cell{server: server, load: deliveryLoad}, round, r)
+	return l.syncIfUnsynced(server)
 }
 
 func (l *lab) runDelivery(server string, rate int) (*result.Result, error) {

@@ -176,7 +176,8 @@ func fasterLibraries(l *lab, load string) string {
 	}
 	for _, c := range loads {
 		rate := l.find(librariesPart, c.name, load).messagesPerS
-		name := strings.Split(c.name, ", ")[1]
+		words := strings.Split(c.name, ", ")
+		name := words[1] + " in " + words[0]
 		if c.server == uring {
 			ours = rate
 		} else if ratio(rate, ours) > 1 && !slices.Contains(names, name) {

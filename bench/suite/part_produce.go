@@ -7,7 +7,7 @@ import (
 	"ayder/bench/result"
 )
 
-var produceServers = []string{evio, polling, uring, floor, redis, nats}
+var produceServers = []string{evio, polling, uring, floor, redis, nats, nats + unsynced}
 
 const diskLoad = "4 KiB write"
 

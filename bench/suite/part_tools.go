@@ -27,7 +27,8 @@ var toolAbouts = map[string]string{
 	"scale": "Every topic has eight partitions, a message and a group. *cpu* is the server's processor time. " +
 		"*wait* is the longest wait of a producer that does not sync, in the median round and in the " +
 		"worst one.",
-	"queues": "Workers take and acknowledge one job at a time. The servers take turns.",
+	"queues": "Workers take and acknowledge one job at a time. With `take?ack=`, one request acknowledges a job and " +
+		"takes the next. The servers take turns.",
 	"push": "The server posts jobs to a receiver on loopback, in turns with a worker that pulls and posts " +
 		"them.",
 	"links": "An edge's backlog of sensor readings goes to a centre, by a link or by a NATS leaf node. A proxy " +

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+
+	"ayder/bench/result"
 )
 
 // peer is another system as the page shows it. Its rates are compared only with ours of the same part.
@@ -18,21 +21,38 @@ var allPeers = []peer{
 	{"NATS", "one", "produce", nats, ""},
 	{"Kafka", "one", "kafka", kafka, kafkaSynced},
 	{"Iggy", "one", "iggy", iggySynced, ""},
+	{"unsynced NATS", "one", "produce", nats + unsynced, ""},
 	{"unsynced Kafka", "one", "kafka", kafka, kafkaDefaults},
 	{"unsynced Iggy", "one", "iggy", iggyDefaults, ""},
 	{"the floor", "three", "cluster", floorThree, ""},
 	{"NATS", "three", "cluster", natsR3, ""},
 	{"Kafka", "three", "kafka3", kafkaThree, kafkaSynced},
+	{"unsynced NATS", "three", "cluster", natsR3 + unsynced, ""},
 	{"unsynced Kafka", "three", "kafka3", kafkaThree, kafkaDefaults},
 }
 
-// percent is the peer's rate in percent of ours.
-func (p peer) percent(l *lab, load string) float64 {
-	ours := uring
+// percents are the peer's rate in percent of ours, for each round that has both.
+func (p peer) percents(l *lab, load string) (list []float64) {
+	server := uring
 	if p.Nodes == "three" {
-		ours = threePlain
+		server = threePlain
 	}
-	return 100 * ratio(l.find(p.part, p.server, load+p.suffix).messagesPerS, l.find(p.part, ours, load).messagesPerS)
+	ours, theirs := l.results(p.part, server, load), l.results(p.part, p.server, load+p.suffix)
+	for round := range min(len(ours), len(theirs)) {
+		list = append(list, 100*ratio(theirs[round].MessagesPerS, ours[round].MessagesPerS))
+	}
+	return list
+}
+
+func (p peer) percent(l *lab, load string) float64 { return result.Median(p.percents(l, load)) }
+
+// percentText has the median round, the lowest and the highest.
+func (p peer) percentText(l *lab, load string) string {
+	all := p.percents(l, load)
+	if len(all) == 0 {
+		return missing
+	}
+	return fmt.Sprintf("%.0f %% (%.0f–%.0f)", result.Median(all), slices.Min(all), slices.Max(all))
 }
 
 // measuredPeers are those with so many nodes that the run has.

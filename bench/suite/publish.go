@@ -17,6 +17,7 @@ const (
 	resultsDir        = "bench/results"
 	picturesDir       = "bench/pictures"
 	publishedFeatures = "bench/features.md"
+	readmeFile        = "README.md"
 )
 
 // publish puts a run into the repository at root, in place of all that the last one left. Nothing is written if the run
@@ -31,6 +32,9 @@ func publish(file, root string, log io.Writer) error {
 	}
 	files, err := r.publishedFiles()
 	if err != nil {
+		return err
+	}
+	if files[readmeFile], err = r.renewHeadline(filepath.Join(root, readmeFile)); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(root, picturesDir)); err != nil {

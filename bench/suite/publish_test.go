@@ -10,6 +10,15 @@ import (
 	"ayder/test/testkit"
 )
 
+const oldReadme = "Before. On one node, at 1 (p99 1 ms).\n  On three nodes at 2 (p99 2 ms). After."
+
+// newRepository has only a README.
+func newRepository(t *testing.T) string {
+	root := t.TempDir()
+	testkit.Must(t, os.WriteFile(filepath.Join(root, readmeFile), []byte(oldReadme), 0o644))
+	return root
+}
+
 func publishRun(t *testing.T, r *record, root string) error {
 	t.Helper()
 	out := t.TempDir()
@@ -35,6 +44,8 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 	testkit.Must(t, err)
 	files, err := r.publishedFiles()
 	testkit.Must(t, err)
+	files[readmeFile], err = r.renewHeadline("../../" + readmeFile)
+	testkit.Must(t, err)
 	for name, made := range files {
 		if string(made) != contents("../../"+name) {
 			t.Errorf("%s is not what the suite makes of its run; use bench/publish.sh bench/results", name)
@@ -43,16 +54,19 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 }
 
 func TestPublishReplacesTheWholePage(t *testing.T) {
-	root, r := t.TempDir(), madeUpRun()
-	testkit.Must(t, publishRun(t, r, root))
-	checkText(t, publishedIn(t, root)[picturesDir+"/"+deliveryChartFile], true, "<svg")
-	r.Parts["delivery"] = partRecord{Rounds: 1}
-	r.Parts["delivery3"] = partRecord{Rounds: 1}
-	r.Parts["batches"] = partRecord{Rounds: 1}
+	root, r := newRepository(t), madeUpRun()
 	testkit.Must(t, publishRun(t, r, root))
 	files := publishedIn(t, root)
-	checkText(t, files[publishedPage], false, deliveryChartFile, "fetch")
-	if files[picturesDir+"/"+deliveryChartFile] != "" {
+	checkText(t, files[picturesDir+"/"+deliveryChartFile], true, "<svg")
+	checkText(t, files[readmeFile], true,
+		"Before. On one node, at 500 messages a second, the producer's median wait is 0.60 ms",
+		"they are 0.60 ms and 1.2 ms (p99 3.6 ms). After.")
+	testkit.Must(t, os.WriteFile(filepath.Join(root, picturesDir, "old.svg"), []byte("<svg"), 0o644))
+	r.Parts["batches"] = partRecord{Rounds: 1}
+	testkit.Must(t, publishRun(t, r, root))
+	files = publishedIn(t, root)
+	checkText(t, files[publishedPage], false, "fetch")
+	if files[picturesDir+"/old.svg"] != "" {
 		t.Error("the pictures are not those of the last run")
 	}
 }
@@ -63,18 +77,20 @@ func TestPublishRefusesBeforeItWrites(t *testing.T) {
 		"no commit":                func(r *record) { r.Host["ayder"] = "ayder devel" },
 		"two builds":               func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
 		"a part of the page lacks": func(r *record) { delete(r.Parts, "batches") },
+		"delivery has no figures":  func(r *record) { r.Parts["delivery3"] = partRecord{Rounds: 1} },
 		"a feature lacks":          func(r *record) { delete(r.Parts, "push") },
 	} {
-		root, r := t.TempDir(), madeUpRun()
+		root, r := newRepository(t), madeUpRun()
 		spoil(r)
-		if err := publishRun(t, r, root); err == nil || len(publishedIn(t, root)) > 0 {
-			t.Errorf("%s: error %v, %d files", name, err, len(publishedIn(t, root)))
+		err := publishRun(t, r, root)
+		if files := publishedIn(t, root); err == nil || len(files) > 1 || files[readmeFile] != oldReadme {
+			t.Errorf("%s: error %v, %d files", name, err, len(files))
 		}
 	}
 }
 
 func TestFeaturesAreOfTheLastRunAlone(t *testing.T) {
-	root, r := t.TempDir(), madeUpRun()
+	root, r := newRepository(t), madeUpRun()
 	r.Parts["links"] = partRecord{Rounds: 1, Printed: "earlier figures"}
 	testkit.Must(t, publishRun(t, r, root))
 	r = madeUpRun()
