@@ -22,6 +22,7 @@ type fakeSystem struct {
 }
 
 func (f *fakeSystem) send(c *Conn)             { f.sends = append(f.sends, c) }
+func (f *fakeSystem) submit()                  {}
 func (f *fakeSystem) receive(c *Conn, on bool) { f.receiving[c] = on }
 func (f *fakeSystem) hangUp(c *Conn)           { f.hungUp[c] = true }
 func (f *fakeSystem) drop(c *Conn)             { f.dropped = append(f.dropped, c) }

@@ -470,6 +470,9 @@ func (e *evioEngine) onWritable(fds []int) {
 	})
 }
 
+// submit has nothing to do, because send writes at once.
+func (e *evioEngine) submit() {}
+
 func (e *evioEngine) hangUp(c *Conn) {
 	if !c.io.evio.gone {
 		_ = unix.Shutdown(c.fd, unix.SHUT_WR)

@@ -142,8 +142,8 @@ func (l *Loop) Flush() {
 	sends := l.stats.Sends
 	l.postOutbox()
 	l.flush()
-	if l.ring != nil && l.stats.Sends > sends {
-		_ = l.ring.Submit() // an error comes again with the wait
+	if l.stats.Sends > sends {
+		l.sys.submit()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // wait ends a turn: it submits the turn's work and returns when there is more.
 func (u *uringLoop) wait() error {
 	if u.l.stalls.meterDue() {
-		_ = u.ring.Submit() // an error comes again with the wait
+		u.submit()
 	}
 	timeout := u.sleep()
 	u.l.stalls.beforeWait(int64(timeout))

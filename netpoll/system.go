@@ -6,6 +6,8 @@ package netpoll
 type system interface {
 	// send begins sending c.nextSend(); Loop.sent tells what became of it. Never called while one is under way.
 	send(c *Conn)
+	// submit passes the sends that were begun to the kernel, without waiting for the end of the turn.
+	submit()
 	// receive switches receiving on or off; what was under way when it is switched off may still arrive.
 	receive(c *Conn, on bool)
 	// hangUp tells the peer that nothing more will be sent; everything sent was taken before.

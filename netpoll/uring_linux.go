@@ -212,7 +212,7 @@ const yieldEvery = 8 * time.Millisecond
 func (u *uringLoop) yield() {
 	if u.lastTurn < int64(yieldEvery) && u.l.now+u.lastTurn-u.yieldedAt >= int64(yieldEvery) {
 		u.yieldedAt = u.l.now
-		_ = u.ring.Submit() // an error comes again with the wait
+		u.submit()
 		runtime.Gosched()
 	}
 }
@@ -312,6 +312,9 @@ func (u *uringLoop) send(c *Conn) {
 	c.io.sending = true
 	c.io.outstanding++
 }
+
+// submit ignores an error, which comes again with the wait.
+func (u *uringLoop) submit() { _ = u.ring.Submit() }
 
 func (u *uringLoop) onSend(id uint64, res int32, _ uint32) {
 	c := u.l.slots.at(id)
