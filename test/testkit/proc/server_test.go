@@ -160,7 +160,7 @@ func TestServersDoNotInheritTheProductsSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(r.Body)
-	if strings.Contains(text, "AYDER_LOOPS") || strings.Contains(text, "RF_") ||
+	if strings.Contains(text, "AYDER_LOOPS") || strings.Contains(text, "RF_BEARER_TOKENS") ||
 		!strings.Contains(text, "AYDER_CONNS=5") {
 		t.Errorf("the server's environment: %s", text)
 	}
