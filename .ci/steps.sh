@@ -3,7 +3,7 @@
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular test 200
-regular slow 480
+regular slow 360
 regular race 340
 regular checkers 110
 regular compat 40
@@ -25,6 +25,7 @@ extra arm64 200
 extra packages 160
 extra bench 180
 extra planted-faults 120
+extra slow-rest 120
 extra slow-plain 500
 extra invariants 60
 extra giouring 60
@@ -71,7 +72,9 @@ step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
 # The slow tests run once, where they find most: with invariants and four loops. Two of them are the step checkers.
 step_slow() {
-	local left_out='/soak TestSoak$|/histcheck TestThreeNodes$'
+	local resting
+	resting=$(resting_slow_tests | paste -sd'|')
+	local left_out="/soak TestSoak\$|/histcheck TestThreeNodes\$|/integration ($resting)\$"
 	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
 }
 
@@ -150,6 +153,10 @@ step_bench() {
 step_planted-faults() {
 	need namespaces
 	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/histcheck ./tools/crashtest ./test/integration
+}
+
+step_slow-rest() {
+	AYDER_TEST_LOOPS=4 all_tests -tags invariants -run "$(exactly "$(resting_slow_tests)")" ./test/integration
 }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
@@ -234,11 +241,20 @@ slow_names() {
 # resting_tests lists three quarters of the tests of the packages that take longest under the race detector. The commit
 # chooses the quarter that is raced.
 resting_tests() {
-	local commit
-	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
 	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' \
 		{aof,api,backup/archive,broker/internal/query,engine,kafka,netpoll,raftlog,test/integration}/*_test.go |
-		awk -v quarter=$((16#${commit:0:1} % 4)) 'NR % 4 != quarter'
+		awk -v quarter="$(commit_modulo 4)" 'NR % 4 != quarter'
+}
+
+# resting_slow_tests lists half of the slow tests of test/integration. The commit chooses which.
+resting_slow_tests() {
+	slow_skips | sed -n 's|^ayder/test/integration ||p' | sort -u | awk -v half="$(commit_modulo 2)" 'NR % 2 == half'
+}
+
+commit_modulo() {
+	local commit
+	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
+	echo $((16#${commit:0:1} % $1))
 }
 
 # raced FLAG... runs tests under the race detector.
