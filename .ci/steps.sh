@@ -3,9 +3,8 @@
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular test 200
-regular slow 360
+regular slow 380
 regular race 340
-regular checkers 110
 regular compat 40
 regular build 40
 regular lint 50
@@ -25,7 +24,7 @@ extra arm64 200
 extra packages 160
 extra bench 180
 extra planted-faults 120
-extra slow-rest 120
+extra slow-rest 160
 extra slow-plain 500
 extra invariants 60
 extra giouring 60
@@ -70,19 +69,14 @@ step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring &&
 # nothing that a test has read has changed.
 step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
-# The slow tests run once, where they find most: with invariants and four loops. Two of them are the step checkers.
+# The slow tests run once, where they find most: with invariants and four loops.
 step_slow() {
-	local resting
-	resting=$(resting_slow_tests | paste -sd'|')
-	local left_out="/soak TestSoak\$|/histcheck TestThreeNodes\$|/integration ($resting)\$"
+	local left_out
+	left_out=$(resting_slow_tests) || return
 	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
 }
 
 step_race() { raced -skip "$(exactly "$(resting_tests)")"; }
-
-step_checkers() {
-	AYDER_TEST_ALL=1 RACED='./tools/soak ./tools/histcheck' raced -run 'TestSoak|TestThreeNodes'
-}
 
 step_modules() { make lint-rest; }
 
@@ -156,7 +150,9 @@ step_planted-faults() {
 }
 
 step_slow-rest() {
-	AYDER_TEST_LOOPS=4 all_tests -tags invariants -run "$(exactly "$(resting_slow_tests)")" ./test/integration
+	local resting
+	resting=$(resting_slow_tests) || return
+	AYDER_TEST_LOOPS=4 all_tests -tags invariants -run "$(exactly "$resting")" ./test/{integration,e2e}
 }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
@@ -222,13 +218,13 @@ slow_tests() {
 }
 
 # slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test, except
-# for the lines that match a caller's left_out.
+# for the tests that a caller lists in left_out.
 slow_skips() {
 	if [ ! -s "$scratch/test.json" ]; then
 		step_test >&2 || return
 	fi
 	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
-		awk -v own="$own_step_packages" -v out="${left_out:-^$}" '$1 !~ own && $0 !~ out'
+		awk -v own="$own_step_packages" -v out=" $(xargs <<<"${left_out-}") " '$1 !~ own && !index(out, " " $2 " ")'
 }
 
 slow_names() {
@@ -246,9 +242,10 @@ resting_tests() {
 		awk -v quarter="$(commit_modulo 4)" 'NR % 4 != quarter'
 }
 
-# resting_slow_tests lists half of the slow tests of test/integration. The commit chooses which.
+# resting_slow_tests lists half of the slow tests of the two longest packages. The commit chooses which.
 resting_slow_tests() {
-	slow_skips | sed -n 's|^ayder/test/integration ||p' | sort -u | awk -v half="$(commit_modulo 2)" 'NR % 2 == half'
+	slow_skips | sed -nE 's#^ayder/test/(integration|e2e) ##p' | sort -u |
+		awk -v half="$(commit_modulo 2)" 'NR % 2 == half'
 }
 
 commit_modulo() {
