@@ -226,7 +226,8 @@ func deliveryChart(l *lab) []byte {
 	if len(panels) == 0 {
 		return nil
 	}
-	return []byte(chart.Spreads("From producer to consumer, synced to disk", []string{"p50", "p99"}, panels))
+	const title = "From producer to consumer, synced to disk unless called unsynced"
+	return []byte(chart.Spreads(title, []string{"p50", "p99"}, panels))
 }
 
 // report has what the page leaves out.

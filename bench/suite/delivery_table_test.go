@@ -55,7 +55,8 @@ func TestOnlyADifferenceInNearlyEveryRoundCounts(t *testing.T) {
 	turns[0].Latency.P50 *= 0.9
 	checkText(t, pageOf(t, r), true,
 		"| 0.54↓ (0.45–0.63) |", "- On one node, waits are shorter with NATS (producer p50) and the floor")
-	checkText(t, string(deliveryChart(r.figures())), true, "three nodes, 500 a second", busyRow, "Redis")
+	checkText(t, string(deliveryChart(r.figures())), true, "three nodes, 500 a second", busyRow, "Redis",
+		"unless called unsynced")
 }
 
 func TestPageWarnsOfDoubtfulDeliveries(t *testing.T) {

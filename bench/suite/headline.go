@@ -25,7 +25,7 @@ func (r *record) renewHeadline(readme string) ([]byte, error) {
 	}
 	const one = "On one node, at %s messages a second, the producer's median wait is %s ms, and the consumer's %s ms " +
 		"(p99 %s ms).\n"
-	const three = "  On three nodes that share two cores, at %s a second, they are %s ms and %s ms (p99 %s ms)."
+	const three = "  On three nodes that share a machine, at %s a second, they are %s ms and %s ms (p99 %s ms)."
 	headline := tables[0].headline(one) + tables[1].headline(three)
 	return headlinePattern.ReplaceAllLiteral(text, []byte(headline)), nil
 }

@@ -148,21 +148,32 @@ func TestPageShowsLosses(t *testing.T) {
 			"produce": {Runs: []sample{run("produce", uring, "64", 1000, nil)}},
 			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
 				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
-				run("kafka", uring, "1", 10, nil), run("kafka", kafka, "1"+kafkaDefaults, 200, nil),
-				run("kafka", uring, "1", 100, nil), run("kafka", kafka, "1"+kafkaDefaults, 9, nil),
 				run("kafka", kafka, "1"+kafkaDefaults, 150, nil), run("kafka", kafka, "64"+kafkaDefaults, 500, nil),
 			}},
 		},
 	}
 	text := pageOf(t, r)
 	for _, want := range []string{
-		"| unsynced Kafka | 150 % (90–200) | 50 % (50–50) | – | – |", "7 requests to ayder uring **failed**",
+		"| unsynced Kafka | 150 % (150–150) | 50 % (50–50) | – | – |", "7 requests to ayder uring **failed**",
 		"higher with unsynced Kafka (1 connection).", "`kafka`, Kafka's JVM was **not fully warm**",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
+}
+
+func TestThroughputIsComparedInTheSameRound(t *testing.T) {
+	l := &lab{log: io.Discard}
+	rates := map[string][]float64{threePlain: {300, 100, 1000, 10}, natsR3: {0, 50, 400, 9}} // 0: it has failed
+	for server, rounds := range rates {
+		for round, rate := range rounds {
+			if rate > 0 {
+				l.addSample("cluster", cell{server: server, load: "64"}, round, &result.Result{MessagesPerS: rate})
+			}
+		}
+	}
+	checkText(t, measuredPeers(l, "three")[0].percentText(l, "64"), true, "50 % (40–90)")
 }
 
 func TestNumber(t *testing.T) {

@@ -19,7 +19,8 @@ const (
 
 const clusterAbout = "Three processes of each on this one machine and disk, 64-byte messages, one per request, sent " +
 	"to the leader, answered when a majority has them on disk; every connection has one request outstanding. " +
-	"`" + natsR3 + "` is a JetStream stream with three replicas and `sync_interval: always`. " +
+	"`" + natsR3 + "` is a JetStream stream with three replicas and `sync_interval: always`; an unsynced one waits " +
+	"for no disk. " +
 	"Each round starts every cluster with fresh data, one at a time; medians. CPU is " +
 	"seconds of the leader and of a follower (the mean of both) per million requests, of the client in brackets. " +
 	"`" + floorThree + "` sends each commit to two followers and waits for its own disk and one of theirs."

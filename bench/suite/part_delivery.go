@@ -78,7 +78,7 @@ func (d deliveryPart) run(l *lab) error {
 	return withKafka(l, jvm, rounds)
 }
 
-// othersTurns is a round without Kafka. Each server is the first equally often, when a JVM may still be compiling.
+// othersTurns is a round without Kafka. The servers take turns at being first, when a JVM may still be compiling.
 func (d deliveryPart) othersTurns(l *lab, servers []string, round int) error {
 	for i := range servers {
 		if err := d.turn(l, servers[(round+i)%len(servers)], round); err != nil {

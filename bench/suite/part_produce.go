@@ -11,8 +11,8 @@ var produceServers = []string{evio, polling, uring, floor, redis, nats, nats + u
 
 const diskLoad = "4 KiB write"
 
-const produceAbout = "64-byte messages, one per request, answered after they are synced; every connection has one " +
-	"request outstanding. Median of the rounds, servers interleaved. CPU is seconds of the server per million " +
+const produceAbout = "64-byte messages, one per request, synced unless a row says otherwise; every connection has " +
+	"one request outstanding. Median of the rounds, servers interleaved. CPU is seconds of the server per million " +
 	"requests, of the client in brackets."
 
 // runProduce is the main comparison: one message per request, durable before the answer, against servers that promise

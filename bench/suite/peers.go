@@ -37,9 +37,11 @@ func (p peer) percents(l *lab, load string) (list []float64) {
 	if p.Nodes == "three" {
 		server = threePlain
 	}
-	ours, theirs := l.results(p.part, server, load), l.results(p.part, p.server, load+p.suffix)
-	for round := range min(len(ours), len(theirs)) {
-		list = append(list, 100*ratio(theirs[round].MessagesPerS, ours[round].MessagesPerS))
+	ours := l.ratesByRound(p.part, server, load)
+	for round, theirs := range l.ratesByRound(p.part, p.server, load+p.suffix) {
+		if ours[round] > 0 {
+			list = append(list, 100*theirs/ours[round])
+		}
 	}
 	return list
 }

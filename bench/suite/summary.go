@@ -40,6 +40,17 @@ func (l *lab) results(partName, server, load string) (list []*result.Result) {
 	return list
 }
 
+// ratesByRound are a cell's messages a second. A cluster that has failed in a round lacks it.
+func (l *lab) ratesByRound(partName, server, load string) map[int]float64 {
+	rates := map[int]float64{}
+	for _, r := range l.runs {
+		if r.Part == partName && r.Server == server && r.Load == load {
+			rates[r.Round] = r.Result.MessagesPerS
+		}
+	}
+	return rates
+}
+
 // find takes the median of what was measured for a cell; rounds is 0 if nothing was.
 func (l *lab) find(partName, server, load string) summary {
 	list := l.results(partName, server, load)
