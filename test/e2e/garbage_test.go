@@ -44,6 +44,9 @@ func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 	})
 	c.Produce("t", 0, []byte("x"))
 	const announcedAfter = 4 * time.Millisecond // a little less than the leader waits, as the client sees it
+	// Some timers work only while there is traffic, such as the slow log's, which reads the kernel's accounts. The idle
+	// time does not take those off, and on a slow machine each write gets more of them.
+	const timersPerSecond = 60
 	for _, load := range []struct {
 		writes int
 		pause  time.Duration
@@ -70,7 +73,8 @@ func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 			})
 			idle := mallocsDuring(t, nodes, func() { time.Sleep(took) })
 			share := float64(announced) / float64(load.writes)
-			for i, most := range []float64{55 + 5*share, 12 + 6*share} {
+			timers := timersPerSecond * took.Seconds() / float64(load.writes)
+			for i, most := range []float64{55 + 5*share + timers, 12 + 6*share + timers} {
 				each := (busy[i] - idle[i]) / float64(load.writes)
 				t.Logf("pauses of %v: %.1f allocations on %s", load.pause, each, nodes[i].ID)
 				if each > most {
