@@ -165,9 +165,10 @@ func TestSlowReadersAreNamedOverHTTPAndKafka(t *testing.T) {
 	})
 }
 
+// This test is not parallel. Under the race detector, other tests in the process hold up the leader for longer than
+// the follower's disk does, so the follower would not be the cause.
 func TestTheSlowFollowerIsNamed(t *testing.T) {
 	testkit.Slow(t)
-	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
 	repeatUntilNamed(t, func() error {
 		first := c.Leader()
