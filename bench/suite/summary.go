@@ -30,12 +30,19 @@ type summary struct {
 // totalCPU is that of all nodes together.
 func (s summary) totalCPU() float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
 
-// results are all rounds of a cell.
-func (l *lab) results(partName, server, load string) (list []*result.Result) {
+// samplesOf are all rounds of a cell.
+func (l *lab) samplesOf(partName, server, load string) (list []sample) {
 	for _, r := range l.runs {
 		if r.Part == partName && r.Server == server && r.Load == load {
-			list = append(list, r.Result)
+			list = append(list, r)
 		}
+	}
+	return list
+}
+
+func (l *lab) results(partName, server, load string) (list []*result.Result) {
+	for _, r := range l.samplesOf(partName, server, load) {
+		list = append(list, r.Result)
 	}
 	return list
 }
@@ -43,10 +50,8 @@ func (l *lab) results(partName, server, load string) (list []*result.Result) {
 // ratesByRound are a cell's messages a second. A cluster that has failed in a round lacks it.
 func (l *lab) ratesByRound(partName, server, load string) map[int]float64 {
 	rates := map[int]float64{}
-	for _, r := range l.runs {
-		if r.Part == partName && r.Server == server && r.Load == load {
-			rates[r.Round] = r.Result.MessagesPerS
-		}
+	for _, r := range l.samplesOf(partName, server, load) {
+		rates[r.Round] = r.Result.MessagesPerS
 	}
 	return rates
 }
