@@ -286,15 +286,10 @@ func TestPackageNames(t *testing.T) {
 		"b/b.go:1: no package is called helpers")
 }
 
-func TestFormat(t *testing.T) {
-	root := load(t, "a.go", "package a\n\nvar x  = 1\n", "b.go", "package a\n\nvar y = 1\n")
-	wantFaults(t, checkFormat(root), "a.go:1: is not formatted")
-}
-
 func TestFilesThatDoNotParseAreFaults(t *testing.T) {
-	root, unparsed := loadAll(t, "a/a.go", "package a\n\nfunc {", "a/b.go", "package a\n\nvar x  = 1\n")
+	root, unparsed := loadAll(t, "a/a.go", "package a\n\nfunc {", "a/b.go", "package util\n")
 	wantFaults(t, unparsed, "a/a.go:1: does not parse: ")
-	wantFaults(t, checkFormat(root), "a/b.go:1: is not formatted")
+	wantFaults(t, checkPackageNames(root), "a/b.go:1: no package is called util")
 }
 
 func TestFaultsReadLikeCompilerErrors(t *testing.T) {

@@ -12,8 +12,8 @@
 //   - comments: every package has one, and so has every exported identifier of a public package.
 //   - rights: only broker/rights.go asks a token's scope for its roles and its prefix.
 //   - paths: an absolute path begins with a standard folder, such as /var or /proc, or is part of a route.
-//   - texts: no notes to do something later, no catch-all package names, gofmt's formatting.
+//   - texts: no notes to do something later, and no catch-all package names.
 //
-// Checks that need type information are left to staticcheck (make lint). The checks are themselves tested on small
+// Formatting, and checks that need type information, are left to make lint. The checks are themselves tested on small
 // trees, because a check that finds nothing looks the same as a clean tree.
 package tidy

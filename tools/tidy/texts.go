@@ -2,7 +2,6 @@ package tidy
 
 import (
 	"bytes"
-	"go/format"
 	"path"
 	"regexp"
 	"slices"
@@ -42,18 +41,6 @@ func checkPackageNames(t *tree) []fault {
 				faults = append(faults, fault{s.path, 1, "no package is called " + name})
 				return
 			}
-		}
-	})
-	return faults
-}
-
-// checkFormat finds Go files that gofmt would change.
-func checkFormat(t *tree) []fault {
-	var faults []fault
-	t.parsed(func(s *source) {
-		formatted, err := format.Source(s.text)
-		if err != nil || !bytes.Equal(formatted, s.text) {
-			faults = append(faults, fault{s.path, 1, "is not formatted: gofumpt -w " + s.path})
 		}
 	})
 	return faults

@@ -33,7 +33,6 @@ func TestTree(t *testing.T) {
 		{"notes", checkNotes(root)},
 		{"paths", checkPaths(root)},
 		{"package names", checkPackageNames(root)},
-		{"format", checkFormat(root)},
 	}
 	for _, check := range checks {
 		t.Run(check.name, func(t *testing.T) {
