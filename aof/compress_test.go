@@ -320,6 +320,7 @@ var coldDamage = map[string]struct {
 }
 
 func TestRefillOfAColdSegment(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	other := eventLog(t, 1)
 	other.compress()
@@ -356,6 +357,7 @@ func TestRefillOfAColdSegment(t *testing.T) {
 
 // Although every frame has a section in the damaged block, a repair keeps all other sections.
 func TestRepairOfAColdSegment(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, damage := range coldDamage {
 		for _, backup := range []bool{false, true} {

@@ -7,6 +7,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // reclaimAt is a pass that may leave up to budget bytes until the rest of their segments has expired.
@@ -83,6 +84,7 @@ func TestReclaimDoesNotWaitForDistantExpiry(t *testing.T) {
 
 // Segments die one after the other, but for a few messages in each.
 func TestReclaimSeldomCopiesSurvivorsAgain(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const (
 		segmentBytes  = 1 << 20

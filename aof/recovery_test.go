@@ -532,6 +532,7 @@ func TestSidecarBehindTheEndProvesDamage(t *testing.T) {
 // A torn frame that a client filled with headers, each claiming all that follows, must not make recovery compute for
 // minutes.
 func TestTornFrameFullOfHeaders(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t, func(o *aof.Options) {
 		o.SegmentBytes = 16 << 20

@@ -115,6 +115,7 @@ func (x *replicas) install(names []string) {
 
 // Wherever the follower's segments end among the leader's, it fetches no more than it has missed and two segments.
 func TestSplice(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const missed = 40
 	for shared := 0; shared < 200; shared += 6 {
@@ -352,6 +353,7 @@ func TestSpliceKeepsWhatTheLeaderHasLostUpToTheActiveSegment(t *testing.T) {
 // An install never skips a live message, whatever was reclaimed, damaged or fetched before. After a refill from the
 // leader, only a message without any good copy is unreadable.
 func TestSpliceAtRandom(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for seed := range testkit.BriefOrLong[uint64](50, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { newRandomSplice(t, seed).run() })

@@ -124,6 +124,7 @@ func TestCheckpointBetweenTheStepsOfARound(t *testing.T) {
 
 // The loops learn of a lost term, and of the next, at their own pace. Whatever was proposed is committed after all.
 func TestTermEndsBetweenTheStepsOfARound(t *testing.T) {
+	testkit.Slow(t)
 	for first := range 3 {
 		t.Run(fmt.Sprint("first on loop ", first), func(t *testing.T) {
 			betweenSteps(t, func(t *testing.T, f *clusterFixture, s *stepper, finish func() int) {

@@ -350,6 +350,7 @@ var badValues = map[string][]string{
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
@@ -434,6 +435,7 @@ func TestGoodParameters(t *testing.T) {
 }
 
 func TestNamesInPaths(t *testing.T) {
+	testkit.Slow(t)
 	f := badInputFixture(t)
 	texts := []string{"a%20b", "%C3%A4", "a%2Fb", "a:b", "a+b", "a,b", "~"} // only consumer groups may be called so
 	names := append([]string{"a%00", "a%FF", strings.Repeat("n", 250), "..", ".", "%2e", "%2e%2e"}, texts...)

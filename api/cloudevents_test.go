@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
+	"ayder/test/testkit"
 )
 
 // cloudEvent is a JSON event with this id and more.
@@ -267,6 +268,7 @@ func TestCloudEventsPlaces(t *testing.T) {
 // loop of its partition, while the loop that has read it reads others. Under the race detector this fails as soon as
 // the two share memory.
 func TestCloudEventsGoOnElsewhere(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 4 })
 	var all sync.WaitGroup
 	for sender := range 4 {
@@ -372,6 +374,7 @@ func TestCloudEventsRefused(t *testing.T) {
 
 // TestLargeAndCompressedEvents are read by another goroutine.
 func TestLargeAndCompressedEvents(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 4)
 	var b strings.Builder

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
+	"ayder/test/testkit"
 )
 
 // compactAway removes the commits that contain a text.
@@ -31,6 +32,7 @@ func TestAStreamGoesOnIfCompactionTakesTheMessageThatItWaitsFor(t *testing.T) {
 
 // A year of updates leaves billions of offsets between a few messages.
 func TestASearchCrossesAHoleInFewReads(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.put(0, "a", "b")

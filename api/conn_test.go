@@ -33,6 +33,7 @@ func chunked(path, body string, sizes ...int) string {
 // TestRequestsSplitAnywhere cuts every kind of request into two segments at every byte, and also sends
 // it byte by byte. The same connection is used throughout.
 func TestRequestsSplitAnywhere(t *testing.T) {
+	testkit.Slow(t)
 	requests := []struct{ text, want string }{
 		{post("/broker/topics/t/produce?partition=0&key=a%20b", "hello world"), `"ok":true,"offset"`},
 		{chunked("/broker/topics/t/produce?partition=0", "hello world", 1, 3, 5), `"ok":true,"offset"`},
@@ -118,6 +119,7 @@ func (f *fixture) letServerRead(i int) {
 
 // TestBodiesInManySegments sends large bodies in pieces of sizes that meet no buffer's end by design.
 func TestBodiesInManySegments(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
@@ -593,6 +595,7 @@ func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
 // TestSlowReader: what a client does not read is not rendered without bound, and all of it comes
 // once the client reads.
 func TestSlowReader(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)

@@ -40,6 +40,7 @@ func (f *fixture) sections(sizes ...int) (values []string) {
 // TestPagesAtEveryBoundary asks for every offset with many limits and compares whole answers with
 // what a slice of the values says, from memory and from disk.
 func TestPagesAtEveryBoundary(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto")
 	values := f.sections(1, 3, 10, 2, 1, 7)
 	for _, cold := range []int{-1, 0, 1, 3} { // sections in memory; -1: all
@@ -86,6 +87,7 @@ func stripTimes(page string) string {
 // TestMaxBytes: an answer is never larger than asked for unless one message alone is, and holds as
 // much as may be.
 func TestMaxBytes(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.sections(5, 1, 6)

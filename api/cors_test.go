@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 func TestCORSWithSeveralOrigins(t *testing.T) {
@@ -67,6 +69,7 @@ func TestPreflightNamesWhatMayBeSent(t *testing.T) {
 }
 
 func TestCORS(t *testing.T) {
+	testkit.Slow(t)
 	for _, origin := range []string{"*", "https://example.org"} {
 		f := newFixture(t, "auto", func(o *settings) { o.CORSOrigin = origin })
 		eachRoute(func(r *route, path, body string) {

@@ -13,6 +13,7 @@ import (
 
 // Every page is served, compressed where the client takes that, and not at all where it has the page.
 func TestDocsAreServed(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	paths := []string{"/openapi.json", "/docs/errors", "/docs"}

@@ -416,6 +416,7 @@ func TestColdFollower(t *testing.T) {
 
 // TestStreamHeartbeatAndStall drives the timer of a stream by hand.
 func TestStreamHeartbeatAndStall(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Minute) })

@@ -37,6 +37,7 @@ func TestRefusedChunkedRequestsKeepTheConnection(t *testing.T) {
 
 // The pauses between the head and the two pieces of a body let the server read them apart.
 func TestBodiesCutAtTheEdgesOfBuffers(t *testing.T) {
+	testkit.Slow(t)
 	cuts := [][2]int{{11_000, 9_000}, {19_999, 1}, {1_000_000, 1}}
 	for edge := 4 << 10; edge <= 128<<10; edge *= 2 {
 		for d := -2; d <= 2; d++ {

@@ -20,6 +20,7 @@ func (f *fixture) meetsLimit(path, body, why string) {
 }
 
 func TestLastingLimitsInviteNoRetry(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) {
 		o.Engine = engine.New(engine.Config{Shards: 1, TopicsMax: 1, PartitionsMax: 2})

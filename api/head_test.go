@@ -27,6 +27,7 @@ func TestRefusedChunkAfterAnothersHEAD(t *testing.T) {
 
 // TestHEADIsGETWithoutBody compares the two, field by field, wherever GET works and where it fails.
 func TestHEADIsGETWithoutBody(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.ServerTiming, o.CORSOrigin = false, "https://example.org" })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)

@@ -36,6 +36,7 @@ func noise(size int) string {
 }
 
 func TestGzipBodies(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		limit := testkit.BriefOrLong(512<<10, 8<<20)
@@ -126,6 +127,7 @@ func TestBadGzip(t *testing.T) {
 
 // TestGzipBombs: what is small and stands for much is given up as soon as it is too much.
 func TestGzipBombs(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.DefaultPartitions = 1; o.HTTP.BodyMax = 1 << 20 })
 	var b bytes.Buffer

@@ -11,6 +11,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 // Who serves what: redirects of a follower, reads of a leader that is not certain to be one, reads of a follower.
@@ -87,6 +88,7 @@ func TestEveryWriteOfAFollowerIsRedirected(t *testing.T) {
 // TestARemovedNodeSaysSo to whoever waits for messages there, and to whoever asks for what it will not hear of any
 // more.
 func TestARemovedNodeSaysSo(t *testing.T) {
+	testkit.Slow(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newClusterFixture(t, backend, func(o *settings) {
 			o.Loops, o.RetentionNs = loops, int64(10*time.Millisecond)

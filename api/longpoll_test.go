@@ -11,6 +11,7 @@ import (
 
 	"ayder/broker"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // eachWay runs f on every backend with one loop, and with four where a backend has them.
@@ -196,6 +197,7 @@ func TestLongPollPipelined(t *testing.T) {
 // TestManyLongPolls has more waiting on one partition than are told in a turn; all are answered, those of other
 // partitions are not.
 func TestManyLongPolls(t *testing.T) {
+	testkit.Slow(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.createTopic("t", 2)

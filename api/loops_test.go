@@ -11,6 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/test/testkit"
 )
 
 // Several loops must answer as one does. The calls below are made one after the other, each from a new
@@ -106,6 +107,7 @@ func script() (calls []scripted) {
 var batchID = regexp.MustCompile(`"(created_)?batch_id":[1-9]\d*`)
 
 func TestSeveralLoopsAnswerAsOne(t *testing.T) {
+	testkit.Slow(t)
 	one := newFixture(t, "auto")
 	for _, loops := range []int{2, 3} {
 		several := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })

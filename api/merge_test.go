@@ -9,6 +9,7 @@ import (
 
 	"ayder/api/page"
 	"ayder/api/wire"
+	"ayder/test/testkit"
 )
 
 const wholeTopic = "/broker/consume/t/g?"
@@ -63,6 +64,7 @@ func (f *fixture) wantWoken(path, want string, wake func()) {
 
 // Wherever pages end, together they are every message once, in time order.
 func TestWholeTopicInTimeOrder(t *testing.T) {
+	testkit.Slow(t)
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(6)
 		random := rand.New(rand.NewPCG(1, 2))

@@ -70,6 +70,7 @@ func reaching(body string) []string {
 // A token without the right changes nothing, also with a body or a path that names something of its own beside what is
 // not, and learns no name that it did not bring.
 func TestForeignTokensLeaveNoTrace(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := everyRouteFixture(t)
 	f.server.options.Tokens.Swap(mustTokens(t, "dev:narrow@read+write+admin/other.:owner@read/t"))
@@ -119,6 +120,7 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 
 // What cannot be done for another reason is not done in part: no topic is made on the way, nobody was heard of.
 func TestRefusedCallsLeaveNoTrace(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := everyRouteFixture(t)
 	f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)

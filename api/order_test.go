@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/test/testkit"
 )
 
 // Answers leave in request order, whatever became ready first. Each test here makes a later request's
@@ -102,6 +104,7 @@ func TestFailureAnswersInOrder(t *testing.T) {
 
 // TestMixedPipeline sends every kind of request in one go, in several orders, and knows each answer.
 func TestMixedPipeline(t *testing.T) {
+	testkit.Slow(t)
 	chunked := func(path, body string) string {
 		text := "POST " + path +
 			" HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n"

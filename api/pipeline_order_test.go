@@ -73,6 +73,7 @@ func TestImportedHistoryIsNotLate(t *testing.T) {
 
 // Most of such a history is late, but the pipelines must live to see what follows it.
 func TestPipelinesOutliveAHistoryStoredNewestFirst(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.topicsOf(1, "l", "r")

@@ -105,6 +105,7 @@ func TestPipelineFilters(t *testing.T) {
 // Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no
 // disorder in time.
 func TestPipelineWindowsOverPartitions(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":5}`)
 	rng := rand.New(rand.NewPCG(5, 5))
@@ -171,6 +172,7 @@ func canonical(t *testing.T, text string) string {
 // A join of sides that were written one after the other: the one that is behind is read first, so that little has to
 // wait.
 func TestPipelineJoins(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"orders","partitions":2}`)
 	f.call("POST", "/broker/topics", `{"name":"pays","partitions":1}`)
@@ -271,6 +273,7 @@ func TestPipelineOfATimeoutRuns(t *testing.T) {
 
 // Where reading begins: at what the group had committed when the pipeline was created, whatever it commits later.
 func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":3}`)
 	for p := range 3 {
@@ -477,6 +480,7 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 // Terms of leadership end in the middle, again and again: whatever of the steps in flight was committed in the end, the
 // next term goes on where the log says, and no row is missing or there twice.
 func TestPipelinesOverTerms(t *testing.T) {
+	testkit.Slow(t)
 	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops = 2 })
 	f.pipeline("p", `"query":{"source":{"topic":"t"},"filter":[{"field":"n","op":"ge","value":0}]}`, "out")
 	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n",`+

@@ -176,6 +176,7 @@ func TestServerTimingAndDate(t *testing.T) {
 // TestFullBatches has more come in while the disk is busy than the open batch takes, in bytes and in
 // answers owed. What does not fit waits for the next one; everything is answered, in order.
 func TestFullBatches(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	for name, tt := range map[string]struct{ conns, requests, size int }{
 		"bytes":   {8, 6, 100 << 10},

@@ -105,6 +105,7 @@ func (s *live) result() map[string]any {
 }
 
 func TestQueryProgress(t *testing.T) {
+	testkit.Slow(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := slowFixture(t, backend)
 		s := f.watchProgress("/broker/query", `{"transform":{"emit_rows":1},`+countOfT[1:], slowMessages)

@@ -264,6 +264,7 @@ func TestQueryQueue(t *testing.T) {
 // TestQueryEndsWithItsClient holds a query up in the middle and ends its connection: in one way or the other it is not
 // read to its end.
 func TestQueryEndsWithItsClient(t *testing.T) {
+	testkit.Slow(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		for _, how := range []string{"reset", "closed"} {
 			f := newFixture(t, backend)

@@ -11,6 +11,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 // bury makes a dead letter of a new message, and waits until the group has so many.
@@ -134,6 +135,7 @@ func (f *fixture) wantClosed(topic string) {
 }
 
 func TestDeadLettersBelongToTheirSource(t *testing.T) {
+	testkit.Slow(t)
 	for name, leave := range map[string][3]string{
 		"group deleted": {"DELETE", queuePath},
 		"topic deleted": {"DELETE", "/broker/topics/t"},

@@ -12,6 +12,7 @@ import (
 
 	"ayder/internal/record"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 const queuePath = "/broker/queues/t/g"
@@ -298,6 +299,7 @@ func TestDeadLettersAndRedrive(t *testing.T) {
 }
 
 func TestRetentionOvertakesQueue(t *testing.T) {
+	testkit.Slow(t)
 	eachQueueServer(t, func(t *testing.T, f *fixture) {
 		f.queueFixture(1, "")
 		f.enqueue("delay_ms=3600000", "delayed")
@@ -338,6 +340,7 @@ func (f *clusterFixture) takeThenHoldCommits() takenMessage {
 // Leadership is lost at each commit of a move to the dead-letter topic, which the next leader may find committed or
 // not.
 func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
+	testkit.Slow(t)
 	for i := range 6 {
 		commits, committed := i/2, i%2 == 0
 		subtest(t, fmt.Sprint(commits, committed), func(t *testing.T) {

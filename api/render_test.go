@@ -13,6 +13,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/invariant"
+	"ayder/test/testkit"
 )
 
 // storeKilobytes appends messages of about 1 KiB to partition 0 of t, in sections of 100. Each begins with its offset.
@@ -152,6 +153,7 @@ func TestFullPagesNeedNoFreshMemory(t *testing.T) {
 }
 
 func TestStreamThatIsFarBehindGetsLargeChunks(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
 	const messages = 3000
 	f.storeKilobytes(messages)

@@ -41,6 +41,7 @@ func (a searchAnswer) values() (values []string) {
 
 // Pages of any size, in either direction, have every match once and in the order of time.
 func TestSearchPages(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(5)

@@ -26,6 +26,7 @@ func (f *fixture) metric(name string) map[string]string {
 
 // TestLargestLagsAreShown: where there are more than are shown, each scrape has the same ones, and those that matter.
 func TestLargestLagsAreShown(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)

@@ -5,9 +5,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 func TestRepeatsAreFoundAfterATopicHasGrown(t *testing.T) {
+	testkit.Slow(t)
 	for _, loops := range []int{1, 4} {
 		f := newFixture(t, "auto", func(o *settings) { o.Loops = loops })
 		f.create(2)

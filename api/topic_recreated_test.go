@@ -11,6 +11,7 @@ import (
 
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/test/testkit"
 )
 
 // Who waits while something else happens: the topic is deleted and made anew, or the client goes.
@@ -121,6 +122,7 @@ func (f *fixture) connLoop(c net.Conn) (connLoop *loop) {
 // so the request would wait, on the connection's loop or another. An earlier request of the connection has waited on
 // yet another.
 func TestLeavingBeforeTheWait(t *testing.T) {
+	testkit.Slow(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.createTopic("t", 6)

@@ -101,6 +101,7 @@ var largeStreams = map[string]string{
 }
 
 func TestLargeReadsWaitForMemoryAndGiveItBack(t *testing.T) {
+	testkit.Slow(t)
 	for _, cold := range []bool{false, true} {
 		f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 		f.storeLarge(2 * mib)
@@ -155,6 +156,7 @@ func TestWithoutMemoryPagesShrink(t *testing.T) {
 }
 
 func TestFollowersShareALargeMessage(t *testing.T) {
+	testkit.Slow(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.storeLarge(2 * mib)
@@ -312,6 +314,7 @@ func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
 
 // Slow followers keep a shared chunk for as long as they like. That must cost their token, not the one that made it.
 func TestSlowFollowersDoNotKeepAnotherTokensMemory(t *testing.T) {
+	testkit.Slow(t)
 	const path, left = "/broker/consume/t/g/0?offset=", 8 * mib
 	f := newFixture(t, "auto")
 	f.createTopic("t", 1)

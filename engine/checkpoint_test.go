@@ -133,6 +133,7 @@ func TestCaptureIsEncodedElsewhere(t *testing.T) {
 }
 
 func TestDamagedCheckpointsAreErrors(t *testing.T) {
+	testkit.Slow(t)
 	notInShortRun(t)
 	w := sampleWorld(t, 2)
 	good := w.checkpoint()

@@ -135,6 +135,7 @@ func (m *clusterModel) take(f *followerNode) {
 }
 
 func TestRandomWalksWithElections(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	walks := testkit.BriefOrLong[uint64](6, 30)
 	elections := 0

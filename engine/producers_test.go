@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // sequenced writes a producer's batch, unless it is refused or a duplicate.
@@ -104,6 +105,7 @@ func TestSequences(t *testing.T) {
 }
 
 func TestProducersAreForgotten(t *testing.T) {
+	testkit.Slow(t)
 	notInShortRun(t)
 	w := newWorld(t, Config{})
 	p := w.topic("a", 1).Partition(0)

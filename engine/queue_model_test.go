@@ -499,6 +499,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 }
 
 func TestQueueAgainstModel(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	var sum QueueTotals
 	for seed := range testkit.BriefOrLong[uint64](10, 400) {

@@ -237,6 +237,7 @@ func checkJobTable(t *testing.T, table *jobTable, want []job) {
 
 // A clone stays as it was, whatever happens to the table, and stragglers do not keep nodes.
 func TestJobTableAgainstSlice(t *testing.T) {
+	testkit.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	var table, clone jobTable
 	var want, cloned []job

@@ -22,6 +22,7 @@ func framed(request []byte) []byte {
 }
 
 func TestBadRequestsEndTheirConnection(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		o.Args = append(o.Args, "--head-timeout", "1s")
 		s := run(t, o)

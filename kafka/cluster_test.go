@@ -151,6 +151,7 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 
 // A batch that is stored but has not reached every voter is not confirmed when it is sent again, either.
 func TestARepeatedBatchWaitsForEveryVoter(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.NewCluster(t, 3, servertest.Options{
 		Env:  []string{"RF_HA_WRITE_CONCERN=3"},

@@ -211,6 +211,7 @@ func TestMetadataBelongsToItsCommit(t *testing.T) {
 }
 
 func TestConfigsAndMetadataSurvive(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		const group, configs = "team/search: é", "cleanup.policy=compact retention.ms=-1 segment.ms=6"
 		s := run(t, o)
@@ -249,6 +250,7 @@ func TestConfigsAndMetadataSurvive(t *testing.T) {
 }
 
 func TestEachOfManyTopicsHasItsConfigs(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := run(t, servertest.Options{})
 	var names []string
@@ -312,6 +314,7 @@ func TestMinInSyncReplicasAboveAMajority(t *testing.T) {
 }
 
 func TestConfigsWhileANodeIsSilent(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities, patient}})
 	addrs := map[*cluster.Node]string{}

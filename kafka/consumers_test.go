@@ -74,6 +74,7 @@ func (p peer) commitAs(m *kmsg.ConsumerGroupHeartbeatRequest, topic string, offs
 }
 
 func TestConsumersOutlastARestart(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		o.Args = append(o.Args, longSession)
 		s := run(t, o)

@@ -216,6 +216,7 @@ func (p *testConsumer) String() string {
 
 // Members come, go and change their minds, answers get lost, leaders die within a change, and topics change.
 func TestConsumersAgainstAModel(t *testing.T) {
+	testkit.Slow(t)
 	random := testkit.Random(t)
 	for range testkit.BriefOrLong(60, 3000) {
 		s := newConsumerScene(t, map[string]uint32{"a": 6, "b": 6, "c": 1})

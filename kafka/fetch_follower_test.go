@@ -173,6 +173,7 @@ func TestRackWhoseFollowerIsStuck(t *testing.T) {
 }
 
 func TestRackWhoseFollowerIsCutOff(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := runBehindNAT(t, servertest.Options{})
 	c.Produce("t", 0, []byte("x"))

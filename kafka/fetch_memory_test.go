@@ -28,6 +28,7 @@ func TestEachBacklogGetsItsShareOfAFetch(t *testing.T) {
 // Large answers of both protocols wait for memory, small ones do not, and no client takes memory with it when it
 // leaves.
 func TestLargeAnswersWaitForMemory(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		p := dial(t, s.kafka)

@@ -54,6 +54,7 @@ func (p peer) fetchOn(req *kmsg.FetchRequest) {
 }
 
 func TestAnswerMadeAheadIsOnlyForTheExpectedFetch(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		p := dial(t, s.kafka)
@@ -118,6 +119,7 @@ func TestFetchEndsWithASectionIfLittleOfTheNextFits(t *testing.T) {
 }
 
 func TestALargeAnswerAboutOnePartitionInEveryVersion(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	p := dial(t, run(t, servertest.Options{}).kafka)
 	req := p.withBacklog()

@@ -131,6 +131,7 @@ func (s server) metric(t *testing.T, name string) int {
 }
 
 func TestASessionTellsOnlyOfChanges(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		p := dial(t, s.kafka)
@@ -255,6 +256,7 @@ func TestPartitionsOfASessionTakeTurns(t *testing.T) {
 }
 
 func TestASessionReadsABacklog(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		p := dial(t, s.kafka)
@@ -358,6 +360,7 @@ func TestSessionsHaveAShareOfTheMemory(t *testing.T) {
 }
 
 func TestSessionsInACluster(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := runBehindNAT(t, servertest.Options{})
 	round := 0

@@ -62,6 +62,7 @@ func (s tenants) joinKafka(token string, topics ...string) *kmsg.JoinGroupRespon
 }
 
 func TestTenantsShareAGroupNameOverHTTP(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := runTenants(t, o)
 		s.joinHTTP("bank", 200, "w", "bank.a")

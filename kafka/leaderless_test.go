@@ -47,6 +47,7 @@ func try[A kmsg.Response](p peer, req kmsg.Request) (none A, err error) {
 }
 
 func TestClientsLeaveANodeThatIsCutOff(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := runBehindNAT(t, servertest.Options{ShortTimeouts: true})
 	c.Produce("t", 0, []byte("x"))
@@ -107,6 +108,7 @@ func TestANodeWithoutTheLogDescribesNoCluster(t *testing.T) {
 
 // A client that asks during an election hears of the winner, and stays.
 func TestAnElectionDisconnectsNobody(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := runBehindNAT(t, servertest.Options{Args: []string{patient}})
 	withLeader(c.Cluster, func(leader *cluster.Node) error { // again, if the machine was too slow

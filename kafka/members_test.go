@@ -43,6 +43,7 @@ func (p peer) beat(m *kmsg.HeartbeatRequest) int16 {
 }
 
 func TestMembersOutlastARestart(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		o.Args = append(o.Args, noJoinDelay)
 		s := run(t, o)
@@ -97,6 +98,7 @@ func TestSessionsEndWithoutAKafkaListener(t *testing.T) {
 }
 
 func TestEveryNodeKnowsKafkasMembers(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.NewCluster(t, 3,
 		servertest.Options{Args: []string{"--loops", "4", cluster.IgnorePriorities, patient, noJoinDelay}})

@@ -68,6 +68,7 @@ func TestBothFrontEndsShowTheSameRecords(t *testing.T) {
 // Requests that are sent without waiting are stored and answered in order, over all loops and in any size, and each
 // batch once however often it comes: before its commit, after it, and after a crash.
 func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		const partitions = 5
 		rounds := testkit.BriefOrLong(14, 60)
@@ -150,6 +151,7 @@ func TestAcks(t *testing.T) {
 }
 
 func TestFetchWaits(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		writer, p := dial(t, s.kafka), dial(t, s.kafka)
@@ -207,6 +209,7 @@ func awaitMetric(t *testing.T, addr, name string, n int) {
 
 // A connection is not told that its Produce is placed until the next one comes. That must not wait for the commit.
 func TestLateProduceDoesNotWaitForTheCommitBeforeIt(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		if o.Backend == "evio" {
 			t.Skip("evio does not read from a connection that is owed an answer")
@@ -237,6 +240,7 @@ func TestLateProduceDoesNotWaitForTheCommitBeforeIt(t *testing.T) {
 
 // A client with acks=0 hangs up as soon as it has sent everything.
 func TestWritesBeforeAHangUpAreStored(t *testing.T) {
+	testkit.Slow(t)
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		const count = 500
 		s := run(t, o)

@@ -82,6 +82,7 @@ func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error
 
 // A follower that needs entries which are gone receives the leader's files and goes on from there.
 func TestAFollowerTooFarBehindIsGivenFiles(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, drop := range map[string]func(*aof.Log, uint64) error{
 		"dropped": (*aof.Log).DropBefore, "rewritten": rewriteFront, "rewritten behind its end": rewriteMiddle,
@@ -128,6 +129,7 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 // A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which
 // two are kept, and what it was given is old when it starts over with it.
 func TestANodeComesBackWhileOthersWrite(t *testing.T) {
+	testkit.Slow(t)
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		var fetching atomic.Pointer[member]
 		turn := make(chan struct{}, 1) // waiting for a mutex would stop virtual time

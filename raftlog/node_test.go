@@ -49,6 +49,7 @@ func TestAFollowerThatWasAwayCatchesUp(t *testing.T) {
 }
 
 func TestADistantFollowerCatchesUpInFewRoundTrips(t *testing.T) {
+	testkit.Slow(t)
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		const entries, roundTrip = 20 * transport.EntriesPerMessageMax, 100 * time.Millisecond
 		c.startAll()

@@ -73,6 +73,7 @@ func (m *member) watchPulls(f func(name string, size int64) error) {
 // One flipped bit in the oldest segment costs the same, however large the log is. The third node is gone for good, and
 // the others have just started.
 func TestARefillCostsTheDamagedSegment(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	var sent, extra [2]atomic.Int64
 	t.Cleanup(func() {
@@ -124,6 +125,7 @@ func TestARefillNeedsNoLeader(t *testing.T) {
 
 // A node that nobody can help keeps running and voting, until somebody can.
 func TestDamageBesideOldVersions(t *testing.T) {
+	testkit.Slow(t)
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.withOldSegments(70)
 		m, old := c.members[0], c.members[1]

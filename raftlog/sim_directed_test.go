@@ -82,6 +82,7 @@ func TestSimDeposed(t *testing.T) {
 
 // A leader whose disk is slow goes on at the pace of the others: its own sync is not waited for.
 func TestSimSlowLeaderDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		leader.disk.slowDown(100 * time.Millisecond)
@@ -96,6 +97,7 @@ func TestSimSlowLeaderDisk(t *testing.T) {
 
 // A leader whose disk hangs hands over, and writes go on.
 func TestSimHungLeaderDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		leader.disk.hang()
@@ -121,6 +123,7 @@ func (s *sim) longestGap(during time.Duration) (longest time.Duration) {
 
 // A node whose disk is full waits in the middle of raft for space; it can be stopped all the same.
 func TestSimStopOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		m := s.other(leader)
@@ -137,6 +140,7 @@ func TestSimStopOnAFullDisk(t *testing.T) {
 // Handing over again and again to a node whose disk hangs comes to nothing, and leaves nothing behind: the leader,
 // deposed meanwhile, can lead again.
 func TestSimHandOverToAHungDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		m := s.other(leader)
@@ -205,6 +209,7 @@ func handOverTo(from, to *simMachine) error {
 
 // A promotion that is asked for while its node's removal is being stored does not bring the node back.
 func TestSimPromotedWhileRemoved(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		n, ctx := leader.node(), context.Background()
@@ -247,6 +252,7 @@ func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
 
 // The leader is lost right after a promotion that the third node has missed. Only the promoted node can be elected.
 func TestSimTheThirdMissesAPromotion(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		others := slices.DeleteFunc(slices.Clone(s.machines), func(m *simMachine) bool { return m == leader })

@@ -262,6 +262,7 @@ func (s *sim) successorOf(old *simMachine) (next *simMachine, waited time.Durati
 }
 
 func TestSimALiveLeaderIsTakenForDead(t *testing.T) {
+	testkit.Slow(t)
 	watched(t, func(s *sim, leader *simMachine) {
 		for tries := 0; s.leader() == leader && tries < 20; tries++ { // a candidate that lacks an entry loses
 			takeForDead(s, leader)
@@ -273,6 +274,7 @@ func TestSimALiveLeaderIsTakenForDead(t *testing.T) {
 
 // A killed leader costs at most its lease, and one that hands over or has long been silent costs nothing.
 func TestSimWhatALeaseCostsAFailover(t *testing.T) {
+	testkit.Slow(t)
 	watched(t, func(s *sim, leader *simMachine) {
 		const barrier = leaseDefault / 4 // more than its commit takes
 		replace := func(how string, end func(), most time.Duration) {
@@ -292,6 +294,7 @@ func TestSimWhatALeaseCostsAFailover(t *testing.T) {
 
 // The goroutine that follows raft stands still, while raft loses its term, votes, and wins a later one.
 func TestSimALeaderThatHasNotNoticed(t *testing.T) {
+	testkit.Slow(t)
 	watched(t, func(s *sim, first *simMachine) {
 		m := s.other(first)
 		m.stallNext("leader", 3*time.Second)
@@ -307,6 +310,7 @@ func TestSimALeaderThatHasNotNoticed(t *testing.T) {
 
 // A transfer fails, the old leader loses and regains its office, and then its TimeoutNow takes effect.
 func TestSimATimeoutNowThatComesLate(t *testing.T) {
+	testkit.Slow(t)
 	watched(t, func(s *sim, leader *simMachine) {
 		late, third := s.machines[1], s.machines[2]
 		late.stallNext("MayTakeOver", 3*time.Second)

@@ -43,6 +43,7 @@ func TestSimFailOverOnSlowDisks(t *testing.T) {
 
 // Nodes that have stalled lately sit out a silence that would end a term otherwise.
 func TestSimStallsChangeNoLeader(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
 		leader := s.machines[0] // which has the best priority, and so no reason to hand over
@@ -79,6 +80,7 @@ func TestStallsAreForgotten(t *testing.T) {
 
 // A leader that steps down has its timeouts for a moment longer, and the next leader's lease counts on them.
 func TestSimALeaderKeepsItsTimeout(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		live := leader.node()
@@ -97,6 +99,7 @@ func TestSimALeaderKeepsItsTimeout(t *testing.T) {
 
 // A leader that stepped down may be the only node that can be elected, so it stands as soon as any follower would.
 func TestSimAFormerLeaderStandsInTime(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
 		leader := s.machines[0]

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 func mustAgree(t *testing.T, body []byte) bool {
@@ -21,6 +23,7 @@ var binaryLines = `{"value_b64":"` + strings.Repeat("ab+/", 20) + `YQ==","key_b6
 	`{"value_b64":""}` + "\n" + `{"value_b64":"` + strings.Repeat("YWJj", 17) + `","key_b64":""}` + "\n"
 
 func TestTheShortcutAgreesWithTheDecoderAfterAnyChangeOfAByte(t *testing.T) {
+	testkit.Slow(t)
 	if !mustAgree(t, []byte(binaryLines)) {
 		t.Fatal("the shortcut is not taken")
 	}

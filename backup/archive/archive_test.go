@@ -28,6 +28,7 @@ func mustSay(t *testing.T, err error, want string) {
 }
 
 func TestRequestsFollowTheWrites(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	r.write(100)
@@ -63,6 +64,7 @@ func TestRequestsFollowTheWrites(t *testing.T) {
 }
 
 func TestARestoreDoesNotReadEveryStep(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	for range archive.StepsMin + 10 {
@@ -77,6 +79,7 @@ func TestARestoreDoesNotReadEveryStep(t *testing.T) {
 }
 
 func TestRestoreToATimeOrAnIndex(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	began := r.server.Now().Add(-time.Second)
@@ -198,6 +201,7 @@ func (r *rig) clone() *rig {
 }
 
 func TestACloneStops(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, diverge := range map[string]func(original, clone *rig){
 		"running": func(o, c *rig) { c.round(); o.write(100); o.round(); c.write(101) },
@@ -228,6 +232,7 @@ func TestACloneStops(t *testing.T) {
 }
 
 func TestHistoriesContinueAfterARestore(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	first := newRig(t)
 	first.write(100)

@@ -48,6 +48,7 @@ func (r *rig) loseFirstSegment() {
 }
 
 func TestALostSegmentStaysInTheBackup(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	for range 7 {
@@ -88,6 +89,7 @@ func TestADamagedCopyFailsUntilTheLogIsRepaired(t *testing.T) {
 
 // A compressed segment answers with an error where another would return wrong bytes.
 func TestDamageToWhatWasUploadedDoesNotStopPoints(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	for range 4 {
@@ -143,6 +145,7 @@ func TestAFrameLargerThanAChunk(t *testing.T) {
 
 // The backup has the messages from before the rewrite, and the new file rots.
 func TestAPointDoesNotReplaceASoundCopy(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for _, needed := range []bool{false, true} {
 		r := newRig(t)

@@ -113,6 +113,7 @@ func everyState(r *rig, seed uint64) {
 }
 
 func TestAnInterruptedRestoreBeginsAgain(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	r.story(r.round)

@@ -41,6 +41,7 @@ func (r *rig) deploy() *rig {
 }
 
 func TestADeploymentUploadsOnlyWhatHasChanged(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const size = 50_000
 	r := newRig(t)

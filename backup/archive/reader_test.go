@@ -110,6 +110,7 @@ func (r *rig) check(a *archive.Archive) (*archive.Report, string) {
 func noProgress(done, total int64) {}
 
 func TestCheck(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := withThreePoints(t)
 	a, _, o := r.observe()
@@ -244,6 +245,7 @@ func (r *rig) repair(a *archive.Archive, dir string) (sound bool, text string) {
 }
 
 func TestEveryPointHelps(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := withThreePoints(t)
 	dir := r.dataDir()

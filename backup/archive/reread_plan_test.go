@@ -3,9 +3,12 @@ package archive
 import (
 	"testing"
 	"time"
+
+	"ayder/test/testkit"
 )
 
 func TestALargeArchiveIsRereadInShorterPeriods(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const objects = rereadsMax + rereadsMax/5
 	began := time.Unix(1e9, 0)

@@ -93,6 +93,7 @@ func TestLostEarlierStatesAreAWarningUntilTheyHaveExpired(t *testing.T) {
 
 // The disk is changed for an empty one, or for one with an older copy. Steps that follow nothing are written there.
 func TestAChangedDiskIsNoticedByAWrite(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	r.write(100)
@@ -334,6 +335,7 @@ func TestFlushTriesUntilItsTimeIsOver(t *testing.T) {
 }
 
 func TestALossIsNotForgottenWhileAPointIsPending(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := newRig(t)
 	for range 5 {
@@ -424,6 +426,7 @@ func TestADiskThatReturnsIsNoClone(t *testing.T) {
 
 // The disk is changed for one with a shorter backup of another log, where the next number is free.
 func TestAStrayStepDoesNotTakeOverAnotherLogsBackup(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for _, point := range []bool{false, true} {
 		r, other := newRig(t), newRig(t)

@@ -15,6 +15,7 @@ import (
 // Backups are taken while segments are filled, rewritten and dropped. Restoring needs real directories, and is tested
 // in test/e2e.
 func TestBackupWhileSpaceComesBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{})
 	dest, c := t.TempDir(), s.Connect(t)

@@ -113,6 +113,7 @@ func (c testCluster) visit(n *cluster.Node, cert tls.Certificate) *tls.Conn {
 // The cluster changes to another authority without a restart. First all trust both, then all show certificates of the
 // new one, and then the old one is trusted no more.
 func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := newThree(t, servertest.Options{})
 	ca := certstest.New(t)

@@ -251,6 +251,7 @@ func TestClientOutlivesPowerCuts(t *testing.T) {
 
 // The leader is cut off with requests that it cannot commit, and then dies.
 func TestClientOutlivesAFailOver(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, servertest.Options{Env: []string{cluster.Redirecting}})
 	leader := g.Leader()

@@ -54,6 +54,7 @@ func (c testCluster) wipe(n *cluster.Node) {
 }
 
 func TestMembersAreAddedPromotedAndRemoved(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	want := c.more("member", nil, 50)
@@ -93,6 +94,7 @@ func TestMembersAreAddedPromotedAndRemoved(t *testing.T) {
 
 // The leader may be removed: it hands over, and the others continue.
 func TestLeaderIsRemoved(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, notForwarding)
 	want := c.more("member", nil, 3)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestManyConnectionsOpenedAndClosed(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		const workers = 8

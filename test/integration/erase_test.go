@@ -150,6 +150,7 @@ func fillSegments(t *testing.T, c *testkit.Client, segments int) {
 }
 
 func TestEraseLeavesNothing(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	for _, backend := range servertest.Backends() {
 		t.Run(backend, func(t *testing.T) {
@@ -192,6 +193,7 @@ func mustEraseAgainForFree(t *testing.T, s *servertest.Server) {
 
 // A command alone is reason enough to rewrite a segment.
 func TestEraseFindsCommands(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
@@ -218,6 +220,7 @@ func TestEraseFindsCommands(t *testing.T) {
 
 // The record of a deletion may have been reclaimed long ago, while the state still has the key's name.
 func TestEraseForgetsNamesThatOnlyCheckpointsHave(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
@@ -259,6 +262,7 @@ func TestEraseCountsTheSegmentsThatItRemoves(t *testing.T) {
 
 // A file that stayed would keep its secrets, and the gap after it would stop the next start.
 func TestEraseComesBackForAFileThatItCouldNotRemove(t *testing.T) {
+	testkit.Slow(t)
 	s, segments := startWithDeadSegments(t)
 	s.Disk().FailRemove(slices.Min(segments))
 	for range 4 {
@@ -469,6 +473,7 @@ func TestEraseOnFullNodes(t *testing.T) {
 }
 
 func TestEraseNamesWhatItKeeps(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})

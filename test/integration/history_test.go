@@ -102,6 +102,7 @@ const (
 )
 
 func TestPositionsGoBackToARestore(t *testing.T) {
+	testkit.Slow(t)
 	for _, c := range []struct{ nodes, loops int }{{1, 1}, {1, 4}, {3, 2}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			r := startHistoryRig(t, c.nodes, "--loops", fmt.Sprint(c.loops), "--shards", fmt.Sprint(c.loops))

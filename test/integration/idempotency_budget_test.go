@@ -31,6 +31,7 @@ func awaitMetricLine(t *testing.T, addr, line string) {
 }
 
 func TestKeysThatGoEarlyAreAProblemForAWhile(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for arg, advice := range map[string]string{
 		"--idempotency-bytes=1MiB": "--idempotency-bytes",

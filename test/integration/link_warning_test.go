@@ -33,6 +33,7 @@ func (r *linkRig) expectWarning(want bool) {
 }
 
 func TestALinkWarnsOfRepeatsUntilThatIsDismissed(t *testing.T) {
+	testkit.Slow(t)
 	bothWays(t, func(t *testing.T, r *linkRig) {
 		r.define("")
 		r.copied("", "a")

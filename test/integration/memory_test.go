@@ -90,6 +90,7 @@ func TestFullMemoryNamesWhatHoldsIt(t *testing.T) {
 }
 
 func TestTheLimitOnRunnersFollowsTheBudget(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const schedule, fit = `{"cron":"@daily","topic":"jobs"}`, 279
 	r := startPush(t, nil, "--memory-limit=128MiB")

@@ -128,6 +128,7 @@ func (m *month) mustKeepToBudget(alive int64) {
 
 // A sensor sends one message a minute to a topic that keeps a day.
 func TestAMonthOfASensor(t *testing.T) {
+	testkit.Slow(t)
 	const size, daily = 64, 24 * 60
 	runMonth(t, func(m *month) {
 		m.post("/broker/topics", []byte(`{"name":"sensor","partitions":1,"ttl_ms":86400000}`))

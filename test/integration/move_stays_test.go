@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
 )
 
 // moveMeanwhile moves t to u, and calls f before the first request that has part in it.
@@ -18,6 +19,7 @@ func (s moveSite) moveMeanwhile(part string, f func(), code int, said string) {
 }
 
 func TestAMoveStopsForWhatComesMeanwhile(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		before      string

@@ -49,6 +49,7 @@ func awaitProblemMetric(t *testing.T, addr string, kind health.Kind) {
 }
 
 func TestEveryNodeListsTheProblemsOfAll(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := newThree(t, keepingTheLeader)
 	c.Nodes[2].Options.Args = slices.Concat(c.Nodes[2].Options.Args,

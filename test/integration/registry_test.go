@@ -217,6 +217,7 @@ func TestConcurrentLookUpsAddFewIDs(t *testing.T) {
 
 // Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.
 func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{"--loops=4"}})
 	leader := c.Leader()

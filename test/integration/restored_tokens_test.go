@@ -112,6 +112,7 @@ func TestAWatchIsResetIfItsIDIsOfALostHistory(t *testing.T) {
 }
 
 func TestAWatchGoesOnAfterAFailover(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
 	old := c.Leader()

@@ -42,6 +42,7 @@ func TestRoutesRetireTwoClustersAtOnce(t *testing.T) {
 }
 
 func TestRoutesKeepANewClusterFromNamesThatItsPredecessorHas(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const produce = "POST /broker/topics/shop.t/produce?partition=0 1"
 	r := servertest.NewRouted(t, 1, shopAndMetrics, servertest.Options{})
@@ -133,6 +134,7 @@ func TestRoutesSendAWaitingTakeAfterItsTopic(t *testing.T) {
 
 // A full disk is one of the reasons to add a cluster.
 func TestRoutesBeginOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.NewRouted(t, 1, "shop. a", servertest.Options{})
 	main, a := r.Clusters["main"], r.Clusters["a"]

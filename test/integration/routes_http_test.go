@@ -79,6 +79,7 @@ func TestRoutesKeepCORSAndTheAnswersOfC(t *testing.T) {
 }
 
 func TestRoutesForwardChunkedAndCompressedBodies(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
 	c := testkit.Connect(t, firstOf(t, r, "main").addr)
@@ -111,6 +112,7 @@ func TestRoutesForwardChunkedAndCompressedBodies(t *testing.T) {
 }
 
 func TestRoutesOverTLSThroughAFailover(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r, ca := servertest.NewRouted(t, 3, "shop. a", servertest.Options{}), certstest.New(t)
 	urls, remotes := map[string][]string{}, ""

@@ -53,6 +53,7 @@ func TestRoutesLoseAClusterAndThenMainByTheGuide(t *testing.T) {
 
 // All files give a prefix back to main. Its owner has refused that, and then main is lost.
 func TestRoutesKeepAnEmptyMainFromAPrefixThatWasNotReleased(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const produce = "POST /broker/topics/old.t/produce?partition=0 1"
 	r := servertest.StartRouted(t, 1, "shop. a\nold. a", servertest.Options{})

@@ -85,6 +85,7 @@ func TestRoutesWaitThroughAnElectionAfterAnEarlierOutage(t *testing.T) {
 }
 
 func TestRoutesComeBeforeTheOwnLeaderWithExpectContinue(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{Args: []string{"--ha-forward=false"}})
 	c := testkit.Connect(t, r.Clusters["main"].Follower().Addr())
@@ -102,6 +103,7 @@ func TestRoutesComeBeforeTheOwnLeaderWithExpectContinue(t *testing.T) {
 
 // The slow cluster answers probes, and has begun its large answers, as one behind a congested line has.
 func TestRoutesLeaveResponseRoomWhileASlowClusterAnswers(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{Args: []string{"--memory-limit=256MiB"}})
 	main, large := firstOf(t, r, "main"), strings.Repeat("x", 900<<10)

@@ -68,6 +68,7 @@ func (a asker) events(target string) *bufio.Reader {
 }
 
 func TestRoutesFindEveryKindOfName(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const (
 		join  = `{"left":{"topic":"shop.t"},"right":{"topic":"shop.t"},"on":{"left_key":"n","right_key":"n"}}`
@@ -211,6 +212,7 @@ func TestRoutesUseTheClientsToken(t *testing.T) {
 }
 
 func TestRoutesListsSpanClusters(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, shopAndMetrics, servertest.Options{})
 	main := firstOf(t, r, "main")

@@ -152,6 +152,7 @@ func TestPausingAScheduleChangesNothingElse(t *testing.T) {
 }
 
 func TestScheduleOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	n := startNightly(t, "--compress-after=off") // which would free the disk
 	n.must("PUT", "/broker/schedules/other", nightlySpec)

@@ -16,6 +16,7 @@ const shardPartitions = 7
 
 // Both the log and a checkpoint open with another number of shards than they were written with.
 func TestShardsMayChangeAtARestart(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.New(t, servertest.Options{})
 	key := func(n, p int) string { return fmt.Sprintf("/kv/n%d/k%d", p, n) }

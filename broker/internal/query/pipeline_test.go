@@ -120,6 +120,7 @@ func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 // A continuous query, over a stream that ends with a message from the far future, gives what a batch run gives,
 // whatever the windows, and wherever it was saved and restored.
 func TestContinuousEqualsBatch(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	seed := randomSeed(t)
 	for n := range testkit.BriefOrLong(50, 300) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/broker/internal/query"
+	"ayder/test/testkit"
 )
 
 // none is a registry without schemas.
@@ -344,6 +345,7 @@ func TestAvroConfluentIDs(t *testing.T) {
 
 // A decoder forgets schemas rather than remember any number of them.
 func TestAvroManyWriters(t *testing.T) {
+	testkit.Slow(t)
 	pad := strings.Repeat(" ", 200<<10)
 	registry := func(id uint32) (Schema, bool) {
 		return Schema{
