@@ -71,12 +71,14 @@ step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
 # The slow tests run once, where they find most: with invariants and four loops.
 step_slow() {
-	local left_out
-	left_out=$(resting_slow_tests) || return
-	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
+	echo "this commit runs $(slow_share chosen | wc -l) slow tests; the step slow-rest has $(slow_share resting | wc -l)"
+	AYDER_TEST_LOOPS=4 slow_tests slow "$(slow_share chosen)" -tags invariants
 }
 
-step_race() { raced -skip "$(exactly "$(resting_tests)")"; }
+step_race() {
+	echo "the step race-rest has the slow tests, and three quarters of the costliest packages"
+	raced -skip "$(exactly "$(resting_tests)")"
+}
 
 step_modules() { make lint-rest; }
 
@@ -149,14 +151,10 @@ step_planted-faults() {
 	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/histcheck ./tools/crashtest ./test/integration
 }
 
-step_slow-rest() {
-	local resting
-	resting=$(resting_slow_tests) || return
-	AYDER_TEST_LOOPS=4 all_tests -tags invariants -run "$(exactly "$resting")" ./test/{integration,e2e}
-}
+step_slow-rest() { AYDER_TEST_LOOPS=4 slow_tests slow-rest "$(slow_share resting)" -tags invariants; }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
-step_slow-plain() { AYDER_TEST_LOOPS=1 slow_tests slow-plain; }
+step_slow-plain() { AYDER_TEST_LOOPS=1 slow_tests slow-plain "$(slow_skips)"; }
 
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
@@ -207,28 +205,37 @@ tests_named() {
 	all_tests -run "$1" $packages
 }
 
-# slow_tests NAME FLAG... runs only the tests that a plain go test skips as slow. The two longest packages start
+# slow_tests NAME LIST FLAG... runs the tests that LIST names, in the form of slow_skips. The two longest packages start
 # first, because the others would end long before them.
 slow_tests() {
 	local slow
-	slow=$(slow_names) || return
+	slow=$(names_in <<<"$2") || return
 	# shellcheck disable=SC2046
-	AYDER_TEST_ALL=1 go_test "$@" -vet=off -run "$(exactly "$slow")" -skip "$own_step_tests" \
-		ayder/test/{integration,e2e} $(slow_skips | cut -d' ' -f1 | sort -u)
+	AYDER_TEST_ALL=1 go_test "$1" "${@:3}" -vet=off -run "$(exactly "$slow")" -skip "$own_step_tests" \
+		ayder/test/{integration,e2e} $(cut -d' ' -f1 <<<"$2" | sort -u)
 }
 
-# slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test, except
-# for the tests that a caller lists in left_out.
+# slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test.
 slow_skips() {
 	if [ ! -s "$scratch/test.json" ]; then
 		step_test >&2 || return
 	fi
 	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
-		awk -v own="$own_step_packages" -v out=" $(xargs <<<"${left_out-}") " '$1 !~ own && !index(out, " " $2 " ")'
+		awk -v own="$own_step_packages" -v tests="$own_step_tests" '$1 !~ own && $2 !~ tests' | sort -u
 }
 
-slow_names() {
-	slow_skips | cut -d' ' -f2 | sort -u | grep . || {
+# slow_share chosen|resting divides slow_skips. Of the costliest packages the commit chooses a quarter, and of the
+# others all.
+slow_share() {
+	slow_skips | awk -v costliest='^ayder/(raftlog$|test/(integration|e2e)$|tools/)' -v quarter="$(commit_quarter)" \
+		-v share="$1" '($1 !~ costliest || n++ % 4 == quarter) == (share == "chosen")'
+}
+
+slow_names() { slow_skips | names_in; }
+
+# names_in reads a list in the form of slow_skips, and fails if that is empty.
+names_in() {
+	cut -d' ' -f2 | sort -u | grep . || {
 		echo "a plain go test has failed, or has skipped no test with the message of testkit.Slow" >&2
 		return 1
 	}
@@ -239,19 +246,13 @@ slow_names() {
 resting_tests() {
 	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' \
 		{aof,api,backup/archive,broker/internal/query,engine,kafka,netpoll,raftlog,test/integration}/*_test.go |
-		awk -v quarter="$(commit_modulo 4)" 'NR % 4 != quarter'
+		awk -v quarter="$(commit_quarter)" 'NR % 4 != quarter'
 }
 
-# resting_slow_tests lists half of the slow tests of the two longest packages. The commit chooses which.
-resting_slow_tests() {
-	slow_skips | sed -nE 's#^ayder/test/(integration|e2e) ##p' | sort -u |
-		awk -v half="$(commit_modulo 2)" 'NR % 2 == half'
-}
-
-commit_modulo() {
+commit_quarter() {
 	local commit
 	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
-	echo $((16#${commit:0:1} % $1))
+	echo $((16#${commit:0:1} % 4))
 }
 
 # raced FLAG... runs tests under the race detector.
