@@ -106,7 +106,6 @@ func TestPauseAndResume(t *testing.T) {
 
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	const size = 32 << 20
 	transports(t, func(t *testing.T, backend string) {
@@ -137,7 +136,6 @@ func TestPauseBoundsInput(t *testing.T) {
 
 // TestSlowReader: output is bounded when the peer does not read, and complete when it does.
 func TestSlowReader(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const (
@@ -173,7 +171,6 @@ func TestSlowReader(t *testing.T) {
 
 // TestLargeAnswerIsSentInTurns: other connections are served in between, however quick its reader is.
 func TestLargeAnswerIsSentInTurns(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	transports(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
@@ -220,7 +217,6 @@ func TestWritable(t *testing.T) {
 
 // TestHalfClose: answers that are owed when the peer ends its stream are sent.
 func TestHalfClose(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	const size = 6 << 20
 	for _, tc := range []struct {
@@ -267,7 +263,6 @@ func TestHalfClose(t *testing.T) {
 
 // TestResetInTheMiddle: a peer that resets while much is queued or an answer is owed ends its connection alone.
 func TestResetInTheMiddle(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
@@ -290,7 +285,6 @@ func TestResetInTheMiddle(t *testing.T) {
 
 // TestManyShortConnections: 2,000 connections from 50 clients, ended in every way there is.
 func TestManyShortConnections(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}

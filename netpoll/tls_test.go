@@ -123,7 +123,6 @@ func TestTLSServerCloses(t *testing.T) {
 
 // TestTLSPeerVanishes: a TLS connection that is cut without close_notify ends on the loop too.
 func TestTLSPeerVanishes(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}

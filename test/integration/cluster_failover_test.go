@@ -28,7 +28,6 @@ func TestLeaderLosesPowerUnderLoad(t *testing.T) {
 }
 
 func TestFollowerCatchesUp(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})

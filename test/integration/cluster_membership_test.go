@@ -54,7 +54,6 @@ func (c testCluster) wipe(n *cluster.Node) {
 }
 
 func TestMembersAreAddedPromotedAndRemoved(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	want := c.more("member", nil, 50)

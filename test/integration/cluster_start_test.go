@@ -13,7 +13,6 @@ import (
 // How a cluster starts, and what its nodes say to clients.
 
 func TestClusterFromEmptyDirectories(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o servertest.Options) {
 		c := startThree(t, o)

@@ -150,7 +150,6 @@ func fillSegments(t *testing.T, c *testkit.Client, segments int) {
 }
 
 func TestEraseLeavesNothing(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Bulky(t)
 	for _, backend := range servertest.Backends() {
 		t.Run(backend, func(t *testing.T) {
