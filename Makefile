@@ -51,7 +51,7 @@ race:
 
 lint: ## vet, format, staticcheck, and that go.mod is tidy
 	$(GO) vet ./...
-	@unformatted=$$($(LINT_TOOL) gofumpt -l .); if [ -n "$$unformatted" ]; then \
+	@unformatted=$$($(LINT_TOOL) gofumpt -l .) || exit 1; if [ -n "$$unformatted" ]; then \
 		echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 	$(LINT_TOOL) staticcheck ./...
 	$(GO) mod tidy -diff
@@ -89,14 +89,14 @@ release: ## archives, packages and checksums of all targets, in dist
 kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh
 	$(GO) test -C tools/kafka -count=1 -timeout $(TEST_MAX) -parallel 16 .
 
-giouring: ## run the tests of everything that touches a ring, over giouring
+giouring: ## run the quick tests of everything that touches a ring, over giouring
 	$(GO) test -tags giouring -ldflags=-checklinkname=0 $(TESTFLAGS) ./internal/uring ./netpoll ./aof
 
 arm64: ## run the portable packages' tests for arm64 under qemu-user
 	@command -v qemu-aarch64-static >/dev/null || { echo "skipped: there is no qemu-aarch64-static"; exit 0; }; \
 		$(ARM64_ENV) $(GO) test -vet=off -short -exec qemu-aarch64-static $(ARM64_PACKAGES)
 
-arm64-all: ## run every package's tests for arm64 under qemu-user, one after the other; an hour
+arm64-all: ## run every package's quick tests for arm64 under qemu-user, one after the other; an hour
 	@command -v qemu-aarch64-static >/dev/null || { echo "skipped: there is no qemu-aarch64-static"; exit 0; }; \
 		status=0; for package in $$($(GO) list $(ARM64_ALL)); do \
 		$(ARM64_ENV) $(GO) test -vet=off -timeout 3600s -exec qemu-aarch64-static $$package || status=1; done; exit $$status

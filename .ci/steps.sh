@@ -71,8 +71,10 @@ step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
 # The slow tests run once, where they find most: with invariants and four loops.
 step_slow() {
-	echo "this commit runs $(slow_share chosen | wc -l) slow tests; the step slow-rest has $(slow_share resting | wc -l)"
-	AYDER_TEST_LOOPS=4 slow_tests slow "$(slow_share chosen)" -tags invariants
+	local tests
+	tests=$(slow_share chosen) || return
+	echo "this commit runs $(wc -l <<<"$tests") slow tests; the step slow-rest has $(slow_share resting | wc -l)"
+	AYDER_TEST_LOOPS=4 slow_tests slow "$tests" -tags invariants
 }
 
 step_race() {
@@ -151,10 +153,18 @@ step_planted-faults() {
 	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/histcheck ./tools/crashtest ./test/integration
 }
 
-step_slow-rest() { AYDER_TEST_LOOPS=4 slow_tests slow-rest "$(slow_share resting)" -tags invariants; }
+step_slow-rest() {
+	local tests
+	tests=$(slow_share resting) || return
+	AYDER_TEST_LOOPS=4 slow_tests slow-rest "$tests" -tags invariants
+}
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
-step_slow-plain() { AYDER_TEST_LOOPS=1 slow_tests slow-plain "$(slow_skips)"; }
+step_slow-plain() {
+	local tests
+	tests=$(slow_skips) || return
+	AYDER_TEST_LOOPS=1 slow_tests slow-plain "$tests"
+}
 
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
