@@ -46,7 +46,7 @@ func TestALoneWriteMakesLittleGarbage(t *testing.T) {
 	const announcedAfter = 4 * time.Millisecond // a little less than the leader waits, as the client sees it
 	// Some timers work only while there is traffic, such as the slow log's, which reads the kernel's accounts. The idle
 	// time does not take those off, and on a slow machine each write gets more of them.
-	const timersPerSecond = 60
+	const timersPerSecond = 40
 	for _, load := range []struct {
 		writes int
 		pause  time.Duration
