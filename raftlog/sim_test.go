@@ -41,8 +41,9 @@ import (
 //	sim_log_test.go       what nodes log, counted
 //	sim_leaks_test.go     what raft leaves behind
 //
-// Twenty virtual seconds take about a real one. `go test` runs a few seeds; AYDER_SIM_RUNS=n runs n seeds a test,
-// from AYDER_SIM_SEED on (both optional), and AYDER_SIM_LOG=1 prints what the nodes log.
+// Twenty virtual seconds take about a real one. Most tests need AYDER_TEST_ALL=1, and run a few seeds;
+// AYDER_SIM_RUNS=n runs n seeds a test, from AYDER_SIM_SEED on (both optional), and AYDER_SIM_LOG=1 prints what the
+// nodes log.
 //
 // Every goroutine of a bubble must block durably for time to move, and a mutex does not count: no code that runs
 // here may hold a mutex, that somebody else wants, while it waits for disk, network or clock.
