@@ -33,6 +33,8 @@ func (f *fixture) remake(partitions int, values ...string) {
 	f.createTopic("t", partitions)
 	f.put(partitions-1, values...)
 	f.eachLongPoll(func(lp *longPoll) {
+		// The broker may meanwhile have woken one of an earlier loop, which now waits here and has subscribed itself.
+		lp.loop.broker.Unsubscribe(&lp.subscriptions[0])
 		lp.loop.broker.Subscribe(&lp.subscriptions[0], lp.wait.read.at.stream, lp.notify)
 	})
 	f.eachLongPoll((*longPoll).notify) // as the broker would within a second
