@@ -3,8 +3,8 @@
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular test 200
-regular slow 380
-regular race 340
+regular slow 320
+regular race 280
 regular compat 40
 regular build 40
 regular lint 50
@@ -24,11 +24,11 @@ extra arm64 200
 extra packages 160
 extra bench 180
 extra planted-faults 120
-extra slow-rest 160
+extra slow-rest 380
 extra slow-plain 500
 extra invariants 60
 extra giouring 60
-extra race-rest 1450
+extra race-rest 2400
 
 release long 3600
 release long-race 2400
