@@ -156,7 +156,7 @@ step_planted-faults() {
 step_slow-rest() {
 	local tests
 	tests=$(slow_share resting) || return
-	AYDER_TEST_LOOPS=4 slow_tests slow-rest "$tests" -tags invariants
+	AYDER_TEST_LOOPS=4 slow_tests slow-rest "$tests" -count=1 -tags invariants
 }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
@@ -221,7 +221,7 @@ slow_tests() {
 	local slow
 	slow=$(names_in <<<"$2") || return
 	# shellcheck disable=SC2046
-	AYDER_TEST_ALL=1 go_test "$1" "${@:3}" -vet=off -run "$(exactly "$slow")" -skip "$own_step_tests" \
+	AYDER_TEST_ALL=1 go_test "$1" "${@:3}" -vet=off -run "$(exactly "$slow")" \
 		ayder/test/{integration,e2e} $(cut -d' ' -f1 <<<"$2" | sort -u)
 }
 
