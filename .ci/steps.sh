@@ -26,7 +26,7 @@ extra bench 180
 extra planted-faults 120
 extra slow-rest 380
 extra slow-plain 500
-extra invariants 60
+extra invariants 90
 extra giouring 60
 extra race-rest 2400
 
@@ -168,7 +168,8 @@ step_slow-plain() {
 
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
-	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants ./api ./broker/internal/schema ./internal/fileformat
+	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants \
+		./api ./broker/internal/schema ./internal/fileformat ./test/integration
 }
 
 # The step build has run the quick tests.
