@@ -19,6 +19,8 @@ const forkOffsetsMax = 1 << 16
 type Fork struct {
 	Index  uint64
 	TimeMs uint64 // later frames of this log have a later time
+
+	OrLater bool // they share this much for certain, and nothing shows how much more
 }
 
 // FindFork judges a history. It returns nil if this log has all of it, and otherwise where the two part. It reads no
@@ -63,16 +65,35 @@ func (h History) forkIn(epochs []LogEpoch) (_ Fork, diverged bool) {
 		}
 		return epochs[i+1].Start(), true
 	}
-	for i := last; i >= 0; i-- {
-		switch e := &epochs[i]; {
-		case e.Branch != string(h.branch[:]):
-		case e.BeganMs <= h.beganMs:
-			return epochs[min(i+1, last)].Start(), true
-		case i == 0: // The list has dropped the epoch, because it is old.
-			return e.Start(), h.index > e.AfterIndex
-		}
+	return h.forkOfUnknownEpoch(epochs)
+}
+
+// forkOfUnknownEpoch is forkIn if the log lacks h's epoch.
+//
+// A restore begins a branch, so the epochs of the branch before it are one line, which the restore has cut. A directory
+// that is copied back begins none. Then h's epoch may have followed any frame of its branch, because another copy may
+// have been in use between.
+func (h History) forkOfUnknownEpoch(epochs []LogEpoch) (_ Fork, diverged bool) {
+	inBranch := func(e LogEpoch) bool { return e.Branch == string(h.branch[:]) }
+	first := slices.IndexFunc(epochs, inBranch)
+	if first < 0 {
+		return Fork{}, true
 	}
-	return Fork{}, true
+	began := &epochs[first]
+	if first == 0 && h.beganMs < began.BeganMs { // The list has dropped the epoch, because it is old.
+		return began.Start(), h.index > began.AfterIndex
+	}
+	next := first + 1
+	for next < len(epochs) && inBranch(epochs[next]) {
+		next++
+	}
+	if next < len(epochs) && epochs[next-1].BeganMs <= h.beganMs && h.index > epochs[next].AfterIndex {
+		return epochs[next].Start(), true
+	}
+	if began.ID != began.Branch { // The list has dropped the branch's beginning.
+		return Fork{OrLater: true}, true
+	}
+	return Fork{began.AfterIndex, began.AfterMs, true}, true
 }
 
 // Judge returns nil if a reader that has seen h may go on at an offset of p, and otherwise where it must go on instead.
@@ -88,7 +109,7 @@ func (b *Broker) Judge(r *Request, p *engine.Partition, offset uint64, h History
 		return nil, err
 	case h.topic > t.ID() && r.Follower: // it may be this node that still has the deleted one
 		return nil, ErrNotLeader
-	case h.topic != t.ID(), fork != nil && fork.Index < t.Created(),
+	case h.topic != t.ID(), fork != nil && !fork.OrLater && fork.Index < t.Created(),
 		h.index < t.Created(): // A repair has taken all of a topic that had this number.
 		return new(b.NewReset(p.Stream(), problem.ReasonRecreated, offset, p.Floor())), nil
 	case fork == nil:

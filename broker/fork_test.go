@@ -19,22 +19,36 @@ func TestWhereHistoriesFork(t *testing.T) {
 		epoch, branch        string
 		beganMs, index, want uint64
 	}{
-		"the present epoch":                  {"s", "r", 11, 99, valid},
-		"an epoch's last frame":              {"c", "a", 4, 30, valid},
-		"a frame that was taken back":        {"c", "a", 4, 31, 30},
-		"an epoch that was taken back":       {"d", "a", 5, 25, 30},
-		"a clone that is still running":      {"e", "a", 12, 50, 30},
-		"a directory that was copied back":   {"f", "a", 3, 22, 20},
-		"a copy with a clock that is behind": {"g", "r", 12, 50, 40},
-		"another restore":                    {"x", "x", 7, 25, 0},
-		"an epoch that is too old":           {"a", "a", 1, 10, valid},
-		"what that one has lost":             {"a", "a", 1, 11, 10},
+		"the present epoch":             {"s", "r", 11, 99, valid},
+		"an epoch's last frame":         {"c", "a", 4, 30, valid},
+		"a frame that was taken back":   {"c", "a", 4, 31, 30},
+		"an epoch that was taken back":  {"d", "a", 5, 35, 30},
+		"a clone that is still running": {"e", "a", 12, 50, 30},
+		"another restore":               {"x", "x", 7, 25, 0},
+		"an epoch that is too old":      {"a", "a", 1, 10, valid},
+		"what that one has lost":        {"a", "a", 1, 11, 10},
 	} {
 		h := History{index: c.index, beganMs: c.beganMs}
 		copy(h.epoch[:], id(c.epoch))
 		copy(h.branch[:], id(c.branch))
 		fork, diverged := h.forkIn(log)
-		if diverged != (c.want != valid) || (diverged && fork != Fork{c.want, 10 * c.want}) {
+		if diverged != (c.want != valid) || (diverged && fork != Fork{Index: c.want, TimeMs: 10 * c.want}) {
+			t.Errorf("%s: %v, %v", name, fork, diverged)
+		}
+	}
+	// Nothing shows which frame these epochs have followed, so only what precedes their branch is certain.
+	for name, c := range map[string]struct {
+		branch               string
+		beganMs, index, want uint64
+	}{
+		"a directory that was copied back":            {"r", 10, 45, 30},
+		"a copy with a clock that is behind":          {"r", 12, 50, 30},
+		"a copy in a branch whose beginning is gone":  {"a", 3, 22, 0},
+		"a copy that is shorter than a later restore": {"a", 5, 25, 0},
+	} {
+		h := History{index: c.index, beganMs: c.beganMs}
+		copy(h.branch[:], id(c.branch))
+		if fork, diverged := h.forkIn(log); !diverged || fork != (Fork{c.want, 10 * c.want, true}) {
 			t.Errorf("%s: %v, %v", name, fork, diverged)
 		}
 	}
@@ -103,4 +117,20 @@ func FuzzHistory(f *testing.F) {
 			t.Errorf("%q came back as %q", text, written)
 		}
 	})
+}
+
+func TestTheFirstRestoreIsKnownAfterItsEpochIsForgotten(t *testing.T) {
+	var log []LogEpoch
+	for n := range uint64(3 * epochsMax) {
+		e, want := LogEpoch{AfterMs: 10 * n}, uint64(0)
+		if n == 5 || n == 150 {
+			e.RestoredMs = 10*n + 1
+		}
+		if n >= 5 {
+			want = 51
+		}
+		if log = withEpoch(log, e); reusedFromMs(log) != want || len(log) > epochsMax {
+			t.Fatalf("after %d epochs, %d are kept, and offsets are reused from %d", n+1, len(log), reusedFromMs(log))
+		}
+	}
 }

@@ -41,10 +41,12 @@ type LogEpoch struct {
 	RestoredMs uint64 `json:"restored_ms,omitempty"` // when it began, if that was after a restore or a repair's cut
 
 	StreamsFrom uint64 `json:"streams_from,omitempty"` // its first offset in engine.StreamLog; missing like those above
+
+	ReusedFromMs uint64 `json:"reused_from_ms,omitempty"` // only in a list's first, if a restore was before that
 }
 
 // Start is where the epoch before it has ended.
-func (e *LogEpoch) Start() Fork { return Fork{e.AfterIndex, e.AfterMs} }
+func (e *LogEpoch) Start() Fork { return Fork{Index: e.AfterIndex, TimeMs: e.AfterMs} }
 
 // following returns e with its number and branch, as the successor of the epochs before.
 //
@@ -80,6 +82,8 @@ type epochList struct {
 	stored   *engine.Definition
 	all      []LogEpoch // the oldest first
 	numbered []LogEpoch // the latest of those, as far as they have numbers
+
+	reusedFromMs uint64
 }
 
 // loggedEpochs returns the epochs that this node has applied.
@@ -101,6 +105,7 @@ func (b *Broker) loggedEpochs() *epochList {
 	}
 	list.all = slices.Clip(list.all)
 	list.numbered = list.all[first:]
+	list.reusedFromMs = reusedFromMs(list.all)
 	b.epochs.Store(list)
 	return list
 }
@@ -127,6 +132,36 @@ func (b *Broker) RestoreWithin(d time.Duration) *LogEpoch {
 		}
 	}
 	return nil
+}
+
+// FollowsRestore reports whether the frame of that time was written after a restore, so that other messages may have
+// had its offsets. Any goroutine may ask.
+func (b *Broker) FollowsRestore(frameMs uint64) bool {
+	from := b.loggedEpochs().reusedFromMs
+	return from != 0 && frameMs >= from
+}
+
+// reusedFromMs is the earliest time of a frame after the first restore, or 0 if there was none.
+func reusedFromMs(epochs []LogEpoch) uint64 {
+	for i := range epochs {
+		switch e := &epochs[i]; {
+		case e.ReusedFromMs != 0:
+			return e.ReusedFromMs
+		case e.RestoredMs != 0:
+			return e.AfterMs + 1
+		}
+	}
+	return 0
+}
+
+// withEpoch returns a new list that ends with e, and lacks the oldest epochs if there are too many.
+func withEpoch(before []LogEpoch, e LogEpoch) []LogEpoch {
+	dropped := max(len(before)+1-epochsMax, 0)
+	kept := append(slices.Clone(before[dropped:]), e)
+	if dropped > 0 {
+		kept[0].ReusedFromMs = reusedFromMs(before[:dropped])
+	}
+	return kept
 }
 
 // Upgrade is the last frame that an earlier release has written. It is zero if the log has always had histories, or
@@ -246,8 +281,7 @@ func (l *Loop) addEpoch(to *record.Batch) {
 	if endsWith(before, e) { // it was logged without a number
 		before = before[:len(before)-1]
 	}
-	before = before[max(len(before)+1-epochsMax, 0):]
-	body, _ := json.Marshal(append(slices.Clip(before), entry)) // It has only texts and numbers.
+	body, _ := json.Marshal(withEpoch(before, entry)) // It has only texts and numbers.
 	b.clock.passBeyond(e.AfterMs)
 	b.clock.advance(to)
 	open := func(int) (*record.Batch, error) { return to, nil }

@@ -93,17 +93,18 @@ func TestLibraryMemberGoesBackAfterARestore(t *testing.T) {
 	r.produce(0, "e\nf\ng")
 	read("restored 4 2", "e", "f", "g")
 
-	r.restore(saved) // The caller's is.
+	// The caller's is. This copy lacks the start that the member has read from, so nothing shows where the logs part.
+	r.restore(saved)
 	r.produce(0, "h\ni\nj\nk")
 	if err := consumer.Commit(r.ctx); !errors.Is(err, ayder.ErrFenced) {
 		t.Fatal(err)
 	}
-	read("restored 5 2", "h", "i", "j", "k")
+	read("restored 5 0", "h", "i", "j", "k")
 
 	testkit.Must(t, consumer.Commit(r.ctx))
 	r.restore(saved) // Nothing is left to commit.
 	r.produce(0, "l")
-	read("restored 6 2", "l")
+	read("restored 6 0", "l")
 	r.produce(0, "m")
 	read("m")
 }
