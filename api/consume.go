@@ -87,7 +87,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	pg := &page.Page{
 		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limitOf(source.Form),
 		Bytes: a.maxBytes, Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,
-		NoCommit: l.server.options.CommitIsLast.Null(committed),
+		NoCommit: l.server.options.CommitIsLast.Null(committed), Restores: l.server.broker,
 	}
 	pg.History = l.server.broker.HistoryOf(p)
 	fromCommit := a.start == startCommitted && !a.has(pSince)

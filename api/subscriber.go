@@ -137,6 +137,7 @@ func (sub *subscriber) fail(err error) {
 func (sub *subscriber) newChunk(buf []byte, end uint64) *page.Page {
 	pg := &page.Page{
 		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Limit: sub.left, Bytes: streamChunkBytes,
+		Restores: sub.stream.conn.loop.server.broker,
 	}
 	if sub.left < 0 {
 		pg.Limit = streamChunkBytes

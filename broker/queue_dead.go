@@ -17,7 +17,7 @@ import (
 
 // Headers that a dead letter gets besides its own.
 const (
-	deadPrefix    = "ayder-dead-"
+	deadPrefix    = record.LetterHeaderPrefix
 	deadTopic     = deadPrefix + "topic"
 	deadPartition = deadPrefix + "partition"
 	deadOffset    = deadPrefix + "offset"

@@ -26,6 +26,7 @@ type Take struct {
 type Delivery struct {
 	Receipt   engine.Receipt
 	Attempt   uint32 // from 1
+	Topic     string
 	Partition uint32 // where the message was produced, even if it has been a dead letter since
 	Offset    uint64
 	Message   *record.Record
@@ -161,6 +162,9 @@ func (q *Queue) offer(
 	out := &q.messages.delivery
 	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m, at: ref}
 	out.Large = q.messages.leftOut > 0
+	if t := q.loop.engine.TopicByID(q.group.Host().Stream().Topic); t != nil {
+		out.Topic = t.Name()
+	}
 	var leased bool
 	if ref.Stream.Topic == q.group.Host().Stream().Topic {
 		out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)

@@ -37,15 +37,6 @@ type Job struct {
 	Memory *budget.Claim // for the worker to release
 }
 
-// OwnHeaders yields the headers of a job's message, without those that it has gained as a dead letter.
-func (d *Delivery) OwnHeaders(yield func(name, value []byte) bool) {
-	for name, value := range headersOf(d.Message) {
-		if !bytes.HasPrefix(name, []byte(deadPrefix)) && !yield(name, value) {
-			return
-		}
-	}
-}
-
 // JobVerdict is a verdict about one delivery.
 type JobVerdict struct {
 	Receipt engine.Receipt

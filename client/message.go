@@ -103,6 +103,7 @@ type envelope struct {
 	Pairs   [][2]string `json:"header_pairs"`
 	Attempt int
 	Receipt string
+	ID      string
 }
 
 func (e *envelope) message() Message {

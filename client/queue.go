@@ -35,6 +35,10 @@ type Job struct {
 
 	// JSON is the delivery as the server sent it, if [WorkOptions.KeepJSON] is set.
 	JSON json.RawMessage `json:",omitempty"`
+
+	// ID is the key by which to drop repeats: it is the same in every attempt, and no other message has it. Partition
+	// and offset are no such key, because a restore uses them again. With an older server it is made of those.
+	ID string `json:"-"`
 }
 
 // String is that of the record, with the attempt.
@@ -229,7 +233,11 @@ func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, _ err
 }
 
 func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
-	return Job{Record{Topic: w.Topic, Position: e.Position, Message: e.message()}, e.Attempt, w.Group, e.Receipt, text}
+	if e.ID == "" {
+		e.ID = fmt.Sprintf("%s/%d/%d", w.Topic, e.Partition, e.Offset)
+	}
+	record := Record{Topic: w.Topic, Position: e.Position, Message: e.message()}
+	return Job{record, e.Attempt, w.Group, e.Receipt, text, e.ID}
 }
 
 // jobID names a delivery, as the fields of [AckOp] do.

@@ -13,7 +13,7 @@ import ayder
 
 
 def send_mail(job: ayder.Job) -> None:
-    """A job can run more than once. Its partition and offset make a key by which a mail service can drop repeats."""
+    """A job can run more than once. Its id is a key by which a mail service can drop repeats."""
     if "@" not in job.text:
         raise ayder.Reject("not an address")  # It goes to the topic signups.mail.dead.
     if job.text.startswith("busy") and job.attempt == 1:

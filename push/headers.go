@@ -33,20 +33,14 @@ type idOrigin struct {
 	OriginFrom []uint64 `json:"origin_from,omitempty"`
 }
 
-// messageID is the same in every attempt, and after a redrive. It covers the content, because a restored server uses
-// offsets again, and the time is whatever the producer says.
+// messageID is the same in every attempt, and after a redrive.
 func (o *idOrigin) messageID(endpoint string, d *broker.Delivery) string {
-	h, m := sha256.New(), d.Message
-	fmt.Fprintf(h, "%s/%d/%d/%d", endpoint, d.Partition, d.Offset, m.TimeMs)
-	if older := int(d.Partition) < len(o.OriginFrom) && d.Offset < o.OriginFrom[d.Partition]; o.Origin != "" && !older {
-		fmt.Fprintf(h, "/%s/%t/%t/%d/%d/", o.Origin, m.HasKey, m.Null, len(m.Key), len(m.Value))
-		h.Write(m.Key)
-		h.Write(m.Value)
-		for name, value := range d.OwnHeaders {
-			fmt.Fprintf(h, "%d/%d/%s%s", len(name), len(value), name, value)
-		}
+	if o.Origin == "" || (int(d.Partition) < len(o.OriginFrom) && d.Offset < o.OriginFrom[d.Partition]) {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%d/%d/%d", endpoint, d.Partition, d.Offset, d.Message.TimeMs))
+		return "msg_" + hex.EncodeToString(sum[:16])
 	}
-	return "msg_" + hex.EncodeToString(h.Sum(nil)[:16])
+	at := record.Place{Name: endpoint, Partition: d.Partition, Offset: d.Offset, Site: o.Origin}
+	return string(d.Message.AppendID([]byte("msg_"), at))
 }
 
 // header describes and signs a job.

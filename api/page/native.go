@@ -47,7 +47,7 @@ func appendExtra(b []byte, m *record.Record) []byte {
 	return b
 }
 
-// AppendDelivery renders a message that a queue group hands out: as in a page, with its attempt and receipt.
+// AppendDelivery renders a message that a queue group hands out: as in a page, with its id, attempt and receipt.
 func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
 	pg := Page{Source: Source{Style: Style{Base64: b64}, Stream: record.Stream{Partition: d.Partition}}}
 	text := make([]byte, 0, 64)
@@ -56,7 +56,9 @@ func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
 	pg.timeMs = ^d.Message.TimeMs
 	pg.namePartition()
 	b = pg.appendMessage(b, d.Offset, d.Message)
-	b = jsonscan.AppendUintMember(b[:len(b)-1], "attempt", uint64(d.Attempt))
+	b = append(b[:len(b)-1], `,"id":"`...)
+	b = d.Message.AppendID(b, record.Place{Name: d.Topic, Partition: d.Partition, Offset: d.Offset})
+	b = jsonscan.AppendUintMember(append(b, '"'), "attempt", uint64(d.Attempt))
 	return append(d.Receipt.AppendTo(append(b, `,"receipt":"`...)), '"', '}')
 }
 

@@ -60,6 +60,9 @@ type Source struct {
 // Limiter is asked before each message is rendered whether the text may grow to a size. It may also pause a worker.
 type Limiter interface{ Fits(size int) bool }
 
+// Restores is the broker, which knows the frames whose offsets other messages may have had.
+type Restores interface{ FollowsRestore(frameMs uint64) bool }
+
 // Estimate is about how long the text for so many stored bytes is. Only many escapes make it longer.
 func Estimate(stored int) int { return stored + stored/3 + 256 }
 
@@ -90,6 +93,7 @@ type Page struct {
 	Marked     bool            // stop at a gap, and fill Ends
 	Resets     []problem.Reset // what the reader skips, which a Native page says at its end
 	Limiter    Limiter         // ends the page, even before its first message; may be nil
+	Restores   Restores        // only CloudEvents need it
 
 	Out         []byte
 	Next        uint64 // after the last message in Out
@@ -98,6 +102,7 @@ type Page struct {
 	LastFrameMs uint64 // the time of the frame with the last message in Out
 	Ends        []Mark // one for each message
 
+	frameMs       uint64  // of the section that is being read
 	skipped       int     // bytes of the messages that Filter has left out
 	partitionText []byte  // `,"partition":N,`
 	timeMs        uint64  // what timeText says
@@ -171,6 +176,7 @@ func (pg *Page) section(s record.Section) bool {
 	if offset != pg.Next { // the floor has overtaken this reader: what it asks for is gone
 		return false
 	}
+	pg.frameMs = s.FrameMs
 	for m := &pg.message; it.Read(m); {
 		if offset >= pg.End || pg.Count >= pg.Limit || !pg.append(offset, m) {
 			return false
@@ -251,6 +257,7 @@ func (pg *Page) appendOne(b []byte, offset uint64, m *record.Record) []byte {
 	case CloudEvents:
 		s := pg.Stream
 		at := cloudevent.Place{Topic: pg.Topic, TopicID: s.Topic, Partition: s.Partition, Offset: offset}
+		at.Reused = pg.Restores.FollowsRestore(pg.frameMs)
 		return cloudevent.Append(b, m, at, pg.scan())
 	}
 	return pg.appendMessage(b, offset, m)

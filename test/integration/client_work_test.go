@@ -79,10 +79,10 @@ func TestQueueWorkSettlesByExitStatus(t *testing.T) {
 	s := startSingle(t, servertest.Options{})
 	s.must("POST", workJobs+"&key=ann", "0\n3\n65")
 	s.must("PUT", workQueue, `{"max_attempts":2,"backoff_ms":0}`)
-	w := startQueueWorker(t, s.Addr, `echo "$AYDER_JOB_TOPIC $AYDER_JOB_KEY $AYDER_JOB_OFFSET $AYDER_JOB_ATTEMPT"
+	w := startQueueWorker(t, s.Addr, `echo "$AYDER_JOB_TOPIC $AYDER_JOB_KEY $AYDER_JOB_OFFSET $AYDER_JOB_ATTEMPT ${#AYDER_JOB_ID}"
 		printf '%9000s\n\377it broke\n' '' >&2; exit "$(cat)"`, "--reject-status", "65", "--idle", "20ms")
 	w.exitsWith(0)
-	w.says("jobs ann 1 2\n", 1)
+	w.says("jobs ann 1 2 32\n", 1)
 	w.says("jobs ann", 4)
 	awaitTexts(t, s.Addr, "GET", workQueue, `"acked":1`)
 	awaitTexts(t, s.Addr, "GET", "/broker/consume/jobs.mail.dead/g/0",

@@ -87,12 +87,17 @@ func (r historyRig) events(m int, path, lastID string) string {
 	return string(text)
 }
 
-// markedBackup is the disk of a single node as ayder restore would leave it.
+// markedBackup is the disks as ayder restore would leave them.
 func (r historyRig) markedBackup() []*aoftest.MemFS {
-	b := r.machines[0].Broker()
-	end := fmt.Appendf(nil, "%d %d\n", b.Applied(), b.NowMs())
+	var index, timeMs uint64
+	for _, m := range r.machines {
+		index, timeMs = max(index, m.Broker().Applied()), max(timeMs, m.Broker().NowMs())
+	}
+	end := fmt.Appendf(nil, "%d %d\n", index, timeMs)
 	disks := r.backup()
-	testkit.Must(r.t, aof.WriteAtomically(disks[0], filepath.Join(servertest.Dir, "restored.to"), end))
+	for _, disk := range disks {
+		testkit.Must(r.t, aof.WriteAtomically(disk, filepath.Join(servertest.Dir, "restored.to"), end))
+	}
 	return disks
 }
 
@@ -108,7 +113,7 @@ func TestPositionsGoBackToARestore(t *testing.T) {
 			r := startHistoryRig(t, c.nodes, "--loops", fmt.Sprint(c.loops), "--shards", fmt.Sprint(c.loops))
 			r.send("a b")
 			early := r.want("a", "GET", onePartition+"?limit=1&consistency=leader", "")
-			disks := r.backup()
+			disks := r.markedBackup()
 			r.send("c")
 			r.backup() // The restore takes back a whole epoch too.
 			r.send("d")
@@ -174,6 +179,48 @@ func TestAPositionOfAnotherBranchOrServerStartsOver(t *testing.T) {
 	r.createTopic("t", 1)
 	r.send("p q r s")
 	r.want("cursor_gone recreated:3>0", "GET", allPartitions+"?cursor="+cursor, "")
+}
+
+func TestASecondRollbackToASnapshotSkipsNothing(t *testing.T) {
+	r := startHistoryRig(t, 1)
+	r.send("a")
+	monday := r.backup()
+	r.send("b c d")
+	tuesday := r.backup()
+	r.restore(monday)
+	r.send("x")
+	seen := r.want("a x", "GET", onePartition, "").History
+	r.restore(tuesday)
+	r.want("diverged restored:2>0", "GET", onePartition+"?offset=2&history="+seen, "")
+}
+
+func TestARestoreRepeatsNoID(t *testing.T) {
+	r := startHistoryRig(t, 1)
+	ids := func(group string) (jobs, events []struct{ ID string }) {
+		var taken struct{ Messages []struct{ ID string } }
+		testkit.Must(t, r.must("POST", "/broker/queues/t/"+group+"/take?limit=9", "").JSON(&taken))
+		testkit.Must(t, r.must("GET", "/cloudevents/t?partition=0&offset=0", "").JSON(&events))
+		return taken.Messages, events
+	}
+	r.send("a")
+	disks := r.markedBackup()
+	r.send("b")
+	jobs, events := ids("before")
+	if problems := r.must("GET", "/admin/problems", "").Body; strings.Contains(string(problems), "restored") {
+		t.Errorf("before the restore: %s", problems)
+	}
+	r.restore(disks)
+	r.send("x")
+	newJobs, newEvents := ids("after")
+	if jobs[0] != newJobs[0] || jobs[1] == newJobs[1] {
+		t.Errorf("jobs: %v, then %v", jobs, newJobs)
+	}
+	if events[1].ID != "t@1/0/1" || events[0] != newEvents[0] || events[1] == newEvents[1] {
+		t.Errorf("events: %v, then %v", events, newEvents)
+	}
+	if problems := string(r.must("GET", "/admin/problems", "").Body); !strings.Contains(problems, `"restored":1`) {
+		t.Errorf("after the restore: %s", problems)
+	}
 }
 
 func TestARestoreIsNoticedAfterItsForkIsDeleted(t *testing.T) {

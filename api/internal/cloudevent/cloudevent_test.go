@@ -33,7 +33,7 @@ func render(t *testing.T, e *Event) map[string]any {
 	t.Helper()
 	m := record.Record{Value: e.Value, Headers: e.Headers, TimeMs: e.TimeMs, Key: e.Key, HasKey: e.HasKey}
 	var s jsonscan.Scanner
-	b := Append(nil, &m, Place{"topic", 5, 3, 7}, &s)
+	b := Append(nil, &m, Place{"topic", 5, 3, 7, false}, &s)
 	var out map[string]any
 	if err := json.Unmarshal(b, &out); err != nil || !utf8.Valid(b) || strings.ContainsAny(string(b), "\n\r") {
 		t.Fatalf("%s: %v", b, err)
@@ -451,7 +451,7 @@ func TestPlainMessages(t *testing.T) {
 			}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"application/json","data":7}`,
 		},
 	} {
-		got := string(Append(nil, &tt.m, Place{"a.b", 5, 3, 7}, &s))
+		got := string(Append(nil, &tt.m, Place{"a.b", 5, 3, 7, false}, &s))
 		if want := `{"specversion":"1.0","id":"a.b@5/3/7","source":"/broker/topics/a.b","type":"ayder.message"` +
 			tt.want; got != want {
 			t.Errorf("%s, want\n%s", got, want)

@@ -20,6 +20,7 @@ type Place struct {
 	TopicID   uint32 // tells it from deleted topics of that name
 	Partition uint32
 	Offset    uint64
+	Reused    bool // the message was stored after a restore, so another may have had this place
 }
 
 // Append appends the message m, stored at the given place, as an event.
@@ -113,6 +114,9 @@ func appendPlace(b []byte, m *record.Record, at Place) []byte {
 	b = strconv.AppendUint(append(b, '@'), uint64(at.TopicID), 10)
 	b = strconv.AppendUint(append(b, '/'), uint64(at.Partition), 10)
 	b = strconv.AppendUint(append(b, '/'), at.Offset, 10)
+	if at.Reused {
+		b = m.AppendID(append(b, '/'), record.Place{Name: at.Topic, Partition: at.Partition, Offset: at.Offset})
+	}
 	b = append(append(b, `","source":"/broker/topics/`...), at.Topic...)
 	b = append(b, `","type":"`+messageType+`"`...)
 	if t := time.UnixMilli(int64(m.TimeMs)).UTC(); m.TimeMs < 1<<62 && t.Year() <= 9999 {

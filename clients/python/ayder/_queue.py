@@ -142,6 +142,7 @@ class Worker:
                     fields = taken.pop(0)
                     record = record_fields(self._topic, fields)
                     job = Job(attempt=fields["attempt"], group=self._group, receipt=fields["receipt"], **record)
+                    object.__setattr__(job, "_id", fields.get("id"))
                     lease = Lease(job, BackgroundTask(self._io, monotonic()), monotonic() + self._lease)
                     await self._handle(lease)
                     taken += lease.next_jobs

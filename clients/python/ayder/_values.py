@@ -139,9 +139,23 @@ class Record(RecordSlots):
 class Job(Record):
     """A message that a worker has leased. Attempts count from 1."""
 
+    __slots__ = ("__dict__", "_id")  # Programs turn a job's fields into rows, so the id is none of them.
+
     attempt: int
     group: str = ""
     receipt: str = ""
+
+    @property
+    def id(self) -> str:
+        """The key by which to drop repeats: it is the same in every attempt, and no other message has it.
+
+        Partition and offset are no such key, because a restore uses them again. With an older server, and in a job
+        that the program has made, it consists of those.
+        """
+        return getattr(self, "_id", None) or f"{self.topic}/{self.partition}/{self.offset}"
+
+    def __getstate__(self) -> dict[str, Any]:
+        return super().__getstate__() | {"_id": getattr(self, "_id", None)}
 
     def __repr__(self) -> str:
         return f"{super().__repr__()[:-1]} attempt={self.attempt}>"

@@ -289,6 +289,16 @@ class ClientTest(unittest.TestCase):
             wait_until(lambda: worker.done() or self.requests("odd/g/ack") or self.requests("odd/g/reject"))
         self.assertEqual([self.requests(f"odd/g/{verdict}") for verdict in ("nack", "reject")], [2, 1])
 
+    def test_a_job_keeps_its_id_which_is_no_field(self) -> None:
+        jobs: list[ayder.Job] = []
+        self.fill("named", "a")
+        with ThreadPoolExecutor() as threads, connect() as client:
+            threads.submit(client.work, "named", "g", jobs.append)
+            wait_until(lambda: jobs)
+        self.assertRegex(jobs[0].id, "^[0-9a-f]{32}$")
+        self.assertEqual(pickle.loads(pickle.dumps(jobs[0])).id, jobs[0].id)
+        self.assertEqual(ayder.Job(**vars(jobs[0])).id, "named/0/0")
+
     def test_a_job_that_needs_the_closed_client_is_given_back(self) -> None:
         self.fill("needy", "a")
         with ThreadPoolExecutor() as threads, connect() as client:

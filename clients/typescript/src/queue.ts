@@ -22,7 +22,7 @@ export interface WorkOptions extends Abortable {
 }
 
 interface Taken {
-  messages: (WireRecord & { attempt: number; receipt: string })[];
+  messages: (WireRecord & { attempt: number; receipt: string; id?: string })[];
 }
 
 /** A job that this worker has, as far as it knows. */
@@ -85,6 +85,8 @@ export class Worker {
       for (let wire = taken.shift(); wire; wire = taken.shift()) {
         const { attempt, receipt } = wire;
         const job = Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt });
+        // It is not enumerable, because programs compare and print jobs.
+        Object.defineProperty(job, "id", { value: wire.id ?? `${job.topic}/${job.partition}/${job.offset}` });
         taken.push(...(await this.#handle(job)));
       }
     }

@@ -62,6 +62,12 @@ export interface Job extends StoredRecord {
   attempt: number;
   group: string;
   receipt: string;
+  /**
+   * The key by which to drop repeats: it is the same in every attempt, and no other message has it. Partition and offset
+   * are no such key, because a restore uses them again. With an older server it is made of those. A worker's jobs all
+   * have it.
+   */
+  readonly id?: string;
 }
 
 /** What `atomic` has done. A duplicate has no results, and otherwise there is one for each operation. */

@@ -966,9 +966,11 @@ test("jobs are retried, rejected and given back", async () => {
   await fill("jobs", "a");
   await client.request("PUT", "/broker/queues/jobs/g", { backoff_ms: 1 });
   const attempts: number[] = [];
+  const ids = new Set<string | undefined>();
   for (const last of [new Error("stopped"), new Reject("no use")]) {
     const stop = new AbortController();
     const handler: Handler = (job) => {
+      ids.add(job.id);
       if (attempts.push(job.attempt) === 1) throw new Error("half a character: \ud83d");
       stop.abort();
       throw last;
@@ -976,6 +978,7 @@ test("jobs are retried, rejected and given back", async () => {
     await client.work("jobs", "g", handler, { leaseMs: 600_000, signal: stop.signal, onError: () => {} });
   }
   assert.deepEqual(attempts, [1, 2, 2]);
+  assert.match([...ids].join(), /^[0-9a-f]{32}$/);
   const [letter] = await take(client.consume("jobs.g.dead", "dead"), 1);
   assert.deepEqual(letter?.headers["ayder-dead-reason"], utf8("rejected: no use"));
 });

@@ -86,7 +86,7 @@ func (c *jobCommand) environment(j *ayder.Job) []string {
 	return []string{
 		"AYDER_JOB_TOPIC=" + j.Topic, "AYDER_JOB_GROUP=" + j.Group, "AYDER_JOB_KEY=" + key,
 		fmt.Sprint("AYDER_JOB_PARTITION=", j.Partition), fmt.Sprint("AYDER_JOB_OFFSET=", j.Offset),
-		fmt.Sprint("AYDER_JOB_ATTEMPT=", j.Attempt),
+		fmt.Sprint("AYDER_JOB_ATTEMPT=", j.Attempt), "AYDER_JOB_ID=" + j.ID,
 	}
 }
 
