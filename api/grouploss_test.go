@@ -92,3 +92,33 @@ func TestALossWithoutACommitIsAnnounced(t *testing.T) {
 		}
 	})
 }
+
+func TestAPartitionThatAGroupHasNeverReadIsOnlyANotice(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(2)
+	f.put(1, numbered(0, 10)...)
+	f.expect(200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":0}`)
+	f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":4}`)
+	f.awaitProblems("group_unread", 1.0)
+	f.answersWith("GET /admin/problems", 200, `"healthy":true`)
+	if got := f.metric("ayder_group_last_loss_timestamp_seconds"); len(got) != 0 {
+		t.Error("the alert would fire:", got)
+	}
+	f.join("g", "a", "t")
+	f.awaitProblems("group_loss", 1.0)
+}
+
+func TestDeletedJobsAreALoss(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(2)
+		f.put(1, numbered(0, 10)...)
+		f.expect(200, "POST", "/broker/queues/t/mail/take", "")
+		f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":4}`)
+		f.expect(200, "POST", "/broker/queues/t/mail/take", "")
+		f.awaitProblems("group_loss", 1.0)
+		f.answersWith("GET /admin/problems", 200, "the queue group mail has lost jobs of the topic t")
+		f.expect(200, "DELETE", "/broker/queues/t/mail", "")
+		f.expect(200, "POST", "/broker/queues/t/mail/take", "")
+		f.awaitProblems("group_loss", nil)
+	})
+}

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"ayder/aof"
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/raftlog"
 )
 
@@ -22,12 +24,14 @@ const (
 type GroupLoss struct {
 	Group, Topic string
 	Lost, AtRisk uint64
-	LostAtMs     uint64 // the latest, by the log's time
+	LostAtMs     uint64 // the latest in a partition that the group is known to read, by the log's time
+	UnreadAtMs   uint64 // the latest in the others
+	Jobs         bool   // it is a queue group
 }
 
-// Recent reports whether the loss is a problem at nowMs, by the log's time.
-func (g *GroupLoss) Recent(nowMs uint64) bool {
-	return g.LostAtMs != 0 && g.LostAtMs+uint64(LossRecent.Milliseconds()) > nowMs
+// IsRecentLoss reports whether a loss at one time is a problem at another, both by the log's time.
+func IsRecentLoss(atMs, nowMs uint64) bool {
+	return atMs != 0 && atMs+uint64(LossRecent.Milliseconds()) > nowMs
 }
 
 // LossSums has the groups that have lost messages or are about to, by group and topic.
@@ -39,9 +43,19 @@ func (s LossSums) Add(p Position) {
 		return
 	}
 	key := [2]string{p.Group, p.Topic}
-	if g, has := s[key]; has || len(s) < lossesSummedMax {
-		s[key] = GroupLoss{p.Group, p.Topic, g.Lost + p.Lost, g.AtRisk + p.AtRisk, max(g.LostAtMs, p.LostAtMs)}
+	g, has := s[key]
+	if !has && len(s) >= lossesSummedMax {
+		return
 	}
+	g.Group, g.Topic = p.Group, p.Topic
+	g.Lost += p.Lost
+	g.AtRisk += p.AtRisk
+	if p.Assumed {
+		g.UnreadAtMs = max(g.UnreadAtMs, p.LostAtMs)
+	} else {
+		g.LostAtMs = max(g.LostAtMs, p.LostAtMs)
+	}
+	s[key] = g
 }
 
 // Sorted puts those first that are at risk, and then the latest losses.
@@ -52,7 +66,8 @@ func (s LossSums) Sorted() []GroupLoss {
 	})
 }
 
-// Losses sums the losses of all groups. It visits every partition of the topics that groups read.
+// Losses sums the losses of all groups, and adds the queue groups that have lost jobs. It visits every partition of the
+// topics that groups read.
 func (b *Broker) Losses() ([]GroupLoss, error) {
 	c, cancel := b.OwnCall()
 	defer cancel()
@@ -69,8 +84,23 @@ func (b *Broker) Losses() ([]GroupLoss, error) {
 		}
 	}
 	sums := LossSums{}
-	_, err := c.positions(read, "", true, sums.Add)
-	return sums.Sorted(), err
+	if _, err := c.positions(read, "", true, sums.Add); err != nil {
+		return nil, err
+	}
+	jobs, err := c.lostJobs()
+	return append(jobs, sums.Sorted()...), err
+}
+
+// lostJobs returns the queue groups with a recent loss.
+func (c *Call) lostJobs() (all []GroupLoss, err error) {
+	nowMs := c.broker.NowMs()
+	err = c.eachQueue(func(l *Loop, t *engine.Topic, q *engine.Queue) {
+		if loss := q.Loss(); IsRecentLoss(loss.TimeMs, nowMs) && !l.hasMoved(q.Host()) {
+			all = append(all,
+				GroupLoss{Group: q.Name(), Topic: t.Name(), Lost: loss.Messages, LostAtMs: loss.TimeMs, Jobs: true})
+		}
+	})
+	return all, err
 }
 
 // addBacklog completes the positions in p, which are dst[first:], and adds those of the groups that have something to
@@ -88,7 +118,7 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 	add := func(group string) {
 		if !slices.ContainsFunc(dst[handled:known], func(at Position) bool { return at.Group == group }) &&
 			(p.Floor() < p.Next() || (p.Loss(group).Messages > 0 && !l.hasMoved(p))) {
-			dst = append(dst, Position{Group: group, Partition: p})
+			dst = append(dst, Position{Group: group, Partition: p, Assumed: true})
 		}
 	}
 	if group == "" {
@@ -108,6 +138,9 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 		if !reads {
 			from = p.Floor()
 		}
+		if !at.HasCommitted {
+			at.Start = from
+		}
 		if from >= p.Floor() && from < expiring { // one that is overtaken would otherwise be at risk for ever
 			at.AtRisk = expiring - from
 		}
@@ -123,6 +156,22 @@ func (b *Broker) mayMarkStarts() bool {
 	return b.options.allSupport(raftlog.FeatureWriters) && b.MayGrow() == nil
 }
 
+// markEnds follows a Kafka group's first commit in a topic. Its clients decide where they begin in the other
+// partitions, and most begin at the end, so what is there now is neither a lag nor a loss.
+func (c *Call) markEnds(t *engine.Topic, group string) error {
+	return c.writeEach(slices.Values(PartitionsOf(t)), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		if p.Rocket() || p.HasGroup([]byte(group)) || p.Next() == p.Floor() || !l.broker.mayMarkStarts() {
+			return nil, 0, nil
+		}
+		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)
+		if err != nil {
+			return nil, 0, err
+		}
+		p.MarkEnd(open.batch, group)
+		return open.batch, 0, nil
+	})
+}
+
 // logLosses names, on the leader, some of the groups that have lost messages since it last did.
 func (r *retention) logLosses(now int64) {
 	l := r.loop
@@ -130,12 +179,23 @@ func (r *retention) logLosses(now int64) {
 		return
 	}
 	for _, at := range l.shard.TakeLosses() {
-		stream, lost := at.Partition.Stream(), at.Partition.Loss(at.Group).Messages
-		if t := l.engine.TopicByID(stream.Topic); t != nil && lost > 0 && l.leading() &&
-			!l.hasMoved(at.Partition) {
-			r.logsFrom = now + int64(lossesLogEvery)
-			l.broker.options.Logger.Warn("a group has lost messages that it had not read",
-				"group", at.Group, "topic", t.Name(), "partition", stream.Partition, "lost", lost)
+		p, t := at.Partition, l.engine.TopicByID(at.Partition.Stream().Topic)
+		if t == nil || !l.leading() || l.hasMoved(p) {
+			continue
 		}
+		logger, names := l.broker.options.Logger, []any{"group", at.Group, "topic", t.Name()}
+		switch lost := p.Loss(at.Group).Messages; {
+		case at.Queue != nil && at.Queue.Exists():
+			logger.Warn("a queue group has lost jobs that were not done", append(names, "lost", at.Queue.Loss().Messages)...)
+		case at.Queue != nil || lost == 0:
+			continue
+		case p.HasGroup([]byte(at.Group)):
+			logger.Warn("a group has lost messages that it had not read",
+				append(names, "partition", p.Stream().Partition, "lost", lost)...)
+		default:
+			logger.Warn("messages were deleted in a partition where a group has not committed yet",
+				append(names, "partition", p.Stream().Partition, "deleted", lost)...)
+		}
+		r.logsFrom = now + int64(lossesLogEvery)
 	}
 }

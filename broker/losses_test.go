@@ -36,13 +36,14 @@ func TestALossIsLoggedAndStopsBeingRecent(t *testing.T) {
 	for len(logged) > 0 {
 		text += <-logged
 	}
-	if !strings.Contains(text, `had not read" group=g topic=t partition=0 lost=3`) {
+	if !strings.Contains(text, `not committed yet" group=g topic=t partition=0 deleted=3`) {
 		t.Errorf("the log has %s", text)
 	}
 	losses, err := f.Losses()
 	testkit.Must(t, err)
 	now := f.NowMs()
-	if len(losses) != 1 || !losses[0].Recent(now) || losses[0].Recent(now+uint64(LossRecent.Milliseconds())) {
+	if len(losses) != 1 || losses[0].LostAtMs != 0 || !IsRecentLoss(losses[0].UnreadAtMs, now) ||
+		IsRecentLoss(losses[0].UnreadAtMs, now+uint64(LossRecent.Milliseconds())) {
 		t.Errorf("at %d the losses are %+v", now, losses)
 	}
 
@@ -52,4 +53,32 @@ func TestALossIsLoggedAndStopsBeingRecent(t *testing.T) {
 	if len(writers) != 0 {
 		t.Errorf("an expired group has left %v", writers)
 	}
+}
+
+// Kafka's clients begin at the end by default, and commit only where they have read.
+func TestAKafkaGroupOwesOnlyWhatFollowsItsFirstCommit(t *testing.T) {
+	f := newFixture(t, 2)
+	topic := f.create("t", 2)
+	read, quiet := topic.Partition(0), topic.Partition(1)
+	testkit.Must(t, <-f.append(quiet, "a", "b", "c"))
+	commit := func() {
+		_, err := f.call().SetOffsets([]byte("g"), map[*engine.Partition]Committed{read: {}}, func() error { return nil })
+		testkit.Must(t, err)
+	}
+	check := func(deleteBefore, wantLag, wantLost uint64) {
+		t.Helper()
+		_, _, err := f.call().DeleteBefore("t", 1, deleteBefore)
+		testkit.Must(t, err)
+		var lag, lost uint64
+		_, err = f.call().Backlogs("g", func(p Position) { lag, lost = lag+p.Lag(), lost+p.Lost })
+		if err != nil || lag != wantLag || lost != wantLost {
+			t.Errorf("from %d on, the lag is %d and %d are lost: %v", deleteBefore, lag, lost, err)
+		}
+	}
+	commit()
+	check(0, 0, 0)
+	testkit.Must(t, <-f.append(quiet, "d", "e"))
+	commit()
+	check(2, 2, 0)
+	check(4, 1, 1)
 }

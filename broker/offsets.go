@@ -90,12 +90,14 @@ type Position struct {
 	// Only Backlogs sets these.
 	Lost, LostAtMs uint64 // see engine.Loss
 	AtRisk         uint64 // unread messages that retention will soon delete; 0 while the group is below the floor
+	Start          uint64 // without a commit: where the group is taken to begin, if that is above the floor
+	Assumed        bool   // the group has neither a commit nor a member here, so it may not read this partition
 }
 
 // Lag is how many messages the group has yet to read.
 func (p *Position) Lag() uint64 {
 	s := p.Partition.Stats()
-	return s.Next - min(s.Next, max(p.Committed, s.Floor))
+	return s.Next - min(s.Next, max(p.Committed, p.Start, s.Floor))
 }
 
 // Positions visits each partition in which a group has committed or has a member assigned, in the topics that the token

@@ -31,8 +31,14 @@ const metadataBytesAlwaysAllowed = 128
 func (c *Call) SetOffsets(
 	group []byte, offsets map[*engine.Partition]Committed, may func() error,
 ) (map[*engine.Partition]error, error) {
+	newTopics := map[*engine.Topic]bool{}
+	for p := range offsets {
+		if t := c.broker.Engine().TopicByID(p.Stream().Topic); t != nil && !c.adopting && !t.ReadBy(string(group)) {
+			newTopics[t] = true
+		}
+	}
 	refused := map[*engine.Partition]error{}
-	return refused, c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+	err := c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if err := may(); err != nil {
 			refused[p] = err
 			return nil, 0, nil
@@ -44,6 +50,12 @@ func (c *Call) SetOffsets(
 		}
 		return l.LastBatch(), len(offsets[p].Metadata) / metadataBytesAlwaysAllowed, err
 	})
+	for t := range newTopics {
+		if err == nil && t.ReadBy(string(group)) {
+			_ = c.markEnds(t, string(group)) // The offsets are set. Without the marks, only a lag may be too high.
+		}
+	}
+	return refused, err
 }
 
 // CheckProgress is Broker.CheckProgress, and waits for its search.

@@ -187,20 +187,11 @@ type namedQueue struct {
 
 // namedQueues returns the groups that the token can access and whose Name sorts after the given one, in that order.
 func (c *Call) namedQueues(after string) (all []namedQueue, err error) {
-	for _, l := range c.broker.owners {
-		var listed []*engine.Queue
-		if err := c.on(l, func(*Loop) { listed = l.shard.Queues().List() }); err != nil {
-			return nil, err
-		}
-		all = slices.Grow(all, len(listed))
-		err := visitQueues(c, l, listed, func(q *engine.Queue) {
-			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil && q.Exists() {
-				all = append(all, namedQueue{topic: t.Name(), group: q.Name(), queue: q})
-			}
-		})
-		if err != nil {
-			return nil, err
-		}
+	err = c.eachQueue(func(_ *Loop, t *engine.Topic, q *engine.Queue) {
+		all = append(all, namedQueue{topic: t.Name(), group: q.Name(), queue: q})
+	})
+	if err != nil {
+		return nil, err
 	}
 	for i := range all {
 		all[i].name = queueName(all[i].topic, all[i].group)
@@ -212,6 +203,25 @@ func (c *Call) namedQueues(after string) (all []namedQueue, err error) {
 		return cmp.Compare(a.name, b.name)
 	})
 	return all, nil
+}
+
+// eachQueue calls visit for every queue group, on its loop. The calls never overlap.
+func (c *Call) eachQueue(visit func(*Loop, *engine.Topic, *engine.Queue)) error {
+	for _, l := range c.broker.owners {
+		var listed []*engine.Queue
+		if err := c.on(l, func(*Loop) { listed = l.shard.Queues().List() }); err != nil {
+			return err
+		}
+		err := visitQueues(c, l, listed, func(q *engine.Queue) {
+			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil && q.Exists() {
+				visit(l, t, q)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // visitQueues calls visit on l for each of its groups, a few in each turn.

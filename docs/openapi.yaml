@@ -2651,7 +2651,8 @@ paths:
       summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
         Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number
-        distinguishes the topic from deleted ones with its name), the source `/broker/topics/{topic}`, the type `ayder.message`,
+        distinguishes the topic from deleted ones with its name; a message that was stored after a restore also gets a
+        hash of its content), the source `/broker/topics/{topic}`, the type `ayder.message`,
         and its key as `partitionkey`. Data is JSON if the media type says so, a string if it is text, and `data_base64`
         otherwise.
 
@@ -2985,7 +2986,8 @@ paths:
         the last one. A group that then commits the partition's end is not reported there again.
         `slow` means that most writes, reads, disk writes or commits of about a minute took longer than `--slow-problem-after`, and
         not by their clients' doing. Its `subject` is the main cause. It ends within a minute.
-        `group_loss` lasts an hour from when a group was overtaken, or committed past a loss. `group_at_risk` goes by a group's `at_risk`.
+        `group_loss` lasts an hour from when a group was overtaken, committed past a loss, or lost jobs. It is only `group_unread`
+        where the group has neither a commit nor a member. `group_at_risk` goes by a group's `at_risk`. `restored` lasts a day.
       x-role: read
       parameters:
         - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
@@ -3011,7 +3013,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
-                            group_loss, group_at_risk, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            group_loss, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -4344,6 +4346,7 @@ components:
               - type: object
                 required: [attempt, receipt]
                 properties:
+                  id: {type: string, description: 'the key by which to drop repeats. It is the same in every attempt and after a redrive, and no other message has it, even after a restore'}
                   attempt: {type: integer, format: int64, description: 'how many times it has been delivered and not released, including this time'}
                   receipt: {type: string, description: 'identifies this delivery; opaque and URL-safe. It is stale if a restore has taken its lease back'}
         count: {type: integer, format: int64}

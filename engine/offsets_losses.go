@@ -24,7 +24,7 @@ const (
 	lostWriter = "lost:"
 
 	// startWriter, and a group's name: its position stands for the offset of a group that has committed only in other
-	// partitions of the topic. Those are on other shards, so the leader logs it: see MarkStarts.
+	// partitions of the topic. Those are on other shards, so the leader logs it: see MarkStarts and MarkEnd.
 	startWriter = "start:"
 )
 
@@ -51,8 +51,7 @@ func (p *Partition) Loss(group string) Loss {
 }
 
 // ReadsFrom returns the first offset that a group has yet to read, which may be below the floor. That is its committed
-// offset or, if it has committed only in other partitions, the floor as it was then. False: nothing is known to have
-// been deleted since.
+// offset or, if it has committed only in other partitions, its start. False: it has neither.
 func (p *Partition) ReadsFrom(group string) (uint64, bool) {
 	if g := p.groups[group]; g != nil && g.applied {
 		return g.committed, true
@@ -124,7 +123,7 @@ func (p *Partition) addLoss(group string, messages int64, timeMs uint64) {
 	stored, beforeMs := p.storedLoss(group)
 	p.putWriter(Writer{lostWriter + group, strconv.FormatInt(stored+messages, 10), max(beforeMs, timeMs)})
 	if timeMs != 0 {
-		p.owner.noteLoss(GroupIn{p, group})
+		p.owner.noteLoss(GroupIn{Partition: p, Group: group})
 	}
 }
 
@@ -212,7 +211,7 @@ func (p *Partition) overtake(to, timeMs uint64) {
 	}
 }
 
-// EachStart visits the groups for which MarkStarts has logged a start, and that have no offset yet.
+// EachStart visits the groups that have a start, and no offset yet.
 func (p *Partition) EachStart(visit func(group string, offset uint64)) {
 	for w := range p.WritersWith(startWriter) {
 		group := w.Name[len(startWriter):]
@@ -278,6 +277,16 @@ func (fl *Floors) MarkStarts(b *record.Batch, t *Topic, p *Partition) (commands 
 	return commands
 }
 
+// MarkEnd gives a group that has no offset in the partition a start at its end, with a command in b. It is for groups
+// whose clients choose where they begin, so that only later messages are known to be theirs.
+func (p *Partition) MarkEnd(b *record.Batch, group string) {
+	p.MoveWriter(b, startWriter+group, strconv.FormatUint(p.Next(), 10))
+}
+
+// Loss returns the jobs that retention or a repair has removed before they were done. Its time is no part of the state,
+// so a start from a later checkpoint forgets it.
+func (q *Queue) Loss() Loss { return Loss{q.state.Totals.Expired, q.expiredAtMs} }
+
 // Expiring returns the offset below which p's messages have used up four fifths of what its policy allows, in age or
 // in size. A group that has yet to read those is about to lose them.
 func (fl *Floors) Expiring(t *Topic, p *Partition, nowMs uint64) uint64 {
@@ -294,6 +303,7 @@ func (fl *Floors) Expiring(t *Topic, p *Partition, nowMs uint64) uint64 {
 type GroupIn struct {
 	Partition *Partition
 	Group     string
+	Queue     *Queue // nil: it is a consumer group
 }
 
 func (s *Shard) noteLoss(at GroupIn) {

@@ -141,6 +141,8 @@ type Queue struct {
 	deadTopic  string        // under which Engine.deadTopics lists the group
 	charged    int64         // its part of Engine.JobBytes
 	held       []uint32      // the topics of which it is a holder
+
+	expiredAtMs uint64 // see Loss
 }
 
 // Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
@@ -334,10 +336,15 @@ func (p *Partition) applyQueue(sec section) error {
 			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.Uvarint()
 		}
 	default:
+		expired := q.state.Totals.Expired
 		for c := range readQueueChanges(&d) {
 			if err := q.state.apply(&c); err != nil {
 				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
 			}
+		}
+		if q.state.Totals.Expired > expired {
+			q.expiredAtMs = sec.timeMs
+			p.owner.noteLoss(GroupIn{p, q.state.Name, q})
 		}
 		q.holdTopics()
 		if q.dispatcher != nil {

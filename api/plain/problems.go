@@ -187,6 +187,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 			r.addLosses(own)
 		}
 	})
+	r.addRestore(own)
 	r.addRunners(own)
 	r.addLinks(own)
 	r.addEdges(own)

@@ -56,13 +56,29 @@ func (r *Request) addLosses(l *health.List) {
 	for _, g := range *found {
 		switch {
 		case !r.CanAccess(g.Topic):
-		case g.Recent(nowMs):
+		case g.Jobs:
+			l.Add(health.Problem{
+				Kind: health.GroupLoss, Subject: g.Group,
+				Reason: fmt.Sprintf("the queue group %s has lost jobs of the topic %s that were not done: %d in all",
+					g.Group, g.Topic, g.Lost),
+				Advice: "start or add workers, keep messages longer (ayder topic retention), or delete the group if " +
+					"nobody needs it",
+			})
+		case broker.IsRecentLoss(g.LostAtMs, nowMs):
 			l.Add(health.Problem{
 				Kind: health.GroupLoss, Subject: g.Group,
 				Reason: fmt.Sprintf("the group %s has lost messages of the topic %s that it had not read: %d in all",
 					g.Group, g.Topic, g.Lost),
 				Advice: "ayder group describe shows the partitions; start or add consumers, keep messages longer " +
 					"(ayder topic retention), or delete the group if nobody needs it",
+			})
+		case broker.IsRecentLoss(g.UnreadAtMs, nowMs):
+			l.Add(health.Problem{
+				Kind: health.GroupUnread, Subject: g.Group,
+				Reason: fmt.Sprintf("messages of the topic %s were deleted in partitions where the group %s has "+
+					"neither a commit nor a member", g.Topic, g.Group),
+				Advice: "if the group is meant to read those partitions, it has lost them; ayder group describe " +
+					"shows which they are",
 			})
 		case g.AtRisk > 0:
 			l.Add(health.Problem{
@@ -73,4 +89,20 @@ func (r *Request) addLosses(l *health.List) {
 			})
 		}
 	}
+}
+
+// addRestore tells what no reader can be told: messages that it had not reached are gone with their offsets.
+func (r *Request) addRestore(l *health.List) {
+	b := r.Server.Broker
+	restore := b.RestoreWithin(broker.RestoreRemembered)
+	if restore == nil || b.Status().Role != raftlog.RoleLeader {
+		return
+	}
+	date := func(ms uint64) string { return time.UnixMilli(int64(b.DateMs(ms))).UTC().Format(time.RFC3339) }
+	l.Add(health.Problem{
+		Kind: health.Restored,
+		Reason: fmt.Sprintf("its log was restored, or cut by a repair, at %s; any write after %s is gone",
+			date(restore.RestoredMs), date(restore.AfterMs)),
+		Advice: "have producers send again what they sent between those times; a reader is told only if it had read it",
+	})
 }

@@ -127,7 +127,9 @@ func observeGroups(r *Request, s *metrics.Sample) error {
 		if g.LostAtMs != 0 {
 			g.LostAtMs = r.Server.Broker.DateMs(g.LostAtMs)
 		}
-		s.GroupLosses = append(s.GroupLosses, metrics.GroupLoss(g))
+		s.GroupLosses = append(s.GroupLosses, metrics.GroupLoss{
+			Group: g.Group, Topic: g.Topic, Lost: g.Lost, AtRisk: g.AtRisk, LostAtMs: g.LostAtMs,
+		})
 	}
 	for _, lag := range s.GroupLags { // so that an alert can tell a group that has lost its members
 		members[lag.Group] = 0

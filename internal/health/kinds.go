@@ -44,6 +44,8 @@ const (
 	Link           Kind = "link"
 	GroupLoss      Kind = "group_loss"
 	GroupAtRisk    Kind = "group_at_risk"
+	GroupUnread    Kind = "group_unread"
+	Restored       Kind = "restored"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
 	MixedVersions  Kind = "mixed_versions"
@@ -100,6 +102,8 @@ var Kinds = []KindInfo{
 	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
 	{GroupLoss, Warning, ScopeOther, false},
 	{GroupAtRisk, Notice, ScopeOther, false}, // every new group that begins at the oldest message is, for a moment
+	{GroupUnread, Notice, ScopeOther, false}, // a group may be meant to read only some partitions
+	{Restored, Notice, ScopeOther, false},    // nothing can be done to end it
 	{Edge, Notice, ScopeOther, false},        // edges are built for lines that are often down
 	{Move, Notice, ScopeOther, false},        // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},
