@@ -32,7 +32,16 @@
 //	silent   a centre's edges: silent, new and forgotten
 //	last     what a commit means under --commit-is last, with "Ayder-Compat: off" and without
 //
-// No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore.
+// The same goes for 0.5.0. A restore has cut the log of its main set, and the questions bring back what clients kept
+// from before it. Its further sets are:
+//
+//	sessions   the last calls of sessions, in a checkpoint and only in the log; the log's time is in 2126
+//	bare       extension 128 under its own tag, in a log that has never had a topic
+//	inherited  a continuous backup whose point names chunks of its parent, and a restored directory before its start
+//	filling    a cluster's founder, with filling in its raft.state
+//
+// No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore. Nor has
+// one a restored.to from a repair's cut, a negative lost: writer, forgotten sessions, or over 50 log epochs.
 //
 // A plain go test compiles the exports and opens the newest release's main set. The other tests are slow. Those that
 // build a release have OldRelease in their names, and those that need Python or Node have Libraries.

@@ -10,6 +10,7 @@ import (
 	_ "ayder/test/compat/testdata/0.2.0/exports"
 	_ "ayder/test/compat/testdata/0.3.0/exports"
 	_ "ayder/test/compat/testdata/0.4.0/exports"
+	_ "ayder/test/compat/testdata/0.5.0/exports"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
 )

@@ -18,7 +18,8 @@ type kafkaArgs struct {
 	Offset       int64
 	TimeMs       int64 `json:"ts_ms"`
 	Producer     int64
-	Epoch        int32 // of a producer or a member
+	Epoch        int32 // of a producer, a member or a leader
+	Current      int32 // the leader epoch that the client takes for the present one
 	Sequence     int32
 	Records      []kafkaRecord
 	Names        []string // of configs
@@ -64,7 +65,7 @@ func askKafka[R kmsg.Response](n node, req kmsg.Request) R {
 
 // kafkaCall makes a call about one partition, topic or group, in a fixed version of its request.
 func (n node) kafkaCall(call string, args []byte) map[string]any {
-	a := kafkaArgs{Producer: -1, Epoch: -1, Sequence: -1, Generation: -1}
+	a := kafkaArgs{Producer: -1, Epoch: -1, Current: -1, Sequence: -1, Generation: -1}
 	testkit.Must(n.t, unmarshalStrictly(args, &a))
 	switch call {
 	case "produce":
@@ -119,6 +120,10 @@ func (n node) kafkaCall(call string, args []byte) map[string]any {
 		return n.describeConsumers(a)
 	case "commit_in_epoch":
 		return n.commitInEpoch(a)
+	case "record_epoch":
+		return n.recordEpoch(a)
+	case "epoch_end":
+		return n.epochEnd(a)
 	}
 	n.t.Fatalf("unknown call %q", call)
 	return nil
@@ -184,16 +189,20 @@ func (n node) produce(a kafkaArgs) map[string]any {
 	return map[string]any{"error": r.ErrorCode, "offset": r.BaseOffset}
 }
 
+func (n node) fetchOnce(a kafkaArgs) kmsg.FetchResponseTopicPartition {
+	return askKafka[*kmsg.FetchResponse](n, &kmsg.FetchRequest{
+		Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{{
+			Topic: a.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
+				{Partition: a.Partition, FetchOffset: a.Offset, PartitionMaxBytes: 1 << 20},
+			},
+		}},
+	}).Topics[0].Partitions[0]
+}
+
 // fetch lists the records from an offset to the end as [offset, time, key, value, headers], however they are batched.
 func (n node) fetch(a kafkaArgs) map[string]any {
 	for all := []any{}; ; {
-		r := askKafka[*kmsg.FetchResponse](n, &kmsg.FetchRequest{
-			Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{{
-				Topic: a.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
-					{Partition: a.Partition, FetchOffset: a.Offset, PartitionMaxBytes: 1 << 20},
-				},
-			}},
-		}).Topics[0].Partitions[0]
+		r := n.fetchOnce(a)
 		records, err := kafkawire.DecodeBatches(r.RecordBatches)
 		testkit.Must(n.t, err)
 		from := a.Offset

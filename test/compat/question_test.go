@@ -20,6 +20,7 @@ import (
 //
 //   - TAKE takes from the queue group at target until it is empty. The answer lists the jobs by partition and offset.
 //   - KAFKA makes the call that target names, with the arguments in body; see kafkaCall.
+//   - EVENTS opens an event stream. The answer lists as many of its first events as body says, as [name, data].
 //   - PUSHED lists what the receiver has got at target, and whether it is signed with the secret in body.
 //   - AYDER runs the command line with the words of target, and body as its input. The status is its exit code.
 type question struct {
@@ -34,6 +35,7 @@ type options struct {
 	Anonymous bool               // no token is sent
 	Headers   map[string]*string // of the response; null means absent
 	Raw       bool               // the bytes must be the same, even if they are JSON
+	Lines     bool               // each line is JSON
 	Varies    []string           // members that may differ here
 	Exact     []string           // members of mayDiffer that may not differ here
 	Unordered bool               // a pipeline's rows, whose order depends on which input it reads first
@@ -118,6 +120,8 @@ func (n node) check(q *question) error {
 	switch q.method {
 	case "KAFKA":
 		return q.compareEncoded(was, n.kafkaCall(q.target, q.body))
+	case "EVENTS":
+		return n.checkEvents(q)
 	case "PUSHED":
 		secret, err := base64.StdEncoding.DecodeString(string(q.body))
 		return cmp.Or(err, q.compareEncoded(was, n.receiver.pushedTo(q.target, secret)))
@@ -151,6 +155,9 @@ func (q *question) compareResponse(r testkit.Response) error {
 		case was != nil && !slices.Equal(is, []string{*was}):
 			return fmt.Errorf("header %s is %q, was %q", name, is, *was)
 		}
+	}
+	if q.Lines {
+		return q.compare("lines", parseLines(q.answer), parseLines(r.Body))
 	}
 	was, is := parse(q.answer), parse(r.Body)
 	if !bytes.Contains(q.answer, []byte("-trail")) {
@@ -236,6 +243,13 @@ func parse(text []byte) (value any) {
 		return string(text)
 	}
 	return value
+}
+
+func parseLines(text []byte) (values []any) {
+	for line := range bytes.Lines(text) {
+		values = append(values, parse(line))
+	}
+	return values
 }
 
 // object returns a JSON value if it is an object.
