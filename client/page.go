@@ -88,8 +88,8 @@ func (p *page) decodeBinary(body []byte) (err error) {
 // left is the number of messages that have not been taken.
 func (p *page) left() int { return len(p.Messages) - p.taken + p.binary.Len() }
 
-// take puts the next message and its offset into r. The key and the value are parts of the page, but appending to them
-// overwrites nothing.
+// take puts the next message and its offset into r. It copies the key and the value, or a record that the program
+// keeps would keep its whole page in memory.
 func (p *page) take(r *Record) error {
 	if !p.isBinary {
 		e := &p.Messages[p.taken]
@@ -100,12 +100,26 @@ func (p *page) take(r *Record) error {
 	var m binarypage.Message
 	p.binary.Take(&m)
 	r.Offset, r.Time = m.Offset, time.UnixMilli(int64(m.TimeMs))
-	r.Key, r.Value = m.Key, m.Value
+	r.Key, r.Value = cloneBoth(m.Key, m.Value)
 	r.Null, r.Headers = m.Value == nil, nil
 	if len(m.Extra) > 0 {
 		return r.decodeExtra(m.Extra)
 	}
 	return nil
+}
+
+// cloneBoth clones two slices with one allocation. Nil stays nil, and appending to one does not overwrite the other.
+func cloneBoth(key, value []byte) ([]byte, []byte) {
+	both := make([]byte, len(key)+len(value))
+	n := copy(both, key)
+	copy(both[n:], value)
+	if key != nil {
+		key = both[:n:n]
+	}
+	if value != nil {
+		value = both[n:]
+	}
+	return key, value
 }
 
 // decodeExtra reads the members that a row has no place for.

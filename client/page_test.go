@@ -3,13 +3,17 @@ package client
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"path"
+	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
+	"weak"
 
 	"ayder/internal/binarypage"
 )
@@ -70,7 +74,34 @@ func FuzzPlainHeaders(f *testing.F) {
 	})
 }
 
-func TestARecordCostsNoAllocation(t *testing.T) {
+func TestARecordDoesNotKeepItsPage(t *testing.T) {
+	body := binaryPage(2, `{"headers":{"a":"b"}}`, "{}")
+	var p page
+	var r Record
+	if err := errors.Join(p.decodeBinary(body), p.take(&r)); err != nil {
+		t.Fatal(err)
+	}
+	pageMemory := weak.Make(&body[0])
+	runtime.GC()
+	if pageMemory.Value() != nil {
+		t.Error("the page is still in memory")
+	}
+	if string(r.Key) != "k" || string(r.Value) != "v" || r.Headers["a"] != "b" {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestAnEmptyKeyOrValueDiffersFromNone(t *testing.T) {
+	for _, key := range [][]byte{nil, {}, []byte("k")} {
+		for _, value := range [][]byte{nil, {}, []byte("v")} {
+			if k, v := cloneBoth(key, value); !reflect.DeepEqual([][]byte{k, v}, [][]byte{key, value}) {
+				t.Errorf("%#v and %#v become %#v and %#v", key, value, k, v)
+			}
+		}
+	}
+}
+
+func TestARecordCostsOneAllocation(t *testing.T) {
 	const count = 10_000
 	body := string(binaryPage(count, "", fmt.Sprintf(`{"partitions":[{"count":%d,"next_offset":%[1]d}]}`, count)))
 	c, _ := New("a", Options{Transport: network(func(r *http.Request) (*http.Response, error) {
@@ -89,7 +120,7 @@ func TestARecordCostsNoAllocation(t *testing.T) {
 			}
 		}
 	})
-	if allocations > count/10 {
+	if allocations > count+count/10 {
 		t.Errorf("%v allocations for %d records", allocations, count)
 	}
 }
