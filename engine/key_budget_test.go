@@ -8,8 +8,9 @@ import (
 )
 
 func TestKeysShareOneBudget(t *testing.T) {
+	// Two quiet windows have a key each, and two busy ones share the rest.
 	config := func(shards int, keys int64) Config {
-		return Config{Shards: shards, IdemBytesMax: 2*dedupe.WindowBytes + keys*dedupe.KeyBytes}
+		return Config{Shards: shards, IdemBytesMax: 4*dedupe.WindowBytes + (keys+2)*dedupe.KeyBytes}
 	}
 	w := newWorld(t, config(3, 100))
 	tp := w.topic("t", 3)
@@ -31,12 +32,12 @@ func TestKeysShareOneBudget(t *testing.T) {
 				t.Fatalf("%s: key %d is remembered: %v", name, i, has)
 			}
 		}
-		if e.requestKeys.Stored("", []byte("request"), now) != 0 ||
-			tp.Partition(2).CountForIdempotencyKey([]byte("idle"), now) != 0 {
-			t.Fatalf("%s: the oldest keys are kept", name)
+		if e.requestKeys.Stored("", []byte("request"), now) == 0 ||
+			tp.Partition(2).CountForIdempotencyKey([]byte("idle"), now) == 0 {
+			t.Fatalf("%s: the busy partitions have taken the keys of the quiet ones", name)
 		}
 		stats := e.IdempotencyStats(now)
-		if reach := int(stats.ReachMs()); stats.Keys != keys || reach < keys-1 || reach > keys ||
+		if reach := int(stats.ReachMs()); stats.Keys != keys+2 || reach < keys-2 || reach > keys ||
 			e.IdempotencyKeyBytes() != stats.BytesMax {
 			t.Fatalf("%s: %+v", name, stats)
 		}

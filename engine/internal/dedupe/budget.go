@@ -1,9 +1,6 @@
 package dedupe
 
-import (
-	"math"
-	"sync/atomic"
-)
+import "sync/atomic"
 
 // What counts against a Budget. These are fixed prices and not the sizes of allocations, so that a key which is added
 // pushes out about one other, and not thousands when a table doubles. The heap holds about four fifths of their sum,
@@ -23,8 +20,9 @@ type Limits struct {
 	Bytes      int64  // in all windows together
 }
 
-// Budget keeps all windows of a server within one limit, by dropping the oldest keys of any of them. The loop that adds
-// a key does that, also in the Set of another loop, which may be idle. Any goroutine may use it.
+// Budget keeps all windows of a server within one limit, by dropping the oldest keys of the largest. So a window keeps
+// at least an equal share, however busy the others are. The loop that adds a key drops what is too much, also in the
+// Set of another loop, which may be idle. Any goroutine may use it.
 type Budget struct {
 	limits Limits
 	sets   []*Set
@@ -60,9 +58,7 @@ func NewBudget(limits Limits, sets int) *Budget {
 	b := &Budget{limits: limits}
 	b.bytesMax.Store(limits.Bytes)
 	for range sets {
-		s := &Set{budget: b}
-		s.oldestMs.Store(noKeys)
-		b.sets = append(b.sets, s)
+		b.sets = append(b.sets, newSet(b))
 	}
 	return b
 }
@@ -78,26 +74,27 @@ func (b *Budget) Lower(bytes int64) { b.bytesMax.Store(min(bytes, b.limits.Bytes
 
 func (b *Budget) excess() int64 { return b.bytes.Load() - b.bytesMax.Load() }
 
-// Trim drops up to n of the oldest keys, if there are too many. The caller must not hold the lock of a set.
+// Trim drops up to n keys, if there are too many. The caller must not hold the lock of a set.
 func (b *Budget) Trim(nowMs uint64, n int) {
 	for n > 0 && b.excess() > 0 {
-		s, othersMs := b.oldest()
-		n -= max(1, s.trim(nowMs, othersMs, n))
+		s, others := b.nextToTrim(nowMs)
+		n -= max(1, s.trim(nowMs, others, n))
 	}
 }
 
-// oldest returns the set with the oldest key, and the time of the oldest key in all others.
-func (b *Budget) oldest() (oldest *Set, othersMs uint64) {
-	oldest = b.sets[0]
-	oldestMs, othersMs := oldest.oldestMs.Load(), uint64(math.MaxUint64)
+// nextToTrim returns the set with the first rank, and the first rank of all others.
+func (b *Budget) nextToTrim(nowMs uint64) (next *Set, others rank) {
+	next = b.sets[0]
+	first, others := next.publishedRank(nowMs), lastRank
 	for _, s := range b.sets[1:] {
-		ms := s.oldestMs.Load()
-		othersMs = min(othersMs, max(ms, oldestMs))
-		if ms < oldestMs {
-			oldest, oldestMs = s, ms
+		switch r := s.publishedRank(nowMs); {
+		case r.before(first):
+			next, first, others = s, r, first
+		case r.before(others):
+			others = r
 		}
 	}
-	return oldest, othersMs
+	return next, others
 }
 
 // noteDrop is told of each key that a limit drops.
@@ -118,13 +115,18 @@ func (b *Budget) DroppedCallMs() uint64 {
 
 // NoteRestored is called after a checkpoint was loaded, which does not say what was dropped before it. Keys that are at
 // a limit are taken to have pushed out older ones. The shards of a checkpoint are of slightly different moments, so
-// their sum may fall a little short.
+// their sum may fall a little short. A window that was the largest may have been outgrown since, so all count that
+// have over half as many keys.
 func (b *Budget) NoteRestored() {
-	if s, _ := b.oldest(); s.oldestMs.Load() != noKeys && -b.excess() < b.bytesMax.Load()/64 {
-		b.byBytes.note(s.oldestMs.Load())
+	largest := 0
+	for _, s := range b.sets {
+		largest = max(largest, int(s.largestKeys.Load()))
 	}
 	for _, s := range b.sets {
-		s.noteFullWindows()
+		if -b.excess() < b.bytesMax.Load()/64 {
+			s.noteWindowsOf(largest/2+1, &b.byBytes)
+		}
+		s.noteWindowsOf(b.limits.WindowKeys, &b.byWindowKeys)
 	}
 }
 

@@ -46,7 +46,7 @@ func (s *testServer) has(window int, timeMs uint64) bool {
 
 const never = 1 << 30
 
-func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
+func TestTheLargestWindowOfAllSetsLosesItsOldestKey(t *testing.T) {
 	t.Parallel()
 	type key struct {
 		window int
@@ -66,6 +66,14 @@ func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
 				}
 			}
 			return sum
+		}
+		oldestOfLargest := func() int {
+			sizes := make([]int, len(s.owners))
+			for _, k := range model {
+				sizes[k.window]++
+			}
+			largest := slices.Max(sizes)
+			return slices.IndexFunc(model, func(k key) bool { return sizes[k.window] == largest })
 		}
 		busy := 0
 		for now := uint64(1); now < 2000; now++ {
@@ -88,10 +96,12 @@ func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
 				window = rng.IntN(len(s.owners))
 			}
 			s.put(window, now)
-			for model = append(model, key{window, now}); bytes() > limits.Bytes; model = model[1:] {
-				if s.has(model[0].window, model[0].timeMs) {
-					t.Fatalf("seed %d at %d: %v is kept", seed, now, model[0])
+			for model = append(model, key{window, now}); bytes() > limits.Bytes; {
+				i := oldestOfLargest()
+				if s.has(model[i].window, model[i].timeMs) {
+					t.Fatalf("seed %d at %d: %v is kept", seed, now, model[i])
 				}
+				model = slices.Delete(model, i, i+1)
 			}
 			if got := s.Stats(now); got.Keys != len(model) || got.Bytes != bytes() {
 				t.Fatalf("seed %d at %d: %+v, want %d keys in %d bytes", seed, now, got, len(model), bytes())
@@ -102,6 +112,35 @@ func TestOldestKeysOfAllSetsGoFirst(t *testing.T) {
 				t.Fatalf("seed %d: %v is missing", seed, k)
 			}
 		}
+	}
+}
+
+func TestExpiredKeysGoBeforeThoseOfTheLargestWindow(t *testing.T) {
+	for _, sets := range []int{1, 2} {
+		s := newTestServer(Limits{1000, never, 2*WindowBytes + 10*KeyBytes}, sets, 2)
+		s.put(0, 1)
+		for now := uint64(2001); now <= 2015; now++ {
+			s.put(1, now)
+		}
+		if got := s.Stats(2015); got.Keys != 15 || got.Dropped != 0 || !s.has(1, 2001) {
+			t.Errorf("%d sets: %+v", sets, got)
+		}
+	}
+}
+
+func TestReachAfterACheckpointIsThatOfTheLargeWindows(t *testing.T) {
+	s := newTestServer(Limits{1000, never, 4*WindowBytes + 21*KeyBytes}, 2, 4)
+	s.put(0, 1)
+	for i := range uint64(10) {
+		s.put(1, 100+i)
+	}
+	for i := range uint64(9) {
+		s.put(2, 200+i)
+	}
+	s.put(3, 299)
+	s.NoteRestored()
+	if got := s.Stats(300); got.ReachMs() != 100 {
+		t.Errorf("%+v", got)
 	}
 }
 
@@ -143,7 +182,7 @@ func TestLowerLimitIsReachedInSteps(t *testing.T) {
 		t.Fatalf("%d keys after one put", keys)
 	}
 	s.Trim(1001, never)
-	if keys := s.Stats(0).Keys; keys != 100 || !s.has(0, 902) {
+	if keys := s.Stats(0).Keys; keys != 100 || !s.has(0, 904) || !s.has(1, 901) {
 		t.Fatalf("%d keys in the end", keys)
 	}
 	s.Lower(never)

@@ -2,7 +2,6 @@ package dedupe
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -10,17 +9,26 @@ import (
 // noKeys is the time of the oldest key of an empty set.
 const noKeys = math.MaxUint64
 
-// Set is the windows of one shard, ordered by their oldest keys. Only that shard's loop adds keys, but any loop may
-// drop some, so every method locks.
+// Set is the windows of one shard. Only that shard's loop adds keys, but any loop may drop some, so every method locks.
 type Set struct {
-	budget   *Budget
-	oldestMs atomic.Uint64 // of heap[0], or noKeys; written under mu
+	budget *Budget
+
+	// These repeat the first ranks of byAge and bySize, and are written under mu. Other loops read them only to choose
+	// a set, so they need not be of one moment.
+	oldestMs, largestKeys, largestOldestMs atomic.Uint64
 
 	mu      sync.Mutex
-	heap    []ranked // a binary heap of the windows that have keys, the one with the oldest first
+	byAge   ranking // the windows that have keys, by their oldest key alone
+	bySize  ranking // the same windows, by their whole rank
 	keys    int
 	counted int64   // bytes that the budget knows of
 	spare   *member // an emptied window, kept for the next one
+}
+
+func newSet(b *Budget) *Set {
+	s := &Set{budget: b, bySize: ranking{which: 1}}
+	s.publish()
+	return s
 }
 
 // Handle is where a window is while it has keys. It must not be copied, and is used with one Set only.
@@ -37,13 +45,7 @@ type member struct {
 	Window
 	handle *Handle // nil once it has left the set
 	owner  Owner   // may be nil
-	at     int     // in the heap
-}
-
-// ranked repeats the time of the window's oldest key, so that a comparison follows no pointer.
-type ranked struct {
-	oldestMs uint64
-	m        *member
+	at     [2]int  // in the two rankings
 }
 
 // Lookup returns the entry of a key that has not expired at now.
@@ -70,8 +72,9 @@ func (s *Set) put(to *Handle, owner Owner, keys []Entry) {
 	b, m := s.budget, s.open(to)
 	before := m.Len()
 	if before == 0 {
-		m.owner, m.at = owner, len(s.heap)
-		s.heap = append(s.heap, ranked{m: m})
+		m.owner = owner
+		s.byAge.add(m)
+		s.bySize.add(m)
 	}
 	m.Prefetch(keys)
 	for _, k := range keys {
@@ -81,10 +84,14 @@ func (s *Set) put(to *Handle, owner Owner, keys []Entry) {
 		m.Put(k, b.limits.WindowMs, b.limits.WindowKeys)
 	}
 	s.keys += m.Len() - before
-	if before == 0 || m.oldestMs() != s.heap[m.at].oldestMs {
-		s.place(m.at, ranked{m.oldestMs(), m})
-	}
+	s.updateRanks(m)
 	s.publish()
+}
+
+func (s *Set) updateRanks(m *member) {
+	oldestMs := m.oldestMs()
+	s.byAge.update(m, rank{oldestMs: oldestMs})
+	s.bySize.update(m, rank{m.Len(), oldestMs})
 }
 
 // open returns the handle's window, made if need be.
@@ -140,34 +147,51 @@ func (s *Set) Expire(nowMs uint64, n int) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for ; n > 0 && len(s.heap) > 0 && Expired(s.heap[0].oldestMs, nowMs, windowMs); n-- {
-		s.dropOldest()
+	for ; n > 0 && Expired(s.byAge.first().oldestMs, nowMs, windowMs); n-- {
+		s.dropOldest(s.byAge.first().m)
 	}
 	s.publish()
 }
 
-// trim drops up to n keys that are no newer than untilMs, while the budget is exceeded. It returns how many.
-func (s *Set) trim(nowMs, untilMs uint64, n int) (dropped int) {
+// nextToDrop returns the window that the budget takes a key from first. An expired key goes before any other.
+func (s *Set) nextToDrop(nowMs uint64) ranked {
+	oldest := s.byAge.first()
+	if Expired(oldest.oldestMs, nowMs, s.budget.limits.WindowMs) {
+		return ranked{expiredRank, oldest.m}
+	}
+	return s.bySize.first()
+}
+
+// publishedRank is the rank of nextToDrop, without the lock.
+func (s *Set) publishedRank(nowMs uint64) rank {
+	if Expired(s.oldestMs.Load(), nowMs, s.budget.limits.WindowMs) {
+		return expiredRank
+	}
+	return rank{int(s.largestKeys.Load()), s.largestOldestMs.Load()}
+}
+
+// trim drops up to n keys while the budget is exceeded, and no other set comes first. It returns how many.
+func (s *Set) trim(nowMs uint64, others rank, n int) (dropped int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.budget
-	target := s.bytes() - b.excess()
-	for ; dropped < n && s.bytes() > target && len(s.heap) > 0 && s.heap[0].oldestMs <= untilMs; dropped++ {
-		b.noteDrop(&b.byBytes, s.heap[0].oldestMs, nowMs)
-		s.dropOldest()
+	for target := s.bytes() - b.excess(); dropped < n && s.bytes() > target; dropped++ {
+		next := s.nextToDrop(nowMs)
+		if next.m == nil || others.before(next.rank) {
+			break
+		}
+		b.noteDrop(&b.byBytes, next.m.oldestMs(), nowMs)
+		s.dropOldest(next.m)
 	}
 	s.publish()
 	return dropped
 }
 
-func (s *Set) dropOldest() {
-	m := s.heap[0].m
+func (s *Set) dropOldest(m *member) {
 	m.drop()
 	s.keys--
 	if m.Len() > 0 {
-		if m.oldestMs() != s.heap[0].oldestMs {
-			s.place(0, ranked{m.oldestMs(), m})
-		}
+		s.updateRanks(m)
 		return
 	}
 	m.handle.m = nil
@@ -179,12 +203,8 @@ func (s *Set) dropOldest() {
 
 // remove takes a window out of the set.
 func (s *Set) remove(m *member) {
-	end := len(s.heap) - 1
-	last := s.heap[end]
-	s.heap = slices.Delete(s.heap, end, end+1)
-	if last.m != m {
-		s.place(m.at, last)
-	}
+	s.byAge.remove(m)
+	s.bySize.remove(m)
 	s.keys -= m.Len()
 	m.handle, m.owner = nil, nil
 }
@@ -195,7 +215,7 @@ func (s *Set) DropDeleted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var deleted []*member
-	for _, r := range s.heap {
+	for _, r := range s.byAge.heap {
 		if r.m.owner != nil && r.m.owner.DeletedAt() != 0 {
 			deleted = append(deleted, r.m)
 		}
@@ -206,17 +226,18 @@ func (s *Set) DropDeleted() {
 	s.publish()
 }
 
-func (s *Set) noteFullWindows() {
+// noteWindowsOf takes the windows with at least so many keys to have lost older ones to a limit.
+func (s *Set) noteWindowsOf(keys int, by *newestKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.heap {
-		if r.m.Len() >= s.budget.limits.WindowKeys {
-			s.budget.byWindowKeys.note(r.oldestMs)
+	for _, r := range s.bySize.heap {
+		if r.keys >= keys {
+			by.note(r.oldestMs)
 		}
 	}
 }
 
-func (s *Set) bytes() int64 { return int64(s.keys)*KeyBytes + int64(len(s.heap))*WindowBytes }
+func (s *Set) bytes() int64 { return int64(s.keys)*KeyBytes + int64(len(s.byAge.heap))*WindowBytes }
 
 // publish tells the other loops what has changed. Writing what has not would cost each of them a cache miss.
 func (s *Set) publish() {
@@ -224,31 +245,14 @@ func (s *Set) publish() {
 		s.counted += more
 		s.budget.bytes.Add(more)
 	}
-	oldestMs := uint64(noKeys)
-	if len(s.heap) > 0 {
-		oldestMs = s.heap[0].oldestMs
-	}
-	if s.oldestMs.Load() != oldestMs {
-		s.oldestMs.Store(oldestMs)
-	}
+	largest := s.bySize.first()
+	storeIfChanged(&s.oldestMs, s.byAge.first().oldestMs)
+	storeIfChanged(&s.largestKeys, uint64(largest.keys))
+	storeIfChanged(&s.largestOldestMs, largest.oldestMs)
 }
 
-// place puts r into the heap, whose position i is free.
-func (s *Set) place(i int, r ranked) {
-	for ; i > 0 && s.heap[(i-1)/2].oldestMs > r.oldestMs; i = (i - 1) / 2 {
-		s.setAt(i, s.heap[(i-1)/2])
+func storeIfChanged(to *atomic.Uint64, value uint64) {
+	if to.Load() != value {
+		to.Store(value)
 	}
-	for child := 2*i + 1; child < len(s.heap); child = 2*i + 1 {
-		if child+1 < len(s.heap) && s.heap[child+1].oldestMs < s.heap[child].oldestMs {
-			child++
-		}
-		if s.heap[child].oldestMs >= r.oldestMs {
-			break
-		}
-		s.setAt(i, s.heap[child])
-		i = child
-	}
-	s.setAt(i, r)
 }
-
-func (s *Set) setAt(i int, r ranked) { s.heap[i], r.m.at = r, i }
