@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/pflag"
 
@@ -48,6 +49,7 @@ type consumer struct {
 	left     atomic.Int64 // messages that may still be printed
 	print    sync.Mutex
 	out      bytes.Buffer // what format has made, until it is written; under print
+	closed   atomic.Bool  // the output is a pipe that nobody reads any more
 
 	commitEachPage bool
 	lingerRefused  atomic.Bool // by an older server; any reader may find out
@@ -113,6 +115,9 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 			return c.asMember()
 		}
 		s.client.budget = new(ayder.Budget) // or under a rate limit, the readers would starve one of them to its end
+		if c.commit {
+			return c.delaySIGPIPE(c.all)
+		}
 		return c.all()
 	}
 }
@@ -197,7 +202,7 @@ func (c *consumer) all() error {
 	var first sync.Once
 	var failure error
 	ended := func(err error) {
-		if ignoreLimit(err) != nil && !errors.Is(err, context.Canceled) {
+		if ignoreLimit(err) != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutputClosed) {
 			first.Do(func() { failure = err })
 		}
 		if err != nil {
@@ -208,6 +213,9 @@ func (c *consumer) all() error {
 		readers.Go(func() { ended(c.read(ctx, partition, query)) })
 	}))
 	readers.Wait()
+	if failure == nil && c.closed.Load() {
+		return errOutputClosed
+	}
 	return cmp.Or(failure, c.s.ctx.Err())
 }
 
@@ -393,13 +401,20 @@ func (c *consumer) show(pg *page, commits *committer) error {
 	if c.commitEachPage {
 		defer commits.commitDue(false) // The reader learns of a failure from the committer's context.
 	}
-	return c.write(commits.ctx, pg, func(printed []message) {
+	commits.beginPage()
+	err := c.write(commits.ctx, pg, func(printed []message) {
 		c.left.Add(-int64(len(printed)))
 		if c.commit {
 			last := &printed[len(printed)-1]
 			commits.add(printedRange{last.Partition, printed[0].Offset, last.Offset, pg.History})
 		}
 	})
+	if errors.Is(err, syscall.EPIPE) { // A program like head has not used all that the pipe has taken.
+		commits.dropPage()
+		c.closed.Store(true)
+		return errOutputClosed
+	}
+	return err
 }
 
 // write prints as many messages as the limit allows. It reports each part as soon as that is written, because the next

@@ -23,8 +23,9 @@ type committer struct {
 	interrupt context.CancelFunc
 	timer     *time.Timer
 
-	mu  sync.Mutex
-	due *printedRange
+	mu         sync.Mutex
+	due        *printedRange
+	wholePages *printedRange // the part of due that is before the page being printed
 
 	sending sync.Mutex // held during a commit
 	failure error      // under sending; nothing is committed after it
@@ -48,6 +49,19 @@ func (k *committer) add(printed printedRange) {
 	k.due = &printed
 }
 
+func (k *committer) beginPage() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.wholePages = k.due
+}
+
+// dropPage takes back what was added since beginPage, unless its commit has been sent.
+func (k *committer) dropPage() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.due = k.wholePages
+}
+
 // finish commits all that was added, and returns the failure of any commit.
 func (k *committer) finish() error {
 	defer k.interrupt()
@@ -62,7 +76,7 @@ func (k *committer) commitDue(linger bool) error {
 	defer k.sending.Unlock()
 	k.mu.Lock()
 	due := k.due
-	k.due = nil
+	k.due, k.wholePages = nil, nil
 	k.mu.Unlock()
 	if due == nil || k.failure != nil {
 		return k.failure

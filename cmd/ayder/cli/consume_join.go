@@ -25,6 +25,9 @@ func checkJoin(f *pflag.FlagSet, group string) error {
 }
 
 // asMember prints this process's share of the topic, and commits what it has printed.
+//
+// A closed pipe ends the process at once, because the end of the loop would commit lines that a program like head has
+// not used. Such a run may be over before any background commit, so it also commits after every pageMessages lines.
 func (c *consumer) asMember() error {
 	api, err := c.s.client.library()
 	if err != nil {
@@ -36,14 +39,19 @@ func (c *consumer) asMember() error {
 	if c.s.quiet { // which hides the library's own warnings
 		group.OnReset = c.warnOf
 	}
-	one := make([]message, 1)
-	for r, err := range api.Consume(ctx, group) {
+	member, one, printed := api.NewConsumer(group), make([]message, 1), 0
+	for r, err := range member.Records(ctx) {
 		if err == nil { // The library counts it as handled next, so it cannot stay in a buffer.
 			one[0] = messageOf(&r)
 			_, err = c.writeSome(context.Background(), one)
 		}
 		if err != nil {
 			return withHint(err)
+		}
+		if printed++; printed%pageMessages == 0 && !c.commitEachPage {
+			if err := member.Commit(ctx); err != nil { // The loop goes on, and commits or prints these lines again.
+				c.s.warn("commit: %v", err)
+			}
 		}
 		if c.left.Add(-1) <= 0 {
 			stop() // A break would leave this message uncommitted.
