@@ -82,6 +82,7 @@ func TestReadersAreToldOfResets(t *testing.T) {
 		run("group", restoreBeforeTheJoin)
 		run("manual", deleteUnread)
 		run("late", recreateBeforeTheCommit)
+		run("saved", recreateAfterTheCursor)
 	}
 }
 
@@ -139,6 +140,18 @@ func recreateBeforeTheCommit(s restorable, launch func() *program) {
 	s.Connect(s.t).MustDo(s.t, "GET", "/broker/consume/t/g/0", "") // From now on, only a history shows the mistake.
 	p.say("")
 	p.gets("a,b,valid,recreated 2 0,diverged,diverged,diverged,recreated 2 0")
+}
+
+// The program follows from its saved cursor twice: with a function for resets, and then without.
+func recreateAfterTheCursor(s restorable, launch func() *program) {
+	p := launch()
+	p.gets("cursor")
+	s.Connect(s.t).MustDo(s.t, "DELETE", "/broker/topics/t", "")
+	s.create()
+	s.produce(0, "c", "d")
+	p.say("")
+	p.gets("cursor,recreated 1 0,recreated 0 0,cursor_gone,c,d")
+	p.warned("t/0: the topic was made anew", 2)
 }
 
 // Each sink is down during the restore, so only the history in its database can tell it.

@@ -256,8 +256,12 @@ class Calls:
 
         The topic must exist. Nothing is committed, and a lost connection is resumed. If the next messages are gone, it
         raises ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its `details`. After a restore
-        or a repair it goes on by itself. `on_reset` is as in consume, and is told in all these cases.
+        or a repair it warns and goes on. `on_reset` is as in consume, and is told in all these cases.
+
+        In a topic that was made anew, it warns and goes on with the first message. With `on_reset` it raises
+        cursor_gone instead, so that a program which mirrors the topic starts over.
         """
+        goes_on = ("restored", "repaired") if on_reset else ("restored", "repaired", "recreated")
 
         async def to_record(event: Event) -> Record | None:
             if event.name != "reset":
@@ -266,7 +270,7 @@ class Calls:
             resets = resets_in(event.data)
             for reset in resets:
                 await tell_reset(reset, on_reset, "follow")
-            if resets and all(reset.reason in ("restored", "repaired") for reset in resets):
+            if resets and all(reset.reason in goes_on for reset in resets):
                 return None
             message = f"the position in {topic} is gone ({event.data['reason']})"
             gone = {"error": "cursor_gone", "message": message, "earliest_cursor": event.cursor}

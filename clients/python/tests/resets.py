@@ -31,6 +31,12 @@ def attempt(call: Callable[[], object]) -> None:
 match sys.argv[1]:
     case "follow":
         show(client.follow("t", on_reset=on_reset))
+    case "saved":
+        cursor = next(client.follow("t")).cursor
+        print("got cursor")
+        input()
+        attempt(lambda: show(client.follow("t", cursor=cursor, on_reset=on_reset)))
+        attempt(lambda: show(client.follow("t", cursor=cursor)))
     case "group" | "manual":
         show(client.consume("t", "g", session=300, auto_commit=sys.argv[1] == "group", on_reset=on_reset))
     case "late":

@@ -187,12 +187,16 @@ export class Client {
   /**
    * Yields an existing topic without a group, each message once, and resumes after a lost connection. If the next
    * messages are gone, it throws ServerError with cursor_gone; to go on, pass the `earliest_cursor` in its details.
-   * After a restore or a repair it goes on by itself. `onReset` is told in all these cases.
+   * After a restore or a repair it warns and goes on. `onReset` is told in all these cases.
+   *
+   * In a topic that was made anew, it warns and goes on with the first message. With `onReset` it throws cursor_gone
+   * instead, so that a program which mirrors the topic starts over.
    */
   async *follow(topic: string, options: FollowOptions = {}): AsyncGenerator<StoredRecord & { cursor: string }, void> {
     const { start = "earliest", key, keyPrefix, header, signal } = options;
     const query = { offset: start, key, key_prefix: keyPrefix, header };
     const path = ["broker", "consume", topic, "follow"];
+    const goesOn = options.onReset ? ["restored", "repaired"] : ["restored", "repaired", "recreated"];
     type Event = wire.WireRecord & WireResets & { reason?: string };
     const events = this.#transport.events<Event>(path, query, options.cursor, signal);
     for await (const { name, data, cursor } of events) {
@@ -202,7 +206,7 @@ export class Client {
       }
       const resets = resetsIn(data);
       for (const reset of resets) await tell(this.#transport, "follow", reset, options);
-      if (resets.length > 0 && resets.every(({ reason }) => reason === "restored" || reason === "repaired")) continue;
+      if (resets.length > 0 && resets.every(({ reason }) => goesOn.includes(reason))) continue;
       const message = `the position in ${topic} is gone (${data.reason})`;
       throw new ServerError(410, { ...data, error: "cursor_gone", message, earliest_cursor: cursor });
     }

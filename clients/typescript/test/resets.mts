@@ -20,6 +20,14 @@ async function show(records: AsyncIterable<StoredRecord>): Promise<StoredRecord 
 
 if (mode === "follow") {
   await show(client.follow("t", { onReset }));
+} else if (mode === "saved") {
+  const following = client.follow("t");
+  const cursor = (await following.next()).value?.cursor;
+  await following.return();
+  console.log("got cursor");
+  await input.next();
+  await show(client.follow("t", { cursor, onReset })).catch(refused);
+  await show(client.follow("t", { cursor })).catch(refused);
 } else if (mode !== "late") {
   await show(client.consume("t", "g", { sessionMs: 300_000, autoCommit: mode === "group", onReset }));
 } else {
