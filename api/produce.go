@@ -153,7 +153,7 @@ func (l *loop) appenderIn(x *exchange, count, size int, in ...*engine.Partition)
 	p := in[0]
 	err = l.mayAppend(x, p)
 	if m := x.args.move; err == nil && m != nil {
-		err, size = l.broker.CheckMove(p, *m), size+broker.MoveBytes
+		err, size = l.broker.CheckMove(p, *m), size+m.Bytes()
 	}
 	null := x.args.null || x.lines.HasNull
 	if null {

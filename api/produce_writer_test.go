@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -47,6 +48,26 @@ func TestWriterAppendsOnlyFromItsPosition(t *testing.T) {
 	}
 }
 
+func TestAWriterTakesTheLongestNameAndPositions(t *testing.T) {
+	f := newFixture(t, "auto")
+	name, first, second := strings.Repeat("w", 249), strings.Repeat("\x01", 256), strings.Repeat("2", 256)
+	target := writerLines + "partition=0&writer=" + name
+	f.expect(200, "POST", target+"&to="+url.QueryEscape(first), "1")
+	if got := f.expect(409, "POST", target+"&to="+second, "2"); got["position"] != first {
+		t.Errorf("the refusal names %q", got["position"])
+	}
+	f.expect(200, "POST", target+"&from="+url.QueryEscape(first)+"&to="+second, "2")
+	atomic := func(to string) string {
+		return opsOf(produceOp(0, fmt.Sprintf(`,"writer":%q,"from":%q,"to":%q`, name, second, to)))
+	}
+	third := strings.Repeat("3", 256)
+	f.expect(400, "POST", "/broker/atomic", atomic(third+"3"))
+	f.expect(200, "POST", "/broker/atomic", atomic(third))
+	if got := f.positions(""); got != fmt.Sprintf("[{%s 0 %s}] false", name, third) {
+		t.Errorf("the writers are %s", got)
+	}
+}
+
 func TestWritersAreListedAndDeleted(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":3,"compact":true}`)
@@ -86,9 +107,9 @@ func TestBadWriters(t *testing.T) {
 		"partition=0&writer=w&to=1&idempotency_key=k": "not both",
 		"partition=0&writer=w&from=1&to=1":            "must differ",
 		"partition=0&writer=schedule:s&to=1":          "A-Z",
-		"to=":                                         "64 bytes",
+		"to=":                                         "256 bytes",
 		"to=%ff":                                      "a text",
-		"to=" + strings.Repeat("x", 65):               "64 bytes",
+		"to=" + strings.Repeat("x", 257):              "256 bytes",
 	} {
 		f.refused("POST", writerLines+query, "1").want(t, query, 400, "bad_parameter", why)
 	}

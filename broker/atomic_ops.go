@@ -160,7 +160,7 @@ func (op *Op) batchBytes() (bytes int, refused aof.Shortage) {
 	case OpProduce:
 		bytes = section + record.RecordHeaderBytes + record.DelayBytes + len(m.Key) + len(m.Headers) + len(m.Value)
 		if op.Move != nil {
-			bytes += MoveBytes
+			bytes += op.Move.Bytes()
 		}
 		if m.Null {
 			bytes += SequenceBytes

@@ -185,10 +185,11 @@ func (l *Loop) setWriter(p *engine.Partition, name, position string) error {
 	if at == position {
 		return nil
 	}
-	if err := l.CheckMove(p, Move{name, at, position}); err != nil {
+	m := Move{name, at, position}
+	if err := l.CheckMove(p, m); err != nil {
 		return err
 	}
-	open, err := l.batches.batchFor(aof.NoData, MoveBytes)
+	open, err := l.batches.batchFor(aof.NoData, m.Bytes())
 	if err == nil {
 		p.MoveWriter(open.batch, name, position)
 	}

@@ -13,14 +13,20 @@ import (
 
 // Limits of writers.
 const (
-	PositionBytesMax = 64
-	MoveBytes        = 512    // the space that a move takes in a batch
+	PositionBytesMax = 256    // of a client's writer, so that a topic's cursor fits
+	MoveBytes        = 512    // the space that a move takes in a batch, unless Move.Bytes says more
 	writersMax       = 20_000 // of one partition; a link takes two
 )
 
 // Move takes an engine.Writer from one position to another. A new writer's is empty. The server's own writers have
 // names that are not valid, so clients neither see nor move them, and cannot crowd them out.
 type Move struct{ Writer, From, To string }
+
+// Bytes is the most space that the move takes in a batch. Only a client's can be long enough to exceed MoveBytes.
+func (m Move) Bytes() int {
+	const section = 2 * record.SectionHeaderBytes // with its padding, and the size of the name
+	return max(MoveBytes, section+len(m.Writer)+len(m.To))
+}
 
 // CheckMove refuses a move unless the writer is at m.From, counting moves in flight. A refusal waits for those, so that
 // it can name the position that has won. The partition must be sealed.
@@ -39,7 +45,7 @@ func (l *Loop) CheckMove(p *engine.Partition, m Move) error {
 	return l.broker.options.require(raftlog.FeatureWriters)
 }
 
-// Move adds a move that has passed CheckMove to the batch. The reservation must include MoveBytes.
+// Move adds a move that has passed CheckMove to the batch. The reservation must include m.Bytes.
 func (a Appender) Move(p *engine.Partition, m Move) { p.MoveWriter(a.Batch(), m.Writer, m.To) }
 
 // DeleteWriter forgets a writer's positions, and reports whether it had any.

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"ayder/broker/problem"
@@ -49,4 +50,23 @@ func TestMovesInFlightCount(t *testing.T) {
 		t.Error("one writer too many: ", err)
 	}
 	testkit.Must(t, <-f.move(p, Move{"w", "2", "3"}, Move{"schedule:s", "", "1"}))
+}
+
+func TestTheLongestMoveFitsItsReservation(t *testing.T) {
+	f := newFixture(t, 1)
+	f.create("t", 1)
+	p := f.Engine().Topic([]byte("t")).Partition(0)
+	m := Move{Writer: strings.Repeat("w", engine.NameBytesMax), To: strings.Repeat("1", PositionBytesMax)}
+	testkit.Must(t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+		to, err := l.Appender(0, m.Bytes(), p)
+		if err != nil {
+			return nil, err
+		}
+		before := to.Batch().Size()
+		to.Move(p, m)
+		if took := to.Batch().Size() - before; took > m.Bytes() {
+			t.Errorf("it takes %d bytes of %d", took, m.Bytes())
+		}
+		return to.Batch(), nil
+	}))
 }

@@ -3,7 +3,6 @@ package link
 import (
 	"time"
 
-	"ayder/broker"
 	"ayder/engine"
 )
 
@@ -13,8 +12,8 @@ const (
 
 	formerMax = 8 // bodies that a link keeps of those that it has left
 
-	lineageBytesMax = broker.PositionBytesMax - digestBytes // which is enough for about five epochs
-	digestBytes     = 6                                     // see Position.digest
+	lineageBytesMax = 64 - digestBytes // enough for about five epochs; released destinations refuse more
+	digestBytes     = 6                // see Position.digest
 
 	// Sizes of the records in a page, before compression.
 	pageBytesFirst      = 32 << 10

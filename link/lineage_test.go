@@ -78,7 +78,7 @@ func TestAForkIsProvedOrUnknown(t *testing.T) {
 				t.Errorf("%s: the source diverges from its own fork, %q", name, f.Lineage)
 			}
 		}
-		if got != c.want || err != nil || len(at.digest()+at.Lineage) > broker.PositionBytesMax {
+		if got != c.want || err != nil || len(at.digest()+at.Lineage) > 64 {
 			t.Errorf("%s: the fork of %q is at %d, want %d: %v", name, at.Lineage, got, c.want, err)
 		}
 	}

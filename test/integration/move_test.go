@@ -135,11 +135,12 @@ func TestAMoveIsInterruptedAtEveryRequest(t *testing.T) {
 		w.WriteHeader(http.StatusBadGateway)
 	}
 	fromURL, toURL := from.watched(around), to.watched(around)
+	position := strings.Repeat("7", 256) // the longest
 	for n, done := 0, false; !done; n++ {
 		topic, want := fmt.Sprint("t", n), "c d"
 		from.must("POST", "/topics", `{"name":"`+topic+`","partitions":2,"ttl_ms":3600000}`)
 		from.send(topic, 0, "a b c d")
-		from.must("POST", "/topics/"+topic+"/produce-ndjson?partition=1&writer=w&to=7", "1")
+		from.must("POST", "/topics/"+topic+"/produce-ndjson?partition=1&writer=w&to="+position, "1")
 		from.must("POST", "/delete-before", `{"topic":"`+topic+`","partition":0,"before_offset":1}`)
 		from.must("PUT", "/queues/"+topic+"/q", `{"start":"latest","max_attempts":3}`)
 		from.commit(topic, "g", 2)
@@ -178,7 +179,7 @@ func TestAMoveIsInterruptedAtEveryRequest(t *testing.T) {
 		queue := to.must("GET", "/queues/"+topic+"/q", "")
 		got := fmt.Sprint(len(writers), writers[0].(map[string]any)["position"], " ", queue["waiting"],
 			queue["settings"].(map[string]any)["max_attempts"], to.must("GET", "/topics/"+topic, "")["ttl_ms"])
-		if got != "17 0 3 3.6e+06" {
+		if got != "1"+position+" 0 3 3.6e+06" {
 			t.Fatalf("killed at %d: writers, queue and retention are %s", n, got)
 		}
 		to.send(topic, 0, "f")
