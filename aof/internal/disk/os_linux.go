@@ -8,30 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openBlocks opens a file for whole-block writes. They are durable if dsync is set, and direct if the file system
-// allows it.
-//
-// On Linux segments bypass the page cache (O_DIRECT) with the sync in the same call (O_DSYNC): one system call, or one
-// io_uring entry, per commit. File systems that refuse O_DIRECT (tmpfs, some network and FUSE ones) get the same writes
-// through the cache; O_DSYNC alone makes them durable. The open flag is used instead of pwritev2's RWF_DSYNC because
-// every kernel supports it and it works with plain pwrite.
-func openBlocks(path string, flags int, dsync bool) (File, error) {
-	if dsync {
-		flags |= unix.O_DSYNC
-	}
-	f, err := openFile(path, flags|unix.O_DIRECT)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
-		return openFile(path, flags)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if flags&os.O_TRUNC != 0 {
-		overwriteInPlace(f.(*osFile))
-	}
-	return takesDirect(f.(*osFile), path, flags)
-}
-
 // countUnit is the size of the blocks that statfs counts. Bsize is only the best size of a transfer, which on virtiofs
 // is 256 times as much.
 func countUnit(st *unix.Statfs_t) uint64 { return uint64(cmp.Or(st.Frsize, st.Bsize)) }
@@ -46,26 +22,6 @@ func overwriteInPlace(f *osFile) {
 	if flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS); err == nil {
 		_ = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|noCOWFlag))
 	}
-}
-
-// takesDirect opens the file again without O_DIRECT if it turns out that a direct access to one block is
-// refused: some file systems accept the flag and fail later. The trial reads, or writes zeros into a new file.
-func takesDirect(f *osFile, path string, flags int) (File, error) {
-	block, free, err := AnonBlocks(1)
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	defer free()
-	if flags&os.O_TRUNC != 0 {
-		_, err = f.WriteAt(block, 0)
-	} else {
-		_, err = f.ReadAt(block, 0)
-	}
-	if errors.Is(err, unix.EINVAL) {
-		f.Close()
-		return openFile(path, flags)
-	}
-	return f, nil
 }
 
 // DropCache implements cacheDropper, for the pages that are clean.
