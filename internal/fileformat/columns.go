@@ -101,7 +101,8 @@ func (s *scanner) object() (b []byte, err error) {
 	b = append(s.out[:0], '{')
 	for i, cell := range t.cells {
 		if i < len(t.columns) && t.columns[i].name != "" {
-			if b, err = s.appendCell(append(b, t.columns[i].member...), &t.columns[i], cell); err != nil {
+			b = append(b, t.columns[i].member...)
+			if b, err = s.appendCell(b, &t.columns[i], cell, t.tabbed[i]); err != nil {
 				return nil, err
 			}
 			b = append(b, ',')
@@ -114,12 +115,14 @@ func (s *scanner) object() (b []byte, err error) {
 	return b, nil
 }
 
-func (s *scanner) appendCell(b []byte, c *column, cell []byte) ([]byte, error) {
+func (s *scanner) appendCell(b []byte, c *column, cell []byte, tabbed bool) ([]byte, error) {
 	switch {
 	case c.isText:
 		return jsonscan.AppendString(b, cell), nil
 	case len(cell) == 0:
 		return append(b, "null"...), nil
+	case tabbed && isLongID(cell): // The tab is there so that a spreadsheet does not take it for a number.
+		return s.appendText(b, c, cell)
 	}
 	switch string(cell) {
 	case "true", "True", "TRUE":
@@ -158,4 +161,10 @@ func (s *scanner) appendText(b []byte, c *column, cell []byte) ([]byte, error) {
 // isNumber goes by JSON's rules, so the digits are stored as they are, and 007 or +49301234 is text.
 func (s *scanner) isNumber(cell []byte) bool {
 	return len(cell) > 0 && (cell[0] == '-' || ('0' <= cell[0] && cell[0] <= '9')) && s.json.Skip(cell, 0) == len(cell)
+}
+
+// isLongID reports whether a cell has only digits, and so many that a spreadsheet would round them.
+func isLongID(cell []byte) bool {
+	const digitsMin = 12
+	return len(cell) >= digitsMin && len(bytes.TrimLeft(cell, "0123456789")) == 0
 }

@@ -21,6 +21,7 @@ const separators = "\t;,|"
 type table struct {
 	separator   byte
 	cells       [][]byte // of the last row
+	tabbed      []bool   // for each of those: a tab beside it was dropped
 	columns     []column // up to the last that has a name; nil until the header is read
 	header      int      // its line, or 0 if Options.Columns names them
 	headerRow   string   // without its line end
@@ -91,26 +92,37 @@ func (s *scanner) warnOfOddRow(row []byte) {
 
 func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
 
+func isSpaceOrTab(c byte) bool { return c == ' ' || c == '\t' }
+
 // guessSeparator takes the one that cuts the first row into the most cells. In a tie the comma loses, because names
 // have commas more often than tabs or semicolons.
 func guessSeparator(data []byte) byte {
 	var t table
 	best, most := byte(','), 1
 	for _, c := range []byte(separators) {
-		_, _ = t.split(data, c)
-		if len(t.cells) > most { // an error comes again if c is chosen
+		n, err := t.split(data, c) // an error comes again if c is chosen
+		if len(t.cells) > most || (best == '\t' && err == nil && t.tabsArePadding(data[:n], c)) {
 			best, most = c, len(t.cells)
 		}
 	}
 	return best
 }
 
-// split reads the first row of data into t.cells, and returns its length with the line end. Spaces around a cell are
-// dropped, unless they are inside its quotes.
+// tabsArePadding reports whether all tabs of the row that was just split stand beside its cells. One at the start alone
+// rather follows an empty name.
+func (t *table) tabsArePadding(row []byte, separator byte) bool {
+	hasTab := func(cell []byte) bool { return bytes.IndexByte(cell, '\t') >= 0 }
+	return len(t.cells) > 1 && !slices.ContainsFunc(t.cells, hasTab) &&
+		(row[0] != '\t' || bytes.Contains(row, []byte{separator, '\t'}))
+}
+
+// split reads the first row of data into t.cells, and returns its length with the line end. Spaces and tabs around a
+// cell are dropped, unless they are inside its quotes.
 func (t *table) split(data []byte, separator byte) (n int, err error) {
-	for t.cells = t.cells[:0]; len(t.cells) < columnsMax; n++ {
-		for n < len(data) && data[n] == ' ' {
-			n++
+	for t.cells, t.tabbed = t.cells[:0], t.tabbed[:0]; len(t.cells) < columnsMax; n++ {
+		tabbed := false
+		for ; n < len(data) && (data[n] == ' ' || (data[n] == '\t' && separator != '\t')); n++ {
+			tabbed = tabbed || data[n] == '\t'
 		}
 		var quoted []byte
 		if n < len(data) && data[n] == '"' {
@@ -123,14 +135,17 @@ func (t *table) split(data []byte, separator byte) (n int, err error) {
 		for n < len(data) && data[n] != separator && !isLineEnd(data[n]) {
 			n++
 		}
-		cell := bytes.TrimRight(data[from:n], " ")
+		cell := data[from:n]
+		for ; len(cell) > 0 && isSpaceOrTab(cell[len(cell)-1]); cell = cell[:len(cell)-1] {
+			tabbed = tabbed || cell[len(cell)-1] == '\t'
+		}
 		if quoted != nil && len(cell) > 0 {
 			return n, fmt.Errorf("has text after the closing quote in column %d: "+
 				"a quote inside quotes must be doubled", len(t.cells)+1)
 		} else if quoted != nil {
 			cell = quoted
 		}
-		t.cells = append(t.cells, cell)
+		t.cells, t.tabbed = append(t.cells, cell), append(t.tabbed, tabbed)
 		switch {
 		case n == len(data):
 			return n, nil

@@ -2,6 +2,7 @@ package fileformat
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"mime"
@@ -31,21 +32,30 @@ var otherEncodings = map[string]encoding.Encoding{
 	"cp852": charmap.CodePage852, "ibm852": charmap.CodePage852,
 }
 
-// windowsNames are what Windows and Python call some encodings that browsers know.
-var windowsNames = map[string]string{
+// otherNames are what Windows and Python call some encodings that browsers know, with hyphens for underscores.
+var otherNames = map[string]string{
 	"cp874": "windows-874", "cp932": "shift_jis", "cp936": "gbk", "cp949": "euc-kr", "cp950": "big5",
-	"latin-1": "latin1",
+	"cp65001": "utf-8", "utf-8-sig": "utf-8", "utf16": "utf-16", "utf-16-le": "utf-16le", "utf-16-be": "utf-16be",
+	"latin-1": "latin1", "mac-roman": "macintosh", "mac-cyrillic": "x-mac-cyrillic", "iso8859-16": "iso-8859-16",
+	"big5hkscs": "big5", "iso2022-jp": "iso-2022-jp",
+}
+
+// standardName respells a name that browsers do not know.
+func standardName(name string) string {
+	name = strings.ToLower(strings.TrimSpace(name))
+	if _, err := htmlindex.Get(name); err == nil {
+		return name
+	}
+	name = strings.ReplaceAll(name, "_", "-")
+	return cmp.Or(otherNames[name], name)
 }
 
 // encodingOf returns nil for an unknown name. As in browsers, ISO 8859-1 stands for Windows-1252, which has letters
 // where the other has unused control characters.
 func encodingOf(name string) encoding.Encoding {
-	name = strings.ToLower(strings.TrimSpace(name))
+	name = standardName(name)
 	if e, ok := otherEncodings[name]; ok {
 		return e
-	}
-	if known, ok := windowsNames[name]; ok {
-		name = known
 	}
 	if e, err := htmlindex.Get(name); err == nil && e != encoding.Replacement {
 		return e
@@ -117,7 +127,7 @@ func hasMark(start []byte) bool {
 // decodes reports whether the input that begins with start needs o.Encoding. A byte order mark overrules that.
 func (o *Options) decodes(start []byte) bool {
 	e := encodingOf(o.Encoding)
-	showsOrder := strings.EqualFold(o.Encoding, "utf-16") && textfile.IsUTF16(start)
+	showsOrder := standardName(o.Encoding) == "utf-16" && textfile.IsUTF16(start)
 	return e != nil && e != unicode.UTF8 && !hasMark(start) && !showsOrder
 }
 

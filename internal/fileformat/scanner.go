@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -93,11 +95,21 @@ func (o *Options) setting(name, value string) string {
 	if o.Flags && name == "charset" { // in a query, encoding is how a read returns its values
 		name = "encoding"
 	}
+	isPlain := plainValue.MatchString(value)
+	switch {
+	case o.Flags && !isPlain:
+		value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	case !isPlain:
+		value = url.QueryEscape(value)
+	}
 	if o.Flags {
 		return "--" + strings.ReplaceAll(name, "_", "-") + " " + value
 	}
 	return name + "=" + value
 }
+
+// plainValue needs neither quotes in a shell nor escapes in a URL that is typed.
+var plainValue = regexp.MustCompile(`^[\pL\pM\pN_.,:/…-]*$`)
 
 // ErrUnfinished is explained at Options.Growing.
 var ErrUnfinished = errors.New("has no line end, so it may not be written completely yet")

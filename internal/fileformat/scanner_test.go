@@ -35,6 +35,15 @@ var readable = []struct {
 	{CSV, "a\tb\r1.5\tx y\r-2\ttrue\r", twoRows},
 	{CSV, "\"a\";\"b\"\n\"1.5\";\"x y\"\n\"-2\";\"true\"\n", twoRows},
 	{CSV, "\na , b,\n1.5, \"x y\" ,\n  \n-2,true\n,,\n", twoRows},
+	{CSV, "a,b\n1.5  \t,x y\t\n\t\"-2\"\t,\ttrue\t\r\n\t,\t\n", twoRows},
+	{CSV, "a\t,b\t\n1.5\t,x y\t\n-2\t,true\t\n", twoRows},
+	{CSV, "\"a\"\t;\"b\"\t\n\"1,5\"\t;\"x y\"\t\n-2\t;true\t\n", twoRows},
+	{CSV, "\ta,\tb\n\t1.5,\tx y\n\t-2,\ttrue\n", twoRows},
+	{CSV, "\tprice, net\n0\t1\n", `{"_row":0,"price, net":1}`},
+	{CSV, "a\tb\tc\n\t\t1\n", `{"a":null,"b":null,"c":1}`},
+	{CSV, "a,b\n123456789012\t,12345678901\t\n", `{"a":"123456789012","b":12345678901}`},
+	{CSV, "a,b\n1234567890.12\t,123456789012\n", `{"a":1234567890.12,"b":123456789012}`},
+	{CSV, "a,b\n\"123456789012\"\t,\"123456789012\t\"\n", `{"a":"123456789012","b":"123456789012\t"}`},
 	{CSV, "sep=:\na:b\n1.5:x y\n-2:True\n", twoRows},
 	{CSV, "\xff\xfea\x00\t\x00b\x00\n\x001\x00\t\x00\xe4\x00", `{"a":1,"b":"ä"}`},
 	{CSV, "a,b,c,d\n007,,\" \"\"x\"\",\n\",5\" disk\n", `{"a":"007","b":null,"c":" \"x\",\n","d":"5\" disk"}`},
@@ -112,6 +121,8 @@ func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
 		{CSV, "zip\n01234\n12345\n02345\n", `"01234" in line 2 is stored as text`},
 		{CSV, "a;b\n1.234;x\n2.345;y\n", `"1.234" in line 2, which is read as a fraction`},
 		{CSV, "a\tb\n1,5\tx\n", `"1,5" in line 2 is stored as text`},
+		{CSV, "a,b\n\"12.50\t\",x\n", `"12.50\t" in line 2 is stored as text`},
+		{CSV, "a,b\n1\t,x\n123456789012\t,y\n", `"123456789012" in line 3 is stored as text`},
 		{CSV, "a\n$1\n$2\n", `"$1" in line 2`},
 		{CSV, "a,b\nx,1\nTotal,1\n", "line 3 looks like a row of totals"},
 		{CSV, "[1]", "--format json"},
@@ -197,7 +208,7 @@ func FuzzScan(f *testing.F) {
 func FuzzCellsFromEncodingCSV(f *testing.F) {
 	f.Add(" \"a\",\r\n;")
 	f.Fuzz(func(t *testing.T, cell string) {
-		if !utf8.ValidString(cell) || strings.HasSuffix(cell, " ") {
+		if !utf8.ValidString(cell) || strings.TrimRight(cell, " \t") != cell {
 			return
 		}
 		var file bytes.Buffer
@@ -238,6 +249,21 @@ func TestCodesDatesAndFormattedNumbersGetOneWarning(t *testing.T) {
 	for _, name := range []string{"date", "Order Date", "dueDate", "Day", "Buchungsdatum"} {
 		if got := warningsOfColumn(t, name, "46096|20260315"); !strings.Contains(got, "not as a date") {
 			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestAdviceCanBePasted(t *testing.T) {
+	for name, want := range map[string][2]string{
+		"Größe":            {"--text-columns Größe", "text_columns=Größe"},
+		"Transaction Date": {"--text-columns 'Transaction Date'", "text_columns=Transaction+Date"},
+		"P&L's":            {`--text-columns 'P&L'\''s'`, "text_columns=P%26L%27s"},
+	} {
+		for i, flags := range []bool{true, false} {
+			_, got, err := scan(strings.NewReader(name+"\n$1\n"), Options{Format: CSV, Flags: flags})
+			if err != nil || !strings.HasSuffix(got, " "+want[i]+"\n") {
+				t.Errorf("%q, %v, want %s", got, err, want[i])
+			}
 		}
 	}
 }

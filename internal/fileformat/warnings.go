@@ -60,9 +60,15 @@ func (s *scanner) checkText(c *column, cell []byte) {
 			"convert it with "+s.setting("dates", "dmy")+" or mdy")
 	case mayBeDate(cell) && matchDate(cell) == nil && otherDate.Match(cell):
 		s.warnOf(c, "the date "+s.cite(cell)+", which queries do not read as a time", writeISO)
-	case c.hasNumber || formattedNumber.Match(cell):
+	case c.hasNumber || formattedNumber.Match(cell) || s.isPaddedNumber(cell):
 		s.warnOf(c, "numbers, but "+s.cite(cell)+" is stored as text", "correct the input")
 	}
+}
+
+// isPaddedNumber reports whether only spaces or tabs inside its quotes keep a cell from being a number.
+func (s *scanner) isPaddedNumber(cell []byte) bool {
+	bare := bytes.Trim(cell, " \t")
+	return len(bare) < len(cell) && !isLongID(bare) && (s.isNumber(bare) || formattedNumber.Match(bare))
 }
 
 // checkConversion notes what has become of a text where dates are converted: date is nil if it stays as it is.
