@@ -50,7 +50,8 @@ func TestWriterAppendsOnlyFromItsPosition(t *testing.T) {
 
 func TestAWriterTakesTheLongestNameAndPositions(t *testing.T) {
 	f := newFixture(t, "auto")
-	name, first, second := strings.Repeat("w", 249), strings.Repeat("\x01", 256), strings.Repeat("2", 256)
+	name := strings.Repeat("w", 249)
+	first, second := strings.Repeat("\x01", 256), strings.Repeat("2", 256)
 	target := writerLines + "partition=0&writer=" + name
 	f.expect(200, "POST", target+"&to="+url.QueryEscape(first), "1")
 	if got := f.expect(409, "POST", target+"&to="+second, "2"); got["position"] != first {

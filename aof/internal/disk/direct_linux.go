@@ -49,8 +49,8 @@ func (d *directWrites) open(path string, flags int) (File, error) {
 	if err := unix.Fstat(Descriptor(f), &st); err != nil {
 		return nil, errors.Join(&os.PathError{Op: "stat", Path: path, Err: err}, f.Close())
 	}
-	var taken bool
-	if device := uint64(st.Dev); flags&os.O_TRUNC != 0 {
+	device, taken := uint64(st.Dev), false
+	if flags&os.O_TRUNC != 0 {
 		overwriteInPlace(f.(*osFile))
 		taken = d.try(f, device) // each time, since a pool may put this file on another disk
 	} else {

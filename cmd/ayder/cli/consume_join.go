@@ -39,7 +39,8 @@ func (c *consumer) asMember() error {
 	if c.s.quiet { // which hides the library's own warnings
 		group.OnReset = c.warnOf
 	}
-	member, one, printed := api.NewConsumer(group), make([]message, 1), 0
+	member := api.NewConsumer(group)
+	one, printed := make([]message, 1), 0
 	for r, err := range member.Records(ctx) {
 		if err == nil { // The library counts it as handled next, so it cannot stay in a buffer.
 			one[0] = messageOf(&r)
@@ -48,7 +49,8 @@ func (c *consumer) asMember() error {
 		if err != nil {
 			return withHint(err)
 		}
-		if printed++; printed%pageMessages == 0 && !c.commitEachPage {
+		printed++
+		if printed%pageMessages == 0 && !c.commitEachPage {
 			if err := member.Commit(ctx); err != nil { // The loop goes on, and commits or prints these lines again.
 				c.s.warn("commit: %v", err)
 			}

@@ -89,7 +89,8 @@ func (b *Budget) nextToTrim(nowMs uint64) (next *Set, others rank) {
 	for _, s := range b.sets[1:] {
 		switch r := s.publishedRank(nowMs); {
 		case r.before(first):
-			next, first, others = s, r, first
+			next = s
+			first, others = r, first
 		case r.before(others):
 			others = r
 		}
