@@ -15,6 +15,7 @@ import (
 
 // The test reads like head: two pages and a few lines. The rest of the third page is more than a pipe holds.
 func TestAClosedPipeCommitsWholePages(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := proc.Run(t, proc.Options{})
 	lines := strings.Repeat(strings.Repeat("x", 1200)+"\n", 3000)
