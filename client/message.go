@@ -28,8 +28,7 @@ type Position struct {
 	Offset    uint64
 }
 
-// Record is a stored message. A program may keep or change its key and value. They share their memory with the other
-// records of their page, so clone them if you keep only a few for long.
+// Record is a stored message. A program may keep or change its key and value.
 type Record struct {
 	Topic string
 	Position

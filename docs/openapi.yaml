@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Ayder
-  version: 0.5.0
+  version: 0.6.0
   summary: An HTTP-native durable event log
   description: |
     Errors have the shape of `#/components/schemas/Error`, and `/docs/errors` explains their codes. Unknown query parameters and
@@ -143,8 +143,8 @@ paths:
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
         - {name: writer, in: query, description: 'appends only if this writer''s position in the partition is `from`, and moves it to `to` atomically. Otherwise 409 `position_mismatch`. An empty body only moves it. Needs `partition` and a sealed topic; not with `route` or `idempotency_key`. `concern=async` counts as a majority', schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}}
-        - {name: from, in: query, description: empty for a new writer, schema: {type: string, maxLength: 64}}
-        - {name: to, in: query, description: up to 64 bytes of UTF-8, schema: {type: string, minLength: 1, maxLength: 64}}
+        - {name: from, in: query, description: empty for a new writer, schema: {type: string, maxLength: 256}}
+        - {name: to, in: query, description: up to 256 bytes of UTF-8, schema: {type: string, minLength: 1, maxLength: 256}}
         - name: envelope
           in: query
           description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. `header_pairs`, a list of `[name, value in base64]`, replaces `headers`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
@@ -4658,8 +4658,8 @@ components:
             deliver_at_ms: {type: integer, format: int64, minimum: 0}
             expected_offset: {type: integer, format: int64, minimum: 0, description: the offset that the message must get}
             writer: {$ref: '#/components/schemas/Name', description: 'must be at `from`, and moves to `to`. Needs `partition`'}
-            from: {type: string, maxLength: 64}
-            to: {type: string, minLength: 1, maxLength: 64}
+            from: {type: string, maxLength: 256}
+            to: {type: string, minLength: 1, maxLength: 256}
         put:
           type: object
           additionalProperties: false

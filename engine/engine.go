@@ -25,7 +25,7 @@ type Config struct {
 	Shards        int    // parts that one loop each owns, 1 if zero, at most ShardsMax
 	IdemWindowMs  uint64 // how long an idempotency key is remembered
 	IdemKeysMax   int    // idempotency keys remembered per partition, the newest ones
-	IdemBytesMax  int64  // memory of all idempotency keys together, beyond which the oldest go
+	IdemBytesMax  int64  // memory of all idempotency keys together, beyond which the largest window loses its oldest
 	TopicsMax     int    // topics
 	PartitionsMax int    // partitions of all topics together
 

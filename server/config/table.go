@@ -244,7 +244,7 @@ func topics(c *Config) []setting {
 		{
 			"idempotency-bytes", "AYDER_IDEMPOTENCY_BYTES", units.FormatSize(d.IdemBytesMax),
 			size(&c.IdempotencyBytes, mib, 1024*gib),
-			"memory for all idempotency keys, oldest dropped first; the default follows the machine's",
+			"memory for all idempotency keys, taken from the busiest; the default follows the machine's",
 		},
 		{
 			"group-retention", "AYDER_GROUP_RETENTION_MS", "840h", duration(&c.GroupRetention, 0, 3650*24*hour),

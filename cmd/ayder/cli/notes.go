@@ -32,7 +32,8 @@ count the messages that they skip. With --commit, messages are read from the lea
 server's AYDER_COMMIT_IS makes no difference.
 
 With --commit or --join, what has been written out is committed within about 0.2 seconds, and at
-the end. A kill, or a pipe that is closed, can therefore repeat what was printed in that time.
+the end. A kill can therefore repeat what was printed in that time, and a pipe that is closed up
+to 1,000 messages.
 With --commit-each-page it repeats at most 1,000 messages of each partition.
 
 After a restore, or in a topic that was made anew, it goes back to the first message that it has
