@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/aof/aoftest"
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/kafka"
@@ -161,7 +162,7 @@ func TestACommitUnderWayDoesNotUndoASuccessors(t *testing.T) {
 		p.send(req)
 		return req
 	}
-	s.Disk().Pace(func(int) { time.Sleep(write) })
+	s.Disk().SetSpeed(aoftest.Speed{Latency: write})
 	for i := range int32(16) {
 		slow := enterAndCommit(old, 1, fmt.Sprintf("%4096d", i), 0, partitions)
 		time.Sleep(write)

@@ -98,6 +98,7 @@ type inode struct {
 	disk    content    // as it would be after a crash now, were nothing more written back
 	dirty   []uint8    // for each page of data, the sectors that disk may lack
 	pending []*Pending // durable writes in flight
+	cached  cachedPages
 
 	// unwritten has the pages that are merely allocated. They read as zeros, whatever the disk holds there, until a
 	// change of the metadata converts them.
@@ -143,6 +144,7 @@ func (n *inode) tear(p *Pending, rng *rand.Rand) {
 // buffer is a write that goes no further than the system's cache.
 func (n *inode) buffer(p []byte, off int64) {
 	n.data.write(p, off)
+	n.cached.add(off, off+int64(len(p)))
 	n.dirty = append(n.dirty, make([]uint8, len(n.data.pages)-len(n.dirty))...)
 	for s := off / SectorBytes; s*SectorBytes < off+int64(len(p)); s++ {
 		n.dirty[s/8] |= 1 << (s % 8)
@@ -183,6 +185,7 @@ func (n *inode) crash(rng *rand.Rand) {
 		n.tear(p, rng)
 	}
 	n.data, n.pending = n.disk.clone(), nil
+	n.cached = nil
 }
 
 // clones maps files to their copies, so that a file with two names stays one file.
@@ -191,7 +194,8 @@ type clones map[*inode]*inode
 func (c clones) of(n *inode) *inode {
 	if n != nil && c[n] == nil {
 		c[n] = &inode{
-			n.data.clone(), n.disk.clone(), slices.Clone(n.dirty), slices.Clone(n.pending), maps.Clone(n.unwritten),
+			data: n.data.clone(), disk: n.disk.clone(), dirty: slices.Clone(n.dirty), pending: slices.Clone(n.pending),
+			cached: slices.Clone(n.cached), unwritten: maps.Clone(n.unwritten),
 		}
 	}
 	return c[n]

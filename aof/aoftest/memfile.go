@@ -28,7 +28,7 @@ type memFile struct {
 	mode   aof.Mode
 	life   int
 	closed bool
-	cached int64 // bytes that it has written since they last left the cache
+	unsent int64 // bytes that it has written, and not yet sent to the disk
 }
 
 // lock takes the file system's lock, or refuses because the file is dead. The caller unlocks if the error is nil.
@@ -46,6 +46,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
+	if err := f.m.load(f.n, off, off+int64(len(p))); err != nil {
+		return 0, err
+	}
 	n := f.n.data.read(p, off)
 	f.m.traffic.ReadBytes += int64(n)
 	if n < len(p) || off >= f.n.data.size {
@@ -60,7 +63,10 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		f.m.wait(len(p))
+		f.m.callPace(len(p))
+		if err := w.await(); err != nil {
+			return 0, err
+		}
 		return w.Finish()
 	}
 	if err := f.lock(); err != nil {
@@ -71,24 +77,34 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	f.n.buffer(p, off)
-	f.cached += int64(len(p))
+	f.unsent += int64(len(p))
 	if f.mode == aof.CreateBlocks {
-		f.leaveCache()
+		f.n.cached.drop(off, off+int64(len(p)))
+		if err := f.send(); err != nil {
+			return 0, err
+		}
 	}
 	return len(p), nil
 }
 
-func (f *memFile) leaveCache() {
-	f.m.traffic.BackgroundBytes += f.cached
-	f.cached = 0
+// send is the operation that takes what was written to the disk. Under the lock.
+func (f *memFile) send() error {
+	bytes := f.unsent
+	f.unsent = 0
+	f.m.traffic.BackgroundBytes += bytes
+	return f.m.operate(bytes)
 }
 
 // WriteBack is sync_file_range(2), which makes nothing durable.
 func (f *memFile) WriteBack() error {
-	f.m.mu.Lock()
+	if err := f.lock(); err != nil {
+		return err
+	}
 	defer f.m.mu.Unlock()
-	f.leaveCache()
-	return nil
+	if f.unsent == 0 {
+		return nil
+	}
+	return f.send()
 }
 
 // writable checks mode, alignment and space, and counts the write. Under the lock.
@@ -143,16 +159,18 @@ func aligned(p []byte, off int64) bool {
 }
 
 func (f *memFile) Sync() error {
-	f.m.wait(0)
+	f.m.callPace(0)
 	if err := f.lock(); err != nil {
 		return err
 	}
 	defer f.m.mu.Unlock()
+	if err := f.send(); err != nil {
+		return err
+	}
 	if f.m.syncFails() {
 		f.n.dirty = nil // after a failure the kernel forgets, too
 		return &fs.PathError{Op: "sync", Path: f.path, Err: syscall.EIO}
 	}
-	f.leaveCache()
 	f.n.sync()
 	return nil
 }
@@ -205,7 +223,17 @@ func (f *memFile) Begin(p []byte, off int64) (*Pending, error) {
 	}
 	w := &Pending{f: f, p: p, shot: slices.Clone(p), off: off}
 	f.n.pending = append(f.n.pending, w)
+	f.m.begin()
 	return w, nil
+}
+
+// await lets the write take its time.
+func (w *Pending) await() error {
+	if err := w.f.lock(); err != nil {
+		return err
+	}
+	defer w.f.m.mu.Unlock()
+	return w.f.m.await(int64(len(w.shot)))
 }
 
 // Finish completes the write: durable, short, or failed. The memory must not have changed meanwhile, because
@@ -220,6 +248,8 @@ func (w *Pending) Finish() (int, error) {
 		panic(fmt.Sprintf("bug: memory of the write at %d changed in flight", w.off))
 	}
 	f.n.pending = slices.DeleteFunc(f.n.pending, func(o *Pending) bool { return o == w })
+	f.m.inFlight--
+	f.n.cached.drop(w.off, w.off+int64(len(w.shot)))
 	n, err := f.m.outcome(len(w.shot))
 	w.store(0, n)
 	for at := 0; err != nil && at < len(w.shot); at += SectorBytes {

@@ -37,6 +37,10 @@ type MemFS struct {
 	shortOneIn int    // one durable write of n is short, 0: none
 	traffic    Traffic
 
+	speed                  Speed
+	queue                  queue
+	inFlight, peakInFlight int // operations
+
 	pace atomic.Pointer[func(bytes int)] // see Pace
 }
 
@@ -147,6 +151,9 @@ type Traffic struct {
 	WrittenBytes  int64 // zeros too
 	DurableWrites int   // that completed well
 	Syncs         int   // of files and directories
+	Operations    int   // of all kinds that the disk was given; see Speed
+	ColdReads     int   // operations for reads that have missed the cache
+	ColdReadBytes int64 // of those, in whole pages
 
 	// BackgroundBytes are what the disk has had to do besides durable writes: direct writes, what has left the
 	// system's cache, and what was freed.
@@ -156,8 +163,14 @@ type Traffic struct {
 // Sub returns the traffic since an earlier count.
 func (t Traffic) Sub(earlier Traffic) Traffic {
 	return Traffic{
-		t.ReadBytes - earlier.ReadBytes, t.WrittenBytes - earlier.WrittenBytes,
-		t.DurableWrites - earlier.DurableWrites, t.Syncs - earlier.Syncs, t.BackgroundBytes - earlier.BackgroundBytes,
+		ReadBytes:       t.ReadBytes - earlier.ReadBytes,
+		WrittenBytes:    t.WrittenBytes - earlier.WrittenBytes,
+		DurableWrites:   t.DurableWrites - earlier.DurableWrites,
+		Syncs:           t.Syncs - earlier.Syncs,
+		Operations:      t.Operations - earlier.Operations,
+		ColdReads:       t.ColdReads - earlier.ColdReads,
+		ColdReadBytes:   t.ColdReadBytes - earlier.ColdReadBytes,
+		BackgroundBytes: t.BackgroundBytes - earlier.BackgroundBytes,
 	}
 }
 
@@ -168,9 +181,9 @@ func (m *MemFS) Traffic() Traffic {
 	return m.traffic
 }
 
-// Clone returns a copy as of this moment, with its unsynced data, its writes in flight, its capacity and its counts,
-// but without planned failures. Crashing the copy shows what a crash would leave, while programs that use the original
-// notice nothing.
+// Clone returns a copy as of this moment, with its unsynced data, its writes in flight, its capacity, speed and
+// counts, but without planned failures. Crashing the copy shows what a crash would leave, while programs that use the
+// original notice nothing.
 func (m *MemFS) Clone() *MemFS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,7 +194,9 @@ func (m *MemFS) Clone() *MemFS {
 	}
 	c.life = m.life
 	c.capacity = m.capacity
+	c.speed = m.speed
 	c.traffic = m.traffic
+	c.peakInFlight = m.peakInFlight
 	return c
 }
 
@@ -191,6 +206,7 @@ func (m *MemFS) Crash() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.endLife()
+	m.queue = queue{}
 	for _, c := range m.changes[:m.rng.IntN(len(m.changes)+1)] {
 		c.apply(m.durable)
 	}
@@ -216,6 +232,7 @@ func (m *MemFS) Kill() {
 
 func (m *MemFS) endLife() {
 	m.life++
+	m.inFlight = 0
 	clear(m.locks)
 	clear(m.opened)
 	clear(m.held)

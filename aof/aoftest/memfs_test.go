@@ -458,7 +458,12 @@ func TestACloneCrashesAloneAndKeepsTheCounts(t *testing.T) {
 		if got, err := aof.ReadFile(fsys, "d/kept"); string(got) != want || err != nil {
 			t.Errorf("%q, %v; want %q", got, err, want)
 		}
-		if got := fsys.Traffic(); got != (Traffic{ReadBytes: n, WrittenBytes: n, Syncs: 2, BackgroundBytes: 4}) {
+		traffic := Traffic{ReadBytes: n, WrittenBytes: n, Syncs: 2, Operations: 2, BackgroundBytes: 4}
+		if fsys == clone {
+			traffic.Operations++
+			traffic.ColdReads, traffic.ColdReadBytes = 1, pageBytes
+		}
+		if got := fsys.Traffic(); got != traffic {
 			t.Errorf("%q: %+v", want, got)
 		}
 		if free, size := fsys.Space("d"); free != uint64(104-n) || size != 104 {

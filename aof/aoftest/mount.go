@@ -12,17 +12,6 @@ import (
 	"ayder/aof"
 )
 
-// Pace makes every durable write, Sync and SyncDir take as long as the function blocks; it is called without locks
-// held, between a durable write's beginning and its end, and before a Sync does anything. bytes is the size of the
-// write, 0 for the others. Nil: no time.
-func (m *MemFS) Pace(pace func(bytes int)) { m.pace.Store(&pace) }
-
-func (m *MemFS) wait(bytes int) {
-	if pace := m.pace.Load(); pace != nil && *pace != nil {
-		(*pace)(bytes)
-	}
-}
-
 // Mount returns the file system as a machine sees it until its next crash or kill: from then on every call answers
 // ErrCrashed.
 func (m *MemFS) Mount() aof.FS {
@@ -117,6 +106,7 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 		n.disk = content{}
 		n.dirty = nil
 		n.unwritten = nil
+		n.cached = nil
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}
@@ -165,12 +155,15 @@ func (o *mount) Space(string) (free, size uint64) {
 }
 
 func (o *mount) SyncDir(string) error {
-	o.m.wait(0)
+	o.m.callPace(0)
 	if err := o.lock(); err != nil {
 		return err
 	}
 	m := o.m
 	defer m.mu.Unlock()
+	if err := m.operate(0); err != nil {
+		return err
+	}
 	if m.syncFails() {
 		return &fs.PathError{Op: "sync", Path: "directory", Err: syscall.EIO}
 	}

@@ -34,14 +34,13 @@ func TestMountEndsWithItsLife(t *testing.T) {
 	}
 }
 
-// A write takes the time that Pace makes it take, and a crash in the middle of it tears it.
-func TestPacedWriteIsTornByACrash(t *testing.T) {
+func TestAWriteThatTakesTimeIsTornByACrash(t *testing.T) {
 	seen := map[int]bool{}
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {
 			m := NewMemFS(seed)
 			f := named(t, m, "/d/a", 2)
-			m.Pace(func(int) { time.Sleep(time.Millisecond) })
+			m.SetSpeed(Speed{Latency: time.Millisecond})
 			p := blocks(t, 2, 'x')
 			done := make(chan error, 1)
 			started := time.Now()

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
+	"ayder/aof/aoftest"
 	"ayder/broker"
 	"ayder/internal/slow"
 	"ayder/server/servertest"
@@ -114,8 +115,8 @@ func withSlowDisks(do func(), servers ...*servertest.Server) {
 
 func withWritesTaking(stall time.Duration, do func(), servers ...*servertest.Server) {
 	for _, s := range servers {
-		s.Disk().Pace(func(int) { time.Sleep(stall) })
-		defer s.Disk().Pace(nil)
+		s.Disk().SetSpeed(aoftest.Speed{Latency: stall})
+		defer s.Disk().SetSpeed(aoftest.Speed{})
 	}
 	do()
 }
