@@ -149,6 +149,9 @@ func runCrashOf(seed uint64, tune func(*aof.Options), prepare func(*crashRun)) (
 	}
 	r.segment = segments[r.rng.IntN(len(segments))]
 	r.frameMax = int(min(crashFrameMax, r.segment/4))
+	if err := r.fs.MakeDir(crashDir); err != nil {
+		return err
+	}
 	prepare(r)
 	for range 2 + r.rng.IntN(4) {
 		if err := r.life(); err != nil {

@@ -2,7 +2,9 @@ package aof
 
 import (
 	"errors"
+	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 
 	"ayder/aof/internal/disk"
@@ -10,7 +12,7 @@ import (
 
 // The log accesses files only through these interfaces. Besides OS there is aoftest.MemFS, which loses unsynced data.
 type (
-	// FS is a file system as the log needs it.
+	// FS is a file system as the log and its backups need it.
 	FS = disk.FS
 	// File is an open file.
 	File = disk.File
@@ -34,6 +36,52 @@ func OS() FS { return disk.OS() }
 
 // ReadFile reads a whole file.
 func ReadFile(fsys FS, path string) ([]byte, error) { return disk.ReadFile(fsys, path) }
+
+// OpenReader opens a file to be read once from its start. Unlike ReadFile it can read a pipe, and its errors are the
+// system's own, so a bad block is no Damage.
+func OpenReader(fsys FS, path string) (io.ReadCloser, error) {
+	f, err := fsys.Open(path, ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	if r, ok := f.(io.ReadCloser); ok {
+		return r, nil
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(f, 0, math.MaxInt64), f}, nil
+}
+
+// ReadUpTo reads a file or a pipe through OpenReader, and stops after so many bytes.
+func ReadUpTo(fsys FS, path string, bytes int64) ([]byte, error) {
+	r, err := OpenReader(fsys, path)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	return io.ReadAll(io.LimitReader(r, bytes))
+}
+
+// Truncate sets the length of a file, where that is possible.
+func Truncate(f File, size int64) error { return disk.Truncate(f, size) }
+
+// MakeDirs makes a directory, and those above it that are missing.
+func MakeDirs(fsys FS, dir string) error {
+	dir = filepath.Clean(dir)
+	_, err := fsys.Stat(dir)
+	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		if err = MakeDirs(fsys, parent); err == nil {
+			err = fsys.MakeDir(dir)
+		}
+	}
+	return err
+}
+
+// GiveToOwner gives the matching files that root has made in dir to the owner of dir, where there are owners.
+func GiveToOwner(fsys FS, dir string, match func(name string) bool) error {
+	return disk.GiveToOwner(fsys, dir, match)
+}
 
 // Overwrite makes b, which is whole blocks, the durable content of a small file. A file that has that size already is
 // written in place, so this works on a full disk. A crash meanwhile leaves any mix of old and new.

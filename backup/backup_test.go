@@ -12,11 +12,11 @@ import (
 )
 
 func TestFilesStayWhileABackupIsRead(t *testing.T) {
-	r := &copyJob{dir: t.TempDir(), list: &List{}, result: &Result{}}
+	r := &copyJob{fs: aof.OS(), dir: t.TempDir(), list: &List{}, result: &Result{}}
 	if err := os.WriteFile(filepath.Join(r.dir, "00000000000000000001.aof@1"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	release := pin(r.dir)
+	release := pin(aof.OS(), r.dir)
 	if err := r.removeUnlisted(); err != nil || r.result.Removed != 0 {
 		t.Error("during a restore:", r.result.Removed, err)
 	}
@@ -50,7 +50,7 @@ func TestRewrittenSegmentsHideNoTime(t *testing.T) {
 		{Piece: aof.Piece{First: 1, Last: 999, Rewritten: true}, TimeMs: whole.TimeMs},
 		{Piece: aof.Piece{First: 1000, Last: 1999, Rewritten: true}},
 	}}
-	if index, err := l.indexAt(dir, whole.LastMs); index != i.Last || err != nil {
+	if index, err := l.indexAt(aof.OS(), dir, whole.LastMs); index != i.Last || err != nil {
 		t.Errorf("index %d, want %d: %v", index, i.Last, err)
 	}
 }

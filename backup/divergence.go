@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"ayder/aof"
@@ -32,7 +31,7 @@ func (r *copyJob) checkDivergence(c *aof.Contents) error {
 		}
 		var last, shared locatedFrame // of the copy, and of those indexes that the piece has too
 		path := r.pathOf(&p)
-		err := repair.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
+		err := repair.SweepPiece(r.fs, path, 0, func(f *record.Frame, pos, end int64) {
 			last = locatedFrame{f.Header, extent{pos, end}}
 			if f.Index <= p.Last {
 				shared = last
@@ -69,8 +68,8 @@ func (r *copyJob) checkDivergence(c *aof.Contents) error {
 }
 
 // bytesOf reads an extent of a copy.
-func bytesOf(path string, e extent) ([]byte, error) {
-	f, err := os.Open(path)
+func (r *copyJob) bytesOf(path string, e extent) ([]byte, error) {
+	f, err := r.fs.Open(path, aof.ReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +84,7 @@ func (r *copyJob) hasAtSamePosition(p *aof.Piece, path string, f locatedFrame) (
 	if f.Index > p.Last || f.to > p.Size {
 		return false, nil
 	}
-	ours, err := bytesOf(path, extent{f.from, f.from + record.FrameHeaderBytes})
+	ours, err := r.bytesOf(path, extent{f.from, f.from + record.FrameHeaderBytes})
 	if err != nil {
 		return false, err
 	}
@@ -102,7 +101,7 @@ func (r *copyJob) hasElsewhere(c *aof.Contents, path string, ours locatedFrame) 
 	if in == nil {
 		return false, err
 	}
-	payload, err := bytesOf(path, extent{ours.from + record.FrameHeaderBytes, ours.from + int64(ours.Size)})
+	payload, err := r.bytesOf(path, extent{ours.from + record.FrameHeaderBytes, ours.from + int64(ours.Size)})
 	if err != nil {
 		return false, err
 	}
@@ -116,11 +115,11 @@ func (r *copyJob) hasElsewhere(c *aof.Contents, path string, ours locatedFrame) 
 // compareWhole is for a frame that may only have rotted at the source. The whole piece tells.
 func (r *copyJob) compareWhole(p *aof.Piece, path string) error {
 	other := path + tmpSuffix
-	defer os.Remove(other)
+	defer r.fs.Remove(other)
 	if err := r.fetch(p, other, []extent{{0, p.Size}}); err != nil {
 		return err
 	}
-	diverge, err := repair.Diverge(aof.OS(), p.First, path, other)
+	diverge, err := repair.Diverge(r.fs, p.First, path, other)
 	if diverge {
 		return errDiverged
 	}
@@ -130,38 +129,38 @@ func (r *copyJob) compareWhole(p *aof.Piece, path string) error {
 // renameOldCopy frees the name of a piece whose copy it does not continue. Earlier points keep that copy under another
 // id. The old file goes last, so a run that is interrupted leaves a sound backup, and the next one comes here again.
 func (r *copyJob) renameOldCopy(p *aof.Piece) error {
-	if pinned(r.dir) {
+	if pinned(r.fs, r.dir) {
 		return errors.New("a file has to be renamed while the backup is being read: try again afterwards")
 	}
 	old := r.pathOf(p)
 	r.fetched = slices.DeleteFunc(r.fetched, func(f File) bool { return f.Name == p.Name && f.ID == p.ID })
 	if r.list.find(p) == nil {
-		return os.Remove(old)
+		return r.fs.Remove(old)
 	}
 	made := old + tmpSuffix
-	defer os.Remove(made)
-	id, err := repair.Reseal(aof.OS(), old, made)
+	defer r.fs.Remove(made)
+	id, err := repair.Reseal(r.fs, old, made)
 	if err != nil {
 		return err
 	}
 	var renamed string
 	for f := r.list.find(p); f != nil; f = r.list.find(p) {
 		// A copy that has rotted keeps its old checksum, because a new one would hide that.
-		if sum, _ := hashFile(old, f.Size); sum == f.SHA256 {
-			if f.SHA256, err = hashFile(made, f.Size); err != nil {
+		if sum, _ := hashFile(r.fs, old, f.Size); sum == f.SHA256 {
+			if f.SHA256, err = hashFile(r.fs, made, f.Size); err != nil {
 				return err
 			}
 		}
 		f.ID = id
 		renamed = f.path(r.dir)
 	}
-	if err := errors.Join(os.Rename(made, renamed), aof.OS().SyncDir(r.dir)); err != nil {
+	if err := errors.Join(r.fs.Rename(made, renamed), r.fs.SyncDir(r.dir)); err != nil {
 		return err
 	}
-	if err := r.list.write(r.dir); err != nil {
+	if err := r.list.write(r.fs, r.dir); err != nil {
 		return err
 	}
-	return os.Remove(old)
+	return r.fs.Remove(old)
 }
 
 // consistentWith reports whether a frame can belong to the same history as the point, which may be nil. Time never

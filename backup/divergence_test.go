@@ -21,7 +21,7 @@ func TestACopyThatIsLongerThanItsPiece(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	r := &copyJob{ctx: t.Context(), src: &Offline{log: log}, dir: dir}
+	r := &copyJob{fs: aof.OS(), ctx: t.Context(), src: &Offline{log: log}, dir: dir}
 	listed, err := log.Contents(func() uint64 { return 28 })
 	if err != nil {
 		t.Fatal(err)

@@ -66,7 +66,7 @@ func (f *follower) receive(last, together int) {
 }
 
 func (f *follower) backUp() (err error) {
-	f.with(func(log *aof.Log) { _, err = Run(f.Context(), &Offline{log: log}, f.backup, Options{}) })
+	f.with(func(log *aof.Log) { _, err = Run(f.Context(), &Offline{log: log}, aof.OS(), f.backup, Options{}) })
 	return err
 }
 
@@ -108,10 +108,10 @@ func (f *follower) quarantine() {
 
 // mustRestore wants every file to be sound, and every point to restore from its own files.
 func (f *follower) mustRestore(points int) {
-	l, err := Load(f.backup)
+	l, err := Load(aof.OS(), f.backup)
 	testkit.Must(f, err)
 	for i := range l.Files {
-		testkit.Must(f, l.Files[i].verify(f.backup))
+		testkit.Must(f, l.Files[i].verify(aof.OS(), f.backup))
 	}
 	if len(l.Points) != points {
 		f.Fatalf("%d points, want %d", len(l.Points), points)
@@ -121,7 +121,7 @@ func (f *follower) mustRestore(points int) {
 		stored := func(file *File, use func(string) error) error { return use(file.path(f.backup)) }
 		w := l.planFrom(&p, p.Index)
 		write := func(to *destination) error { return got.copy(w, to, stored) }
-		testkit.Must(f, restoreInto(f.TempDir(), w, Target{}, write))
+		testkit.Must(f, restoreInto(aof.OS(), f.TempDir(), w, Target{}, write))
 		if got.Messages != p.Index-1 {
 			f.Errorf("point %d, at index %d, has %d messages", p.Seq, p.Index, got.Messages)
 		}
@@ -165,9 +165,11 @@ func TestALostHeaderCostsABackupNoCopy(t *testing.T) {
 	f.with(func(log *aof.Log) {
 		c, err := log.Contents(nil)
 		testkit.Must(t, err)
-		l, err := Load(f.backup)
+		l, err := Load(aof.OS(), f.backup)
 		testkit.Must(t, err)
-		r := &copyJob{ctx: t.Context(), src: &Offline{log: log}, dir: f.backup, list: l, result: &Result{}}
+		r := &copyJob{
+			ctx: t.Context(), src: &Offline{log: log}, fs: aof.OS(), dir: f.backup, list: l, result: &Result{},
+		}
 		c.Pieces[0].Rewritten = true
 		_ = r.copyPieces(c) // The file is not what the list says, which is an error of its own.
 	})
@@ -189,7 +191,7 @@ func TestPointsSurviveSegmentsThatEndElsewhere(t *testing.T) {
 	// The node has lost its second segment, and has appended those frames to the first.
 	l = &List{Points: []Point{{Seq: 1, Index: 9}}, Files: []File{segment("a", 1, 5, 1, 1), segment("b", 6, 9, 1, 1)}}
 	grown := segment("a", 1, 10, 0, 0)
-	r := &copyJob{dir: t.TempDir(), list: l, result: &Result{}, fetched: []File{grown}}
+	r := &copyJob{fs: aof.OS(), dir: t.TempDir(), list: l, result: &Result{}, fetched: []File{grown}}
 	testkit.Must(t, r.finish(&aof.Contents{Index: 10, WholeFrom: 10, Pieces: []aof.Piece{grown.Piece}}))
 	if got := l.Ranges(); !slices.Equal(got, []Range{{1, 10}}) {
 		t.Errorf("after a sealed segment has grown: %v", got)

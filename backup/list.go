@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,9 +58,9 @@ type File struct {
 func fileNameOf(p *aof.Piece) string { return p.Name + "@" + p.ID }
 
 // Load reads the list of the backup in dir. ErrNoBackup: there is none.
-func Load(dir string) (*List, error) {
+func Load(fsys aof.FS, dir string) (*List, error) {
 	path := filepath.Join(dir, listName)
-	f, err := os.Open(path)
+	f, err := aof.OpenReader(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w: it has no %s", dir, ErrNoBackup, listName)
 	}
@@ -132,13 +131,13 @@ func checkPiece(p *aof.Piece) error {
 }
 
 // write makes l the list of the backup in dir.
-func (l *List) write(dir string) error {
+func (l *List) write(fsys aof.FS, dir string) error {
 	text, err := json.MarshalIndent(l, "", " ")
 	if err != nil {
 		return err
 	}
 	b := append(hex.AppendEncode(nil, sumOf(text)), '\n')
-	return aof.WriteAtomically(aof.OS(), filepath.Join(dir, listName), append(b, text...))
+	return aof.WriteAtomically(fsys, filepath.Join(dir, listName), append(b, text...))
 }
 
 // newest is the last point, nil if there is none.
@@ -186,9 +185,9 @@ func (l *List) keepNewest(n int) {
 }
 
 // verify compares a file with its checksum.
-func (f *File) verify(dir string) error {
+func (f *File) verify(fsys aof.FS, dir string) error {
 	path := filepath.Join(dir, fileNameOf(&f.Piece))
-	sum, err := hashFile(path, f.Size)
+	sum, err := hashFile(fsys, path, f.Size)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("%w: %s is shorter than %d bytes", errDamaged, path, f.Size)
@@ -205,8 +204,8 @@ func (f *File) verify(dir string) error {
 }
 
 // hashFile is the checksum of a file's first size bytes.
-func hashFile(path string, size int64) (string, error) {
-	f, err := os.Open(path)
+func hashFile(fsys aof.FS, path string, size int64) (string, error) {
+	f, err := aof.OpenReader(fsys, path)
 	if err != nil {
 		return "", err
 	}

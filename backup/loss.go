@@ -98,8 +98,8 @@ func aheadOfLog(e *engine.Engine, last uint64) string {
 }
 
 // describeLoss describes what a backup's files lack of the log up to index.
-func describeLoss(copies []repair.BackupFile, index uint64) ([]string, error) {
-	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Backup: copies, End: index})
+func describeLoss(fsys aof.FS, copies []repair.BackupFile, index uint64) ([]string, error) {
+	_, t, err := salvage(repair.SalvageOptions{FS: fsys, Backup: copies, End: index})
 	if err != nil {
 		return nil, err
 	}

@@ -44,12 +44,12 @@ func TestNoRestoreHasACheckpointAheadOfItsLog(t *testing.T) {
 			}
 			copied, restored := t.TempDir(), filepath.Join(t.TempDir(), "data")
 			forgetful := &Offline{log: log, committed: func() uint64 { return last - 1 }}
-			_, err = Run(t.Context(), forgetful, copied, Options{})
+			_, err = Run(t.Context(), forgetful, aof.OS(), copied, Options{})
 			testkit.Must(t, err)
 
-			r, err := Restore(copied, restored, Target{})
+			r, err := Restore(aof.OS(), copied, restored, Target{})
 			testkit.Must(t, err)
-			o, err := OpenOffline(restored)
+			o, err := OpenOffline(aof.OS(), restored)
 			testkit.Must(t, err)
 			defer o.Close()
 			if reach := o.state.Reach(); reach > o.log.LastIndex() || (len(r.Lost) > 0) != c.loses {

@@ -48,7 +48,7 @@ func TestMessagesOfALostNewestSegmentAreMissing(t *testing.T) {
 	testkit.Must(l, log.Close())
 	testkit.Must(l, os.Remove(segments[1]))
 
-	o, err := OpenOffline(dir)
+	o, err := OpenOffline(aof.OS(), dir)
 	testkit.Must(l, err)
 	defer o.Close()
 	c, err := o.Contents(t.Context())

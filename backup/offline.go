@@ -24,6 +24,7 @@ type Offline struct {
 	committed func() uint64
 	state     *engine.Engine
 	missing   string // see Missing
+	fs        aof.FS
 	dir       string
 	lock      io.Closer // the log, if it is open
 
@@ -32,9 +33,9 @@ type Offline struct {
 }
 
 // MustHoldLog keeps a mistyped path, or a disk that is not mounted, from being mistaken for a healthy log.
-func MustHoldLog(dir string) error {
-	names, err := aof.OS().List(dir)
-	if err == nil && !RestoreUnfinished(aof.OS(), dir) && !slices.ContainsFunc(names, func(name string) bool {
+func MustHoldLog(fsys aof.FS, dir string) error {
+	names, err := fsys.List(dir)
+	if err == nil && !RestoreUnfinished(fsys, dir) && !slices.ContainsFunc(names, func(name string) bool {
 		return aof.Owns(name) || name == "log.reserve" || name == "quarantine"
 	}) {
 		return fmt.Errorf("%s holds no log", dir)
@@ -43,14 +44,14 @@ func MustHoldLog(dir string) error {
 }
 
 // OpenOffline opens the log in dir; the error wraps aof.ErrLocked if a server has it.
-func OpenOffline(dir string) (*Offline, error) {
-	if err := MustHoldLog(dir); err != nil {
+func OpenOffline(fsys aof.FS, dir string) (*Offline, error) {
+	if err := MustHoldLog(fsys, dir); err != nil {
 		return nil, err
 	}
-	if RestoreUnfinished(aof.OS(), dir) {
+	if RestoreUnfinished(fsys, dir) {
 		return nil, fmt.Errorf("%s: a restore into it did not finish", dir)
 	}
-	o := &Offline{dir: dir}
+	o := &Offline{fs: fsys, dir: dir}
 	err := o.open()
 	if isDamage(err) {
 		err = o.openDamaged(err)
@@ -59,11 +60,11 @@ func OpenOffline(dir string) (*Offline, error) {
 }
 
 func (o *Offline) open() error {
-	member, err := raftlog.HasState(aof.OS(), o.dir)
+	member, err := raftlog.HasState(o.fs, o.dir)
 	if err != nil {
 		return err
 	}
-	index, payload, err := aof.LoadCheckpoint(nil, o.dir, nil)
+	index, payload, err := aof.LoadCheckpoint(o.fs, o.dir, nil)
 	if err != nil {
 		return err
 	}
@@ -75,7 +76,8 @@ func (o *Offline) open() error {
 	if member {
 		apply, o.committed = known.Frame, known.Applied
 	}
-	o.log, err = aof.OpenOffline(aof.Options{Dir: o.dir, ReplayAfter: index, KnownCommitted: e.Reach()}, apply)
+	options := aof.Options{FS: o.fs, Dir: o.dir, ReplayAfter: index, KnownCommitted: e.Reach()}
+	o.log, err = aof.OpenOffline(options, apply)
 	if err != nil {
 		return err
 	}
@@ -88,10 +90,10 @@ func (o *Offline) open() error {
 }
 
 func (o *Offline) openDamaged(damage error) (err error) {
-	if o.lock, err = aof.OS().Lock(o.dir); err != nil {
+	if o.lock, err = o.fs.Lock(o.dir); err != nil {
 		return err
 	}
-	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: o.dir, WholeFrames: true})
+	s, t, err := salvage(repair.SalvageOptions{FS: o.fs, Dir: o.dir, WholeFrames: true})
 	if err != nil {
 		return errors.Join(err, o.Close())
 	}
@@ -100,19 +102,19 @@ func (o *Offline) openDamaged(damage error) (err error) {
 }
 
 // Decompress is repair.Decompress for the directory of a stopped server, which keeps its owner.
-func Decompress(dir string) (segments int, err error) {
-	if err := MustHoldLog(dir); err != nil {
+func Decompress(fsys aof.FS, dir string) (segments int, err error) {
+	if err := MustHoldLog(fsys, dir); err != nil {
 		return 0, err
 	}
-	segments, err = repair.Decompress(aof.OS(), dir)
-	if incoming := filepath.Join(dir, raftlog.InstallDir); err == nil && MustHoldLog(incoming) == nil {
+	segments, err = repair.Decompress(fsys, dir)
+	if incoming := filepath.Join(dir, raftlog.InstallDir); err == nil && MustHoldLog(fsys, incoming) == nil {
 		err = fmt.Errorf("%s may hold compressed files: let the node catch up, and decompress again", incoming)
 	}
-	return segments, errors.Join(err, restoreOwner(dir))
+	return segments, errors.Join(err, restoreOwner(fsys, dir))
 }
 
 // Close closes the log.
-func (o *Offline) Close() error { return errors.Join(o.lock.Close(), restoreOwner(o.dir)) }
+func (o *Offline) Close() error { return errors.Join(o.lock.Close(), restoreOwner(o.fs, o.dir)) }
 
 // Contents implements Source.
 func (o *Offline) Contents(context.Context) (*aof.Contents, error) {

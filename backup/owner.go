@@ -1,57 +1,16 @@
 package backup
 
 import (
-	"errors"
-	"io/fs"
-	"os"
 	"slices"
-	"syscall"
 
 	"ayder/aof"
 )
 
 // restoreOwner gives the files that root created in a data directory to the directory's owner, which is the user the
-// server runs as. That user can plant links there, so symbolic links are not followed, and a file with more than one
-// name is left alone.
-func restoreOwner(dir string) error {
-	info, err := os.Stat(dir)
-	if os.Geteuid() != 0 || errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil || statOf(info).Uid == 0 {
-		return err
-	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	entries, err := fs.ReadDir(root.FS(), ".")
-	for _, e := range entries {
-		ours := aof.Owns(e.Name()) ||
-			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName, restoredToName}, e.Name())
-		if ours && (e.IsDir() || e.Type().IsRegular()) {
-			err = errors.Join(err, chown(root, e.Name(), statOf(info)))
-		}
-	}
-	return err
+// server runs as.
+func restoreOwner(fsys aof.FS, dir string) error {
+	return aof.GiveToOwner(fsys, dir, func(name string) bool {
+		return aof.Owns(name) ||
+			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName, restoredToName}, name)
+	})
 }
-
-func chown(root *os.Root, name string, to *syscall.Stat_t) error {
-	f, err := root.Open(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil || statOf(info).Uid != 0 || (!info.IsDir() && statOf(info).Nlink > 1) {
-		return err
-	}
-	err = f.Chown(int(to.Uid), int(to.Gid))
-	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
-		return nil // a container's root may lack the right, or not know the user; the log is sound all the same
-	}
-	return err
-}
-
-func statOf(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }

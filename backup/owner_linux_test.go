@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -24,18 +25,20 @@ func serviceDir(t *testing.T) (dir, file string) {
 	return dir, file
 }
 
+func userOf(info os.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Uid }
+
 func TestHandOverLeavesLinksAlone(t *testing.T) {
 	dir, file := serviceDir(t)
 	soft, hard := filepath.Join(t.TempDir(), "soft"), filepath.Join(t.TempDir(), "hard")
 	if err := errors.Join(
 		os.WriteFile(soft, nil, 0o600), os.Symlink(soft, filepath.Join(dir, "00000000000000000002.aof")),
 		os.WriteFile(hard, nil, 0o600), os.Link(hard, filepath.Join(dir, "00000000000000000003.aof")),
-		restoreOwner(dir),
+		restoreOwner(aof.OS(), dir),
 	); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]uint32{file: serviceUser, soft: 0, hard: 0} {
-		if info, err := os.Stat(path); err != nil || statOf(info).Uid != want {
+		if info, err := os.Stat(path); err != nil || userOf(info) != want {
 			t.Errorf("%s does not belong to user %d: %v", path, want, err)
 		}
 	}
@@ -44,10 +47,10 @@ func TestHandOverLeavesLinksAlone(t *testing.T) {
 // With a strict umask the server could not read it, and would not know of the restore.
 func TestTheNoteOfARestoreIsHandedOver(t *testing.T) {
 	dir, _ := serviceDir(t)
-	if err := errors.Join(noteRestoredTo(aof.OS(), dir, 1, 1), restoreOwner(dir)); err != nil {
+	if err := errors.Join(noteRestoredTo(aof.OS(), dir, 1, 1), restoreOwner(aof.OS(), dir)); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(filepath.Join(dir, restoredToName)); err != nil || statOf(info).Uid != serviceUser {
+	if info, err := os.Stat(filepath.Join(dir, restoredToName)); err != nil || userOf(info) != serviceUser {
 		t.Error("it does not belong to the directory's owner", err)
 	}
 }
@@ -63,7 +66,7 @@ func TestRootThatMayNotChangeOwners(t *testing.T) {
 	if err := unix.Capset(&header, &caps[0]); err != nil {
 		t.Skip(err)
 	}
-	if err := restoreOwner(dir); err != nil {
+	if err := restoreOwner(aof.OS(), dir); err != nil {
 		t.Error(err)
 	}
 }

@@ -2,8 +2,8 @@ package backup
 
 import (
 	"errors"
-	"os"
-	"syscall"
+
+	"ayder/aof"
 )
 
 // pin keeps the files of the backup in dir until release is called.
@@ -11,25 +11,23 @@ import (
 // A restore may take hours. Backups continue in the meantime, but must not remove its files. So readers share a lock on
 // the directory itself, which needs no write permission, and a run removes files only if it can take that lock
 // exclusively. If the file system has no such locks, both proceed.
-func pin(dir string) (release func()) {
-	release, _ = lockDir(dir, syscall.LOCK_SH)
+func pin(fsys aof.FS, dir string) (release func()) {
+	release, _ = lockDir(fsys, dir, true)
 	return release
 }
 
 // pinned reports whether the backup in dir has a reader. A reader that starts later gets the current list.
-func pinned(dir string) bool {
-	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
+func pinned(fsys aof.FS, dir string) bool {
+	release, taken := lockDir(fsys, dir, false)
 	release()
-	return errors.Is(err, syscall.EWOULDBLOCK)
+	return taken
 }
 
-func lockDir(dir string, how int) (release func(), err error) {
-	f, err := os.Open(dir)
+// lockDir locks dir if it can. taken means that somebody else has it.
+func lockDir(fsys aof.FS, dir string, shared bool) (release func(), taken bool) {
+	lock, err := fsys.LockDir(dir, shared)
 	if err != nil {
-		return func() {}, err
+		return func() {}, errors.Is(err, aof.ErrLocked)
 	}
-	return func() {
-		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child that is being started shares the descriptor
-		f.Close()
-	}, syscall.Flock(int(f.Fd()), how)
+	return func() { _ = lock.Close() }, false // nothing was written
 }

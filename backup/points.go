@@ -175,7 +175,7 @@ func (l *List) describe() string {
 }
 
 // indexAt finds the last index whose frame is not later than ms.
-func (l *List) indexAt(dir string, ms uint64) (uint64, error) {
+func (l *List) indexAt(fsys aof.FS, dir string, ms uint64) (uint64, error) {
 	newest := l.newest()
 	if newest == nil {
 		return 0, fmt.Errorf("%w: it is empty", errNoPoint)
@@ -194,10 +194,10 @@ func (l *List) indexAt(dir string, ms uint64) (uint64, error) {
 		}
 	}
 	if in == nil {
-		return 0, l.noSuchTimeError(dir, ms)
+		return 0, l.noSuchTimeError(fsys, dir, ms)
 	}
 	index, later := in.First-1, in.Last+1
-	err := repair.SweepPiece(aof.OS(), in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
+	err := repair.SweepPiece(fsys, in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
 		if f.TimeMs <= ms {
 			index = f.Index
 		} else {
@@ -212,30 +212,30 @@ func (l *List) indexAt(dir string, ms uint64) (uint64, error) {
 			errDamaged, index+1, later-1)
 	}
 	if index < in.First || (index == in.Last && l.segmentAfter(index) == nil) {
-		return 0, l.noSuchTimeError(dir, ms) // there may have been later frames by then
+		return 0, l.noSuchTimeError(fsys, dir, ms) // there may have been later frames by then
 	}
 	return index, nil
 }
 
 // noSuchTimeError says which times can be restored.
-func (l *List) noSuchTimeError(dir string, ms uint64) error {
+func (l *List) noSuchTimeError(fsys aof.FS, dir string, ms uint64) error {
 	text := l.describe()
 	if all := l.Ranges(); len(all) > 0 {
 		text += fmt.Sprintf("; index %d was written at %s, %d at %s",
-			all[0].First, l.timeOf(dir, all[0].First), l.newest().Index, ShowTime(l.newest().TimeMs))
+			all[0].First, l.timeOf(fsys, dir, all[0].First), l.newest().Index, ShowTime(l.newest().TimeMs))
 	}
 	return fmt.Errorf("%s: %w; %s", ShowTime(ms), errNoPoint, text)
 }
 
 // timeOf is the time of a frame, as far as that is known.
-func (l *List) timeOf(dir string, index uint64) string {
+func (l *List) timeOf(fsys aof.FS, dir string, index uint64) string {
 	found := uint64(0)
 	for i := range l.Files {
 		f := &l.Files[i]
 		if f.IsCheckpoint() || f.First > index || f.Last < index || found != 0 {
 			continue
 		}
-		_, _ = repair.ScanPiece(aof.OS(), f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
+		_, _ = repair.ScanPiece(fsys, f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
 			if f.Index == index {
 				found = f.TimeMs
 			}

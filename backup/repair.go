@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,7 +57,7 @@ type Repair struct {
 	Snapshots Snapshots // of a continuous backup, instead of From
 	Cut       bool      // give up what cannot be read
 	Apply     bool      // else only say what would happen
-	FS        aof.FS    // nil: the operating system's
+	FS        aof.FS    // of the directory and of From; nil: the operating system's
 }
 
 type repairJob struct {
@@ -77,12 +76,12 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		return false, err
 	}
 	fetched := filepath.Join(dir, fetchedDir) // also that of a repair that was interrupted
-	defer func() { err = errors.Join(err, os.RemoveAll(fetched), restoreOwner(dir), lock.Close()) }()
+	defer func() { err = errors.Join(err, r.FS.RemoveAll(fetched), restoreOwner(r.FS, dir), lock.Close()) }()
 	if r.From != "" {
-		defer pin(r.From)()
+		defer pin(r.FS, r.From)()
 	}
 	w := &repairJob{Repair: r, dir: dir, out: out}
-	if RestoreUnfinished(aof.OS(), dir) {
+	if RestoreUnfinished(r.FS, dir) {
 		return false, w.printf("damage: a restore into %s was interrupted: restore again", dir)
 	}
 	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {
@@ -192,7 +191,7 @@ func (w *repairJob) checkFilesAndReplay() (*repair.Report, error) {
 func (w *repairJob) salvage() (s *repair.Salvage, t *lossReport, err error) {
 	o := repair.SalvageOptions{FS: w.FS, Dir: w.dir}
 	if w.From != "" {
-		if o.Backup, err = backupFilesIn(w.From); err != nil {
+		if o.Backup, err = backupFilesIn(w.FS, w.From); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -261,19 +260,19 @@ func (w *repairJob) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 }
 
 // backupFilesIn lists the files of a backup. If its list is damaged, it goes by their names.
-func backupFilesIn(dir string) (copies []repair.BackupFile, err error) {
-	l, err := Load(dir)
+func backupFilesIn(fsys aof.FS, dir string) (copies []repair.BackupFile, err error) {
+	l, err := Load(fsys, dir)
 	if err == nil {
 		return l.backupFiles(dir, nil), nil
 	}
 	if !errors.Is(err, errDamaged) {
 		return nil, err
 	}
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if piece, _, ok := strings.Cut(e.Name(), "@"); ok {
+	names, err := fsys.List(dir)
+	for _, name := range names {
+		if piece, _, ok := strings.Cut(name, "@"); ok {
 			copies = append(copies, repair.BackupFile{
-				Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece},
+				Path: filepath.Join(dir, name), Piece: aof.Piece{Name: piece},
 			})
 		}
 	}

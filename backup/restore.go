@@ -53,32 +53,32 @@ type Restored struct {
 //
 // The result is always a single node's log: terms are 1 and membership entries are erased. Segments and checkpoints
 // hold no identities or votes.
-func Restore(from, dir string, t Target) (*Restored, error) {
-	defer pin(from)()
+func Restore(fsys aof.FS, from, dir string, t Target) (*Restored, error) {
+	defer pin(fsys, from)()
 	r := &Restored{}
-	w, copies, err := r.plan(from, t)
+	w, copies, err := r.plan(fsys, from, t)
 	if err != nil {
 		return nil, err
 	}
-	return r, restoreInto(dir, w, t, func(to *destination) (err error) {
+	return r, restoreInto(fsys, dir, w, t, func(to *destination) (err error) {
 		if r.OK() {
 			err = r.note(r.copy(w, to, func(f *File, use func(path string) error) error { return use(f.path(from)) }))
 		}
 		if err != nil || r.OK() {
 			return err
 		}
-		return r.salvage(dir, func() (*repair.Salvage, *lossReport, error) {
-			return salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Backup: copies, End: w.index})
+		return r.salvage(fsys, dir, func() (*repair.Salvage, *lossReport, error) {
+			return salvage(repair.SalvageOptions{FS: fsys, Dir: dir, Backup: copies, End: w.index})
 		})
 	})
 }
 
 // plan chooses the files and verifies them. copies are all files, in case the chosen ones are not enough.
-func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupFile, err error) {
-	l, err := Load(from)
+func (r *Restored) plan(fsys aof.FS, from string, t Target) (w *plan, copies []repair.BackupFile, err error) {
+	l, err := Load(fsys, from)
 	if errors.Is(err, errDamaged) && t.newest() {
 		r.Damage = append(r.Damage, err.Error())
-		copies, err = backupFilesIn(from)
+		copies, err = backupFilesIn(fsys, from)
 		return &plan{}, copies, err
 	}
 	if err != nil {
@@ -88,11 +88,11 @@ func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupF
 		r.Damage = append(r.Damage, incompletePoint)
 		return &plan{index: p.Index}, l.backupFiles(from, nil), nil
 	}
-	if w, err = l.planTo(from, t); err != nil {
+	if w, err = l.planTo(fsys, from, t); err != nil {
 		return nil, nil, err
 	}
 	for _, f := range w.files() {
-		if err := r.note(f.verify(from)); err != nil {
+		if err := r.note(f.verify(fsys, from)); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -103,15 +103,15 @@ const incompletePoint = "the newest point was taken from a damaged log"
 
 // Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNoBackup:
 // dir is no backup.
-func Verify(dir string) (*Findings, error) {
-	defer pin(dir)()
+func Verify(fsys aof.FS, dir string) (*Findings, error) {
+	defer pin(fsys, dir)()
 	found := &Findings{}
-	l, err := Load(dir)
+	l, err := Load(fsys, dir)
 	if err != nil {
 		return found, found.note(err)
 	}
 	for i := range l.Files {
-		if err := found.note(l.Files[i].verify(dir)); err != nil {
+		if err := found.note(l.Files[i].verify(fsys, dir)); err != nil {
 			return nil, err
 		}
 	}
@@ -120,17 +120,17 @@ func Verify(dir string) (*Findings, error) {
 		found.Damage = append(found.Damage, incompletePoint)
 	}
 	if p != nil && !found.OK() {
-		found.Lost, err = describeLoss(l.backupFiles(dir, nil), p.Index)
+		found.Lost, err = describeLoss(fsys, l.backupFiles(dir, nil), p.Index)
 	}
 	return found, err
 }
 
 // salvage builds the log from what find can read, in place of a copy that has met damage.
-func (r *Restored) salvage(dir string, find func() (*repair.Salvage, *lossReport, error)) error {
-	if err := removeIf(dir, isMadeByRestore); err != nil {
+func (r *Restored) salvage(fsys aof.FS, dir string, find func() (*repair.Salvage, *lossReport, error)) error {
+	if err := removeIf(fsys, dir, isMadeByRestore); err != nil {
 		return err
 	}
-	if err := aof.WriteAtomically(aof.OS(), filepath.Join(dir, RestoreMarker), []byte(markerText)); err != nil {
+	if err := aof.WriteAtomically(fsys, filepath.Join(dir, RestoreMarker), []byte(markerText)); err != nil {
 		return err // without its lines, since the next restore must adopt none of these files
 	}
 	s, t, err := find()
@@ -141,11 +141,11 @@ func (r *Restored) salvage(dir string, find func() (*repair.Salvage, *lossReport
 		return err
 	}
 	r.Lost = t.lost
-	return r.replay(dir, s.End, t.intact)
+	return r.replay(fsys, dir, s.End, t.intact)
 }
 
 // planTo finds what is to be restored.
-func (l *List) planTo(from string, t Target) (*plan, error) {
+func (l *List) planTo(fsys aof.FS, from string, t Target) (*plan, error) {
 	newest := l.newest()
 	switch {
 	case newest == nil:
@@ -153,7 +153,7 @@ func (l *List) planTo(from string, t Target) (*plan, error) {
 	case t.Index != nil:
 		return l.planFor(*t.Index)
 	case t.Time != nil:
-		index, err := l.indexAt(from, uint64(max(t.Time.UnixMilli(), 0)))
+		index, err := l.indexAt(fsys, from, uint64(max(t.Time.UnixMilli(), 0)))
 		if err != nil {
 			return nil, err
 		}
@@ -210,10 +210,10 @@ func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(st
 			return err
 		}
 	}
-	if err := aof.OS().SyncDir(dir); err != nil {
+	if err := to.fs.SyncDir(dir); err != nil {
 		return err
 	}
-	return r.replay(dir, w.index, w.index)
+	return r.replay(to.fs, dir, w.index, w.index)
 }
 
 // asSingleNode makes a frame one of a single node's.
@@ -223,8 +223,8 @@ func asSingleNode(f *record.Frame) {
 }
 
 // replay replays the log, which must reach index, and notes what is in it. Its frames after intact are lost.
-func (r *Restored) replay(dir string, index, intact uint64) (err error) {
-	o := &Offline{dir: dir}
+func (r *Restored) replay(fsys aof.FS, dir string, index, intact uint64) (err error) {
+	o := &Offline{fs: fsys, dir: dir}
 	if err := o.open(); err != nil {
 		return err
 	}
@@ -244,5 +244,5 @@ func (r *Restored) replay(dir string, index, intact uint64) (err error) {
 			r.Messages += g.Next - g.First
 		}
 	}
-	return noteRestoredTo(aof.OS(), dir, intact, max(r.TimeMs, o.state.Shard(0).TimeMs()))
+	return noteRestoredTo(fsys, dir, intact, max(r.TimeMs, o.state.Shard(0).TimeMs()))
 }

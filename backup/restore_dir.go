@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -31,7 +29,9 @@ func RestoreUnfinished(fsys aof.FS, dir string) bool {
 
 // HoldsNoLog reports whether dir is one to restore into: it is missing, has only other files, or has a restore that did
 // not finish.
-func HoldsNoLog(dir string) bool { return MustHoldLog(dir) != nil || RestoreUnfinished(aof.OS(), dir) }
+func HoldsNoLog(fsys aof.FS, dir string) bool {
+	return MustHoldLog(fsys, dir) != nil || RestoreUnfinished(fsys, dir)
+}
 
 // destination is a directory into which a restore is running.
 //
@@ -39,6 +39,7 @@ func HoldsNoLog(dir string) bool { return MustHoldLog(dir) != nil || RestoreUnfi
 // has a line for each segment, which says what it is a copy of. The next restore keeps the segments that are whole and
 // have the same line in its own plan.
 type destination struct {
+	fs      aof.FS
 	dir     string
 	copier  *repair.Copier
 	cold    func(*File) bool // the segment is to be compressed
@@ -47,30 +48,31 @@ type destination struct {
 }
 
 // restoreInto has write fill a directory that holds no log. The marker is there until that has succeeded.
-func restoreInto(dir string, w *plan, t Target, write func(*destination) error) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+func restoreInto(fsys aof.FS, dir string, w *plan, t Target, write func(*destination) error) error {
+	if err := aof.MakeDirs(fsys, dir); err != nil {
 		return err
 	}
-	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
+	release, taken := lockDir(fsys, dir, false)
 	defer release()
-	if !RestoreUnfinished(aof.OS(), dir) {
-		if err := mustBeFree(dir); err != nil {
+	if !RestoreUnfinished(fsys, dir) {
+		if err := mustBeFree(fsys, dir); err != nil {
 			return err
 		}
 	}
-	if errors.Is(err, syscall.EWOULDBLOCK) {
+	if taken {
 		return fmt.Errorf("%s: another restore is running there", dir)
 	}
-	d := &destination{dir: dir, copier: repair.NewCopier(aof.OS(), dir, asSingleNode), adopted: map[*File]bool{}}
+	d := &destination{fs: fsys, dir: dir, copier: repair.NewCopier(fsys, dir, asSingleNode), adopted: map[*File]bool{}}
 	d.cold = func(f *File) bool { return t.Compress && w.checkpoint != nil && f.Last < w.checkpoint.Last }
 	d.keepsID = func(*File) bool { return false }
-	if err = d.begin(w); err == nil {
+	err := d.begin(w)
+	if err == nil {
 		err = write(d)
 	}
 	if err == nil {
-		err = errors.Join(removeIf(dir, isFetched), aof.MarkForCompression(aof.OS(), dir))
+		err = errors.Join(removeIf(fsys, dir, isFetched), aof.MarkForCompression(fsys, dir))
 	}
-	if err := errors.Join(err, restoreOwner(dir)); err != nil {
+	if err := errors.Join(err, restoreOwner(fsys, dir)); err != nil {
 		return fmt.Errorf("restore into %s: %w", dir, err)
 	}
 	if t.Finish != nil {
@@ -78,23 +80,23 @@ func restoreInto(dir string, w *plan, t Target, write func(*destination) error) 
 			return err
 		}
 	}
-	if err := os.Remove(filepath.Join(dir, RestoreMarker)); err != nil {
+	if err := fsys.Remove(filepath.Join(dir, RestoreMarker)); err != nil {
 		return err
 	}
-	return aof.OS().SyncDir(dir)
+	return fsys.SyncDir(dir)
 }
 
 // mustBeFree refuses a directory with a log, a backup, or a node's part in a cluster.
-func mustBeFree(dir string) error {
-	names, err := aof.OS().List(dir)
+func mustBeFree(fsys aof.FS, dir string) error {
+	names, err := fsys.List(dir)
 	if err != nil {
 		return err
 	}
-	member, err := raftlog.HasState(aof.OS(), dir)
+	member, err := raftlog.HasState(fsys, dir)
 	switch {
 	case err != nil:
 		return err
-	case !HoldsNoLog(dir) || slices.ContainsFunc(names, repair.IsJournal):
+	case !HoldsNoLog(fsys, dir) || slices.ContainsFunc(names, repair.IsJournal):
 		return fmt.Errorf("%s is not empty: it holds a log", dir)
 	case slices.Contains(names, listName) || slices.ContainsFunc(names, isFetched):
 		return fmt.Errorf("%s is not empty: it holds a backup", dir)
@@ -107,7 +109,7 @@ func mustBeFree(dir string) error {
 // begin keeps what the plan can use of an earlier restore, removes the rest of it, and writes the marker.
 func (d *destination) begin(w *plan) error {
 	marker := filepath.Join(d.dir, RestoreMarker)
-	before, err := os.ReadFile(marker)
+	before, err := aof.ReadFile(d.fs, marker)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -131,10 +133,10 @@ func (d *destination) begin(w *plan) error {
 		keep[fileNameOf(&f.Piece)] = !d.adopted[f] || f.Last >= w.index
 	}
 	stale := func(name string) bool { return (isMadeByRestore(name) && !keep[name]) || name == cleanerFile }
-	if err := removeIf(d.dir, stale); err != nil {
+	if err := removeIf(d.fs, d.dir, stale); err != nil {
 		return err
 	}
-	return aof.WriteAtomically(aof.OS(), marker, text)
+	return aof.WriteAtomically(d.fs, marker, text)
 }
 
 func (d *destination) adopt(f *File, last uint64) (bool, error) {
@@ -162,12 +164,12 @@ func isMadeByRestore(name string) bool {
 }
 
 // removeIf durably removes the files in dir whose names match.
-func removeIf(dir string, match func(name string) bool) error {
-	names, err := aof.OS().List(dir)
+func removeIf(fsys aof.FS, dir string, match func(name string) bool) error {
+	names, err := fsys.List(dir)
 	for _, name := range names {
 		if match(name) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+			err = errors.Join(err, fsys.RemoveAll(filepath.Join(dir, name)))
 		}
 	}
-	return errors.Join(err, aof.OS().SyncDir(dir))
+	return errors.Join(err, fsys.SyncDir(dir))
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"ayder/aof"
@@ -19,7 +18,7 @@ const OriginName = "restored.from"
 // RestoreFrom is Restore straight from a snapshot. It fetches one file at a time, so it needs little more disk than the
 // result. t has no time. Damage is an error, unless there are snapshots from which to save what is readable.
 func RestoreFrom(
-	ctx context.Context, src Snapshot, snapshots Snapshots, dir string, t Target, origin string,
+	ctx context.Context, src Snapshot, snapshots Snapshots, fsys aof.FS, dir string, t Target, origin string,
 	progress func(done, total int64),
 ) (*Restored, error) {
 	c, err := src.Contents(ctx)
@@ -30,14 +29,14 @@ func RestoreFrom(
 	if err != nil {
 		return nil, err
 	}
-	d := &download{copyJob: copyJob{ctx: ctx, src: src, dir: dir}, progress: progress}
+	d := &download{copyJob: copyJob{ctx: ctx, src: src, fs: fsys, dir: dir}, progress: progress}
 	d.o.Progress = func(_ string, n int64) { d.advance(n) }
 	for _, f := range w.files() {
 		f.LastMs, _ = src.Version(&f.Piece)
 		d.total += f.Size
 	}
 	r := &Restored{}
-	return r, restoreInto(dir, w, t, func(to *destination) error {
+	return r, restoreInto(fsys, dir, w, t, func(to *destination) error {
 		// The new log may continue the backup, which need not store again what keeps its id. No history adds to a
 		// segment that another follows.
 		to.keepsID = func(f *File) bool { return (f.Last < w.index || t.Successor) && !t.NewID[f.Name] }
@@ -50,19 +49,19 @@ func RestoreFrom(
 				return err
 			}
 			if f != w.checkpoint && f.Last < w.index { // the others would be fetched again after an interruption
-				defer os.Remove(f.path(dir))
+				defer fsys.Remove(f.path(dir))
 			}
 			return use(f.path(dir))
 		})
 		if err == nil {
-			return aof.WriteSynced(aof.OS(), filepath.Join(dir, OriginName), []byte(origin))
+			return aof.WriteSynced(fsys, filepath.Join(dir, OriginName), []byte(origin))
 		}
 		if snapshots == nil || r.note(err) != nil {
 			return err
 		}
 		// The result has no origin: it keeps the ids of intact files, so it must not continue the same backup.
-		return r.salvage(dir, func() (*repair.Salvage, *lossReport, error) {
-			return salvageFrom(ctx, snapshots, c.Log, repair.SalvageOptions{FS: aof.OS(), Dir: dir, End: w.index})
+		return r.salvage(fsys, dir, func() (*repair.Salvage, *lossReport, error) {
+			return salvageFrom(ctx, snapshots, c.Log, repair.SalvageOptions{FS: fsys, Dir: dir, End: w.index})
 		})
 	})
 }
@@ -88,7 +87,7 @@ func planOf(c *aof.Contents, t Target) (*plan, error) {
 			return nil, err
 		}
 	}
-	return listOf(c).planTo("", t)
+	return listOf(c).planTo(nil, "", t) // only a time is looked up in files
 }
 
 // download fetches the files of a restore into its directory.
@@ -118,24 +117,24 @@ func (d *download) complete(f *File) error {
 func (d *download) goodBytes(f *File) (int64, error) {
 	path := f.path(d.dir)
 	if f.IsCheckpoint() {
-		if repair.VerifyCheckpoint(aof.OS(), path, f.Last) == nil && idOf(path) == f.ID {
+		if repair.VerifyCheckpoint(d.fs, path, f.Last) == nil && idOf(d.fs, path) == f.ID {
 			return f.Size, nil
 		}
 		return 0, nil
 	}
-	info, err := os.Stat(path)
+	info, err := d.fs.Stat(path)
 	if err != nil {
 		return 0, nil // it has not been begun
 	}
 	var last int64
-	i, err := repair.ScanPiece(aof.OS(), path, min(info.Size(), f.Size), func(_ *record.Frame, pos int64) bool {
+	i, err := repair.ScanPiece(d.fs, path, min(info.Size(), f.Size), func(_ *record.Frame, pos int64) bool {
 		last = pos
 		return true
 	})
 	if err != nil || i.Frames == 0 {
 		return 0, nil // whatever is wrong with the file, it is written anew
 	}
-	file, err := os.Open(path)
+	file, err := d.fs.Open(path, aof.ReadOnly)
 	if err != nil {
 		return 0, err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,8 +45,8 @@ type Options struct {
 // A piece that is already listed with its checksum is skipped. Any other resumes where its good frames end, so a killed
 // run loses only what it had not synced. If a piece no longer exists at the source, the source's new list is used. A
 // piece that is damaged at the source is kept for its good frames, and every run retries the rest.
-func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error) {
-	lock, err := aof.OS().Lock(dir)
+func Run(ctx context.Context, src Source, fsys aof.FS, dir string, o Options) (*Result, error) {
+	lock, err := fsys.Lock(dir)
 	if err != nil {
 		if errors.Is(err, aof.ErrLocked) {
 			return nil, fmt.Errorf("%s: another backup is being written there", dir)
@@ -55,9 +54,9 @@ func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error
 		return nil, explainNoSpace(err)
 	}
 	defer lock.Close()
-	r := &copyJob{ctx: ctx, src: src, dir: dir, o: o, result: &Result{}}
-	if r.list, err = Load(dir); errors.Is(err, ErrNoBackup) {
-		r.list, err = &List{Format: 1}, mustBeBackupDir(dir)
+	r := &copyJob{ctx: ctx, src: src, fs: fsys, dir: dir, o: o, result: &Result{}}
+	if r.list, err = Load(fsys, dir); errors.Is(err, ErrNoBackup) {
+		r.list, err = &List{Format: 1}, mustBeBackupDir(fsys, dir)
 	}
 	if err == nil {
 		err = r.copy()
@@ -77,16 +76,16 @@ func explainNoSpace(err error) error {
 }
 
 // mustBeBackupDir refuses a directory without a list that has anything but the beginning of a backup in it.
-func mustBeBackupDir(dir string) error {
-	entries, err := os.ReadDir(dir)
+func mustBeBackupDir(fsys aof.FS, dir string) error {
+	names, err := fsys.List(dir)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		piece, _, ok := strings.Cut(e.Name(), "@")
+	for _, name := range names {
+		piece, _, ok := strings.Cut(name, "@")
 		ours := ok && aof.Owns(piece)
-		if !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, e.Name()) {
-			return fmt.Errorf("%w, and not empty: it contains %s", ErrNoBackup, e.Name())
+		if !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, name) {
+			return fmt.Errorf("%w, and not empty: it contains %s", ErrNoBackup, name)
 		}
 	}
 	return nil
@@ -95,6 +94,7 @@ func mustBeBackupDir(dir string) error {
 type copyJob struct {
 	ctx     context.Context
 	src     Source
+	fs      aof.FS
 	dir     string
 	o       Options
 	list    *List
@@ -157,11 +157,11 @@ func (r *copyJob) removeCopiesOfOtherLogs(c *aof.Contents) error {
 	}
 	for _, p := range c.Pieces {
 		path := r.pathOf(&p)
-		if i, err := repair.ScanPiece(aof.OS(), path, aof.BlockBytes, nil); err != nil || i.Log == c.Log {
+		if i, err := repair.ScanPiece(r.fs, path, aof.BlockBytes, nil); err != nil || i.Log == c.Log {
 			continue
 		}
 		r.fetched = slices.DeleteFunc(r.fetched, func(f File) bool { return f.Name == p.Name && f.ID == p.ID })
-		if err := os.Remove(path); err != nil {
+		if err := r.fs.Remove(path); err != nil {
 			return err
 		}
 	}
@@ -193,7 +193,7 @@ func (r *copyJob) findCopied(p *aof.Piece) *File {
 	if f == nil || f.Size < p.Size || (f.Size == p.Size && f.Damaged) {
 		return nil
 	}
-	if info, err := os.Stat(filepath.Join(r.dir, fileNameOf(p))); err != nil || info.Size() < f.Size {
+	if info, err := r.fs.Stat(filepath.Join(r.dir, fileNameOf(p))); err != nil || info.Size() < f.Size {
 		return nil // it was lost
 	}
 	return f
@@ -202,7 +202,7 @@ func (r *copyJob) findCopied(p *aof.Piece) *File {
 // pathOf is the path at which a piece is, or is begun.
 func (r *copyJob) pathOf(p *aof.Piece) string {
 	path := filepath.Join(r.dir, fileNameOf(p))
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := r.fs.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return path + partSuffix
 	}
 	return path
@@ -212,7 +212,7 @@ func (r *copyJob) pathOf(p *aof.Piece) string {
 func (r *copyJob) copyPiece(c *aof.Contents, p *aof.Piece) error {
 	if !p.IsCheckpoint() {
 		// A node that has lost a header makes one up, and that of a file from the leader says where it ended then.
-		i, err := repair.ScanPiece(aof.OS(), r.pathOf(p), aof.BlockBytes, nil)
+		i, err := repair.ScanPiece(r.fs, r.pathOf(p), aof.BlockBytes, nil)
 		if err == nil && (i.Rewritten != p.Rewritten || i.SizeMax < p.Size) {
 			if err := r.renameOldCopy(p); err != nil {
 				return err
@@ -227,17 +227,17 @@ func (r *copyJob) copyPiece(c *aof.Contents, p *aof.Piece) error {
 	if err := r.fetch(p, at, lacking); err != nil {
 		return err
 	}
-	if !isCopy(c, p, at) {
-		return errors.Join(fmt.Errorf("%w: received a different file", aof.ErrDamaged), os.Remove(at))
+	if !r.isCopy(c, p, at) {
+		return errors.Join(fmt.Errorf("%w: received a different file", aof.ErrDamaged), r.fs.Remove(at))
 	}
 	f, _, err := r.examine(p, at)
 	if err != nil {
 		return err
 	}
-	if f.SHA256, err = hashFile(at, p.Size); err != nil {
+	if f.SHA256, err = hashFile(r.fs, at, p.Size); err != nil {
 		return err
 	}
-	if err := os.Rename(at, f.path(r.dir)); err != nil {
+	if err := r.fs.Rename(at, f.path(r.dir)); err != nil {
 		return err
 	}
 	r.fetched = append(r.fetched, f)
@@ -251,11 +251,11 @@ func (r *copyJob) copyPiece(c *aof.Contents, p *aof.Piece) error {
 }
 
 // isCopy reports whether a copy has the header of the piece.
-func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
+func (r *copyJob) isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 	if p.IsCheckpoint() {
-		return idOf(path) == p.ID
+		return idOf(r.fs, path) == p.ID
 	}
-	i, err := repair.ScanPiece(aof.OS(), path, aof.BlockBytes, nil)
+	i, err := repair.ScanPiece(r.fs, path, aof.BlockBytes, nil)
 	return err == nil && i.Log == c.Log && i.ID == p.ID && i.Rewritten == p.Rewritten
 }
 
@@ -270,9 +270,9 @@ func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, 
 	fits := true
 	if p.IsCheckpoint() {
 		at = p.Size
-		err = repair.VerifyCheckpoint(aof.OS(), path, p.Last)
+		err = repair.VerifyCheckpoint(r.fs, path, p.Last)
 	} else {
-		err = repair.SweepPiece(aof.OS(), path, p.Size, func(frame *record.Frame, pos, end int64) {
+		err = repair.SweepPiece(r.fs, path, p.Size, func(frame *record.Frame, pos, end int64) {
 			if pos != at && (p.Rewritten || frame.Index != next) {
 				lacking = append(lacking, extent{at, pos})
 			}
@@ -285,7 +285,7 @@ func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, 
 	switch {
 	case !fits:
 		return f, nil, errDiverged
-	case err != nil || idOf(path) != p.ID:
+	case err != nil || idOf(r.fs, path) != p.ID:
 		lacking = []extent{{0, p.Size}}
 	case at < p.Size:
 		lacking = append(lacking, extent{at, p.Size})
@@ -295,8 +295,8 @@ func (r *copyJob) examine(p *aof.Piece, path string) (f File, lacking []extent, 
 }
 
 // idOf is the id of a copy, empty if it cannot be read.
-func idOf(path string) string {
-	f, err := os.Open(path)
+func idOf(fsys aof.FS, path string) string {
+	f, err := fsys.Open(path, aof.ReadOnly)
 	if err != nil {
 		return ""
 	}
@@ -310,7 +310,7 @@ func idOf(path string) string {
 
 // fetch copies extents of a piece to the same positions of the copy, and syncs.
 func (r *copyJob) fetch(p *aof.Piece, path string, extents []extent) (err error) {
-	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	out, err := r.fs.Open(path, aof.Extend)
 	if err != nil {
 		return err
 	}
@@ -322,7 +322,7 @@ func (r *copyJob) fetch(p *aof.Piece, path string, extents []extent) (err error)
 			if err != nil {
 				return err
 			}
-			if _, err := out.WriteAt(b[:n], e.from); err != nil {
+			if n, err = out.WriteAt(b[:n], e.from); err != nil {
 				return err
 			}
 			e.from += int64(n)
@@ -331,7 +331,7 @@ func (r *copyJob) fetch(p *aof.Piece, path string, extents []extent) (err error)
 			}
 		}
 	}
-	return errors.Join(out.Truncate(p.Size), out.Sync())
+	return errors.Join(aof.Truncate(out, p.Size), out.Sync())
 }
 
 func (r *copyJob) read(p *aof.Piece, b []byte, off int64) (int, error) {
@@ -372,14 +372,14 @@ func (r *copyJob) assessLoss(c *aof.Contents) (err error) {
 		}
 	}
 	if c.Incomplete || !r.result.OK() {
-		r.result.Lost, err = describeLoss(backupFiles(r.dir, files), c.Index)
+		r.result.Lost, err = describeLoss(r.fs, backupFiles(r.dir, files), c.Index)
 	}
 	return err
 }
 
 // finish makes the list that was copied the newest point.
 func (r *copyJob) finish(c *aof.Contents) error {
-	if err := aof.OS().SyncDir(r.dir); err != nil {
+	if err := r.fs.SyncDir(r.dir); err != nil {
 		return err
 	}
 	point := Point{Seq: 1, Index: c.Index, TimeMs: c.TimeMs, WholeFrom: c.WholeFrom, Incomplete: !r.result.OK()}
@@ -416,7 +416,7 @@ func (r *copyJob) finish(c *aof.Contents) error {
 	}
 	r.list.Points = append(r.list.Points, point)
 	r.list.keepNewest(r.o.Keep)
-	if err := r.list.write(r.dir); err != nil {
+	if err := r.list.write(r.fs, r.dir); err != nil {
 		return err
 	}
 	r.result.Point = point
@@ -439,7 +439,7 @@ func (r *copyJob) finishUnchanged(c *aof.Contents, last *Point) error {
 	}
 	if points := len(r.list.Points); r.o.Keep > 0 && r.o.Keep < points {
 		r.list.keepNewest(r.o.Keep)
-		if err := r.list.write(r.dir); err != nil {
+		if err := r.list.write(r.fs, r.dir); err != nil {
 			return err
 		}
 	}
@@ -448,23 +448,23 @@ func (r *copyJob) finishUnchanged(c *aof.Contents, last *Point) error {
 
 // removeUnlisted removes pieces that the list does not name.
 func (r *copyJob) removeUnlisted() error {
-	if pinned(r.dir) {
+	if pinned(r.fs, r.dir) {
 		return nil // the next run does it
 	}
 	named := make(map[string]bool, len(r.list.Files))
 	for i := range r.list.Files {
 		named[fileNameOf(&r.list.Files[i].Piece)] = true
 	}
-	entries, err := os.ReadDir(r.dir)
+	names, err := r.fs.List(r.dir)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		piece, _, ok := strings.Cut(e.Name(), "@")
-		if !ok || !aof.Owns(piece) || named[e.Name()] {
+	for _, name := range names {
+		piece, _, ok := strings.Cut(name, "@")
+		if !ok || !aof.Owns(piece) || named[name] {
 			continue
 		}
-		if err := os.Remove(filepath.Join(r.dir, e.Name())); err != nil {
+		if err := r.fs.Remove(filepath.Join(r.dir, name)); err != nil {
 			return err
 		}
 		r.result.Removed++

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -183,10 +182,10 @@ func (sf *salvageFetcher) fetch(src Snapshot, p *aof.Piece) (sound bool, err err
 	if sound, tried := sf.tried[path]; tried {
 		return sound, nil
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := aof.MakeDirs(sf.o.FS, dir); err != nil {
 		return false, err
 	}
-	r := &copyJob{ctx: sf.ctx, src: src, list: &List{}}
+	r := &copyJob{ctx: sf.ctx, src: src, fs: sf.o.FS, list: &List{}}
 	if err := r.fetch(p, path, []extent{{0, p.Size}}); err != nil {
 		return false, fmt.Errorf("fetch %s: %w", p.Name, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/internal/record"
@@ -242,7 +243,7 @@ func TestConfigsAndMetadataSurvive(t *testing.T) {
 		check("a repair")
 		testkit.Must(t, s.Kill())
 
-		_, err := backup.Restore(copied, restored, backup.Target{})
+		_, err := backup.Restore(aof.OS(), copied, restored, backup.Target{})
 		testkit.Must(t, err)
 		s.LoadDir(os.DirFS(restored))
 		check("a restore")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/internal/record"
@@ -80,7 +81,7 @@ func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	clitest.Must(t, s.Addr, "", "backup", copied)
 	testkit.Must(t, s.Kill())
 
-	result, err := backup.Restore(copied, restored, backup.Target{})
+	result, err := backup.Restore(aof.OS(), copied, restored, backup.Target{})
 	testkit.Must(t, err)
 	want(t, "the restore is whole", result.OK(), true)
 	s.LoadDir(os.DirFS(restored))

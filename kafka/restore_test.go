@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -90,7 +91,7 @@ func (s server) backUp(t *testing.T) (restore func() peer) {
 	clitest.Must(t, s.Addr, "", "backup", copied)
 	return func() peer {
 		testkit.Must(t, s.Kill())
-		_, err := backup.Restore(copied, restored, backup.Target{})
+		_, err := backup.Restore(aof.OS(), copied, restored, backup.Target{})
 		testkit.Must(t, err)
 		s.LoadDir(os.DirFS(restored))
 		s.Start()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
 	"sync"
@@ -33,7 +32,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if b.To == "" {
 		return nil, nil
 	}
-	a, err := archive.Open(b.Location(b.To), b.KeyFile)
+	a, err := archive.Open(o.OtherFS, b.Location(b.To), b.KeyFile)
 	if err != nil {
 		return nil, SettingsError{err}
 	}
@@ -47,7 +46,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 // open has succeeded. If another server has uploaded meanwhile, it calls undo, restores the rest, and opens again.
 func restoreAndOpen(o *Options, a *archive.Archive, open, undo func() error) error {
 	b, dir := &o.Config.Backup, o.Config.DataDir
-	if a == nil || !b.RestoreIfEmpty || !backup.HoldsNoLog(dir) {
+	if a == nil || !b.RestoreIfEmpty || !backup.HoldsNoLog(o.FS, dir) {
 		return open()
 	}
 	var shown time.Time
@@ -56,7 +55,7 @@ func restoreAndOpen(o *Options, a *archive.Archive, open, undo func() error) err
 		o.Logger.Warn("cannot read the backup; trying again", "from", b.To, "error", err, "for", left)
 	})
 	r, err := retrying.TakeOver(context.Background(), archive.Successor{
-		Dir: dir, Compress: o.Config.CompressAfter != 0, Every: b.Every, Logger: o.Logger, Close: undo,
+		FS: o.FS, Dir: dir, Compress: o.Config.CompressAfter != 0, Every: b.Every, Logger: o.Logger, Close: undo,
 		Progress: func(done, total int64) {
 			if time.Since(shown) >= restoreProgress {
 				shown = time.Now()
@@ -89,7 +88,7 @@ func restoreAndOpen(o *Options, a *archive.Archive, open, undo func() error) err
 // acknowledge nothing more. If that is known at once, it must not start, and close says why. Later, abort is called.
 func (st *store) startArchiving(a *archive.Archive, ages clock.Ages, abort func()) (mayStart bool) {
 	c := &st.o.Config
-	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
+	origin, _ := aof.ReadFile(st.o.FS, filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
 	st.archive = a.WithFS(st.backupFiles).NewWriter(archived{st}, archive.Options{
 		Every: c.Backup.Every, Keep: c.Backup.Keep, Reread: c.Backup.Reread, Origin: string(origin),
 		Replica: st.cluster != nil, Now: st.o.Clock.Now, Ages: ages, Logger: st.o.Logger,
@@ -127,11 +126,11 @@ func (st *store) displaced() bool {
 
 // backupFiles is the file system for a backup in a directory. Only on the log's own disk does it share the log's
 // budget: another may be slow, or hang, without harm to commits.
-func (st *store) backupFiles(dir string) aof.FS {
-	if st.o.FS == aof.OS() && sameDevice(dir, st.o.Config.DataDir) {
+func (st *store) backupFiles(own aof.FS, dir string) aof.FS {
+	if own == st.o.FS && (own != aof.OS() || sameDevice(dir, st.o.Config.DataDir)) {
 		return st.log.Background(slow.Backup)
 	}
-	return aof.OS()
+	return own
 }
 
 func sameDevice(a, b string) bool {

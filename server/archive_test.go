@@ -88,7 +88,7 @@ func TestABackupIsClaimedLast(t *testing.T) {
 	// The old server goes on, and does so again at the last moment. The directory of the failed start still serves.
 	produceAndStop(t, old)
 	steps, _ := filepath.Glob(filepath.Join(vault, "steps", "*"))
-	store, err := objstore.Open(objstore.Location{URL: vault})
+	store, err := objstore.Open(aof.OS(), objstore.Location{URL: vault})
 	testkit.Must(t, err)
 	var last uint64
 	next.Config.Listen = "127.0.0.1:0"

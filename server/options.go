@@ -49,6 +49,7 @@ type Options struct {
 
 	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
 	FS             aof.FS
+	OtherFS        aof.FS // has the files that the settings name outside the data directory; nil: FS
 	Clock          clock.Clock
 	Peers          Network
 	RetentionPause time.Duration  // between checks of the retention policies
@@ -76,6 +77,7 @@ func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 func (o *Options) setDefaults() {
 	o.FS = cmp.Or(o.FS, aof.OS())
+	o.OtherFS = cmp.Or(o.OtherFS, o.FS)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Peers = cmp.Or[Network](o.Peers, tcp{})
 	if o.MemoryFull == nil {

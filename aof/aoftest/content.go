@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
+	"time"
 )
 
 // SectorBytes is what is written whole or not at all.
@@ -46,10 +47,13 @@ func (c *content) write(p []byte, off int64) {
 	}
 }
 
-// truncate shortens content that is not written again.
+// truncate shortens the content, if it is longer.
 func (c *content) truncate(size int64) {
 	c.size = min(c.size, size)
-	clear(c.pages[(c.size+pageBytes-1)/pageBytes:])
+	c.pages = slices.Delete(c.pages, int((c.size+pageBytes-1)/pageBytes), len(c.pages))
+	if at := c.size % pageBytes; at > 0 && c.pages[len(c.pages)-1] != nil {
+		clear(c.pages[len(c.pages)-1][at:])
+	}
 }
 
 // view returns up to n bytes at off, as far as they lie in the content and in one page. They must not be changed.
@@ -99,6 +103,7 @@ type inode struct {
 	dirty   []uint8    // for each page of data, the sectors that disk may lack
 	pending []*Pending // durable writes in flight
 	cached  cachedPages
+	changed time.Time // see MemFS.touch
 
 	// unwritten has the pages that are merely allocated. They read as zeros, whatever the disk holds there, until a
 	// change of the metadata converts them.
@@ -114,6 +119,15 @@ func (n *inode) allocate(end int64) {
 		n.unwritten[i] = true
 	}
 	n.data.write(nil, end)
+}
+
+// truncate reaches the disk at once if it shortens the file, which is the worst for what a crash may need of it.
+func (n *inode) truncate(size int64) {
+	n.data.truncate(size)
+	n.data.write(nil, size)
+	n.disk.truncate(size)
+	n.dirty = n.dirty[:min(len(n.dirty), len(n.data.pages))]
+	maps.DeleteFunc(n.unwritten, func(i int64, _ bool) bool { return i*pageBytes >= size })
 }
 
 // persist puts p on the disk, and converts its pages.
@@ -175,7 +189,11 @@ func (n *inode) writeBackSome(survives func() bool) {
 	n.dirty = nil
 }
 
-func (n *inode) writeBack(off, size int64) { n.persist(n.data.view(off, size), off) }
+func (n *inode) writeBack(off, size int64) {
+	if off < n.data.size { // or the file has been cut since
+		n.persist(n.data.view(off, size), off)
+	}
+}
 
 // crash leaves of a file what the disk has.
 func (n *inode) crash(rng *rand.Rand) {
@@ -195,7 +213,7 @@ func (c clones) of(n *inode) *inode {
 	if n != nil && c[n] == nil {
 		c[n] = &inode{
 			data: n.data.clone(), disk: n.disk.clone(), dirty: slices.Clone(n.dirty), pending: slices.Clone(n.pending),
-			cached: slices.Clone(n.cached), unwritten: maps.Clone(n.unwritten),
+			cached: slices.Clone(n.cached), changed: n.changed, unwritten: maps.Clone(n.unwritten),
 		}
 	}
 	return c[n]

@@ -27,19 +27,6 @@ func (f heldFile) Alone() (bool, error) {
 	return f.m.opened[f.n] == 1 && !f.m.named(f.n), nil
 }
 
-// Truncate reaches the disk at once, which is the worst for a file whose name may yet come back.
-func (f heldFile) Truncate(size int64) error {
-	if err := f.lock(); err != nil {
-		return err
-	}
-	defer f.m.mu.Unlock()
-	f.m.traffic.BackgroundBytes += f.n.data.size - size
-	f.n.data.truncate(size)
-	f.n.disk.truncate(size)
-	f.n.dirty = nil
-	return nil
-}
-
 func (f heldFile) Close() error {
 	if f.lock() != nil {
 		return nil

@@ -119,6 +119,7 @@ func (f *memFile) writable(p []byte, off int64) error {
 		return err
 	}
 	f.m.traffic.WrittenBytes += int64(len(p))
+	f.m.touch(f.n)
 	return nil
 }
 
@@ -126,6 +127,21 @@ func (f *memFile) mayGrow(end int64) error {
 	if more := end - f.n.data.size; more > 0 && f.m.capacity < unlimited && f.m.used()+more > f.m.capacity {
 		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.ENOSPC}
 	}
+	return nil
+}
+
+// Truncate is ftruncate(2).
+func (f *memFile) Truncate(size int64) error {
+	if err := f.lock(); err != nil {
+		return err
+	}
+	defer f.m.mu.Unlock()
+	if err := f.mayGrow(size); err != nil {
+		return err
+	}
+	f.m.traffic.BackgroundBytes += max(0, f.n.data.size-size)
+	f.n.truncate(size)
+	f.m.touch(f.n)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,17 +18,22 @@ import (
 //   - everything else may or may not have reached the disk, sector by sector;
 //   - blocks that are merely allocated read as zeros, and a write to them that is interrupted may leave stale data.
 //
-// All files share one set of names; directories are prefixes.
+// All files share one set of names. Directories are simpler than real ones: a file makes those above it, and a crash
+// undoes the making of none.
 type MemFS struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
 	names   map[string]*inode // as programs see them
 	durable map[string]*inode // as the disk has them
 	changes []nameChange      // between the two, in order
-	locks   map[string]bool
+	dirs    map[string]bool
+	touches int64           // see touch
 	opened  map[*inode]int  // how many descriptors each file has
 	held    map[*inode]bool // see Hold
 	life    int             // grows at every crash; files opened in an earlier life are dead
+
+	locks    map[lockKey]int // how many share each, or exclusive
+	unlocked sync.Cond
 
 	capacity   int64 // bytes that all files together may have
 	failWrite  int   // fail the n-th durable write from now, 0: none
@@ -55,10 +61,13 @@ const unlimited = 1 << 50
 
 // NewMemFS returns an empty file system whose choices follow from the seed.
 func NewMemFS(seed uint64) *MemFS {
-	return &MemFS{
+	m := &MemFS{
 		rng: rand.New(rand.NewPCG(seed, 0x6d656d6673)), names: map[string]*inode{}, durable: map[string]*inode{},
-		locks: map[string]bool{}, opened: map[*inode]int{}, held: map[*inode]bool{}, capacity: unlimited,
+		dirs: map[string]bool{".": true, "/": true}, locks: map[lockKey]int{}, opened: map[*inode]int{},
+		held: map[*inode]bool{}, capacity: unlimited,
 	}
+	m.unlocked.L = &m.mu
+	return m
 }
 
 // SetSpace sets how many bytes files may still grow by; removing a file gives its bytes back. A negative n means no
@@ -192,6 +201,7 @@ func (m *MemFS) Clone() *MemFS {
 	for _, change := range m.changes {
 		c.changes = append(c.changes, nameChange{change.from, change.to, files.of(change.node)})
 	}
+	c.dirs, c.touches = maps.Clone(m.dirs), m.touches
 	c.life = m.life
 	c.capacity = m.capacity
 	c.speed = m.speed
@@ -213,6 +223,7 @@ func (m *MemFS) Crash() {
 	m.changes = nil
 	seen := map[*inode]bool{}
 	for _, path := range slices.Sorted(maps.Keys(m.durable)) {
+		m.makeDir(filepath.Dir(path)) // its removal may have been undone
 		if n := m.durable[path]; !seen[n] {
 			seen[n] = true
 			n.crash(m.rng)
@@ -234,6 +245,7 @@ func (m *MemFS) endLife() {
 	m.life++
 	m.inFlight = 0
 	clear(m.locks)
+	m.unlocked.Broadcast()
 	clear(m.opened)
 	clear(m.held)
 }
@@ -281,6 +293,9 @@ func (m *MemFS) change(c nameChange) {
 	if gone := m.names[cmp.Or(c.to, c.from)]; gone != nil && gone != c.node && !m.held[gone] {
 		m.traffic.BackgroundBytes += gone.data.size
 	}
+	if c.to != "" {
+		m.makeDir(filepath.Dir(c.to))
+	}
 	c.apply(m.names)
 	m.changes = append(m.changes, c)
 }
@@ -312,6 +327,8 @@ func (m *MemFS) Put(path string, data []byte) {
 	n := &inode{}
 	n.data.write(data, 0)
 	n.disk.write(data, 0)
+	m.touch(n)
+	m.makeDir(filepath.Dir(path))
 	m.names[path], m.durable[path] = n, n
 }
 

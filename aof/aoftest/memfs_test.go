@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -368,7 +369,7 @@ func TestNamesAndReads(t *testing.T) {
 	m.Put("/d/a", []byte("0123456789"))
 	m.Put("/d/sub/b", nil)
 	names, err := m.List("/d/")
-	if err != nil || len(names) != 1 || names[0] != "a" {
+	if err != nil || !slices.Equal(names, []string{"a", "sub"}) {
 		t.Error(names, err)
 	}
 	f := mustOpen(t, m, "/d/a", aof.ReadOnly)

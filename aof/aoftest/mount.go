@@ -1,12 +1,8 @@
 package aoftest
 
 import (
-	"fmt"
 	"io"
 	"io/fs"
-	"maps"
-	"path/filepath"
-	"slices"
 	"syscall"
 
 	"ayder/aof"
@@ -44,47 +40,6 @@ func (o *mount) lock() error {
 	return nil
 }
 
-func (o *mount) Lock(dir string) (io.Closer, error) {
-	if err := o.lock(); err != nil {
-		return nil, err
-	}
-	m := o.m
-	defer m.mu.Unlock()
-	if m.locks[dir] {
-		return nil, fmt.Errorf("%s: %w", dir, aof.ErrLocked)
-	}
-	m.locks[dir] = true
-	return &memLock{m, dir, m.life}, nil
-}
-
-type memLock struct {
-	m    *MemFS
-	dir  string
-	life int
-}
-
-func (k *memLock) Close() error {
-	k.m.mu.Lock()
-	defer k.m.mu.Unlock()
-	if k.life == k.m.life {
-		delete(k.m.locks, k.dir)
-	}
-	return nil
-}
-
-func (o *mount) List(dir string) (names []string, err error) {
-	if err := o.lock(); err != nil {
-		return nil, err
-	}
-	defer o.m.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(o.m.names)) {
-		if filepath.Dir(path) == filepath.Clean(dir) {
-			names = append(names, filepath.Base(path))
-		}
-	}
-	return names, nil
-}
-
 func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 	if err := o.lock(); err != nil {
 		return nil, err
@@ -110,11 +65,18 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}
+	if create {
+		m.touch(n)
+	}
 	m.opened[n]++
 	return &memFile{m: m, n: n, path: path, mode: mode, life: m.life}, nil
 }
 
-func (o *mount) Rename(from, to string) error {
+func (o *mount) Rename(from, to string) error { return o.rename(from, to, true) }
+
+func (o *mount) RenameNew(from, to string) error { return o.rename(from, to, false) }
+
+func (o *mount) rename(from, to string, replace bool) error {
 	if err := o.lock(); err != nil {
 		return err
 	}
@@ -124,6 +86,9 @@ func (o *mount) Rename(from, to string) error {
 	if n == nil {
 		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
 	}
+	if !replace && m.names[to] != nil {
+		return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
+	}
 	m.change(nameChange{from, to, n})
 	return nil
 }
@@ -132,11 +97,13 @@ func (o *mount) Remove(path string) error {
 	if err := o.lock(); err != nil {
 		return err
 	}
-	m := o.m
-	defer m.mu.Unlock()
-	n := m.names[path]
-	if n == nil {
-		return &fs.PathError{Op: "remove", Path: path, Err: fs.ErrNotExist}
+	defer o.m.mu.Unlock()
+	return o.m.remove(path)
+}
+
+func (m *MemFS) remove(path string) error {
+	if m.names[path] == nil {
+		return m.removeDir(path)
 	}
 	if path == m.busy {
 		return &fs.PathError{Op: "remove", Path: path, Err: syscall.EBUSY}
@@ -144,9 +111,6 @@ func (o *mount) Remove(path string) error {
 	m.change(nameChange{from: path})
 	return nil
 }
-
-// MakeDir has nothing to do, because directories are prefixes.
-func (o *mount) MakeDir(string) error { return nil }
 
 func (o *mount) Space(string) (free, size uint64) {
 	o.m.mu.Lock()
@@ -193,6 +157,19 @@ func (m *MemFS) always() *mount { return &mount{m, everyLife} }
 // Lock implements aof.FS.
 func (m *MemFS) Lock(dir string) (io.Closer, error) { return m.always().Lock(dir) }
 
+// LockDir implements aof.FS.
+func (m *MemFS) LockDir(dir string, shared bool) (io.Closer, error) {
+	return m.always().LockDir(dir, shared)
+}
+
+// ListInParts implements aof.FS.
+func (m *MemFS) ListInParts(dir string, n int, visit func(names []string) error) error {
+	return m.always().ListInParts(dir, n, visit)
+}
+
+// Stat implements aof.FS.
+func (m *MemFS) Stat(path string) (fs.FileInfo, error) { return m.always().Stat(path) }
+
 // List implements aof.FS.
 func (m *MemFS) List(dir string) ([]string, error) { return m.always().List(dir) }
 
@@ -206,6 +183,12 @@ func (m *MemFS) Hold(path string) (aof.Held, error) { return m.always().Hold(pat
 
 // Rename implements aof.FS.
 func (m *MemFS) Rename(from, to string) error { return m.always().Rename(from, to) }
+
+// RenameNew implements aof.FS.
+func (m *MemFS) RenameNew(from, to string) error { return m.always().RenameNew(from, to) }
+
+// RemoveAll implements aof.FS.
+func (m *MemFS) RemoveAll(path string) error { return m.always().RemoveAll(path) }
 
 // Remove implements aof.FS.
 func (m *MemFS) Remove(path string) error { return m.always().Remove(path) }

@@ -20,7 +20,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
+	"math"
 	"sync"
 	"time"
 
@@ -85,13 +85,14 @@ type Archive struct {
 	key   cipher.AEAD // nil: objects are not encrypted
 }
 
-// Open returns the archive at a location. It makes no request. keyFile may be empty.
-func Open(l objstore.Location, keyFile string) (*Archive, error) {
-	store, err := objstore.Open(l)
+// Open returns the archive at a location. It makes no request. keyFile may be empty. That file, and all paths of the
+// location, are on fsys.
+func Open(fsys aof.FS, l objstore.Location, keyFile string) (*Archive, error) {
+	store, err := objstore.Open(fsys, l)
 	if err != nil || keyFile == "" {
 		return &Archive{name: l.URL, store: store}, err
 	}
-	text, err := os.ReadFile(keyFile)
+	text, err := aof.ReadUpTo(fsys, keyFile, math.MaxInt64)
 	if err != nil {
 		return nil, fmt.Errorf("backup-key-file: %w", err)
 	}
@@ -111,7 +112,7 @@ func Open(l objstore.Location, keyFile string) (*Archive, error) {
 func (a *Archive) On(store objstore.Store) *Archive { return &Archive{a.name, store, a.key} }
 
 // WithFS has a store that is a directory write through other file systems; see objstore.WithFS.
-func (a *Archive) WithFS(files func(dir string) aof.FS) *Archive {
+func (a *Archive) WithFS(files func(own aof.FS, dir string) aof.FS) *Archive {
 	return a.On(objstore.WithFS(a.store, files))
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/objstore"
@@ -296,7 +297,7 @@ func TestEncryption(t *testing.T) {
 		r.restart()
 		r.refused(want)
 	}
-	_, err := archive.Open(objstore.Location{URL: "bucket"}, r.fileWith("password"))
+	_, err := archive.Open(aof.OS(), objstore.Location{URL: "bucket"}, r.fileWith("password"))
 	mustSay(t, err, "32 or more random characters")
 }
 

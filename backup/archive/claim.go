@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/internal/backoff"
 )
@@ -17,6 +18,7 @@ const quietMax = 30 * time.Second
 
 // Successor is a server whose only copy is an archive, and that starts without a log.
 type Successor struct {
+	FS       aof.FS // of Dir
 	Dir      string
 	Compress bool          // see backup.Target
 	Every    time.Duration // between two uploads
@@ -47,7 +49,7 @@ func (a *Archive) TakeOver(ctx context.Context, s Successor) (*backup.Restored, 
 			claimed = err == nil
 			return err
 		}}
-		r, err := backup.RestoreFrom(ctx, src, nil, s.Dir, t, src.sum, s.Progress)
+		r, err := backup.RestoreFrom(ctx, src, nil, s.FS, s.Dir, t, src.sum, s.Progress)
 		if err != nil && claimed {
 			return nil, errors.Join(err, s.Close())
 		}

@@ -16,7 +16,8 @@ import (
 func successor(dir string) archive.Successor {
 	nothing := func() error { return nil }
 	return archive.Successor{
-		Dir: dir, Logger: slog.New(slog.DiscardHandler), Progress: noProgress, Open: nothing, Close: nothing,
+		FS: aof.OS(), Dir: dir, Logger: slog.New(slog.DiscardHandler), Progress: noProgress,
+		Open: nothing, Close: nothing,
 	}
 }
 

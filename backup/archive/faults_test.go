@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/test/testkit"
@@ -125,7 +126,7 @@ func TestAnInterruptedRestoreBeginsAgain(t *testing.T) {
 		r.store.mu.Lock()
 		r.store.fault = func() (bool, bool) { left--; return left < 0, false }
 		r.store.mu.Unlock()
-		got, err := a.Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
+		got, err := a.Restore(t.Context(), aof.OS(), dir, backup.Target{}, func(done, total int64) {})
 		if err == nil && got.Index == r.index() && failed > 4 {
 			return
 		}

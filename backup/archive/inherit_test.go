@@ -170,14 +170,14 @@ func TestAnUnfinishedCopyGoesOnAfterADeployment(t *testing.T) {
 	r.round()
 	r.write(200) // the successor lacks this frame
 	dir := t.TempDir()
-	_, err := backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, dir, backup.Options{})
+	_, err := backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, aof.OS(), dir, backup.Options{})
 	testkit.Must(t, err)
 	testkit.Must(t, os.Remove(filepath.Join(dir, "backup.json")))
 	r = r.deploy()
 	r.write(300)
-	_, err = backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, dir, backup.Options{})
+	_, err = backup.Run(t.Context(), logSource{archivetest.Log{Client: r.c}}, aof.OS(), dir, backup.Options{})
 	testkit.Must(t, err)
-	got, err := backup.Restore(dir, t.TempDir(), backup.Target{})
+	got, err := backup.Restore(aof.OS(), dir, t.TempDir(), backup.Target{})
 	if err != nil || !got.OK() || got.Index != r.index() {
 		t.Errorf("%+v, %v", got, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"sort"
 	"strings"
@@ -20,17 +19,17 @@ import (
 )
 
 // IsArchive reports whether a command's argument names an archive rather than a directory of ayder backup or a log.
-func IsArchive(url string) bool {
+func IsArchive(fsys aof.FS, url string) bool {
 	has := func(folder string) bool {
-		info, err := os.Stat(filepath.Join(url, folder))
+		info, err := fsys.Stat(filepath.Join(url, folder))
 		return err == nil && info.IsDir()
 	}
-	return strings.Contains(url, "://") || has(steps) || ((has(markers) || has(blobs)) && backup.HoldsNoLog(url))
+	return strings.Contains(url, "://") || has(steps) || ((has(markers) || has(blobs)) && backup.HoldsNoLog(fsys, url))
 }
 
 // Restore creates a data directory. The new log may continue this archive, if nothing else does so first.
 func (a *Archive) Restore(
-	ctx context.Context, dir string, t backup.Target, progress func(done, total int64),
+	ctx context.Context, fsys aof.FS, dir string, t backup.Target, progress func(done, total int64),
 ) (*backup.Restored, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends what reads ahead
@@ -57,7 +56,7 @@ func (a *Archive) Restore(
 	if t.Salvage {
 		snapshots = a.snapshots(ctx, src.points, src.Seq)
 	}
-	r, err := backup.RestoreFrom(ctx, src, snapshots, dir, t, sumOf(head), progress)
+	r, err := backup.RestoreFrom(ctx, src, snapshots, fsys, dir, t, sumOf(head), progress)
 	if !t.Salvage {
 		err = src.withAdvice(err)
 	}

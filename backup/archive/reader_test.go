@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/objstore"
@@ -266,9 +267,9 @@ func TestEveryPointHelps(t *testing.T) {
 	if sound, text := r.repair(a, dir); !sound || o.blobs() >= len(s.namesIn("blobs")) {
 		t.Errorf("with %d blobs:\n%s", o.blobs(), text)
 	}
-	_, err = a.Restore(t.Context(), t.TempDir(), backup.Target{}, noProgress)
+	_, err = a.Restore(t.Context(), aof.OS(), t.TempDir(), backup.Target{}, noProgress)
 	mustSay(t, err, "ayder restore saves what is readable")
-	got, err := a.Restore(t.Context(), t.TempDir(), backup.Target{Salvage: true}, noProgress)
+	got, err := a.Restore(t.Context(), aof.OS(), t.TempDir(), backup.Target{Salvage: true}, noProgress)
 	if err != nil || len(got.Damage) == 0 || len(got.Lost) > 0 || got.Messages != uint64(len(r.written)) {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -293,7 +294,7 @@ func TestARestoreResumesBesideOtherFiles(t *testing.T) {
 	a, s, o := r.observe()
 	blobs := s.namesIn("blobs")
 	o.refuse = func(name string) error { return map[string]error{blobs[len(blobs)-1]: errFault}[name] }
-	if _, err := a.Restore(t.Context(), dir, backup.Target{}, noProgress); !errors.Is(err, errFault) {
+	if _, err := a.Restore(t.Context(), aof.OS(), dir, backup.Target{}, noProgress); !errors.Is(err, errFault) {
 		t.Fatal(err)
 	}
 
@@ -305,7 +306,7 @@ func TestARestoreResumesBesideOtherFiles(t *testing.T) {
 	testkit.Must(t, errors.Join(err, f.Close()))
 	r.tick(100)
 	a, _, o = r.observe()
-	got, err := a.Restore(t.Context(), dir, backup.Target{}, noProgress)
+	got, err := a.Restore(t.Context(), aof.OS(), dir, backup.Target{}, noProgress)
 	testkit.Must(t, err)
 	// It needs that segment, the checkpoint, the blob that failed, and the one before it to compare.
 	if o.blobs() > 4 || got.Messages != uint64(len(r.written)) {
@@ -323,7 +324,7 @@ func TestARestoreResumesBesideOtherFiles(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(dir, "*0*@*")); len(left) > 0 {
 		t.Error(left)
 	}
-	_, err = a.Restore(t.Context(), dir, backup.Target{}, noProgress)
+	_, err = a.Restore(t.Context(), aof.OS(), dir, backup.Target{}, noProgress)
 	mustSay(t, err, "holds a log")
 }
 

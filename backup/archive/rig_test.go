@@ -151,7 +151,7 @@ func rigOn(t *testing.T, s *servertest.Server, bucket *store) *rig {
 }
 
 func (r *rig) archive(s *store) *archive.Archive {
-	a, err := archive.Open(objstore.Location{URL: "bucket"}, r.keyFile)
+	a, err := archive.Open(aof.OS(), objstore.Location{URL: "bucket"}, r.keyFile)
 	testkit.Must(r, err)
 	return a.On(s)
 }
@@ -222,7 +222,7 @@ func (r *rig) erase(topic string) {
 func (r *rig) restore(s *store, target backup.Target) (dir string, got *backup.Restored, err error) {
 	dir = filepath.Join(r.TempDir(), "data")
 	left := int64(-1)
-	got, err = r.archive(s).Restore(r.Context(), dir, target, func(done, total int64) { left = total - done })
+	got, err = r.archive(s).Restore(r.Context(), aof.OS(), dir, target, func(done, total int64) { left = total - done })
 	if err == nil && left != 0 {
 		r.Errorf("the progress ends with %d bytes left", left)
 	}

@@ -28,7 +28,7 @@ func (l *zeroLog) ReadPiece(_, _ string, p []byte, _ int64) (int, error) {
 
 // A checkpoint replaces another while a point fails, and has some of the same bytes.
 func TestAnUnusedBlobMayBeShared(t *testing.T) {
-	a, err := Open(objstore.Location{URL: t.TempDir()}, "")
+	a, err := Open(aof.OS(), objstore.Location{URL: t.TempDir()}, "")
 	testkit.Must(t, err)
 	log := new(zeroLog)
 	w := a.NewWriter(log, Options{Now: time.Now})

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"ayder/aof"
 )
 
 // bucket is a Store on an S3 server. It makes its four requests itself, and has the library only sign them: the
@@ -60,7 +62,7 @@ func rootCAs() *x509.CertPool {
 	return pool
 }
 
-func openBucket(l Location, transport http.RoundTripper) (_ *bucket, err error) {
+func openBucket(fsys aof.FS, l Location, transport http.RoundTripper) (_ *bucket, err error) {
 	b := &bucket{client: http.Client{
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -77,7 +79,7 @@ func openBucket(l Location, transport http.RoundTripper) (_ *bucket, err error) 
 	if b.base, err = b.endpoint.bucketURL(b.name, l.VirtualHost); err != nil {
 		return nil, err
 	}
-	b.keys, err = keySourceOf(l, b.endpoint, transport)
+	b.keys, err = keySourceOf(fsys, l, b.endpoint, transport)
 	return b, err
 }
 

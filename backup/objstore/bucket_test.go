@@ -23,6 +23,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
+	"ayder/aof"
 	"ayder/test/testkit"
 )
 
@@ -33,7 +34,7 @@ func (w roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { retu
 
 func bucketOn(t *testing.T, l Location, w roundTripFunc) *bucket {
 	t.Helper()
-	b, err := openBucket(l, w)
+	b, err := openBucket(aof.OS(), l, w)
 	testkit.Must(t, err)
 	return b
 }
@@ -356,7 +357,7 @@ func TestTheAuthoritiesInSSLCertFileAreTrusted(t *testing.T) {
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	testkit.Must(t, os.WriteFile(file, text, 0o600))
 	t.Setenv("SSL_CERT_FILE", file)
-	s, err := Open(at(server.URL))
+	s, err := Open(aof.OS(), at(server.URL))
 	testkit.Must(t, err)
 	testkit.Must(t, s.Put(t.Context(), "f/1", []byte("x"), false))
 }

@@ -7,9 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -21,16 +19,17 @@ import (
 // directory is a Store of files. Like a bucket it is never created, so a disk that is not mounted does not pass for an
 // empty backup.
 type directory struct {
+	fs      aof.FS
 	root    string
-	files   func(root string) aof.FS // see WithFS
+	files   func(own aof.FS, root string) aof.FS // see WithFS
 	workers workers
 }
 
-// WithFS returns a store that writes and removes its files on the file system that files returns for its directory,
-// which is asked anew for each object. A bucket is returned as it is.
-func WithFS(s Store, files func(dir string) aof.FS) Store {
+// WithFS returns a store that writes and removes its files on the file system that files returns for the store's
+// own and its directory. It is asked anew for each object. A bucket is returned as it is.
+func WithFS(s Store, files func(own aof.FS, dir string) aof.FS) Store {
 	if d, ok := s.(directory); ok {
-		return directory{d.root, files, d.workers}
+		return directory{d.fs, d.root, files, d.workers}
 	}
 	return s
 }
@@ -45,7 +44,7 @@ func (d directory) path(name string) string { return filepath.Join(d.root, name)
 
 // explainMissing explains why a file or folder does not exist. It returns otherwise if the directory itself is there.
 func (d directory) explainMissing(otherwise error) error {
-	if _, err := os.Stat(d.root); err != nil {
+	if _, err := d.fs.Stat(d.root); err != nil {
 		return fmt.Errorf("the directory must exist: %w", err)
 	}
 	return otherwise
@@ -83,20 +82,29 @@ func (d directory) Put(ctx context.Context, name string, data []byte, once bool)
 func (d directory) put(ctx context.Context, name string, data []byte, once bool) error {
 	path := d.path(name)
 	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
-	err := os.Mkdir(filepath.Dir(path), 0o755)
-	if err == nil {
-		err = aof.OS().SyncDir(d.root)
-	}
-	if err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := d.makeFolder(filepath.Dir(path)); err != nil {
 		return d.explainMissing(err)
 	}
-	return atomicfile.Write(guardedRenameFS{aof.AtomicFS{FS: d.files(d.root)}, ctx, once}, path, tmp, data)
+	return atomicfile.Write(guardedRenameFS{aof.AtomicFS{FS: d.files(d.fs, d.root)}, ctx, once}, path, tmp, data)
+}
+
+func (d directory) makeFolder(path string) error {
+	if _, err := d.fs.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if _, err := d.fs.Stat(d.root); err != nil {
+		return err
+	}
+	if err := d.fs.MakeDir(path); err != nil {
+		return err
+	}
+	return d.fs.SyncDir(d.root)
 }
 
 // guardedRenameFS is a file system whose Rename does nothing for a call that has been given up. With once, it returns
 // ErrExists instead of replacing a file.
 type guardedRenameFS struct {
-	atomicfile.FS
+	aof.AtomicFS
 	call context.Context
 	once bool
 }
@@ -107,32 +115,27 @@ func (p guardedRenameFS) Rename(from, to string) error {
 	} else if !p.once {
 		return p.FS.Rename(from, to)
 	}
-	if os.Link(from, to) == nil {
-		_ = os.Remove(from) // if it stays, it is like one that a crash has left
-		return nil
-	}
-	if _, err := os.Stat(to); err == nil {
+	err := p.RenameNew(from, to)
+	if errors.Is(err, fs.ErrExist) {
 		return errors.Join(ErrExists, p.SyncDir(filepath.Dir(to))) // its writer may have died before the sync
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
-	return p.FS.Rename(from, to) // FAT and some network file systems have no links
+	return err
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	return d.call(ctx, 0, func(w *watchdog) ([]byte, error) {
-		f, err := os.Open(d.path(name))
+		f, err := aof.OpenReader(d.fs, d.path(name))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, d.explainMissing(ErrNotFound)
 		} else if err != nil {
 			return nil, err
 		}
 		defer f.Close()
-		info, err := f.Stat()
-		if err != nil {
-			return nil, err
+		size := int64(0) // only a hint, because the name may be gone or another file's by now
+		if info, err := d.fs.Stat(d.path(name)); err == nil {
+			size = info.Size()
 		}
-		return readAll(w, f, info.Size())
+		return readAll(w, f, size)
 	})
 }
 
@@ -162,31 +165,23 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(En
 }
 
 func (d directory) readNames(ctx context.Context, folder string, batches chan<- []string) error {
-	f, err := os.Open(d.path(folder))
-	if errors.Is(err, fs.ErrNotExist) {
-		return d.explainMissing(nil)
-	} else if err != nil {
-		return err
-	}
-	defer f.Close()
-	for {
-		names, err := f.Readdirnames(namesAtOnce)
-		if err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
+	err := d.fs.ListInParts(d.path(folder), namesAtOnce, func(names []string) error {
 		select {
 		case batches <- names:
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return d.explainMissing(nil)
 	}
+	return err
 }
 
 func (d directory) Delete(ctx context.Context, name string) error {
 	_, err := d.call(ctx, 0, func(*watchdog) ([]byte, error) {
-		if err := d.files(d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		if err := d.files(d.fs, d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 		return nil, d.explainMissing(nil)

@@ -33,7 +33,7 @@ func TestADirectoryThatHangsHoldsFewThreads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hanging atomic.Int32
 		back := make(chan struct{})
-		s := WithFS(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS {
+		s := WithFS(mustOpen(t, Location{URL: t.TempDir()}), func(aof.FS, string) aof.FS {
 			hanging.Add(1)
 			<-back
 			return aof.OS()
@@ -112,7 +112,8 @@ func TestWhichFailuresOfADirectoryAreTransient(t *testing.T) {
 	for errno, transient := range map[syscall.Errno]bool{
 		syscall.ESTALE: true, syscall.ETIMEDOUT: true, syscall.EIO: false, syscall.EACCES: false, syscall.EROFS: false,
 	} {
-		s := WithFS(mustOpen(t, Location{URL: t.TempDir()}), func(string) aof.FS { return failingFS{err: errno} })
+		s, err := Open(failingFS{err: errno}, Location{URL: "backup"})
+		testkit.Must(t, err)
 		if err := s.Delete(t.Context(), "f/1"); !errors.Is(err, errno) || errors.Is(err, ErrUnavailable) != transient {
 			t.Error(err)
 		}

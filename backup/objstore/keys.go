@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"ayder/aof"
 	"ayder/internal/textfile"
 )
 
@@ -27,13 +26,13 @@ type keySource interface {
 }
 
 // keySourceOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
-func keySourceOf(l Location, e endpoint, transport http.RoundTripper) (keySource, error) {
+func keySourceOf(fsys aof.FS, l Location, e endpoint, transport http.RoundTripper) (keySource, error) {
 	switch {
 	case l.CredentialsFile != "" && (l.InstanceRole || l.AccessKey != "" || l.SecretKey != ""):
 		return nil, errors.New("--backup-credentials-file goes with neither --backup-instance-role nor " +
 			"AYDER_BACKUP_ACCESS_KEY_ID and its secret")
 	case l.CredentialsFile != "":
-		f := keyFile{l.CredentialsFile, cmp.Or(l.Profile, "default"), newWorkers()}
+		f := keyFile{fsys, l.CredentialsFile, cmp.Or(l.Profile, "default"), newWorkers()}
 		_, err := f.read()
 		return f, err
 	case l.InstanceRole:
@@ -56,6 +55,7 @@ func (keys) renewed(*watchdog, keys, bool) bool { return false }
 // keyFile is a file in the format of ~/.aws/credentials. It is read for every request, which costs little beside the
 // request, and notices every way of replacing it.
 type keyFile struct {
+	fs            aof.FS
 	path, profile string
 	workers       workers
 }
@@ -78,12 +78,7 @@ func (f keyFile) renewed(w *watchdog, refused keys, expired bool) bool {
 }
 
 func (f keyFile) read() (keys, error) {
-	file, err := os.Open(f.path)
-	if err != nil {
-		return keys{}, fmt.Errorf("the file of credentials: %w", err)
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, keyFileBytesMax))
+	text, err := aof.ReadUpTo(f.fs, f.path, keyFileBytesMax)
 	if err != nil {
 		return keys{}, fmt.Errorf("the file of credentials: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ayder/aof"
 	"ayder/test/testkit"
 )
 
@@ -61,7 +62,7 @@ func signerOf(r *http.Request) string {
 func TestAFileOfKeysMayChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := Location{URL: "s3://logs", Endpoint: somewhere, CredentialsFile: filepath.Join(t.TempDir(), "keys")}
-		_, err := Open(l)
+		_, err := Open(aof.OS(), l)
 		mustSay(t, err, l.CredentialsFile)
 		write := func(id string) {
 			text := "[default]\naws_secret_access_key=s\naws_access_key_id=" + id

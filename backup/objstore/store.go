@@ -66,13 +66,13 @@ type Location struct {
 // IsBucket tells a bucket from a directory.
 func IsBucket(url string) bool { return strings.HasPrefix(url, "s3://") }
 
-// Open checks a location. It makes no request.
-func Open(l Location) (Store, error) {
+// Open checks a location. It makes no request. Its directory and its file of credentials are on fsys.
+func Open(fsys aof.FS, l Location) (Store, error) {
 	switch {
 	case IsBucket(l.URL):
-		return openBucket(l, newTransport())
+		return openBucket(fsys, l, newTransport())
 	case strings.Contains(l.URL, "://"):
 		return nil, fmt.Errorf("%q is neither s3://BUCKET/PREFIX nor a directory", l.URL)
 	}
-	return directory{l.URL, func(string) aof.FS { return aof.OS() }, newWorkers()}, nil
+	return directory{fsys, l.URL, func(own aof.FS, _ string) aof.FS { return own }, newWorkers()}, nil
 }

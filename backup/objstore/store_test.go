@@ -13,6 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
+	"ayder/aof"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
 )
@@ -25,7 +26,7 @@ func at(endpoint string) Location {
 
 func mustOpen(t *testing.T, l Location) Store {
 	t.Helper()
-	s, err := Open(l)
+	s, err := Open(aof.OS(), l)
 	testkit.Must(t, err)
 	return s
 }
@@ -136,7 +137,7 @@ func TestSettings(t *testing.T) {
 		"goes with neither":        with(func(l *Location) { l.CredentialsFile = "keys" }),
 		"has a line break":         with(func(l *Location) { l.SessionToken = "a\nb" }),
 	} {
-		_, err := Open(l)
+		_, err := Open(aof.OS(), l)
 		mustSay(t, err, want)
 	}
 }

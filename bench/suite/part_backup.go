@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ayder/aof"
 	continuous "ayder/backup/archive"
 	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
@@ -122,7 +123,7 @@ func simulateDay(l *lab, scratch, name string, every, messages int) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	place, err := continuous.Open(objstore.Location{URL: dir}, "")
+	place, err := continuous.Open(aof.OS(), objstore.Location{URL: dir}, "")
 	if err != nil {
 		return err
 	}

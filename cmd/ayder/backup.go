@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/cmd/ayder/cli"
@@ -67,17 +68,17 @@ func restoreTool() *dirTool {
 // restore takes a continuous backup, with progress on standard error, or else the directory from.
 func restore(place *archive.Archive, from, dir string, target backup.Target) (*backup.Restored, error) {
 	if place == nil {
-		return backup.Restore(from, dir, target)
+		return backup.Restore(aof.OS(), from, dir, target)
 	}
 	show := progress()
-	return place.Restore(context.Background(), dir, target, func(done, total int64) {
+	return place.Restore(context.Background(), aof.OS(), dir, target, func(done, total int64) {
 		show("fetched %d of %d MiB (%d%%)", done>>20, total>>20, 100*done/max(total, 1))
 	})
 }
 
 // openArchive opens the continuous backup that an argument names. It returns nil if that names something else.
 func openArchive(url string, access func(env func(string) string) (*config.Backup, error)) (*archive.Archive, error) {
-	if !archive.IsArchive(url) {
+	if !archive.IsArchive(aof.OS(), url) {
 		return nil, nil
 	}
 	b, err := access(os.Getenv)
@@ -106,7 +107,7 @@ func progress() func(format string, args ...any) {
 
 // describeBackup prints the points of a backup, and what can be restored.
 func describeBackup(dir string) error {
-	l, err := backup.Load(dir)
+	l, err := backup.Load(aof.OS(), dir)
 	if err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func repairTool() *dirTool {
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("repair", args)
 		if err == nil {
-			err = backup.MustHoldLog(dir)
+			err = backup.MustHoldLog(aof.OS(), dir)
 		}
 		if err != nil {
 			return 0, err

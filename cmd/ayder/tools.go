@@ -115,10 +115,10 @@ func checkArchive(place *archive.Archive) (int, error) {
 }
 
 func checkDir(dir string) (sound bool, err error) {
-	found, err := backup.Verify(dir)
+	found, err := backup.Verify(aof.OS(), dir)
 	switch {
 	case errors.Is(err, backup.ErrNoBackup):
-		if err := backup.MustHoldLog(dir); err != nil {
+		if err := backup.MustHoldLog(aof.OS(), dir); err != nil {
 			return false, fmt.Errorf("%w, and it is no backup", err)
 		}
 		return backup.Repair{}.Run(dir, os.Stdout)
@@ -160,7 +160,7 @@ func decompressTool() *dirTool {
 		if err != nil {
 			return 0, err
 		}
-		n, err := backup.Decompress(dir)
+		n, err := backup.Decompress(aof.OS(), dir)
 		if err == nil {
 			_, err = fmt.Printf("segments decompressed: %d; compression is now off unless --compress-after is set\n", n)
 		}

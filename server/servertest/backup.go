@@ -3,9 +3,6 @@ package servertest
 import (
 	"context"
 	"errors"
-	"io/fs"
-	"path"
-	"sync"
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
@@ -18,92 +15,45 @@ import (
 // BackupDir, as the value of --backup-to, sends a node's continuous backup to its machine's BackupDisk.
 const BackupDir = "backup-in-memory"
 
-// BackupDisk is a second disk in memory, which holds BackupDir. It stands for another site: no power cut affects it.
-func (s *Server) BackupDisk() *aoftest.MemFS { return s.backup.disk }
+// BackupDisk is a second disk in memory, which holds BackupDir. It stands for another site, so PowerCut does not
+// affect it. Its own Crash cuts that site's power.
+func (s *Server) BackupDisk() *aoftest.MemFS { return s.backupDisk.Load() }
+
+// SetBackupDisk gives the machine's next node another BackupDisk, such as that of a machine which it replaces.
+func (s *Server) SetBackupDisk(disk *aoftest.MemFS) { s.backupDisk.Store(disk) }
 
 // SetBackupStore puts a store of the test's own in the place of BackupDisk. Each start of a node calls open, also a
 // restart that the node has asked for, and so does Backup.
 func (s *Server) SetBackupStore(open func() objstore.Store) { s.ownStore.Store(&open) }
 
-// Backup opens the continuous backup that the machine's settings name. To serve what it holds, restore it to a real
-// directory and give that to LoadDir.
+// Backup opens the continuous backup that the machine's settings name. To serve what it holds, restore it to Dir on a
+// machine's Disk, or start a node with --restore-if-empty.
 func (s *Server) Backup() *archive.Archive {
 	s.tb.Helper()
 	c, err := s.parse()
 	testkit.Must(s.tb, err)
 	store, err := s.backupStore(&c.Backup)
 	testkit.Must(s.tb, err)
-	a, err := archive.Open(c.Backup.Location(c.Backup.To), c.Backup.KeyFile)
+	a, err := archive.Open(aof.OS(), c.Backup.Location(c.Backup.To), c.Backup.KeyFile)
 	testkit.Must(s.tb, err)
 	return a.On(store)
 }
 
 func (s *Server) backupStore(b *config.Backup) (objstore.Store, error) {
-	switch {
-	case b.To != BackupDir:
-		return objstore.Open(b.Location(b.To))
-	case b.RestoreIfEmpty:
-		return nil, errors.New("restore-if-empty cannot write to a disk in memory")
+	if b.To != BackupDir {
+		return objstore.Open(aof.OS(), b.Location(b.To))
 	}
 	if open := s.ownStore.Load(); open != nil {
 		return (*open)(), nil
 	}
-	return s.backup, nil
+	return objstore.Open(s.BackupDisk(), b.Location(b.To))
 }
 
-// memStore implements objstore.Store on a disk in memory.
-type memStore struct {
-	disk    *aoftest.MemFS
-	putting sync.Mutex
-}
-
-func (m *memStore) Put(_ context.Context, name string, data []byte, once bool) error {
-	const unfinished = "unfinished"
-	m.putting.Lock()
-	defer m.putting.Unlock()
-	name = path.Join(BackupDir, name)
-	if _, err := aof.FileSize(m.disk, name); once && err == nil {
-		return objstore.ErrExists
-	}
-	if err := aof.WriteSynced(m.disk, unfinished, data); err != nil {
-		m.disk.Delete(unfinished)
-		return err
-	}
-	if err := m.disk.Rename(unfinished, name); err != nil {
-		return err
-	}
-	return m.disk.SyncDir(path.Dir(name))
-}
-
-func (m *memStore) Get(_ context.Context, name string) ([]byte, error) {
-	data, err := aof.ReadFile(m.disk, path.Join(BackupDir, name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, objstore.ErrNotFound
-	}
-	return data, err
-}
-
-func (m *memStore) List(_ context.Context, folder, after string, visit func(objstore.Entry) error) error {
-	names, err := m.disk.List(path.Join(BackupDir, folder))
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if name <= after {
-			continue
-		}
-		if err := visit(objstore.Entry{Name: name}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (m *memStore) Delete(_ context.Context, name string) error {
-	if err := m.disk.Remove(path.Join(BackupDir, name)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+// newBackupDisk has an empty BackupDir.
+func newBackupDisk(seed uint64) *aoftest.MemFS {
+	disk := aoftest.NewMemFS(seed)
+	_ = disk.MakeDir(BackupDir) // it fails only after a crash
+	return disk
 }
 
 // nodeStore lets a node change its backup until it is killed. Then it winds down on a disk that the machine no longer

@@ -1,7 +1,6 @@
 package servertest
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -24,13 +23,15 @@ func TestABackupGoesToMemory(t *testing.T) {
 	s.BackupDisk().SetSpace(-1)
 	testkit.Must(t, s.Stop())
 
-	dir := t.TempDir()
-	_, err := s.Backup().Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
-	testkit.Must(t, err)
 	restored := New(t, Options{})
-	restored.LoadDir(os.DirFS(dir))
-	restored.Start()
-	restored.Connect(t).MustFind(t, "t", 0, 0, []byte("x"))
+	_, err := s.Backup().Restore(t.Context(), restored.Disk(), Dir, backup.Target{}, func(done, total int64) {})
+	testkit.Must(t, err)
+	successor := New(t, Options{Args: []string{"--backup-to", BackupDir, "--restore-if-empty"}})
+	successor.SetBackupDisk(s.BackupDisk())
+	for _, s := range []*Server{restored, successor} {
+		s.Start()
+		s.Connect(t).MustFind(t, "t", 0, 0, []byte("x"))
+	}
 }
 
 // The power fails during a stop, which ends with an upload of the last writes.

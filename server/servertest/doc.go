@@ -8,6 +8,7 @@
 //   - Raft's timeouts are two seconds longer while a leader runs and reaches a majority, so a busy machine causes no
 //     election. Starts, and failovers after the test has ended a leader or cut it off, take a fraction of a second.
 //   - Its continuous backup can go to a second disk in memory (BackupDir), or to any store (Server.SetBackupStore).
+//     Other files that its settings name, such as those of tokens, are the real machine's.
 //
 // Clients use real loopback sockets and the real backends. So do requests that a follower forwards to the leader, which
 // a cut therefore does not stop. A process's own affairs need package proc: signals, exit codes, limits, memory, and

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/backup/objstore"
 	"ayder/broker"
@@ -51,17 +52,17 @@ type Server struct {
 	Options        // for the next start
 	Addr    string // host:port of HTTP
 
-	tb       testing.TB
-	random   *rand.Rand // seeds its disks
-	clock    *machineClock
-	backup   *memStore
-	ownStore atomic.Pointer[func() objstore.Store] // see SetBackupStore
-	net      *simnet.Network                       // nil unless it is part of a cluster
-	leaders  *leaderWatch
-	member   member // what leaders is told of the next node
-	raftAddr string
-	log      testkit.Output
-	full     atomic.Bool // see SetMemoryFull
+	tb         testing.TB
+	random     *rand.Rand // seeds its disks
+	clock      *machineClock
+	backupDisk atomic.Pointer[aoftest.MemFS]
+	ownStore   atomic.Pointer[func() objstore.Store] // see SetBackupStore
+	net        *simnet.Network                       // nil unless it is part of a cluster
+	leaders    *leaderWatch
+	member     member // what leaders is told of the next node
+	raftAddr   string
+	log        testkit.Output
+	full       atomic.Bool // see SetMemoryFull
 
 	mu      sync.Mutex // held while a node starts or ends
 	disk    *aoftest.MemFS
@@ -121,8 +122,9 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *lead
 	random := testkit.Random(tb)
 	s := &Server{
 		tb: tb, random: random, clock: &machineClock{testClock: clock}, net: network, leaders: h,
-		disk: aoftest.NewMemFS(random.Uint64()), backup: &memStore{disk: aoftest.NewMemFS(random.Uint64())},
+		disk: aoftest.NewMemFS(random.Uint64()),
 	}
+	s.SetBackupDisk(newBackupDisk(random.Uint64()))
 	tb.Cleanup(func() {
 		s.mu.Lock()
 		s.over = true
@@ -137,7 +139,7 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *lead
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.node, s.disk = nil, aoftest.NewMemFS(0)
-		s.backup = &memStore{disk: s.disk}
+		s.SetBackupDisk(s.disk)
 		s.ownStore.Store(nil)
 		s.log.Reset()
 	})
@@ -192,7 +194,7 @@ func (s *Server) launch() error {
 	o := server.Options{
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
-		MemoryFull: s.full.Load, ClockSkew: s.clock.skew,
+		MemoryFull: s.full.Load, ClockSkew: s.clock.skew, OtherFS: aof.OS(),
 	}
 	if c.Backup.To != "" {
 		store, err := s.backupStore(&c.Backup)

@@ -142,12 +142,12 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	t.Parallel()
 	b := stocked(t)
 	want := b.stopped()
-	src, err := backup.OpenOffline(b.server.Dir)
+	src, err := backup.OpenOffline(aof.OS(), b.server.Dir)
 	testkit.Must(t, err)
 	defer src.Close()
 	runs, had := 0, int64(-1)
 	for ; ; runs++ {
-		_, err := backup.Run(t.Context(), &failing{src, 3}, b.dest, backup.Options{})
+		_, err := backup.Run(t.Context(), &failing{src, 3}, aof.OS(), b.dest, backup.Options{})
 		if err == nil {
 			break
 		}
@@ -169,7 +169,7 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	_, err = backup.Run(ended, src, filepath.Join(t.TempDir(), "other"), backup.Options{})
+	_, err = backup.Run(ended, src, aof.OS(), filepath.Join(t.TempDir(), "other"), backup.Options{})
 	if !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
@@ -185,7 +185,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 	if err != nil || len(files) < 6 {
 		t.Fatal(files, err)
 	}
-	l, err := backup.Load(b.dest)
+	l, err := backup.Load(aof.OS(), b.dest)
 	testkit.Must(t, err)
 	newest := uint64(0)
 	for _, f := range l.Files {
@@ -201,7 +201,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 		testkit.Must(t, err)
 		flipBit(t, path, info.Size()/2)
 		dir := filepath.Join(t.TempDir(), "x")
-		r, err := backup.Restore(b.dest, dir, backup.Target{})
+		r, err := backup.Restore(aof.OS(), b.dest, dir, backup.Target{})
 		if err != nil || !strings.Contains(fmt.Sprint(r.Damage), filepath.Base(path)) || r.Messages == 0 {
 			t.Errorf("%s: %+v, %v", filepath.Base(path), r, err)
 		}
@@ -233,10 +233,10 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 	b.refusedBackup("letter.txt", full)
 	// What is restored is another log, too.
 	dir := b.restore()
-	src, err := backup.OpenOffline(dir)
+	src, err := backup.OpenOffline(aof.OS(), dir)
 	testkit.Must(t, err)
 	defer src.Close()
-	if _, err := backup.Run(t.Context(), src, b.dest, backup.Options{}); !errors.Is(err, backup.ErrForeign) {
+	if _, err := backup.Run(t.Context(), src, aof.OS(), b.dest, backup.Options{}); !errors.Is(err, backup.ErrForeign) {
 		t.Error(err)
 	}
 }
@@ -252,7 +252,7 @@ func TestBackupKeepsPoints(t *testing.T) {
 	}
 	b.change(4)
 	b.backup("--keep", "2")
-	l, err := backup.Load(b.dest)
+	l, err := backup.Load(aof.OS(), b.dest)
 	if err != nil || len(l.Points) != 2 {
 		t.Fatalf("%+v %v", l.Points, err)
 	}
@@ -342,7 +342,7 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	follower := g.Follower()
 	testkit.Eventually(t, "some segments are full", func() bool {
 		clitest.Must(t, follower.Addr(), "", "backup", b.dest)
-		l, err := backup.Load(b.dest)
+		l, err := backup.Load(aof.OS(), b.dest)
 		return err == nil && len(l.Files) > 4
 	})
 	stop()

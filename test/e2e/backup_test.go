@@ -386,7 +386,7 @@ func TestBackupOfADirectory(t *testing.T) {
 	if said := refused(t, proc.Options{Dir: dir}); !strings.Contains(said, "restore again") {
 		t.Error(said)
 	}
-	if _, err := backup.OpenOffline(dir); err == nil {
+	if _, err := backup.OpenOffline(aof.OS(), dir); err == nil {
 		t.Error("it can be backed up")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -152,7 +153,7 @@ func TestNoRestoreShowsARequestInPart(t *testing.T) {
 	restored := servertest.New(t, servertest.Options{Args: []string{"--loops=1"}})
 	for index := uint64(1); index <= last; index++ {
 		dir := filepath.Join(t.TempDir(), "data")
-		_, err := backup.Restore(dest, dir, backup.Target{Index: &index})
+		_, err := backup.Restore(aof.OS(), dest, dir, backup.Target{Index: &index})
 		testkit.Must(t, err)
 		restored.LoadDir(os.DirFS(dir))
 		testkit.Must(t, os.RemoveAll(dir))

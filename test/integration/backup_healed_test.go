@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -50,7 +51,7 @@ func TestTheContinuousBackupGoesOnAfterANodeHasHealed(t *testing.T) {
 		writeAndBackUp("what follows the damage")
 
 		dir := t.TempDir()
-		_, err := m.Backup().Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
+		_, err := m.Backup().Restore(t.Context(), aof.OS(), dir, backup.Target{}, func(done, total int64) {})
 		testkit.Must(t, err)
 		mustHoldPrefix(t, serveDir(t, dir), want, len(want))
 	}

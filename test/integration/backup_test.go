@@ -12,8 +12,7 @@ import (
 	"ayder/test/testkit"
 )
 
-// Backups are taken while segments are filled, rewritten and dropped. Restoring needs real directories, and is tested
-// in test/e2e.
+// Backups are taken while segments are filled, rewritten and dropped.
 func TestBackupWhileSpaceComesBack(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -36,7 +35,7 @@ func TestBackupWhileSpaceComesBack(t *testing.T) {
 			t.Fatal("no space has come back")
 		}
 	}
-	if found, err := backup.Verify(dest); err != nil || !found.OK() {
+	if found, err := backup.Verify(aof.OS(), dest); err != nil || !found.OK() {
 		t.Errorf("%+v, %v", found, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/test/testkit"
@@ -30,10 +31,10 @@ func TestABackupContinuesAfterAnInstall(t *testing.T) {
 	backUp()
 	a.add(1)
 	backUp()
-	if found, err := backup.Verify(dest); err != nil || !found.OK() {
+	if found, err := backup.Verify(aof.OS(), dest); err != nil || !found.OK() {
 		t.Fatalf("%+v, %v", found, err)
 	}
-	list, err := backup.Load(dest)
+	list, err := backup.Load(aof.OS(), dest)
 	testkit.Must(t, err)
 	var indexes []uint64
 	for _, r := range list.Ranges() {
@@ -43,7 +44,7 @@ func TestABackupContinuesAfterAnInstall(t *testing.T) {
 		indexes = append(indexes, p.Index)
 	}
 	for _, index := range indexes {
-		got, err := backup.Restore(dest, filepath.Join(t.TempDir(), "data"), backup.Target{Index: &index})
+		got, err := backup.Restore(aof.OS(), dest, filepath.Join(t.TempDir(), "data"), backup.Target{Index: &index})
 		if err != nil || !got.OK() {
 			t.Errorf("index %d: %+v, %v", index, got, err)
 		}

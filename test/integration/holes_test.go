@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/engine"
@@ -69,7 +70,7 @@ func TestHolesAreNoDamage(t *testing.T) {
 	}
 	dest := t.TempDir()
 	clitest.Must(t, s.Addr, "", "backup", dest)
-	if r, err := backup.Restore(dest, filepath.Join(t.TempDir(), "data"), backup.Target{}); err != nil || !r.OK() {
+	if r, err := backup.Restore(aof.OS(), dest, t.TempDir(), backup.Target{}); err != nil || !r.OK() {
 		t.Errorf("restore: %+v, %v", r, err)
 	}
 	s.must("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`)

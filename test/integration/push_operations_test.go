@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -27,7 +28,7 @@ func TestPushGoesOnFromABackup(t *testing.T) {
 	_, id := r.next(), r.next().Header.Get("webhook-id")
 	dest, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
 	clitest.Must(t, r.Addr, "", "backup", dest)
-	_, err := backup.Restore(dest, data, backup.Target{})
+	_, err := backup.Restore(aof.OS(), dest, data, backup.Target{})
 	testkit.Must(t, err)
 
 	restored := servertest.New(t, servertest.Options{Args: r.flags})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -27,7 +28,7 @@ func replaceCluster(t *testing.T, r *servertest.Routed, name string) *servertest
 func restoredCopy(t *testing.T, of asker) string {
 	copied, dir := t.TempDir(), t.TempDir()
 	clitest.Must(t, of.addr, "", "backup", copied)
-	_, err := backup.Restore(copied, dir, backup.Target{})
+	_, err := backup.Restore(aof.OS(), copied, dir, backup.Target{})
 	testkit.Must(t, err)
 	return dir
 }

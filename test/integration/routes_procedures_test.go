@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -82,7 +83,7 @@ func TestRoutesSurviveARestoreWhileTheOthersAreDown(t *testing.T) {
 	dir := t.TempDir()
 	a.want(200, "PUT /kv/shop.n/k v")
 	clitest.Must(t, firstOf(t, r, "main").addr, "", "backup", copied, "--cluster", "a")
-	_, err := backup.Restore(copied, dir, backup.Target{})
+	_, err := backup.Restore(aof.OS(), copied, dir, backup.Target{})
 	testkit.Must(t, err)
 	for _, c := range r.Clusters {
 		c.Crash(c.Nodes...)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -59,7 +60,7 @@ func TestAStandbyOverASlowLine(t *testing.T) {
 		testkit.Must(t, os.WriteFile(filepath.Join(old, filepath.Base(path)), content, 0o644))
 	}
 	clitest.Must(t, standby.Addr(), "", "backup", copied, "--data-dir", old)
-	_, err := backup.Restore(copied, dir, backup.Target{})
+	_, err := backup.Restore(aof.OS(), copied, dir, backup.Target{})
 	testkit.Must(t, err)
 	s := serveDir(t, dir)
 	end := mustHoldPrefix(t, s, want, seen)
@@ -133,7 +134,7 @@ func TestEachNodeBacksUpToItsOwnPlace(t *testing.T) {
 			return c.backupGauge(n, "index") >= float64(last.BatchID) && c.backupGauge(n, "age_seconds") < 60
 		})
 		dir := t.TempDir()
-		_, err := c.Machine(n).Backup().Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
+		_, err := c.Machine(n).Backup().Restore(t.Context(), aof.OS(), dir, backup.Target{}, func(done, total int64) {})
 		testkit.Must(t, err)
 		mustHoldPrefix(t, serveDir(t, dir), want, len(want))
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/backup/objstore"
@@ -77,9 +78,9 @@ func (tr *trial) checkBackup(n *node) (index uint64) {
 }
 
 func (tr *trial) restoreInto(dir string, from *place, target backup.Target) (*backup.Restored, error) {
-	a, err := archive.Open(objstore.Location{URL: servertest.BackupDir}, "")
+	a, err := archive.Open(aof.OS(), objstore.Location{URL: servertest.BackupDir}, "")
 	testkit.Must(tr.t, err)
-	return a.On(from).Restore(tr.t.Context(), dir, target, func(int64, int64) {})
+	return a.On(from).Restore(tr.t.Context(), aof.OS(), dir, target, func(int64, int64) {})
 }
 
 // restoresAll returns an error unless the newest state has the last write. It compares nothing.

@@ -22,7 +22,7 @@ const (
 
 // copyLog is ayder backup.
 func (tr *trial) copyLog(what string, from backup.Source, copies string) {
-	made, err := backup.Run(tr.t.Context(), from, copies, backup.Options{Keep: 3})
+	made, err := backup.Run(tr.t.Context(), from, aof.OS(), copies, backup.Options{Keep: 3})
 	tr.must(what+" fails", err)
 	if !made.OK() {
 		tr.fatalf("%s reports damage: %+v", what, made.Findings)
@@ -33,7 +33,7 @@ func (tr *trial) copyLog(what string, from backup.Source, copies string) {
 func (tr *trial) restoreCopy(kind string, n *node, copies string, target backup.Target) (index uint64) {
 	dir := tr.tempDir()
 	defer os.RemoveAll(dir)
-	r, err := backup.Restore(copies, dir, target)
+	r, err := backup.Restore(aof.OS(), copies, dir, target)
 	if err != nil || !r.OK() {
 		tr.fatalf("the restore of %s (%s) fails: %v, %+v", n.ID, kind, err, r)
 	}
@@ -44,7 +44,7 @@ func (tr *trial) restoreCopy(kind string, n *node, copies string, target backup.
 // checkOnlineCopy adds a point to the node's directory of copies, and restores an index that this lists.
 func (tr *trial) checkOnlineCopy(n *node) {
 	tr.copyLog("ayder backup of "+n.ID, n, n.copies)
-	list, err := backup.Load(n.copies)
+	list, err := backup.Load(aof.OS(), n.copies)
 	tr.must("the list of ayder backup", err)
 	r := pick(tr.random, list.Ranges()...)
 	index := pick(tr.random, r.First, r.First+tr.random.Uint64N(r.Last-r.First+1), r.Last)
@@ -69,7 +69,7 @@ func (tr *trial) copyOffline(n *node) (copies string) {
 	dir := tr.export(n)
 	copies = tr.tempDir()
 	defer os.RemoveAll(dir)
-	log, err := backup.OpenOffline(dir)
+	log, err := backup.OpenOffline(aof.OS(), dir)
 	tr.must(what+" fails", err)
 	defer log.Close()
 	tr.copyLog(what, log, copies)

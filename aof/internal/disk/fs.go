@@ -6,21 +6,34 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 )
 
-// FS is a file system as the log needs it. All calls block, and all may be made from several goroutines.
+// FS is a file system as the log and its backups need it. All calls block, and all may be made from several goroutines.
 type FS interface {
 	// Lock makes dir where it is missing and takes it for this process until the Closer is closed;
 	// the error wraps ErrLocked when another process has it.
 	Lock(dir string) (io.Closer, error)
+	// LockDir locks a directory that exists, without writing to it and independently of Lock. A shared lock waits
+	// for an exclusive one to end. An exclusive one does not wait: its error then wraps ErrLocked.
+	LockDir(dir string, shared bool) (io.Closer, error)
 	// List returns the names in dir, in any order.
 	List(dir string) ([]string, error)
+	// ListInParts is List for a directory of any size. It gives visit up to n names at a time, until that fails.
+	ListInParts(dir string, n int, visit func(names []string) error) error
+	// Stat describes a file or a directory, and follows links.
+	Stat(path string) (fs.FileInfo, error)
 	// Open opens a file; the error wraps fs.ErrNotExist when a mode that does not create finds none.
 	Open(path string, mode Mode) (File, error)
 	// Rename gives a file another name, replacing what was there. Durable after SyncDir.
 	Rename(from, to string) error
+	// RenameNew is Rename that replaces nothing: the error wraps fs.ErrExist if the name is taken. A crash may leave
+	// the file with both names.
+	RenameNew(from, to string) error
 	// Remove deletes a file or an empty directory. Durable after SyncDir.
 	Remove(path string) error
+	// RemoveAll deletes a file, or a directory with all that is in it, if there is one. It follows no link.
+	RemoveAll(path string) error
 	// MakeDir makes a directory where there is none. Durable after SyncDir of its parent.
 	MakeDir(path string) error
 	// Space returns the bytes that an unprivileged user may still write in dir, and the size of its file system, or
@@ -111,6 +124,19 @@ type truncater interface{ Truncate(size int64) error }
 func Truncate(f File, size int64) error {
 	if t, ok := as[truncater](f); ok {
 		return t.Truncate(size)
+	}
+	return nil
+}
+
+// owners is an FS whose files belong to users.
+type owners interface {
+	GiveToOwner(dir string, match func(name string) bool) error
+}
+
+// GiveToOwner gives the matching files that root has made in dir to the owner of dir, where there are owners.
+func GiveToOwner(fsys FS, dir string, match func(name string) bool) error {
+	if o, ok := fsys.(owners); ok {
+		return o.GiveToOwner(dir, match)
 	}
 	return nil
 }

@@ -82,6 +82,32 @@ func (l *dirLock) Close() (err error) {
 	return err
 }
 
+// LockDir holds flock(2) on the directory itself.
+func (osFS) LockDir(dir string, shared bool) (io.Closer, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	how := unix.LOCK_EX | unix.LOCK_NB
+	if shared {
+		how = unix.LOCK_SH
+	}
+	if err := unix.Flock(int(f.Fd()), how); err != nil {
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			err = ErrLocked
+		}
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), f.Close())
+	}
+	return flock{f}, nil
+}
+
+type flock struct{ f *os.File }
+
+// Close unlocks first, for the same reason as that of dirLock.
+func (l flock) Close() error {
+	return errors.Join(unix.Flock(int(l.f.Fd()), unix.LOCK_UN), l.f.Close())
+}
+
 // CheckName implements nameChecker.
 func (f *osFile) CheckName(path string) error { return checkName(f.File, path) }
 

@@ -5,6 +5,8 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -32,6 +34,28 @@ func (osFS) List(dir string) ([]string, error) {
 	return names, err
 }
 
+func (osFS) ListInParts(dir string, n int, visit func(names []string) error) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for {
+		names, err := f.Readdirnames(n)
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = visit(names)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (osFS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
+
 func (osFS) MakeDir(path string) error {
 	if err := os.Mkdir(path, dirMode); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -54,7 +78,22 @@ func spaceOf(st *unix.Statfs_t) (free, size uint64) {
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
 
+func (osFS) RenameNew(from, to string) error {
+	if os.Link(from, to) == nil {
+		_ = os.Remove(from) // if it stays, it is like one that a crash has left
+		return nil
+	}
+	if _, err := os.Stat(to); err == nil {
+		return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Rename(from, to) // FAT and some network file systems have no links
+}
+
 func (osFS) Remove(path string) error { return os.Remove(path) }
+
+func (osFS) RemoveAll(path string) error { return os.RemoveAll(path) }
 
 func (osFS) SyncDir(dir string) error {
 	d, err := os.Open(dir)

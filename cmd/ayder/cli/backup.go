@@ -43,7 +43,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		var src backup.Source = remote{s.client}
 		if *dir != "" {
-			offline, err := backup.OpenOffline(*dir)
+			offline, err := backup.OpenOffline(aof.OS(), *dir)
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 				return err
 			}
 		}
-		r, err := backup.Run(s.ctx, src, args[0], backup.Options{Keep: *keep})
+		r, err := backup.Run(s.ctx, src, aof.OS(), args[0], backup.Options{Keep: *keep})
 		if err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 
 // OpenArchive opens a continuous backup for a command, which waits for a store that is unavailable and says so.
 func OpenArchive(b *config.Backup, url string, stderr io.Writer) (*archive.Archive, error) {
-	place, err := archive.Open(b.Location(url), b.KeyFile)
+	place, err := archive.Open(aof.OS(), b.Location(url), b.KeyFile)
 	if err != nil {
 		return nil, err
 	}
