@@ -97,6 +97,9 @@ func runReplica(seed uint64, tune func(*aof.Options), early bool) (err error) {
 	}
 	r.segment = segments[r.rng.IntN(len(segments))]
 	r.frameMax = int(min(crashFrameMax, r.segment/4))
+	if err := r.fs.MakeDir(crashDir); err != nil {
+		return err
+	}
 	for range 2 + r.rng.IntN(4) {
 		if err := r.life(); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/test/testkit"
