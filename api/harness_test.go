@@ -213,7 +213,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	t.Helper()
 	parallel(t)
 	log := &memLog{}
-	exposition, err := metrics.NewExposition(metrics.Build{Version: "test"})
+	exposition, err := metrics.NewExposition(metrics.Build{Version: "test"}, true)
 	if err != nil {
 		t.Fatal(err)
 	}

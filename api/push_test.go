@@ -6,6 +6,7 @@ import (
 
 	"ayder/internal/clock"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 	"ayder/link"
 	"ayder/push"
 	"ayder/test/testkit"
@@ -18,7 +19,7 @@ func idleRunners(t testing.TB) (*push.Service, *link.Service) {
 	dir := t.TempDir()
 	_, err := testkit.PushFlags(dir, "t http://127.0.0.1")
 	testkit.Must(t, err)
-	remotes, err := remote.Open(filepath.Join(dir, "remotes"))
+	remotes, err := remote.Open(textfile.OS, filepath.Join(dir, "remotes"))
 	testkit.Must(t, err)
 	s, err := push.New(push.Options{Remotes: remotes, KeyFile: filepath.Join(dir, "key"), Clock: clock.System{}})
 	testkit.Must(t, err)

@@ -12,6 +12,7 @@ import (
 	"ayder/api/routing"
 	"ayder/broker"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -23,7 +24,7 @@ var routed = os.Getenv("AYDER_TEST_ROUTED") == "1"
 func newRouter(t testing.TB, o *settings, self, mainAddr string) *routing.Router {
 	path := filepath.Join(t.TempDir(), "remotes")
 	testkit.Must(t, os.WriteFile(path, fmt.Appendf(nil, "main http://%s\nfront http://%[1]s", mainAddr), 0o600))
-	remotes, err := remote.Open(path)
+	remotes, err := remote.Open(textfile.OS, path)
 	testkit.Must(t, err)
 	r, err := routing.Open(routing.Options{
 		Path: os.DevNull, Remotes: remotes, Self: self, ConnsMax: 4096, BodyBytes: 1 << 30, Logger: o.Logger,

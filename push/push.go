@@ -18,6 +18,7 @@ import (
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 )
 
 // Kind is that of the definitions, whose names are "topic/group".
@@ -34,9 +35,10 @@ const (
 // Options are the operator's settings.
 type Options struct {
 	Remotes  *remote.File
-	Public   bool   // an endpoint may have a URL of its own
-	KeyFile  string // empty: there is no key, and so no push
-	Requests int    // this node's share of RequestsMax
+	Public   bool           // an endpoint may have a URL of its own
+	Files    textfile.Files // have KeyFile
+	KeyFile  string         // empty: there is no key, and so no push
+	Requests int            // this node's share of RequestsMax
 	Clock    clock.Clock
 }
 
@@ -62,7 +64,7 @@ func New(o Options) (*Service, error) {
 
 // Reload reads the signing key again, and has every endpoint check it and its remote.
 func (s *Service) Reload() error {
-	k, err := readKey(s.options.KeyFile)
+	k, err := readKey(s.options.Files, s.options.KeyFile)
 	if err == nil {
 		s.key.Store(&k)
 	}

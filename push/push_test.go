@@ -16,6 +16,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -119,12 +120,12 @@ func TestAKeyIsTheSameHoweverItsLinesEnd(t *testing.T) {
 	path, line := filepath.Join(t.TempDir(), "key"), strings.Repeat("k", keyBytesMin)
 	for _, end := range []string{"", "\n", " \r\n"} {
 		testkit.Must(t, os.WriteFile(path, []byte(line+end+line+end), 0o600))
-		if k, err := readKey(path); string(k) != line+line {
+		if k, err := readKey(textfile.OS, path); string(k) != line+line {
 			t.Errorf("%q: %q, %v", end, k, err)
 		}
 	}
 	testkit.Must(t, os.WriteFile(path, []byte("\x80"+line), 0o600))
-	if _, err := readKey(path); err == nil || !strings.Contains(err.Error(), "base64") {
+	if _, err := readKey(textfile.OS, path); err == nil || !strings.Contains(err.Error(), "base64") {
 		t.Errorf("raw bytes: %v", err)
 	}
 }

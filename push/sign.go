@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 )
 
 const (
@@ -32,8 +33,8 @@ var (
 type key []byte
 
 // readKey ignores white space, so that a copy whose lines end differently is the same key.
-func readKey(path string) (key, error) {
-	text, err := remote.ReadText(path)
+func readKey(files textfile.Files, path string) (key, error) {
+	text, err := remote.ReadText(files, path)
 	if err != nil {
 		return nil, fmt.Errorf("signing-key-file: %w", err)
 	}

@@ -84,7 +84,7 @@ func (cl *cluster) peerNetwork(h *config.HA) (net.Listener, func(context.Context
 	if h.TLS == nil {
 		return listener, plain, nil
 	}
-	if cl.tls, err = raftlog.LoadTLS(h.TLS.CA, h.TLS.Cert, h.TLS.Key, h.NodeID); err != nil {
+	if cl.tls, err = raftlog.LoadTLS(cl.o.files(), h.TLS.CA, h.TLS.Cert, h.TLS.Key, h.NodeID); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
 	return tls.NewListener(listener, cl.tls.Server()), func(ctx context.Context, addr string) (net.Conn, error) {

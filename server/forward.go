@@ -3,13 +3,11 @@ package server
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"syscall"
 
 	"ayder/api"
 	"ayder/api/proxy"
 	"ayder/api/routing"
 	"ayder/broker"
-	"ayder/server/config"
 )
 
 const (
@@ -18,46 +16,42 @@ const (
 )
 
 // forwardConns is how many connections this node may have to the leader; 0 if it does not forward.
-func forwardConns(c *config.Config) int {
-	if c.HA == nil || !c.HAForward {
+func forwardConns(o *Options) int {
+	if c := &o.Config; c.HA == nil || !c.HAForward {
 		return 0
 	}
-	return outgoingConns(c)
+	return outgoingConns(o)
 }
 
 // routedConns is how many it may have to other clusters.
-func routedConns(c *config.Config) int {
-	if c.RoutesFile == "" {
+func routedConns(o *Options) int {
+	if o.Config.RoutesFile == "" {
 		return 0
 	}
-	return outgoingConns(c)
+	return outgoingConns(o)
 }
 
-func outgoingConns(c *config.Config) int {
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
-		return forwardConnsMax
-	}
-	return int(min(uint64(files.Cur)/4, uint64(c.Budget().Share(4*forwardConnsMax)), forwardConnsMax))
+func outgoingConns(o *Options) int {
+	return o.shareOfFiles(4, min(o.Config.Budget().Share(4*forwardConnsMax), forwardConnsMax))
 }
 
 // newProxy returns nil if this node does not forward.
-func newProxy(c *config.Config, held *secrets) *proxy.Proxy {
-	conns := forwardConns(c)
+func newProxy(o *Options, held *secrets) *proxy.Proxy {
+	conns := forwardConns(o)
 	if conns == 0 {
 		return nil
 	}
 	return proxy.New(proxy.Options{
-		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger,
+		ConnsMax: conns, IdleTimeout: o.Config.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger,
 	})
 }
 
 // loadRoutes reads the routes file, if there is one.
-func (s *secrets) loadRoutes() (err error) {
+func (s *secrets) loadRoutes(o *Options) (err error) {
 	if c := s.c; c.RoutesFile != "" {
 		s.router, err = routing.Open(routing.Options{
 			Path: c.RoutesFile, Remotes: s.remotes, Self: c.ClusterName, Listen: c.Listen, Logger: s.logger,
-			ConnsMax: routedConns(c), IdleTimeout: c.IdleTimeout,
+			Files: s.files, ConnsMax: routedConns(o), IdleTimeout: c.IdleTimeout,
 			BodyBytes:   c.UploadBytes / routedMemoryDivisor,
 			AnswerBytes: broker.ResponseMemoryBytes(c.Budget()) / routedMemoryDivisor,
 			Election:    api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),

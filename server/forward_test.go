@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/internal/authority"
+	"ayder/internal/textfile"
 	"ayder/raftlog"
 	"ayder/test/testkit"
 )
@@ -23,14 +24,14 @@ func TestWhichLeaderIsTrusted(t *testing.T) {
 			ID: id, Hosts: []string{"127.0.0.1"}, From: time.Now().Add(-time.Hour), Valid: 24 * time.Hour,
 		})
 		testkit.Must(t, err)
-		p, err := loadKeyPair(authority.CertFile(dir, id), authority.KeyFile(dir, id))
+		p, err := loadKeyPair(textfile.OS, authority.CertFile(dir, id), authority.KeyFile(dir, id))
 		testkit.Must(t, err)
 		return p
 	}
 	own := pair(theirs, "shared")
 	member := pair(ours, "n1")
 	stranger := pair(theirs, "n1")
-	nodes, err := raftlog.LoadTLS(authority.CAFile(ours), member.certFile, member.keyFile, "n1")
+	nodes, err := raftlog.LoadTLS(textfile.OS, authority.CAFile(ours), member.certFile, member.keyFile, "n1")
 	testkit.Must(t, err)
 	s := &secrets{https: own, nodes: nodes}
 	for i, c := range []struct {

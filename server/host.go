@@ -6,13 +6,11 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"ayder/backup/objstore"
@@ -46,13 +44,11 @@ type host struct {
 
 // checkHost may block on the data directory. What changes, it judges by the time since so long ago.
 func (s *Server) checkHost(since time.Duration) []health.Finding {
-	h := host{root: os.DirFS("/"), system: runtime.GOOS, replicas: s.store.cluster != nil}
+	h := host{root: s.o.root(), system: runtime.GOOS, replicas: s.store.cluster != nil, filesMax: s.o.filesMax()}
 	h.past = s.slow.History(since, 0, 0).Total
 	h.present = s.slow.History(min(since, time.Minute), 0, 0).Total
-	h.dataDir = realPath(s.o.Config.DataDir)
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-		h.filesMax = uint64(files.Cur)
+	if !s.o.Simulated {
+		h.dataDir = realPath(s.o.Config.DataDir)
 	}
 	for _, l := range s.listener.Loops() {
 		h.filesOpen += int(l.Stats().Conns)
@@ -244,7 +240,10 @@ func (h *host) addOwnOptions(v *volume) {
 
 // warnOfMemory says which of the server's directories a reboot would empty.
 func (s *Server) warnOfMemory() {
-	h, c := host{root: os.DirFS("/")}, &s.o.Config
+	if s.o.Simulated {
+		return
+	}
+	h, c := host{root: s.o.root()}, &s.o.Config
 	h.warnOfMemory(s.o.Logger, c.DataDir, "--data-dir", "every write, also those that were answered as durable")
 	if to := c.Backup.To; to != "" && !objstore.IsBucket(to) {
 		go h.warnOfMemory(s.o.Logger, to, "--backup-to", "the backup") // One that hangs must not hold up the start.

@@ -12,16 +12,46 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"ayder/aof"
 	"ayder/internal/units"
 	"ayder/server/config"
 )
 
+// root has the machine's proc and sys.
+func (o *Options) root() fs.FS {
+	if o.Simulated {
+		return noFiles{}
+	}
+	return os.DirFS("/")
+}
+
+type noFiles struct{}
+
+func (noFiles) Open(string) (fs.File, error) { return nil, fs.ErrNotExist }
+
+// filesMax is the process's limit of open files, or 0 if that is unknown.
+func (o *Options) filesMax() uint64 {
+	var files syscall.Rlimit
+	if o.Simulated || syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
+		return 0
+	}
+	return uint64(files.Cur)
+}
+
+// shareOfFiles is most, or the limit of open files ÷ divisor if that is less.
+func (o *Options) shareOfFiles(divisor uint64, most int) int {
+	if files := o.filesMax(); files > 0 {
+		return int(min(files/divisor, uint64(most)))
+	}
+	return most
+}
+
 // busyPollNs turns polling off in a cluster, where it gains nothing, and where the process has no core to spare. Under
 // a small CPU quota it would use up the quota, and the kernel would then stop the server for the rest of the period.
-func busyPollNs(c *config.Config, cores int) int64 {
-	if c.HA != nil || min(cores, runtime.NumCPU()) < 2 || cpuQuota(os.DirFS("/")) < 2 {
+func busyPollNs(root fs.FS, c *config.Config, cores int) int64 {
+	if c.HA != nil || min(cores, runtime.NumCPU()) < 2 || cpuQuota(root) < 2 {
 		return 0
 	}
 	return int64(c.BusyPoll)

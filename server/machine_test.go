@@ -43,10 +43,10 @@ func TestCPUQuota(t *testing.T) {
 }
 
 func TestWhoDoesNotPoll(t *testing.T) {
-	if ns := busyPollNs(&config.Config{BusyPoll: 1000}, 1); ns != 0 {
+	if ns := busyPollNs(noFiles{}, &config.Config{BusyPoll: 1000}, 1); ns != 0 {
 		t.Errorf("one core polls for %d ns", ns)
 	}
-	if ns := busyPollNs(&config.Config{BusyPoll: 1000, HA: &config.HA{}}, 8); ns != 0 {
+	if ns := busyPollNs(noFiles{}, &config.Config{BusyPoll: 1000, HA: &config.HA{}}, 8); ns != 0 {
 		t.Errorf("a node of a cluster polls for %d ns", ns)
 	}
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
+	"ayder/internal/textfile"
 	"ayder/kafka"
 	"ayder/link"
 	"ayder/netpoll"
@@ -54,6 +56,9 @@ type Options struct {
 	Peers          Network
 	RetentionPause time.Duration  // between checks of the retention policies
 	BackupStore    objstore.Store // in place of the one that the settings name
+	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
+	// the statistics of Go's runtime. They would differ between two runs with one seed.
+	Simulated bool
 	// See raftlog.Options for these two.
 	RaftExtraTimeout func(leader string) time.Duration
 	ClockSkew        func() time.Duration
@@ -88,6 +93,11 @@ func (o *Options) setDefaults() {
 	}
 }
 
+// files are those of OtherFS.
+func (o *Options) files() textfile.Files {
+	return func(path string) (io.ReadCloser, error) { return aof.OpenReader(o.OtherFS, path) }
+}
+
 // SettingsError is an error of Open that only other settings can mend, so trying again is pointless.
 type SettingsError struct{ Err error }
 
@@ -98,8 +108,9 @@ func (e SettingsError) Error() string { return e.Err.Error() }
 func (e SettingsError) Unwrap() error { return e.Err }
 
 // resolveConfig checks the settings together, logs any warnings, and loads the tokens.
-func resolveConfig(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
-	if err := c.Resolve(); err != nil {
+func resolveConfig(o *Options) (*auth.Tokens, error) {
+	c, logger := &o.Config, o.Logger
+	if err := c.ResolveWith(o.files()); err != nil {
 		return nil, err
 	}
 	if err := checkFrame(c); err != nil {
@@ -112,7 +123,7 @@ func resolveConfig(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) 
 	if c.DevMode() {
 		logger.Warn("no tokens are configured: the token is \"dev\" and has full access", "listen", c.Listen)
 	}
-	return loadTokens(c, logger)
+	return loadTokens(o.files(), c, logger)
 }
 
 // receiveBuffersMin take in what a connection may send in one turn.
@@ -134,7 +145,7 @@ func (s *Server) networkOptions() netpoll.Options {
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(api.EnvelopeBytesMax(c.BodyBytesMax, c.HeadBytesMax)), Logger: s.o.Logger,
-		OwnFiles: forwardConns(c) + routedConns(c) + 2*pushRequests(c),
+		OwnFiles: forwardConns(&s.o) + routedConns(&s.o) + 2*pushRequests(&s.o),
 		AltAddr:  c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
 		ConnsReserve:   api.ConnsReserve,
 		Spared:         sparedLoops(c, s.cores),
@@ -160,7 +171,8 @@ func (s *Server) brokerOptions() broker.Options {
 		Slow: s.slow, NoInodes: st.log.OutOfInodes,
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
-		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
+		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout),
+		BusyPollNs: busyPollNs(s.o.root(), c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
@@ -212,7 +224,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		LastCallNs:   int64(min(shutdownLinger, c.ShutdownTimeout/4)),
 		ElectionNs:   int64(c.RaftHeartbeat + c.RaftElection),
 		CatchUpNs:    int64(followerApplyTime + 2*c.RaftCommitTimeout),
-		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(c, s.secrets),
+		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(&s.o, s.secrets),
 		Tokens: s.secrets.tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}
 }

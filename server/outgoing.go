@@ -1,35 +1,28 @@
 package server
 
 import (
-	"syscall"
-
 	"ayder/api"
 	"ayder/internal/remote"
 	"ayder/link"
 	"ayder/link/edges"
 	"ayder/push"
-	"ayder/server/config"
 )
 
 // pushRequests is how many requests push may have open. About as many connections may be idle beside them.
-func pushRequests(c *config.Config) int {
-	if c.SigningKeyFile == "" {
+func pushRequests(o *Options) int {
+	if o.Config.SigningKeyFile == "" {
 		return 0
 	}
-	most := c.Budget().Share(push.RequestsMax)
-	if files := new(syscall.Rlimit); syscall.Getrlimit(syscall.RLIMIT_NOFILE, files) == nil {
-		return int(min(uint64(files.Cur)/8, uint64(most)))
-	}
-	return most
+	return o.shareOfFiles(8, o.Config.Budget().Share(push.RequestsMax))
 }
 
 // loadOutgoing reads the files for the requests that the server makes itself.
-func (s *secrets) loadOutgoing() (err error) {
-	if s.remotes, err = remote.Open(s.c.RemotesFile); err != nil {
+func (s *secrets) loadOutgoing(o *Options) (err error) {
+	if s.remotes, err = remote.Open(s.files, s.c.RemotesFile); err != nil {
 		return err
 	}
 	s.warnOfRemotes()
-	if err := s.loadRoutes(); err != nil {
+	if err := s.loadRoutes(o); err != nil {
 		return err
 	}
 	s.links = link.New(link.Options{
@@ -38,8 +31,8 @@ func (s *secrets) loadOutgoing() (err error) {
 	})
 	s.edges = edges.New(s.clock, s.c.Budget())
 	s.push, err = push.New(push.Options{
-		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(s.c),
-		Clock: s.clock,
+		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(o),
+		Files: s.files, Clock: s.clock,
 	})
 	return err
 }

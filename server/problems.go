@@ -150,7 +150,7 @@ func (st *store) backupProblem(details bool) (p health.Problem, is bool) {
 // It is not the proxy that forwards, which a silent follower must not disturb.
 func (s *Server) newPeers() *proxy.Proxy {
 	c := &s.o.Config
-	if forwardConns(c) == 0 {
+	if forwardConns(&s.o) == 0 {
 		return nil
 	}
 	return proxy.New(proxy.Options{

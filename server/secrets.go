@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/aof"
 	"ayder/api/routing"
 	"ayder/internal/auth"
 	"ayder/internal/clock"
 	"ayder/internal/pemfile"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 	"ayder/link"
 	"ayder/link/edges"
 	"ayder/push"
@@ -26,6 +28,8 @@ import (
 // tokens end any activity that they no longer allow; certificates apply to new connections.
 type secrets struct {
 	c      *config.Config
+	fs     aof.FS         // tells when the files change
+	files  textfile.Files // reads them
 	logger *slog.Logger
 	clock  clock.Clock
 	tokens *auth.Holder
@@ -44,14 +48,14 @@ type secrets struct {
 
 // loadSecrets loads all but the certificates between nodes, which are added once Raft has started.
 func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
-	s = &secrets{c: &o.Config, logger: o.Logger, clock: o.Clock, tokens: tokens}
-	if err := s.loadOutgoing(); err != nil {
+	s = &secrets{c: &o.Config, fs: o.OtherFS, files: o.files(), logger: o.Logger, clock: o.Clock, tokens: tokens}
+	if err := s.loadOutgoing(o); err != nil {
 		return nil, SettingsError{err}
 	}
 	s.all = s.list()
 	s.warnOfDamage()
 	if s.c.TLSCert != "" {
-		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
+		s.https, err = loadKeyPair(s.files, s.c.TLSCert, s.c.TLSKey)
 	}
 	return s, err
 }
@@ -61,7 +65,7 @@ func (s *secrets) list() (all []*secret) {
 	files := func(paths ...string) func() []string { return func() []string { return paths } }
 	add := func(used bool, name string, paths func() []string, load func() error) {
 		if used {
-			all = append(all, &secret{name: name, paths: paths, load: load, loaded: statFiles(paths())})
+			all = append(all, &secret{fs: s.fs, name: name, paths: paths, load: load, loaded: statFiles(s.fs, paths())})
 		}
 	}
 	c := s.c
@@ -91,10 +95,10 @@ func (s *secrets) reload() {
 // warnOfDamage names the files in which a certificate is ignored. The others in the file may be all that is needed.
 func (s *secrets) warnOfDamage() {
 	for _, path := range []string{s.c.TLSCert, s.c.HATLSCA, s.c.HATLSCert} {
-		if path == "" || statFiles([]string{path}) == nil {
+		if path == "" || statFiles(s.fs, []string{path}) == nil {
 			continue
 		}
-		if text, err := pemfile.Read(path); err == nil && pemfile.Damaged(text) > 0 {
+		if text, err := pemfile.Read(s.files, path); err == nil && pemfile.Damaged(text) > 0 {
 			s.logger.Warn("a certificate is cut off or malformed, and cannot be used", "file", path)
 		}
 	}
@@ -109,7 +113,7 @@ func (s *secrets) logReload(what string, err error) {
 }
 
 func (s *secrets) reloadTokens() error {
-	t, err := loadTokens(s.c, s.logger)
+	t, err := loadTokens(s.files, s.c, s.logger)
 	if err == nil {
 		s.tokens.Swap(t)
 	}
@@ -118,8 +122,8 @@ func (s *secrets) reloadTokens() error {
 
 // loadTokens reads the tokens, and says what they allow Kafka clients without a login. An unknown anonymous token is no
 // error, since removing that token is how such clients are locked out.
-func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
-	t, err := parseTokens(c, logger)
+func loadTokens(files textfile.Files, c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	t, err := parseTokens(files, c, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +138,7 @@ func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	return t, nil
 }
 
-func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+func parseTokens(files textfile.Files, c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		return auth.Dev(), nil
 	}
@@ -143,7 +147,7 @@ func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	from := string(c.BearerTokens)
 	if c.BearerTokensFile != "" {
 		variable = "AYDER_BEARER_TOKENS_FILE"
-		parse = auth.ParseFile
+		parse = func(path string) (*auth.Tokens, error) { return auth.ParseFile(files, path) }
 		from = c.BearerTokensFile
 	}
 	t, err := parse(from)
@@ -158,14 +162,15 @@ func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 
 // keyPair is what clients are shown, from two files.
 type keyPair struct {
+	files             textfile.Files
 	certFile, keyFile string
 	now               atomic.Pointer[tls.Certificate] // swapped by reload; read by every handshake
 }
 
 // loadKeyPair does the first load. It accepts an expired certificate, since the server may still be needed.
-func loadKeyPair(certFile, keyFile string) (*keyPair, error) {
-	c := &keyPair{certFile: certFile, keyFile: keyFile}
-	read, err := pemfile.KeyPair(certFile, keyFile)
+func loadKeyPair(files textfile.Files, certFile, keyFile string) (*keyPair, error) {
+	c := &keyPair{files: files, certFile: certFile, keyFile: keyFile}
+	read, err := pemfile.KeyPair(files, certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("TLS certificate: %w", err)
 	}
@@ -177,7 +182,7 @@ var errExpired = errors.New("the certificate has expired")
 
 // reload reloads the pair. An expired certificate does not replace the current one.
 func (c *keyPair) reload(now time.Time) error {
-	read, err := pemfile.KeyPair(c.certFile, c.keyFile)
+	read, err := pemfile.KeyPair(c.files, c.certFile, c.keyFile)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"ayder/aof"
 	"ayder/internal/clock"
 )
 
@@ -18,16 +19,19 @@ type versions map[string]os.FileInfo
 
 func (v versions) equal(w versions) bool {
 	return maps.EqualFunc(v, w, func(a, b os.FileInfo) bool {
-		return (a == nil && b == nil) ||
-			(os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode())
+		if a == nil || b == nil {
+			return a == nil && b == nil
+		}
+		sameFile := a.Sys() == nil || os.SameFile(a, b) // only the system's files have an identity
+		return sameFile && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode()
 	})
 }
 
 // statFiles returns nil if one of the files is a pipe, which on a second read would be empty or would block.
-func statFiles(paths []string) versions {
+func statFiles(fsys aof.FS, paths []string) versions {
 	found := versions{}
 	for _, path := range paths {
-		found[path], _ = os.Stat(path)
+		found[path], _ = fsys.Stat(path)
 		if found[path] != nil && !found[path].Mode().IsRegular() {
 			return nil
 		}
@@ -37,6 +41,7 @@ func statFiles(paths []string) versions {
 
 // secret is what is reloaded as one, like a certificate with its key.
 type secret struct {
+	fs    aof.FS
 	name  string
 	paths func() []string
 	load  func() error
@@ -46,7 +51,7 @@ type secret struct {
 }
 
 func (s *secret) reload() error {
-	s.loaded = statFiles(s.paths())
+	s.loaded = statFiles(s.fs, s.paths())
 	s.err = s.load()
 	return s.err
 }
@@ -55,7 +60,7 @@ func (s *secret) reload() error {
 // roles that restrict it.
 func (s *secret) stable() bool {
 	before := s.seen
-	s.seen = statFiles(s.paths())
+	s.seen = statFiles(s.fs, s.paths())
 	return s.seen != nil && s.seen.equal(before)
 }
 

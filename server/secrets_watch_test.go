@@ -7,19 +7,26 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/auth"
 	"ayder/server/config"
 	"ayder/test/testkit"
 )
 
 func TestChangedFilesAreReloaded(t *testing.T) {
+	t.Run("system", func(t *testing.T) { changedFilesAreReloaded(t, aof.OS()) })
+	t.Run("memory", func(t *testing.T) { changedFilesAreReloaded(t, aoftest.NewMemFS(1)) })
+}
+
+func changedFilesAreReloaded(t *testing.T, fsys aof.FS) {
 	dir, log := t.TempDir()+"/", new(testkit.Output)
-	write := func(name, text string) { testkit.Must(t, os.WriteFile(dir+name, []byte(text), 0o600)) }
+	write := func(name, text string) { testkit.Must(t, aof.WriteSynced(fsys, dir+name, []byte(text))) }
 	write("tokens", "old")
 	write("remotes", "")
 	s, err := loadSecrets(&Options{
 		Config: config.Config{BearerTokensFile: dir + "tokens", RemotesFile: dir + "remotes"},
-		Logger: slog.New(slog.NewTextHandler(log, nil)),
+		Logger: slog.New(slog.NewTextHandler(log, nil)), OtherFS: fsys,
 	}, auth.NewHolder(auth.Dev()))
 	testkit.Must(t, err)
 	after := func(looks int, line string, want int) {
@@ -37,7 +44,7 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 	after(1, "reloaded", 0)
 	write("tokens", "half@read")
 	after(5, "tokens reloaded", 1)
-	testkit.Must(t, os.Remove(dir+"tokens"))
+	testkit.Must(t, fsys.Remove(dir+"tokens"))
 	after(5, "tokens not reloaded", 1)
 	if s.tokens.Load().Find([]byte("half")) == nil {
 		t.Error("the token has gone with its file")
@@ -55,7 +62,7 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 }
 
 func TestOnlyRegularFilesAreWatched(t *testing.T) {
-	s := secret{paths: func() []string { return []string{"secrets.go", os.DevNull} }}
+	s := secret{fs: aof.OS(), paths: func() []string { return []string{"secrets.go", os.DevNull} }}
 	for range 2 { // a regular file would be stable by the second poll
 		if s.stable() {
 			t.Error("a device would be read again")

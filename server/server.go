@@ -51,13 +51,13 @@ func Open(o Options) (*Server, error) {
 	s := &Server{o: o, cores: runtime.GOMAXPROCS(0)}
 	c := &s.o.Config
 	c.Fit(config.Machine{MemoryBytes: o.MemoryBytes, VolumeBytes: volumeBytes(o.FS, c.DataDir)})
-	tokens, err := resolveConfig(c, o.Logger)
+	tokens, err := resolveConfig(&s.o)
 	if err != nil {
 		return nil, SettingsError{err}
 	}
 	exposition, err := metrics.NewExposition(metrics.Build{
 		Version: o.Version, Revision: o.Revision, Ring: uring.Implementation(),
-	})
+	}, !o.Simulated)
 	if err != nil {
 		return nil, err
 	}

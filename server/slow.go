@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io/fs"
-	"os"
 	"time"
 
 	"ayder/internal/slow"
@@ -14,12 +13,13 @@ import (
 
 // newSlowLog returns the node's slow log. It must not run before the store is open.
 func (s *Server) newSlowLog() *slow.Log {
-	c, root := &s.o.Config, os.DirFS("/")
+	c, root := &s.o.Config, s.o.root()
 	return slow.New(slow.Options{
 		After: c.SlowAfter, Replicated: c.HA != nil, Now: netpoll.Now, Logger: s.o.Logger,
 		ProblemAfter: problemAfter(c), Usage: func() slow.Usage { return usage(root) },
-		Writing:   func() bool { return s.store.log.Writing() },
-		Throttled: func() time.Duration { return throttledTime(root) },
+		Writing:         func() bool { return s.store.log.Writing() },
+		Throttled:       func() time.Duration { return throttledTime(root) },
+		IgnoreCollector: s.o.Simulated,
 	})
 }
 

@@ -23,8 +23,8 @@ func storeOptions(t *testing.T, args ...string) *Options {
 	args = append([]string{"--segment-bytes=4MiB", "--body-bytes=64KiB", "--loops=1"}, args...)
 	c, err := config.Parse(args, func(string) string { return "" })
 	testkit.Must(t, err)
-	o := &Options{Config: c, Logger: slog.New(slog.DiscardHandler), FS: aoftest.NewMemFS(1)}
-	_, err = resolveConfig(&o.Config, o.Logger)
+	o := &Options{Config: c, Logger: slog.New(slog.DiscardHandler), FS: aoftest.NewMemFS(1), OtherFS: aof.OS()}
+	_, err = resolveConfig(o)
 	testkit.Must(t, err)
 	return o
 }

@@ -14,6 +14,7 @@ import (
 	"ayder/api/proxy"
 	"ayder/httpparse"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -26,7 +27,7 @@ func clusterOf(t *testing.T, nodes ...http.HandlerFunc) *Cluster {
 	}
 	path := filepath.Join(t.TempDir(), "remotes")
 	testkit.Must(t, os.WriteFile(path, []byte("a "+strings.Join(urls, ",")), 0o600))
-	remotes, err := remote.Open(path)
+	remotes, err := remote.Open(textfile.OS, path)
 	testkit.Must(t, err)
 	r := &Router{options: Options{
 		Remotes: remotes, AnswerBytes: 1 << 20, IdleTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler),

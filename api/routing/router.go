@@ -16,13 +16,15 @@ import (
 	"ayder/broker/problem"
 	"ayder/internal/metrics"
 	"ayder/internal/remote"
+	"ayder/internal/textfile"
 )
 
 // Options are a Router's settings.
 type Options struct {
-	Path    string       // of the routes file
-	Remotes *remote.File // has a line for each cluster
-	Self    string       // this node's cluster; empty: the one that has Listen among its URLs
+	Files   textfile.Files // have Path
+	Path    string         // of the routes file
+	Remotes *remote.File   // has a line for each cluster
+	Self    string         // this node's cluster; empty: the one that has Listen among its URLs
 	Listen  string
 
 	ConnsMax    int           // to all other clusters together
@@ -134,7 +136,7 @@ func (r *Router) inFile(err error) error {
 }
 
 func (r *Router) read() (*Table, error) {
-	text, err := remote.ReadText(r.options.Path)
+	text, err := remote.ReadText(r.options.Files, r.options.Path)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ayder/internal/textfile"
 )
 
 // mustParse parses a text that has to be right.
@@ -203,7 +205,8 @@ func TestParseFile(t *testing.T) {
 		}
 		return path
 	}
-	tokens, err := ParseFile(write("# shippers\n\n  t1@read \r\nwith:colon@write/logs\n\t# indented comment\nlast"))
+	tokens, err := ParseFile(textfile.OS,
+		write("# shippers\n\n  t1@read \r\nwith:colon@write/logs\n\t# indented comment\nlast"))
 	if err != nil || tokens.size() != 3 {
 		t.Fatalf("%v, %v", tokens, err)
 	}
@@ -224,12 +227,13 @@ func TestParseFile(t *testing.T) {
 		"a\n" + strings.Repeat("x", 100000): "line 2: it is longer than",
 	} {
 		path := write(text)
-		if _, err := ParseFile(path); err == nil || !strings.HasPrefix(err.Error(), "read tokens: "+path+": ") ||
+		_, err := ParseFile(textfile.OS, path)
+		if err == nil || !strings.HasPrefix(err.Error(), "read tokens: "+path+": ") ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %q", text, err, want)
 		}
 	}
-	if _, err := ParseFile(filepath.Join(t.TempDir(), "none")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := ParseFile(textfile.OS, filepath.Join(t.TempDir(), "none")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no file: %v", err)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -68,8 +67,8 @@ func Parse(text string) (*Tokens, error) {
 // ParseFile reads one token per line; empty lines and lines that start with "#" are skipped, white
 // space around a token is dropped. A file without a token is an error: it would lock everybody out.
 // Errors name file and line.
-func ParseFile(path string) (*Tokens, error) {
-	f, err := os.Open(path)
+func ParseFile(files textfile.Files, path string) (*Tokens, error) {
+	f, err := files.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read tokens: %w", err)
 	}

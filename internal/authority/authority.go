@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 )
 
 // Authority signs certificates for the nodes of one cluster. It may be used by any goroutine.
@@ -56,7 +57,7 @@ func Create(dir string, valid time.Duration, replace bool) (*Authority, error) {
 
 // Open finds the authority of a directory. Where there is none the error is fs.ErrNotExist.
 func Open(dir string) (*Authority, error) {
-	pair, err := pemfile.KeyPair(CertFile(dir, name), KeyFile(dir, name))
+	pair, err := pemfile.KeyPair(textfile.OS, CertFile(dir, name), KeyFile(dir, name))
 	if err != nil {
 		return nil, fmt.Errorf("CA in %s: %w", dir, err)
 	}

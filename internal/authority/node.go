@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 )
 
 // Node describes a certificate.
@@ -50,7 +51,7 @@ func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 // HasValidCertificate reports whether the node has a key and a certificate of this authority, for all its hosts, from
 // now until then.
 func (a *Authority) HasValidCertificate(n Node, until time.Time) bool {
-	pair, err := pemfile.KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
+	pair, err := pemfile.KeyPair(textfile.OS, CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
 	if err != nil {
 		return false
 	}

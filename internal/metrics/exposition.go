@@ -22,8 +22,8 @@ type Exposition struct {
 	standing *prometheus.Registry // what needs no sample: build, Go runtime, process
 }
 
-// NewExposition returns an exposition for this build.
-func NewExposition(b Build) (*Exposition, error) {
+// NewExposition returns an exposition for this build. ofProcess adds the metrics of Go's runtime and of the process.
+func NewExposition(b Build, ofProcess bool) (*Exposition, error) {
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "ayder_build_info",
 		Help: "Build information; always 1.",
@@ -33,9 +33,12 @@ func NewExposition(b Build) (*Exposition, error) {
 	})
 	info.Set(1)
 	e := &Exposition{standing: prometheus.NewRegistry()}
-	for _, c := range []prometheus.Collector{
-		info, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-	} {
+	all := []prometheus.Collector{info}
+	if ofProcess {
+		process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})
+		all = append(all, collectors.NewGoCollector(), process)
+	}
+	for _, c := range all {
 		if err := e.standing.Register(c); err != nil {
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}

@@ -86,7 +86,7 @@ func fullSample() *Sample {
 
 func render(t *testing.T, s *Sample) string {
 	t.Helper()
-	e, err := NewExposition(testBuild)
+	e, err := NewExposition(testBuild, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func TestPartitionSeriesAreBounded(t *testing.T) {
 }
 
 func TestRenderErrors(t *testing.T) {
-	e, err := NewExposition(testBuild)
+	e, err := NewExposition(testBuild, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,7 +353,7 @@ func BenchmarkCountRequest(b *testing.B) {
 }
 
 func BenchmarkRender(b *testing.B) {
-	e, err := NewExposition(testBuild)
+	e, err := NewExposition(testBuild, true)
 	if err != nil {
 		b.Fatal(err)
 	}

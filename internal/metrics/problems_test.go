@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryKindOfProblemHasASeries(t *testing.T) {
-	e, err := NewExposition(Build{})
+	e, err := NewExposition(Build{}, true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -25,8 +24,8 @@ var (
 )
 
 // Read returns the text of a file in the form that encoding/pem wants.
-func Read(path string) ([]byte, error) {
-	file, err := os.ReadFile(path)
+func Read(files textfile.Files, path string) ([]byte, error) {
+	file, err := files.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -38,12 +37,12 @@ func Read(path string) ([]byte, error) {
 }
 
 // KeyPair is tls.LoadX509KeyPair for such files.
-func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, err := Read(certFile)
+func KeyPair(files textfile.Files, certFile, keyFile string) (tls.Certificate, error) {
+	chain, err := Read(files, certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := Read(keyFile)
+	key, err := Read(files, keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 	"ayder/test/testkit/certstest"
 )
@@ -39,8 +40,8 @@ func TestChainsAreReadAsPeopleSaveThem(t *testing.T) {
 		"short of text": {leaf + key + issuer[:100] + issuer[104:], 2, 1},
 	} {
 		testkit.Must(t, os.WriteFile(path, []byte(tt.text), 0o600))
-		text, _ := pemfile.Read(path)
-		pair, err := pemfile.KeyPair(path, path)
+		text, _ := pemfile.Read(textfile.OS, path)
+		pair, err := pemfile.KeyPair(textfile.OS, path, path)
 		if err != nil || len(pair.Certificate) != tt.chain || pemfile.Damaged(text) != tt.damaged {
 			t.Errorf("%s: %d certificates, %d damaged, %v", name, len(pair.Certificate), pemfile.Damaged(text), err)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 //
 // Any goroutine may use it.
 type File struct {
+	files    textfile.Files
 	path     string
 	remotes  atomic.Pointer[map[string]*Remote] // replaced as a whole by Reload
 	paths    atomic.Pointer[[]string]           // likewise
@@ -25,8 +25,8 @@ type File struct {
 }
 
 // Open reads the file. With an empty path there are no remotes.
-func Open(path string) (*File, error) {
-	f := &File{path: path}
+func Open(files textfile.Files, path string) (*File, error) {
+	f := &File{files: files, path: path}
 	f.remotes.Store(new(map[string]*Remote))
 	if path == "" {
 		return f, nil
@@ -55,14 +55,14 @@ func (f *File) Warnings() []string { return *cmp.Or(f.warnings.Load(), new([]str
 func (f *File) Reload() error {
 	paths := []string{f.path}
 	defer f.paths.Store(&paths)
-	text, err := ReadText(f.path)
+	text, err := ReadText(f.files, f.path)
 	if err != nil {
 		return fmt.Errorf("remotes-file: %w", err)
 	}
 	remotes := map[string]*Remote{}
 	var warnings []string
 	for number, words := range Lines(text) {
-		p, where := new(lineParser), fmt.Sprintf("remotes-file: %s, line %d", f.path, number)
+		p, where := &lineParser{files: f.files}, fmt.Sprintf("remotes-file: %s, line %d", f.path, number)
 		err := p.parse(words)
 		paths = append(paths, p.paths...)
 		if err == nil && remotes[p.Name] != nil {
@@ -84,8 +84,8 @@ func (f *File) Reload() error {
 }
 
 // ReadText reads a text file, however an editor has saved it.
-func ReadText(path string) (string, error) {
-	b, err := os.ReadFile(path)
+func ReadText(files textfile.Files, path string) (string, error) {
+	b, err := files.Read(path)
 	if err == nil {
 		b, err = textfile.ToUTF8(b)
 	}

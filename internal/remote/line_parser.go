@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 )
 
 var (
@@ -37,6 +38,7 @@ var (
 // a file, because a secret may have been put there.
 type lineParser struct {
 	Remote
+	files     textfile.Files
 	roots     *x509.CertPool
 	proxyUser *url.Userinfo
 	given     []string // the options so far
@@ -112,7 +114,7 @@ func (p *lineParser) option(name, value string) error {
 
 func (p *lineParser) readFile(path string) (string, error) {
 	p.paths = append(p.paths, path)
-	text, err := ReadText(path)
+	text, err := ReadText(p.files, path)
 	return strings.TrimSpace(text), withoutPath(err)
 }
 
@@ -215,7 +217,7 @@ func (p *lineParser) readProxy(text string) (err error) {
 
 func (p *lineParser) readRoots(path string) error {
 	p.paths = append(p.paths, path)
-	text, err := pemfile.Read(path)
+	text, err := pemfile.Read(p.files, path)
 	if err != nil {
 		return withoutPath(err)
 	}

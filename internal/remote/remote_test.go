@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -98,7 +99,7 @@ func TestPathsStayBelowTheRemote(t *testing.T) {
 
 func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 	path := write(t, "\uFEFF# remotes\rold http://127.0.0.1/ # a comment\r\n")
-	f, err := Open(path)
+	f, err := Open(textfile.OS, path)
 	testkit.Must(t, err)
 	login := write(t, "u:hidden")
 	for _, c := range [][2]string{
@@ -154,7 +155,7 @@ func TestLikelyMistakesGetAWarning(t *testing.T) {
 		{"https://h,http://i", "only some"},
 		{"http://h:443", "443"},
 	} {
-		f, err := Open(write(t, "a "+c[0]))
+		f, err := Open(textfile.OS, write(t, "a "+c[0]))
 		testkit.Must(t, err)
 		got := strings.Join(f.Warnings(), "\n")
 		if (got == "") != (c[1] == "") || !strings.Contains(got, c[1]) || strings.Contains(got, "hidden") {
@@ -193,7 +194,7 @@ func TestCAsAreReadAsPeopleSaveThem(t *testing.T) {
 		"commented out": {ca + "# " + strings.ReplaceAll(ca, "\n", "\n# "), 0},
 		"cut off":       {ca + ca[:200], 1},
 	} {
-		f, err := Open(write(t, "r "+s.URL+" ca="+write(t, c.text)))
+		f, err := Open(textfile.OS, write(t, "r "+s.URL+" ca="+write(t, c.text)))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -215,7 +216,8 @@ func TestRemoteUsesItsTokenItsCAAndItsNextURL(t *testing.T) {
 	}))
 	defer s.Close()
 	ca := write(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
-	f, err := Open(write(t, fmt.Sprintf("r %s,%s/in/ ca=%s token-file=%s", broken.URL, s.URL, ca, write(t, "t0\n"))))
+	f, err := Open(textfile.OS,
+		write(t, fmt.Sprintf("r %s,%s/in/ ca=%s token-file=%s", broken.URL, s.URL, ca, write(t, "t0\n"))))
 	testkit.Must(t, err)
 	r, _ := f.Find("r")
 	path, _ := ParsePath("a")

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -24,7 +25,7 @@ func serve(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 
 func listed(t *testing.T, line string) *Remote {
 	t.Helper()
-	f, err := Open(write(t, "r "+line))
+	f, err := Open(textfile.OS, write(t, "r "+line))
 	testkit.Must(t, err)
 	r, _ := f.Find("r")
 	t.Cleanup(r.Transport.CloseIdleConnections)

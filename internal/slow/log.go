@@ -23,6 +23,8 @@ type Options struct {
 
 	Writing   func() bool          // reports that a write is at the disk; nil: never
 	Throttled func() time.Duration // for how long a CPU quota has stopped the process so far; nil: never
+
+	IgnoreCollector bool // the garbage collector runs outside the time of Now, so it explains nothing
 }
 
 // Log is one node's slow log. Any goroutine may use it.
@@ -85,6 +87,9 @@ func New(o Options) *Log {
 	l := &Log{
 		o: o, stallNs: StallNs(o.After), kick: make(chan struct{}, 1), collections: new(collector).since,
 		throttledNs: int64(o.Throttled()), throttledAt: o.Now(),
+	}
+	if o.IgnoreCollector {
+		l.collections = func(_, _ int64) []collection { return nil }
 	}
 	l.history.init(o.Now())
 	l.readUsage()

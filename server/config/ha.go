@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"strings"
+
+	"ayder/internal/textfile"
 )
 
 // HA is one node's cluster configuration. It is plain data, built by Resolve.
@@ -55,12 +56,12 @@ func find(nodes []HANode, id string) *HANode {
 // resolveHA makes HA from the settings, if there is a cluster.
 //
 // Each error names the variable to change. A setting that works but is probably unintended only gets a warning.
-func (c *Config) resolveHA() error {
+func (c *Config) resolveHA(files textfile.Files) error {
 	if !c.HAEnabled || c.HA != nil {
 		return nil
 	}
 	h := &HA{NodeID: c.HANodeID, BootstrapLeader: c.HABootstrapLeader || c.HAFounder == c.HANodeID}
-	if err := errors.Join(c.resolveNodes(h), c.resolveHATLS(h), c.checkRaftTimes()); err != nil {
+	if err := errors.Join(c.resolveNodes(h), c.resolveHATLS(files, h), c.checkRaftTimes()); err != nil {
 		return err
 	}
 	if err := errors.Join(c.resolveHAListen(h.Self()), c.resolveHATLSListen(h.Self())); err != nil {
@@ -122,25 +123,25 @@ func (c *Config) writeConcern(h *HA) (n int, err error) {
 
 // resolveHATLS requires all three files to be set and readable. A node that found out only at its first connection
 // would look like one with a broken network.
-func (c *Config) resolveHATLS(h *HA) error {
+func (c *Config) resolveHATLS(files textfile.Files, h *HA) error {
 	if !c.HATLS {
 		return nil
 	}
 	h.TLS = &HATLS{CA: c.HATLSCA, Cert: c.HATLSCert, Key: c.HATLSKey}
 	return errors.Join(
-		checkFile("AYDER_HA_TLS_CA", c.HATLSCA),
-		checkFile("AYDER_HA_TLS_CERT", c.HATLSCert),
-		checkFile("AYDER_HA_TLS_KEY", c.HATLSKey),
+		checkFile(files, "AYDER_HA_TLS_CA", c.HATLSCA),
+		checkFile(files, "AYDER_HA_TLS_CERT", c.HATLSCert),
+		checkFile(files, "AYDER_HA_TLS_KEY", c.HATLSKey),
 	)
 }
 
 // checkFile reads one byte of a file.
-func checkFile(variable, path string) error {
+func checkFile(files textfile.Files, variable, path string) error {
 	if path == "" {
 		return fmt.Errorf(
 			"%s is not set: AYDER_HA_TLS needs AYDER_HA_TLS_CA, AYDER_HA_TLS_CERT and AYDER_HA_TLS_KEY", variable)
 	}
-	f, err := os.Open(path)
+	f, err := files.Open(path)
 	if err != nil {
 		return fmt.Errorf("%s: %w", variable, err)
 	}

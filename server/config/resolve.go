@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"ayder/aof"
+	"ayder/internal/textfile"
 	"ayder/internal/units"
 )
 
@@ -34,7 +35,10 @@ func (c *Config) OpenStreams() bool {
 // that the cluster's TLS files are readable.
 //
 // It refuses to open a server to the network with the well-known dev token.
-func (c *Config) Resolve() error {
+func (c *Config) Resolve() error { return c.ResolveWith(textfile.OS) }
+
+// ResolveWith is Resolve for a server that has other files than the system's.
+func (c *Config) ResolveWith(files textfile.Files) error {
 	if c.Loops == 0 {
 		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)
 		if b := c.Budget(); b.Small() {
@@ -51,7 +55,7 @@ func (c *Config) Resolve() error {
 	c.Shards = min(cmp.Or(c.Shards, (c.Loops+loopsPerShard-1)/loopsPerShard), c.Loops)
 	c.SegmentBytes -= c.SegmentBytes % aof.BlockBytes
 	return errors.Join(
-		c.resolveHA(), // first: it may say where HTTP is served
+		c.resolveHA(files), // first: it may say where HTTP is served
 		c.resolveListen(),
 		c.resolveTLS(),
 		c.resolveKafka(),

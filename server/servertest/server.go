@@ -194,7 +194,7 @@ func (s *Server) launch() error {
 	o := server.Options{
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
-		MemoryFull: s.full.Load, ClockSkew: s.clock.skew, OtherFS: aof.OS(),
+		MemoryFull: s.full.Load, ClockSkew: s.clock.skew, OtherFS: aof.OS(), Simulated: simulated,
 	}
 	if c.Backup.To != "" {
 		store, err := s.backupStore(&c.Backup)

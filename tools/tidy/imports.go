@@ -82,7 +82,7 @@ var arrows = map[string][]string{
 	},
 	"api/routing": {
 		"api/proxy", "api/wire", "broker", "broker/problem", "engine", "netpoll", "internal/metrics", "internal/remote",
-		"internal/budget",
+		"internal/budget", "internal/textfile",
 	},
 	"api/internal/console":    {},
 	"api/internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"},
@@ -98,7 +98,7 @@ var arrows = map[string][]string{
 	// Posts the jobs of queue groups.
 	"push": {
 		"broker", "broker/problem", "engine", "internal/budget", "internal/clock", "internal/metrics",
-		"internal/record", "internal/remote",
+		"internal/record", "internal/remote", "internal/textfile",
 	},
 	// Copies topics to and from other servers.
 	"link": {
@@ -145,8 +145,11 @@ var arrows = map[string][]string{
 	// Raft around the same log.
 	"raftlog": {
 		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget", "internal/slow",
+		"internal/textfile",
 	},
-	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn", "internal/pemfile"},
+	"raftlog/internal/transport": {
+		"internal/codec", "internal/record", "internal/warn", "internal/pemfile", "internal/textfile",
+	},
 
 	// Small leaves that several layers share. None imports upward.
 	"internal/...":        {"internal/..."},

@@ -18,6 +18,7 @@ import (
 
 	ayder "ayder/client"
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 )
 
 // call is one request.
@@ -106,7 +107,7 @@ func oncePerPath(warn func(error)) func(error) {
 }
 
 func (c *client) trusting(caFile string) (*tls.Config, error) {
-	pem, err := pemfile.Read(caFile)
+	pem, err := pemfile.Read(textfile.OS, caFile)
 	if err != nil {
 		return nil, usagef("--ca: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/internal/pemfile"
+	"ayder/internal/textfile"
 )
 
 // TLS is a node's certificate and the CA that it trusts, read from files. A Reload takes effect with the next
@@ -26,6 +27,7 @@ import (
 // The refusing node logs one line with the reason (refusalText): foreign CA, expired or missing certificate, wrong
 // name, or no TLS at all. A repeated refusal is logged every ten seconds.
 type TLS struct {
+	files                             textfile.Files
 	caFile, certFile, keyFile, nodeID string
 
 	now atomic.Pointer[tlsConfigs] // swapped by Reload; read by every handshake
@@ -37,14 +39,14 @@ type tlsConfigs struct {
 }
 
 // LoadTLS reads PEM files, see loadConfigs.
-func LoadTLS(caFile, certFile, keyFile, nodeID string) (*TLS, error) {
-	t := &TLS{caFile: caFile, certFile: certFile, keyFile: keyFile, nodeID: nodeID}
+func LoadTLS(files textfile.Files, caFile, certFile, keyFile, nodeID string) (*TLS, error) {
+	t := &TLS{files: files, caFile: caFile, certFile: certFile, keyFile: keyFile, nodeID: nodeID}
 	return t, t.Reload()
 }
 
 // Reload reads the files again. After an error what was read before stays in force.
 func (t *TLS) Reload() error {
-	configs, err := loadConfigs(t.caFile, t.certFile, t.keyFile, t.nodeID)
+	configs, err := loadConfigs(t.files, t.caFile, t.certFile, t.keyFile, t.nodeID)
 	if err == nil {
 		t.now.Store(configs)
 	}
@@ -78,12 +80,12 @@ func (t *TLS) Expiring() (node, authority *x509.Certificate) {
 // loadConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA after it
 // if there are any, and its key. server is for the listener, client for the dialer. A certificate of this node's own
 // that the others would refuse is an error.
-func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) {
-	pool, err := loadCA(caFile)
+func loadConfigs(files textfile.Files, caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) {
+	pool, err := loadCA(files, caFile)
 	if err != nil {
 		return nil, err
 	}
-	own, err := pemfile.KeyPair(certFile, keyFile)
+	own, err := pemfile.KeyPair(files, certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: certificate %s, key %s: %w", certFile, keyFile, err)
 	}
@@ -108,8 +110,8 @@ func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) 
 	return &tlsConfigs{server, client, chains}, nil
 }
 
-func loadCA(file string) (*x509.CertPool, error) {
-	pem, err := pemfile.Read(file)
+func loadCA(files textfile.Files, file string) (*x509.CertPool, error) {
+	pem, err := pemfile.Read(files, file)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: CA: %w", err)
 	}

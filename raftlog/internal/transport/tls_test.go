@@ -22,6 +22,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
 
@@ -383,7 +384,7 @@ func TestOwnCertificate(t *testing.T) {
 func TestTLSIsReadAgain(t *testing.T) {
 	ca := newTestCA(t)
 	cert, key := ca.node("a", nil)
-	own, err := LoadTLS(ca.file, cert, key, "a")
+	own, err := LoadTLS(textfile.OS, ca.file, cert, key, "a")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -467,7 +468,7 @@ func TestCloseDoesNotSayGoodbye(t *testing.T) {
 }
 
 func bothSides(caFile, certFile, keyFile, nodeID string) (server, client *tls.Config, err error) {
-	c, err := loadConfigs(caFile, certFile, keyFile, nodeID)
+	c, err := loadConfigs(textfile.OS, caFile, certFile, keyFile, nodeID)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,5 @@
+//go:build !sim
+
+package servertest
+
+const simulated = false
