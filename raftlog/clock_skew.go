@@ -21,9 +21,11 @@ type clockSkew struct {
 	voters func() []raft.ServerID
 	logger *slog.Logger
 	added  func() time.Duration // Options.ClockSkew
+	doubts chan struct{}        // wakes askForClocks
 
 	mu         sync.Mutex
 	seen       map[raft.ServerID]skewSample
+	doubted    []raft.ServerID
 	origin     atomic.Int64 // of this node's clock, as of which seen is: see clockOrigin
 	correction atomic.Int64 // what is to be added to this node's clock, nanoseconds
 }
@@ -74,8 +76,11 @@ func (c *clockSkew) rebase(origin int64) {
 	c.origin.Store(origin)
 }
 
-// observe notes what a node's clock shows; 0: it did not say.
-func (c *clockSkew) observe(id raft.ServerID, ms uint64) {
+// observe notes what a node's clock has shown at some moment since it was asked; 0: it did not say.
+//
+// A message that has waited, as for a node that was frozen, makes its sender's clock seem behind. So a sample is moved
+// only as far as the wait cannot explain. A hello that was not asked for may have waited for any time.
+func (c *clockSkew) observe(id raft.ServerID, ms uint64, asked time.Time) {
 	if ms == 0 {
 		return
 	}
@@ -87,8 +92,49 @@ func (c *clockSkew) observe(id raft.ServerID, ms uint64) {
 	if c.seen == nil || len(c.seen) >= transport.PeersKept {
 		c.seen = make(map[raft.ServerID]skewSample)
 	}
-	c.seen[id] = skewSample{time.Duration(int64(ms)-now.UnixMilli()-addedMs) * time.Millisecond, now}
+	ahead := time.Duration(int64(ms)-now.UnixMilli()-addedMs) * time.Millisecond
+	switch {
+	case !asked.IsZero():
+		ahead = min(max(c.seen[id].ahead, ahead), ahead+now.Sub(asked))
+	case ahead <= c.seen[id].ahead-clockTolerance:
+		c.doubt(id)
+		return
+	}
+	c.seen[id] = skewSample{ahead, now}
 	c.updateCorrection(voters)
+}
+
+// doubt has a node asked for its clock. Under mu.
+func (c *clockSkew) doubt(id raft.ServerID) {
+	if len(c.doubted) < transport.PeersKept && !slices.Contains(c.doubted, id) {
+		c.doubted = append(c.doubted, id)
+	}
+	select {
+	case c.doubts <- struct{}{}:
+	default:
+	}
+}
+
+func (c *clockSkew) takeDoubted() (ids []raft.ServerID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ids, c.doubted = c.doubted, nil
+	return ids
+}
+
+// askForClocks dials the nodes whose hellos were either late or behind. A follower asks them nothing otherwise.
+func (n *Node) askForClocks() {
+	for {
+		select {
+		case <-n.stop:
+			return
+		case <-n.clockSkew.doubts:
+		}
+		for _, id := range n.clockSkew.takeDoubted() {
+			addr := raft.ServerAddress(n.peers.peer(string(id)).RaftAddr)
+			n.transport.ExchangeHellos(raft.Server{ID: id, Address: addr})
+		}
+	}
 }
 
 // ahead is by how much a node's clock was last seen ahead of this one's; 0 if it never was seen.

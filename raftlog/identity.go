@@ -217,7 +217,6 @@ func (n *Node) accept(peer transport.Hello) error {
 		return err
 	}
 	n.leases.observe(peer)
-	n.clockSkew.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
 	n.peers.update(&peer)
 	return nil
 }

@@ -279,7 +279,9 @@ func TestIncarnationsAreToldOn(t *testing.T) {
 func TestTheMiddleClockCounts(t *testing.T) {
 	voters := []raft.ServerID{"a", "b", "c"}
 	c := clockSkew{self: "a", voters: func() []raft.ServerID { return voters }, logger: testLogger(t, "a")}
-	shows := func(id raft.ServerID, ahead time.Duration) { c.observe(id, uint64(time.Now().Add(ahead).UnixMilli())) }
+	shows := func(id raft.ServerID, ahead time.Duration) {
+		c.observe(id, uint64(time.Now().Add(ahead).UnixMilli()), time.Now())
+	}
 	near := func(want time.Duration) {
 		t.Helper()
 		if got := time.Duration(c.correction.Load()); (got-want).Abs() > time.Minute || (want == 0 && got != 0) {

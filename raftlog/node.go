@@ -91,6 +91,7 @@ func Start(o Options) (*Node, error) {
 	n.tasks.Go(n.leadership.sendHeartbeats)
 	n.tasks.Go(n.refilling.run)
 	n.tasks.Go(n.exchangeHellos)
+	n.tasks.Go(n.askForClocks)
 	n.tasks.Go(n.endFilling)
 	return n, nil
 }
@@ -109,6 +110,7 @@ func newNode(o Options) *Node {
 	n.refilling.node = n
 	n.clockSkew = clockSkew{
 		self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger, added: o.ClockSkew,
+		doubts: make(chan struct{}, 1),
 	}
 	return n
 }

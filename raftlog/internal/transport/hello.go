@@ -180,6 +180,7 @@ func (t *Transport) clientHello(w *wire, expected raft.ServerID, deadline time.T
 	if err := own.check(); err != nil {
 		return Hello{}, err
 	}
+	asked := time.Now()
 	if err := w.send(encodeHello(nil, &own), deadline); err != nil {
 		return Hello{}, err
 	}
@@ -190,7 +191,11 @@ func (t *Transport) clientHello(w *wire, expected raft.ServerID, deadline time.T
 	if expected != "" && string(expected) != peer.NodeID {
 		return peer, fmt.Errorf("%w: the node there is %q, not %q", ErrRefused, peer.NodeID, expected)
 	}
-	return peer, t.checkPeer(w.conn, &own, peer)
+	if err := t.checkPeer(w.conn, &own, peer); err != nil {
+		return peer, err
+	}
+	t.noteClock(&peer, asked)
+	return peer, nil
 }
 
 // serverHello is clientHello's other side.
@@ -203,7 +208,14 @@ func (t *Transport) serverHello(w *wire, deadline time.Time) (Hello, error) {
 	if err := t.checkPeer(w.conn, &own, peer); err != nil {
 		return peer, errors.Join(err, w.send(appendError(begin(nil, kindRefused), err), deadline))
 	}
+	t.noteClock(&peer, time.Time{})
 	return peer, w.send(encodeHello(nil, &own), deadline)
+}
+
+func (t *Transport) noteClock(peer *Hello, asked time.Time) {
+	if t.o.OnPeerClock != nil {
+		t.o.OnPeerClock(raft.ServerID(peer.NodeID), peer.ClockMs, asked)
+	}
 }
 
 func readHello(w *wire, deadline time.Time) (Hello, error) {

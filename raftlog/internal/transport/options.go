@@ -59,8 +59,9 @@ type Options struct {
 	// OnLeaderHeartbeat is told at every heartbeat what the node that leads has said of itself. Must not block. May be
 	// nil.
 	OnLeaderHeartbeat func(h *Hello)
-	// OnPeerClock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
-	OnPeerClock func(id raft.ServerID, ms uint64)
+	// OnPeerClock is told what a peer's clock has shown, in Unix milliseconds, and when this node asked for that: zero
+	// for the hello of a peer that has dialed. Must not block. May be nil.
+	OnPeerClock func(id raft.ServerID, ms uint64, asked time.Time)
 	// NowMs is what this node's clock shows, in Unix milliseconds. Nil: the process's clock.
 	NowMs func() uint64
 	// Shortage goes with answers to heartbeats, to the leader's OnShortage. Offer goes with heartbeats, to the

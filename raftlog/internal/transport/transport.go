@@ -250,7 +250,7 @@ func (t *Transport) appendEntries(
 		decode: func(f *codec.Reader) {
 			decodeAppended(f, resp)
 			if beat && f.Len() >= 8 && t.o.OnPeerClock != nil {
-				t.o.OnPeerClock(id, f.Uint64())
+				t.o.OnPeerClock(id, f.Uint64(), sent)
 				if t.o.OnShortage != nil {
 					t.o.OnShortage(id, readOptional(f))
 					if t.o.OnPeerKeyBytes != nil {
