@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -368,7 +369,7 @@ func TestNamesAndReads(t *testing.T) {
 	m.Put("/d/a", []byte("0123456789"))
 	m.Put("/d/sub/b", nil)
 	names, err := m.List("/d/")
-	if err != nil || len(names) != 1 || names[0] != "a" {
+	if err != nil || !slices.Equal(names, []string{"a", "sub"}) {
 		t.Error(names, err)
 	}
 	f := mustOpen(t, m, "/d/a", aof.ReadOnly)
@@ -458,7 +459,12 @@ func TestACloneCrashesAloneAndKeepsTheCounts(t *testing.T) {
 		if got, err := aof.ReadFile(fsys, "d/kept"); string(got) != want || err != nil {
 			t.Errorf("%q, %v; want %q", got, err, want)
 		}
-		if got := fsys.Traffic(); got != (Traffic{ReadBytes: n, WrittenBytes: n, Syncs: 2, BackgroundBytes: 4}) {
+		traffic := Traffic{ReadBytes: n, WrittenBytes: n, Syncs: 2, Operations: 2, BackgroundBytes: 4}
+		if fsys == clone {
+			traffic.Operations++
+			traffic.ColdReads, traffic.ColdReadBytes = 1, pageBytes
+		}
+		if got := fsys.Traffic(); got != traffic {
 			t.Errorf("%q: %+v", want, got)
 		}
 		if free, size := fsys.Space("d"); free != uint64(104-n) || size != 104 {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/test/testkit"
@@ -16,7 +17,8 @@ import (
 func successor(dir string) archive.Successor {
 	nothing := func() error { return nil }
 	return archive.Successor{
-		Dir: dir, Logger: slog.New(slog.DiscardHandler), Progress: noProgress, Open: nothing, Close: nothing,
+		FS: aof.OS(), Dir: dir, Logger: slog.New(slog.DiscardHandler), Progress: noProgress,
+		Open: nothing, Close: nothing,
 	}
 }
 

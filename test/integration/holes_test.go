@@ -3,11 +3,11 @@ package integration
 import (
 	"bytes"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/engine"
@@ -69,7 +69,7 @@ func TestHolesAreNoDamage(t *testing.T) {
 	}
 	dest := t.TempDir()
 	clitest.Must(t, s.Addr, "", "backup", dest)
-	if r, err := backup.Restore(dest, filepath.Join(t.TempDir(), "data"), backup.Target{}); err != nil || !r.OK() {
+	if r, err := backup.Restore(aof.OS(), dest, t.TempDir(), backup.Target{}); err != nil || !r.OK() {
 		t.Errorf("restore: %+v, %v", r, err)
 	}
 	s.must("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`)
