@@ -186,7 +186,8 @@ func (r *retention) logLosses(now int64) {
 		logger, names := l.broker.options.Logger, []any{"group", at.Group, "topic", t.Name()}
 		switch lost := p.Loss(at.Group).Messages; {
 		case at.Queue != nil && at.Queue.Exists():
-			logger.Warn("a queue group has lost jobs that were not done", append(names, "lost", at.Queue.Loss().Messages)...)
+			logger.Warn("a queue group has lost jobs that were not done",
+				append(names, "lost", at.Queue.Loss().Messages)...)
 		case at.Queue != nil || lost == 0:
 			continue
 		case p.HasGroup([]byte(at.Group)):

@@ -62,7 +62,8 @@ func TestAKafkaGroupOwesOnlyWhatFollowsItsFirstCommit(t *testing.T) {
 	read, quiet := topic.Partition(0), topic.Partition(1)
 	testkit.Must(t, <-f.append(quiet, "a", "b", "c"))
 	commit := func() {
-		_, err := f.call().SetOffsets([]byte("g"), map[*engine.Partition]Committed{read: {}}, func() error { return nil })
+		offsets := map[*engine.Partition]Committed{read: {}}
+		_, err := f.call().SetOffsets([]byte("g"), offsets, func() error { return nil })
 		testkit.Must(t, err)
 	}
 	check := func(deleteBefore, wantLag, wantLost uint64) {
