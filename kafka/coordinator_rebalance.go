@@ -243,6 +243,7 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
 	m.inGeneration, m.written = old.inGeneration, old.written && !restarted
+	m.loaded = old.loaded && !restarted // With a cooperative assignor it keeps its positions.
 	m.dirty = old.dirty || restarted || !same || m.sessionTimeout != old.sessionTimeout
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):

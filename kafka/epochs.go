@@ -103,18 +103,19 @@ func (c *call) storedRange(r broker.Reader, p *engine.Partition) broker.StoredRa
 	}
 }
 
-// epochAt returns the epoch of the record at an offset, or else of the next that is or will be there.
-func (e leaderEpochs) epochAt(stored broker.StoredRange, offset uint64) int32 {
+// epochAt returns the epoch of the record at an offset, or else of the next that is or will be there. Only if there is
+// a record will the answer stay the same.
+func (e leaderEpochs) epochAt(stored broker.StoredRange, offset uint64) (epoch int32, hasRecord bool) {
 	if len(e.log) == 0 {
-		return none
+		return none, false
 	}
 	switch found, frameMs, err := stored.FirstMessageFrom(offset); {
 	case err != nil:
-		return none
+		return none, false
 	case found < stored.Next:
-		return e.ofFrame(frameMs)
+		return e.ofFrame(frameMs), true
 	}
-	return e.present()
+	return e.present(), false
 }
 
 // offsetForLeaderEpoch tells a consumer how far this log has what it has read.

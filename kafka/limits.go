@@ -94,9 +94,10 @@ const (
 
 // Limits of the other requests.
 const (
-	entriesMax      = 10_000 // resources that a request may have described
-	configBytesMax  = 1024   // the value of a topic config
-	forwardsMax     = 8      // requests on their way to the leader, each on a connection to its Raft port
+	entriesMax      = 10_000  // resources that a request may have described
+	epochRangesMax  = 1 << 16 // that OffsetFetch remembers, in about 5 MB
+	configBytesMax  = 1024    // the value of a topic config
+	forwardsMax     = 8       // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout  = 15 * time.Second
 	disconnectDelay = 100 * time.Millisecond // from the last response to a client that must leave
 	electionWaitMax = 5 * time.Second        // well within the clients' timeouts for a request

@@ -21,8 +21,11 @@ import (
 const noJoinDelay = "--kafka-join-delay=0"
 
 // enter makes a static member the only one of "g", with partition 0 of "t". It returns the member's heartbeat.
-func (p peer) enter(sessionMs int32) (*kmsg.HeartbeatRequest, error) {
-	req := kafka.Joining("", "t")
+func (p peer) enter(sessionMs int32) (*kmsg.HeartbeatRequest, error) { return p.enterAs("", sessionMs) }
+
+// enterAs is enter for a member that may have its id already.
+func (p peer) enterAs(id string, sessionMs int32) (*kmsg.HeartbeatRequest, error) {
+	req := kafka.Joining(id, "t")
 	req.InstanceID, req.SessionTimeoutMillis = new("host"), sessionMs
 	m := ask[*kmsg.JoinGroupResponse](p, req)
 	share := kmsg.ConsumerMemberAssignment{

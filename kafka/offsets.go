@@ -85,7 +85,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (listedOffset, error) {
 			return problem.Damaged.With("%v", err)
 		}
 		if offset < stats.Next {
-			epoch := epochs.epochAt(c.storedRange(r, p), offset)
+			epoch, _ := epochs.epochAt(c.storedRange(r, p), offset)
 			found = listedOffset{int64(offset), int64(min(timeMs, math.MaxInt64)), epoch}
 		}
 		return nil
@@ -232,7 +232,7 @@ func (c *call) groupOffsets(
 		}
 	}
 	if err == nil {
-		committed, err = c.committed(asked)
+		committed, err = c.committed(asked, req.Version)
 	}
 	if asked.Topics == nil {
 		for _, name := range slices.Sorted(maps.Keys(committed)) {
@@ -293,7 +293,8 @@ type commit struct {
 	epoch int32
 }
 
-func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
+func (c *call) committed(asked kmsg.OffsetFetchRequestGroup, version int16) (commits, error) {
+	const epochsFrom = 5 // the first version whose response has a place for them
 	topics := map[*engine.Partition]string{}
 	if asked.Topics == nil {
 		_, err := c.Positions(asked.Group, func(at broker.Position) { topics[at.Partition] = at.Topic })
@@ -321,9 +322,11 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 			all[topics[p]][int32(p.Stream().Partition)] = commit{at, none}
 		}
 	})
-	if err == nil && asked.Topics != nil { // Consumers name their partitions, and only they need the rest.
-		c.noteResumed(asked.Group, topics, all)
-		err = c.findEpochs(topics, all)
+	if err == nil && asked.Topics != nil { // No consumer asks for all of its group's partitions.
+		c.noteOffsetResets(asked.Group, topics, all)
+		if version >= epochsFrom {
+			err = c.findEpochs(topics, all)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -342,7 +345,7 @@ func (c *call) findEpochs(topics map[*engine.Partition]string, all commits) erro
 		for p, topic := range topics {
 			index := int32(p.Stream().Partition)
 			if at, has := all[topic][index]; has {
-				at.epoch = epochsOfRecords(log, p).epochAt(c.storedRange(r, p), max(at.Offset, 1)-1)
+				at.epoch = c.server.epochs.find(epochsOfRecords(log, p), c.storedRange(r, p), max(at.Offset, 1)-1)
 				all[topic][index] = at
 			}
 		}

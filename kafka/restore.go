@@ -12,8 +12,8 @@ import (
 	"ayder/engine"
 )
 
-// Not every client knows leader epochs. So a member that commits across a restore without one is expelled: it joins
-// again, and goes on from the offsets that the restored log has.
+// Not every client checks its position by leader epochs, and a commit does not show whether it has. So a member that
+// commits across a restore is expelled: it joins again, and goes on from the offsets that the restored log has.
 
 // markLoaded notes the members that the log had when this term began. Only they can have read another history.
 func (co *coordinator) markLoaded() {
@@ -25,59 +25,71 @@ func (co *coordinator) markLoaded() {
 	}
 }
 
-// withLoaded calls f with the lock, if the log had this member when the term began.
-func (co *coordinator) withLoaded(name string, who identity, f func(*group, *member)) {
+// findMember looks among the members of both protocols. It needs the lock.
+func (co *coordinator) findMember(name string, match func(*member) bool) (*group, *member) {
+	for _, g := range co.groups[name] {
+		if i := slices.IndexFunc(g.members, match); i >= 0 {
+			return g, g.members[i]
+		}
+	}
+	return nil, nil
+}
+
+func (who identity) is(m *member) bool { return m.id == who.id && m.prefix == who.prefix }
+
+// isNewInThisTerm reports whether a member has got all its offsets from this leader, and so from this log.
+func (co *coordinator) isNewInThisTerm(name string, who identity) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	for _, g := range co.groups[name] {
-		for _, m := range g.members {
-			if m.loaded && m.id == who.id && m.prefix == who.prefix {
-				f(g, m)
-				return
-			}
-		}
+	_, m := co.findMember(name, who.is)
+	return m != nil && !m.loaded
+}
+
+// expel removes a member of an earlier term. If the restored log is older than its first group, it has no such member,
+// but would take its commits for a while (see checkCommit).
+func (co *coordinator) expel(name string, who identity) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	co.expelled[name] = time.Now()
+	if g, m := co.findMember(name, who.is); m != nil && m.loaded {
+		g.remove(who.is, time.Now())
+		co.updateGroup(g)
 	}
 }
 
-// mayRejoin reports whether a group's members may have joined again because of a restore. In a quiet topic the commit
-// that expels one comes long after that.
-func (co *coordinator) mayRejoin(name string, justRestored bool) bool {
+// mayHaveRejoined reports whether a client is a member that may have joined again because of a restore. In a quiet
+// topic the commit that expels one comes long after that. Before version 9 an OffsetFetch names no member, so the
+// client is found by its host and id.
+func (co *coordinator) mayHaveRejoined(name, host, clientID string, justRestored bool) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	return (justRestored || time.Since(co.expelled[name]) < rejoinsAfterRestore) &&
-		slices.ContainsFunc(co.groups[name], func(g *group) bool { return len(g.members) > 0 })
+	clientID = shortClientID(clientID)
+	_, m := co.findMember(name, func(m *member) bool { return m.client.host == host && m.client.id == clientID })
+	return m != nil && (justRestored || time.Since(co.expelled[name]) < rejoinsAfterRestore)
 }
 
-// checkProgress refuses a commit if it may be of records that a restore has taken back. An earlier leader epoch does
-// not prove that, since some clients always repeat the one that OffsetFetch has given them.
+// checkProgress refuses a commit if it may be of records that a restore has taken back. Its leader epoch does not
+// settle that. Some clients always repeat the one that OffsetFetch has given them, and others send that of their last
+// record, although they have skipped the records before it.
 func (c *call) checkProgress(
 	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
 ) error {
 	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
+	co, who, isMember := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}, req.Generation >= 0
 	switch {
-	case restore == nil || asked.LeaderEpoch >= leaderEpoch(restore.Number, p.Stream().Topic):
+	case restore == nil, isMember && co.isNewInThisTerm(req.Group, who):
 		return nil
-	case req.Generation < 0:
-		// A fetch names no group. After a restart, only a group's last commit shows that it reads the restored log.
-		if crosses, err := c.crosses(restore.Start(), req.Group, p, uint64(asked.Offset)); !crosses {
-			return err
-		}
-		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
+	case !isMember && asked.LeaderEpoch >= leaderEpoch(restore.Number, p.Stream().Topic):
+		return nil // A refusal takes no such client back, and would fail all those that have gone back by themselves.
 	}
-	co, who := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}
-	loaded := false
-	co.withLoaded(req.Group, who, func(*group, *member) { loaded = true })
-	if !loaded {
-		return nil
-	}
+	// A fetch names no group. After a restart, only a group's last commit shows that it reads the restored log.
 	if crosses, err := c.crosses(restore.Start(), req.Group, p, uint64(asked.Offset)); !crosses {
 		return err
 	}
-	co.withLoaded(req.Group, who, func(g *group, stale *member) {
-		g.remove(func(m *member) bool { return m == stale }, time.Now())
-		co.expelled[g.name] = time.Now()
-		co.updateGroup(g)
-	})
+	if !isMember {
+		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
+	}
+	co.expel(req.Group, who)
 	return c.afterSave(req.Group, errUnknownMember)
 }
 
@@ -107,16 +119,16 @@ func (c *call) crosses(at broker.Fork, group string, p *engine.Partition, offset
 	return err == nil && committed <= end, err
 }
 
-// noteResumed records that a client has asked where a group goes on in these partitions.
-func (c *call) noteResumed(group string, topics map[*engine.Partition]string, committed commits) {
+// noteOffsetResets records in which of these partitions a member finds no commit after a restore. For anyone else who
+// asks, such as a monitor of lag, it does nothing.
+func (c *call) noteOffsetResets(group string, topics map[*engine.Partition]string, committed commits) {
 	b := c.server.broker
-	if b.RestoreWithin(broker.RestoreRemembered) == nil {
+	if b.RestoreWithin(broker.RestoreRemembered) == nil ||
+		!c.server.groups.mayHaveRejoined(group, c.host, c.client, b.RestoreWithin(rejoinsAfterRestore) != nil) {
 		return
 	}
-	rejoins := c.server.groups.mayRejoin(group, b.RestoreWithin(rejoinsAfterRestore) != nil)
 	for p, topic := range topics {
-		b.NoteRead([]byte(group), p)
-		if _, has := committed[topic][int32(p.Stream().Partition)]; rejoins && !has && !p.Rocket() {
+		if _, has := committed[topic][int32(p.Stream().Partition)]; !has && !p.Rocket() {
 			c.server.resets.add(offsetReset{c.host, c.client, p}, time.Now())
 		}
 	}

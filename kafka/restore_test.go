@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
+	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -69,13 +71,17 @@ func (p peer) commitAndEpoch(group string) string {
 	return fmt.Sprint(got.Offset, got.LeaderEpoch)
 }
 
-// commitWithoutEpoch commits in partition 0 of "t" as a member of "g" that knows no leader epochs.
-func (p peer) commitWithoutEpoch(m *kmsg.HeartbeatRequest, offset int64) int16 {
+// commitInEpoch commits in partition 0 of "t" as a member of "g".
+func (p peer) commitInEpoch(m *kmsg.HeartbeatRequest, offset int64, epoch int32) int16 {
 	return ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
 		Group: "g", MemberID: m.MemberID, Generation: m.Generation, Topics: []kmsg.OffsetCommitRequestTopic{
-			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}},
+			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: epoch}}},
 		},
 	}).Topics[0].Partitions[0].ErrorCode
+}
+
+func (p peer) commitWithoutEpoch(m *kmsg.HeartbeatRequest, offset int64) int16 {
+	return p.commitInEpoch(m, offset, -1)
 }
 
 func (s server) restart(t *testing.T) peer {
@@ -130,7 +136,7 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 
 	want(t, "a commit of lost records", p.commit("g", "t", 4), illegalGeneration)
 	want(t, "the group's offset", p.commitAndEpoch("g"), fmt.Sprint(2, first))
-	want(t, "a commit of one who has asked for that", p.commit("g", "t", 4), 0)
+	want(t, "the same commit, after someone has asked for that", p.commit("g", "t", 4), illegalGeneration)
 
 	ask[*kmsg.DeleteRecordsResponse](p, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
 		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}},
@@ -147,8 +153,8 @@ func TestAGroupWithoutMembersIsRefusedOnlyAtItsFirstCommitBeyondARestore(t *test
 	p.wantOffset("a write", values("a"), 0)
 	p = s.backUp(t)()
 	p.wantOffset("a write after the restore", values("b", "c"), 1)
-	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
-	want(t, "a commit beyond the restore", p.commit("g", "t", 2), 0)
+	want(t, "a commit beyond the restore", p.commit("g", "t", 2), illegalGeneration)
+	want(t, "the same with a new epoch", p.commitInEpoch(&kmsg.HeartbeatRequest{Generation: -1}, 2, p.leaderEpoch()), 0)
 	want(t, "another group's, up to the restore", p.commit("other", "t", 1), 0)
 
 	p = s.restart(t)
@@ -208,14 +214,7 @@ func TestACommitOfALostEpochCountsUpToTheCopysEnd(t *testing.T) {
 	p.wantOffset("a write to the copy", values("b", "c", "d"), 1)
 	now := p.leaderEpoch()
 	commit := func(offset int64, epoch int32) string {
-		at := kmsg.OffsetCommitRequestTopicPartition{Offset: offset, LeaderEpoch: epoch}
-		got := ask[*kmsg.OffsetCommitResponse](p, &kmsg.OffsetCommitRequest{
-			Version: 7, Group: "g", MemberID: m.MemberID, Generation: m.Generation,
-			Topics: []kmsg.OffsetCommitRequestTopic{
-				{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{at}},
-			},
-		})
-		want(t, "a commit", got.Topics[0].Partitions[0].ErrorCode, 0)
+		want(t, "a commit", p.commitInEpoch(m, offset, epoch), 0)
 		stored, _, _ := strings.Cut(p.commitAndEpoch("g"), " ")
 		return stored
 	}
@@ -287,4 +286,111 @@ func TestAMemberThatIsExpelledLateBeginsAtTheRestore(t *testing.T) {
 	testkit.Must(t, err)
 	want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
 	want(t, "the latest offset", p.offsetAndEpoch(-1), fmt.Sprint(1, p.leaderEpoch()))
+}
+
+// kafka-python 2 commits the epoch of its last record, without ever having checked its position.
+func TestANewEpochInACommitDoesNotSpareAMember(t *testing.T) {
+	t.Parallel()
+	for name, backupHasMember := range map[string]bool{"in the backup": true, "of the log's first group": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+			p := dial(t, s.kafka)
+			want(t, "creation", p.create("t", 1), 0)
+			p.wantOffset("a write", values("a"), 0)
+			restore := s.backUp(t)
+			m, err := p.enter(600_000)
+			testkit.Must(t, err)
+			if backupHasMember {
+				restore = s.backUp(t)
+			}
+			p = restore()
+			p.wantOffset("a write after the restore", values("b", "c"), 1)
+			want(t, "a commit", p.commitInEpoch(m, 3, p.leaderEpoch()), unknownMemberID)
+			want(t, "the group's offset", p.commitAndEpoch("g"), "-1 -1")
+			m, err = p.enter(600_000)
+			testkit.Must(t, err)
+			want(t, "a commit after it has joined again", p.commitInEpoch(m, 3, p.leaderEpoch()), 0)
+		})
+	}
+}
+
+// With a cooperative assignor, a member keeps its positions through a rebalance.
+func TestARebalanceDoesNotSpareAMember(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	m, err := p.enter(600_000)
+	testkit.Must(t, err)
+	p = s.backUp(t)()
+	p.wantOffset("a write after the restore", values("b", "c"), 1)
+	m, err = p.enterAs(m.MemberID, 600_000)
+	testkit.Must(t, err)
+	want(t, "a commit", p.commitWithoutEpoch(m, 3), unknownMemberID)
+}
+
+func TestAMonitorIsNotTakenForAConsumer(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	p = s.backUp(t)()
+	p.wantOffset("a write after the restore", values("b", "c"), 1)
+
+	want(t, "an HTTP group's offset", p.commitAndEpoch("h"), "-1 -1")
+	stale, err := s.Connect(t).Do("POST", "/broker/commit", []byte(`{"topic":"t","group":"h","partition":0,"offset":3}`))
+	testkit.Must(t, err)
+	want(t, "its commit of lost messages", stale.Status, http.StatusConflict)
+
+	join := kafka.Joining("", "t")
+	join.Version, join.InstanceID, join.SessionTimeoutMillis = 5, new("host"), 600_000
+	_, err = p.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("member")).AppendRequest(nil, join, 7))
+	testkit.Must(t, err)
+	want(t, "another client's join", receive[*kmsg.JoinGroupResponse](p, join).ErrorCode, 0)
+	want(t, "its group's offset", p.commitAndEpoch("g"), "-1 -1")
+	want(t, "the latest offset for the monitor", p.offsetAndEpoch(-1), fmt.Sprint(3, p.leaderEpoch()))
+}
+
+func TestAMonitorDoesNotKeepTheLogBeingRead(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	var epochs []int32 // of each record
+	for range 2 {
+		p = s.restart(t)
+		for range 3 {
+			p.wantOffset("a write", values("v"), int64(len(epochs)))
+			epochs = append(epochs, p.leaderEpoch())
+			want(t, "a commit", p.commit(fmt.Sprint("g", len(epochs)), "t", int64(len(epochs))), 0)
+		}
+	}
+	for range 9 { // Only a full segment leaves the memory.
+		want(t, "a large write", p.produce("t", values(strings.Repeat("x", 512<<10))).ErrorCode, 0)
+	}
+	testkit.Must(t, p.Close()) // the stop would wait for it
+	testkit.Must(t, s.Stop())
+	s.Start()
+	p = dial(t, s.kafka)
+	s.HoldBackground()
+	bytesRead := func(do func()) int64 {
+		before := s.Disk().Traffic()
+		do()
+		return s.Disk().Traffic().Sub(before).ReadBytes
+	}
+	want(t, "bytes read for a version without epochs", bytesRead(func() {
+		ask[*kmsg.OffsetFetchResponse](p, &kmsg.OffsetFetchRequest{
+			Version: 4, Group: "g1", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+		})
+	}), 0)
+	round := func() {
+		for i, epoch := range epochs {
+			want(t, "an offset and its epoch", p.commitAndEpoch(fmt.Sprint("g", i+1)), fmt.Sprint(i+1, epoch))
+		}
+	}
+	want(t, "the first round reads the log", bytesRead(round) > 0, true)
+	want(t, "bytes read by the second", bytesRead(round), 0)
 }

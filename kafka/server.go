@@ -48,6 +48,7 @@ type Server struct {
 	started  sync.WaitGroup // of the loops
 	groups   coordinator
 	resets   offsetResets
+	epochs   epochCache
 	lanes    map[laneKey]*broker.Lane // of the requests that only read
 	checkers chan struct{}            // a slot for each goroutine that checks a large Produce
 	forwards chan struct{}            // and for each request on its way to the leader
