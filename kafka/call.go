@@ -25,7 +25,6 @@ type call struct {
 	release   func() // gives back the request's share of the budget for uploads
 	term      uint64 // the coordinator's, as of checkCoordinator
 	dropped   bool   // configs or metadata were left out, because a node could not store them
-	franzGo   bool   // see conn
 	uncertain bool   // it may or may not have changed something, and a refusal would say that it has not
 }
 
@@ -52,7 +51,6 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 	l, a := c.loop, findAPI(h)
 	k := &call{
 		server: l.server, timings: h.timings(), role: a.role, client: client, listener: c.listener, release: release,
-		franzGo: c.franzGo,
 	}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
@@ -67,8 +65,6 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			release()
 			if len(answer) > 0 {
 				c.count(h, k.code)
-			} else if leave {
-				c.leaveUnanswered(h)
 			}
 			c.send(answer, memory, k.endTiming(c, h.key, len(answer)))
 			if err != nil && !c.net.Closed() {

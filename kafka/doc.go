@@ -47,7 +47,7 @@
 // A node names a leader only once that has confirmed that it leads and is not handing over. Otherwise it waits for the
 // next leader, for the length of two elections. A node that knows no leader holds requests for metadata for the length
 // of an election. Each wait takes at most 5 s. If it still knows none, it names all nodes and disconnects the client,
-// which then asks another node. For ten seconds, franz-go is disconnected without metadata (leaderless.go).
+// which then asks another node. A node that has never had the log sends metadata only if the request names its topics.
 //
 // A follower forwards requests that create, change or delete topics to the leader's Raft port, so the nodes need not
 // reach each other's advertised addresses. Its next metadata shows the change. If it cannot forward, or if the outcome

@@ -168,27 +168,18 @@ func TestARepeatedHeartbeatWaitsForTheElection(t *testing.T) {
 	want(t, "the second", resp.ErrorCode, notCoordinator)
 }
 
-func TestFranzGoGetsNoMetadataWithoutALeader(t *testing.T) {
+func TestFranzGoGetsAnOrdinaryResponseWithoutALeader(t *testing.T) {
 	t.Parallel()
-	for software, unanswered := range map[string]bool{"kgo": true, "librdkafka": false} {
-		cluster, conn := serveUnaware(t, 0)
-		start := time.Now()
-		cluster.leaderless.Store(true)
-		cluster.server.broker.LeaderChanged()
-		mustAsk[kmsg.Response](t, conn, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software})
-		request := kafkawire.Encode(&kmsg.MetadataRequest{})
-		_, err := conn.Write(request)
-		testkit.Must(t, err)
-		all, err := io.ReadAll(conn)
-		testkit.Must(t, err)
-		if len(all) < 2*sizeBytes {
-			t.Fatalf("%s: the connection just ended, which franz-go takes for a missing login", software)
-		}
-		stray := int32(binary.BigEndian.Uint32(all[sizeBytes:])) != readHeader(request[sizeBytes:]).correlation
-		if stray != unanswered && !stalledSince(start, unansweredFor) {
-			t.Errorf("%s: the response is to no request: %v", software, stray)
-		}
-	}
+	cluster, conn := serveUnaware(t, 0)
+	cluster.leaderless.Store(true)
+	cluster.server.broker.LeaderChanged()
+	mustAsk[kmsg.Response](t, conn, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "kgo"})
+	request := kafkawire.Encode(&kmsg.MetadataRequest{})
+	_, err := conn.Write(request)
+	testkit.Must(t, err)
+	var head struct{ Size, Correlation int32 }
+	testkit.Must(t, binary.Read(conn, binary.BigEndian, &head))
+	want(t, "the correlation id", head.Correlation, readHeader(request[sizeBytes:]).correlation)
 }
 
 func TestAFetchGetsOnlyErrorsThatJavaRetries(t *testing.T) {

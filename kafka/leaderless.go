@@ -13,11 +13,8 @@ import (
 	"ayder/netpoll"
 )
 
-// The times of a change of leader.
-const (
-	unansweredFor = 10 * time.Second // without a leader; then franz-go is told of the nodes, as it may know none
-	overtakingFor = 2 * time.Second  // for which a producer's batches may reach a new leader out of order
-)
+// overtakingFor is how long a producer's batches may reach a new leader out of order.
+const overtakingFor = 2 * time.Second
 
 // Clients ask for the leader wherever they are connected, and stay there for as long as they get answers. So a node
 // that cannot lead them to the leader hangs up. It needs to do that only after the requests that any node may get:
@@ -30,7 +27,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			return resp, false
 		}
 	}
-	if c.uncertain || (leave && c.isBetterUnanswered(a)) {
+	if c.uncertain || (leave && c.wouldMislead(req)) {
 		return nil, true
 	}
 	// A client that must leave gets its response too: it may know no other node yet.
@@ -82,17 +79,12 @@ func (c *call) askLeader(a *api, req kmsg.Request) (resp kmsg.Response, leave bo
 	}
 }
 
-// isBetterUnanswered reports whether a client that must leave would be misled or held up by a response.
-func (c *call) isBetterUnanswered(a *api) bool {
-	b := c.server.broker
-	switch {
-	case a.key != kmsg.Metadata && a.key != kmsg.DescribeCluster:
-		return false
-	case errors.Is(b.CheckHasLog(), problem.NoLeader):
-		return true // These responses have no place for an error, and would show a cluster without topics.
-	}
-	// After any metadata, franz-go's producer asks no more for five seconds. Without it, it asks another node at once.
-	return c.franzGo && netpoll.Now()-b.NextLeaderChange().Began < int64(unansweredFor)
+// wouldMislead reports whether the response to req would show a cluster without topics, because this node has never had
+// the log. Only the topics that a request names have a place for an error.
+func (c *call) wouldMislead(req kmsg.Request) bool {
+	m, isMetadata := req.(*kmsg.MetadataRequest)
+	lacksPlace := (isMetadata && len(m.Topics) == 0) || kmsg.Key(req.Key()) == kmsg.DescribeCluster
+	return lacksPlace && errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader)
 }
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
@@ -115,21 +107,6 @@ func (c *call) awaitElection() (*broker.Status, *broker.ChangeSignal) {
 func (c *call) awaitLeader(over <-chan struct{}) {
 	c.YieldTurn(func() { <-over })
 	c.timings.Queued, c.timings.Started = slow.ForLeader, netpoll.Now()
-}
-
-// isFranzGo reports whether an ApiVersions request names that client's software.
-func isFranzGo(request []byte) bool {
-	var req kmsg.ApiVersionsRequest
-	_, body, ok := splitRequest(request, &req)
-	return ok && req.ReadFrom(body) == nil && req.ClientSoftwareName == "kgo"
-}
-
-// leaveUnanswered precedes the end of a connection whose request gets no response. If that was its first, franz-go
-// would conclude that it lacks a login, and fail the program's records. A response to no request has it try again.
-func (c *conn) leaveUnanswered(h header) {
-	if c.franzGo {
-		c.send(appendAnswer(nil, ^h.correlation, kmsg.NewPtrApiVersionsResponse()), nil, nil)
-	}
 }
 
 // disconnectSoon serves nothing more, and disconnects the client a moment later. librdkafka reads the response on

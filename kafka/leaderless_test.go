@@ -104,6 +104,12 @@ func TestANodeWithoutTheLogDescribesNoCluster(t *testing.T) {
 		p.send(req)
 		p.wantEnd(kmsg.Key(req.Key()).Name())
 	}
+	const leaderNotAvailable = 5
+	for _, create := range []bool{false, true} {
+		named := dial(t, addr).metadata(create, "t")
+		want(t, "the error of a topic that is named", named.Topics[0].ErrorCode, leaderNotAvailable)
+		want(t, "the cluster's id", named.ClusterID, nil)
+	}
 }
 
 // A client that asks during an election hears of the winner, and stays.

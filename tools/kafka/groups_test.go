@@ -112,16 +112,21 @@ func (all groups) changes(members ...string) (n int) {
 	return n
 }
 
-// The leader is lost right after each change of the members. Clients can still reach one that is cut off.
-func TestMembersComeAndGoWhileLeadersFail(t *testing.T) {
-	t.Parallel()
-	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
-	var addrs []string
+// runInProcess starts a cluster whose nodes can be cut off, and returns their addresses for Kafka's clients.
+func runInProcess(t *testing.T) (c *servertest.Cluster, addrs []string) {
+	c = servertest.NewCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
 	for _, n := range c.Nodes {
 		addrs = append(addrs, testkit.MustFreeAddr(t))
 		n.Options.Args = append(n.Options.Args, "--kafka-listen", addrs[len(addrs)-1])
 	}
 	c.Start(c.Nodes...)
+	return c, addrs
+}
+
+// The leader is lost right after each change of the members. Clients can still reach one that is cut off.
+func TestMembersComeAndGoWhileLeadersFail(t *testing.T) {
+	t.Parallel()
+	c, addrs := runInProcess(t)
 	w := newWriter(t, addrs...)
 	w.create(partitions, "t")
 	all, stop := startGroups(t, addrs), w.keepWriting()
