@@ -27,6 +27,7 @@ type conn struct {
 	uploadMemory *budget.Claim // for the next one, while it waits for that
 	pause        broker.Timer  // until its token's limit lets the next request in
 
+	used     bool       // it has made a request other than those of a login
 	busy     bool       // a request is under way that no other may overtake
 	pending  []*produce // oldest first
 	placing  *produce   // the last, while it keeps the connection busy and nobody waits for that to end
@@ -68,6 +69,7 @@ func (c *conn) data(buf []byte) (used int) {
 		used += n
 	}
 	c.loop.stats.BytesReceived.Add(uint64(used))
+	c.closeIfDraining()
 	return used
 }
 
@@ -225,6 +227,7 @@ func (c *conn) continueUpload(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
+	c.used = c.used || !isLogin(h.key)
 	h.arrivalTimes = c.arrival
 	h.began, h.bytes = c.loop.net.Now(), len(request)
 	c.arrival = arrivalTimes{}

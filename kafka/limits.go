@@ -14,7 +14,8 @@ const (
 	pendingMax        = 64        // Produce requests of one connection that wait for their commits
 	overdraftBytesMax = 256 << 10 // an answer that cannot wait is sent even without memory, up to this size
 
-	idleTimeout = 10 * time.Minute // Kafka's, which clients know
+	idleTimeout      = 10 * time.Minute // Kafka's, which clients know
+	firstRequestWait = time.Second      // for which a server that stops keeps a new connection open
 )
 
 // Limits of Produce.

@@ -97,7 +97,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c.admit()
 	n.SetDeadline(l.net.Now() + int64(s.options.HeadTimeout))
 	if l.draining {
-		n.CloseWhenSent()
+		l.closeAllSoon()
 	}
 }
 
@@ -131,6 +131,7 @@ type loop struct {
 
 	conns    map[*conn]struct{}
 	draining bool
+	closeAll broker.Timer // while it is draining
 	stats    *metrics.KafkaStats
 
 	produces []*produce           // for reuse
@@ -150,12 +151,29 @@ func (l *loop) TermEnded() {
 // Removed implements broker.Frontend.
 func (l *loop) Removed() { l.TermEnded() }
 
-// drain answers whoever waits and closes all connections. Kafka's clients connect again by themselves.
+// drain answers whoever waits and closes all connections. Kafka's clients connect again by themselves. But if a new
+// connection ends without a response, franz-go takes that for a missing login or TLS, and fails its records. So such a
+// connection may first make one request.
 func (l *loop) drain() {
 	l.draining = true
 	l.server.groups.close()
 	l.TermEnded()
 	for c := range l.conns {
+		c.closeIfDraining()
+	}
+	l.closeAllSoon()
+}
+
+func (c *conn) closeIfDraining() {
+	if c.loop.draining && c.used {
 		c.net.CloseWhenSent()
 	}
+}
+
+func (l *loop) closeAllSoon() {
+	l.broker.SetTimer(&l.closeAll, l.net.Now()+int64(firstRequestWait), func(int64) {
+		for c := range l.conns {
+			c.net.CloseWhenSent()
+		}
+	})
 }
