@@ -230,6 +230,9 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.HasRole(auth.Write) {
 		return t, err
 	}
+	if name == offsetsTopic {
+		return nil, c.unsupported(errOffsetsTopic)
+	}
 	if _, _, err := c.CreateTopic(b.DefaultSpec(name)); err != nil && codeOf(err) != topicAlreadyExists {
 		return nil, err
 	}

@@ -33,6 +33,8 @@
 // config is described as it was set, and deleting one always succeeds. A commit's retention time is ignored. Its leader
 // epoch is not stored: OffsetFetch gives that of the record before the offset, if the request names its partitions.
 //
+// Metadata and CreateTopics refuse to create __consumer_offsets, with INVALID_TOPIC_EXCEPTION.
+//
 // An unknown config, message.timestamp.type=LogAppendTime and remote.storage.enable=true get INVALID_CONFIG.
 // max.message.bytes limits a batch as it is sent. A record outside a topic's limits on timestamps, of which there are
 // none by default, gets its batch INVALID_TIMESTAMP. A write that misses min.insync.replicas gets
@@ -43,6 +45,8 @@
 // A client is told the addresses of the listener that it came to. Requests over 64 KiB wait for room in --upload-bytes,
 // which they share with HTTP. A throttled request delays those behind it on its connection, so what a group's member
 // needs, commits and metadata included, is never throttled.
+//
+// A node that stops closes its connections, but gives a new one a second for its first request.
 //
 // A node names a leader only once that has confirmed that it leads and is not handing over. Otherwise it waits for the
 // next leader, for the length of two elections. A node that knows no leader holds requests for metadata for the length

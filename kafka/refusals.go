@@ -17,7 +17,12 @@ var (
 	errOldFormat    = refuse(unsupportedVersion, "Ayder does not support the message formats before Kafka 0.11")
 	errShareGroups  = refuse(unsupportedVersion, "Ayder does not support share groups: use a consumer group or a queue")
 	errStreamsGroup = refuse(unsupportedVersion, "Ayder does not support streams groups: set group.protocol=classic")
+	errOffsetsTopic = refuse(invalidTopic, "Ayder keeps no commits in %s: ask for them with OffsetFetch", offsetsTopic)
 )
+
+// offsetsTopic is where Kafka keeps the groups' commits. An empty topic of that name would tell the monitors that read
+// it that there are no groups. So no Kafka client creates one, but one that exists is served like any other.
+const offsetsTopic = "__consumer_offsets"
 
 const refusalLogMessage = "Kafka client turned away"
 

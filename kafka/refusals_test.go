@@ -74,3 +74,19 @@ func TestAnUnlistedVersionIsRefusedForEachPartition(t *testing.T) {
 	refused := ask[*kmsg.FetchResponse](dial(t, s.kafka), fetch).Topics[0].Partitions[0]
 	want(t, "the records are null", refused.RecordBatches == nil, false)
 }
+
+func TestKafkasTopicOfOffsetsIsNotCreated(t *testing.T) {
+	t.Parallel()
+	const name, invalidTopic = "__consumer_offsets", 17
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation by metadata", p.metadata(true, name).Topics[0].ErrorCode, invalidTopic)
+	want(t, "the log says why", strings.Contains(s.Log(), "no commits in "+name), true)
+	want(t, "creation", p.create(name, 1), invalidTopic)
+	want(t, "metadata", p.metadata(false, name).Topics[0].ErrorCode, unknownTopicOrPartition)
+
+	s.Connect(t).MustDo(t, "POST", "/broker/topics", `{"name":"`+name+`","partitions":1}`)
+	want(t, "metadata of one that exists", p.metadata(true, name).Topics[0].ErrorCode, 0)
+	want(t, "a write to it", p.produce(name, values("a")).ErrorCode, 0)
+	want(t, "its records", len(p.valuesIn(name, 0)), 1)
+}

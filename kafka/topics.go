@@ -94,6 +94,8 @@ func (c *call) createTopic(spec engine.TopicSpec, validateOnly bool) error {
 		return exists
 	case codeOf(err) != unknownTopicOrPartition:
 		return err
+	case spec.Name == offsetsTopic:
+		return c.unsupported(errOffsetsTopic)
 	case validateOnly:
 		return c.server.broker.CheckHome("topic", spec.Name)
 	}
