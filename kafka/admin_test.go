@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -246,5 +247,30 @@ func TestThePackageDocNamesEveryCall(t *testing.T) {
 	for _, a := range ask[*kmsg.ApiVersionsResponse](p, &kmsg.ApiVersionsRequest{}).ApiKeys {
 		call := strings.TrimSuffix(fmt.Sprint(kmsg.NameForKey(a.ApiKey), " ", a.MinVersion, "–", a.MaxVersion), "–0")
 		want(t, call, regexp.MustCompile(`(?i) `+call+`[,. ]`).Match(doc), true)
+	}
+}
+
+func TestEachSpecialTreatmentNamesItsCodeAndItsTest(t *testing.T) {
+	t.Parallel()
+	read := func(pattern string) (all string) {
+		paths, err := filepath.Glob(pattern)
+		testkit.Must(t, err)
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			testkit.Must(t, err)
+			all += string(text)
+		}
+		return all
+	}
+	_, list, found := strings.Cut(read("doc.go"), "# Special treatment of clients")
+	want(t, "the package doc has the list", found, true)
+	code := regexp.MustCompile(`//.*`).ReplaceAllString(read("*.go")+read("../tools/kafka/*.go"), "")
+	for _, entry := range strings.Split(list, "//   - ")[1:] {
+		pairs := regexp.MustCompile(`\((\w+),[\s/]+(Test\w+)\)`).FindAllStringSubmatch(entry, -1)
+		want(t, "code and a test are named by "+entry, len(pairs) > 0, true)
+		for _, pair := range pairs {
+			want(t, pair[1]+" exists", strings.Contains(code, pair[1]), true)
+			want(t, pair[2]+" exists", strings.Contains(code, "func "+pair[2]+"("), true)
+		}
 	}
 }

@@ -51,7 +51,7 @@
 // A node names a leader only once that has confirmed that it leads and is not handing over. Otherwise it waits for the
 // next leader, for the length of two elections. A node that knows no leader holds requests for metadata for the length
 // of an election. Each wait takes at most 5 s. If it still knows none, it names all nodes and disconnects the client,
-// which then asks another node. A node that has never had the log sends metadata only if the request names its topics.
+// which then asks another node. A node that has never had the log gives metadata only for topics that are named.
 //
 // A follower forwards requests that create, change or delete topics to the leader's Raft port, so the nodes need not
 // reach each other's advertised addresses. Its next metadata shows the change. If it cannot forward, or if the outcome
@@ -87,9 +87,6 @@
 // members get COORDINATOR_NOT_AVAILABLE and retry. A join or an assignment that fits neither the groups' share of
 // memory nor a log entry (about twice --body-bytes) gets GROUP_MAX_SIZE_REACHED.
 //
-// If OffsetFetch is refused for the moment, its partitions get UNSTABLE_OFFSET_COMMIT in the versions that librdkafka
-// sends, and only the group gets the reason (offsets.go).
-//
 // A restore can expel a member (restore.go). A topic that is still being moved here is assigned to nobody
 // (coordinator_arriving.go), and Metadata lists it only by its name or id.
 //
@@ -104,4 +101,63 @@
 // with the same size and subscribers alike, but a member's partitions need not be adjacent. A log's first group needs
 // the leader to have heard from every node: its members wait during the leader's first minute, and then get
 // UNSUPPORTED_VERSION.
+//
+// # Special treatment of clients
+//
+// This is all that is done for the sake of certain clients. No client is known by its name, and each response is one
+// that the protocol allows. Each entry names the code, which says why, and the test that needs it. Some of those tests
+// are in tools/kafka.
+//
+// For librdkafka:
+//
+//   - Produce is listed from version 0, or it would not compress (produceVersionMin, TestKcat).
+//   - The partitions of an OffsetFetch that is refused for the moment get UNSTABLE_OFFSET_COMMIT and the offset -1000,
+//     in the versions that it sends (needsUnstable, TestLibrdkafkaIsMadeToAskForOffsetsAgain).
+//   - A batch that is out of order at a new leader first gets NOT_ENOUGH_REPLICAS (mayHaveOvertaken,
+//     TestABatchMayOvertakeAnotherAtANewLeader).
+//   - A repeated heartbeat waits for the election (consumerHeartbeat, TestARepeatedHeartbeatWaitsForTheElection).
+//   - A client that must leave is disconnected a moment after its response (disconnectSoon,
+//     TestAClientThatMustLeaveHasTimeToReadTheResponse).
+//   - Up to version 2, FindCoordinator refuses a transaction as if it were not authorized (findCoordinator,
+//     TestTransactionsAreRefusedClearly).
+//   - A Fetch in an unlisted version gets empty records, not null (refuseAll,
+//     TestAnUnlistedVersionIsRefusedForEachPartition).
+//   - A consumer is sent to a follower at most once a minute (expiringSetTTL, TestRacks).
+//   - OffsetFetch gives the epoch of the record before the offset, and no later one (findEpochs,
+//     TestLeaderEpochsShowWhereARestoreLeftTheLog).
+//
+// For franz-go:
+//
+//   - A leader is named only once it has confirmed that it leads (askLeader, TestALeaderThatHandsOverIsNotNamed).
+//   - A follower that sends a consumer back names the leader besides the error (verdict, TestRacks).
+//   - A node without the log answers for the topics that are named, and does not just hang up (wouldMislead,
+//     TestFranzGoFailsNoRecordAtANodeWithoutALeader).
+//   - A node that stops answers a new connection's first request (closeIfDraining,
+//     TestAStoppingNodeAnswersANewConnectionsFirstRequest).
+//
+// For one other client each:
+//
+//   - Java: a Fetch gets only errors that it retries (partitionCode, TestAFetchGetsOnlyErrorsThatJavaRetries).
+//   - Kafka Streams: a topic that is arriving stays in its assignments (streamsProtocol,
+//     TestKafkaStreamsKeepsAnArrivingTopic).
+//   - MirrorMaker: deleting an unknown config succeeds (alteration, TestConfigsAreDescribedAsTheyWereSet).
+//   - kafka-go: a Fetch before version 11 gets no empty batch (emptyBatchVersionMin,
+//     TestProducersContinueAfterRestoreAndRepair).
+//   - KafkaJS: an empty batch does not end the wait of a Fetch (tooEarly, TestProducersContinueAfterRestoreAndRepair).
+//
+// For several:
+//
+//   - A commit of the offset -1 succeeds and is ignored (offsetCommit, TestACommitOfNoOffsetChangesNothing).
+//   - For a second after an election, a follower forwards Metadata (mayLackEpoch,
+//     TestOnlyANewLeaderItselfNamesItsEpoch).
+//   - Metadata shows the partitions of a topic that is arriving (withholdArriving,
+//     TestAGroupWaitsForTheOffsetsOfAnArrivingTopic).
+//   - A member that commits across a restore is expelled (checkProgress, TestANewEpochInACommitDoesNotSpareAMember).
+//   - If it then finds no commit, its latest offset is the end at the restore (latestOffset,
+//     TestAMemberThatIsExpelledLateBeginsAtTheRestore).
+//   - Every leader epoch has an end, even one that the log does not know (endOfEpoch,
+//     TestLeaderEpochsShowWhereARestoreLeftTheLog).
+//   - What would be retried for ever gets an error: share groups, streams groups and unlisted requests (refuseUnlisted,
+//     TestWhatIsNotSupportedIsAnsweredAndLogged), and a first group beside a silent node (errSilentNode,
+//     TestConsumersThatCannotBeKeptAreRefused).
 package kafka

@@ -182,6 +182,28 @@ func TestFranzGoGetsAnOrdinaryResponseWithoutALeader(t *testing.T) {
 	want(t, "the correlation id", head.Correlation, readHeader(request[sizeBytes:]).correlation)
 }
 
+func TestAClientThatMustLeaveHasTimeToReadTheResponse(t *testing.T) {
+	t.Parallel()
+	cluster, conn := serveUnaware(t, 0)
+	cluster.leaderless.Store(true)
+	start := time.Now()
+	mustAsk[kmsg.Response](t, conn, &kmsg.MetadataRequest{})
+	_, err := conn.Read(make([]byte, 1))
+	want(t, "the end of the connection", err, io.EOF)
+	want(t, "it has come after the delay", time.Since(start) >= disconnectDelay, true)
+}
+
+func TestOnlyANewLeaderItselfNamesItsEpoch(t *testing.T) {
+	t.Parallel()
+	cluster, _ := withTopic(t, 0)
+	b, start := cluster.server.broker, time.Now()
+	b.LeaderChanged()
+	c := &call{server: cluster.server}
+	if !c.forwards(&kmsg.MetadataRequest{}, b.Status()) && !stalledSince(start, followerLagMax) {
+		t.Error("a follower would answer by itself")
+	}
+}
+
 func TestAFetchGetsOnlyErrorsThatJavaRetries(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{problem.Overloaded, problem.CommitTimeout, problem.RoutesDiffer} {

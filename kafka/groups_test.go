@@ -182,3 +182,13 @@ func TestDescriptionOfAKafkaMemberIsBounded(t *testing.T) {
 	want(t, "only the topic is assigned", strings.Contains(seen, `"assigned":[{"topic":"shop.a","partition":0}]`), true)
 	want(t, "the topics are cut off", strings.Contains(seen, `"truncated":true`), true)
 }
+
+func TestACommitOfNoOffsetChangesNothing(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, servertest.Options{}).kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	want(t, "a commit", p.commit("g", "t", 1), 0)
+	want(t, "a commit of -1", p.commit("g", "t", -1), 0)
+	want(t, "the group's offset", p.committed("g"), "1:")
+}

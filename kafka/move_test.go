@@ -59,37 +59,48 @@ func TestAGroupWaitsForTheOffsetsOfAnArrivingTopic(t *testing.T) {
 	want(t, "topics that a consumer is assigned", len(joined.Assignment.Topics), 1)
 }
 
+// stepOfMove takes a step in moving the topic "u" here.
+func (s server) stepOfMove(t *testing.T, name string) {
+	s.Connect(t).MustDo(t, "POST", "/broker/topics/u/move",
+		`{"step":"`+name+`","from":"old","settings":{"partitions":1,"own_retention":[{}]},"shifts":[0]}`)
+}
+
+// joinAndTakeBoth makes m the only member, which assigns itself "t" and "u". It returns how many topics it gets.
+func (p peer) joinAndTakeBoth(m *kmsg.HeartbeatRequest, assignor string) int {
+	req := kafka.Joining(m.MemberID, "t", "u")
+	req.InstanceID, req.Protocols[0].Name = new("host"), assignor
+	joined := ask[*kmsg.JoinGroupResponse](p, req)
+	m.MemberID, m.Generation = joined.MemberID, joined.Generation
+	share := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+		{Topic: "t", Partitions: []int32{0}}, {Topic: "u", Partitions: []int32{0}},
+	}}
+	testkit.Must(p.t, share.ReadFrom(ask[*kmsg.SyncGroupResponse](p, &kmsg.SyncGroupRequest{
+		Group: "g", MemberID: m.MemberID, Generation: m.Generation,
+		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
+			{MemberID: m.MemberID, MemberAssignment: share.AppendTo(nil)},
+		},
+	}).MemberAssignment))
+	return len(share.Topics)
+}
+
 func TestAClassicMemberGetsAnArrivingTopicAfterTheMove(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
-	step := func(name string) {
-		s.Connect(t).MustDo(t, "POST", "/broker/topics/u/move",
-			`{"step":"`+name+`","from":"old","settings":{"partitions":1,"own_retention":[{}]},"shifts":[0]}`)
-	}
-	step("create")
+	s.stepOfMove(t, "create")
 	p, m := dial(t, s.kafka), &kmsg.HeartbeatRequest{Group: "g"}
 	want(t, "creation", p.create("t", 1), 0)
-	join := func() (topics int) {
-		req := kafka.Joining(m.MemberID, "t", "u")
-		req.InstanceID = new("host")
-		joined := ask[*kmsg.JoinGroupResponse](p, req)
-		m.MemberID, m.Generation = joined.MemberID, joined.Generation
-		share := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
-			{Topic: "t", Partitions: []int32{0}}, {Topic: "u", Partitions: []int32{0}},
-		}}
-		testkit.Must(t, share.ReadFrom(ask[*kmsg.SyncGroupResponse](p, &kmsg.SyncGroupRequest{
-			Group: "g", MemberID: m.MemberID, Generation: m.Generation,
-			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
-				{MemberID: m.MemberID, MemberAssignment: share.AppendTo(nil)},
-			},
-		}).MemberAssignment))
-		return len(share.Topics)
-	}
-	want(t, "its topics during the move", join(), 1)
+	want(t, "its topics during the move", p.joinAndTakeBoth(m, "range"), 1)
 	p = s.restart(t)
 	want(t, "a heartbeat", p.beat(m), 0)
-	step("finish")
+	s.stepOfMove(t, "finish")
 	want(t, "a heartbeat after the move", p.beat(m), rebalanceInProgress)
-	want(t, "its topics then", join(), 2)
+	want(t, "its topics then", p.joinAndTakeBoth(m, "range"), 2)
 	want(t, "a heartbeat after another restart", s.restart(t).beat(m), 0)
+}
+
+func TestKafkaStreamsKeepsAnArrivingTopic(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	s.stepOfMove(t, "create")
+	want(t, "its topics", dial(t, s.kafka).joinAndTakeBoth(&kmsg.HeartbeatRequest{}, "stream"), 2)
 }
