@@ -69,6 +69,8 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			c.send(answer, memory, k.endTiming(c, h.key, len(answer)))
 			if err != nil && !c.net.Closed() {
 				c.disconnect("%s was not answered: %v", h.key.Name(), err)
+			} else if leave && len(answer) == 0 && !k.uncertain {
+				c.leaveUnanswered()
 			} else if leave {
 				c.disconnectSoon()
 			}

@@ -169,9 +169,6 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 		view.log = c.numberedEpochs()
 	}
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
-	if view.leader == nil && c.server.broker.CheckHasLog() != nil {
-		resp.ClusterID = nil // The cluster may yet get another.
-	}
 	view.operations = math.MinInt32
 	if req.IncludeTopicAuthorizedOperations {
 		view.operations, _ = c.operations()

@@ -44,6 +44,7 @@ type conn struct {
 
 	refused  bool  // a batch was refused on it, and those behind that one are out of order
 	firstGap int64 // when it first had a batch out of order since the last change of leader
+	franzGo  bool  // the client is franz-go: see leaveUnanswered
 }
 
 // upload is a request that is gathered outside the connection's input, which is too small for it.
@@ -240,6 +241,7 @@ func (c *conn) run(request []byte, u *upload) {
 		release = u.memory.Release // a call that waits must not keep the upload's buffer
 	}
 	if h.key == kmsg.ApiVersions {
+		c.franzGo = isFranzGo(request)
 		c.answer(h, apiVersions(h.version))
 		release()
 		return

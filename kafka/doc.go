@@ -51,7 +51,7 @@
 // A node names a leader only once that has confirmed that it leads and is not handing over. Otherwise it waits for the
 // next leader, for the length of two elections. A node that knows no leader holds requests for metadata for the length
 // of an election. Each wait takes at most 5 s. If it still knows none, it names all nodes and disconnects the client,
-// which then asks another node. A node that has never had the log gives metadata only for topics that are named.
+// which then asks another node. A node that has never had the log gives no metadata then.
 //
 // A follower forwards requests that create, change or delete topics to the leader's Raft port, so the nodes need not
 // reach each other's advertised addresses. Its next metadata shows the change. If it cannot forward, or if the outcome
@@ -104,9 +104,9 @@
 //
 // # Special treatment of clients
 //
-// This is all that is done for the sake of certain clients. No client is known by its name, and each response is one
-// that the protocol allows. Each entry names the code, which says why, and the test that needs it. Some of those tests
-// are in tools/kafka.
+// This is all that is done for the sake of certain clients. Each response is one that the protocol allows, and only
+// leaveUnanswered goes by a client's name. Each entry names the code, which says why, and the test that needs it. Some
+// of those tests are in tools/kafka.
 //
 // For librdkafka:
 //
@@ -130,7 +130,7 @@
 //
 //   - A leader is named only once it has confirmed that it leads (askLeader, TestALeaderThatHandsOverIsNotNamed).
 //   - A follower that sends a consumer back names the leader besides the error (verdict, TestRacks).
-//   - A node without the log answers for the topics that are named, and does not just hang up (wouldMislead,
+//   - A node that has never had the log lets it wait for metadata, and does not hang up (leaveUnanswered,
 //     TestFranzGoFailsNoRecordAtANodeWithoutALeader).
 //   - A node that stops answers a new connection's first request (closeIfDraining,
 //     TestAStoppingNodeAnswersANewConnectionsFirstRequest).

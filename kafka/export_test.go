@@ -8,6 +8,7 @@ const (
 	RequestBytesMax   = requestBytesMax
 	SmallRequestBytes = smallRequestBytes
 	ProduceVersionMin = produceVersionMin
+	DisconnectDelay   = disconnectDelay
 	FirstRequestWait  = firstRequestWait
 )
 

@@ -27,7 +27,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			return resp, false
 		}
 	}
-	if c.uncertain || (leave && c.wouldMislead(req)) {
+	if c.uncertain || (leave && c.wouldMislead(a)) {
 		return nil, true
 	}
 	// A client that must leave gets its response too: it may know no other node yet.
@@ -79,12 +79,11 @@ func (c *call) askLeader(a *api, req kmsg.Request) (resp kmsg.Response, leave bo
 	}
 }
 
-// wouldMislead reports whether the response to req would show a cluster without topics, because this node has never had
-// the log. Only the topics that a request names have a place for an error.
-func (c *call) wouldMislead(req kmsg.Request) bool {
-	m, isMetadata := req.(*kmsg.MetadataRequest)
-	lacksPlace := (isMetadata && len(m.Topics) == 0) || kmsg.Key(req.Key()) == kmsg.DescribeCluster
-	return lacksPlace && errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader)
+// wouldMislead reports whether a response would show a cluster without topics and nodes, because this node has never
+// had the log. librdkafka would then try no other node.
+func (c *call) wouldMislead(a *api) bool {
+	describesCluster := a.key == kmsg.Metadata || a.key == kmsg.DescribeCluster
+	return describesCluster && errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader)
 }
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
@@ -109,6 +108,27 @@ func (c *call) awaitLeader(over <-chan struct{}) {
 	c.timings.Queued, c.timings.Started = slow.ForLeader, netpoll.Now()
 }
 
+// isFranzGo reports whether an ApiVersions request names that client's software.
+func isFranzGo(request []byte) bool {
+	var req kmsg.ApiVersionsRequest
+	_, body, ok := splitRequest(request, &req)
+	return ok && req.ReadFrom(body) == nil && req.ClientSoftwareName == "kgo"
+}
+
+const leaderlessReason = "this node cannot reach a leader"
+
+// leaveUnanswered ends a connection whose request for metadata gets no response. If franz-go has not logged in, it
+// would take a hang-up for a missing login, and fail its records. So it is left to time out, as it is by a Kafka broker
+// that is not ready.
+func (c *conn) leaveUnanswered() {
+	if !c.franzGo || c.step == loggedIn {
+		c.disconnectSoon()
+		return
+	}
+	c.step = rejected
+	c.warn(leaderlessReason, leaderlessReason)
+}
+
 // disconnectSoon serves nothing more, and disconnects the client a moment later. librdkafka reads the response on
 // another thread, and must have learned of the other nodes first: otherwise it reports that all are down, at which kcat
 // exits.
@@ -116,6 +136,6 @@ func (c *conn) disconnectSoon() {
 	l := c.loop
 	c.step = rejected
 	l.broker.SetTimer(&c.pause, l.net.Now()+int64(disconnectDelay), func(int64) {
-		c.disconnect("this node cannot reach a leader")
+		c.disconnect(leaderlessReason)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
@@ -104,12 +105,13 @@ func TestANodeWithoutTheLogDescribesNoCluster(t *testing.T) {
 		p.send(req)
 		p.wantEnd(kmsg.Key(req.Key()).Name())
 	}
-	const leaderNotAvailable = 5
-	for _, create := range []bool{false, true} {
-		named := dial(t, addr).metadata(create, "t")
-		want(t, "the error of a topic that is named", named.Topics[0].ErrorCode, leaderNotAvailable)
-		want(t, "the cluster's id", named.ClusterID, nil)
-	}
+
+	p := dial(t, addr)
+	ask[kmsg.Response](p, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "kgo"})
+	p.send(&kmsg.MetadataRequest{})
+	testkit.Must(t, p.SetReadDeadline(time.Now().Add(5*kafka.DisconnectDelay)))
+	_, err := p.Read(make([]byte, 1))
+	want(t, "franz-go gets neither a response nor a hang-up", os.IsTimeout(err), true)
 }
 
 // A client that asks during an election hears of the winner, and stays.

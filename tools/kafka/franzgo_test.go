@@ -52,7 +52,8 @@ func TestFranzGoFailsNoRecordAtANodeWithoutALeader(t *testing.T) {
 			c, addrs := runInProcess(t)
 			var asked metadataReads
 			producer := connect(t, addrs, kgo.WithHooks(&asked), kgo.AllowAutoTopicCreation(),
-				kgo.MetadataMinAge(often), kgo.DisableIdempotentWrite()) // or it would keep a record once it has tried it
+				kgo.MetadataMinAge(often), kgo.RequestTimeoutOverhead(3*time.Second),
+				kgo.DisableIdempotentWrite()) // or it would keep a record once it has tried it
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			testkit.Must(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr())
@@ -60,7 +61,7 @@ func TestFranzGoFailsNoRecordAtANodeWithoutALeader(t *testing.T) {
 			mend, ended := fault(c), make(chan error, 1)
 			asked.Store(0)
 			producer.Produce(ctx, &kgo.Record{Topic: "t"}, func(_ *kgo.Record, err error) { ended <- err })
-			testkit.Eventually(t, "it has asked three times", func() bool { return asked.Load() >= 3 || len(ended) > 0 })
+			testkit.Eventually(t, "it has asked thrice", func() bool { return asked.Load() >= 3 || len(ended) > 0 })
 			mend()
 			testkit.Must(t, <-ended)
 		})
