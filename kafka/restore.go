@@ -75,7 +75,8 @@ func (c *call) checkProgress(
 	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
 ) error {
 	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
-	co, who, isMember := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}, req.Generation >= 0
+	co, who := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}
+	isMember := req.Generation >= 0
 	switch {
 	case restore == nil, isMember && co.isNewInThisTerm(req.Group, who):
 		return nil

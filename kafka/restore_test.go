@@ -341,12 +341,13 @@ func TestAMonitorIsNotTakenForAConsumer(t *testing.T) {
 	p.wantOffset("a write after the restore", values("b", "c"), 1)
 
 	want(t, "an HTTP group's offset", p.commitAndEpoch("h"), "-1 -1")
-	stale, err := s.Connect(t).Do("POST", "/broker/commit", []byte(`{"topic":"t","group":"h","partition":0,"offset":3}`))
+	commit := []byte(`{"topic":"t","group":"h","partition":0,"offset":3}`)
+	stale, err := s.Connect(t).Do("POST", "/broker/commit", commit)
 	testkit.Must(t, err)
 	want(t, "its commit of lost messages", stale.Status, http.StatusConflict)
 
 	join := kafka.Joining("", "t")
-	join.Version, join.InstanceID, join.SessionTimeoutMillis = 5, new("host"), 600_000
+	join.Version, join.InstanceID = 5, new("host")
 	_, err = p.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("member")).AppendRequest(nil, join, 7))
 	testkit.Must(t, err)
 	want(t, "another client's join", receive[*kmsg.JoinGroupResponse](p, join).ErrorCode, 0)

@@ -16,7 +16,8 @@ import (
 func TestAStoppingNodeAnswersANewConnectionsFirstRequest(t *testing.T) {
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
-		silent, fresh, greeted, used := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
+		silent, fresh := dial(t, s.kafka), dial(t, s.kafka)
+		greeted, used := dial(t, s.kafka), dial(t, s.kafka)
 		ask[kmsg.Response](greeted, &kmsg.ApiVersionsRequest{})
 		used.metadata(false)
 		began, stopped := time.Now(), make(chan error, 1)
