@@ -27,6 +27,7 @@ type conn struct {
 	uploadMemory *budget.Claim // for the next one, while it waits for that
 	pause        broker.Timer  // until its token's limit lets the next request in
 
+	used     bool       // it has made a request other than those of a login
 	busy     bool       // a request is under way that no other may overtake
 	pending  []*produce // oldest first
 	placing  *produce   // the last, while it keeps the connection busy and nobody waits for that to end
@@ -43,7 +44,7 @@ type conn struct {
 
 	refused  bool  // a batch was refused on it, and those behind that one are out of order
 	firstGap int64 // when it first had a batch out of order since the last change of leader
-	franzGo  bool  // the client is franz-go, which needs care when it is sent to another node
+	franzGo  bool  // the client is franz-go: see leaveUnanswered
 }
 
 // upload is a request that is gathered outside the connection's input, which is too small for it.
@@ -69,6 +70,7 @@ func (c *conn) data(buf []byte) (used int) {
 		used += n
 	}
 	c.loop.stats.BytesReceived.Add(uint64(used))
+	c.closeIfDraining()
 	return used
 }
 
@@ -226,6 +228,7 @@ func (c *conn) continueUpload(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
+	c.used = c.used || !isLogin(h.key)
 	h.arrivalTimes = c.arrival
 	h.began, h.bytes = c.loop.net.Now(), len(request)
 	c.arrival = arrivalTimes{}

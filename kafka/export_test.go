@@ -8,6 +8,8 @@ const (
 	RequestBytesMax   = requestBytesMax
 	SmallRequestBytes = smallRequestBytes
 	ProduceVersionMin = produceVersionMin
+	DisconnectDelay   = disconnectDelay
+	FirstRequestWait  = firstRequestWait
 )
 
 var (

@@ -168,26 +168,39 @@ func TestARepeatedHeartbeatWaitsForTheElection(t *testing.T) {
 	want(t, "the second", resp.ErrorCode, notCoordinator)
 }
 
-func TestFranzGoGetsNoMetadataWithoutALeader(t *testing.T) {
+func TestFranzGoGetsAnOrdinaryResponseWithoutALeader(t *testing.T) {
 	t.Parallel()
-	for software, unanswered := range map[string]bool{"kgo": true, "librdkafka": false} {
-		cluster, conn := serveUnaware(t, 0)
-		start := time.Now()
-		cluster.leaderless.Store(true)
-		cluster.server.broker.LeaderChanged()
-		mustAsk[kmsg.Response](t, conn, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software})
-		request := kafkawire.Encode(&kmsg.MetadataRequest{})
-		_, err := conn.Write(request)
-		testkit.Must(t, err)
-		all, err := io.ReadAll(conn)
-		testkit.Must(t, err)
-		if len(all) < 2*sizeBytes {
-			t.Fatalf("%s: the connection just ended, which franz-go takes for a missing login", software)
-		}
-		stray := int32(binary.BigEndian.Uint32(all[sizeBytes:])) != readHeader(request[sizeBytes:]).correlation
-		if stray != unanswered && !stalledSince(start, unansweredFor) {
-			t.Errorf("%s: the response is to no request: %v", software, stray)
-		}
+	cluster, conn := serveUnaware(t, 0)
+	cluster.leaderless.Store(true)
+	cluster.server.broker.LeaderChanged()
+	mustAsk[kmsg.Response](t, conn, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "kgo"})
+	request := kafkawire.Encode(&kmsg.MetadataRequest{})
+	_, err := conn.Write(request)
+	testkit.Must(t, err)
+	var head struct{ Size, Correlation int32 }
+	testkit.Must(t, binary.Read(conn, binary.BigEndian, &head))
+	want(t, "the correlation id", head.Correlation, readHeader(request[sizeBytes:]).correlation)
+}
+
+func TestAClientThatMustLeaveHasTimeToReadTheResponse(t *testing.T) {
+	t.Parallel()
+	cluster, conn := serveUnaware(t, 0)
+	cluster.leaderless.Store(true)
+	start := time.Now()
+	mustAsk[kmsg.Response](t, conn, &kmsg.MetadataRequest{})
+	_, err := conn.Read(make([]byte, 1))
+	want(t, "the end of the connection", err, io.EOF)
+	want(t, "it has come after the delay", time.Since(start) >= disconnectDelay, true)
+}
+
+func TestOnlyANewLeaderItselfNamesItsEpoch(t *testing.T) {
+	t.Parallel()
+	cluster, _ := withTopic(t, 0)
+	b, start := cluster.server.broker, time.Now()
+	b.LeaderChanged()
+	c := &call{server: cluster.server}
+	if !c.forwards(&kmsg.MetadataRequest{}, b.Status()) && !stalledSince(start, followerLagMax) {
+		t.Error("a follower would answer by itself")
 	}
 }
 

@@ -13,11 +13,8 @@ import (
 	"ayder/netpoll"
 )
 
-// The times of a change of leader.
-const (
-	unansweredFor = 10 * time.Second // without a leader; then franz-go is told of the nodes, as it may know none
-	overtakingFor = 2 * time.Second  // for which a producer's batches may reach a new leader out of order
-)
+// overtakingFor is how long a producer's batches may reach a new leader out of order.
+const overtakingFor = 2 * time.Second
 
 // Clients ask for the leader wherever they are connected, and stay there for as long as they get answers. So a node
 // that cannot lead them to the leader hangs up. It needs to do that only after the requests that any node may get:
@@ -30,7 +27,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			return resp, false
 		}
 	}
-	if c.uncertain || (leave && c.isBetterUnanswered(a)) {
+	if c.uncertain || (leave && c.wouldMislead(a)) {
 		return nil, true
 	}
 	// A client that must leave gets its response too: it may know no other node yet.
@@ -82,17 +79,11 @@ func (c *call) askLeader(a *api, req kmsg.Request) (resp kmsg.Response, leave bo
 	}
 }
 
-// isBetterUnanswered reports whether a client that must leave would be misled or held up by a response.
-func (c *call) isBetterUnanswered(a *api) bool {
-	b := c.server.broker
-	switch {
-	case a.key != kmsg.Metadata && a.key != kmsg.DescribeCluster:
-		return false
-	case errors.Is(b.CheckHasLog(), problem.NoLeader):
-		return true // These responses have no place for an error, and would show a cluster without topics.
-	}
-	// After any metadata, franz-go's producer asks no more for five seconds. Without it, it asks another node at once.
-	return c.franzGo && netpoll.Now()-b.NextLeaderChange().Began < int64(unansweredFor)
+// wouldMislead reports whether a response would show a cluster without topics and nodes, because this node has never
+// had the log. librdkafka would then try no other node.
+func (c *call) wouldMislead(a *api) bool {
+	describesCluster := a.key == kmsg.Metadata || a.key == kmsg.DescribeCluster
+	return describesCluster && errors.Is(c.server.broker.CheckHasLog(), problem.NoLeader)
 }
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
@@ -124,12 +115,18 @@ func isFranzGo(request []byte) bool {
 	return ok && req.ReadFrom(body) == nil && req.ClientSoftwareName == "kgo"
 }
 
-// leaveUnanswered precedes the end of a connection whose request gets no response. If that was its first, franz-go
-// would conclude that it lacks a login, and fail the program's records. A response to no request has it try again.
-func (c *conn) leaveUnanswered(h header) {
-	if c.franzGo {
-		c.send(appendAnswer(nil, ^h.correlation, kmsg.NewPtrApiVersionsResponse()), nil, nil)
+const leaderlessReason = "this node cannot reach a leader"
+
+// leaveUnanswered ends a connection whose request for metadata gets no response. If franz-go has not logged in, it
+// would take a hang-up for a missing login, and fail its records. So it is left to time out, as it is by a Kafka broker
+// that is not ready.
+func (c *conn) leaveUnanswered() {
+	if !c.franzGo || c.step == loggedIn {
+		c.disconnectSoon()
+		return
 	}
+	c.step = rejected
+	c.warn(leaderlessReason, leaderlessReason)
 }
 
 // disconnectSoon serves nothing more, and disconnects the client a moment later. librdkafka reads the response on
@@ -139,6 +136,6 @@ func (c *conn) disconnectSoon() {
 	l := c.loop
 	c.step = rejected
 	l.broker.SetTimer(&c.pause, l.net.Now()+int64(disconnectDelay), func(int64) {
-		c.disconnect("this node cannot reach a leader")
+		c.disconnect(leaderlessReason)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
@@ -104,6 +105,13 @@ func TestANodeWithoutTheLogDescribesNoCluster(t *testing.T) {
 		p.send(req)
 		p.wantEnd(kmsg.Key(req.Key()).Name())
 	}
+
+	p := dial(t, addr)
+	ask[kmsg.Response](p, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "kgo"})
+	p.send(&kmsg.MetadataRequest{})
+	testkit.Must(t, p.SetReadDeadline(time.Now().Add(5*kafka.DisconnectDelay)))
+	_, err := p.Read(make([]byte, 1))
+	want(t, "franz-go gets neither a response nor a hang-up", os.IsTimeout(err), true)
 }
 
 // A client that asks during an election hears of the winner, and stays.

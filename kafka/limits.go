@@ -14,7 +14,8 @@ const (
 	pendingMax        = 64        // Produce requests of one connection that wait for their commits
 	overdraftBytesMax = 256 << 10 // an answer that cannot wait is sent even without memory, up to this size
 
-	idleTimeout = 10 * time.Minute // Kafka's, which clients know
+	idleTimeout      = 10 * time.Minute // Kafka's, which clients know
+	firstRequestWait = time.Second      // for which a server that stops keeps a new connection open
 )
 
 // Limits of Produce.
@@ -94,9 +95,10 @@ const (
 
 // Limits of the other requests.
 const (
-	entriesMax      = 10_000 // resources that a request may have described
-	configBytesMax  = 1024   // the value of a topic config
-	forwardsMax     = 8      // requests on their way to the leader, each on a connection to its Raft port
+	entriesMax      = 10_000  // resources that a request may have described
+	epochRangesMax  = 1 << 16 // that OffsetFetch remembers, in about 5 MB
+	configBytesMax  = 1024    // the value of a topic config
+	forwardsMax     = 8       // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout  = 15 * time.Second
 	disconnectDelay = 100 * time.Millisecond // from the last response to a client that must leave
 	electionWaitMax = 5 * time.Second        // well within the clients' timeouts for a request
