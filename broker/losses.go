@@ -118,7 +118,8 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 	add := func(group string) {
 		if !slices.ContainsFunc(dst[handled:known], func(at Position) bool { return at.Group == group }) &&
 			(p.Floor() < p.Next() || (p.Loss(group).Messages > 0 && !l.hasMoved(p))) {
-			dst = append(dst, Position{Group: group, Partition: p, Assumed: true})
+			hasKafkaMembers := l.broker.CheckUnclaimed(group, t.Name()) != nil // They share out all partitions.
+			dst = append(dst, Position{Group: group, Partition: p, Assumed: !hasKafkaMembers})
 		}
 	}
 	if group == "" {

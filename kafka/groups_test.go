@@ -192,3 +192,19 @@ func TestACommitOfNoOffsetChangesNothing(t *testing.T) {
 	want(t, "a commit of -1", p.commit("g", "t", -1), 0)
 	want(t, "the group's offset", p.committed("g"), "1:")
 }
+
+func TestALossWhereAKafkaMemberHasNoCommitIsAWarning(t *testing.T) {
+	t.Parallel()
+	s := runTenants(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := s.as("root")
+	want(t, "creation", p.create("t", 2), 0)
+	want(t, "a commit in partition 0", p.commit("g", "t", 0), 0)
+	want(t, "the join", s.joinKafka("root", "t").ErrorCode, 0)
+	s.http("root", 200, "POST", "/topics/t/produce?partition=1", "v")
+	s.http("root", 200, "POST", "/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
+	losses, err := s.Broker().Losses()
+	testkit.Must(t, err)
+	if len(losses) != 1 || losses[0].LostAtMs == 0 || losses[0].UnreadAtMs != 0 {
+		t.Errorf("the losses are %+v", losses)
+	}
+}
