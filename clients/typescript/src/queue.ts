@@ -25,6 +25,12 @@ interface Taken {
   messages: (WireRecord & { attempt: number; receipt: string; id?: string })[];
 }
 
+/** The id is not enumerable, because programs compare and print jobs. One that a program sets itself is. */
+function addId(job: Job, id: string): void {
+  const set = (value: unknown) => Object.defineProperty(job, "id", { value, enumerable: true, writable: true });
+  Object.defineProperty(job, "id", { get: () => id, set, configurable: true });
+}
+
 /** A job that this worker has, as far as it knows. */
 interface Lease {
   job: Job;
@@ -85,8 +91,7 @@ export class Worker {
       for (let wire = taken.shift(); wire; wire = taken.shift()) {
         const { attempt, receipt } = wire;
         const job = Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt });
-        // It is not enumerable, because programs compare and print jobs.
-        Object.defineProperty(job, "id", { value: wire.id ?? `${job.topic}/${job.partition}/${job.offset}` });
+        addId(job, wire.id ?? `${job.topic}/${job.partition}/${job.offset}`);
         taken.push(...(await this.#handle(job)));
       }
     }

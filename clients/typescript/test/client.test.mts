@@ -962,6 +962,18 @@ test("a member outlasts one of its topics", async () => {
   assert.deepEqual(await texts(records, 1), ["b"]);
 });
 
+test("a program can give a job its own id", async () => {
+  await fill("own-id", "a");
+  const stop = new AbortController();
+  let copy: Job | undefined;
+  const handler: Handler = (job) => {
+    stop.abort();
+    copy = { ...Object.assign(job, { id: "own" }) };
+  };
+  await client.work("own-id", "g", handler, { signal: stop.signal, onError: () => {} });
+  assert.equal(copy?.id, "own");
+});
+
 test("jobs are retried, rejected and given back", async () => {
   await fill("jobs", "a");
   await client.request("PUT", "/broker/queues/jobs/g", { backoff_ms: 1 });
