@@ -304,8 +304,8 @@ func showsWhatIsUnsupported(g *group, w *writer, s *proc.Server) {
 	}
 }
 
+// It runs alone, because the tool has time limits of its own, which it misses beside a dozen other JVMs.
 func TestToolDescribesAndResetsANewGroup(t *testing.T) {
-	t.Parallel()
 	tool := java(installed(t, "java4"), "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand")
 	_, addr := run(t)
 	g, w := startDriver(t, "librdkafka", addr).group(t, "g"), newWriter(t, addr)

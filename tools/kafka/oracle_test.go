@@ -70,8 +70,8 @@ func runKafka(t *testing.T) string {
 }
 
 // TestAgainstKafka sends the same requests to both, and compares the answers field by field.
+// It runs alone, because Kafka must start within a time limit, which it misses beside a dozen other JVMs.
 func TestAgainstKafka(t *testing.T) {
-	t.Parallel()
 	real := runKafka(t)
 	o, addr := withListener(t, proc.Options{Args: []string{"--partitions", "1"}})
 	proc.Run(t, o)
