@@ -94,16 +94,21 @@ func (c *call) checkProgress(
 	return c.afterSave(req.Group, errUnknownMember)
 }
 
-// offsetInThisLog lowers a member's commit to where the log has ended its epoch, if the log lacks that epoch: a
-// directory was copied back. The member itself goes back at its next fetch, but whoever got the partition before that
-// would skip.
+// offsetInThisLog lowers a member's commit to where the log has ended its epoch, if the topic lacks that epoch: a
+// directory was copied back, or the topic was made anew. The member itself goes back at its next fetch, but whoever got
+// the partition before that would skip.
 func (c *call) offsetInThisLog(
 	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
 ) (uint64, error) {
 	epochs, offset := epochsOfRecords(c.server.broker.NumberedEpochs(), p), uint64(asked.Offset)
 	later := epochs.after(asked.LeaderEpoch, nil)
-	if req.Generation < 0 || later == 0 || later == len(epochs.log) || epochs.number(later-1) == asked.LeaderEpoch {
+	switch t := c.server.broker.Engine().TopicByID(p.Stream().Topic); {
+	case req.Generation < 0 || t == nil || later == len(epochs.log):
 		return offset, nil
+	case later > 0 && epochs.number(later-1) == asked.LeaderEpoch:
+		return offset, nil
+	case later == 0 && (asked.LeaderEpoch < epochs.log[0].Number || t.Created() <= epochs.log[0].AfterIndex):
+		return offset, nil // It names no epoch, or one that is older than all that the log remembers.
 	}
 	end, err := c.ForkOffset(p, epochs.log[later].Start())
 	return min(offset, end), err

@@ -224,6 +224,25 @@ func TestACommitOfALostEpochCountsUpToTheCopysEnd(t *testing.T) {
 	want(t, "of none", commit(4, -1), "4")
 }
 
+// A member that finds its topic made anew commits before it joins again, which may be before its first fetch.
+func TestACommitOfADeletedTopicsEpochSkipsNothingInItsSuccessor(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	m, err := p.enter(600_000)
+	testkit.Must(t, err)
+	old := p.leaderEpoch()
+	clitest.Must(t, s.Addr, "", "topic", "delete", "t")
+	want(t, "the next creation", p.create("t", 1), 0)
+	p.wantOffset("a write beyond the member's offset", values("A", "B"), 0)
+	want(t, "a commit in the deleted topic's epoch", p.commitInEpoch(m, 1, old), 0)
+	want(t, "the group's offset", p.committed("g"), "0:")
+	want(t, "a commit with the epoch left at zero", p.commitInEpoch(m, 2, 0), 0)
+	want(t, "the group's offset then", p.committed("g"), "2:")
+}
+
 func TestRecordsThatAreGoneFromAnEpochsEndAreNoTruncation(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{})
