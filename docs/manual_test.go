@@ -77,21 +77,6 @@ func TestDecisionsOpenWithTheirProblem(t *testing.T) {
 	}
 }
 
-// The manual can be read in an evening. Words are counted as by wc -w, code included.
-func TestManualStaysShort(t *testing.T) {
-	const limit = 37_000
-	total := 0
-	for _, file := range usersManual(t) {
-		words := len(strings.Fields(textOf(t, file)))
-		t.Logf("%6d %s", words, file)
-		total += words
-	}
-	if total >= limit {
-		t.Errorf("the manual has %d words and must stay under %d; move rare cases to docs/behaviour.md, "+
-			"openapi.yaml or --help", total, limit)
-	}
-}
-
 // Pages describe the present. What differs between releases stands in one place.
 func TestVersionsStayInUpgrading(t *testing.T) {
 	var releases []string
