@@ -9,6 +9,7 @@ TESTFLAGS ?= # of go test: make test TESTFLAGS='-short -v'
 PACKAGES  ?= ./...
 CLUSTER   ?= # flags of tools/cluster: make cluster CLUSTER='-ports 7000,8000,9000,10000,11000'
 SOAK      ?= -duration 1h # and other flags of tools/soak: make soak SOAK='-duration 5m -backend evio'
+SIM       ?= # flags of tools/simulate: make simulate SIM='-run Random -seeds 17'
 VM        ?= # flags of tools/vm: make arm64-vm VM='-suite trixie -package linux-image-arm64-16k'
 VERSION   ?= $(shell sed -n 's/^[[:space:]]*version *= "\(.*\)"/\1/p' cmd/ayder/main.go)
 REVISION  ?= $(shell git rev-parse HEAD 2>/dev/null)
@@ -23,13 +24,16 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/(query/differential|schema))
 RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
+# The packages that have files with the build tag sim.
+SIMULATED := ./netpoll ./test/testkit ./test/testkit/sim ./test/simulation
+
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.
 ARM64_ENV      := CGO_ENABLED=0 GOOS=linux GOARCH=arm64 AYDER_TEST_EXEC=qemu-aarch64-static
 ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./netpoll/internal/mailbox ./internal/timing ./test/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint lint-rest cross fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
+.PHONY: help build test race lint lint-rest cross fuzz bench cluster simulate soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -58,6 +62,8 @@ lint: ## vet, format, staticcheck, and that go.mod is tidy
 
 lint-rest: ## vet what other tags and systems compile, and the nested modules
 	$(GO) vet -tags giouring,invariants ./...
+	$(GO) vet -tags sim $(SIMULATED)
+	$(LINT_TOOL) staticcheck -tags sim $(SIMULATED)
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	GOOS=linux GOARCH=arm64 $(GO) build ./...
 	$(GO) -C tools/kafka vet ./...
@@ -79,6 +85,9 @@ bench: build ## run the standard set of benchmarks against servers that it start
 cluster: build ## start a cluster of three on this machine; ^C stops it
 	$(GO) build -o bin/cluster ./tools/cluster
 	@exec bin/cluster -bin bin/ayder $(CLUSTER)
+
+simulate: ## run clusters, clients and faults in virtual time, from seeds; needs Go 1.26.x
+	@$(GO) run ./tools/simulate $(SIM)
 
 soak: ## use a server in every way at once, for an hour, and check every answer
 	$(GO) run ./tools/soak $(SOAK)

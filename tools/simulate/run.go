@@ -1,0 +1,190 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	logDir    = "bin/simulation"
+	dumpBytes = 900 // of each write to a connection, with -dump
+
+	// hangGuard is real time, for a run that computes for ever. It is far beyond any that ends.
+	hangGuard = time.Hour
+)
+
+var (
+	// summaryLine is the last that a run of test/simulation prints.
+	summaryLine = regexp.MustCompile(`(?m)^SUMMARY (.*)$`)
+	// causeLine is the first of a log that says why it has failed.
+	causeLine = regexp.MustCompile(`(?m)(FINDING|^panic:|^fatal error:|^SIGQUIT|^ +\w+_test\.go:\d+:).*$`)
+)
+
+// result is what has become of one test with one seed.
+type result struct {
+	test string
+	seed uint64
+	err  error
+	log  string // its path, if it is kept
+	cpu  time.Duration
+
+	Simulated time.Duration
+	Met       table
+}
+
+// runAll yields results as they come. When the loop ends early, it waits for the runs that are under way.
+func (b *binary) runAll(tests []string) iter.Seq[*result] {
+	return func(yield func(*result) bool) {
+		var mu sync.Mutex
+		var running sync.WaitGroup
+		wanted, cores := true, make(chan struct{}, b.cores)
+		defer running.Wait()
+		for r := range b.plan(tests) {
+			cores <- struct{}{}
+			mu.Lock()
+			goOn := wanted
+			mu.Unlock()
+			if !goOn {
+				return
+			}
+			running.Go(func() {
+				r.err = b.run(r)
+				mu.Lock()
+				wanted = wanted && yield(r)
+				mu.Unlock()
+				<-cores
+			})
+		}
+	}
+}
+
+// plan yields the runs to be made.
+func (b *binary) plan(tests []string) iter.Seq[*result] {
+	return func(yield func(*result) bool) {
+		for seed := b.first; seed <= b.last && len(tests) > 0; seed++ {
+			for _, test := range tests {
+				if !yield(&result{test: test, seed: seed}) {
+					return
+				}
+			}
+			if b.pkg == simulationPackage && slices.Contains(tests, randomTest) {
+				tests = []string{randomTest}
+			}
+		}
+	}
+}
+
+// run keeps the log of a run that fails, or is of the only seed.
+func (b *binary) run(r *result) error {
+	log, err := b.once(r)
+	if b.twice && err == nil {
+		var second []byte
+		if second, err = b.once(r); err == nil {
+			err = firstDifference(log, second)
+		}
+	}
+	if summary := summaryLine.FindSubmatch(log); summary != nil {
+		err = errors.Join(err, json.Unmarshal(summary[1], r))
+	}
+	if err == nil && b.first != b.last {
+		return nil
+	}
+	r.log = filepath.Join(logDir, fmt.Sprintf("%s-%d.log", cmp.Or(b.plant, r.test), r.seed))
+	return errors.Join(err, os.MkdirAll(filepath.Join(b.root, logDir), 0o755),
+		os.WriteFile(filepath.Join(b.root, r.log), log, 0o644))
+}
+
+func (b *binary) once(r *result) (log []byte, err error) {
+	// A temporary name that another run has taken would use up a random number.
+	scratch, err := os.MkdirTemp(filepath.Dir(b.path), "")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	out, err := os.Create(filepath.Join(scratch, "log")) // unlike a pipe, a file never makes the run wait
+	if err != nil {
+		return nil, err
+	}
+	defer out.Close()
+
+	cmd := b.command("-test.run", "^"+r.test+"$")
+	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Env = append(cmd.Env, "TMPDIR="+scratch, fmt.Sprint("AYDER_TEST_SEED=", r.seed))
+	if b.dump {
+		cmd.Env = append(cmd.Env, fmt.Sprint("SIM_DUMP=", dumpBytes))
+	} else if b.twice {
+		cmd.Env = append(cmd.Env, "SIM_DUMP=0")
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	guard := time.AfterFunc(hangGuard, func() { _ = cmd.Process.Signal(syscall.SIGQUIT) }) // it may just have ended
+	failure := cmd.Wait()
+	guard.Stop()
+	r.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+
+	log, err = os.ReadFile(out.Name())
+	if cause := causeLine.Find(log); failure != nil && cause != nil {
+		failure = fmt.Errorf("%.500s", bytes.TrimSpace(cause))
+	}
+	return log, errors.Join(failure, err)
+}
+
+// firstDifference returns nil if two logs are the same.
+func firstDifference(a, b []byte) error {
+	if bytes.Equal(a, b) {
+		return nil
+	}
+	linesA, linesB := bytes.Split(a, []byte("\n")), bytes.Split(b, []byte("\n"))
+	i := 0
+	for i < min(len(linesA), len(linesB))-1 && bytes.Equal(linesA[i], linesB[i]) {
+		i++
+	}
+	return fmt.Errorf("two runs differ from line %d on:\n%.300s\n%.300s", i+1, linesA[i], linesB[i])
+}
+
+// repeat returns the command that makes the same run again.
+func (b *binary) repeat(r *result) string {
+	args := slices.Concat(b.given, []string{"-run", `^` + r.test + `\\b`, "-seeds", fmt.Sprint(r.seed)})
+	if r.test == randomTest {
+		args[len(args)-3] = "Random"
+	}
+	if b.twice {
+		args = append(args, "-twice")
+	}
+	return fmt.Sprintf("make simulate SIM='%s'", strings.Join(args, " "))
+}
+
+// totals are those of many runs.
+type totals struct {
+	runs, failed   int
+	simulated, cpu time.Duration
+	met            table
+}
+
+func (t *totals) add(r *result) {
+	t.runs++
+	if r.err != nil {
+		t.failed++
+	}
+	t.simulated += r.Simulated
+	t.cpu += r.cpu
+	t.met.add(r.Met)
+}
+
+func (t *totals) String() string {
+	return fmt.Sprintf("%d runs, %d failed; %v simulated in %v of CPU time",
+		t.runs, t.failed, t.simulated.Round(time.Second), t.cpu.Round(time.Second))
+}
