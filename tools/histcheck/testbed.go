@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,19 +14,15 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/test/testkit"
 	"ayder/test/testkit/audit"
 	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/proc"
-	"ayder/test/testkit/throttle"
 )
 
 // testbed is the cluster under test, whose nodes are started and ended from several goroutines. A process that exits on
 // its own is a fault.
 type testbed struct {
 	*cluster.Cluster
-	net    network
-	slow   *throttle.Disks // nil: disks cannot be slowed here
 	nodes  []*node
 	faults *audit.Faults
 	bin    string // that nodes are upgraded to
@@ -42,8 +37,8 @@ type node struct {
 }
 
 // newTestbed prepares nodes that are not started yet.
-func newTestbed(o *options, net network, slow *throttle.Disks, f *audit.Faults) (c *testbed, err error) {
-	c = &testbed{net: net, slow: slow, faults: f, bin: o.Bin}
+func newTestbed(o *options, f *audit.Faults) (c *testbed, err error) {
+	c = &testbed{faults: f, bin: o.Bin}
 	c.Cluster, err = cluster.New(o.nodes, proc.Options{
 		Bin: cmp.Or(o.from, o.Bin), Dir: o.Dir, Backend: o.backend, Args: append([]string{"--dev"}, o.args...),
 		Env: []string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", o.nodes/2+1), "RF_COMMIT_TIMEOUT_MS=" + commitTimeout},
@@ -51,10 +46,7 @@ func newTestbed(o *options, net network, slow *throttle.Disks, f *audit.Faults) 
 	if err != nil {
 		return nil, err
 	}
-	c.Dial = net.dial
-	c.Nodes[0].Options.Args = append(c.Nodes[0].Options.Args, o.firstArgs...)
-	for i, n := range c.Nodes {
-		net.place(i, n)
+	for _, n := range c.Nodes {
 		c.nodes = append(c.nodes, &node{Node: n})
 	}
 	return c, nil
@@ -75,9 +67,6 @@ func (c *testbed) start(number int) error {
 		return err
 	}
 	n.up = true
-	if c.slow != nil {
-		return c.slow.Join(number, n.Process().Pid())
-	}
 	return nil
 }
 
@@ -159,63 +148,11 @@ func (c *testbed) each(f func(number int) error) error {
 	return errors.Join(errs...)
 }
 
-// with runs f over a connection to a node that lasts as long as f.
-func (c *testbed) with(number int, wait time.Duration, f func(*testkit.Client) error) error {
-	client, err := c.net.dial(c.nodes[number].Addr())
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	client.Timeout = wait
-	return f(client)
-}
-
-// waitReady waits until every node is ready. No fault may be made meanwhile.
-func (c *testbed) waitReady() error {
-	ctx, cancel := context.WithTimeout(context.Background(), recoveryWait)
-	defer cancel()
-	return c.AwaitReady(ctx, c.Nodes...)
-}
-
 // leader is the node that leads, -1 without one.
 func (c *testbed) leader() int {
 	leader, _ := c.FindLeader(leaderWait)
 	return slices.Index(c.Nodes, leader)
 }
-
-// transfer asks the leader to give its place to a node, and returns what became of that. Any answer will do.
-func (c *testbed) transfer(to int) (answer string) {
-	leader := c.leader()
-	if leader < 0 {
-		return "nobody to ask"
-	}
-	err := c.with(leader, requestWait, func(client *testkit.Client) error {
-		r, err := client.Post("/ha/transfer", fmt.Appendf(nil, `{"node_id":%q}`, name(to)))
-		answer = strconv.Itoa(r.Status)
-		return err
-	})
-	if err != nil {
-		return err.Error()
-	}
-	return answer
-}
-
-// postWithRetries posts to the cluster until the answer is a success, or has a status that means that it is done
-// already.
-func (c *testbed) postWithRetries(target, body string, done ...int) (err error) {
-	client := c.NewClient(0)
-	if !testkit.Within(recoveryWait, func() bool {
-		r, errTry := client.Try("POST", target, []byte(body))
-		err = testkit.Succeeded(r, errTry)
-		return err == nil || slices.Contains(done, r.Status)
-	}) {
-		return fmt.Errorf("%s %s fails for %v: %w", target, body, recoveryWait, err)
-	}
-	return nil
-}
-
-// close ends all nodes.
-func (c *testbed) close() error { return c.each(c.kill) }
 
 // logs writes what the nodes have said.
 func (c *testbed) logs(dir string) error {

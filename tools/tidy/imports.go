@@ -173,7 +173,7 @@ var modules = map[string][]string{
 	"github.com/tidwall/evio":                 {"netpoll"},
 	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
-	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
+	"github.com/anishathalye/porcupine":       {"test/testkit/linear"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/hgrm", "cmd/ayder/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config", "internal/typo"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},

@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"cmp"
@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	positionTopic   = "positions"
-	positionClients = 2
 	positionOps     = 150 // on a writer before the next takes its place
 	positionStream  = 5000
 )
@@ -37,7 +35,8 @@ type positions struct {
 	stored map[string]int // how often the log has each message in the end
 }
 
-func (p *positions) work(w *world, number int, c *caller, done <-chan struct{}) {
+func (p *positions) work(w *world, number int, done <-chan struct{}) {
+	c := newCaller(w.faults)
 	defer c.close()
 	random := rand.New(rand.NewPCG(w.seed, positionStream+uint64(number)))
 	known := map[int]string{}
@@ -51,7 +50,8 @@ func (p *positions) work(w *world, number int, c *caller, done <-chan struct{}) 
 		if random.IntN(3) > 0 {
 			o.from, o.to = known[writer], fmt.Sprint(w.ids.Add(1))
 		}
-		o.perform(c, w.addresses[random.IntN(len(w.addresses))])
+		o.perform(c, w.addresses[random.IntN(len(w.addresses))], w.positionTopic())
+		w.report(o.outcome)
 		o.ret, known[writer] = w.now(), cmp.Or(o.told, o.to)
 		if o.outcome == outcomeRefused {
 			known[writer] = o.from
@@ -64,13 +64,15 @@ func (p *positions) work(w *world, number int, c *caller, done <-chan struct{}) 
 	}
 }
 
-func (o *positionOp) perform(c *caller, address string) {
+func (w *world) positionTopic() string { return w.name + "-positions" }
+
+func (o *positionOp) perform(c *caller, address, topic string) {
 	method, call := "GET", fmt.Sprint("writers?name=w", o.writer)
 	if o.to != "" {
 		method = "POST"
 		call = fmt.Sprintf("produce-ndjson?partition=0&writer=w%d&from=%s&to=%s", o.writer, o.from, o.to)
 	}
-	r, out := c.ask(address, method, "/broker/topics/"+positionTopic+"/"+call, []byte(o.to))
+	r, out := c.ask(address, method, "/broker/topics/"+topic+"/"+call, []byte(o.to))
 	var answer struct {
 		Position string
 		Writers  [1]struct{ Position string }
@@ -83,14 +85,15 @@ func (o *positionOp) perform(c *caller, address string) {
 }
 
 // collect reads the messages of the moves, once the faults are over.
-func (p *positions) collect(c *caller, address string) error {
+func (p *positions) collect(w *world) error {
+	c := newCaller(w.faults)
 	defer c.close()
 	p.stored = map[string]int{}
 	next := 0
 	if !testkit.Within(recoveryWait, func() bool {
 		var page struct{ Messages []struct{ Value string } }
-		target := fmt.Sprintf("/broker/consume/%s/g/0?consistency=leader&limit=1000&offset=%d", positionTopic, next)
-		if r, out := c.ask(address, "GET", target, nil); out != outcomeOK || r.JSON(&page) != nil {
+		target := fmt.Sprintf("/broker/consume/%s/g/0?consistency=leader&limit=1000&offset=%d", w.positionTopic(), next)
+		if r, out := c.ask(w.addresses[0], "GET", target, nil); out != outcomeOK || r.JSON(&page) != nil {
 			return r.Status == 404
 		}
 		for _, m := range page.Messages {

@@ -1,8 +1,9 @@
-package main
+package linear
 
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -12,26 +13,25 @@ import (
 )
 
 const (
-	tellers      = 3
-	tellerStream = 6000
-
-	bankName      = "bank"
+	tellerStream  = 6000
 	keyedTransfer = "/broker/atomic?idempotency_key="
 )
 
 var errNoAnswer = errors.New("no answer")
 
 // teller returns a client of the bank that asks any node, and what closes it.
-func (r *trial) teller(number int) (ask bank.Ask, random *rand.Rand, end func()) {
-	c := newClient(r.world, tellerStream+number, r.network.dial)
+func (l *Load) teller(number int) (ask bank.Ask, random *rand.Rand, end func()) {
+	c := newClient(l.world, tellerStream+number)
 	send := func(method, target string, body []byte) (testkit.Response, outcome) {
-		if attempt, keyed := strings.CutPrefix(target, keyedTransfer+bankName); keyed { // Its numbers rise.
+		if attempt, keyed := strings.CutPrefix(target, keyedTransfer+l.Name+"-bank"); keyed {
+			// Its numbers rise.
 			return c.askKeyed(c.pickNode(), keyedTransfer+c.sessionName()+attempt, body)
 		}
 		return c.caller.ask(c.addresses[c.pickNode()], method, target, body)
 	}
 	return func(method, target, body string) (testkit.Response, error) {
 		answer, out := send(method, target, []byte(body))
+		c.report(out)
 		if out == outcomeRefused {
 			time.Sleep(pauseRefused)
 		}
@@ -43,41 +43,41 @@ func (r *trial) teller(number int) (ask bank.Ask, random *rand.Rand, end func())
 }
 
 // transfer works in the bank until done.
-func (r *trial) transfer(number int, done <-chan struct{}) {
-	ask, random, end := r.teller(number)
+func (l *Load) transfer(number int, done <-chan struct{}) {
+	ask, random, end := l.teller(number)
 	defer end()
 	for {
 		select {
 		case <-done:
 			return
-		case <-time.After(time.Duration(random.Int64N(4*int64(r.world.pause) + 1))):
-			r.bank.Step(ask, random)
+		case <-time.After(time.Duration(random.Int64N(4*int64(l.world.pause) + 1))):
+			l.bank.Step(ask, random)
 		}
 	}
 }
 
-// inBank repeats something until it succeeds.
-func (r *trial) inBank(do func(bank.Ask) error) (err error) {
-	ask, _, end := r.teller(tellers)
+// persist repeats something until it succeeds.
+func (l *Load) persist(do func(bank.Ask) error) (err error) {
+	ask, _, end := l.teller(l.Tellers)
 	defer end()
 	testkit.Within(recoveryWait, func() bool { err = do(ask); return err == nil })
 	return err
 }
 
 // auditBank has the last jobs done, and judges the atomic requests.
-func (r *trial) auditBank() error {
+func (l *Load) auditBank(out io.Writer) error {
 	var books *bank.Books
-	err := r.inBank(func(ask bank.Ask) (err error) {
-		if !r.bank.Finish(ask) {
+	err := l.persist(func(ask bank.Ask) (err error) {
+		if !l.bank.Finish(ask) {
 			return errors.New("the bank's jobs are not all acknowledged")
 		}
-		books, err = r.bank.Read(ask)
+		books, err = l.bank.Read(ask)
 		return err
 	})
-	fmt.Fprintln(r.out, r.bank)
+	fmt.Fprintln(out, l.bank)
 	if err == nil {
-		if err := r.bank.Audit(books); err != nil {
-			r.faults.Addf("%v", err)
+		if err := l.bank.Audit(books); err != nil {
+			l.faults.Addf("%v", err)
 		}
 	}
 	return err

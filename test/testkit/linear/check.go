@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"fmt"
@@ -128,9 +128,7 @@ func cutForever(operations []porcupine.Operation) {
 // printTally shows how many operations of which kind ended how.
 func printTally(out io.Writer, h history) {
 	t := h.tally()
-	fmt.Fprintf(out, "%-16s %9s %9s %9s %9s\n",
-		"operations", outcomeNames[0], outcomeNames[1], outcomeNames[2], outcomeNames[3])
 	for k := range kindCount {
-		fmt.Fprintf(out, "%-16s %9d %9d %9d %9d\n", k, t[k][0], t[k][1], t[k][2], t[k][3])
+		fmt.Fprintf(out, "%-20s %9d %9d %9d %9d\n", k, t[k][0], t[k][1], t[k][2], t[k][3])
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"fmt"
@@ -69,14 +69,14 @@ func TestAnswersAreJudged(t *testing.T) {
 	}
 	for name, c := range cases {
 		f := &audit.Faults{}
-		caller := newCaller(testkit.Dial, f)
+		caller := newCaller(f)
 		_, got := caller.ask(fakeNode(t, c.node), "POST", c.target, []byte("x"))
 		if got != c.want || f.Count() != 0 != c.fault {
 			t.Errorf("%s: %s, %v", name, got, f.Err())
 		}
 		caller.close()
 	}
-	caller := newCaller(testkit.Dial, &audit.Faults{})
+	caller := newCaller(&audit.Faults{})
 	if _, got := caller.ask(testkit.MustFreeAddr(t), "POST", "/", nil); got != outcomeRefused {
 		t.Errorf("nobody there: %s", got)
 	}
@@ -89,7 +89,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 		fmt.Fprint(w, r.Method, " ", r.URL.RequestURI())
 	})
 	f := &audit.Faults{}
-	c := newCaller(testkit.Dial, f)
+	c := newCaller(f)
 	defer c.close()
 	const target = "/broker/topics/t/produce?partition=1&idempotency_key=a%20b"
 	r, out := c.ask(fakeNode(t, redirect(&leader, "")), "POST", target, []byte("x"))
@@ -117,7 +117,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 func TestSilentNodesAreShunned(t *testing.T) {
 	broken := fakeNode(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	w := newWorld(1, []string{broken, "elsewhere"}, 1, 1, &audit.Faults{})
-	c := newClient(w, 0, testkit.Dial)
+	c := newClient(w, 0)
 	c.caller.ask(broken, "GET", "/", nil)
 	for range 100 {
 		if c.pickNode() == 0 {
@@ -135,7 +135,7 @@ func perform(t *testing.T, k kind, node http.HandlerFunc) (client, *op) {
 	w := newWorld(testSeed, []string{fakeNode(t, node)}, 1, 1, &audit.Faults{})
 	w.began = time.Now()
 	w.learn(0, 5)
-	c := newClient(w, 0, testkit.Dial)
+	c := newClient(w, 0)
 	defer c.caller.close()
 	c.perform(&op{kind: k})
 	if len(c.ops) == 0 {
@@ -247,10 +247,10 @@ func TestASessionsRetryEndsWhenTheServerCannotJudgeIt(t *testing.T) {
 // Clients meet on few partitions, and each partition's share is limited.
 func TestPartitionsTakeTurns(t *testing.T) {
 	w := newWorld(1, []string{"a"}, 1, 1, &audit.Faults{})
-	c := newClient(w, 0, testkit.Dial)
+	c := newClient(w, 0)
 	var worked [partitionsAll]int
 	for range 20 * partitionOps {
-		worked[w.partition(c.random)]++
+		worked[w.active.pick(c.random)]++
 	}
 	used := 0
 	for p, n := range worked {
@@ -264,7 +264,7 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	if used < 20 || used > 20+activeMax {
 		t.Errorf("%d partitions", used)
 	}
-	if w := newWorld(1, nil, 1_000_000, 1, &audit.Faults{}); w.share*(partitionsAll-activeMax) < 1_000_000 {
-		t.Errorf("a long run has too few partitions for %d operations each", w.share)
+	if w := newWorld(1, nil, 1_000_000, 1, &audit.Faults{}); w.active.share*(partitionsAll-activeMax) < 1_000_000 {
+		t.Errorf("a long run has too few partitions for %d operations each", w.active.share)
 	}
 }

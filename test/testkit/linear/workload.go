@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"fmt"
@@ -10,45 +10,27 @@ import (
 	"ayder/test/testkit/audit"
 )
 
-// world is the state shared by the clients. A partition is replaced by a fresh one after its quota of operations, so
-// each history stays short while clients still contend on the same partition.
+// world is the state shared by the clients.
 type world struct {
+	name      string // of the topic
+	onAnswer  func()
 	seed      uint64
 	began     time.Time
 	addresses []string
-	share     int64 // operations of a partition before the next takes its place
 	pause     time.Duration
 	faults    *audit.Faults
 
 	// Atomic because all clients use them; nothing else is ordered by them.
 	ids    atomic.Uint64                // of operations
-	active [activeMax]atomic.Int64      // the partition in each place
-	worked [activeMax]atomic.Int64      // operations on it so far
-	fresh  atomic.Int64                 // the next partition
+	active turns // of the partitions
 	known  [partitionsAll]atomic.Uint64 // a next offset that somebody was told
 }
 
 // newWorld begins with the first partitions. operations is how many there will be, at most.
 func newWorld(seed uint64, addresses []string, operations int64, pause time.Duration, f *audit.Faults) *world {
-	w := &world{seed: seed, addresses: addresses, pause: pause, faults: f}
-	w.share = max(partitionOps, operations/(partitionsAll-activeMax)+1)
-	for i := range w.active {
-		w.active[i].Store(int64(i))
-	}
-	w.fresh.Store(activeMax)
+	w := &world{seed: seed, began: time.Now(), addresses: addresses, pause: pause, faults: f}
+	w.active.begin(partitionsAll, max(partitionOps, operations/(partitionsAll-activeMax)+1))
 	return w
-}
-
-// partition picks one for an operation.
-func (w *world) partition(random *rand.Rand) int {
-	i := random.IntN(activeMax)
-	if w.worked[i].Add(1) == w.share {
-		if next := w.fresh.Add(1) - 1; next < partitionsAll {
-			w.active[i].Store(next)
-			w.worked[i].Store(0)
-		}
-	}
-	return int(w.active[i].Load())
 }
 
 // learn remembers that a partition has at least next messages.
@@ -63,6 +45,13 @@ func (w *world) learn(partition int, next uint64) {
 
 func (w *world) now() int64 { return int64(time.Since(w.began)) }
 
+// report tells the load's owner of an operation that has succeeded.
+func (w *world) report(o outcome) {
+	if o == outcomeOK && w.onAnswer != nil {
+		w.onAnswer()
+	}
+}
+
 // client is one goroutine of the load.
 type client struct {
 	*world
@@ -74,25 +63,29 @@ type client struct {
 	value   []byte
 }
 
-func newClient(w *world, number int, dial func(string) (*testkit.Client, error)) *client {
+func newClient(w *world, number int) *client {
 	return &client{
 		world: w, number: number, random: rand.New(rand.NewPCG(w.seed, clientStream+uint64(number))),
-		caller: newCaller(dial, w.faults),
+		caller: newCaller(w.faults),
 	}
 }
 
-// run works until done.
-func (c *client) run(done <-chan struct{}) {
+// run works until done, and returns what it has recorded.
+func (c *client) run(done <-chan struct{}) []op {
 	defer c.caller.close()
 	for {
 		pause := c.pause/2 + time.Duration(c.random.Int64N(int64(c.pause)+1))
 		select {
 		case <-done:
-			return
+			return c.ops
 		case <-time.After(pause):
 		}
 		o := c.begin()
 		c.perform(&o)
+		c.report(o.outcome)
+		if o.kind == kindCommit && o.outcome == outcomeUnknown {
+			c.active.count(o.partition, openWeight)
+		}
 		if o.outcome == outcomeRefused {
 			time.Sleep(pauseRefused/2 + time.Duration(c.random.Int64N(int64(pauseRefused))))
 		}
@@ -104,12 +97,12 @@ var mix = [kindCount]int{kindAppend: 26, kindKeyed: 16, kindSwap: 18, kindRead: 
 
 // begin decides what comes next.
 func (c *client) begin() op {
-	o := op{client: c.number, node: c.pickNode(), partition: c.partition(c.random)}
+	o := op{client: c.number, node: c.pickNode(), partition: c.active.pick(c.random)}
 	for dice := c.random.IntN(100); dice >= mix[o.kind]; o.kind++ {
 		dice -= mix[o.kind]
 	}
 	if o.kind == kindRead && c.random.IntN(oldReadEvery) == 0 {
-		o.partition = c.random.IntN(int(min(c.fresh.Load(), partitionsAll)))
+		o.partition = c.random.IntN(c.active.used())
 	}
 	return o
 }
@@ -150,7 +143,7 @@ func (c *client) record(o *op) {
 // write is a produce that is sent once.
 func (c *client) write(o *op) {
 	c.value = appendValue(c.value[:0], c.seed, o.id)
-	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, o.partition)
+	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d", c.name, o.partition)
 	switch dice := c.random.IntN(100); {
 	case o.kind == kindSwap:
 		o.expect = c.known[o.partition].Load()
@@ -170,7 +163,7 @@ func (c *client) write(o *op) {
 func (c *client) writeKeyed(o *op) {
 	c.value = appendValue(c.value[:0], c.seed, o.id)
 	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%s.%d",
-		topic, o.partition, c.sessionName(), o.id)
+		c.name, o.partition, c.sessionName(), o.id)
 	uncertain, node := false, o.node
 	for deadline := time.Now().Add(operationWait); ; node = c.pickNode() {
 		r, out := c.askKeyed(node, target, c.value)
@@ -231,7 +224,7 @@ func (c *client) nextOffset(o *op, r *testkit.Response) uint64 {
 // commit moves the group's offset to somewhere that is known to exist.
 func (c *client) commit(o *op) {
 	o.offset = uint64(c.random.Int64N(int64(c.known[o.partition].Load()) + 1))
-	body := fmt.Appendf(nil, `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, topic, group, o.partition, o.offset)
+	body := fmt.Appendf(nil, `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, c.name, group, o.partition, o.offset)
 	r, out := c.caller.ask(c.addresses[o.node], "POST", "/broker/commit", body)
 	o.outcome = out
 	if out == outcomeFailed {
@@ -251,7 +244,7 @@ func (c *client) read(o *op) {
 	known := c.known[o.partition].Load()
 	o.from = known - min(known, uint64(c.random.IntN(readBackMax)))
 	target := fmt.Sprintf("/broker/consume/%s/%s/%d?encoding=b64&offset=%d&limit=%d",
-		topic, group, o.partition, o.from, pageLimit)
+		c.name, group, o.partition, o.from, pageLimit)
 	if o.kind == kindRead {
 		target += "&consistency=leader"
 	}

@@ -1,10 +1,8 @@
-package main
+package linear
 
 import (
 	"testing"
 	"time"
-
-	"ayder/test/testkit/audit"
 )
 
 func putOp(call, ret int64, id, cas uint64, ttl time.Duration) kvOp {
@@ -82,53 +80,6 @@ func TestKVModel(t *testing.T) {
 		bad, _ := searchKV(c.ops, t.TempDir())
 		if (len(bad) == 0) != c.good {
 			t.Errorf("%s: %v", name, bad)
-		}
-	}
-}
-
-// Unanswered operations are decided by the changes that there are.
-func TestUnansweredPutsAreResolved(t *testing.T) {
-	unknown := kvOp{kind: kvPut, outcome: outcomeUnknown, call: 1, id: 7}
-	there := resolveKV([]kvOp{unknown}, []kvEvent{{name: "put", value: 7, cas: 3}})
-	if len(there) != 1 || there[0].cas != 3 || there[0].ret != forever || there[0].outcome != outcomeOK {
-		t.Error(there)
-	}
-	if gone := resolveKV([]kvOp{unknown}, []kvEvent{{name: "put", value: 8, cas: 3}}); len(gone) != 0 {
-		t.Error(gone)
-	}
-}
-
-// A watcher that missed a change, or saw it twice, and an acknowledged put that is not there are faults.
-func TestWatchersAreHeldToTheChanges(t *testing.T) {
-	all := []kvEvent{{0, "put", "k", 1, 7}, {1, "put", "k", 2, 8}, {2, "delete", "k", 3, 0}}
-	for name, events := range map[string][]kvEvent{
-		"missed": {all[0], all[2]}, "twice": {all[0], all[1], all[1], all[2]},
-		"other": {all[0], {1, "put", "k", 2, 9}, all[2]},
-	} {
-		f := &audit.Faults{}
-		w := &kvWatcher{events: events}
-		w.last.Store(2)
-		w.audit(f, all)
-		if f.Err() == nil {
-			t.Error(name, "is no fault")
-		}
-	}
-	f := &audit.Faults{}
-	w := &kvWatcher{events: all[:2]}
-	w.last.Store(1)
-	w.audit(f, all)
-	auditAckedKV(f, []kvOp{putOp(1, 2, 8, 2, 0)}, all)
-	if err := f.Err(); err != nil {
-		t.Error(err)
-	}
-	for name, o := range map[string]kvOp{
-		"lost": putOp(1, 2, 9, 3, 0), "another cas": putOp(1, 2, 8, 3, 0),
-		"refused and there": {kind: kvPut, outcome: outcomeRefused, id: 8},
-	} {
-		f := &audit.Faults{}
-		auditAckedKV(f, []kvOp{o}, all)
-		if f.Err() == nil {
-			t.Error(name, "is no fault")
 		}
 	}
 }

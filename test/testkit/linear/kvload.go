@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"encoding/json"
@@ -10,34 +10,18 @@ import (
 	"ayder/test/testkit"
 )
 
-// kvWorld is the state shared by the key-value clients. They work on a few keys at a time, and a key is retired after
-// its quota of operations, as partitions are. Some values expire after about a second, without being deleted.
+// kvWorld is the state shared by the key-value clients.
 type kvWorld struct {
 	*world
-	keys   [kvActive]atomic.Int64 // the key in each place
-	worked [kvActive]atomic.Int64 // operations on it so far
-	fresh  atomic.Int64           // the next key
+	expiry bool // some values expire after about a second, without being deleted
+	keys   turns
 	known  [kvKeysAll]atomic.Uint64
 }
 
-func newKVWorld(w *world) *kvWorld {
-	k := &kvWorld{world: w}
-	for i := range k.keys {
-		k.keys[i].Store(int64(i))
-	}
-	k.fresh.Store(kvActive)
+func newKVWorld(w *world, expiry bool) *kvWorld {
+	k := &kvWorld{world: w, expiry: expiry}
+	k.keys.begin(kvKeysAll, kvKeyOps)
 	return k
-}
-
-func (w *kvWorld) key(random *rand.Rand) int {
-	i := random.IntN(kvActive)
-	if w.worked[i].Add(1) == kvKeyOps {
-		if next := w.fresh.Add(1) - 1; next < kvKeysAll {
-			w.keys[i].Store(next)
-			w.worked[i].Store(0)
-		}
-	}
-	return int(w.keys[i].Load())
 }
 
 // kvKind is what an operation on a key does.
@@ -89,40 +73,47 @@ type kvClient struct {
 	value  []byte
 }
 
-func newKVClient(w *kvWorld, number int, dial func(string) (*testkit.Client, error)) *kvClient {
+func newKVClient(w *kvWorld, number int) *kvClient {
 	return &kvClient{
 		kvWorld: w, number: number, random: rand.New(rand.NewPCG(w.seed, kvStream+uint64(number))),
-		caller: newCaller(dial, w.faults),
+		caller: newCaller(w.faults),
 	}
 }
 
-func (c *kvClient) run(done <-chan struct{}) {
+func (c *kvClient) run(done <-chan struct{}) []kvOp {
 	defer c.caller.close()
 	for {
 		select {
 		case <-done:
-			return
+			return c.ops
 		case <-time.After(c.pause/2 + time.Duration(c.random.Int64N(int64(c.pause)+1))):
 		}
-		if o := c.perform(); o.outcome == outcomeRefused {
+		o := c.perform(c.keys.pick(c.random), c.random.IntN(100))
+		c.report(o.outcome)
+		if o.outcome == outcomeRefused {
 			time.Sleep(pauseRefused)
+		} else if o.outcome == outcomeUnknown && o.kind != kvGet {
+			c.keys.count(o.key, openWeight)
 		}
 	}
 }
 
+// kvGetDice is the least throw, of a hundred, that makes an operation a get.
+const kvGetDice = 65
+
 // perform does one thing and records it.
-func (c *kvClient) perform() kvOp {
-	o := kvOp{client: c.number, key: c.key(c.random)}
-	target := fmt.Sprintf("/kv/%s/k%d", group, o.key)
+func (c *kvClient) perform(key, dice int) kvOp {
+	o := kvOp{client: c.number, key: key}
+	target := fmt.Sprintf("/kv/%s/k%d", c.name, o.key)
 	method := "PUT"
 	body := []byte(nil)
-	switch dice := c.random.IntN(100); {
+	switch {
 	case dice < 30:
 		o.kind = kvPut
 	case dice < 55:
 		o.kind, o.expect = kvSwap, c.known[o.key].Load()
 		target += fmt.Sprintf("?cas=%d", o.expect)
-	case dice < 65:
+	case dice < kvGetDice:
 		o.kind, method = kvDelete, "DELETE"
 	default:
 		o.kind, method = kvGet, "GET"
@@ -132,7 +123,7 @@ func (c *kvClient) perform() kvOp {
 		o.id = c.ids.Add(1)
 		c.value = appendValue(c.value[:0], c.seed, o.id)
 		body = c.value
-		if c.random.IntN(4) == 0 {
+		if c.expiry && c.random.IntN(4) == 0 {
 			o.ttl = time.Duration(50+c.random.IntN(1500)) * time.Millisecond
 			target += map[bool]string{true: "?", false: "&"}[o.kind == kvPut] +
 				fmt.Sprintf("ttl_ms=%d", o.ttl.Milliseconds())

@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"fmt"
@@ -22,14 +22,13 @@ import (
 //	409 uncertain                                       unknown: an earlier attempt may have been stored
 //	anything else                                       unknown, and a fault
 type caller struct {
-	dial   func(address string) (*testkit.Client, error)
 	conns  map[string]*testkit.Client
 	shun   map[string]time.Time // a node that did not answer is left alone until then
 	faults *audit.Faults
 }
 
-func newCaller(dial func(string) (*testkit.Client, error), f *audit.Faults) *caller {
-	return &caller{dial: dial, conns: make(map[string]*testkit.Client), shun: make(map[string]time.Time), faults: f}
+func newCaller(f *audit.Faults) *caller {
+	return &caller{conns: make(map[string]*testkit.Client), shun: make(map[string]time.Time), faults: f}
 }
 
 func (c *caller) close() {
@@ -43,7 +42,7 @@ func (c *caller) connect(address string) (*testkit.Client, error) {
 	if conn := c.conns[address]; conn != nil {
 		return conn, nil
 	}
-	conn, err := c.dial(address)
+	conn, err := testkit.Dial(address)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package main
+package linear
 
 import (
 	"fmt"
@@ -91,30 +91,18 @@ func kvModel() porcupine.Model {
 	return m.ToModel()
 }
 
-// resolveKV decides the unanswered operations by the changes that the log has in the end: a put that is not among them
-// never took effect. Without them such puts may have, at any time.
-func resolveKV(ops []kvOp, changes []kvEvent) (resolved []kvOp) {
-	final := make(map[uint64]uint64)
-	for _, e := range changes {
-		if e.name == "put" {
-			final[e.value] = e.cas
-		}
-	}
+// openKV drops the operations that had no effect and returned nothing. An unanswered change may take effect at any time.
+func openKV(ops []kvOp) (open []kvOp) {
 	for _, o := range ops {
-		switch {
-		case o.outcome == outcomeRefused || (o.outcome == outcomeUnknown && o.kind == kvGet):
+		if o.outcome == outcomeRefused || (o.outcome == outcomeUnknown && o.kind == kvGet) {
 			continue
-		case o.outcome == outcomeUnknown:
-			o.ret = forever
-			if cas, ok := final[o.id]; ok && o.kind <= kvSwap {
-				o.outcome, o.cas = outcomeOK, cas
-			} else if changes != nil && o.kind <= kvSwap {
-				continue
-			}
 		}
-		resolved = append(resolved, o)
+		if o.outcome == outcomeUnknown {
+			o.ret = forever
+		}
+		open = append(open, o)
 	}
-	return resolved
+	return open
 }
 
 // searchKV checks every key's history.
@@ -170,7 +158,7 @@ func printKV(out io.Writer, ops []kvOp) {
 		t[ops[i].kind][ops[i].outcome]++
 	}
 	for k, n := range t {
-		fmt.Fprintf(out, "%-16s %9d %9d %9d %9d\n", "key: "+kvNames[k], n[0], n[1], n[2], n[3])
+		fmt.Fprintf(out, "%-20s %9d %9d %9d %9d\n", "key: "+kvNames[k], n[0], n[1], n[2], n[3])
 	}
 }
 
