@@ -60,7 +60,7 @@ func TestAFollowerThatHasMissedAnAdditionIsNotCleared(t *testing.T) {
 		behind := c.others(l)[0]
 		cleared := func() bool { return behind.node.ClearedElsewhere(t.Context(), []StreamOffset{{payload, 1}}) == nil }
 		behind.stop()
-		testkit.Must(t, l.node.Add(t.Context(), Peer{ID: "new", RaftAddr: simAddr("new")}))
+		testkit.Must(t, l.node.Add(t.Context(), Peer{ID: "new", RaftAddr: addrOf("new")}))
 		behind.start(false)
 		if cleared() {
 			t.Error("the new member was not asked")

@@ -77,7 +77,7 @@ func onCluster(t *testing.T, n int, test func(t *testing.T, c *testCluster)) {
 		c := &testCluster{t: t, net: simnet.New(1)}
 		for i := range n {
 			id := fmt.Sprintf("n%d", i+1)
-			m := &member{t: t, id: id, dir: simDir, addr: simAddr(id), c: c, host: c.net.Boot(id)}
+			m := &member{t: t, id: id, dir: "/data", addr: addrOf(id), c: c, host: c.net.Boot(id)}
 			m.wipe()
 			c.members = append(c.members, m)
 		}
@@ -85,6 +85,8 @@ func onCluster(t *testing.T, n int, test func(t *testing.T, c *testCluster)) {
 		test(t, c)
 	})
 }
+
+func addrOf(name string) string { return name + ":7000" }
 
 // close ends every goroutine, as a bubble must.
 func (c *testCluster) close() {
@@ -105,7 +107,7 @@ func (c *testCluster) stopAll() {
 func (c *testCluster) stranger(h transport.Hello, o transport.Options) *transport.Transport {
 	name := "stranger-" + h.NodeID
 	host := c.net.Boot(name)
-	l, err := host.Listen(simAddr(name))
+	l, err := host.Listen(addrOf(name))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -7,15 +7,12 @@ import (
 )
 
 // wiring holds the components that raft is started with. Tests use it to remove a safeguard and prove that they would
-// notice: the simulation through Options.rewire, and tools/histcheck through the build tags of bug_*.go.
+// notice, through Options.rewire.
 type wiring struct {
 	transport transport.Options
 	logs      raft.LogStore
 	fsm       raft.BatchingFSM
 }
-
-// defaultRewire is nil except under those build tags.
-var defaultRewire func(*Node, *wiring)
 
 func (n *Node) newWiring() *wiring {
 	o := &n.o
@@ -46,8 +43,6 @@ func (n *Node) newWiring() *wiring {
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)
-	} else if defaultRewire != nil {
-		defaultRewire(n, w)
 	}
 	return w
 }

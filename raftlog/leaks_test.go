@@ -11,10 +11,10 @@ import (
 
 // A bubble ends when all its goroutines have ended, but hashicorp/raft leaves futures unanswered at shutdown: what
 // waits in its channels then. A goroutine that waits for one stays for ever: harmless in a process that is about to
-// end, fatal to a simulation that starts and stops hundreds of nodes. So what was left behind is answered here, by
+// end, fatal to a test in virtual time. So what was left behind is answered here, by
 // reflection.
 
-var errSimStuck = errors.New("raft stopped and left this unanswered")
+var errStuck = errors.New("raft stopped and left this unanswered")
 
 // raftQueues are the fields of raft.Raft in which futures may be left.
 var raftQueues = []string{"applyCh", "verifyCh", "fsmMutateCh", "leadershipTransferCh"}
@@ -58,7 +58,7 @@ func answer(x reflect.Value) (n int) {
 	if !f.IsValid() || f.IsNil() || x.Elem().FieldByName("responded").Bool() {
 		return 0
 	}
-	exposed(f).TrySend(reflect.ValueOf(&errSimStuck).Elem())
+	exposed(f).TrySend(reflect.ValueOf(&errStuck).Elem())
 	return 1
 }
 
@@ -83,7 +83,7 @@ func TestAnswerStuckKnowsRaft(t *testing.T) {
 	if n := answerStuck(r); n != 1 {
 		t.Fatalf("%d answered", n)
 	}
-	if err := future.Interface().(raft.Future).Error(); !errors.Is(err, errSimStuck) {
+	if err := future.Interface().(raft.Future).Error(); !errors.Is(err, errStuck) {
 		t.Fatal(err)
 	}
 }
