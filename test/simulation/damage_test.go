@@ -1,0 +1,183 @@
+//go:build sim
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ayder/aof"
+	"ayder/backup"
+	"ayder/internal/health"
+	"ayder/test/testkit/bitrot"
+)
+
+// Damage is made so that every frame has a good copy: on any majority, or in a single server's backup. So nothing may
+// be lost. No fault hits a log's last write, which no node can tell from a write that a crash has torn.
+
+// files lists the paths in the node's data directory that have one of the suffixes, in order.
+func (n *node) files(suffixes ...string) []string {
+	return slices.DeleteFunc(n.disk.Paths(), func(p string) bool {
+		return path.Dir(p) != dataDir || !slices.Contains(suffixes, path.Ext(p))
+	})
+}
+
+// oldSegments are those that a start does not replay.
+func (n *node) oldSegments() (old []string) {
+	checkpoint, _, err := aof.LoadCheckpoint(n.disk, dataDir, nil)
+	n.w.must("the checkpoint of "+n.name, err)
+	all := n.files(".aof")
+	for i := 1; i < len(all); i++ {
+		next, err := strconv.ParseUint(strings.TrimSuffix(path.Base(all[i]), ".aof"), 10, 64)
+		if err == nil && next <= checkpoint+1 {
+			old = append(old, all[i-1])
+		}
+	}
+	return old
+}
+
+// appliedOnAll waits until every member has applied what any has now, and returns that index.
+func (s *site) appliedOnAll() uint64 {
+	index := s.highestIndex()
+	for _, n := range s.members {
+		s.await(n.name+" catches up", func() error {
+			if !n.serving() || n.server.Broker().Applied() < index {
+				return fmt.Errorf("it has not applied index %d", index)
+			}
+			return n.ready()
+		})
+	}
+	return index
+}
+
+// harm takes a node down, lets do harm its disk, and waits until it is whole again. do returns a test of that.
+func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
+	s := n.site
+	s.fillSegments(1 + rand.N(2))
+	upTo := s.appliedOnAll()
+	n.takeDown()
+	n.disk = n.snapshot() // which none of the disk's other faults reach
+	if s.single() {
+		upTo = math.MaxUint64
+		_, err := copyOffline(n.disk)
+		s.must("ayder backup --data-dir", err)
+		n.command, s.repaired = repair, true
+	} else { // The node may lose its newest entries, so any majority needs another whose log is longer.
+		s.do("POST", "/broker/topics/liveness/produce?partition=0", "x")
+	}
+	mended := do(upTo)
+	n.useDisk(n.disk)
+	if s.single() {
+		s.interrupted(n, s.foundCluster)
+		removeAll(n.disk, path.Join(dataDir, "quarantine"))
+	} else {
+		n.comeBack()
+	}
+	s.await(n.name+" gets whole", func() error {
+		var list health.List
+		if err := firstError(n.ready, func() error { return n.get("/admin/problems?local=1", &list) }); err != nil {
+			return err
+		}
+		if list.Counts[health.Damage] > 0 || !mended() {
+			return errors.New("the damage is still there")
+		}
+		return nil
+	})
+	s.settle()
+}
+
+// repair is ayder repair --from.
+func repair(files aof.FS) error {
+	var said strings.Builder
+	if sound, err := (backup.Repair{FS: files, From: copiesDir, Apply: true}).Run(dataDir, &said); err != nil || !sound {
+		return errors.Join(err, fmt.Errorf("ayder repair --from a backup with every frame fails:\n%s", &said))
+	}
+	return nil
+}
+
+// damageLog flips a bit in an old segment, or in what a start replays.
+func damageLog(n *node, _ time.Duration) {
+	n.harm(func(upTo uint64) func() bool {
+		random := rand.New(rand.NewPCG(rand.Uint64(), 0))
+		flip, err := new(bitrot.Rot).Flip(n.disk, dataDir, pick(bitrot.Old, bitrot.Tail), upTo, random)
+		n.w.must("the flip", err)
+		n.w.note("%s: a bit flips: %v", n.name, flip)
+		return func() bool { return flip == nil || flip.Mended(n.snapshot()) }
+	})
+}
+
+// loseFile does what somebody does who needs room.
+func loseFile(n *node, _ time.Duration) {
+	n.harm(func(uint64) func() bool {
+		if old := n.oldSegments(); len(old) > 0 {
+			lost := pick(old[0], pick(old...))
+			n.w.note("%s: %s is lost", n.name, lost)
+			n.disk.Delete(lost)
+			n.disk.Delete(strings.TrimSuffix(lost, ".aof") + ".idx")
+		}
+		return func() bool { return true }
+	})
+}
+
+// harmSidecar damages or deletes an index or a checkpoint. The log has all that they say, so no repair is needed.
+func harmSidecar(n *node, _ time.Duration) {
+	n.site.fillSegments(1)
+	n.takeDown()
+	if files := n.files(".idx", ".ckp"); len(files) > 1 {
+		name := pick(files...)
+		content, _ := n.disk.Get(name) // it is there
+		n.w.note("%s: %s is harmed", n.name, name)
+		if len(content) == 0 || (name != files[0] && oneIn(5)) {
+			n.disk.Delete(name)
+		} else {
+			content[rand.N(len(content))] ^= 1 << rand.N(8)
+			n.disk.Put(name, content)
+		}
+	}
+	n.release()
+	n.w.await(n.name+" is ready", n.ready)
+	n.site.fillSegments(2) // which brings new checkpoints, before the other can be harmed too
+}
+
+var valuePattern = regexp.MustCompile(regexp.QuoteMeta(valueHead) + `(\d+),"text"`)
+
+// erase has a node rewrite its files. If it says that this is complete, they must hold nothing that was deleted before.
+func erase(n *node, _ time.Duration) {
+	w, dead := n.w, map[int]bool{}
+	for _, owner := range w.writers {
+		if owner.forks == len(n.site.forks) {
+			for _, m := range owner.now.dead() {
+				dead[m.id] = true
+			}
+		}
+	}
+	n.site.appliedOnAll()
+	process := n.process
+	var answer struct{ Complete bool }
+	err := call(n.direct, "POST", "/admin/erase", "", &answer)
+	w.note("%s has erased: %+v, %v", n.name, answer, err)
+	log, errList := n.Contents(ctx)
+	if err != nil || errList != nil || !answer.Complete || n.site.repaired {
+		return
+	}
+	for _, p := range log.Pieces {
+		content := make([]byte, p.Size)
+		for at, got := 0, 1; at < len(content) && got > 0 && err == nil; at += got {
+			got, err = n.Read(ctx, &p, content[at:], int64(at))
+		}
+		for _, found := range valuePattern.FindAllSubmatch(content, -1) {
+			// A node that has started again may have taken the leader's files.
+			if id, _ := strconv.Atoi(string(found[1])); dead[id] && n.process == process {
+				w.found("%s has erased, and still has message %d in %s", n.name, id, p.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,93 @@
+//go:build sim
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ayder/client"
+	"ayder/internal/health"
+)
+
+// Faults that can cause the same.
+var (
+	clockFaults  = []string{"clock", "year-ahead"}
+	damageFaults = []string{"damage", "lost-file", "sidecar"}
+	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back"}
+)
+
+// causes are the faults of which a problem needs one. Any other kind needs just some fault.
+var causes = map[health.Kind][]string{
+	health.Clock:      clockFaults,
+	health.Damage:     damageFaults,
+	health.Restored:   forkFaults,
+	health.Link:       forkFaults,
+	health.DiskFull:   {"full-disk"},
+	health.DiskLow:    {"full-disk"},
+	health.LogStopped: {"eio", "full-disk"},
+	health.MemoryFull: {"full-memory"},
+	health.Move:       {"move"},
+
+	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
+	health.ConnLimit: nil, health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
+	health.Idempotency: nil,
+}
+
+// lasting are the problems that stay when their cause has gone, because they tell of what was lost or done.
+var lasting = []health.Kind{health.Restored, health.Link, health.Move}
+
+// warnings are the faults of which a server's warning needs one, by a word in its message.
+var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults}
+
+func (w *world) checkWarning(n *node, line string) {
+	level, rest, _ := strings.Cut(line, ` msg="`)
+	text, _, _ := strings.Cut(rest, `"`)
+	for word, faults := range warnings {
+		if level != "level=INFO" && strings.Contains(text, word) && !w.had(faults...) {
+			w.found("%s warns without a cause: %s", n.name, line)
+		}
+	}
+}
+
+// aboutLosses reports whether a problem says that a group may lose messages of a topic that deletes some.
+func aboutLosses(p health.Problem) bool {
+	kinds := []health.Kind{health.GroupLoss, health.GroupAtRisk, health.GroupUnread}
+	return slices.Contains(kinds, p.Kind) && strings.Contains(p.Subject, lossyGroup)
+}
+
+// watchProblems reads the nodes' lists throughout the run, and acts on them as an operator must.
+func (s *site) watchProblems() {
+	s.every(5*time.Second, "monitor-"+s.prefix, func(*client.Client) error {
+		n := pick(s.members...)
+		var list health.List
+		if err := n.get("/admin/problems?local=1", &list); err != nil {
+			return err
+		}
+		for _, p := range list.Problems {
+			s.note("%s has the problem %s: %s", n.name, p.Kind, p.Reason)
+			needed, particular := causes[p.Kind]
+			if !aboutLosses(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
+				s.found("%s has a problem without a cause: %+v", n.name, p)
+			}
+		}
+		return nil
+	})
+}
+
+func (s *site) checkNoProblems() (err error) {
+	var list health.List
+	if err := call(s.admin, "GET", "/admin/problems", "", &list); err != nil {
+		return err
+	}
+	for _, p := range list.Problems {
+		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
+		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
+			err = errors.Join(err, fmt.Errorf("%+v", p))
+		}
+	}
+	return err
+}

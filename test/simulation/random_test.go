@@ -1,0 +1,220 @@
+//go:build sim
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/sim"
+)
+
+const (
+	faultMax    = 40 * time.Second // longer than the libraries retry
+	activeSince = 15 * time.Second // a workload that has made progress so recently is active
+)
+
+// TestRandom lets the seed choose a world, some workloads and some faults. A few at a time find more than all at once,
+// because most faults keep others from having an effect.
+func TestRandom(t *testing.T) {
+	// These choices have a generator of their own, so that a change of the code leaves them as they are.
+	random := rand.New(rand.NewPCG(sim.Seed, 0))
+	s := randomSetup(random)
+	nodes, err := strconv.Atoi(setting("SIM_NODES", "0"))
+	testkit.Must(t, err)
+	if nodes > 0 {
+		s.nodes = nodes
+	}
+	length, err := time.ParseDuration(setting("SIM_FOR", "3m"))
+	testkit.Must(t, err)
+
+	kinds := choose(t, random, "SIM_FAULTS", faults, func(f fault) string { return f.name })
+	kinds = slices.DeleteFunc(kinds, func(f fault) bool { return !f.suits(s.nodes) })
+	names := choose(t, random, "SIM_WORK", workloadNames(), func(name string) string { return name })
+	for _, f := range kinds {
+		names = append(names, f.needs...)
+	}
+	s.backups = slices.Contains(names, "backup")
+
+	w := newWorld(t, s)
+	w.pace = scaled(random.Float64(), time.Second/3, 3*time.Second).Seconds()
+	w.expected = kinds
+	w.start(names...)
+	w.disturb(kinds, length)
+	w.finish()
+}
+
+func randomSetup(random *rand.Rand) setup {
+	from := func(values ...int) int { return values[random.IntN(len(values))] }
+	roundTrip := scaled(random.Float64(), 50*time.Microsecond, 20*time.Millisecond)
+	latency := scaled(random.Float64(), 50*time.Microsecond, 10*time.Millisecond)
+	return setup{
+		nodes: from(1, 1, 1, 3, 3, 3, 3, 3, 3, 5), varied: true,
+		roundTrip: roundTrip, jitter: roundTrip / time.Duration(from(1, 4, 20)),
+		distance: scaled(random.Float64(), time.Millisecond, 150*time.Millisecond), bandwidth: from(0, 125e6, 12e6),
+		disk: aoftest.Speed{
+			Latency: latency, Jitter: latency * 2 / time.Duration(from(1, 2, 10)), Depth: from(0, 1, 4, 32),
+			OperationsPerSecond: from(0, 0, 3000, 500), BytesPerSecond: int64(from(0, 500e6, 125e6)),
+		},
+	}
+}
+
+// choose returns those that a variable names, or else about a quarter.
+func choose[T any](t *testing.T, random *rand.Rand, variable string, all []T, nameOf func(T) string) (chosen []T) {
+	list := setting(variable, "")
+	wanted := strings.Split(list, ",")
+	for _, one := range all {
+		if byChance := random.IntN(4) == 0; list == "all" || slices.Contains(wanted, nameOf(one)) || (list == "" && byChance) {
+			chosen = append(chosen, one)
+		}
+	}
+	if !slices.Contains([]string{"", "all", "none"}, list) && len(chosen) != len(wanted) {
+		var names []string
+		for _, one := range all {
+			names = append(names, nameOf(one))
+		}
+		t.Fatalf("%s is %q, and not all, none, or some of %s", variable, list, strings.Join(names, ","))
+	}
+	return chosen
+}
+
+// start begins workloads. A producer of orders and the monitor of problems are always there.
+func (w *world) start(names ...string) {
+	w.orders = w.main.newLedger("orders")
+	w.met = map[string]map[string]int{}
+	for _, f := range faults {
+		w.met[f.name] = map[string]int{}
+	}
+	for _, load := range workloads {
+		for _, row := range w.met {
+			row[load.name] = 0
+		}
+		if load.name == "produce" || slices.Contains(names, load.name) {
+			w.note("WORKLOAD %s", load.name)
+			w.lastDid[load.name] = time.Time{}
+			load.start(w)
+		}
+	}
+	w.awaitProgress()
+	for _, s := range w.sites() {
+		s.settled = s.highestIndex()
+		s.watchProblems()
+	}
+}
+
+// disturb makes faults for a time. Those of machines overlap. Beside them, an operator does one thing after another.
+func (w *world) disturb(kinds []fault, length time.Duration) {
+	end := time.Now().Add(length)
+	var tracks sync.WaitGroup
+	for _, byOperator := range []bool{false, true} {
+		own := slices.DeleteFunc(slices.Clone(kinds), func(f fault) bool { return (f.traits&operated != 0) != byOperator })
+		pauseMax := between(3*time.Second, 30*time.Second)
+		tracks.Go(func() {
+			for time.Now().Before(end) {
+				time.Sleep(between(pauseMax/100, pauseMax))
+				if len(own) > 0 && !w.truce {
+					w.inject(pick(own...), w.victim(), between(20*time.Millisecond, faultMax))
+				}
+			}
+		})
+	}
+	tracks.Wait()
+}
+
+// victim is the leader about half of the time.
+func (w *world) victim() *node {
+	if leader := w.main.leader(); leader != nil && oneIn(3) {
+		return leader
+	}
+	if w.centre != nil && oneIn(4) {
+		return w.centre.members[0]
+	}
+	return pick(w.main.members...)
+}
+
+// inject makes a fault, and counts the workloads that it meets.
+func (w *world) inject(f fault, n *node, d time.Duration) {
+	if n.site != w.main && f.traits&anySite == 0 {
+		n = pick(w.main.members...)
+	}
+	if f.traits&operated == 0 {
+		n.awaitWrite(time.Second) // most faults matter only in the middle of a commit
+		time.Sleep(rand.N(1 + w.roundTrip + 2*w.disk.Latency))
+		if w.truce || n.held || !slices.Contains(n.site.members, n) {
+			return
+		}
+		w.troubleFor(d)
+	}
+	w.note("FAULT %s %s for %v", f.name, n.name, d)
+	w.made[f.name]++
+	for load, at := range w.lastDid {
+		if time.Since(at) < activeSince {
+			w.met[f.name][load]++
+		}
+	}
+	f.do(n, d)
+}
+
+// troubleFor notes that a fault lasts so long from now.
+func (w *world) troubleFor(d time.Duration) {
+	if end := time.Now().Add(d); end.After(w.calmAt) {
+		w.calmAt = end
+	}
+}
+
+// calmly runs f when all faults of machines have ended, and lets none begin meanwhile.
+func (w *world) calmly(f func()) {
+	w.truce = true
+	time.Sleep(max(time.Until(w.calmAt), 0) + 2*restartPause)
+	f()
+	w.truce = false
+}
+
+// finish demands progress of every workload, ends the writes, and has the checks made.
+func (w *world) finish() {
+	w.calmly(func() { w.note("the faults have ended") })
+	w.troubleFor(0)
+	w.awaitProgress()
+	w.note("the writes end")
+	w.writing = false
+	time.Sleep(5 * time.Second)
+	for _, s := range w.sites() {
+		w.atEnd("the problems of "+s.prefix, s.checkNoProblems)
+	}
+	w.await("the end", func() error {
+		for _, c := range w.checks {
+			if err := c.do(); err != nil {
+				return fmt.Errorf("%s: %w", c.what, err)
+			}
+		}
+		return nil
+	})
+	for _, n := range w.main.members { // so that two runs of a seed are compared by their files too
+		for _, path := range n.disk.Paths() {
+			content, _ := n.disk.Get(path) // it is there
+			w.note("%s has %s: %d bytes, checksum %08x", n.name, path, len(content), crc32.ChecksumIEEE(content))
+		}
+	}
+}
+
+func (w *world) awaitProgress() {
+	since := time.Now()
+	w.await("progress", func() (err error) {
+		for _, load := range workloads {
+			if at, started := w.lastDid[load.name]; started && at.Before(since) {
+				err = errors.Join(err, fmt.Errorf("%s has made none", load.name))
+			}
+		}
+		return err
+	})
+}

@@ -1,0 +1,194 @@
+//go:build sim
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ayder/client"
+)
+
+// account is what a reader has had. It must get every message of the surviving history, or a true notice of its loss.
+type account struct {
+	*site
+	name   string // of its workload
+	topics []followed
+	told   bool // of what is deleted; otherwise it may skip that
+
+	got     map[*message]int
+	first   map[place]time.Time // when its first message came, which gave it a position
+	next    map[place]uint64    // the least offset that may come; nil if it may go back by itself
+	notices []notice
+}
+
+// followed is a topic that has readers.
+type followed struct {
+	name       string
+	partitions func() []partition // all that the surviving history has written
+}
+
+type place struct {
+	topic     string
+	partition int
+}
+
+type notice struct {
+	client.OffsetReset
+	at time.Time
+}
+
+func (l *ledger) followed() followed { return followed{l.topic, func() []partition { return l.stored }} }
+
+// lossyTopics are those of the writers that have readers.
+func (w *world) lossyTopics() (all []followed) {
+	for _, owner := range w.writers {
+		for _, name := range owner.followed {
+			all = append(all, followed{owner.named(name), func() []partition { return owner.now.topics[name].partitions }})
+		}
+	}
+	return all
+}
+
+func (s *site) newAccount(name string, topics ...followed) *account {
+	a := &account{site: s, name: name, topics: topics, told: true, got: map[*message]int{}, first: map[place]time.Time{}}
+	s.atEnd(fmt.Sprint(name, " of ", a.topicNames()), a.check)
+	return a
+}
+
+func (a *account) topicNames() (names []string) {
+	for _, t := range a.topics {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+// handle notes a message, and is busy with it for a while.
+func (a *account) handle(topic string, at client.Position, value []byte) {
+	p := place{topic, at.Partition}
+	if a.next != nil {
+		if at.Offset < a.next[p] {
+			a.found("%s goes back from offset %d to %d of %v without a notice", a.name, a.next[p], at.Offset, p)
+		}
+		a.next[p] = at.Offset + 1
+	}
+	if len(value) > 0 { // a tombstone has nothing by which to tell it from another
+		a.got[a.identify(value)]++
+	}
+	if a.first[p].IsZero() {
+		a.first[p] = time.Now()
+	}
+	a.did(a.name)
+}
+
+func (a *account) notice(r client.OffsetReset) {
+	a.note("%s is told: %v", a.name, r)
+	deleted := r.Reason == client.ResetDeleted
+	if (deleted && r.From >= r.To) || (!deleted && len(a.forks) == 0) {
+		a.found("%s is told of what has not happened: %+v", a.name, r)
+	}
+	a.notices = append(a.notices, notice{r, time.Now()})
+	if a.next != nil {
+		a.next[place{r.Topic, r.Partition}] = r.To
+	}
+}
+
+func (a *account) check() error {
+	written := map[*message]bool{}
+	for _, t := range a.topics {
+		for i, p := range t.partitions() {
+			for offset, m := range p.messages {
+				written[m] = true
+				if err := a.checkMessage(place{t.name, i}, uint64(offset), m); err != nil {
+					return fmt.Errorf("%v, at offset %d of %s/%d: %w", m, offset, t.name, i, err)
+				}
+			}
+		}
+	}
+	for m := range a.got {
+		if !written[m] && !a.forkedSince(m.sent) {
+			return fmt.Errorf("it has got %v, which is not stored", m)
+		}
+	}
+	return nil
+}
+
+func (a *account) checkMessage(p place, offset uint64, m *message) error {
+	// A reader that is sent back to the earliest offset is not told what was deleted below that.
+	covers := func(n notice) bool {
+		return place{n.Topic, n.Partition} == p && offset < n.To && (offset >= n.From || n.Reason != client.ResetDeleted)
+	}
+	for _, n := range a.notices {
+		if len(a.forks) == 0 && covers(n) && !m.mayBeGone(n.at) {
+			return fmt.Errorf("it was told %+v, but that could not be deleted yet", n.OffsetReset)
+		}
+	}
+	hadPosition := !a.first[p].IsZero() && a.first[p].Before(m.sent)
+	switch {
+	case a.got[m] > 0, m.null, m.superseded:
+	case m.mayBeGone(time.Now()) && (!a.told || !hadPosition):
+	case slices.ContainsFunc(a.notices, func(n notice) bool { return covers(n) && m.mayBeGone(n.at) }):
+	default:
+		return errors.New("it has got neither that, nor a notice of its loss")
+	}
+	return nil
+}
+
+// dawdle makes a reader of lossy topics fall behind now and then.
+func (w *world) dawdle() {
+	if w.writing && oneIn(150) {
+		time.Sleep(between(time.Second, 2*briefTTL))
+	}
+}
+
+// join runs two members of a group. It has an offset in every partition before they begin.
+func (a *account) join(group string) []*program {
+	for _, t := range a.topics {
+		for i := range max(len(t.partitions()), 1) {
+			a.do("POST", "/broker/commit", fmt.Sprintf(`{"topic":%q,"group":%q,"partition":%d,"offset":0}`, t.name, group, i))
+		}
+	}
+	return a.runMany(group, 2, func(c *client.Client) error {
+		g := client.Group{Name: group, Topics: a.topicNames(), OnReset: a.notice, CommitEachPage: oneIn(4)}
+		for r, err := range c.Consume(ctx, g) {
+			if err != nil {
+				return err
+			}
+			a.pause(5 * time.Millisecond)
+			if group == lossyGroup {
+				a.dawdle()
+			}
+			a.handle(r.Topic, r.Position, r.Value)
+		}
+		return nil
+	})
+}
+
+func members(w *world) {
+	w.main.newAccount("members", w.orders.followed()).join("members")
+	if lossy := w.lossyTopics(); lossy != nil {
+		w.main.newAccount("members", lossy...).join(lossyGroup)
+	}
+}
+
+// readers store their offsets with their results, so no message may come twice without a notice.
+func readers(w *world) {
+	partitions := w.orders.partitions
+	a := w.main.newAccount("readers", followed{"orders", func() []partition { return w.orders.stored[:partitions] }})
+	a.next = map[place]uint64{}
+	for p := range partitions {
+		from := client.Reader{Topic: "orders", From: client.Position{Partition: p}, OnReset: a.notice}
+		w.main.run(fmt.Sprint("reader", p), func(c *client.Client) error {
+			for r, err := range c.ReadFrom(ctx, from) {
+				if err != nil {
+					return err
+				}
+				from.From.Offset, from.History = r.Offset+1, r.History
+				a.handle(r.Topic, r.Position, r.Value)
+			}
+			return nil
+		})
+	}
+}

@@ -1,0 +1,226 @@
+//go:build sim
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ayder/aof"
+	"ayder/aof/aoftest"
+	"ayder/backup"
+)
+
+// copiesDir is a directory of ayder backup.
+const copiesDir = "copies"
+
+// goBackAgain sometimes makes the last fork once more, which takes back all that has followed it.
+func (s *site) goBackAgain() (did bool) {
+	if s.saved == nil || !oneIn(3) {
+		return false
+	}
+	s.takeDownAll()
+	s.saved(true)
+	return true
+}
+
+func (s *site) takeDownAll() {
+	for _, n := range s.members {
+		n.takeDown()
+	}
+}
+
+// goBack makes a fork, while all nodes are down, and keeps it for goBackAgain.
+func (s *site) goBack(index uint64, prepare, start func()) {
+	s.saved = func(again bool) {
+		prepare()
+		s.fork(index, again)
+		start()
+	}
+	s.saved(false)
+}
+
+// rebuild does what the manual says when every disk is lost: the first node restores, and the others start empty. A
+// restore that is interrupted is run again.
+func (s *site) rebuild(index uint64, prepare func(first *node), restore func(aof.FS) error) {
+	first := s.founders[0]
+	s.goBack(index, func() {
+		for _, n := range s.members {
+			n.wipe()
+		}
+		s.members = slices.Clone(s.founders)
+		prepare(first)
+		first.command = func(files aof.FS) error {
+			if !backup.HoldsNoLog(files, dataDir) {
+				return nil // the power has gone before the command could say that it was done
+			}
+			return restore(files)
+		}
+	}, func() { s.interrupted(first, s.foundCluster) })
+}
+
+// interrupted waits for start, and half of the time cuts a node's power meanwhile.
+func (s *site) interrupted(n *node, start func()) {
+	cut := make(chan struct{})
+	go func() {
+		defer close(cut)
+		if oneIn(2) {
+			n.cutPowerSoon()
+		}
+	}()
+	start()
+	<-cut
+}
+
+// restoreSite goes back to the newest state of a continuous backup, or to an earlier one, and goes on in that store.
+func restoreSite(n *node, d time.Duration) {
+	s := n.site
+	if s.goBackAgain() {
+		return
+	}
+	earlier, at := landmark{n.awaitBackup(), time.Now()}, n.store
+	time.Sleep(d)
+	s.takeDownAll()
+	at.deliver(overtakenMax)
+	from, target := at.snapshot(0), backup.Target{}
+	if !at.harmed && time.Since(earlier.at) < backupKeep*3/4 && oneIn(2) {
+		target.Index = &earlier.index
+	}
+	index, err := restoreTo(newDisk(), from, target)
+	if err != nil || (target.Index == nil && index < at.promised) {
+		s.found("the backup of %s was healthy with index %d, and restores index %d: %v", n.name, at.promised, index, err)
+	}
+	s.rebuild(index, func(first *node) { first.store = from.snapshot(at.latency) }, func(files aof.FS) error {
+		_, err := restoreTo(files, from.snapshot(at.latency), target)
+		return err
+	})
+}
+
+// loseVolume starts a single server on an empty disk, with --restore-if-empty.
+func loseVolume(n *node, d time.Duration) {
+	s := n.site
+	n.flags = []string{"--restore-if-empty"}
+	n.awaitBackup()
+	time.Sleep(d)
+	n.takeDown()
+	n.store.deliver(overtakenMax)
+	index, err := restoreTo(newDisk(), n.store.snapshot(0), backup.Target{})
+	if err != nil || index < n.store.promised {
+		s.found("the backup was healthy with index %d, and restores index %d: %v", n.store.promised, index, err)
+	}
+	n.useDisk(newDisk())
+	n.store.log, n.store.promised = "", 0
+	n.store.landmark = landmark{}
+	s.fork(index, false)
+	s.saved = nil
+	s.interrupted(n, s.foundCluster)
+}
+
+// restoreCopy goes back to what ayder backup has copied: from a running node, or from the directory of a killed one.
+func restoreCopy(n *node, d time.Duration) {
+	s := n.site
+	if s.goBackAgain() {
+		return
+	}
+	var disk *aoftest.MemFS
+	var index uint64
+	s.await("ayder backup of "+n.name, func() (err error) {
+		least := s.settled
+		if s.single() && n.serving() { // a cluster's node may not know that its last writes are committed
+			least = s.highestIndex()
+		}
+		if oneIn(2) {
+			disk = newDisk()
+			index, err = copyLog(n, disk)
+		} else {
+			disk = n.snapshot()
+			index, err = copyOffline(disk)
+		}
+		if err == nil && index < least {
+			err = fmt.Errorf("it ends at index %d, before %d", index, least)
+			if s.single() {
+				s.found("the copy of %s lacks writes: %v", n.name, err)
+			}
+		}
+		return err
+	})
+	removeAll(disk, dataDir)
+	time.Sleep(d)
+	s.takeDownAll()
+	s.rebuild(index, func(first *node) { first.useDisk(disk.Clone()) }, func(files aof.FS) error {
+		r, err := backup.Restore(files, copiesDir, dataDir, backup.Target{})
+		if err == nil && (!r.OK() || r.Index != index) {
+			s.found("the copy of index %d restores index %d, with %+v", index, r.Index, r.Findings)
+		}
+		return err
+	})
+}
+
+// snapshot is what a kill or a power cut would leave of the node's disk now. It takes no time, and has room.
+func (n *node) snapshot() *aoftest.MemFS {
+	disk := n.disk.Clone()
+	pick(disk.Kill, disk.Crash)()
+	disk.SetSpeed(aoftest.Speed{})
+	disk.SetSpace(-1)
+	return disk
+}
+
+// copyLog is ayder backup, into a new directory.
+func copyLog(from backup.Source, to *aoftest.MemFS) (index uint64, err error) {
+	made, err := backup.Run(ctx, from, to, copiesDir, backup.Options{})
+	if err != nil {
+		return 0, err
+	}
+	if !made.OK() {
+		return 0, fmt.Errorf("it reports %+v", made.Findings)
+	}
+	return made.Index, nil
+}
+
+// copyOffline is ayder backup --data-dir.
+func copyOffline(disk *aoftest.MemFS) (index uint64, err error) {
+	removeAll(disk, copiesDir)
+	log, err := backup.OpenOffline(disk, dataDir)
+	if err != nil {
+		return 0, err
+	}
+	index, err = copyLog(log, disk)
+	return index, errors.Join(err, log.Close())
+}
+
+func removeAll(disk *aoftest.MemFS, dir string) {
+	for _, name := range disk.Paths() {
+		if strings.HasPrefix(name, dir+"/") {
+			disk.Delete(name)
+		}
+	}
+}
+
+// copyBack rolls all disks of a site back to snapshots of one instant. Nothing in them says so.
+func copyBack(n *node, d time.Duration) {
+	s := n.site
+	if s.goBackAgain() {
+		return
+	}
+	members, index := slices.Clone(s.members), s.highestIndex()
+	var disks []*aoftest.MemFS
+	for _, m := range members {
+		disks = append(disks, m.snapshot())
+	}
+	time.Sleep(d)
+	s.takeDownAll()
+	s.goBack(index, func() {
+		for i, m := range members {
+			m.wipe()
+			m.useDisk(disks[i].Clone())
+		}
+	}, func() {
+		for _, m := range members {
+			m.release()
+		}
+		s.awaitReady()
+	})
+}

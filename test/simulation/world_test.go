@@ -1,0 +1,200 @@
+//go:build sim
+
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+	"ayder/client"
+	"ayder/netpoll"
+	"ayder/test/testkit"
+	"ayder/test/testkit/sim"
+)
+
+// patience is how long after the last fault anything may take to get well.
+const patience = 5 * time.Minute
+
+// Nothing in a run is cancelled: processes are killed.
+var ctx = context.Background()
+
+// setup is what a world is made of. With only nodes set, nothing takes time, so a directed test can add exactly the
+// delays that it is about.
+type setup struct {
+	nodes   int
+	flags   []string // of every server
+	backups bool     // two nodes of the cluster have a continuous backup
+
+	roundTrip time.Duration // between any two machines
+	distance  time.Duration // that is added to a round trip to the centre
+	jitter    time.Duration // by which bytes may take longer, each way
+	bandwidth int           // bytes a second into each machine; 0: no limit
+	disk      aoftest.Speed
+
+	// varied has the loops' turns take time, and gives each start of a server its own number of loops and shards.
+	varied bool
+}
+
+// world is one run. It needs no lock, because one goroutine runs at a time, until it blocks.
+type world struct {
+	*testing.T
+	setup
+	began time.Time
+
+	main     *site // the cluster, or single server, that the run is about
+	centre   *site // a single server elsewhere, for links; nil until one needs it
+	programs []*program
+
+	// What has gone wrong.
+	expected []fault // all that the run may have
+	made   map[string]int // faults, by name
+	calmAt time.Time      // when the last fault of a machine ends
+	truce  bool           // no new one may begin
+
+	// The load, and its model.
+	writing  bool
+	pace     float64 // by which the programs' pauses are multiplied
+	messages []*message
+	orders   *ledger
+	writers  []*writer
+	moveTopic func(time.Duration) // of the workload "moved"
+	checks   []check
+	lastDid  map[string]time.Time // by workload
+
+	met map[string]map[string]int // how often a fault has come while a workload was active
+}
+
+// check must pass some time after the faults and the writes have ended. Earlier ones have passed when it is called.
+type check struct {
+	what string
+	do   func() error
+}
+
+// newWorld starts the cluster, and returns when it has a leader. A process has room for one world.
+func newWorld(t *testing.T, s setup) *world {
+	w := &world{
+		T: t, setup: s, began: time.Now(), writing: true, pace: 1,
+		made: map[string]int{}, lastDid: map[string]time.Time{},
+	}
+	t.Cleanup(w.summarize)
+	w.note("the world is %+v", s)
+	if !s.varied {
+		netpoll.SimTurn = func() time.Duration { return 0 }
+	}
+	sim.Net.SetDelay(0, s.jitter)
+	w.main = w.newSite("n", mainPort, s.nodes)
+	return w
+}
+
+func (w *world) note(format string, args ...any) {
+	fmt.Println(time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
+}
+
+// found ends the run, from any goroutine. What would follow from a finding would only hide it.
+func (w *world) found(format string, args ...any) {
+	w.note("FINDING "+format, args...)
+	w.summarize()
+	os.Exit(1)
+}
+
+// must makes a finding of an error.
+func (w *world) must(what string, err error) {
+	if err != nil {
+		w.found("%s: %v", what, err)
+	}
+}
+
+// summarize prints the line that tools/simulate reads.
+func (w *world) summarize() {
+	line, err := json.Marshal(map[string]any{"Simulated": time.Since(w.began), "Met": w.met})
+	testkit.Must(w, err)
+	fmt.Printf("SUMMARY %s\n", line)
+}
+
+// await repeats a step until it succeeds. It is a finding if that takes longer than patience without a fault.
+func (w *world) await(what string, step func() error) {
+	for began := time.Now(); ; time.Sleep(min(50*time.Millisecond+time.Since(began)/4, 20*time.Second)) {
+		err := step()
+		if err == nil {
+			return
+		}
+		w.note("not yet: %s: %.400v", what, err)
+		if min(time.Since(began), time.Since(w.calmAt)) > patience {
+			w.found("%s: %v", what, err)
+		}
+	}
+}
+
+// atEnd adds a check.
+func (w *world) atEnd(what string, do func() error) { w.checks = append(w.checks, check{what, do}) }
+
+// did notes that a workload has made progress.
+func (w *world) did(workload string) { w.lastDid[workload] = time.Now() }
+
+// had reports whether any of these faults has been made.
+func (w *world) had(faults ...string) bool {
+	for _, name := range faults {
+		if w.made[name] > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// pause sleeps for about that long, and reports whether a writer should go on.
+func (w *world) pause(mean time.Duration) bool {
+	time.Sleep(time.Duration(rand.ExpFloat64() * w.pace * float64(mean)))
+	return w.writing
+}
+
+// connect returns a client that tries the nodes in a random order.
+func (w *world) connect(o client.Options, nodes ...*node) *client.Client {
+	var addrs []string
+	for _, i := range rand.Perm(len(nodes)) {
+		addrs = append(addrs, nodes[i].addr())
+	}
+	o.Token = "dev"
+	o.OnWarning = func(err error) { w.note("%s warns: %.300v", sim.Current().Machine, err) }
+	c, err := client.New(strings.Join(addrs, ","), o)
+	w.must("a new client", err)
+	return c
+}
+
+// call makes a request that is safe to repeat, and decodes the answer into result unless that is nil.
+func call(c *client.Client, method, target, body string, result any) error {
+	q := client.Request{Method: method, Path: target, Body: []byte(body), Idempotent: true}
+	if err := c.DoJSON(ctx, q, result); err != nil {
+		return fmt.Errorf("%s %s: %w", method, target, err)
+	}
+	return nil
+}
+
+// firstError stops at the first step that fails.
+func firstError(steps ...func() error) (err error) {
+	for i := 0; i < len(steps) && err == nil; i++ {
+		err = steps[i]()
+	}
+	return err
+}
+
+func pick[T any](from ...T) T { return from[rand.N(len(from))] }
+
+func oneIn(n int) bool { return rand.N(n) == 0 }
+
+// between is uniform in its logarithm.
+func between(least, most time.Duration) time.Duration { return scaled(rand.Float64(), least, most) }
+
+func scaled(part float64, least, most time.Duration) time.Duration {
+	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), part))
+}
+
+func setting(name, otherwise string) string { return cmp.Or(os.Getenv(name), otherwise) }
