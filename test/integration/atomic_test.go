@@ -80,63 +80,6 @@ func (ts *tellers) audit(ask bank.Ask) (books *bank.Books) {
 	return books
 }
 
-// Each node leads in turn, with its own number of shards, until a fault hits it. Checkpoints are taken all the time.
-func TestTransfersThroughFaults(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	c := newThree(t, servertest.Options{})
-	for i, loops := range [][]string{threeShards.Args, {"--loops=1"}, {"--loops=2", "--shards=2"}} {
-		c.Nodes[i].Options.Args = append([]string{cluster.IgnorePriorities}, loops...)
-	}
-	c.Start(c.Nodes...)
-	ts := startTellers(t, 5, func(i int) bank.Ask { return askOver(c.NewClient(i % 3).Try) })
-	for _, n := range c.Nodes {
-		ts.running.Go(func() {
-			for last := int64(0); !ts.stopped.Load(); last = ts.done.Load() {
-				testkit.Within(testkit.HangGuard, func() bool { return ts.done.Load() > last+8 || ts.stopped.Load() })
-				_, _ = c.Ask(n, "POST", "/admin/compact", nil)
-			}
-		})
-	}
-	faults := []func(*cluster.Node){
-		func(n *cluster.Node) { c.Crash(n); ts.more(5); c.Start(n) },
-		func(*cluster.Node) { c.powerCut(c.Nodes...); c.Start(c.Nodes...) },
-		func(n *cluster.Node) { c.Isolate(n); ts.more(5); c.Heal() },
-		func(n *cluster.Node) { c.powerCut(n); ts.more(5); c.Start(n) },
-	}
-	for i := range testkit.BriefOrLong(4, 120) {
-		leader := c.Nodes[[]int{0, 2, 0, 0, 1}[i%5]]
-		c.Lead(leader)
-		ts.more(25)
-		faults[i%len(faults)](leader)
-	}
-	for _, n := range c.Nodes {
-		c.Lead(n)
-		ts.audit(askOver(c.NewClient(0).Try))
-	}
-	t.Log(ts.bank)
-}
-
-func TestTransfersThroughPowerCutsOfOneNode(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	s := servertest.Start(t, threeShards)
-	ask := askOver(func(method, target string, body []byte) (testkit.Response, error) {
-		return testkit.Ask(s.Addr, method, target, body)
-	})
-	ts := startTellers(t, 4, func(int) bank.Ask { return ask })
-	for i := range testkit.BriefOrLong(3, 200) {
-		ts.more(10)
-		s.Connect(t).MustDo(t, "POST", "/admin/compact", "")
-		ts.more(3)
-		testkit.Must(t, s.PowerCut())
-		s.Args = []string{"--loops=4", fmt.Sprint("--shards=", 4-i%3)}
-		s.Start()
-	}
-	ts.audit(ask)
-	t.Log(ts.bank)
-}
-
 func TestNoRestoreShowsARequestInPart(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

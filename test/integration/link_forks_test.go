@@ -22,7 +22,7 @@ func (r *linkRig) copied(had, words string) {
 // offline runs f while nothing is on its way.
 func (r *linkRig) offline(f func()) {
 	r.line.down.Store(true)
-	r.line.forget()
+	r.line.awaitWrites()
 	f()
 	r.line.down.Store(false)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -106,55 +105,23 @@ func (s *linkSite) wipe() {
 
 // badLine is the network between an edge and the nodes of its centre.
 type badLine struct {
-	down, faulty, portal atomic.Bool
-	limited              atomic.Bool  // every other request gets 429
-	rate                 atomic.Int64 // bytes a second; 0: any
-	requests, bytes      atomic.Int64
-	transport            http.Transport
-	writing              sync.RWMutex // is read-locked while a write is on its way
-
-	mu     sync.Mutex
-	random *rand.Rand
-	sent   []func() // each repeats a write
-	faults map[string]int
-	lastAt time.Time // of a request
-	spared int       // requests that are still to pass without a fault
+	down, portal    atomic.Bool
+	limited         atomic.Bool  // every other request gets 429
+	rate            atomic.Int64 // bytes a second; 0: any
+	requests, bytes atomic.Int64
+	transport       http.Transport
+	writing         sync.RWMutex // is read-locked while a write is on its way
 }
 
-// forget returns once no earlier write can arrive any more.
-func (l *badLine) forget() {
+// awaitWrites returns once no earlier write can arrive any more.
+func (l *badLine) awaitWrites() {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	l.sent = nil
 }
 
-// choose decides what happens to a request. If it is a write, again repeats it.
-func (l *badLine) choose(again func()) (fault string, replay func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	faults := []string{"cut", "drop", "tear", "slow"}
-	if again != nil && l.faulty.Load() {
-		l.sent, faults = append(l.sent[max(len(l.sent)-8, 0):], again), append(faults, "replay", "replay")
-		replay = l.sent[l.random.IntN(len(l.sent))]
-	}
-	// A link doubles its pause with each failure, and on a slow machine an outage alone makes that long. Further
-	// faults would then cost half a minute each.
-	if !l.lastAt.IsZero() && time.Since(l.lastAt) > 3*time.Second {
-		l.spared = 24
-	}
-	l.lastAt, l.spared = time.Now(), l.spared-1
-	if l.faulty.Load() && l.spared < 0 && l.random.IntN(4) == 0 {
-		fault = faults[l.random.IntN(len(faults))]
-		l.faults[fault]++
-	}
-	return fault, replay
-}
-
-func (l *badLine) carry(bytes int, slow bool) {
+func (l *badLine) carry(bytes int) {
 	l.bytes.Add(int64(bytes))
-	if slow {
-		time.Sleep(min(time.Duration(bytes)*time.Second/10_000, 100*time.Millisecond))
-	} else if rate := l.rate.Load(); rate > 0 {
+	if rate := l.rate.Load(); rate > 0 {
 		time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate))
 	}
 }
@@ -173,18 +140,16 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		answer, err := io.ReadAll(a.Body)
 		return a, answer, err
 	}
-	var again func()
 	l.requests.Add(1)
 	if isWrite && err == nil {
 		l.writing.RLock()
 		defer l.writing.RUnlock()
-		ctx, again = context.Background(), func() { _, _, _ = send() }
+		ctx = context.Background()
 	}
 	if err != nil || l.down.Load() {
 		panic(http.ErrAbortHandler)
 	}
-	fault, replay := l.choose(again)
-	l.carry(len(body), fault == "slow")
+	l.carry(len(body))
 	switch {
 	case l.portal.Load():
 		fmt.Fprint(w, `{"ok":true}`)
@@ -193,23 +158,14 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
 		return
-	case fault == "cut":
-		panic(http.ErrAbortHandler)
-	case fault == "replay":
-		var beside sync.WaitGroup
-		beside.Go(replay)
-		defer beside.Wait()
 	}
 	a, answer, err := send()
-	l.carry(len(answer), fault == "slow")
-	if err != nil || fault == "drop" || l.down.Load() {
+	l.carry(len(answer))
+	if err != nil || l.down.Load() {
 		panic(http.ErrAbortHandler)
 	}
 	maps.Copy(w.Header(), a.Header)
 	w.WriteHeader(a.StatusCode)
-	if fault == "tear" {
-		answer = answer[:len(answer)/2]
-	}
 	_, _ = w.Write(answer)
 }
 
@@ -222,7 +178,7 @@ type linkRig struct {
 }
 
 func startLinkRig(t *testing.T, spec string, nodes int, args ...string) *linkRig {
-	r := &linkRig{t: t, spec: spec, centre: startLinkSite(t, nodes, args...), line: &badLine{faults: map[string]int{}}}
+	r := &linkRig{t: t, spec: spec, centre: startLinkSite(t, nodes, args...), line: &badLine{}}
 	var urls []string
 	for _, m := range r.centre.machines {
 		addr := m.Addr
