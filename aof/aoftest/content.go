@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
+	"time"
 )
 
 // SectorBytes is what is written whole or not at all.
@@ -46,10 +47,13 @@ func (c *content) write(p []byte, off int64) {
 	}
 }
 
-// truncate shortens content that is not written again.
+// truncate shortens the content, if it is longer.
 func (c *content) truncate(size int64) {
 	c.size = min(c.size, size)
-	clear(c.pages[(c.size+pageBytes-1)/pageBytes:])
+	c.pages = slices.Delete(c.pages, int((c.size+pageBytes-1)/pageBytes), len(c.pages))
+	if at := c.size % pageBytes; at > 0 && c.pages[len(c.pages)-1] != nil {
+		clear(c.pages[len(c.pages)-1][at:])
+	}
 }
 
 // view returns up to n bytes at off, as far as they lie in the content and in one page. They must not be changed.
@@ -98,6 +102,8 @@ type inode struct {
 	disk    content    // as it would be after a crash now, were nothing more written back
 	dirty   []uint8    // for each page of data, the sectors that disk may lack
 	pending []*Pending // durable writes in flight
+	cached  cachedPages
+	changed time.Time // see MemFS.touch
 
 	// unwritten has the pages that are merely allocated. They read as zeros, whatever the disk holds there, until a
 	// change of the metadata converts them.
@@ -113,6 +119,15 @@ func (n *inode) allocate(end int64) {
 		n.unwritten[i] = true
 	}
 	n.data.write(nil, end)
+}
+
+// truncate reaches the disk at once if it shortens the file, which is the worst for what a crash may need of it.
+func (n *inode) truncate(size int64) {
+	n.data.truncate(size)
+	n.data.write(nil, size)
+	n.disk.truncate(size)
+	n.dirty = n.dirty[:min(len(n.dirty), len(n.data.pages))]
+	maps.DeleteFunc(n.unwritten, func(i int64, _ bool) bool { return i*pageBytes >= size })
 }
 
 // persist puts p on the disk, and converts its pages.
@@ -143,6 +158,7 @@ func (n *inode) tear(p *Pending, rng *rand.Rand) {
 // buffer is a write that goes no further than the system's cache.
 func (n *inode) buffer(p []byte, off int64) {
 	n.data.write(p, off)
+	n.cached.add(off, off+int64(len(p)))
 	n.dirty = append(n.dirty, make([]uint8, len(n.data.pages)-len(n.dirty))...)
 	for s := off / SectorBytes; s*SectorBytes < off+int64(len(p)); s++ {
 		n.dirty[s/8] |= 1 << (s % 8)
@@ -173,7 +189,11 @@ func (n *inode) writeBackSome(survives func() bool) {
 	n.dirty = nil
 }
 
-func (n *inode) writeBack(off, size int64) { n.persist(n.data.view(off, size), off) }
+func (n *inode) writeBack(off, size int64) {
+	if off < n.data.size { // or the file has been cut since
+		n.persist(n.data.view(off, size), off)
+	}
+}
 
 // crash leaves of a file what the disk has.
 func (n *inode) crash(rng *rand.Rand) {
@@ -183,6 +203,7 @@ func (n *inode) crash(rng *rand.Rand) {
 		n.tear(p, rng)
 	}
 	n.data, n.pending = n.disk.clone(), nil
+	n.cached = nil
 }
 
 // clones maps files to their copies, so that a file with two names stays one file.
@@ -191,7 +212,8 @@ type clones map[*inode]*inode
 func (c clones) of(n *inode) *inode {
 	if n != nil && c[n] == nil {
 		c[n] = &inode{
-			n.data.clone(), n.disk.clone(), slices.Clone(n.dirty), slices.Clone(n.pending), maps.Clone(n.unwritten),
+			data: n.data.clone(), disk: n.disk.clone(), dirty: slices.Clone(n.dirty), pending: slices.Clone(n.pending),
+			cached: slices.Clone(n.cached), changed: n.changed, unwritten: maps.Clone(n.unwritten),
 		}
 	}
 	return c[n]
