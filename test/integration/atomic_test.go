@@ -16,7 +16,6 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/bank"
-	"ayder/test/testkit/cluster"
 )
 
 var threeShards = servertest.Options{Args: []string{"--loops=4", "--shards=3"}}

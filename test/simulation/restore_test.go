@@ -177,7 +177,7 @@ func copyLog(from backup.Source, to *aoftest.MemFS) (index uint64, err error) {
 	if !made.OK() {
 		return 0, fmt.Errorf("it reports %+v", made.Findings)
 	}
-	return made.Index, nil
+	return made.Point.Index, nil
 }
 
 // copyOffline is ayder backup --data-dir.

@@ -4,6 +4,7 @@ package simulation
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -53,7 +54,7 @@ type receipt struct {
 }
 
 func (w *world) newSite(prefix string, port, nodes int) *site {
-	s := &site{world: w, prefix: prefix, port: port}
+	s := &site{world: w, prefix: prefix, port: port, settled: math.MaxUint64}
 	for i := range nodes {
 		s.founders = append(s.founders, s.newNode(i))
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // patience is how long after the last fault anything may take to get well.
-const patience = 5 * time.Minute
+const patience = 3 * time.Minute
 
 // Nothing in a run is cancelled: processes are killed.
 var ctx = context.Background()

@@ -173,13 +173,15 @@ func (w *writer) atomic(changes ...change) {
 func (w *writer) upTo(size int) *message { return w.newMessage(rand.N(size)) }
 
 func (w *writer) append(topic string, i int, m *message) change {
-	if t := w.now.topics[topic]; t.policy.compacts() {
-		if at, there := t.partitions[i].newest(0)[m.key]; there {
-			t.partitions[i].messages[at].superseded = true
-		}
-	}
 	return change{client.ProduceOp(w.named(topic), m.forClient(), client.ToPartition(i)), func(s *state) {
-		s.partition(topic, i).messages = append(s.partition(topic, i).messages, m)
+		p := s.partition(topic, i)
+		for at := len(p.messages) - 1; at >= 0 && s.topics[topic].policy.compacts(); at-- {
+			if p.messages[at].key == m.key {
+				p.messages[at].superseded = true
+				break
+			}
+		}
+		p.messages = append(p.messages, m)
 	}}
 }
 
