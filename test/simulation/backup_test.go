@@ -82,7 +82,7 @@ func (n *node) notePromise() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	metrics, err := n.direct.Do(ctx, client.Request{Path: "/metrics"})
+	metrics, err := n.direct().Do(ctx, client.Request{Path: "/metrics"})
 	if err != nil {
 		return 0, err
 	}
@@ -120,6 +120,7 @@ func (n *node) notePromise() (uint64, error) {
 func (n *node) awaitBackup() (index uint64) {
 	want := n.site.highestIndex()
 	n.w.await("the backup of "+n.name, func() error {
+		time.Sleep(backupEvery)
 		said, err := n.notePromise()
 		if err != nil || said < want {
 			return errors.Join(err, fmt.Errorf("it has index %d of %d", said, want))
@@ -210,7 +211,7 @@ func (n *node) Contents(context.Context) (*aof.Contents, error) {
 // Read implements backup.Source.
 func (n *node) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
 	target := fmt.Sprintf("/admin/backup/%s@%s?offset=%d&max_bytes=%d", p.Name, p.ID, off, len(b))
-	r, err := n.direct.Do(ctx, client.Request{Path: target})
+	r, err := n.direct().Do(ctx, client.Request{Path: target})
 	if e, is := errors.AsType[*client.Error](err); is && (e.Status == http.StatusNotFound || e.Status == http.StatusGone) {
 		return 0, backup.ErrGone
 	}

@@ -103,14 +103,28 @@ func repair(files aof.FS) error {
 	return nil
 }
 
-// damageLog flips a bit in an old segment, or in what a start replays.
+// damageLog flips a bit in an old segment, or in what a start replays. With the former, another node may have one too.
 func damageLog(n *node, _ time.Duration) {
 	n.harm(func(upTo uint64) func() bool {
-		random := rand.New(rand.NewPCG(rand.Uint64(), 0))
-		flip, err := new(bitrot.Rot).Flip(n.disk, dataDir, pick(bitrot.Old, bitrot.Tail), upTo, random)
-		n.w.must("the flip", err)
-		n.w.note("%s: a bit flips: %v", n.name, flip)
-		return func() bool { return flip == nil || flip.Mended(n.snapshot()) }
+		var rot bitrot.Rot
+		flipAt := func(n *node, part bitrot.Part) (mended func() bool) {
+			flip, err := rot.Flip(n.disk, dataDir, part, upTo, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+			n.w.must("the flip", err)
+			n.w.note("%s: a bit flips: %v", n.name, flip)
+			return func() bool { return flip == nil || flip.Mended(n.snapshot()) }
+		}
+		part, others := pick(bitrot.Old, bitrot.Tail), n.site.others(n)
+		mended := flipAt(n, part)
+		if part == bitrot.Tail || len(others) == 0 || oneIn(2) {
+			return mended
+		}
+		other := pick(others...)
+		other.takeDown()
+		other.disk = other.snapshot()
+		alsoMended := flipAt(other, part)
+		other.useDisk(other.disk)
+		other.release()
+		return func() bool { return mended() && alsoMended() }
 	})
 }
 
@@ -162,7 +176,7 @@ func erase(n *node, _ time.Duration) {
 	n.site.appliedOnAll()
 	process := n.process
 	var answer struct{ Complete bool }
-	err := call(n.direct, "POST", "/admin/erase", "", &answer)
+	err := call(n.direct(), "POST", "/admin/erase", "", &answer)
 	w.note("%s has erased: %+v, %v", n.name, answer, err)
 	log, errList := n.Contents(ctx)
 	if err != nil || errList != nil || !answer.Complete || n.site.repaired {

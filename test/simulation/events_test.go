@@ -65,7 +65,9 @@ func (s *eventSource) follow(n *node, path string) error {
 		if err != nil {
 			return err
 		}
-		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": "); {
+		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
+		value = strings.TrimPrefix(value, " ")
+		switch {
 		case name == "id":
 			id = value
 		case name == "data":

@@ -134,7 +134,7 @@ func (l *ledger) checkCopy(to *site) error {
 func checkLossyCopy(w *world, t followed) error {
 	var link struct{ Lost int }
 	counts, err := w.centre.view().count(t.name)
-	if err = errors.Join(err, call(w.main.admin, "GET", "/broker/links/"+lossyGroup, "", &link)); err != nil {
+	if err = errors.Join(err, call(w.main.admin(), "GET", "/broker/links/"+lossyGroup, "", &link)); err != nil {
 		return err
 	}
 	missing := 0

@@ -99,8 +99,8 @@ type view struct {
 	query  string // that every request gets
 }
 
-func (n *node) view() view { return view{n.w, n.direct, ""} }
-func (s *site) view() view { return view{s.world, s.admin, "&consistency=leader"} }
+func (n *node) view() view { return view{n.w, n.direct(), ""} }
+func (s *site) view() view { return view{s.world, s.admin(), "&consistency=leader"} }
 
 func (v view) get(path, query string, result any) error {
 	return call(v.client, "GET", path+"?"+query+v.query, "", result)

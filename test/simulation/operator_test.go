@@ -89,12 +89,16 @@ func stayAway(n *node, d time.Duration) {
 	}
 }
 
-// fillSegments writes to a topic that keeps little.
+const ballastBytes, ballastPerSegment = 900 << 10, 4
+
+// writeBallast adds a large message to a topic that keeps little.
+func (s *site) writeBallast() error {
+	return call(s.admin(), "POST", "/broker/topics/ballast/produce", string(make([]byte, ballastBytes)), nil)
+}
+
 func (s *site) fillSegments(count int) {
-	const messageBytes, perSegment = 900 << 10, 4
-	s.do("POST", "/broker/topics", `{"name":"ballast","partitions":1,"max_bytes":1000000}`)
-	for range count * perSegment {
-		s.do("POST", "/broker/topics/ballast/produce", string(filler()[:messageBytes]))
+	for range count * ballastPerSegment {
+		s.await("the ballast", s.writeBallast)
 	}
 }
 
@@ -144,7 +148,7 @@ func changeMembers(n *node, _ time.Duration) {
 
 func (s *site) remove(n *node) {
 	s.await("remove "+n.name, func() error {
-		err := call(s.admin, "POST", "/ha/membership/remove", fmt.Sprintf(`{"node_id":%q}`, n.name), nil)
+		err := call(s.admin(), "POST", "/ha/membership/remove", fmt.Sprintf(`{"node_id":%q}`, n.name), nil)
 		if e, refused := errors.AsType[*client.Error](err); refused && e.Status == http.StatusNotFound {
 			return nil // an attempt without an answer has removed it
 		}
@@ -188,5 +192,10 @@ func jumpClock(n *node, d time.Duration) {
 		for _, m := range ahead {
 			m.skew = 0
 		}
+		if _, has := s.lastDid["schedule"]; has { // Its next tick is in a year, and its problem gives this advice.
+			time.Sleep(5 * time.Second)
+			s.putSchedule()
+		}
+		s.settle()
 	})
 }

@@ -80,7 +80,7 @@ func (s *site) watchProblems() {
 
 func (s *site) checkNoProblems() (err error) {
 	var list health.List
-	if err := call(s.admin, "GET", "/admin/problems", "", &list); err != nil {
+	if err := call(s.admin(), "GET", "/admin/problems", "", &list); err != nil {
 		return err
 	}
 	for _, p := range list.Problems {

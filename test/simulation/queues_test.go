@@ -103,7 +103,7 @@ func leases(w *world) {
 }
 
 func takeJobs(w *world, c *client.Client, deliveries map[*message][]*delivery) error {
-	for {
+	for last, ack := new(delivery), ""; ; { // the next take may acknowledge the last job
 		var taken struct {
 			Messages []struct {
 				Value, Receipt string
@@ -111,19 +111,23 @@ func takeJobs(w *world, c *client.Client, deliveries map[*message][]*delivery) e
 			}
 			UntilMs int64 `json:"lease_until_ms"`
 		}
-		if err := call(c, "POST", strictQueue+"/take?limit=4&wait_ms=5000", "", &taken); err != nil {
+		err := call(c, "POST", strictQueue+"/take?limit=4&wait_ms=5000"+ack, "", &taken)
+		if err != nil && !errors.Is(err, client.ErrStaleReceipt) {
 			return err
 		}
+		last.confirmed, ack = last.confirmed || (ack != "" && err == nil), ""
 		for _, job := range taken.Messages {
 			m, d := w.identify([]byte(job.Value)), &delivery{attempt: job.Attempt, untilMs: taken.UntilMs}
 			deliveries[m] = append(deliveries[m], d)
-			verdict := "/ack"
-			if poisoned(m) {
-				verdict = "/reject"
-			}
-			if !oneIn(10) { // or else it is abandoned
-				d.confirmed = call(c, "POST", strictQueue+verdict+"?receipt="+job.Receipt, "", nil) == nil
-				w.did("leases")
+			w.did("leases")
+			switch {
+			case oneIn(10): // it is abandoned
+			case poisoned(m):
+				d.confirmed = call(c, "POST", strictQueue+"/reject?receipt="+job.Receipt, "", nil) == nil
+			case ack == "":
+				last, ack = d, "&ack="+job.Receipt
+			default:
+				d.confirmed = call(c, "POST", strictQueue+"/ack?receipt="+job.Receipt, "", nil) == nil
 			}
 		}
 	}

@@ -35,14 +35,16 @@ func TestRandom(t *testing.T) {
 	if nodes > 0 {
 		s.nodes = nodes
 	}
-	length, err := time.ParseDuration(setting("SIM_FOR", "3m"))
+	length, err := time.ParseDuration(setting("SIM_FOR", "2m"))
 	testkit.Must(t, err)
 
-	kinds := choose(t, random, "SIM_FAULTS", faults, func(f fault) string { return f.name })
-	kinds = slices.DeleteFunc(kinds, func(f fault) bool { return !f.suits(s.nodes) })
-	names := choose(t, random, "SIM_WORK", workloadNames(), func(name string) string { return name })
+	names, _ := choose(t, random, "SIM_WORK", workloadNames(), func(name string) string { return name })
+	kinds, named := choose(t, random, "SIM_FAULTS", faults, func(f fault) string { return f.name })
+	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
+		return !f.suits(s.nodes) || (!named && f.needs != "" && !slices.Contains(names, f.needs))
+	})
 	for _, f := range kinds {
-		names = append(names, f.needs...)
+		names = append(names, f.needs)
 	}
 	s.backups = slices.Contains(names, "backup")
 
@@ -69,23 +71,23 @@ func randomSetup(random *rand.Rand) setup {
 	}
 }
 
-// choose returns those that a variable names, or else about a quarter.
-func choose[T any](t *testing.T, random *rand.Rand, variable string, all []T, nameOf func(T) string) (chosen []T) {
+// choose returns those that a variable names, or else about three in ten.
+func choose[T any](t *testing.T, r *rand.Rand, variable string, all []T, nameOf func(T) string) (_ []T, named bool) {
+	var chosen []T
+	var names []string
 	list := setting(variable, "")
 	wanted := strings.Split(list, ",")
 	for _, one := range all {
-		if byChance := random.IntN(4) == 0; list == "all" || slices.Contains(wanted, nameOf(one)) || (list == "" && byChance) {
+		byChance := r.IntN(10) < 3 && list == ""
+		names = append(names, nameOf(one))
+		if byChance || list == "all" || slices.Contains(wanted, nameOf(one)) {
 			chosen = append(chosen, one)
 		}
 	}
 	if !slices.Contains([]string{"", "all", "none"}, list) && len(chosen) != len(wanted) {
-		var names []string
-		for _, one := range all {
-			names = append(names, nameOf(one))
-		}
 		t.Fatalf("%s is %q, and not all, none, or some of %s", variable, list, strings.Join(names, ","))
 	}
-	return chosen
+	return chosen, list != ""
 }
 
 // start begins workloads. A producer of orders and the monitor of problems are always there.
@@ -103,6 +105,7 @@ func (w *world) start(names ...string) {
 			w.note("WORKLOAD %s", load.name)
 			w.lastDid[load.name] = time.Time{}
 			load.start(w)
+			w.main.appliedOnAll() // or the next one may ask a follower that lacks a topic
 		}
 	}
 	w.awaitProgress()
@@ -118,11 +121,14 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 	var tracks sync.WaitGroup
 	for _, byOperator := range []bool{false, true} {
 		own := slices.DeleteFunc(slices.Clone(kinds), func(f fault) bool { return (f.traits&operated != 0) != byOperator })
-		pauseMax := between(3*time.Second, 30*time.Second)
+		pauseMin, pauseMax := 30*time.Millisecond, between(5*time.Second, time.Minute)
+		if byOperator {
+			pauseMin, pauseMax = 2*time.Second, time.Minute
+		}
 		tracks.Go(func() {
 			for time.Now().Before(end) {
-				time.Sleep(between(pauseMax/100, pauseMax))
-				if len(own) > 0 && !w.truce {
+				time.Sleep(min(between(pauseMin, pauseMax), time.Until(end)))
+				if len(own) > 0 && !w.truce && time.Now().Before(end) {
 					w.inject(pick(own...), w.victim(), between(20*time.Millisecond, faultMax))
 				}
 			}

@@ -29,7 +29,6 @@ type site struct {
 	founders []*node // whose addresses programs know
 	members  []*node
 	extra    *node // that joins and leaves; nil until it first does
-	admin    *client.Client
 
 	index   uint64   // the highest that any node has applied since the last fork
 	settled uint64   // the index by which all was set up; no fork goes back further
@@ -59,11 +58,11 @@ func (w *world) newSite(prefix string, port, nodes int) *site {
 		s.founders = append(s.founders, s.newNode(i))
 	}
 	s.members = slices.Clone(s.founders)
-	s.admin = w.connect(client.Options{RetryFor: 5 * time.Second}, s.founders...)
 	if port == mainPort {
 		sim.Net.SetLine(sim.Current().Machine, w.roundTrip/4, w.bandwidth)
 	}
 	s.foundCluster()
+	s.do("POST", "/broker/topics", `{"name":"ballast","partitions":1,"max_bytes":1000000}`)
 	return s
 }
 
@@ -95,9 +94,14 @@ func (s *site) leader() *node {
 	return nil
 }
 
+// admin returns the calling process's client of the site.
+func (s *site) admin() *client.Client {
+	return s.ownClient(s.prefix, client.Options{RetryFor: 5 * time.Second}, s.founders...)
+}
+
 // do repeats a request of the operator until it succeeds.
 func (s *site) do(method, target, body string) {
-	s.await("the operator's request", func() error { return call(s.admin, method, target, body, nil) })
+	s.await("the operator's request", func() error { return call(s.admin(), method, target, body, nil) })
 }
 
 func (s *site) createTopic(name string, partitions int) {

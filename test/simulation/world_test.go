@@ -21,8 +21,10 @@ import (
 	"ayder/test/testkit/sim"
 )
 
-// patience is how long after the last fault anything may take to get well.
-const patience = 3 * time.Minute
+const (
+	patience = 3 * time.Minute // after the last fault, for anything to get well
+	stepMax  = 3 * patience    // for one attempt
+)
 
 // Nothing in a run is cancelled: processes are killed.
 var ctx = context.Background()
@@ -53,6 +55,7 @@ type world struct {
 	main     *site // the cluster, or single server, that the run is about
 	centre   *site // a single server elsewhere, for links; nil until one needs it
 	programs []*program
+	clients  map[clientKey]*client.Client
 
 	// What has gone wrong.
 	expected []fault // all that the run may have
@@ -83,7 +86,7 @@ type check struct {
 func newWorld(t *testing.T, s setup) *world {
 	w := &world{
 		T: t, setup: s, began: time.Now(), writing: true, pace: 1,
-		made: map[string]int{}, lastDid: map[string]time.Time{},
+		made: map[string]int{}, lastDid: map[string]time.Time{}, clients: map[clientKey]*client.Client{},
 	}
 	t.Cleanup(w.summarize)
 	w.note("the world is %+v", s)
@@ -122,8 +125,15 @@ func (w *world) summarize() {
 
 // await repeats a step until it succeeds. It is a finding if that takes longer than patience without a fault.
 func (w *world) await(what string, step func() error) {
+	process := sim.Current()
 	for began := time.Now(); ; time.Sleep(min(50*time.Millisecond+time.Since(began)/4, 20*time.Second)) {
+		guard := time.AfterFunc(stepMax, func() {
+			if !process.Dead() {
+				w.found("%s: a step has hung for %v", what, stepMax)
+			}
+		})
 		err := step()
+		guard.Stop()
 		if err == nil {
 			return
 		}
@@ -138,7 +148,11 @@ func (w *world) await(what string, step func() error) {
 func (w *world) atEnd(what string, do func() error) { w.checks = append(w.checks, check{what, do}) }
 
 // did notes that a workload has made progress.
-func (w *world) did(workload string) { w.lastDid[workload] = time.Now() }
+func (w *world) did(workload string) {
+	if _, started := w.lastDid[workload]; started {
+		w.lastDid[workload] = time.Now()
+	}
+}
 
 // had reports whether any of these faults has been made.
 func (w *world) had(faults ...string) bool {
@@ -167,6 +181,20 @@ func (w *world) connect(o client.Options, nodes ...*node) *client.Client {
 	c, err := client.New(strings.Join(addrs, ","), o)
 	w.must("a new client", err)
 	return c
+}
+
+// ownClient is connect, once for each process. Shared with a process that is killed, a client could wait for ever.
+func (w *world) ownClient(name string, o client.Options, nodes ...*node) *client.Client {
+	key := clientKey{sim.Current(), name}
+	if w.clients[key] == nil {
+		w.clients[key] = w.connect(o, nodes...)
+	}
+	return w.clients[key]
+}
+
+type clientKey struct {
+	process *sim.Process
+	name    string
 }
 
 // call makes a request that is safe to repeat, and decodes the answer into result unless that is nil.

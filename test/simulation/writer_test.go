@@ -52,7 +52,7 @@ type change struct {
 
 // newWriter makes the topics that all have, and those of setUp. It then calls step again and again.
 func (s *site) newWriter(name string, setUp, step func(*writer)) *writer {
-	w := &writer{site: s, name: name, client: s.admin, now: newState(), createdTwice: map[string]bool{}}
+	w := &writer{site: s, name: name, client: s.admin(), now: newState(), createdTwice: map[string]bool{}}
 	w.create("keep", 2, keepsAll, "")
 	w.atomic(w.commit())
 	setUp(w)

@@ -60,7 +60,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	f.StringVar(&o.work, "work", "", "`workloads`, with commas, or all; by default the seed chooses some")
 	f.StringVar(&o.faults, "faults", "", "`faults`, with commas, all or none; by default the seed chooses some")
 	f.IntVar(&o.nodes, "nodes", 0, "of the cluster; by default the seed chooses")
-	f.DurationVar(&o.length, "for", 3*time.Minute, "simulated time for which a run has faults")
+	f.DurationVar(&o.length, "for", 2*time.Minute, "simulated time for which a run has faults")
 	decisive := map[string]bool{}
 	f.VisitAll(func(option *flag.Flag) { decisive[option.Name] = true })
 

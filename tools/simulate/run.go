@@ -39,6 +39,7 @@ type result struct {
 	err  error
 	log  string // its path, if it is kept
 	cpu  time.Duration
+	peak int64 // resident memory, in KiB on Linux
 
 	Simulated time.Duration
 	Met       table
@@ -134,6 +135,7 @@ func (b *binary) once(r *result) (log []byte, err error) {
 	failure := cmd.Wait()
 	guard.Stop()
 	r.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	r.peak = int64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
 
 	log, err = os.ReadFile(out.Name())
 	if cause := causeLine.Find(log); failure != nil && cause != nil {
@@ -171,6 +173,7 @@ func (b *binary) repeat(r *result) string {
 type totals struct {
 	runs, failed   int
 	simulated, cpu time.Duration
+	peak           int64
 	met            table
 }
 
@@ -181,10 +184,11 @@ func (t *totals) add(r *result) {
 	}
 	t.simulated += r.Simulated
 	t.cpu += r.cpu
+	t.peak = max(t.peak, r.peak)
 	t.met.add(r.Met)
 }
 
 func (t *totals) String() string {
-	return fmt.Sprintf("%d runs, %d failed; %v simulated in %v of CPU time",
-		t.runs, t.failed, t.simulated.Round(time.Second), t.cpu.Round(time.Second))
+	return fmt.Sprintf("%d runs, %d failed; %v simulated in %v of CPU time, and at most %d MiB",
+		t.runs, t.failed, t.simulated.Round(time.Second), t.cpu.Round(time.Second), t.peak>>10)
 }

@@ -20,9 +20,6 @@ const (
 	markBytes   = 32 // around a flip, by which it is recognized
 )
 
-// OS is the operating system's file system, for tools, which do not import aof.
-var OS = aof.OS()
-
 // Part is a part of a log.
 type Part string
 
@@ -106,7 +103,7 @@ func flipBit(fsys aof.FS, path string, at int64, bit int) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// place is a frame, or the header of an old segment, from At on.
+// place is a frame, the header of an old segment, or a compressed one, from At on.
 type place struct {
 	Flip
 	bytes int64
@@ -142,8 +139,12 @@ func places(fsys aof.FS, dir string) (all []place, err error) {
 			for j := range frames {
 				frames[j].Part = Old
 			}
-			header := Flip{Part: Old, Path: path, First: frames[0].First, Last: frames[len(frames)-1].Last}
-			all = append(all, place{header, aof.BlockBytes})
+			file := Flip{Part: Old, Path: path, First: frames[0].First, Last: frames[len(frames)-1].Last}
+			if last := frames[len(frames)-1]; last.At+last.bytes > size { // it is compressed, so its frames have no places
+				all = append(all[:first], place{file, size})
+			} else {
+				all = append(all, place{file, aof.BlockBytes})
+			}
 		}
 	}
 	return slices.DeleteFunc(all, func(p place) bool { return p.Last > proven }), err

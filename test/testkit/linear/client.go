@@ -17,6 +17,7 @@ import (
 //	no connection, 429, 507, 503 but leadership_lost    refused
 //	200, 201                                            ok
 //	412, 416; 404 and 409 of a condition                declined, with the state it was judged by
+//	409 diverged                                        refused: a commit soon after a restore
 //	404 on a follower                                   refused: it has not heard of the topic yet
 //	500, 504, 503 leadership_lost, a broken connection  unknown
 //	409 uncertain                                       unknown: an earlier attempt may have been stored
@@ -105,7 +106,8 @@ func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 		(r.Status == 409 && strings.HasPrefix(target, "/broker/atomic")) ||
 		(strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409)):
 		return outcomeFailed
-	case r.Status == 503 && r.ErrorCode() != "leadership_lost", r.Status == 429, r.Status == 507:
+	case r.Status == 503 && r.ErrorCode() != "leadership_lost", r.Status == 429, r.Status == 507,
+		r.ErrorCode() == "diverged":
 		return outcomeRefused
 	case r.Status == 404 && !strings.Contains(target, "produce"):
 		return outcomeRefused

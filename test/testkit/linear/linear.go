@@ -187,5 +187,9 @@ func (l *Load) writeHistory(dir string) error {
 		fmt.Fprintf(&text, "%10.6f %10.6f %s: %s, %s\n",
 			time.Duration(o.call).Seconds(), time.Duration(o.ret).Seconds(), o.where(), o.outcome, o.describe())
 	}
+	for _, o := range l.kvOps {
+		fmt.Fprintf(&text, "%10.6f %10.6f key %d: %s\n",
+			time.Duration(o.call).Seconds(), time.Duration(o.ret).Seconds(), o.key, o.describe())
+	}
 	return os.WriteFile(filepath.Join(dir, "history.txt"), []byte(text.String()), 0o644)
 }
