@@ -99,6 +99,8 @@ func (c *clockSkew) observe(id raft.ServerID, ms uint64, asked time.Time) {
 	case ahead <= c.seen[id].ahead-clockTolerance:
 		c.doubt(id)
 		return
+	default: // Small waits must not add up, from one hello to the next.
+		ahead = max(c.seen[id].ahead, ahead)
 	}
 	c.seen[id] = skewSample{ahead, now}
 	c.updateCorrection(voters)

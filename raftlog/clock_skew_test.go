@@ -90,3 +90,16 @@ func TestAFollowerNoticesThatItsClockIsAhead(t *testing.T) {
 		}
 	})
 }
+
+// A node that starts has its port for a while before it answers, and then takes the hellos that have waited.
+func TestHellosThatHaveWaitedDoNotAddUp(t *testing.T) {
+	voters := []raft.ServerID{"n1", "n2"}
+	c := &clockSkew{self: "n1", voters: func() []raft.ServerID { return voters }, logger: slog.New(slog.DiscardHandler)}
+	for waited := range 5 {
+		sent := time.Now().Add(-time.Duration(waited) * clockTolerance * 2 / 3)
+		c.observe("n2", uint64(sent.UnixMilli()), time.Time{})
+	}
+	if correction := time.Duration(c.correction.Load()); correction != 0 {
+		t.Errorf("a correction of %v", correction)
+	}
+}
