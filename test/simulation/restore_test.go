@@ -147,16 +147,24 @@ func restoreCopy(n *node, d time.Duration) {
 		}
 		return err
 	})
-	removeAll(disk, dataDir)
 	time.Sleep(d)
 	s.takeDownAll()
-	s.rebuild(index, func(first *node) { first.useDisk(disk.Clone()) }, func(files aof.FS) error {
+	s.rebuild(index, func(first *node) { first.takeCopies(disk) }, func(files aof.FS) error {
 		r, err := backup.Restore(files, copiesDir, dataDir, backup.Target{})
 		if err == nil && (!r.OK() || r.Index != index) {
 			s.found("the copy of index %d restores index %d, with %+v", index, r.Index, r.Findings)
 		}
 		return err
 	})
+}
+
+// takeCopies puts another disk's directory of ayder backup on the node's.
+func (n *node) takeCopies(from *aoftest.MemFS) {
+	for _, name := range from.Paths() {
+		if content, _ := from.Get(name); strings.HasPrefix(name, copiesDir+"/") {
+			n.disk.Put(name, content)
+		}
+	}
 }
 
 // snapshot is what a kill or a power cut would leave of the node's disk now. It takes no time, and has room.

@@ -11,7 +11,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// kvRegister is a key's state: a register with a version, which grows by one with every change.
+// kvRegister is a key's state: a register with a version, which grows by one with every change. A key that does not
+// exist may begin at any higher version, because the server forgets those of deleted keys.
 //
 // A value with a time to live may expire, which is a change that nobody requested. So after such a put there are two
 // possible states, until a read decides between them. It must not expire before its time, counted from when the put was
@@ -19,6 +20,7 @@ import (
 type kvRegister struct {
 	cas   uint64
 	live  bool
+	loose bool // nobody has been told the version since the key began, so cas is only the least that it can be
 	value uint64
 	early int64 // when the value may have ended by itself, 0: it lives for ever
 	late  int64 // when it must have, forever: nobody knows
@@ -44,6 +46,13 @@ func stepKV(s kvRegister, o *kvOp) (next []any) {
 
 func (s kvRegister) after(o *kvOp, next []any) []any {
 	unknown := o.outcome == outcomeUnknown
+	if (s.loose || !s.live) && !unknown && o.cas > 0 {
+		found := o.cas
+		if o.kind != kvGet && o.outcome == outcomeOK {
+			found--
+		}
+		s.cas, s.loose = max(s.cas, found), false
+	}
 	switch {
 	case o.kind == kvGet && o.outcome == outcomeOK:
 		if s.live && s.value == o.id && s.cas == o.cas {
@@ -69,6 +78,7 @@ func (s kvRegister) after(o *kvOp, next []any) []any {
 
 func (s kvRegister) changed(o *kvOp) kvRegister {
 	n := kvRegister{cas: s.cas + 1, live: o.kind != kvDelete, value: o.id}
+	n.loose = o.outcome == outcomeUnknown && (s.loose || !s.live)
 	if o.kind == kvDelete {
 		n.value = 0
 	}

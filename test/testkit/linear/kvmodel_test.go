@@ -30,6 +30,8 @@ func TestKVModel(t *testing.T) {
 		"put and get":            {[]kvOp{putOp(1, 2, 7, 1, 0), getOp(3, 4, 7, 1)}, true},
 		"stale get":              {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 2, 0), getOp(5, 6, 7, 1)}, false},
 		"get of a put in flight": {[]kvOp{putOp(1, 9, 7, 1, 0), missOp(2, 3), getOp(4, 5, 7, 1)}, true},
+		"a later beginning":      {[]kvOp{putOp(1, 2, 7, 18, 0), putOp(3, 4, 8, 19, 0)}, true},
+		"a change unseen":        {[]kvOp{putOp(1, 2, 7, 18, 0), putOp(3, 4, 8, 20, 0)}, false},
 		"seen and gone":          {[]kvOp{putOp(1, 9, 7, 1, 0), getOp(2, 3, 7, 1), missOp(4, 5)}, false},
 		"the same cas twice":     {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 1, 0)}, false},
 		"two swaps of one version": {
@@ -70,7 +72,7 @@ func TestKVModel(t *testing.T) {
 		},
 		"unanswered and seen": {
 			[]kvOp{
-				{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3), getOp(4, 5, 7, 1),
+				{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3), getOp(4, 5, 7, 18),
 			}, true,
 		},
 		"unanswered and unseen": {
