@@ -46,7 +46,7 @@ func TestPipelinedWritesTravelTogether(t *testing.T) {
 		pair := post("/broker/topics/t/produce", "x") + post("/kv/ns/key", "x")
 		fmt.Fprint(c, strings.Repeat(pair, each)+post("/broker/topics/t/produce?expected_offset=0", "x")+
 			get("/broker/consume/t/g/0"))
-		waitFor(t, "all writes to wait for their commits at once", func() bool { return f.parked() == 2*each })
+		waitFor(t, "all writes and the refusal to wait at once", func() bool { return f.parked() == 2*each+1 })
 		f.log.Release()
 		for i := range each {
 			expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i), `200 "cas":`)

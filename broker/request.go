@@ -146,18 +146,19 @@ func (l *Loop) ConfirmLeadership(r *Request, batch *record.Batch) error {
 // also returns a batch, the refusal is valid only once that batch is committed, and is lost with it.
 //
 // Like any read, a refusal that reveals state ("the next offset is 7") must be true at some moment between request and
-// response. In a cluster, a leader's state can be wrong in three ways:
+// response. A leader's state can be wrong in three ways, and a single server's in the second:
 //
 //   - Not applied yet. The client may have seen a write on another node that this one has yet to apply, and denying it
 //     would suggest that it was lost. The request is rerun once everything that could contain it is applied.
 //   - Too new. The refusal depends on batches that may never be committed, so it waits for the last of them.
 //   - Too old. Another node may lead by now. ConfirmLeadership rules that out.
 func (l *Loop) ConfirmRefusal(r *Request, err error) (*record.Batch, error) {
-	if _, elsewhere := err.(WrongLoop); elsewhere || l.broker.options.Cluster == nil {
+	if _, elsewhere := err.(WrongLoop); elsewhere {
 		return nil, err
 	}
 	owner := l.loopThatMayCreate(err)
-	if owner != nil && !r.Follower && r.caughtUp&(1<<owner.index) == 0 && (owner != l || l.LastBatch() != nil) {
+	if owner != nil && l.broker.options.Cluster != nil &&
+		!r.Follower && r.caughtUp&(1<<owner.index) == 0 && (owner != l || l.LastBatch() != nil) {
 		r.caughtUp |= 1 << owner.index
 		return nil, &Wait{loop: owner}
 	}
