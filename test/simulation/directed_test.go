@@ -36,3 +36,60 @@ func (s *site) durableWrites() (n int) {
 	}
 	return n
 }
+
+// A program that has had no answer, and is refused when it tries again, concludes that its write is stored. So the
+// refusal must wait until that is true, on a single server too.
+func TestARefusalWaitsForTheWriteThatItReveals(t *testing.T) {
+	const syncedWrite = 100 * time.Millisecond
+	w := newWorld(t, setup{nodes: 1, disk: aoftest.Speed{Latency: syncedWrite}})
+	w.main.createTopic("t", 1)
+	time.Sleep(time.Minute)
+	for _, write := range [][2]string{{"PUT", "/kv/locks/a?cas=0"}, {"POST", "/broker/topics/t/produce?expected_offset=0"}} {
+		began := time.Now()
+		go func() { w.must("the write", call(w.main.admin(), write[0], write[1], "x", nil)) }()
+		time.Sleep(time.Millisecond)
+		if err := call(w.main.admin(), write[0], write[1], "x", nil); err == nil || time.Since(began) < syncedWrite {
+			t.Errorf("%s: %v, after %v", write[1], err, time.Since(began))
+		}
+	}
+}
+
+// A leader whose disk is slow goes on at the pace of the others.
+func TestALeaderDoesNotWaitForItsOwnDisk(t *testing.T) {
+	const roundTrip, syncedWrite = 2 * time.Millisecond, time.Millisecond
+	w := newWorld(t, setup{nodes: 3, roundTrip: roundTrip, disk: aoftest.Speed{Latency: syncedWrite}})
+	w.main.createTopic("t", 1)
+	leader := w.main.leader()
+	leader.disk.SetSpeed(aoftest.Speed{Latency: 100 * syncedWrite})
+	for i := range 50 {
+		time.Sleep(10 * time.Millisecond)
+		began := time.Now()
+		_, err := leader.direct().Produce(ctx, "t", client.Message{Value: []byte("x")})
+		testkit.Must(t, err)
+		if took := time.Since(began); i > 0 && took != 2*roundTrip+syncedWrite {
+			t.Errorf("write %d has taken %v", i, took)
+		}
+	}
+}
+
+// A node is away while another's disk is replaced, and an install takes it past the removal. When it leads, it must not
+// take the new disk for one that was emptied behind the cluster's back.
+func TestAnInstallSkipsAReplacement(t *testing.T) {
+	w := newWorld(t, setup{nodes: 5, roundTrip: time.Millisecond})
+	w.start()
+	s := w.main
+	away, replaced := s.members[0], s.members[4]
+	w.made["wipe"]++
+	away.hold(true)
+	replaceNode(replaced, 0)
+	replaced.hold(true)
+	s.fillSegments(6)
+	time.Sleep(time.Minute) // in which the removal is reclaimed
+	blackout(away, time.Second) // so that it is in nobody's cache
+	away.release()
+	s.await("the node that was away leads", func() error {
+		return firstError(away.ready, func() error { return call(s.admin(), "POST", "/ha/transfer", `{"node_id":"n1"}`, nil) })
+	})
+	replaced.release()
+	w.finish()
+}
