@@ -159,10 +159,11 @@ func firstDifference(a, b []byte) error {
 
 // repeat returns the command that makes the same run again.
 func (b *binary) repeat(r *result) string {
-	args := slices.Concat(b.given, []string{"-run", `^` + r.test + `\\b`, "-seeds", fmt.Sprint(r.seed)})
-	if r.test == randomTest {
-		args[len(args)-3] = "Random"
+	name := r.test // It may also match longer names, whose tests then run in processes of their own.
+	if name == randomTest {
+		name = "Random"
 	}
+	args := slices.Concat(b.given, []string{"-run", name, "-seeds", fmt.Sprint(r.seed)})
 	if b.twice {
 		args = append(args, "-twice")
 	}
