@@ -176,7 +176,7 @@ var modules = map[string][]string{
 	"github.com/tidwall/evio":                 {"netpoll"},
 	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
-	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
+	"github.com/anishathalye/porcupine":       {"test/testkit/linear"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/hgrm", "cmd/ayder/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config", "internal/typo"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
@@ -209,7 +209,7 @@ var modules = map[string][]string{
 	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
 	"google.golang.org/protobuf":       {"broker/internal/schema"},
 	"github.com/yuin/goldmark":         {"docs"},                               // the guide
-	"github.com/twmb/franz-go":         {"bench/kafka", "bench/goclients/..."}, // in modules of their own
+	"github.com/twmb/franz-go":         {"bench/kafka", "bench/goclients/..."}, // and the simulation's test files
 	"github.com/nats-io/nats.go":       {"bench/goclients/..."},
 	"github.com/redis/go-redis/v9":     {"bench/goclients/..."},
 	"github.com/IBM/sarama":            {},
