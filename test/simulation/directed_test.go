@@ -84,7 +84,7 @@ func TestAnInstallSkipsAReplacement(t *testing.T) {
 	replaceNode(replaced, 0)
 	replaced.hold(true)
 	s.fillSegments(6)
-	time.Sleep(time.Minute) // in which the removal is reclaimed
+	time.Sleep(time.Minute)     // in which the removal is reclaimed
 	blackout(away, time.Second) // so that it is in nobody's cache
 	away.release()
 	s.await("the node that was away leads", func() error {

@@ -78,14 +78,32 @@ func (s *site) others(n *node) []*node {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *node) bool { return m == n })
 }
 
-// stayAway keeps a node down until the others have reclaimed what it needs next.
+// stayAway keeps a node down until the others have reclaimed what it needs next, which may be the replacement of a
+// further node. What it has missed often shows only when it leads.
 func stayAway(n *node, d time.Duration) {
+	s := n.site
+	replaces := n != s.extra && oneIn(2)
+	if replaces && !slices.Contains(s.members, s.extra) {
+		changeMembers(n, d)
+	}
 	n.takeDown()
-	n.site.fillSegments(5)
+	if replaces {
+		changeMembers(n, d)
+		changeMembers(n, d)
+	}
+	s.fillSegments(5)
 	time.Sleep(d)
+	if replaces { // or that one would introduce itself
+		s.extra.takeDown()
+		defer s.extra.release()
+	}
 	n.comeBack()
 	if oneIn(2) {
 		n.cutPowerSoon() // while it fetches the leader's files
+	}
+	if replaces || oneIn(2) {
+		s.await(n.name+" is ready", n.ready)
+		n.takeLead()
 	}
 }
 

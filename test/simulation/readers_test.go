@@ -40,7 +40,9 @@ type notice struct {
 	at time.Time
 }
 
-func (l *ledger) followed() followed { return followed{l.topic, func() []partition { return l.stored }} }
+func (l *ledger) followed() followed {
+	return followed{l.topic, func() []partition { return l.stored }}
+}
 
 // lossyTopics are those of the writers that have readers.
 func (w *world) lossyTopics() (all []followed) {

@@ -17,7 +17,7 @@ const (
 	mainPort   = 7001
 	centrePort = 8001
 	otherPort  = 9001 // of a server that serves what was restored
-	proxyPort = 9200 // in front of the centre
+	proxyPort  = 9200 // in front of the centre
 	hooksPort  = 9100 // of the receiver of pushes
 )
 
@@ -30,10 +30,10 @@ type site struct {
 	members  []*node
 	extra    *node // that joins and leaves; nil until it first does
 
-	index   uint64   // the highest that any node has applied since the last fork
-	settled uint64   // the index by which all was set up; no fork goes back further
-	forks   []fork   // oldest first
-	onFork  []func() // called while all nodes are down
+	index   uint64           // the highest that any node has applied since the last fork
+	settled uint64           // the index by which all was set up; no fork goes back further
+	forks   []fork           // oldest first
+	onFork  []func()         // called while all nodes are down
 	saved   func(again bool) // goes back to where the last fork did, once more; or nil
 
 	repaired bool // which may have brought back what a removed tombstone hid, as the manual warns

@@ -58,20 +58,20 @@ type world struct {
 	clients  map[clientKey]*client.Client
 
 	// What has gone wrong.
-	expected []fault // all that the run may have
-	made   map[string]int // faults, by name
-	calmAt time.Time      // when the last fault of a machine ends
-	truce  bool           // no new one may begin
+	expected []fault        // all that the run may have
+	made     map[string]int // faults, by name
+	calmAt   time.Time      // when the last fault of a machine ends
+	truce    bool           // no new one may begin
 
 	// The load, and its model.
-	writing  bool
-	pace     float64 // by which the programs' pauses are multiplied
-	messages []*message
-	orders   *ledger
-	writers  []*writer
+	writing   bool
+	pace      float64 // by which the programs' pauses are multiplied
+	messages  []*message
+	orders    *ledger
+	writers   []*writer
 	moveTopic func(time.Duration) // of the workload "moved"
-	checks   []check
-	lastDid  map[string]time.Time // by workload
+	checks    []check
+	lastDid   map[string]time.Time // by workload
 
 	met map[string]map[string]int // how often a fault has come while a workload was active
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	positionOps     = 150 // on a writer before the next takes its place
-	positionStream  = 5000
+	positionOps    = 150 // on a writer before the next takes its place
+	positionStream = 5000
 )
 
 // positionOp moves or reads a writer's position. Every move has a target of its own, and appends that as a message.

@@ -22,7 +22,7 @@ type world struct {
 
 	// Atomic because all clients use them; nothing else is ordered by them.
 	ids    atomic.Uint64                // of operations
-	active turns // of the partitions
+	active turns                        // of the partitions
 	known  [partitionsAll]atomic.Uint64 // a next offset that somebody was told
 }
 
