@@ -41,6 +41,9 @@ func TestRandom(t *testing.T) {
 	names, _ := choose(t, random, "SIM_WORK", workloadNames(), func(name string) string { return name })
 	kinds, named := choose(t, random, "SIM_FAULTS", faults, func(f fault) string { return f.name })
 	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
+		if nodes > 0 && !f.suits(nodes) && slices.Contains(strings.Split(setting("SIM_FAULTS", ""), ","), f.name) {
+			t.Fatalf("USAGE the fault %s cannot be made with -nodes %d", f.name, nodes)
+		}
 		return !f.suits(s.nodes) || (!named && f.needs != "" && !slices.Contains(names, f.needs))
 	})
 	for _, f := range kinds {
@@ -85,7 +88,8 @@ func choose[T any](t *testing.T, r *rand.Rand, variable string, all []T, nameOf 
 		}
 	}
 	if !slices.Contains([]string{"", "all", "none"}, list) && len(chosen) != len(wanted) {
-		t.Fatalf("%s is %q, and not all, none, or some of %s", variable, list, strings.Join(names, ","))
+		option := "-" + strings.ToLower(strings.TrimPrefix(variable, "SIM_"))
+		t.Fatalf("USAGE %s is %q, and not all, none, or some of %s", option, list, strings.Join(names, ","))
 	}
 	return chosen, list != ""
 }

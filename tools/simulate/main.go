@@ -11,6 +11,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -18,10 +19,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"os/signal"
+	"path"
 	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"ayder/tools/internal/program"
@@ -83,6 +87,12 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	if f.NArg() > 0 || o.cores < 1 {
 		return nil, errors.New("there are only flags, and -cores is at least 1")
 	}
+	if o.nodes < 0 || o.nodes == 2 {
+		return nil, errors.New("-nodes is 1, or at least 3")
+	}
+	if o.pkg = path.Clean(o.pkg); o.pkg != simulationPackage && (o.total > 0 || o.planted) {
+		return nil, fmt.Errorf("-total and -planted are only for %s", simulationPackage)
+	}
 	if o.tests, err = regexp.Compile(*tests); err != nil {
 		return nil, err
 	}
@@ -111,13 +121,15 @@ func parseSeeds(text string) (first, last uint64, err error) {
 }
 
 func simulate(o *options, out io.Writer) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	scratch, err := os.MkdirTemp("", "simulate-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	if o.planted {
-		return searchPlanted(o, scratch, out)
+		return searchPlanted(ctx, o, scratch, out)
 	}
 	b, err := build(o, scratch)
 	if err != nil {
@@ -127,24 +139,27 @@ func simulate(o *options, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
+	return b.report(ctx, tests, out)
+}
+
+// report makes the runs, and tells of those that fail.
+func (b *binary) report(ctx context.Context, tests []string, out io.Writer) error {
 	var sum totals
-	for r := range b.runAll(tests) {
+	err := b.runAll(ctx, tests, func(r *result) (more bool) {
 		sum.add(r)
 		if r.err != nil {
 			fmt.Fprintf(out, "FAIL %s, seed %d: %v\n     log: %s\n     repeat: %s\n", r.test, r.seed, r.err, r.log, b.repeat(r))
 		} else if r.log != "" {
 			fmt.Fprintf(out, "ok   %s, seed %d; log: %s\n", r.test, r.seed, r.log)
 		}
-		if o.total > 0 && sum.simulated >= o.total {
-			break
-		}
-	}
-	if o.table {
+		return b.total == 0 || sum.simulated < b.total
+	})
+	if b.table {
 		sum.met.print(out)
 	}
-	fmt.Fprintf(out, "from seed %d: %v\n", o.first, &sum)
+	fmt.Fprintf(out, "from seed %d: %v\n", b.first, &sum)
 	if sum.failed > 0 {
-		return fmt.Errorf("%d of %d runs have failed", sum.failed, sum.runs)
+		err = errors.Join(err, fmt.Errorf("%d of %d runs have failed", sum.failed, sum.runs))
 	}
-	return nil
+	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -59,7 +60,7 @@ func parseEdits(text string) (edits []edit) {
 
 // searchPlanted makes random runs with each planted fault until one fails. Any change of the code changes what a seed
 // does, so a quarter of the faults may be missed.
-func searchPlanted(o *options, scratch string, out io.Writer) error {
+func searchPlanted(ctx context.Context, o *options, scratch string, out io.Writer) error {
 	root, err := proc.ModuleRoot()
 	if err != nil {
 		return err
@@ -82,7 +83,11 @@ func searchPlanted(o *options, scratch string, out io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", with.plant, err)
 		}
-		if !b.search(out) {
+		found, err := b.search(ctx, out)
+		if err != nil {
+			return err
+		}
+		if !found {
 			missed++
 		}
 	}
@@ -93,18 +98,18 @@ func searchPlanted(o *options, scratch string, out io.Writer) error {
 	return nil
 }
 
-func (b *binary) search(out io.Writer) (found bool) {
+func (b *binary) search(ctx context.Context, out io.Writer) (found bool, err error) {
 	var sum totals
-	for r := range b.runAll([]string{randomTest}) {
+	err = b.runAll(ctx, []string{randomTest}, func(r *result) (more bool) {
 		sum.add(r)
-		if sum.cpu > searchMax {
-			break
-		}
-		if r.err != nil {
+		if r.err != nil && !found && sum.cpu <= searchMax {
 			fmt.Fprintf(out, "found  %s: %v\n       %.300v\n       %s\n", b.plant, &sum, r.err, b.repeat(r))
-			return true
+			found = true
 		}
+		return !found && sum.cpu <= searchMax
+	})
+	if err == nil && !found {
+		fmt.Fprintf(out, "MISSED %s: %v\n", b.plant, &sum)
 	}
-	fmt.Fprintf(out, "MISSED %s: %v\n", b.plant, &sum)
-	return false
+	return found, err
 }

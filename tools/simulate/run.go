@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,6 +31,11 @@ var (
 	summaryLine = regexp.MustCompile(`(?m)^SUMMARY (.*)$`)
 	// causeLine is the first of a log that says why it has failed.
 	causeLine = regexp.MustCompile(`(?m)(FINDING|^panic:|^fatal error:|^SIGQUIT|^ +\w+_test\.go:\d+:).*$`)
+	// usageLine says that a run has refused a flag, as it would with any seed.
+	usageLine = regexp.MustCompile(`(?m)USAGE (.*)$`)
+
+	errUsage       = errors.New("wrong usage")
+	errInterrupted = errors.New("a run was interrupted")
 )
 
 // result is what has become of one test with one seed.
@@ -45,30 +51,37 @@ type result struct {
 	Met       table
 }
 
-// runAll yields results as they come. When the loop ends early, it waits for the runs that are under way.
-func (b *binary) runAll(tests []string) iter.Seq[*result] {
-	return func(yield func(*result) bool) {
-		var mu sync.Mutex
-		var running sync.WaitGroup
-		wanted, cores := true, make(chan struct{}, b.cores)
-		defer running.Wait()
-		for r := range b.plan(tests) {
-			cores <- struct{}{}
-			mu.Lock()
-			goOn := wanted
-			mu.Unlock()
-			if !goOn {
-				return
-			}
-			running.Go(func() {
-				r.err = b.run(r)
-				mu.Lock()
-				wanted = wanted && yield(r)
-				mu.Unlock()
-				<-cores
-			})
+// runAll gives each result to take, one at a time. Once that wants no more, it still gets those of the runs that are
+// under way, because they may fail. The error is an interrupt, or a flag that a run has refused.
+func (b *binary) runAll(ctx context.Context, tests []string, take func(*result) (more bool)) error {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	wanted, cores := true, make(chan struct{}, b.cores)
+	for r := range b.plan(tests) {
+		cores <- struct{}{}
+		mu.Lock()
+		goOn := wanted
+		mu.Unlock()
+		if !goOn || ctx.Err() != nil {
+			break
 		}
+		running.Go(func() {
+			r.err = b.run(ctx, r)
+			if errors.Is(r.err, errUsage) || errors.Is(r.err, errInterrupted) {
+				abort(r.err)
+			}
+			mu.Lock()
+			if ctx.Err() == nil && !take(r) {
+				wanted = false
+			}
+			mu.Unlock()
+			<-cores
+		})
 	}
+	running.Wait()
+	return context.Cause(ctx)
 }
 
 // plan yields the runs to be made.
@@ -88,26 +101,29 @@ func (b *binary) plan(tests []string) iter.Seq[*result] {
 }
 
 // run keeps the log of a run that fails, or is of the only seed.
-func (b *binary) run(r *result) error {
-	log, err := b.once(r)
+func (b *binary) run(ctx context.Context, r *result) error {
+	log, err := b.once(ctx, r)
+	if usage := usageLine.FindSubmatch(log); err != nil && usage != nil {
+		return fmt.Errorf("%w: %s", errUsage, usage[1])
+	}
 	if b.twice && err == nil {
 		var second []byte
-		if second, err = b.once(r); err == nil {
+		if second, err = b.once(ctx, r); err == nil {
 			err = firstDifference(log, second)
 		}
 	}
 	if summary := summaryLine.FindSubmatch(log); summary != nil {
 		err = errors.Join(err, json.Unmarshal(summary[1], r))
 	}
-	if err == nil && b.first != b.last {
-		return nil
+	if ctx.Err() != nil || errors.Is(err, errInterrupted) || (err == nil && b.first != b.last) {
+		return err
 	}
 	r.log = filepath.Join(logDir, fmt.Sprintf("%s-%d.log", cmp.Or(b.plant, r.test), r.seed))
 	return errors.Join(err, os.MkdirAll(filepath.Join(b.root, logDir), 0o755),
 		os.WriteFile(filepath.Join(b.root, r.log), log, 0o644))
 }
 
-func (b *binary) once(r *result) (log []byte, err error) {
+func (b *binary) once(ctx context.Context, r *result) (log []byte, err error) {
 	// A temporary name that another run has taken would use up a random number.
 	scratch, err := os.MkdirTemp(filepath.Dir(b.path), "")
 	if err != nil {
@@ -132,8 +148,12 @@ func (b *binary) once(r *result) (log []byte, err error) {
 		return nil, err
 	}
 	guard := time.AfterFunc(hangGuard, func() { _ = cmd.Process.Signal(syscall.SIGQUIT) }) // it may just have ended
+	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })()                      // likewise
 	failure := cmd.Wait()
 	guard.Stop()
+	if cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGINT {
+		return nil, errInterrupted // Ctrl-C may reach the run before it reaches this process
+	}
 	r.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	r.peak = int64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
 

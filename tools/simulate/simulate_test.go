@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/test/testkit"
 )
@@ -62,5 +65,68 @@ func TestTwoLogsDifferAtALine(t *testing.T) {
 		if err := firstDifference([]byte("a\nb\n"), []byte(other)); err == nil || !strings.Contains(err.Error(), "line 2") {
 			t.Errorf("%q: %v", other, err)
 		}
+	}
+}
+
+func TestFlagsThatCannotWorkAreRefused(t *testing.T) {
+	for _, args := range []string{"-nodes 2", "-nodes -1", "-package test/integration -total 1h", "-package api -planted"} {
+		if _, err := parse(flag.NewFlagSet("", flag.ContinueOnError), strings.Fields(args)); err == nil {
+			t.Errorf("%s is accepted", args)
+		}
+	}
+}
+
+// scripted has a shell script in the place of the tests.
+func scripted(t *testing.T, args, script string) *binary {
+	o, err := parse(flag.NewFlagSet("", flag.ContinueOnError), strings.Fields(args))
+	testkit.Must(t, err)
+	root := t.TempDir()
+	b := &binary{options: o, root: root, path: filepath.Join(root, "script")}
+	testkit.Must(t, os.MkdirAll(filepath.Join(root, o.pkg), 0o755))
+	testkit.Must(t, os.WriteFile(b.path, []byte("#!/bin/sh\n"+script), 0o755))
+	return b
+}
+
+// writerFunc is an io.Writer.
+type writerFunc func(text string)
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+func TestAFailureAfterTheTotalIsReported(t *testing.T) {
+	// The first reaches the total while the second is under way. That one ends when the first has been reported.
+	b := scripted(t, "-total 1s -cores 2", `
+		if [ $AYDER_TEST_SEED = 1 ]; then me=first other=second; else me=second other=reported; fi
+		: >$me
+		until [ -e $other ]; do sleep 0.01; done
+		echo 'SUMMARY {"Simulated":1000000000}'
+		exit 1`)
+	err := b.report(t.Context(), []string{randomTest}, writerFunc(func(string) {
+		testkit.Must(t, os.WriteFile(filepath.Join(b.root, b.pkg, "reported"), nil, 0o644))
+	}))
+	if err == nil || err.Error() != "2 of 2 runs have failed" {
+		t.Error(err)
+	}
+}
+
+func TestAWrongNameIsNoFinding(t *testing.T) {
+	b := scripted(t, "-total 48h -cores 1", "echo '    random_test.go:1: USAGE no such fault'; exit 1")
+	var out strings.Builder
+	found, errSearch := b.search(t.Context(), &out)
+	errReport := b.report(t.Context(), []string{randomTest}, &out)
+	if found || !errors.Is(errSearch, errUsage) || !errors.Is(errReport, errUsage) || strings.Contains(out.String(), "FAIL") {
+		t.Errorf("%v, %v, %v: %s", found, errSearch, errReport, &out)
+	}
+}
+
+func TestAnInterruptEndsTheRuns(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	var out strings.Builder
+	err := scripted(t, "-total 48h", "exec sleep 3600").report(ctx, []string{randomTest}, &out)
+	if !errors.Is(err, context.DeadlineExceeded) || strings.Contains(out.String(), "FAIL") {
+		t.Errorf("%v: %s", err, &out)
 	}
 }
