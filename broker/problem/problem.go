@@ -12,8 +12,8 @@ type Error struct {
 	Code    string
 	Message string // a sentence for people
 
-	// FromState marks a refusal that depends on what is stored. In a cluster it is returned only once it has been
-	// verified.
+	// FromState marks a refusal that depends on what is stored. A write gets it only once that is committed (see
+	// broker.Loop.ConfirmRefusal).
 	FromState bool
 
 	Offsets  *Offsets // where the client may read or write instead
