@@ -2,20 +2,12 @@ package integration
 
 import (
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
-	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
-	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
