@@ -75,7 +75,8 @@ func TestAPromotionDuringARemoval(t *testing.T) {
 		brief, cancel := context.WithTimeout(ctx, time.Millisecond)
 		defer cancel()
 		removal := n.Remove(brief, p.ID) // goes on without its caller
-		if err := n.Promote(ctx, p.ID); !errors.Is(removal, context.DeadlineExceeded) || !errors.Is(err, ErrUnknownNode) {
+		if err := n.Promote(ctx, p.ID); !errors.Is(removal, context.DeadlineExceeded) ||
+			!errors.Is(err, ErrUnknownNode) {
 			t.Errorf("removal: %v; promotion behind it: %v", removal, err)
 		}
 		testkit.Must(t, n.Add(ctx, p))
@@ -132,7 +133,8 @@ func TestGateR4(t *testing.T) {
 				})
 				s.makeTwoHalves()
 				defer s.load()()
-				if harmed := testkit.Within(10*time.Second, func() bool { return len(s.harms()) > 0 }); harmed == gated {
+				harmed := testkit.Within(10*time.Second, func() bool { return len(s.harms()) > 0 })
+				if harmed == gated {
 					t.Errorf("the harm is %q", s.harms())
 				}
 			})

@@ -25,7 +25,8 @@ func TestOldReleasesReadThroughARestore(t *testing.T) {
 		for _, language := range []string{"Go", "Python"} {
 			t.Run(language+" of "+name, func(t *testing.T) {
 				t.Parallel()
-				s := servertest.Start(t, servertest.Options{Args: []string{"--partitions=1", "--backup-to", servertest.BackupDir}})
+				args := []string{"--partitions=1", "--backup-to", servertest.BackupDir}
+				s := servertest.Start(t, servertest.Options{Args: args})
 				produce := func(word string, count int) {
 					for i := range count {
 						s.Connect(t).MustProduce(t, "t", 0, fmt.Append(nil, word, i))
@@ -34,7 +35,8 @@ func TestOldReleasesReadThroughARestore(t *testing.T) {
 				produce("kept", 3)
 				testkit.Must(t, s.Stop())
 				restored := aoftest.NewMemFS(1)
-				_, err := s.Backup().Restore(t.Context(), restored, servertest.Dir, backup.Target{}, func(int64, int64) {})
+				_, err := s.Backup().Restore(t.Context(), restored, servertest.Dir, backup.Target{},
+					func(int64, int64) {})
 				testkit.Must(t, err)
 				s.Args = s.Args[:1]
 				s.Start()

@@ -156,7 +156,8 @@ func restoreTo(files aof.FS, from *store, target backup.Target) (uint64, error) 
 
 // checkBackup restores the newest state or an earlier one, and has another machine serve it.
 func (n *node) checkBackup(other *node) {
-	s, target, least := n.store, backup.Target{}, n.store.promised
+	s := n.store
+	target, least := backup.Target{}, s.promised
 	if age := time.Since(s.landmark.at); age < backupKeep*3/4 && !s.harmed && n.w.writing && oneIn(2) {
 		target.Index, least = new(s.landmark.index), s.landmark.index
 	}
@@ -212,7 +213,8 @@ func (n *node) Contents(context.Context) (*aof.Contents, error) {
 func (n *node) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
 	target := fmt.Sprintf("/admin/backup/%s@%s?offset=%d&max_bytes=%d", p.Name, p.ID, off, len(b))
 	r, err := n.direct().Do(ctx, client.Request{Path: target})
-	if e, is := errors.AsType[*client.Error](err); is && (e.Status == http.StatusNotFound || e.Status == http.StatusGone) {
+	e, is := errors.AsType[*client.Error](err)
+	if is && (e.Status == http.StatusNotFound || e.Status == http.StatusGone) {
 		return 0, backup.ErrGone
 	}
 	return copy(b, r.Body), err

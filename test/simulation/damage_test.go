@@ -97,7 +97,8 @@ func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
 // repair is ayder repair --from.
 func repair(files aof.FS) error {
 	var said strings.Builder
-	if sound, err := (backup.Repair{FS: files, From: copiesDir, Apply: true}).Run(dataDir, &said); err != nil || !sound {
+	sound, err := backup.Repair{FS: files, From: copiesDir, Apply: true}.Run(dataDir, &said)
+	if err != nil || !sound {
 		return errors.Join(err, fmt.Errorf("ayder repair --from a backup with every frame fails:\n%s", &said))
 	}
 	return nil

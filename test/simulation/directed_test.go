@@ -44,7 +44,9 @@ func TestARefusalWaitsForTheWriteThatItReveals(t *testing.T) {
 	w := newWorld(t, setup{nodes: 1, disk: aoftest.Speed{Latency: syncedWrite}})
 	w.main.createTopic("t", 1)
 	time.Sleep(time.Minute)
-	for _, write := range [][2]string{{"PUT", "/kv/locks/a?cas=0"}, {"POST", "/broker/topics/t/produce?expected_offset=0"}} {
+	for _, write := range [][2]string{
+		{"PUT", "/kv/locks/a?cas=0"}, {"POST", "/broker/topics/t/produce?expected_offset=0"},
+	} {
 		began := time.Now()
 		go func() { w.must("the write", call(w.main.admin(), write[0], write[1], "x", nil)) }()
 		time.Sleep(time.Millisecond)
@@ -88,7 +90,9 @@ func TestAnInstallSkipsAReplacement(t *testing.T) {
 	blackout(away, time.Second) // so that it is in nobody's cache
 	away.release()
 	s.await("the node that was away leads", func() error {
-		return firstError(away.ready, func() error { return call(s.admin(), "POST", "/ha/transfer", `{"node_id":"n1"}`, nil) })
+		return firstError(away.ready, func() error {
+			return call(s.admin(), "POST", "/ha/transfer", `{"node_id":"n1"}`, nil)
+		})
 	})
 	replaced.release()
 	w.finish()

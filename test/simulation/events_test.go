@@ -58,7 +58,9 @@ func (s *eventSource) follow(n *node, path string) error {
 		}
 		return errors.Join(fmt.Errorf("%s: %s", response.Status, text), err)
 	}
-	silence := time.AfterFunc(silenceMax, func() { s.note("the stream is silent, and closed: %v", response.Body.Close()) })
+	silence := time.AfterFunc(silenceMax, func() {
+		s.note("the stream is silent, and closed: %v", response.Body.Close())
+	})
 	lines, id := bufio.NewReader(response.Body), s.lastID
 	for data := ""; ; silence.Reset(silenceMax) {
 		line, err := lines.ReadString('\n')

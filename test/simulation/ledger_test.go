@@ -151,7 +151,8 @@ func (l *ledger) compare(stored []partition, index uint64) error {
 			if first, twice := places[m]; twice {
 				return fmt.Errorf("%v is stored twice: at %v and %v", m, first, at)
 			}
-			if before := last[a.sender]; a.sender != nil && before != nil && before.id > m.id && !l.forkedSince(m.sent) {
+			before := last[a.sender]
+			if a.sender != nil && before != nil && before.id > m.id && !l.forkedSince(m.sent) {
 				return fmt.Errorf("%v of %s has overtaken %v, at %v", before, a.sender.name, m, at)
 			}
 			places[m], last[a.sender] = at, m

@@ -61,7 +61,8 @@ func (p *rudeProxy) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	if fault == "request" {
 		panic(http.ErrAbortHandler)
 	}
-	if again := pick(p.recent...); fault == "replay" {
+	again := pick(p.recent...)
+	if fault == "replay" {
 		go func() {
 			if response, err := again(); err == nil {
 				p.note("the proxy has sent a request again: %s, %v", response.Status, response.Body.Close())

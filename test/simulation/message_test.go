@@ -143,7 +143,8 @@ func (v view) each(topic string, partition int, r client.Range, visit func(*test
 			return err
 		}
 		if page.Next <= from || page.Resets != nil {
-			return fmt.Errorf("%s: the page at offset %d of %d ends at %d: %v", path, from, r.Next, page.Next, page.Resets)
+			return fmt.Errorf("%s: the page at offset %d of %d ends at %d: %v",
+				path, from, r.Next, page.Next, page.Resets)
 		}
 		for i := range page.Messages {
 			if page.Messages[i].Offset < r.Next {

@@ -25,7 +25,8 @@ func (n *node) takeDown() {
 }
 
 func (n *node) stopAndHold() {
-	if process := n.process; n.serving() {
+	if n.serving() {
+		process := n.process
 		n.stop()
 		n.w.await(n.name+" stops", func() error {
 			if !process.Dead() {
@@ -48,7 +49,10 @@ func loseMinority(n *node, _ time.Duration) {
 			if slices.Contains(gone, m) {
 				s.note("%s is gone", m.name)
 				m.hold(oneIn(2))
-			} else if m.release(); oneIn(2) {
+				continue
+			}
+			m.release()
+			if oneIn(2) {
 				m.crash(false, 0)
 			}
 		}

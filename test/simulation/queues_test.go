@@ -29,7 +29,8 @@ func workers(w *world) {
 			if oneIn(30) {
 				return errors.New("the job has failed")
 			}
-			_, err := c.Atomic(ctx, []client.Op{client.AckOp(j), client.ProduceOp("invoices", client.Message{Value: j.Value})})
+			invoice := client.ProduceOp("invoices", client.Message{Value: j.Value})
+			_, err := c.Atomic(ctx, []client.Op{client.AckOp(j), invoice})
 			if err == nil {
 				w.did("workers")
 			}
@@ -164,7 +165,8 @@ func checkFinished(orders *ledger) error {
 		}
 	}
 	if queue.Totals.Dead != len(letters) || queue.Totals.Acked != orders.length()-len(letters) {
-		return fmt.Errorf("the group has %+v, of %d jobs with %d dead letters", queue.Totals, orders.length(), len(letters))
+		return fmt.Errorf("the group has %+v, of %d jobs with %d dead letters",
+			queue.Totals, orders.length(), len(letters))
 	}
 	return nil
 }
@@ -176,7 +178,8 @@ func push(w *world) {
 	firstAsked, firstAccepted := map[*message]int{}, map[*message]int{} // by the requests' numbers
 	requests := 0
 	w.main.run("receiver", func(*client.Client) error {
-		return http.ListenAndServe(fmt.Sprint(":", hooksPort), http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		addr := fmt.Sprint(":", hooksPort)
+		return http.ListenAndServe(addr, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			if err != nil {
 				return // the sender has given up
@@ -193,7 +196,8 @@ func push(w *world) {
 			w.did("push")
 		}))
 	})
-	w.main.do("PUT", "/broker/queues/orders/hooks", `{"ordered":true,"max_attempts":0,"backoff_ms":50,"backoff_max_ms":2000}`)
+	w.main.do("PUT", "/broker/queues/orders/hooks",
+		`{"ordered":true,"max_attempts":0,"backoff_ms":50,"backoff_max_ms":2000}`)
 	w.main.do("PUT", "/broker/queues/orders/hooks/push", `{"remote":"hooks","timeout_ms":3000}`)
 	w.atEnd("the pushes", func() error {
 		return cmp.Or(w.orders.delivered(accepted, never), w.orders.inOrder(func(earlier, later *message) bool {

@@ -124,7 +124,9 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 	end := time.Now().Add(length)
 	var tracks sync.WaitGroup
 	for _, byOperator := range []bool{false, true} {
-		own := slices.DeleteFunc(slices.Clone(kinds), func(f fault) bool { return (f.traits&operated != 0) != byOperator })
+		own := slices.DeleteFunc(slices.Clone(kinds), func(f fault) bool {
+			return (f.traits&operated != 0) != byOperator
+		})
 		pauseMin, pauseMax := 30*time.Millisecond, between(5*time.Second, time.Minute)
 		if byOperator {
 			pauseMin, pauseMax = 2*time.Second, time.Minute

@@ -48,14 +48,17 @@ func (l *ledger) followed() followed {
 func (w *world) lossyTopics() (all []followed) {
 	for _, owner := range w.writers {
 		for _, name := range owner.followed {
-			all = append(all, followed{owner.named(name), func() []partition { return owner.now.topics[name].partitions }})
+			partitions := func() []partition { return owner.now.topics[name].partitions }
+			all = append(all, followed{owner.named(name), partitions})
 		}
 	}
 	return all
 }
 
 func (s *site) newAccount(name string, topics ...followed) *account {
-	a := &account{site: s, name: name, topics: topics, told: true, got: map[*message]int{}, first: map[place]time.Time{}}
+	a := &account{
+		site: s, name: name, topics: topics, told: true, got: map[*message]int{}, first: map[place]time.Time{},
+	}
 	s.atEnd(fmt.Sprint(name, " of ", a.topicNames()), a.check)
 	return a
 }
@@ -120,7 +123,8 @@ func (a *account) check() error {
 func (a *account) checkMessage(p place, offset uint64, m *message) error {
 	// A reader that is sent back to the earliest offset is not told what was deleted below that.
 	covers := func(n notice) bool {
-		return place{n.Topic, n.Partition} == p && offset < n.To && (offset >= n.From || n.Reason != client.ResetDeleted)
+		return place{n.Topic, n.Partition} == p &&
+			offset < n.To && (offset >= n.From || n.Reason != client.ResetDeleted)
 	}
 	for _, n := range a.notices {
 		if len(a.forks) == 0 && covers(n) && !m.mayBeGone(n.at) {
@@ -149,7 +153,8 @@ func (w *world) dawdle() {
 func (a *account) join(group string) []*program {
 	for _, t := range a.topics {
 		for i := range max(len(t.partitions()), 1) {
-			a.do("POST", "/broker/commit", fmt.Sprintf(`{"topic":%q,"group":%q,"partition":%d,"offset":0}`, t.name, group, i))
+			a.do("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":%q,"group":%q,"partition":%d,"offset":0}`, t.name, group, i))
 		}
 	}
 	return a.runMany(group, 2, func(c *client.Client) error {

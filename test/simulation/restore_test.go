@@ -91,7 +91,8 @@ func restoreSite(n *node, d time.Duration) {
 	}
 	index, err := restoreTo(newDisk(), from, target)
 	if err != nil || (target.Index == nil && index < at.promised) {
-		s.found("the backup of %s was healthy with index %d, and restores index %d: %v", n.name, at.promised, index, err)
+		s.found("the backup of %s was healthy with index %d, and restores index %d: %v",
+			n.name, at.promised, index, err)
 	}
 	s.rebuild(index, func(first *node) { first.store = from.snapshot(at.latency) }, func(files aof.FS) error {
 		_, err := restoreTo(files, from.snapshot(at.latency), target)
@@ -161,7 +162,8 @@ func restoreCopy(n *node, d time.Duration) {
 // takeCopies puts another disk's directory of ayder backup on the node's.
 func (n *node) takeCopies(from *aoftest.MemFS) {
 	for _, name := range from.Paths() {
-		if content, _ := from.Get(name); strings.HasPrefix(name, copiesDir+"/") {
+		if strings.HasPrefix(name, copiesDir+"/") {
+			content, _ := from.Get(name) // it is there
 			n.disk.Put(name, content)
 		}
 	}

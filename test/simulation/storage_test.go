@@ -78,7 +78,8 @@ func (w *writer) finishJobs() {
 		}
 		m.mayGoFrom(time.Now())
 		ack := client.AckOp(client.Job{Record: client.Record{Topic: w.named("jobs")}, Group: "q", Receipt: job.Receipt})
-		w.atomic(change{ack, func(s *state) { s.finished[job.Offset] = true }}, w.changeValue(), w.append("keep", 0, w.upTo(20)))
+		w.atomic(change{ack, func(s *state) { s.finished[job.Offset] = true }},
+			w.changeValue(), w.append("keep", 0, w.upTo(20)))
 	}
 }
 

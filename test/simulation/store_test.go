@@ -70,7 +70,8 @@ func newStore() *store {
 // snapshot is a polite store with the objects of this moment.
 func (s *store) snapshot(latency time.Duration) *store {
 	return &store{
-		objects: maps.Clone(s.objects), latency: latency, puts: make(clock.Alarm), read: map[string]bool{}, harmed: s.harmed,
+		objects: maps.Clone(s.objects), latency: latency, puts: make(clock.Alarm),
+		read: map[string]bool{}, harmed: s.harmed,
 	}
 }
 

@@ -144,7 +144,9 @@ func (w *writer) do(method, target, body string, apply func(*state), result any)
 
 func (w *writer) create(name string, partitions int, p policy, settings string) {
 	body, began := fmt.Sprintf(`{"name":%q,"partitions":%d%s}`, w.named(name), partitions, settings), time.Now()
-	w.do("POST", "/broker/topics", body, func(s *state) { s.topics[name] = &topic{p, make([]partition, partitions)} }, nil)
+	w.do("POST", "/broker/topics", body, func(s *state) {
+		s.topics[name] = &topic{p, make([]partition, partitions)}
+	}, nil)
 	w.createdTwice[name] = began.Before(w.calmAt)
 }
 

@@ -27,7 +27,8 @@ func play(o *options, c *testbed, out io.Writer) error {
 		if s.atLeader && leader >= 0 {
 			node = leader
 		}
-		say(out, began, "%-8s %s for %v; it leads: %v", s.kind, name(node), s.hold.Round(time.Millisecond), node == leader)
+		say(out, began, "%-8s %s for %v; it leads: %v",
+			s.kind, name(node), s.hold.Round(time.Millisecond), node == leader)
 		made[s.kind]++
 		if err := c.inject(s, node); err != nil {
 			return fmt.Errorf("%s: %w", s.kind, err)

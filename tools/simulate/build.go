@@ -62,7 +62,9 @@ func (b *binary) tests(pattern *regexp.Regexp) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the tests: %w", err)
 	}
-	names := slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool { return !pattern.MatchString(name) })
+	names := slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool {
+		return !pattern.MatchString(name)
+	})
 	if len(names) == 0 {
 		return nil, fmt.Errorf("no test of %s matches %s", b.pkg, pattern)
 	}

@@ -32,7 +32,8 @@ import (
 )
 
 func main() {
-	os.Exit(program.Program[*options]{Name: "simulate", Parse: parse, Do: simulate}.Run(os.Args[1:], os.Stdout, os.Stderr))
+	tool := program.Program[*options]{Name: "simulate", Parse: parse, Do: simulate}
+	os.Exit(tool.Run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
 // randomTest gets every seed. The other tests of its package are directed, and get only the first.
@@ -148,7 +149,8 @@ func (b *binary) report(ctx context.Context, tests []string, out io.Writer) erro
 	err := b.runAll(ctx, tests, func(r *result) (more bool) {
 		sum.add(r)
 		if r.err != nil {
-			fmt.Fprintf(out, "FAIL %s, seed %d: %v\n     log: %s\n     repeat: %s\n", r.test, r.seed, r.err, r.log, b.repeat(r))
+			fmt.Fprintf(out, "FAIL %s, seed %d: %v\n     log: %s\n     repeat: %s\n",
+				r.test, r.seed, r.err, r.log, b.repeat(r))
 		} else if r.log != "" {
 			fmt.Fprintf(out, "ok   %s, seed %d; log: %s\n", r.test, r.seed, r.log)
 		}

@@ -41,7 +41,8 @@ func TestAPlantedFaultChangesOnlyTheOverlay(t *testing.T) {
 	} {
 		testkit.Must(t, os.WriteFile(filepath.Join(root, plantedDir, "f.txt"), []byte(text), 0o644))
 		o := overlay{}
-		if err := o.plant(root, "f"); (err == nil && o[file] != want) || (err != nil && !strings.Contains(err.Error(), want)) {
+		err := o.plant(root, "f")
+		if (err == nil && o[file] != want) || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %q, %v", text, o[file], err)
 		}
 	}
@@ -51,7 +52,8 @@ func TestAPlantedFaultChangesOnlyTheOverlay(t *testing.T) {
 }
 
 func TestAFailureIsRepeatedWithWhatDecidesIt(t *testing.T) {
-	o, err := parse(flag.NewFlagSet("", flag.ContinueOnError), strings.Fields("-nodes 3 -seeds 5-9 -table -faults kill,cut"))
+	o, err := parse(flag.NewFlagSet("", flag.ContinueOnError),
+		strings.Fields("-nodes 3 -seeds 5-9 -table -faults kill,cut"))
 	testkit.Must(t, err)
 	got := (&binary{options: o}).repeat(&result{test: randomTest, seed: 7})
 	if want := "make simulate SIM='-faults kill,cut -nodes 3 -run Random -seeds 7'"; got != want {
@@ -62,14 +64,17 @@ func TestAFailureIsRepeatedWithWhatDecidesIt(t *testing.T) {
 func TestTwoLogsDifferAtALine(t *testing.T) {
 	testkit.Must(t, firstDifference([]byte("a\nb\n"), []byte("a\nb\n")))
 	for _, other := range []string{"a\nc\n", "a\n", "a\nb"} {
-		if err := firstDifference([]byte("a\nb\n"), []byte(other)); err == nil || !strings.Contains(err.Error(), "line 2") {
+		err := firstDifference([]byte("a\nb\n"), []byte(other))
+		if err == nil || !strings.Contains(err.Error(), "line 2") {
 			t.Errorf("%q: %v", other, err)
 		}
 	}
 }
 
 func TestFlagsThatCannotWorkAreRefused(t *testing.T) {
-	for _, args := range []string{"-nodes 2", "-nodes -1", "-package test/integration -total 1h", "-package api -planted"} {
+	for _, args := range []string{
+		"-nodes 2", "-nodes -1", "-package test/integration -total 1h", "-package api -planted",
+	} {
 		if _, err := parse(flag.NewFlagSet("", flag.ContinueOnError), strings.Fields(args)); err == nil {
 			t.Errorf("%s is accepted", args)
 		}
@@ -116,7 +121,8 @@ func TestAWrongNameIsNoFinding(t *testing.T) {
 	var out strings.Builder
 	found, errSearch := b.search(t.Context(), &out)
 	errReport := b.report(t.Context(), []string{randomTest}, &out)
-	if found || !errors.Is(errSearch, errUsage) || !errors.Is(errReport, errUsage) || strings.Contains(out.String(), "FAIL") {
+	if found || !errors.Is(errSearch, errUsage) || !errors.Is(errReport, errUsage) ||
+		strings.Contains(out.String(), "FAIL") {
 		t.Errorf("%v, %v, %v: %s", found, errSearch, errReport, &out)
 	}
 }

@@ -140,7 +140,8 @@ func places(fsys aof.FS, dir string) (all []place, err error) {
 				frames[j].Part = Old
 			}
 			file := Flip{Part: Old, Path: path, First: frames[0].First, Last: frames[len(frames)-1].Last}
-			if last := frames[len(frames)-1]; last.At+last.bytes > size { // it is compressed, so its frames have no places
+			// The frames of a compressed segment have no places.
+			if last := frames[len(frames)-1]; last.At+last.bytes > size {
 				all = append(all[:first], place{file, size})
 			} else {
 				all = append(all, place{file, aof.BlockBytes})

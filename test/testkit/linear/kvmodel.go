@@ -101,7 +101,8 @@ func kvModel() porcupine.Model {
 	return m.ToModel()
 }
 
-// openKV drops the operations that had no effect and returned nothing. An unanswered change may take effect at any time.
+// openKV drops the operations that had no effect and returned nothing. An unanswered change may take effect at any
+// time.
 func openKV(ops []kvOp) (open []kvOp) {
 	for _, o := range ops {
 		if o.outcome == outcomeRefused || (o.outcome == outcomeUnknown && o.kind == kvGet) {

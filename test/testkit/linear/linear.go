@@ -176,7 +176,8 @@ func (l *Load) judgeWriters(out io.Writer, dir string) error {
 		return err
 	}
 	l.positions.check(l.faults, dir)
-	fmt.Fprintf(out, "%d operations on writers searched, with %d moves\n", len(l.positions.ops), len(l.positions.stored))
+	fmt.Fprintf(out, "%d operations on writers searched, with %d moves\n",
+		len(l.positions.ops), len(l.positions.stored))
 	return nil
 }
 
