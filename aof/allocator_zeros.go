@@ -112,7 +112,7 @@ func (a *allocator) endZeros() {
 	q.zeroing = nil
 	l.awaitedWriters.Or(writers)
 	if l.thread != nil && l.failure.Load() == nil {
-		l.thread.begin(false)
+		l.thread.begin()
 	}
 	l.mu.Unlock()
 	l.wakeWriters(writers)

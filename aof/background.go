@@ -11,7 +11,7 @@ import (
 
 func (l *Log) newBudget() *pacing.Budget {
 	return pacing.New(pacing.Options{
-		FS: l.o.FS, Slow: l.o.Slow, Writing: l.Writing, Urgent: l.urgent, ShortOfSpace: l.freesAtOnce,
+		FS: l.o.FS, Slow: l.o.Slow, Writing: l.writing, Urgent: l.urgent, ShortOfSpace: l.freesAtOnce,
 		Growth:    func() int64 { return int64(l.stats.AppendedBytes.Load() + l.stats.PaddingBytes.Load()) },
 		OnFailure: func(err error) { l.fail("free the space of a removed file", err) },
 	})

@@ -21,7 +21,7 @@ func BenchmarkCommitBesideReclaim(b *testing.B) {
 	}
 	defer l.Close()
 	c := &committer{l: l, posts: make(chan func(), 1024), next: map[record.Stream]uint64{}}
-	sub := aof.NewPoolSubmitter(1, func(f func()) { c.posts <- f })
+	sub := aof.NewPoolSubmitter(func(f func()) { c.posts <- f })
 	defer sub.Close()
 	c.w = l.NewWriter(sub, func() { c.posts <- func() {} })
 	for at := 0; at < filled; at += 256 << 10 {

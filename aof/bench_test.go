@@ -89,7 +89,7 @@ func openFilled(b *testing.B, o aof.Options, messages int) *aof.Log {
 		b.Fatal(err)
 	}
 	posts := make(chan func(), 1024)
-	sub := aof.NewPoolSubmitter(1, func(f func()) { posts <- f })
+	sub := aof.NewPoolSubmitter(func(f func()) { posts <- f })
 	defer sub.Close()
 	w := l.NewWriter(sub, func() { posts <- func() {} })
 	value := make([]byte, 64)

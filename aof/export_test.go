@@ -1,6 +1,8 @@
 package aof
 
 import (
+	"slices"
+
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -62,19 +64,37 @@ func (l *Log) Abandon() {
 	_ = l.Close()
 }
 
-// Current is the write that a manual log's Thread has under way; ok is false if there is none.
+// ThreadWrite is a write that a manual log's Thread has begun.
+type ThreadWrite struct {
+	File  File
+	Bytes []byte
+	Off   int64
+	End   func(error)
+}
+
+// Take returns the next write that has begun, as one of the Thread's goroutines would get it.
+func (t *Thread) Take() (_ ThreadWrite, ok bool) {
+	if len(t.begun) == 0 {
+		return ThreadWrite{}, false
+	}
+	g := t.begun[0]
+	t.begun = t.begun[1:]
+	return ThreadWrite{g.seg.file, g.blocks(), g.from, func(err error) { t.completeWrite(&g, false, err) }}, true
+}
+
+// Current is what Take would return, and leaves it there.
 func (t *Thread) Current() (f File, p []byte, off int64, ok bool) {
-	g := t.current
-	if g.seg == nil {
+	if len(t.begun) == 0 {
 		return nil, nil, 0, false
 	}
-	return g.seg.file, g.blocks(), g.from, true
+	return t.begun[0].seg.file, t.begun[0].blocks(), t.begun[0].from, true
 }
 
 // Written ends that write.
 func (t *Thread) Written(err error) {
-	g := t.current
-	t.completeWrite(&g, 0, err)
+	g := t.begun[0]
+	t.begun = slices.Delete(t.begun, 0, 1)
+	t.completeWrite(&g, false, err)
 }
 
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.

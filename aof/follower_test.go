@@ -39,6 +39,7 @@ func newFollower(t *testing.T, tune ...func(*aof.Options)) *follower {
 	x := &follower{t: t, fs: aoftest.NewMemFS(1), term: 1, first: 1}
 	x.o = aof.Options{
 		Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 16 * rigSegment,
+		InFlightMax: 1,
 	}
 	x.o.Manual()
 	seeds := uint64(0)

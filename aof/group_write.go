@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof/internal/disk"
+	"ayder/internal/congestion"
 )
 
 // groupWrite is one durable write of consecutive frames in a segment.
@@ -18,6 +20,7 @@ type groupWrite struct {
 	writers  uint64 // the loops' Writers that have frames in it, one bit each
 	copying  int    // frames that are placed and not in the image yet
 	done     bool
+	timing   congestion.Commit
 }
 
 func (w *groupWrite) blocks() []byte { return w.seg.img.Load().mem[w.from:w.to:w.to] }
@@ -33,6 +36,9 @@ type writeQueue struct {
 	writes []groupWrite // in log order
 	first  uint64       // number of writes[0]
 	begun  int          // how many of them have been issued
+	window *congestion.Window
+
+	oldestBegan atomic.Int64 // when writes[0] was issued, as the time since epoch; it is read without the lock
 
 	zeroing     *segment // zeros are being written into it (allocator_zeros.go),
 	zeroingFrom int64    // from here on
@@ -77,29 +83,41 @@ func (l *Log) enqueue(pos int64) *groupWrite {
 	return w
 }
 
-// begin returns the next write, if one is ready and fewer than inFlightMax are at the disk.
-func (q *writeQueue) begin(inFlightMax int) (w groupWrite, ok bool) {
-	if q.begun == len(q.writes) || q.begun >= inFlightMax || q.writes[q.begun].copying > 0 {
-		return w, false
+// begin returns the next write, if one is ready and the window admits it.
+func (q *writeQueue) begin() (_ groupWrite, ok bool) {
+	if q.begun == len(q.writes) {
+		return groupWrite{}, false
 	}
-	if q.behindZeros(&q.writes[q.begun]) {
-		return w, false
+	var ahead congestion.Load
+	for i := range q.writes[:q.begun] {
+		ahead.Add(int(q.writes[i].to-q.writes[i].from), bits.OnesCount64(q.writes[i].writers))
 	}
-	// While a write for many loops is in flight, one for just a few would waste the disk on a handful of messages, so
-	// it keeps gathering.
-	if q.begun > 0 && bits.OnesCount64(q.writes[q.begun].writers) < bits.OnesCount64(q.writes[q.begun-1].writers) {
-		return w, false
+	w := &q.writes[q.begun]
+	if w.copying > 0 || q.behindZeros(w) || !q.window.Admits(ahead, bits.OnesCount64(w.writers)) {
+		return groupWrite{}, false
 	}
+	w.timing = q.window.Begin(time.Now(), q.begun)
 	q.begun++
-	return q.writes[q.begun-1], true
+	q.noteOldest()
+	return *w, true
+}
+
+// epoch lets a time of the steady clock fit into an atomic integer.
+var epoch = time.Now()
+
+func (q *writeQueue) noteOldest() {
+	if q.begun > 0 {
+		q.oldestBegan.Store(int64(q.writes[0].timing.Began.Sub(epoch)))
+	}
 }
 
 // recordWrite counts a write that has ended, or stops the log if it failed.
-func (l *Log) recordWrite(w *groupWrite, took time.Duration, err error) {
+func (l *Log) recordWrite(w *groupWrite, err error) {
 	if err != nil {
 		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", w.last, w.seg.Path(), w.from), err)
 		return
 	}
+	took := l.queue.window.End(w.timing, time.Now())
 	l.dirChecker.noteCommit()
 	l.stats.Commits.Add(1)
 	l.stats.WrittenBytes.Add(uint64(w.to - w.from))
@@ -128,6 +146,7 @@ func (l *Log) markWriteDone(number uint64) (writers uint64) {
 		q.first++
 		q.begun--
 	}
+	q.noteOldest()
 	l.indexer.kickIfDurable()
 	return writers
 }

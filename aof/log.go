@@ -12,6 +12,7 @@ import (
 
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 )
 
@@ -85,8 +86,18 @@ type Log struct {
 // Durable is the highest index for which it and all before it are on disk.
 func (l *Log) Durable() uint64 { return l.durable.Load() }
 
-// Writing reports whether a commit is at the disk.
-func (l *Log) Writing() bool { return l.kernelWrites.Load() > 0 }
+// Window says how many writes may be at the disk. NewThread replaces it.
+func (l *Log) Window() *congestion.Window { return l.queue.window }
+
+// WritingFor is how long the write has been at the disk for which Durable waits, or 0 if there is none.
+func (l *Log) WritingFor() time.Duration {
+	if !l.writing() {
+		return 0
+	}
+	return max(time.Since(epoch)-time.Duration(l.queue.oldestBegan.Load()), 1)
+}
+
+func (l *Log) writing() bool { return l.kernelWrites.Load() > 0 }
 
 // LastIndex is the index of the last batch appended, durable or not; 0 in an empty log.
 func (l *Log) LastIndex() uint64 {

@@ -33,7 +33,7 @@ func (l *testLoop) woken() {
 func newPoolLoop(t testing.TB, log *aof.Log) *testLoop {
 	posts := make(chan func(), 4096)
 	l := &testLoop{post: func(fn func()) { posts <- fn }}
-	sub := aof.NewPoolSubmitter(2, l.post)
+	sub := aof.NewPoolSubmitter(l.post)
 	l.w = log.NewWriter(sub, l.woken)
 	var done sync.WaitGroup
 	done.Add(1)

@@ -23,6 +23,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		return nil, fmt.Errorf("aof: %w", err)
 	}
 	l := &Log{o: o, dir: o.Dir, lock: lock, index: newIndex(), writers: make([]*Writer, o.WritersMax)}
+	l.queue.window = o.newWindow(writerInFlightMin)
 	l.budget = l.newBudget()
 	l.fs = l.budget.FS()
 	if o.Unpaced {

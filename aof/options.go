@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"ayder/aof/internal/format"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -20,7 +21,7 @@ type Options struct {
 	Logger        *slog.Logger // nil: silent
 	ReplayAfter   uint64       // the index of the checkpoint that the caller has loaded
 	WritersMax    int
-	InFlightMax   int // writes at the disk at a time; also one writer's undelivered batches
+	InFlightMax   int // the most writes at the disk at a time; also one writer's undelivered batches
 	FrameBytesMax int // the largest frame that will be appended, header included
 
 	// Committed returns the highest index known to be committed by a majority. Every frame records it when it is placed
@@ -46,7 +47,7 @@ type Options struct {
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
 	// sidecar: the moment for a checkpoint. lastIndex is the segment's last. It may block.
 	OnSealed func(lastIndex uint64)
-	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes succeeds.
+	// OnCommit is called on the writer's loop, or a goroutine of the Thread, when one of its writes succeeds.
 	OnCommit func(ns int64, bytes int)
 	// Slow is told which housekeeping is at work. May be nil.
 	Slow *slow.Log
@@ -97,6 +98,14 @@ func (o Options) withDefaults() Options {
 		o.newSeed = format.RandomSeed
 	}
 	return o
+}
+
+// newWindow returns the window of the log's writes. Under a test's hand its size is fixed.
+func (o *Options) newWindow(least int) *congestion.Window {
+	if o.manual {
+		least = o.InFlightMax
+	}
+	return congestion.New(least, o.InFlightMax)
 }
 
 // validate names the first setting that cannot work.

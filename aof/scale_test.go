@@ -65,7 +65,7 @@ func writeWide(t *testing.T, o aof.Options, segments, partitions int) {
 	l, err := aof.Open(o, nil)
 	testkit.Must(t, err)
 	posts := make(chan func(), 16)
-	sub := aof.NewPoolSubmitter(1, func(f func()) { posts <- f })
+	sub := aof.NewPoolSubmitter(func(f func()) { posts <- f })
 	defer sub.Close()
 	w := l.NewWriter(sub, func() {})
 	for i := range segments {

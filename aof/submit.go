@@ -2,7 +2,7 @@ package aof
 
 import "sync"
 
-// PoolSubmitter performs one writer's durable writes with blocking calls on a few goroutines, for loops without
+// PoolSubmitter performs one writer's durable writes with blocking calls on goroutines, for loops without
 // io_uring. Each commit costs two hand-offs between threads, 50 to 100 µs. A writer belongs to its loop, which must not
 // block, so each result is posted back to the loop.
 type PoolSubmitter struct {
@@ -26,15 +26,10 @@ type poolWrite struct {
 	done  func() // posted to the loop
 }
 
-// NewPoolSubmitter starts the goroutines. post runs a function on the writer's loop, soon, in any order, and never
-// fails. Close ends the goroutines.
-func NewPoolSubmitter(threads int, post func(func())) *PoolSubmitter {
-	s := &PoolSubmitter{post: post, queue: make(chan *poolWrite, poolQueueLength)}
-	s.workers.Add(threads)
-	for range threads {
-		go s.work()
-	}
-	return s
+// NewPoolSubmitter returns a submitter with a goroutine for each write that is in flight at a time. post runs a function
+// on the writer's loop, soon, in any order, and never fails. Close ends the goroutines.
+func NewPoolSubmitter(post func(func())) *PoolSubmitter {
+	return &PoolSubmitter{post: post, queue: make(chan *poolWrite, poolQueueLength)}
 }
 
 // Start implements Submitter.
@@ -57,7 +52,6 @@ func (s *PoolSubmitter) Close() {
 }
 
 func (s *PoolSubmitter) work() {
-	defer s.workers.Done()
 	for w := range s.queue {
 		w.n, w.err = w.file.WriteAt(w.p, w.off)
 		s.post(w.done)
@@ -72,6 +66,7 @@ func (s *PoolSubmitter) take() *poolWrite {
 		s.free = s.free[:n-1]
 		return w
 	}
+	s.workers.Go(s.work)
 	w := &poolWrite{}
 	w.done = func() {
 		token := w.token

@@ -3,8 +3,8 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
-	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/internal/record"
@@ -12,45 +12,50 @@ import (
 
 // ThreadOptions configure a Thread. Any of the functions may be nil.
 type ThreadOptions struct {
-	// OnDurable is called between two writes, each time the durable prefix grows, by whichever goroutine made the write
-	// (the thread, or the caller of Write). It must be short, and must not wait for anything that waits for the
-	// thread (Close, Truncate).
+	// OnDurable is called each time the durable prefix grows, by the goroutine that has made the write, so calls may
+	// overlap and overtake each other. It must be short, and must not wait for anything that waits for the thread
+	// (Close, Truncate).
 	OnDurable func(index uint64)
-	// OnFail is called once when the log has stopped, as the last action of the thread's goroutine, so it may call
-	// Close.
+	// OnFail is called once when the log has stopped, as the last action of the thread's goroutines, so it may
+	// call Close.
 	OnFail func(err error)
 	// OpenMax is how many maximum-size frames may be on their way to Append after one successful CanAppend; 0 means 8.
 	OpenMax int
+	// Ring submits the writes that overlap others through io_uring. The files must be the kernel's.
+	Ring bool
 }
 
-// A Thread appends to a replicated log. One goroutine (Raft's) passes it frames, and its own goroutine makes them
-// durable.
+// A Thread appends to a replicated log. One goroutine (Raft's) passes it frames, and its own goroutines make them
+// durable: one for each write in flight, or for all but the first one with a ring (thread_ring_linux.go).
 //
 //	Append: place all under one lock ─► seal, copy, index ─► publish: Entry sees them
 //	                                                             │
 //	WaitDurable, OnDurable ◄── durable ◄── one write per commit ◄─┘
 //
-// One write is in flight at a time; frames appended in the meantime form the next one (group_write.go).
+// Writes overlap as far as the window admits; frames that have to wait form the next one (group_write.go).
 //
-// A caller that would only wait can perform the write on its own goroutine if it can start immediately (Place, Write).
-// That saves two wake-ups, a fifth of the total time on a quiet log.
+// On a quick disk, a caller that would only wait can perform the write on its own goroutine if it can start immediately
+// (Place, Write). That saves two wake-ups, a fifth of the total time on a quiet log.
 type Thread struct {
 	log  *Log
 	o    ThreadOptions
-	done chan struct{} // closed when the goroutine has done its last write
+	done chan struct{} // closed when the goroutines have done their last writes
 
 	places []placement // of the Append under way, its caller's
 
 	// Guarded by Log.mu.
-	work     sync.Cond  // the goroutine: a commit has begun, or it is the end
-	progress sync.Cond  // everybody else: durable, capacity, idle or closed
-	current  groupWrite // is being written; seg nil: nothing is
-	inline   bool       // by the caller of Write
+	work     sync.Cond    // the goroutines: a commit has begun, or it is the end
+	progress sync.Cond    // everybody else: durable, capacity, idle or closed
+	begun    []groupWrite // that no goroutine has taken yet
+	forRing  []groupWrite // the same, for the one with the ring
+	wakeRing func()       // nil without one
+	running  int          // goroutines
+	idle     int          // of those without a ring, how many are not writing
 	closing  bool
-	closed   bool // the goroutine writes no more
+	closed   bool // the goroutines write no more
 }
 
-// NewThread makes the log's Thread and starts its goroutine. A log has either one Thread or Writers.
+// NewThread makes the log's Thread and starts its first goroutine. A log has either one Thread or Writers.
 func (l *Log) NewThread(o ThreadOptions) *Thread {
 	if o.OpenMax == 0 {
 		o.OpenMax = threadOpenMax
@@ -61,13 +66,16 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 	if l.writerCount > 0 || l.thread != nil {
 		panic("bug: a Thread beside a Writer or another Thread")
 	}
-	l.thread = t
+	l.thread, l.queue.window = t, l.o.newWindow(threadInFlightMin)
+	t.addGoroutine()
 	l.space.framesNeeded.Store(int64(o.OpenMax + raftReservedFrames))
 	l.space.recount()
 	l.mu.Unlock()
 	l.allocator.kick()
-	if !l.o.manual {
-		go t.run()
+	if o.Ring {
+		if err := t.startRing(); err != nil {
+			l.o.Logger.Warn("the log has no io_uring, and writes with a thread for each commit in flight", "error", err)
+		}
 	}
 	return t
 }
@@ -81,17 +89,19 @@ func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 // Place is like Append, but leaves it to Write to begin the frames' write.
 func (t *Thread) Place(bs []*record.Batch) error { return t.append(bs, true) }
 
-// Write begins the write of what was placed, unless one is in flight, which it then follows. With wait, the caller's
-// goroutine makes that write. Any goroutine.
+// Write begins the write of what was placed, or else has it follow those in flight. With wait, the caller's goroutine
+// makes that write if the disk is quick. On a slow one it would miss the frames that come meanwhile. Any goroutine.
 func (t *Thread) Write(wait bool) {
 	l := t.log
 	l.mu.Lock()
-	wait = wait && !t.closing && l.failure.Load() == nil
-	began := t.begin(wait)
-	c := t.current
+	var own groupWrite
+	if wait = wait && l.queue.window.Quick() && !t.closing && l.failure.Load() == nil; wait {
+		own, wait = l.queue.begin()
+	}
+	t.begin()
 	l.mu.Unlock()
-	if began && wait {
-		t.write(&c)
+	if wait {
+		t.write(&own, false)
 	}
 }
 
@@ -180,7 +190,7 @@ func (t *Thread) AppendBlocked() bool {
 	return t.log.space.awaitedBytes > 0
 }
 
-// publish makes the copied frames visible. With write, it starts their write if none is in flight.
+// publish makes the copied frames visible. With write, it starts their write if it may.
 func (t *Thread) publish(write bool) {
 	l := t.log
 	l.mu.Lock()
@@ -190,86 +200,113 @@ func (t *Thread) publish(write bool) {
 	}
 	l.copied = l.last
 	if write {
-		t.begin(false)
+		t.begin()
 	}
 }
 
-// begin starts the next commit, if one is ready and none is being written.
-func (t *Thread) begin(inline bool) bool {
-	c, ok := t.log.queue.begin(1)
-	if !ok {
-		return false
-	}
-	t.current, t.inline = c, inline
-	if !inline {
+// begin hands the commits that may start to the goroutines. Under Log.mu.
+func (t *Thread) begin() {
+	for !t.closed && t.log.failure.Load() == nil {
+		c, ok := t.log.queue.begin()
+		if !ok {
+			return
+		}
+		if t.wakeRing != nil && t.log.queue.begun > 1 { // A lone write is sooner done without the ring's hand-overs.
+			t.forRing = append(t.forRing, c)
+			t.wakeRing()
+			continue
+		}
+		if t.begun = append(t.begun, c); len(t.begun) > t.idle {
+			t.addGoroutine()
+		}
 		t.work.Signal()
 	}
-	return true
 }
 
-// run is the goroutine.
-func (t *Thread) run() {
-	for {
-		c, ok := t.next()
-		if !ok {
-			break
-		}
-		t.write(&c)
+// addGoroutine is called under Log.mu. The window limits how many there can be.
+func (t *Thread) addGoroutine() {
+	if !t.log.o.manual {
+		t.running++
+		t.idle++
+		go t.run()
 	}
-	t.end()
 }
 
-// next waits for a commit to write; false at the end: the log has failed, or Close was called and all is written.
-func (t *Thread) next() (groupWrite, bool) {
+// run is a goroutine.
+func (t *Thread) run() {
+	for c, ok := t.next(); ok; c, ok = t.next() {
+		t.write(&c, true)
+	}
+	t.leave()
+}
+
+// next waits for a commit to write. There is none at the end.
+func (t *Thread) next() (c groupWrite, ok bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.failure.Load() == nil {
-		switch {
-		case t.current.seg != nil && !t.inline:
-			return t.current, true
-		case t.closing && len(l.queue.writes) == 0:
-			return groupWrite{}, false
-		}
+	for !t.ends() && len(t.begun) == 0 {
 		t.work.Wait()
 	}
-	return groupWrite{}, false
+	t.idle--
+	if t.ends() {
+		return c, false
+	}
+	c = t.begun[0]
+	t.begun = slices.Delete(t.begun, 0, 1)
+	return c, true
 }
 
-// write makes a commit durable.
-func (t *Thread) write(c *groupWrite) {
+// ends reports that the log has failed, or that Close was called and all is written. Under Log.mu.
+func (t *Thread) ends() bool {
+	return t.log.failure.Load() != nil || (t.closing && len(t.log.queue.writes) == 0)
+}
+
+// leave is the last action of each goroutine.
+func (t *Thread) leave() {
+	t.log.mu.Lock()
+	t.running--
+	last := t.running == 0
+	t.log.mu.Unlock()
+	if last {
+		t.end()
+	}
+}
+
+// write makes a commit durable. own says that the caller is one of the thread's goroutines.
+func (t *Thread) write(c *groupWrite, own bool) {
 	l := t.log
-	started := time.Now()
 	l.kernelWrites.Add(1)
 	err := disk.WriteBlocks(c.seg.file, c.blocks(), c.from)
 	l.kernelWrites.Add(-1)
-	t.completeWrite(c, time.Since(started), err)
+	t.completeWrite(c, own, err)
 }
 
 // completeWrite takes the outcome of a write.
-func (t *Thread) completeWrite(c *groupWrite, took time.Duration, err error) {
-	t.log.recordWrite(c, took, err)
-	if t.advance(c) && t.o.OnDurable != nil {
-		t.o.OnDurable(c.last)
+func (t *Thread) completeWrite(c *groupWrite, own bool, err error) {
+	t.log.recordWrite(c, err)
+	if durable, grew := t.advance(c, own); grew && t.o.OnDurable != nil {
+		t.o.OnDurable(durable)
 	}
 }
 
-// advance extends the durable prefix by a commit that was written, unless the log has failed, and begins the next one.
-func (t *Thread) advance(c *groupWrite) bool {
+// advance marks a commit as written, unless the log has failed, and begins the next ones. The durable prefix grows only
+// once all before it are written too.
+func (t *Thread) advance(c *groupWrite, own bool) (durable uint64, grew bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.current, t.inline = groupWrite{}, false
+	if own {
+		t.idle++
+	}
 	t.progress.Broadcast()
 	if t.closing {
-		t.work.Signal()
+		t.wake()
 	}
-	if l.failure.Load() != nil {
-		return false
-	}
+	before := l.durable.Load()
 	l.markWriteDone(c.number)
-	t.begin(false)
-	return true
+	t.begin()
+	return l.durable.Load(), l.durable.Load() > before
 }
 
 // end tells everybody that nothing more will be written.
@@ -285,10 +322,13 @@ func (t *Thread) end() {
 	}
 }
 
-// wake wakes the goroutine and all waiters. The caller holds Log.mu.
+// wake wakes the goroutines and all waiters. The caller holds Log.mu.
 func (t *Thread) wake() {
 	t.work.Broadcast()
 	t.progress.Broadcast()
+	if t.wakeRing != nil {
+		t.wakeRing()
+	}
 }
 
 // WaitDurable waits until index is durable. False means that it will not be: the log has failed, the thread was closed,
@@ -313,21 +353,21 @@ func (t *Thread) WaitDurable(index uint64) bool {
 
 // awaitWrite waits for progress, under the lock. Frames that were only placed must not keep it waiting.
 func (t *Thread) awaitWrite() {
-	t.begin(false)
+	t.begin()
 	t.progress.Wait()
 }
 
-// Close writes everything that was appended and stops the goroutine. An Append that is waiting for capacity, and every
+// Close writes everything that was appended and stops the goroutines. An Append that is waiting for capacity, and every
 // later one, returns ErrClosed.
 func (t *Thread) Close() {
 	l := t.log
 	l.mu.Lock()
-	first := !t.closing
+	unattended := !t.closing && l.o.manual && t.wakeRing == nil // no goroutine will end it
 	t.closing = true
-	t.begin(false) // of what was only placed
+	t.begin() // of what was only placed
 	t.wake()
 	l.mu.Unlock()
-	if l.o.manual && first {
+	if unattended {
 		t.end()
 	}
 	<-t.done

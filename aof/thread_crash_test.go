@@ -31,8 +31,7 @@ type replicaRun struct {
 	log    *aof.Log
 	thread *aof.Thread
 	sub    *aoftest.Submitter
-	p      []byte // of the write under way, not yet durable
-	off    int64
+	writes []aof.ThreadWrite // by token, each without what is durable of it
 
 	segment    int64
 	frameMax   int
@@ -147,6 +146,7 @@ func (r *replicaRun) options() aof.Options {
 		Dir: crashDir, FS: r.fs, SegmentBytes: r.segment,
 		FrameBytesMax: r.frameMax, TailBytes: (2 + r.rng.Int64N(3)) * r.segment,
 		ReplayAfter: r.checkpoint, Committed: func() uint64 { return r.committed },
+		InFlightMax: 1 + r.rng.IntN(8),
 	}
 	o.Manual()
 	o.Summaries(2)
@@ -209,7 +209,7 @@ func (r *replicaRun) open() error {
 	}
 	r.thread = r.log.NewThread(aof.ThreadOptions{OpenMax: 1})
 	r.sub = &aoftest.Submitter{}
-	r.p = nil
+	r.writes = nil
 	r.term++
 	r.sub.Start(r.complete)
 	return r.readAll()
@@ -369,31 +369,29 @@ func (r *replicaRun) offsets() map[record.Stream]uint64 {
 	return next
 }
 
-// begin starts the write that the thread has under way, if it is not yet.
+// begin starts the writes that the thread has begun.
 func (r *replicaRun) begin() {
-	f, p, off, ok := r.thread.Current()
-	if !ok || r.sub.Held() > 0 {
-		return
+	for w, ok := r.thread.Take(); ok; w, ok = r.thread.Take() {
+		r.writes = append(r.writes, w)
+		r.sub.Write(uint64(len(r.writes)-1), w.File, w.Bytes, w.Off)
 	}
-	r.p, r.off = p, off
-	r.sub.Write(0, f, p, off)
 }
 
-// write ends the write under way.
+// write ends any of the writes under way.
 func (r *replicaRun) write() {
 	if r.sub.Held() > 0 {
-		r.sub.Complete(0)
+		r.sub.Complete(r.rng.IntN(r.sub.Held()))
 	}
 }
 
-func (r *replicaRun) complete(_ uint64, n int, err error) {
-	f, _, _, _ := r.thread.Current()
-	if err == nil && n < len(r.p) {
-		r.p, r.off = r.p[n:], r.off+int64(n)
-		r.sub.Write(0, f, r.p, r.off)
+func (r *replicaRun) complete(token uint64, n int, err error) {
+	w := &r.writes[token]
+	if err == nil && n < len(w.Bytes) {
+		w.Bytes, w.Off = w.Bytes[n:], w.Off+int64(n)
+		r.sub.Write(token, w.File, w.Bytes, w.Off)
 		return
 	}
-	r.thread.Written(err)
+	w.End(err)
 	r.acked = max(r.acked, r.log.Durable())
 	r.begin()
 }

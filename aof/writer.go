@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/internal/invariant"
@@ -62,7 +61,6 @@ type pendingBatch struct {
 type write struct {
 	groupWrite
 	written int // bytes
-	started time.Time
 }
 
 // NewWriter registers a loop. wake is called from any thread when Deliver has work or when Admit, having refused, is
@@ -157,13 +155,13 @@ func (w *Writer) beginWrites() {
 	l := w.log
 	l.awaitedWriters.And(^w.bit)
 	for l.awaitedWriters.Load() == 0 && l.failure.Load() == nil {
-		c, ok := l.queue.begin(l.o.InFlightMax)
+		c, ok := l.queue.begin()
 		if !ok {
 			return
 		}
 		l.mu.Unlock()
 		x := w.write(c.number)
-		*x = write{groupWrite: c, started: time.Now()}
+		*x = write{groupWrite: c}
 		w.submit(x)
 		l.mu.Lock()
 	}
@@ -211,7 +209,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 	if err == nil && n != left {
 		err = fmt.Errorf("%w: %d of %d bytes", disk.ErrShortWrite, n, left)
 	}
-	l.recordWrite(&x.groupWrite, time.Since(x.started), err)
+	l.recordWrite(&x.groupWrite, err)
 	w.acknowledge(token)
 }
 

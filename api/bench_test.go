@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/broker"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
@@ -36,7 +37,7 @@ func (l *instantLog) Deliver() {
 // goneConn is a closed connection of a server with a topic t. Its requests are run, and their answers dropped.
 func goneConn(b *testing.B) (gone *conn) {
 	f := newFixture(b, "auto", func(o *settings) {
-		o.CommitsInFlight = 1
+		o.Window = congestion.New(1, 1)
 		o.OpenLog = func(*netpoll.Loop, func()) (broker.Log, error) { return new(instantLog), nil }
 	})
 	c, r := f.dial()

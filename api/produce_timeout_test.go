@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/congestion"
 	"ayder/test/testkit"
 )
 
@@ -184,7 +185,7 @@ func TestFullBatches(t *testing.T) {
 		"waiters": {72, 250, 1},
 	} {
 		subtest(t, name, func(t *testing.T) {
-			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitsInFlight = 1 })
+			f := newFixture(t, readsOn(t), func(o *settings) { o.Window = congestion.New(1, 1) })
 			f.call("POST", "/broker/topics", `{"name":"t","partitions":100}`)
 			f.log.Set(func(m *memLog) { m.Hold = true })
 			f.call("POST", "/broker/topics/t/produce?partition=99&timeout_ms=0", "occupies the disk")

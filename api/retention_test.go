@@ -11,6 +11,7 @@ import (
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 )
 
@@ -62,7 +63,7 @@ func TestDeleteTopic(t *testing.T) {
 // What is written to a topic while it is deleted: answered as written if its place in the log is before the deletion,
 // 404 if behind.
 func TestWritesAroundADeletion(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) { o.CommitsInFlight = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Window = congestion.New(2, 2) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	results := make(chan string, 8)

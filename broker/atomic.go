@@ -51,7 +51,7 @@ type Atomics struct {
 
 	// Only the catalogue's loop has these.
 	waiting []*roundRequest // for a round, oldest first
-	round   *round          // that is not over
+	rounds  []*round        // that are not over, oldest first
 }
 
 // Atomics returns the loop's part in atomic requests.

@@ -8,6 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
@@ -21,7 +22,7 @@ import (
 //	appendFrame      the catalogue's loop appends the parts as one frame, and releases the others
 //
 // So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop stalls for
-// a commit. The round is over when each has applied its last batch, and only then does the next begin.
+// a commit. The round is over when each has applied its last batch. The next may begin once this one has returned.
 type round struct {
 	requests []*roundRequest
 	loops    []*Loop // the catalogue's first
@@ -70,7 +71,7 @@ func (as *Atomics) JoinRound(a *Atomic, r *Request, k ParkedTask, w Waiter) {
 // beginRound is called at the end of each turn.
 func (as *Atomics) beginRound() {
 	l := as.loop
-	if l.index != engine.CatalogueShard || as.round != nil || !l.broker.inRounds.Load() {
+	if l.index != engine.CatalogueShard || !l.broker.inRounds.Load() || !as.mayBeginRound() {
 		return
 	}
 	l.waits.retry() // or rounds could keep them out for good
@@ -80,7 +81,7 @@ func (as *Atomics) beginRound() {
 			return
 		}
 		if err == nil {
-			as.round = r
+			as.rounds = append(as.rounds, r)
 			l.counters.AtomicRounds.Add(1)
 			r.checkOn(0)
 			return
@@ -89,10 +90,22 @@ func (as *Atomics) beginRound() {
 		as.waiting = slices.Delete(as.waiting, 0, 1)
 		first.task.Refuse(l, err, nil)
 	}
+	if len(as.rounds) > 0 {
+		return
+	}
 	l.broker.inRounds.Store(false)
 	if l.net.Draining() {
 		postAll(l.broker.loops, func(*Loop) {})
 	}
+}
+
+// mayBeginRound lets rounds overlap as commits do. Each stops its loops for a moment, which a quick commit is not worth.
+func (as *Atomics) mayBeginRound() bool {
+	if len(as.rounds) == 0 {
+		return true
+	}
+	last, window := as.rounds[len(as.rounds)-1], as.loop.broker.options.Window
+	return last.returned && !last.broken && !window.Quick() && window.HasRoom(congestion.Load{Commits: len(as.rounds)})
 }
 
 // collect opens this loop's part with space for the first waiting request, and adds those that fit behind it.
@@ -105,7 +118,7 @@ func (as *Atomics) collect() (*round, error) {
 		return nil, problem.StorageFailed
 	case !l.broker.allRunning():
 		return nil, errStopped
-	case len(bs.inFlight) > l.broker.options.CommitsInFlight: // an earlier try has submitted one too many
+	case len(bs.inFlight) > l.broker.options.Window.Size(): // an earlier try has submitted one too many
 		return nil, ErrStall
 	}
 	bs.submitNow()
@@ -263,7 +276,7 @@ func (e *roundEnd) Done(o Outcome, _ int64, err error) {
 func (r *round) countDown() {
 	home := r.loops[0]
 	if r.pending.Add(-1) == 0 {
-		home.net.Post(home.atomics.endRound)
+		home.net.Post(func() { home.atomics.endRound(r) })
 	}
 }
 
@@ -285,11 +298,10 @@ func (r *round) outcome(l *Loop) (index uint64, err error) {
 }
 
 // endRound answers the requests of the round. Those that must run again keep their place in line.
-func (as *Atomics) endRound() {
+func (as *Atomics) endRound(r *round) {
 	l := as.loop
-	r := as.round
 	later := as.waiting
-	as.round, as.waiting = nil, nil
+	as.rounds, as.waiting = slices.DeleteFunc(as.rounds, func(other *round) bool { return other == r }), nil
 	index, failed := r.outcome(l)
 	at := netpoll.Now()
 	for _, e := range r.requests {
@@ -343,10 +355,15 @@ func (as *Atomics) scan(at int64) {
 			e.task.Refuse(l, errDropped, nil)
 		}
 	}
-	if as.round == nil || !as.round.returned {
-		return
+	for _, r := range as.rounds {
+		if r.returned {
+			r.scan(l, at)
+		}
 	}
-	for _, e := range as.round.requests {
+}
+
+func (r *round) scan(l *Loop, at int64) {
+	for _, e := range r.requests {
 		switch w := &e.waiter; {
 		case w.To == nil:
 		case w.Deadline > at || l.waits.blocked(w):

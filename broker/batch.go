@@ -10,6 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/congestion"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
 	"ayder/netpoll"
@@ -19,7 +20,7 @@ import (
 // batcher collects a loop's writes in batches, and sees each through the log.
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
-// if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also batch_linger.go).
+// if Options.Window admits it, and else keeps filling (see also batch_linger.go).
 // A batch with nothing but consumers' progress may wait for another write (batch_commits.go).
 type batcher struct {
 	loop   *Loop
@@ -88,6 +89,7 @@ type pendingBatch struct {
 	waiters     []Waiter
 	submitted   int64
 	closedMs    uint64 // the batch's time when it was closed
+	closedBytes int    // and its size
 	messages    int
 	upkeepBytes int // that were added since it was full
 	lingering   lingeringCommits
@@ -102,6 +104,7 @@ type pendingBatch struct {
 	onSynced  func(*record.Batch)
 	pipelines bool // it creates or deletes a pipeline
 	expires   bool // it deletes the offsets of unused groups
+	large     bool // it may keep much memory between uses
 }
 
 // timeMs is not later than the time of p's frame. The time in a batch in flight belongs to the log, which may set it
@@ -281,19 +284,22 @@ func (bs *batcher) newBatch() *pendingBatch {
 	return p
 }
 
-// inFlightMax is how many batches may be under way for p to follow them at once. A batch that nobody
-// waits for gains nothing from overlapping another: it goes on filling, which costs fewer commits.
-func (bs *batcher) inFlightMax(p *pendingBatch) int {
-	if p.clients() == 0 && len(p.waiters) < waitersMax && p.batch.Fits(0, BatchBytes) {
-		return 1
+// load is what this loop has in flight.
+func (bs *batcher) load() (ahead congestion.Load) {
+	for _, p := range bs.inFlight {
+		ahead.Add(p.closedBytes, p.clients())
 	}
-	return bs.loop.broker.options.CommitsInFlight
+	return ahead
 }
 
-// submit gives the open batch to the log if that may take one more now.
+// submit gives the open batch to the log if the window has room. A batch that nobody waits for gains nothing from
+// overlapping another: it goes on filling, which costs fewer commits.
 func (bs *batcher) submit() bool {
-	if p := bs.open; p != nil && len(bs.inFlight) >= bs.inFlightMax(p) {
-		return false
+	if p := bs.open; p != nil && len(bs.inFlight) > 0 {
+		unhurried := p.clients() == 0 && len(p.waiters) < waitersMax && p.batch.Fits(0, BatchBytes)
+		if unhurried || !bs.loop.broker.options.Window.HasRoom(bs.load()) {
+			return false
+		}
 	}
 	bs.submitNow()
 	return true
@@ -328,7 +334,7 @@ func (bs *batcher) closeOpen() *record.Batch {
 		bs.renew(p) // or Broker.visibleBeforeMs would step back
 	}
 	bs.loop.broker.clock.advance(p.batch) // idempotency keys and retention count from the frame's time
-	p.closedMs = p.batch.TimeMs
+	p.closedMs, p.closedBytes = p.batch.TimeMs, p.batch.Size()
 	p.submitted = netpoll.Now()
 	bs.pace.submitted = p.submitted
 	if p.lingering.waiters > 0 {
@@ -437,8 +443,26 @@ func (bs *batcher) recycle(p *pendingBatch) {
 	p.synced = false
 	p.pipelines = false
 	p.expires = false
-	p.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
-	bs.idle = append(bs.idle, p)
+	// Only a few batches keep much memory, however many overlap. Those are used first.
+	p.large = (p.large || p.closedBytes > smallBatchBytes) && bs.largeBatches() < largeBatchesMax
+	if p.large {
+		p.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
+		bs.idle = append(bs.idle, p)
+	} else {
+		p.batch.Reset(2 * smallBatchBytes)
+		bs.idle = slices.Insert(bs.idle, 0, p)
+	}
+}
+
+func (bs *batcher) largeBatches() (n int) {
+	for _, batches := range [...][]*pendingBatch{bs.idle, bs.inFlight} {
+		for _, p := range batches {
+			if p.large {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // fail notes that the log has stopped. The open batch goes to the log like any other: it comes back with the error

@@ -10,7 +10,7 @@ const (
 )
 
 // closedLoop lets clients share one commit if each sends its next write when the last is answered
-// (docs/decisions/0022-wait-for-clients-that-come-back.md).
+// (docs/decisions/0022-when-a-batch-goes.md).
 //
 // They show at the end of a commit: as many writes are waiting as last time, and none has come for a while, because
 // nobody is left to send one. The loop then sleeps until that many are back. Other loads can look the same, so the

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/netpoll"
 	"ayder/test/testkit"
@@ -51,7 +52,7 @@ func (m load) latency(waits bool) time.Duration {
 	about := func(d time.Duration, spread float64) int64 {
 		return int64(float64(d) * (1 + spread*(2*random.Float64()-1)))
 	}
-	l := &Loop{broker: &Broker{options: Options{CommitsInFlight: m.inFlight}}, replicas: neverHeld{}}
+	l := &Loop{broker: &Broker{options: Options{Window: congestion.New(m.inFlight, m.inFlight)}}, replicas: neverHeld{}}
 	bs := &batcher{loop: l}
 	if !waits {
 		bs.clients.pause = math.MaxInt

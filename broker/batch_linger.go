@@ -70,16 +70,15 @@ func (bs *batcher) submitAndRetry() {
 	}
 }
 
-// worthSubmitting keeps the last place in flight for a batch with as many waiters as the one before it. So lone writes
-// overlap, while the stragglers after a large batch become part of the next large one. A write with
-// ConcernAsync is not held: it would wait for the majority of the batch before it.
+// worthSubmitting asks the window. A write with ConcernAsync needs no share of the writers, since it would wait for the
+// majority of the batch before it.
 func (bs *batcher) worthSubmitting() bool {
-	l, n := bs.loop, len(bs.inFlight)
+	l := bs.loop
 	switch {
-	case n == 0 || bs.open == nil || !bs.open.fits(0) || bs.open.batch.Synced != nil:
+	case len(bs.inFlight) == 0 || bs.open == nil || !bs.open.fits(0) || bs.open.batch.Synced != nil:
 		return true
 	case l.replicas != nil && l.replicas.Held():
 		return false
 	}
-	return n < l.broker.options.CommitsInFlight-1 || bs.openWaiters() >= bs.inFlight[n-1].clients()
+	return l.broker.options.Window.Admits(bs.load(), bs.openWaiters())
 }

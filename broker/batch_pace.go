@@ -10,7 +10,7 @@ const (
 )
 
 // pace spreads commits over time on a disk that limits writes per second
-// (docs/decisions/0022-wait-for-clients-that-come-back.md).
+// (docs/decisions/0022-when-a-batch-goes.md).
 //
 // Such a disk is quick until its allowance is used up, and then stalls. A loop that commits whatever has arrived spends
 // the allowance on a few messages each, and the more so if other loops hand them over one by one. So once the disk has

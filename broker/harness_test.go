@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker/brokertest"
 	"ayder/engine"
+	"ayder/internal/congestion"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
 	"ayder/internal/uring"
@@ -58,7 +59,7 @@ func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
 		Engine: engine.New(engine.Config{Shards: loops}), Logger: slog.New(slog.DiscardHandler),
 		OpenLog:       func(l *netpoll.Loop, _ func()) (Log, error) { return log.Writer(l), nil },
 		NewReader:     func() Reader { return log },
-		FrameBytesMax: 16 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(2 * testkit.HangGuard),
+		FrameBytesMax: 16 << 20, Window: congestion.New(2, 2), CommitTimeoutNs: int64(2 * testkit.HangGuard),
 		Loops: loops, AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	}
 	for _, c := range change {

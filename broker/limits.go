@@ -14,7 +14,9 @@ const (
 
 // Limits of a loop. A full queue produces an error response; it never grows.
 const (
-	batchBytesKept    = 4 << 20                  // memory that a batch keeps between uses
+	batchBytesKept    = 4 << 20                  // memory that a large batch keeps between uses
+	largeBatchesMax   = 4                        // that keep so much
+	smallBatchBytes   = 64 << 10                 // up to which a batch is not large
 	batchOverheadMax  = 64 << 10                 // what a frame holds besides one request's body
 	commandBytes      = engine.NameBytesMax + 64 // a command with a name and a few numbers
 	waitersMax        = 16 << 10                 // of one batch

@@ -10,6 +10,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 	"ayder/netpoll"
@@ -60,10 +61,10 @@ type Options struct {
 	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors
 	Background   func() // makes the calling thread one that interrupts no other; may be nil
 
-	CommitsInFlight int   // batches of one loop that are made durable at the same time
-	CommitTimeoutNs int64 // how long a request waits for a commit unless it says otherwise
-	BusyPollNs      int64 // how long a loop may poll for a commit before it sleeps; 0: never
-	RetentionNs     int64 // between retention checks; 0: two seconds
+	Window          *congestion.Window // of the log's commits; no loop has more batches in flight
+	CommitTimeoutNs int64              // how long a request waits for a commit unless it says otherwise
+	BusyPollNs      int64              // how long a loop may poll for a commit before it sleeps; 0: never
+	RetentionNs     int64              // between retention checks; 0: two seconds
 
 	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever
 	// UnusedElsewhere filters groups to those in the UnusedGroups of every other member. It is needed only in a cluster

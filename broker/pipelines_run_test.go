@@ -11,6 +11,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/congestion"
 	"ayder/test/testkit"
 )
 
@@ -150,7 +151,7 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 // One loop's batch waits for the disk while a newer one of another loop is visible.
 func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, 2, func(o *Options) { o.CommitsInFlight = 1 })
+	f := newFixture(t, 2, func(o *Options) { o.Window = congestion.New(1, 1) })
 	var of [2]*engine.Partition
 	for _, p := range Partitions(f.create("l", 8)) {
 		of[p.Shard()] = p

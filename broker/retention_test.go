@@ -49,7 +49,7 @@ func TestFloorsMoveThoughEveryBatchIsFull(t *testing.T) {
 		if p.Next() > writes-4 {
 			t.Fatal("the floor waits for the producers to end")
 		}
-		f.awaitCommits(f.options.CommitsInFlight)
+		f.awaitCommits(f.options.Window.Size())
 		f.AdvanceTimers(time.Second)
 		f.log.Set(func(l *brokertest.Log) {
 			l.Held[0]()

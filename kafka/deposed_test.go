@@ -20,6 +20,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/congestion"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -73,7 +74,7 @@ func serveUnaware(t *testing.T, election time.Duration) (*unaware, net.Conn) {
 		Engine: engine.New(engine.Config{Shards: 1}), Cluster: cluster, Logger: logger,
 		OpenLog:       func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },
 		NewReader:     func() broker.Reader { return log },
-		FrameBytesMax: 1 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(testkit.HangGuard),
+		FrameBytesMax: 1 << 20, Window: congestion.New(2, 2), CommitTimeoutNs: int64(testkit.HangGuard),
 		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	})
 	cluster.server = NewServer(b, Options{

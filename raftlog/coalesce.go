@@ -10,8 +10,8 @@ import (
 	"ayder/internal/record"
 )
 
-// An entry costs every node far more than a message does. So a node has no more small entries under way than one loop
-// may have batches, and the batches that other loops append meanwhile are coalesced into the next one.
+// An entry costs every node far more than a message does. So a node has no more small entries under way than its window
+// admits, and the batches that other loops append meanwhile are coalesced into the next one.
 
 // coalesce adds a batch to the held proposal, and returns its number. Under proposeMu.
 func (l *leadership) coalesce(p *Proposer, b *record.Batch) uint64 {
@@ -36,11 +36,10 @@ func (l *leadership) coalesce(p *Proposer, b *record.Batch) uint64 {
 	return id
 }
 
-// mayProposeHeld reports whether there is a slot in flight for the held proposal. The last slot is kept for one as
-// large as the one before it, or the first loop to come back would take it alone. Under proposeMu.
+// mayProposeHeld asks the window. Under proposeMu.
 func (l *leadership) mayProposeHeld() bool {
-	n, most := l.node.proposals.count(), l.node.o.EntriesInFlight
-	return n == 0 || n < most-1 || (n < most && len(l.held.batches) >= l.lastCoalesced)
+	proposals := l.node.proposals
+	return proposals.window.Admits(proposals.load(), len(l.held.batches))
 }
 
 // onProposalEnded is called when a proposal has ended.
@@ -58,7 +57,7 @@ func (l *leadership) proposeHeld() {
 	if x == nil {
 		return
 	}
-	l.held, l.lastCoalesced = nil, len(x.batches)
+	l.held = nil
 	for _, p := range x.owners {
 		p.held.Store(false)
 	}

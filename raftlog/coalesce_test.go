@@ -24,7 +24,7 @@ type shards struct {
 // startShards has a network on which nothing is committed before the test waits.
 func (c *testCluster) startShards(n int) *shards {
 	for _, m := range c.members {
-		m.doubled, m.opts = 5, func(o *Options) { o.EntriesInFlight = 2 }
+		m.doubled, m.opts = 5, func(o *Options) { o.Window = NewWindow(2) }
 	}
 	c.net.SetDelay(time.Millisecond, time.Millisecond)
 	c.startAll()

@@ -15,12 +15,11 @@ type leadership struct {
 	node *Node
 
 	// proposeMu is held to propose, so that raft gets proposals in their order, and taken to stop them.
-	proposeMu     sync.Mutex
-	held          *proposal     // not given to raft yet, so that more batches can join it; under proposeMu
-	lastCoalesced int           // batches in the last proposal that raft was given; under proposeMu
-	accepting     atomic.Bool   // this node leads and admits writes
-	leading       atomic.Bool   // this node leads and has applied everything before its term
-	term          atomic.Uint64 // in which it leads
+	proposeMu sync.Mutex
+	held      *proposal     // not given to raft yet, so that more batches can join it; under proposeMu
+	accepting atomic.Bool   // this node leads and admits writes
+	leading   atomic.Bool   // this node leads and has applied everything before its term
+	term      atomic.Uint64 // in which it leads
 
 	notify  chan bool     // raft reports wins and losses here
 	resumed chan struct{} // a transfer has ended, and this node may still lead

@@ -9,16 +9,17 @@ import (
 
 // Limits and defaults of a node. Every queue and every wait has one.
 const (
-	backlogEntriesMax  = 4096      // entries placed and not yet on this disk
-	backlogAdmitMax    = 256       // at which no more are proposed here
-	cacheEntries       = 8192      // newest entries kept in memory as raft uses them
-	cacheBytes         = 32 << 20  // and their bytes
-	loadedBytesKept    = 512 << 10 // memory of a batch that held another node's frame
-	coalescedBytesMax  = 256 << 10 // of an entry with the batches of several loops
-	loadedBytesMax     = 64 << 10  // a larger frame is sealed where it was received
-	appendsInFlight    = 4         // AppendEntries to a near peer that were sent and not answered
-	configurationsKept = 64        // committed configurations in raft.state
-	stateBytesMin      = 32 << 10  // of each copy of raft.state: space to grow on a full disk
+	backlogEntriesMax     = 4096      // entries placed and not yet on this disk
+	backlogAdmitMax       = 256       // at which no more are proposed here
+	cacheEntries          = 8192      // newest entries kept in memory as raft uses them
+	cacheBytes            = 32 << 20  // and their bytes
+	loadedBytesKept       = 512 << 10 // memory of a batch that held another node's frame
+	coalescedBytesMax     = 256 << 10 // of an entry with the batches of several loops
+	loadedBytesMax        = 64 << 10  // a larger frame is sealed where it was received
+	announcementsInFlight = 2         // AppendEntries without entries that a near peer may not have answered yet
+	entriesInFlightMin    = 2         // the least window: a loop fills a batch while another is replicated
+	configurationsKept    = 64        // committed configurations in raft.state
+	stateBytesMin         = 32 << 10  // of each copy of raft.state: space to grow on a full disk
 
 	heartbeatDefault     = 300 * time.Millisecond
 	electionDefault      = 300 * time.Millisecond

@@ -100,7 +100,7 @@ func Start(o Options) (*Node, error) {
 func newNode(o Options) *Node {
 	o.setDefaults()
 	n := &Node{
-		o: o, proposals: newProposals(), peers: newKnownPeers(o.NodeID, o.Peers),
+		o: o, proposals: newProposals(o.Window), peers: newKnownPeers(o.NodeID, o.Peers),
 		started: make(chan struct{}), stop: make(chan struct{}), justCaughtUp: make(chan struct{}),
 	}
 	n.age.started = time.Now()
@@ -144,7 +144,8 @@ func (n *Node) prepare() error {
 	if n.stable, fresh, err = openStable(o.FS, o.Dir, o.NodeID); err != nil {
 		return err
 	}
-	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.onDurable, OnFail: n.fatal})
+	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.onDurable, OnFail: n.fatal, Ring: o.Ring})
+	o.Window.SetDisk(o.Log.Window())
 	n.store = &store{
 		log: o.Log, thread: n.thread, proposals: n.proposals,
 		cache:  newEntryCache(cacheEntries, o.Memory.Share(cacheBytes)),

@@ -9,6 +9,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/budget"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -44,8 +45,11 @@ type Options struct {
 
 	Heartbeat, Election, Lease, CommitTimeout time.Duration
 	PriorityHold                              time.Duration // how long a preferred node must be current before it leads
+	Ring                                      bool          // see aof.ThreadOptions
 	SerialSync                                bool          // sync on the leader before replication begins
-	EntriesInFlight                           int           // beyond which small batches share an entry; 0: one
+
+	// Window says how many entries may be under way; see NewWindow. Nil means one.
+	Window *congestion.Window
 
 	// Apply receives committed frames in order, on one goroutine. It may block, and may keep only the payloads.
 	Apply func([]Committed)
@@ -106,7 +110,13 @@ type Options struct {
 }
 
 // setDefaults fills in what was left zero.
+// NewWindow returns one that admits at most so many entries.
+func NewWindow(most int) *congestion.Window { return congestion.New(entriesInFlightMin, most) }
+
 func (o *Options) setDefaults() {
+	if o.Window == nil {
+		o.Window = NewWindow(1)
+	}
 	for _, d := range []struct {
 		p *time.Duration
 		v time.Duration

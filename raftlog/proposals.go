@@ -2,7 +2,9 @@ package raftlog
 
 import (
 	"sync"
+	"time"
 
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 )
 
@@ -24,6 +26,7 @@ type proposal struct {
 	bytes   int             // of all batches
 	state   proposalState
 	index   uint64
+	timing  congestion.Commit
 	lost    error   // found while storing
 	tag     [8]byte // its id, as raft carries it to StoreLogs
 }
@@ -32,6 +35,8 @@ type proposal struct {
 // under the lock, by whichever comes first: the state machine (committed) or the loss of leadership (unknown). While
 // StoreLogs is reading a batch, a loss is only recorded, because reporting it would let the loop reuse the batch.
 type proposals struct {
+	window *congestion.Window
+
 	mu      sync.Mutex
 	next    uint64
 	byID    map[uint64]*proposal
@@ -39,8 +44,8 @@ type proposals struct {
 	free    []*proposal // committed ones. Raft may still have the tag of one that was lost
 }
 
-func newProposals() *proposals {
-	return &proposals{byID: make(map[uint64]*proposal), byIndex: make(map[uint64]*proposal)}
+func newProposals(window *congestion.Window) *proposals {
+	return &proposals{window: window, byID: make(map[uint64]*proposal), byIndex: make(map[uint64]*proposal)}
 }
 
 // number returns the next proposal's.
@@ -76,6 +81,7 @@ func (x *proposal) join(owner *Proposer, b *record.Batch) {
 func (p *proposals) add(x *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	x.timing = p.window.Begin(time.Now(), len(p.byID))
 	p.byID[x.id] = x
 }
 
@@ -138,6 +144,7 @@ func (p *proposals) commit(index uint64, own []*record.Batch) []*record.Batch {
 	}
 	delete(p.byIndex, index)
 	delete(p.byID, x.id)
+	p.window.End(x.timing, time.Now())
 	own = append(own, x.batches...)
 	clear(x.batches)
 	p.free = append(p.free, x)
@@ -187,4 +194,14 @@ func (p *proposals) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.byID)
+}
+
+// load is what is under way, with a writer for each loop's batch.
+func (p *proposals) load() (all congestion.Load) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range p.byID {
+		all.Add(x.bytes, len(x.owners))
+	}
+	return all
 }

@@ -25,7 +25,7 @@ func propose(p *Proposer, ps *proposals, b *record.Batch) uint64 {
 
 // Whoever decides first decides: a batch is committed or lost, never both.
 func TestAnOutcomeIsDecidedOnce(t *testing.T) {
-	ps := newProposals()
+	ps := newProposals(NewWindow(2))
 	p, wakes := proposerAlone()
 	a, b := record.NewBatch(), record.NewBatch()
 	idA, idB := propose(p, ps, a), propose(p, ps, b)
@@ -45,7 +45,7 @@ func TestAnOutcomeIsDecidedOnce(t *testing.T) {
 
 // A batch that StoreLogs is reading is not given back to the loop, which would write into it.
 func TestALossWaitsForStoreLogs(t *testing.T) {
-	ps := newProposals()
+	ps := newProposals(NewWindow(2))
 	p, wakes := proposerAlone()
 	b := record.NewBatch()
 	id := propose(p, ps, b)
@@ -62,7 +62,7 @@ func TestALossWaitsForStoreLogs(t *testing.T) {
 
 // A proposal that was given up before raft came to it is stored as nothing.
 func TestAGivenUpProposalIsNotRead(t *testing.T) {
-	ps := newProposals()
+	ps := newProposals(NewWindow(2))
 	p, _ := proposerAlone()
 	id := propose(p, ps, record.NewBatch())
 	ps.loseAll(ErrLeadershipLost)
@@ -72,7 +72,7 @@ func TestAGivenUpProposalIsNotRead(t *testing.T) {
 }
 
 func TestACutGivesUpWhatItTakesAway(t *testing.T) {
-	ps := newProposals()
+	ps := newProposals(NewWindow(2))
 	p, _ := proposerAlone()
 	var ids []uint64
 	for i := range uint64(4) {
@@ -89,7 +89,7 @@ func TestACutGivesUpWhatItTakesAway(t *testing.T) {
 
 // Offsets were given in one term; in another they may be wrong.
 func TestAProposalOfAnotherTermIsRefused(t *testing.T) {
-	ps := newProposals()
+	ps := newProposals(NewWindow(2))
 	p, wakes := proposerAlone()
 	id := propose(p, ps, record.NewBatch())
 	if ps.begin(id, 10, 5) != nil || !errors.Is(p.losses[id], ErrNotProposed) || *wakes != 1 || ps.count() != 0 {
@@ -99,7 +99,7 @@ func TestAProposalOfAnotherTermIsRefused(t *testing.T) {
 
 // Leadership can be lost in the middle of StoreLogs: an entry that was given up then follows some that were not.
 func TestALossInTheMiddleOfStoreLogs(t *testing.T) {
-	s := &store{proposals: newProposals()}
+	s := &store{proposals: newProposals(NewWindow(2))}
 	p, _ := proposerAlone()
 	for i := range 3 {
 		own, lost := record.NewBatch(), i == 2

@@ -151,7 +151,9 @@ func (h stallingLog) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h stallingLog) WithAttrs(a []slog.Attr) slog.Handler { return stallingLog{h.Handler.WithAttrs(a), h.at} }
+func (h stallingLog) WithAttrs(a []slog.Attr) slog.Handler {
+	return stallingLog{h.Handler.WithAttrs(a), h.at}
+}
 
 // load begins the writes and the checks of leases. The function that it returns ends them, and all faults of disks.
 func (s *scenario) load() (stop func()) {

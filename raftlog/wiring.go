@@ -18,8 +18,9 @@ func (n *Node) newWiring() *wiring {
 	o := &n.o
 	w := &wiring{logs: n.store, fsm: &fsm{node: n}}
 	w.transport = transport.Options{
-		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
-		Self: n.hello, Accept: n.accept, Recheck: n.identity.recheck,
+		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, Logger: o.Logger,
+		InFlight: max(o.Window.Most(), entriesInFlightMin) + announcementsInFlight,
+		Self:     n.hello, Accept: n.accept, Recheck: n.identity.recheck,
 		Voters: n.members.voters, Member: n.members.hasAt, Addresses: n.peers.addressesOf, OnPeerGone: n.onPeerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Write: n.thread.Write, ReadersWait: o.ReadersWait, CommitDelay: min(o.CommitTimeout, commitTimeoutDefault),

@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"ayder/aof"
 	"ayder/broker"
+	"ayder/internal/congestion"
+	"ayder/netpoll"
 	"ayder/raftlog"
 	"ayder/server/config"
 	"ayder/server/internal/maintenance"
@@ -23,8 +26,9 @@ import (
 type cluster struct {
 	*raftlog.Node // set by start
 	o             *Options
-	recovery      *raftlog.Recovery // what of the log is known to be committed
-	tls           *raftlog.TLS      // nil: plain TCP between the nodes
+	recovery      *raftlog.Recovery  // what of the log is known to be committed
+	window        *congestion.Window // of its entries, which the broker needs before the node exists
+	tls           *raftlog.TLS       // nil: plain TCP between the nodes
 
 	relayed func(request []byte) ([]byte, error) // serves forwarded Kafka requests; nil without a Kafka listener
 
@@ -32,8 +36,8 @@ type cluster struct {
 	mu     sync.Mutex // orders the calls of the broker, which come from two goroutines
 }
 
-// start starts Raft over the store's open log; b receives what is committed.
-func (cl *cluster) start(st *store, b *broker.Broker) error {
+// start starts Raft over the store's open log; b receives what is committed. The backend is the loops'.
+func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 	c, h := &cl.o.Config, cl.o.Config.HA
 	cl.broker = b
 	listener, dial, err := cl.peerNetwork(h)
@@ -53,9 +57,9 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 	}
 	cl.Node, err = raftlog.Start(raftlog.Options{
 		Log: st.log, FS: cl.o.FS, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: cl.recovery,
-		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial,
+		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial, Ring: backend == netpoll.BackendUring && cl.o.FS == aof.OS(),
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
-		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", EntriesInFlight: c.CommitsInFlight,
+		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", Window: cl.window,
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen, ReadersWait: b.ReadersWait,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger, Slow: st.slow,

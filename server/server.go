@@ -83,7 +83,7 @@ func Open(o Options) (*Server, error) {
 		return nil, err
 	}
 	if cl := s.store.cluster; cl != nil {
-		if err := cl.start(s.store, s.broker); err != nil {
+		if err := cl.start(s.store, s.broker, s.listener.Backend()); err != nil {
 			return nil, errors.Join(err, s.closeUnserved())
 		}
 		s.secrets.nodes = cl.tls

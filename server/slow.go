@@ -17,7 +17,7 @@ func (s *Server) newSlowLog() *slow.Log {
 	return slow.New(slow.Options{
 		After: c.SlowAfter, Replicated: c.HA != nil, Now: netpoll.Now, Logger: s.o.Logger,
 		ProblemAfter: problemAfter(c), Usage: func() slow.Usage { return usage(root) },
-		Writing:         func() bool { return s.store.log.Writing() },
+		WritingFor:      func() time.Duration { return s.store.log.WritingFor() },
 		Throttled:       func() time.Duration { return throttledTime(root) },
 		IgnoreCollector: s.o.Simulated,
 	})

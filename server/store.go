@@ -16,6 +16,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/clock"
+	"ayder/internal/congestion"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 	"ayder/netpoll"
@@ -103,7 +104,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
 		recovery := raftlog.NewRecovery(index, replay)
-		st.cluster = &cluster{o: o, recovery: recovery}
+		st.cluster = &cluster{o: o, recovery: recovery, window: raftlog.NewWindow(c.CommitsInFlight)}
 		replay = recovery.Frame
 		logOptions.Committed = recovery.Committed
 		logOptions.OnDamage = recovery.Damaged
@@ -213,9 +214,6 @@ func checkFrame(c *config.Config) error {
 		c.BodyBytesMax, c.SegmentBytes, c.HeadBytesMax, c.BodyBytesMax-(over+1)/2)
 }
 
-// writeThreads is how many blocking writes one loop may have under way without a ring.
-const writeThreads = 4
-
 // openLog gives a loop its writer. That uses the loop's ring if there is one and the files are the kernel's, and
 // otherwise threads.
 func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
@@ -227,9 +225,17 @@ func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
 			return st.log.NewWriter(ring, wake), nil
 		}
 	}
-	pool := aof.NewPoolSubmitter(writeThreads, l.Post)
+	pool := aof.NewPoolSubmitter(l.Post)
 	st.pools[l.Index()] = pool
 	return st.log.NewWriter(pool, wake), nil
+}
+
+// window says how many commits may overlap.
+func (st *store) window() *congestion.Window {
+	if st.cluster != nil {
+		return st.cluster.window
+	}
+	return st.log.Window()
 }
 
 // wrote is called after each of the log's writes.

@@ -109,6 +109,8 @@ type Log struct {
 	LastIndex     uint64 // last frame handed to the log
 	DurableIndex  uint64 // Invariant: DurableIndex <= LastIndex
 	Writes        uint64
+	WriteWindow   int    // synced writes that may be at the disk
+	CommitWindow  int    // commits that may be in flight
 	AppendedBytes uint64 // with padding
 	DiskBytes     uint64 // size of all segments
 	FreeBytes     uint64 // what the file system has left for it

@@ -52,8 +52,8 @@ func (l *Log) explain(g *group, st stage, s span, timeline []event, all *causeTi
 		}
 	}
 	// A write that still hangs is not on the timeline.
-	if last := l.lastWriteAt.Load(); last < s.to && l.o.Writing() {
-		rest = cut(rest, span{last, s.to}.within(onDisk), &all[Disk])
+	if since, writing := l.writingSince(); writing && since < s.to {
+		rest = cut(rest, span{since, s.to}.within(onDisk), &all[Disk])
 	}
 	if !elsewhere { // no slow write covers the rest, so it may not have waited for one
 		for _, e := range harmless {

@@ -13,7 +13,7 @@ const (
 	// eventsMax is how many events the timeline keeps: the last seconds of a server that stalls without a pause.
 	eventsMax = 2048
 	// writesKept is how many of a cluster node's last writes are remembered, to find that of a slow request.
-	writesKept = 32
+	writesKept = 128
 	// periodsKept is how many periods of each kind of housekeeping are remembered. Those closer than periodGapNs
 	// count as one, so they reach back further than judgeDelayNs.
 	periodsKept = 16

@@ -21,8 +21,8 @@ type Options struct {
 	ProblemAfter time.Duration // see Log.Slowness; 0: never
 	Usage        func() Usage  // may be nil
 
-	Writing   func() bool          // reports that a write is at the disk; nil: never
-	Throttled func() time.Duration // for how long a CPU quota has stopped the process so far; nil: never
+	WritingFor func() time.Duration // how long the oldest write has been at the disk; 0 or nil: there is none
+	Throttled  func() time.Duration // for how long a CPU quota has stopped the process so far; nil: never
 
 	IgnoreCollector bool // the garbage collector runs outside the time of Now, so it explains nothing
 }
@@ -36,8 +36,7 @@ type Log struct {
 	refusals     series
 	elections    series
 	counts       [CauseCount]atomic.Uint64 // of the requests that were judged
-	lastWriteAt  atomic.Int64
-	kick         chan struct{} // there are pending requests
+	kick         chan struct{}             // there are pending requests
 
 	wantsFillsUntil atomic.Int64 // see Recorder.WantsFill
 
@@ -78,8 +77,8 @@ type logged struct {
 
 // New returns an empty log, which needs Run.
 func New(o Options) *Log {
-	if o.Writing == nil {
-		o.Writing = func() bool { return false }
+	if o.WritingFor == nil {
+		o.WritingFor = func() time.Duration { return 0 }
 	}
 	if o.Throttled == nil {
 		o.Throttled = func() time.Duration { return 0 }

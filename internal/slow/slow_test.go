@@ -20,7 +20,7 @@ const ms = int64(time.Millisecond)
 type rig struct {
 	*Log
 	now       int64
-	writing   bool
+	hangsFrom int64 // when a write began that has not ended; 0: there is none
 	throttled time.Duration
 	collected []collection
 	lines     bytes.Buffer
@@ -30,11 +30,18 @@ func newRig(replicated bool) *rig {
 	r := &rig{now: 1}
 	r.Log = New(Options{
 		After: AfterDefault, Replicated: replicated, Now: func() int64 { return r.now },
-		Logger:  slog.New(slog.NewTextHandler(&r.lines, nil)),
-		Writing: func() bool { return r.writing }, Throttled: func() time.Duration { return r.throttled },
+		Logger:     slog.New(slog.NewTextHandler(&r.lines, nil)),
+		WritingFor: r.writingFor, Throttled: func() time.Duration { return r.throttled },
 	})
 	r.collections = func(int64, int64) []collection { return r.collected }
 	return r
+}
+
+func (r *rig) writingFor() time.Duration {
+	if r.hangsFrom == 0 {
+		return 0
+	}
+	return time.Duration(r.now - r.hangsFrom)
 }
 
 func (r *rig) stall(from, to int64, c Cause) { r.Stall(from*ms, to*ms, c) }
@@ -100,7 +107,8 @@ func TestCauses(t *testing.T) {
 			r.stall(100, 130, Paused)
 		}, Disk, Disk},
 		{"a pause at another time", in(recvParse), func(r *rig) { r.stall(0, 99, Paused) }, Client, Client},
-		{"a write that still hangs", in(commit), func(r *rig) { r.writing = true }, Disk, Disk},
+		{"a write that still hangs", in(commit), func(r *rig) { r.hangsFrom = 1 }, Disk, Disk},
+		{"one that hangs while later ones end", in(commit), func(r *rig) { r.hangsFrom = 1; r.wrote(198, 199) }, Disk, Disk},
 		{"quick writes", in(commit), func(r *rig) { r.wrote(100, 101) }, Overload, Follower},
 		{"a slow write after its own", in(commit), func(r *rig) {
 			r.wrote(100, 101)
@@ -171,7 +179,13 @@ func TestCommitIsSplitInACluster(t *testing.T) {
 			r.wrote(90, 110)
 			r.wrote(110, 140)
 		}, &Replication{10_000, 30_000, 60_000}},
-		{"its write hangs", func(r *rig) { r.writing = true }, &Replication{0, 100_000, 0}},
+		{"its write hangs", func(r *rig) { r.hangsFrom = 1 }, &Replication{0, 100_000, 0}},
+		{"its write overlaps others", func(r *rig) {
+			r.wrote(95, 120)
+			r.wrote(104, 125)
+			r.wrote(101, 130)
+			r.wrote(90, 135)
+		}, &Replication{1000, 29_000, 70_000}},
 		{"it was never written", func(r *rig) { r.wrote(90, 91) }, &Replication{100_000, 0, 0}},
 		{"its write is forgotten", func(r *rig) {
 			for at := range int64(writesKept + 1) {

@@ -30,7 +30,6 @@ func (l *Log) LeaderChanged() {
 func (l *Log) Wrote(tookNs int64) {
 	now := l.o.Now()
 	write := span{now - tookNs, now}
-	l.lastWriteAt.Store(now)
 	l.rememberWrite(write)
 	if l.o.Replicated {
 		l.mu.Lock()
@@ -75,20 +74,28 @@ func (l *Log) isRecent(lostNs, now int64) bool {
 	return slices.ContainsFunc(l.pending, func(g group) bool { return lostNs <= cores*(now-g.Arrived) })
 }
 
+// writingSince returns when the oldest write began that is still at the disk.
+func (l *Log) writingSince() (since int64, writing bool) {
+	took := int64(l.o.WritingFor())
+	return l.o.Now() - took, took > 0
+}
+
 // writeAfter returns the first write that began at or after a time, or zero if it is forgotten. One that has not ended
-// or not begun lasts until now. Under mu.
+// or not begun lasts until now. Writes overlap, so they may have ended in another order. Under mu.
 func (l *Log) writeAfter(at, now int64) span {
-	first := span{now, now}
-	if l.o.Writing() {
-		first.from = at
+	first, forgotten := span{now, now}, len(l.writes.values) == writesKept
+	if since, writing := l.writingSince(); writing {
+		first.from = min(max(at, since), now)
 	}
+	ended := false
 	for write := range l.writes.newestFirst {
 		if write.from < at {
-			return span{max(first.from, write.to), first.to}
+			forgotten = false
+		} else if !ended || write.from < first.from {
+			first, ended = *write, true
 		}
-		first = *write
 	}
-	if len(l.writes.values) == writesKept {
+	if forgotten {
 		return span{}
 	}
 	return first

@@ -198,8 +198,8 @@ func storage(c *Config) []setting {
 			"how much of the newest log data to keep in memory",
 		},
 		{
-			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
-			"maximum concurrent commits; in a cluster, per loop",
+			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "16", number(&c.CommitsInFlight, 1, 64),
+			"the most commits that may overlap; the server uses as many as its disk and network take",
 		},
 		{
 			"busy-poll", "AYDER_BUSY_POLL_MS", "0", duration(&c.BusyPoll, 0, 10*millisecond),

@@ -111,7 +111,7 @@ var arrows = map[string][]string{
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
-		"internal/health",
+		"internal/health", "internal/congestion",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
@@ -135,7 +135,7 @@ var arrows = map[string][]string{
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
-	"aof":                 {"aof/internal/...", "internal/record", "internal/slow", "internal/uring"},
+	"aof":                 {"aof/internal/...", "internal/record", "internal/slow", "internal/uring", "internal/congestion"},
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
@@ -145,7 +145,7 @@ var arrows = map[string][]string{
 	// Raft around the same log.
 	"raftlog": {
 		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget", "internal/slow",
-		"internal/textfile",
+		"internal/textfile", "internal/congestion",
 	},
 	"raftlog/internal/transport": {
 		"internal/codec", "internal/record", "internal/warn", "internal/pemfile", "internal/textfile",

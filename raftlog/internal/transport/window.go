@@ -10,12 +10,12 @@ import (
 
 // A window limits the requests of a pipeline that are under way.
 //
-// For a near follower a few are best, because the entries that have to wait share the next request. But a request has
-// at most EntriesPerMessageMax, so a few in a round trip starve a distant follower. Its window grows while the answers
-// come about as fast as ever, and shrinks once they show that requests queue up on the line or for the disk. Beyond
-// the first few, it is also limited by bytes.
+// A near follower needs one for each entry that the leader may have in flight. But a request has at most
+// EntriesPerMessageMax, so that many in a round trip starve a distant follower. Its window grows while the answers come
+// about as fast as ever, and shrinks once they show that requests queue up on the line or for the disk. Beyond the
+// first few, it is also limited by bytes.
 type window struct {
-	least int           // so many requests may always be under way
+	least int           // of limit
 	freed chan struct{} // wakes the sender
 
 	mu       sync.Mutex
@@ -52,7 +52,7 @@ func (w *window) enter(bytes int, broken <-chan struct{}) bool {
 func (w *window) tryEnter(bytes int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.requests >= w.least && (w.requests >= w.limit || w.bytes+bytes > windowBytesMax) {
+	if w.requests >= w.limit || (w.requests >= inFlightDefault && w.bytes+bytes > windowBytesMax) {
 		return false
 	}
 	w.requests++

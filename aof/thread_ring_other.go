@@ -1,0 +1,7 @@
+//go:build !linux
+
+package aof
+
+import "errors"
+
+func (t *Thread) startRing() error { return errors.ErrUnsupported }
