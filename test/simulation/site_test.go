@@ -62,7 +62,9 @@ func (w *world) newSite(prefix string, port, nodes int) *site {
 		sim.Net.SetLine(sim.Current().Machine, w.roundTrip/4, w.bandwidth)
 	}
 	s.foundCluster()
-	s.do("POST", "/broker/topics", `{"name":"ballast","partitions":1,"max_bytes":1000000}`)
+	if !w.routed { // It would serve nothing until the other site is there.
+		s.do("POST", "/broker/topics", `{"name":"ballast","partitions":1,"max_bytes":1000000}`)
+	}
 	return s
 }
 

@@ -35,6 +35,7 @@ type setup struct {
 	nodes   int
 	flags   []string // of every server
 	backups bool     // two nodes of the cluster have a continuous backup
+	routed  bool     // names that begin with "far." belong to the centre
 
 	roundTrip time.Duration // between any two machines
 	distance  time.Duration // that is added to a round trip to the centre
