@@ -26,8 +26,8 @@ type poolWrite struct {
 	done  func() // posted to the loop
 }
 
-// NewPoolSubmitter returns a submitter with a goroutine for each write that is in flight at a time. post runs a function
-// on the writer's loop, soon, in any order, and never fails. Close ends the goroutines.
+// NewPoolSubmitter returns a submitter with a goroutine for each write that is in flight at a time. post runs a
+// function on the writer's loop, soon, in any order, and never fails. Close ends the goroutines.
 func NewPoolSubmitter(post func(func())) *PoolSubmitter {
 	return &PoolSubmitter{post: post, queue: make(chan *poolWrite, poolQueueLength)}
 }

@@ -234,7 +234,8 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	o.brokerOptions = broker.Options{
 		NewReader: func() broker.Reader { return log },
 		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },
-		Logger:    slog.New(slog.DiscardHandler), Window: congestion.New(2, 2), CommitTimeoutNs: int64(30 * time.Second),
+		Logger:    slog.New(slog.DiscardHandler), Window: congestion.New(2, 2),
+		CommitTimeoutNs:   int64(30 * time.Second),
 		DefaultPartitions: 8, AutoCreate: true, Loops: 1,
 	}
 	for _, c := range change {

@@ -13,19 +13,17 @@ import (
 // TestCloud runs each command of cloud.py briefly, with the hosts and disks that it makes.
 func TestCloud(t *testing.T) {
 	testkit.LongOnly(t)
-	for _, need := range []string{"/usr/include/fuse3/fuse_lowlevel.h", "/dev/fuse", "/dev/net/tun", "/dev/loop-control"} {
+	for _, need := range []string{"/usr/include/fuse3", "/dev/fuse", "/dev/net/tun", "/dev/loop-control"} {
 		if _, err := os.Stat(need); err != nil || os.Geteuid() != 0 {
 			t.Skip("it needs root and ", need)
 		}
 	}
+	const brief = " --turns 1 --seconds 0.3"
 	ayder := filepath.Join(t.TempDir(), "ayder")
 	for _, step := range []struct{ command, prints string }{
 		{"go build -o " + ayder + " ../cmd/ayder", ""},
-		{"cloud/cloud.py waits --only far-apart --turns 1 --seconds 0.3 " + ayder, "a lone write"},
-		{
-			"cloud/cloud.py compare --only 500-iops --nodes 1 --connections 8 --turns 1 --seconds 0.3 " + ayder + " " + ayder,
-			"| rate ",
-		},
+		{"cloud/cloud.py waits " + ayder + " --only far-apart" + brief, "a lone write"},
+		{"cloud/cloud.py compare " + ayder + " " + ayder + " --only 500-iops --nodes 1 --connections 8" + brief, "| rate"},
 	} {
 		words := strings.Fields(step.command)
 		text, err := exec.Command(words[0], words[1:]...).CombinedOutput()

@@ -99,7 +99,7 @@ func (as *Atomics) beginRound() {
 	}
 }
 
-// mayBeginRound lets rounds overlap as commits do. Each stops its loops for a moment, which a quick commit is not worth.
+// mayBeginRound lets rounds overlap as commits do. Each stops its loops briefly, which a quick commit is not worth.
 func (as *Atomics) mayBeginRound() bool {
 	if len(as.rounds) == 0 {
 		return true

@@ -2,11 +2,12 @@
 // (docs/decisions/0022-when-a-batch-goes.md).
 //
 // Commits overlap while that does not make them slower. Each is timed, and those that had another ahead of them are
-// compared with those that had none. While they take about as long, the window doubles. Once they take longer, the disk,
-// the line or the CPU is full, and the window shrinks, so that writes gather in fewer commits.
+// compared with those that had none. While they take about as long, the window doubles. Once they take longer, the
+// disk, the line or the CPU is full, and the window shrinks, so that writes gather in fewer commits.
 package congestion
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,11 +15,11 @@ import (
 )
 
 const (
-	roundMin        = 100 * time.Millisecond // between two decisions; the kernel hands out a limited disk's writes so often
+	roundMin        = 100 * time.Millisecond // between decisions; a control group hands out its writes so often
 	roundSamplesMin = 8                      // overlapping commits that a decision needs
 	slowerPercent   = 133                    // of the lone time, from which on overlapping commits count as slower
 	samePercent     = 110                    // up to which they have waited for none
-	usedShare       = 0.75                   // of a disk that was found full, so that reads and housekeeping have the rest
+	usedShare       = 0.75                   // of a disk that was found full; reads and housekeeping have the rest
 	probeRounds     = 3                      // after growing, within which a slowdown is blamed on that
 	pauseMax        = 8 * time.Second        // before a size that has failed is tried again
 
@@ -154,7 +155,8 @@ func (w *Window) End(c Commit, now time.Time) time.Duration {
 
 // decide ends a round. One slow round changes nothing, because any disk stalls now and then.
 func (w *Window) decide(now time.Time) {
-	r, size, lone := &w.round, w.Size(), w.loneTime()
+	r := &w.round
+	size, lone := w.Size(), w.loneTime()
 	mean := r.took / time.Duration(max(r.overlapped, 1))
 	slower := mean*100 > lone*slowerPercent
 	w.sinceGrowth++
@@ -162,7 +164,7 @@ func (w *Window) decide(now time.Time) {
 	case slower && w.wasSlower:
 		served := float64(min(size, r.used)) * float64(lone) / float64(mean) // at once, while the others waited
 		w.noteFailure(now, int(served))
-		w.noDepth.Store(served < 1.5)
+		w.noDepth.Store(math.Round(served) < 2)
 		size = int(served * usedShare)
 	case !slower && 2*r.used > size && (2*size < w.failedSize || !now.Before(w.retryAt)):
 		size *= 2

@@ -108,7 +108,10 @@ func TestCauses(t *testing.T) {
 		}, Disk, Disk},
 		{"a pause at another time", in(recvParse), func(r *rig) { r.stall(0, 99, Paused) }, Client, Client},
 		{"a write that still hangs", in(commit), func(r *rig) { r.hangsFrom = 1 }, Disk, Disk},
-		{"one that hangs while later ones end", in(commit), func(r *rig) { r.hangsFrom = 1; r.wrote(198, 199) }, Disk, Disk},
+		{"one that hangs while later ones end", in(commit), func(r *rig) {
+			r.hangsFrom = 1
+			r.wrote(198, 199)
+		}, Disk, Disk},
 		{"quick writes", in(commit), func(r *rig) { r.wrote(100, 101) }, Overload, Follower},
 		{"a slow write after its own", in(commit), func(r *rig) {
 			r.wrote(100, 101)

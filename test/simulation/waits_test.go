@@ -63,11 +63,11 @@ func checkLoadAddsNoWait(t *testing.T, s setup, write func(*client.Client) error
 	l.run(400, 2*time.Second) // in which the window grows
 	took := l.run(400, 10*time.Second)
 	if took.at(90) != lone {
-		t.Errorf("a lone write takes %v, and under load the median is %v and the p90 %v", lone, took.median(), took.at(90))
+		t.Errorf("a lone write takes %v; under load the p50 is %v, and the p90 %v", lone, took.median(), took.at(90))
 	}
 }
 
-// A disk that takes one write at a time gains nothing from a queue. Writes must gather, and wait for at most two others.
+// A disk that takes one write at a time gains nothing from a queue. Writes must gather, and wait for at most two.
 func TestADiskWithoutDepthGetsNoQueue(t *testing.T) {
 	const syncedWrite, seconds = 8 * ms, 30
 	l := newOpenLoad(t, setup{nodes: 3, roundTrip: ms, disk: aoftest.Speed{Latency: syncedWrite, Depth: 1}}, produceOne)
@@ -99,7 +99,9 @@ func TestTheWindowsGrowAgainAfterAStall(t *testing.T) {
 
 func TestLimitedWritesLeaveRoomForOthers(t *testing.T) {
 	const limit, seconds = 500, 30
-	l := newOpenLoad(t, setup{nodes: 1, roundTrip: ms, disk: aoftest.Speed{Latency: 8 * ms, OperationsPerSecond: limit}}, produceOne)
+	limited := slowDiskAlone
+	limited.disk.OperationsPerSecond = limit
+	l := newOpenLoad(t, limited, produceOne)
 	l.run(1500, 5*time.Second)
 	before := l.main.durableWrites()
 	l.run(1500, seconds*time.Second)

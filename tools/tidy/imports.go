@@ -135,7 +135,9 @@ var arrows = map[string][]string{
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
-	"aof":                 {"aof/internal/...", "internal/record", "internal/slow", "internal/uring", "internal/congestion"},
+	"aof": {
+		"aof/internal/...", "internal/record", "internal/slow", "internal/uring", "internal/congestion",
+	},
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
