@@ -23,7 +23,7 @@ func TestCloud(t *testing.T) {
 	for _, step := range []struct{ command, prints string }{
 		{"go build -o " + ayder + " ../cmd/ayder", ""},
 		{"cloud/cloud.py waits " + ayder + " --only far-apart" + brief, "a lone write"},
-		{"cloud/cloud.py compare " + ayder + " " + ayder + " --only 500-iops --nodes 1 --connections 8" + brief, "| rate"},
+		{"cloud/cloud.py compare " + ayder + " " + ayder + " --only 500-iops --nodes 1" + brief, "| rate"},
 	} {
 		words := strings.Fields(step.command)
 		text, err := exec.Command(words[0], words[1:]...).CombinedOutput()

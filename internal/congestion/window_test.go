@@ -127,10 +127,9 @@ func TestALimitedDiskKeepsRoomForOthers(t *testing.T) {
 
 func TestTheWindowFollowsADiskThatChanges(t *testing.T) {
 	w, from := New(2, 16), time.Duration(0)
-	for _, d := range []disk{{latency: 2 * ms}, {latency: 20 * ms}, {
-		latency: 4 * ms,
-		spacing: 4 * ms,
-	}, {latency: 8 * ms}} {
+	for _, d := range []disk{
+		{latency: 2 * ms}, {latency: 20 * ms}, {latency: 4 * ms, spacing: 4 * ms}, {latency: 8 * ms},
+	} {
 		run(w, &d, 1000, from, from+15*time.Second)
 		got := run(w, &d, 1000, from+15*time.Second, from+20*time.Second)
 		if got.p50 > d.latency*11/10+2*d.spacing {
