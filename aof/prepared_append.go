@@ -10,8 +10,8 @@ import (
 const (
 	prepared = math.MaxUint64 // the index of a batch until its frame is placed
 
-	// preparedSlots is how many undelivered batches a writer may have beyond InFlightMax: a prepared one, and the one
-	// that was closed to make way for it.
+	// preparedSlots is how many undelivered batches each joined frame adds to a writer's InFlightMax: a prepared one,
+	// and the one that was closed to make way for it. Up to InFlightMax such frames may be in flight.
 	preparedSlots = 2
 )
 

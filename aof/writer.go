@@ -73,7 +73,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	w := &Writer{
 		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
-		ring: make([]pendingBatch, l.o.InFlightMax+preparedSlots), writes: make([]write, l.o.InFlightMax),
+		ring: make([]pendingBatch, l.o.InFlightMax*(1+preparedSlots)), writes: make([]write, l.o.InFlightMax),
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++

@@ -29,6 +29,7 @@ type round struct {
 	term     uint32  // term.begun
 	shortage aof.Shortage
 	parts    []*record.Batch
+	bytes    int  // of the parts
 	broken   bool // a term has ended, or the log has stopped
 	returned bool // appendFrame has run; only the catalogue's loop uses this
 
@@ -105,7 +106,14 @@ func (as *Atomics) mayBeginRound() bool {
 		return true
 	}
 	last, window := as.rounds[len(as.rounds)-1], as.loop.broker.options.Window
-	return last.returned && !last.broken && !window.Quick() && window.HasRoom(congestion.Load{Commits: len(as.rounds)})
+	if !last.returned || last.broken || window.Quick() {
+		return false
+	}
+	var ahead congestion.Load
+	for _, r := range as.rounds {
+		ahead.Add(r.bytes, len(r.requests))
+	}
+	return window.HasRoom(ahead)
 }
 
 // collect opens this loop's part with space for the first waiting request, and adds those that fit behind it.
@@ -224,7 +232,7 @@ func (r *round) encodeOn(i int) {
 		part = bs.closeOpen()
 	}
 	if part != nil {
-		r.parts = append(r.parts, part)
+		r.parts, r.bytes = append(r.parts, part), r.bytes+part.Size()
 		bs.log.PrepareAppend(part)
 	}
 	if last := l.LastBatch(); last != nil && !r.broken {

@@ -61,7 +61,7 @@ type Options struct {
 	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors
 	Background   func() // makes the calling thread one that interrupts no other; may be nil
 
-	Window          *congestion.Window // of the log's commits; no loop has more batches in flight
+	Window          *congestion.Window // of the log's commits; it limits each loop's batches, and the rounds
 	CommitTimeoutNs int64              // how long a request waits for a commit unless it says otherwise
 	BusyPollNs      int64              // how long a loop may poll for a commit before it sleeps; 0: never
 	RetentionNs     int64              // between retention checks; 0: two seconds

@@ -109,10 +109,10 @@ type Options struct {
 	rewire func(*Node, *wiring)
 }
 
-// setDefaults fills in what was left zero.
 // NewWindow returns one that admits at most so many entries.
 func NewWindow(most int) *congestion.Window { return congestion.New(entriesInFlightMin, most) }
 
+// setDefaults fills in what was left zero.
 func (o *Options) setDefaults() {
 	if o.Window == nil {
 		o.Window = NewWindow(1)
