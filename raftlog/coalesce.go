@@ -29,8 +29,10 @@ func (l *leadership) coalesce(p *Proposer, b *record.Batch) uint64 {
 	x.join(p, b)
 	p.held.Store(true)
 	id := x.id // once raft has the proposal, it may be committed and used again
-	// A batch with Synced must not wait for the majority of an earlier entry.
-	if b.Synced != nil || x.bytes > most/2 || l.mayProposeHeld() {
+	// A batch with Synced must not wait for the majority of an earlier entry. But the window would never drain if
+	// several loops took turns in passing it.
+	urgent := b.Synced != nil || x.bytes > most/2
+	if (urgent && !l.node.proposals.window.Draining()) || l.mayProposeHeld() {
 		l.proposeHeld()
 	}
 	return id

@@ -99,6 +99,9 @@ func (w *Window) Most() int { return w.most }
 // Quick reports that a lone commit takes so little time that no more than two are worth overlapping.
 func (w *Window) Quick() bool { return w.useful.Load() <= 2 }
 
+// Draining reports that the commits in flight are waited for, to time a lone one.
+func (w *Window) Draining() bool { return w.draining.Load() }
+
 // HasRoom reports whether another commit may follow those in flight.
 func (w *Window) HasRoom(ahead Load) bool {
 	switch {

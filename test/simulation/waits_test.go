@@ -52,6 +52,19 @@ func TestLoadAddsNoWaitToAtomicRequests(t *testing.T) {
 	})
 }
 
+// Such writes pass the window. The load is so high that no commit is alone by chance, so the window has to drain.
+func TestLoadAddsNoWaitToAsyncWrites(t *testing.T) {
+	s := farApart.with("--loops=4", "--shards=4", "--commits-in-flight=64")
+	l := newOpenLoad(t, s, func(c *client.Client) error {
+		return call(c, "POST", fmt.Sprint("/broker/topics/t/produce?concern=async&partition=", rand.N(4)), "x", nil)
+	})
+	lone := l.run(2, 10*time.Second).median()
+	l.run(1200, time.Second) // in which the window grows
+	if took := l.run(1200, 8*time.Second); took.at(90) != lone {
+		t.Errorf("a lone write takes %v; under load the p50 is %v, and the p90 %v", lone, took.median(), took.at(90))
+	}
+}
+
 func produceOne(c *client.Client) error {
 	target := fmt.Sprint("/broker/topics/t/produce?partition=", rand.N(4))
 	return call(c, "POST", target, string(filler()[:1024]), nil)
