@@ -96,6 +96,9 @@ func (q *writeQueue) begin() (_ groupWrite, ok bool) {
 	if w.copying > 0 || q.behindZeros(w) || !q.window.Admits(ahead, bits.OnesCount64(w.writers)) {
 		return groupWrite{}, false
 	}
+	if q.begun > 0 && !disk.MayOverlap(w.seg.file) {
+		return groupWrite{}, false
+	}
 	w.timing = q.window.Begin(time.Now(), q.begun)
 	q.begun++
 	q.noteOldest()

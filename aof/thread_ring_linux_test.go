@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/internal/disk"
 	"ayder/internal/record"
 	"ayder/internal/uring"
 	"ayder/test/testkit"
@@ -28,6 +29,12 @@ func overlapInRing(t *testing.T, o aof.ThreadOptions, later uint64) (*threaded, 
 		x.append(x.batch(512))
 	}
 	first, _ := x.thread.Take()
+	if !disk.MayOverlap(first.File) {
+		first.End(syscall.EIO)
+		x.thread.Close()
+		x.log.Abandon()
+		t.Skip("the temporary directory takes no direct writes")
+	}
 	testkit.Eventually(t, "the ring's writes", func() bool { return x.log.Stats().Commits.Load() == later })
 	if durable := x.log.Durable(); durable != 0 || x.log.LastIndex() != 1+later {
 		t.Fatalf("index %d of %d is durable before the first write", durable, x.log.LastIndex())

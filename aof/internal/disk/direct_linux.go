@@ -57,6 +57,7 @@ func (d *directWrites) open(path string, flags int) (File, error) {
 		taken = d.takenIn(filepath.Dir(path), device)
 	}
 	if taken {
+		f.(*osFile).direct = true
 		return f, nil
 	}
 	_ = f.Close() // nothing that counts was written

@@ -78,3 +78,15 @@ func TestATrialOnAFullDiskIsRepeated(t *testing.T) {
 	d.result = nil
 	d.mustOpen("old", 0, true, 2)
 }
+
+func TestOnlyDirectWritesMayOverlap(t *testing.T) {
+	refusing := directWrites{write: func(File, []byte, int64) (int, error) { return 0, unix.EINVAL }}
+	f, err := refusing.open(filepath.Join(t.TempDir(), "segment"), os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if MayOverlap(f) {
+		t.Error("writes through the page cache may overlap")
+	}
+}

@@ -138,6 +138,7 @@ func (f *osFile) nameless() bool {
 type osFile struct {
 	*os.File
 	syncEach bool // every write must be followed by a sync: the descriptor does not do it
+	direct   bool // its writes bypass the page cache
 }
 
 func openFile(path string, flags int) (File, error) {
@@ -197,6 +198,13 @@ func (f *osFile) Map() ([]byte, error) {
 
 // Unmap gives back what Map returned.
 func (f *osFile) Unmap(b []byte) error { return unix.Munmap(b) }
+
+// MayOverlap reports whether each of several synced writes to a file gets its own result. Through the page cache, the
+// system reports a failure to whichever write asks first, so the one that has failed could pass for durable.
+func MayOverlap(f File) bool {
+	file, isOS := f.(*osFile)
+	return !isOS || file.direct
+}
 
 // Descriptor is the descriptor of a file that OS has opened.
 func Descriptor(f File) int { return int(f.(*osFile).Fd()) }
