@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"ayder/client"
@@ -91,6 +92,26 @@ func (l *ledger) produce(workload string) func(*client.Client) error {
 		}
 		return nil
 	}
+}
+
+// produceInBursts has many calls under way, a little apart, so that their commits overlap.
+func (l *ledger) produceInBursts(c *client.Client) error {
+	for l.pause(4 * time.Second) {
+		var calls sync.WaitGroup
+		for range 4 + rand.N(20) {
+			time.Sleep(rand.N(1 + (l.roundTrip+l.disk.Latency)/3))
+			calls.Go(func() {
+				a := l.next()
+				at, err := c.Produce(ctx, l.topic, a.forClient())
+				l.record(a, &at, err)
+				if err == nil {
+					l.did("bursts")
+				}
+			})
+		}
+		calls.Wait()
+	}
+	return nil
 }
 
 // produceInBackground is a program with the library's Producer. That stops at its first failure, after which only what
