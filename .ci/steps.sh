@@ -3,8 +3,9 @@
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular test 200
-regular slow 320
+regular slow 280
 regular race 280
+regular simulation 130
 regular compat 40
 regular build 40
 regular lint 50
@@ -12,7 +13,7 @@ regular lint 50
 extra modules 60
 extra manual 100
 extra damage 60
-extra together 50
+extra new-seeds 170
 extra releases 100
 extra s3 50
 extra routed 150
@@ -24,7 +25,7 @@ extra arm64 200
 extra packages 160
 extra bench 180
 extra planted-faults 120
-extra slow-rest 380
+extra slow-rest 1000
 extra slow-plain 500
 extra invariants 90
 extra giouring 60
@@ -33,11 +34,34 @@ extra race-rest 2400
 release long 3600
 release long-race 2400
 release fuzz 900
+release planted-seeds 2400
 
 # The slow tests of these packages, and those with these words in their names, have extra steps of their own. The
 # other steps leave them out.
-readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual|together)|tools/(damagetest|streams))$'
+readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
 readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
+
+# The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
+# the simulation cannot, in real processes and on real disks, and those that bound what a write costs.
+readonly whole_servers='^ayder/(test/(integration|e2e)$|tools/)'
+readonly slow_files=(
+	tools/{crashtest,histcheck}/*_test.go
+	test/e2e/{check,cluster,directory_linux,failing_disk_linux,kill,log_linux}_test.go
+	test/integration/{amplification,cluster_{failover,founding,membership},holes_install,log}_test.go
+)
+
+# Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
+readonly costly_to_race=(aof api backup/archive broker/internal/query engine kafka test/integration)
+readonly raced_files=(
+	aof/{allocator_zeros,background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
+	aof/{thread_ring_linux,truncate}_test.go
+	api/{affinity,atomic_round,barrier,call,eventstream,forward_{cluster,loop},longpoll,loops,members,merge}_test.go
+	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
+	backup/archive/{archive,upload}_test.go
+	engine/{kv,long_work,retention,rocket,topic_change}_test.go
+	kafka/{consumers,deposed,failover,fetch_{prefetch,session},groups,produce,stop}_test.go
+	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
+)
 
 # fill_caches does ahead of time what the steps race, build and lint would have to compile and to analyze. .ci/run gives
 # it the time in which tests wait, and ends it before the step lint. Nothing depends on its result, and it may be ended
@@ -73,14 +97,19 @@ step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 step_slow() {
 	local tests
 	tests=$(slow_share chosen) || return
-	echo "this commit runs $(wc -l <<<"$tests") slow tests; the step slow-rest has $(slow_share resting | wc -l)"
+	echo "this step has $(wc -l <<<"$tests") slow tests; the step slow-rest has $(slow_share resting | wc -l)"
 	AYDER_TEST_LOOPS=4 slow_tests slow "$tests" -tags invariants
 }
 
 step_race() {
-	echo "the step race-rest has the slow tests, and three quarters of the costliest packages"
-	raced -skip "$(exactly "$(resting_tests)")"
+	echo "the step race-rest has the slow tests, and the rest of the costliest packages"
+	local resting
+	resting=$(resting_tests) || return
+	raced -skip "$(exactly "$resting")"
 }
+
+# Its seeds are fixed, so a commit passes or fails on every machine.
+step_simulation() { make simulate; }
 
 step_modules() { make lint-rest; }
 
@@ -93,7 +122,7 @@ step_manual() {
 
 step_damage() { all_tests ./tools/damagetest; }
 
-step_together() { all_tests ./test/together; }
+step_new-seeds() { make simulate SIM='-run Random -seeds new -twice'; }
 
 step_releases() {
 	client_tools || return
@@ -145,12 +174,13 @@ step_packages() {
 
 step_bench() {
 	need namespaces
+	need install_fuse
 	AYDER_TEST_LONG=1 all_tests ./bench/... && go test -C bench/goclients -count=1 ./...
 }
 
 step_planted-faults() {
 	need namespaces
-	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/histcheck ./tools/crashtest ./test/integration
+	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/crashtest ./test/integration
 }
 
 step_slow-rest() {
@@ -192,6 +222,8 @@ step_long() {
 
 # Races take time to show, so the soak test runs in its long form.
 step_long-race() { AYDER_TEST_ALL=1 RACED=./... raced && AYDER_TEST_LONG=1 RACED=./tools/soak raced; }
+
+step_planted-seeds() { make simulate SIM=-planted; }
 
 step_fuzz() { make fuzz FUZZTIME=3s; }
 
@@ -235,11 +267,12 @@ slow_skips() {
 		awk -v own="$own_step_packages" -v tests="$own_step_tests" '$1 !~ own && $2 !~ tests' | sort -u
 }
 
-# slow_share chosen|resting divides slow_skips. Of the costliest packages the commit chooses a quarter, and of the
-# others all.
+# slow_share chosen|resting divides slow_skips by slow_files.
 slow_share() {
-	slow_skips | awk -v costliest='^ayder/(raftlog$|test/(integration|e2e)$|tools/)' -v quarter="$(commit_quarter)" \
-		-v share="$1" '($1 !~ costliest || n++ % 4 == quarter) == (share == "chosen")'
+	local always
+	always=$(tests_in "${slow_files[@]}") || return
+	slow_skips | awk -v whole="$whole_servers" -v always=" $(xargs <<<"$always") " -v share="$1" \
+		'($1 !~ whole || index(always, " " $2 " ") > 0) == (share == "chosen")'
 }
 
 slow_names() { slow_skips | names_in; }
@@ -252,19 +285,17 @@ names_in() {
 	}
 }
 
-# resting_tests lists three quarters of the tests of the packages that take longest under the race detector. The commit
-# chooses the quarter that is raced.
+# resting_tests lists the tests that the step race leaves out.
 resting_tests() {
-	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' \
-		{aof,api,backup/archive,broker/internal/query,engine,kafka,netpoll,raftlog,test/integration}/*_test.go |
-		awk -v quarter="$(commit_quarter)" 'NR % 4 != quarter'
+	local raced package
+	raced=$(tests_in "${raced_files[@]}") || return
+	for package in "${costly_to_race[@]}"; do
+		tests_in "$package"/*_test.go
+	done | grep -vxF "$raced"
 }
 
-commit_quarter() {
-	local commit
-	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
-	echo $((16#${commit:0:1} % 4))
-}
+# tests_in FILE... lists their tests, and fails if a file is gone.
+tests_in() { sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' "$@"; }
 
 # raced FLAG... runs tests under the race detector.
 raced() {

@@ -58,6 +58,8 @@ conda_forge() {
 }
 
 # namespaces checks that tests may make networks of their own.
+install_fuse() { [ -d /usr/include/fuse3 ] || debian libfuse3-dev; }
+
 namespaces() { unshare --net true || lacking "a network namespace" root; }
 
 install_kafka() {
