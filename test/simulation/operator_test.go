@@ -168,9 +168,22 @@ func changeMembers(n *node, _ time.Duration) {
 	s.members = s.others(s.extra)
 }
 
+// changeAtLeader keeps a request from being forwarded. One that the operator has given up on could else arrive late,
+// and undo the next change.
+func (s *site) changeAtLeader(change, body string) error {
+	leader := s.leader()
+	if leader == nil {
+		return errors.New("there is no leader")
+	}
+	return leader.direct().DoJSON(ctx, client.Request{
+		Method: "POST", Path: "/ha/membership/" + change, Body: []byte(body),
+		Header: http.Header{"Ayder-Forward": {"0"}},
+	}, nil)
+}
+
 func (s *site) remove(n *node) {
 	s.await("remove "+n.name, func() error {
-		err := call(s.admin(), "POST", "/ha/membership/remove", fmt.Sprintf(`{"node_id":%q}`, n.name), nil)
+		err := s.changeAtLeader("remove", fmt.Sprintf(`{"node_id":%q}`, n.name))
 		if e, refused := errors.AsType[*client.Error](err); refused && e.Status == http.StatusNotFound {
 			return nil // an attempt without an answer has removed it
 		}
@@ -181,10 +194,14 @@ func (s *site) remove(n *node) {
 func (s *site) add(n *node, votes bool) {
 	n.release()
 	priority := 10 - (n.port-s.port)/10
-	s.do("POST", "/ha/membership/add", fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q,"http_addr":%q,"priority":%d}`,
-		n.name, n.raftAddr(), n.addr(), priority))
+	s.await("add "+n.name, func() error {
+		return s.changeAtLeader("add", fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q,"http_addr":%q,"priority":%d}`,
+			n.name, n.raftAddr(), n.addr(), priority))
+	})
 	if votes {
-		s.do("POST", "/ha/membership/promote", fmt.Sprintf(`{"node_id":%q}`, n.name))
+		s.await("promote "+n.name, func() error {
+			return s.changeAtLeader("promote", fmt.Sprintf(`{"node_id":%q}`, n.name))
+		})
 	}
 	s.await(n.name+" is ready", n.ready)
 }
