@@ -258,7 +258,7 @@ func TestMisuseIsABug(t *testing.T) {
 	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, rigFrame))
 	mustPanic(t, "the limit is", func() { r.loops[0].w.Append(b) })
 	r = newRig(t)
-	for range 4 + 2 { // with the places for a reservation
+	for range 4 * (1 + 2) { // with the places for the joined frames
 		r.add(0, one, 200)
 	}
 	mustPanic(t, "in flight", func() { r.add(0, one, 200) })

@@ -165,7 +165,7 @@ func submitted(t *testing.T, seed uint64, cutAfter time.Duration) (ended []uint6
 		f := named(t, m, "/d/a", len(kept))
 		m.SetSpeed(Speed{Latency: ms, Jitter: 2 * ms})
 		loop := make(chan func(), len(kept))
-		pool := aof.NewPoolSubmitter(len(kept), func(f func()) { loop <- f })
+		pool := aof.NewPoolSubmitter(func(f func()) { loop <- f })
 		defer pool.Close()
 		pool.Start(func(token uint64, _ int, err error) {
 			if !errors.Is(err, ErrCrashed) {
