@@ -96,7 +96,8 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	st.checkpoints.bytes.Store(int64(len(payload)))
 	logOptions := aof.Options{
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
-		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
+		WritersMax: c.Shards, InFlightMax: c.CommitsInFlightMax(), FrameBytesMax: frameBytesMax(c),
+		OnSealed:        st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 		LowMemory: c.Budget().Small(), KeepFrom: st.engine.HolesFrom, ColdBefore: st.coldBefore,
 		Slow: slowLog, OnCommit: st.wrote, KnownCommitted: max(st.engine.Reach(), st.installed),
@@ -104,7 +105,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
 		recovery := raftlog.NewRecovery(index, replay)
-		st.cluster = &cluster{o: o, recovery: recovery, window: raftlog.NewWindow(c.CommitsInFlight)}
+		st.cluster = &cluster{o: o, recovery: recovery, window: raftlog.NewWindow(c.CommitsInFlightMax())}
 		replay = recovery.Frame
 		logOptions.Committed = recovery.Committed
 		logOptions.OnDamage = recovery.Damaged

@@ -41,7 +41,7 @@ type Config struct {
 	DataDir         string        // directory of the log, made if it is missing
 	SegmentBytes    int64         // size of one log segment, bytes
 	TailBytes       int64         // newest part of the log kept in memory, bytes
-	CommitsInFlight int           // the most commits that overlap
+	CommitsInFlight int           // commits that overlap; see CommitsInFlightMax
 	BusyPoll        time.Duration // how long a loop may poll for a commit before it sleeps; 0: never
 	CommitTimeout   time.Duration // longest wait for a commit before 504, and for space in a batch before 503
 

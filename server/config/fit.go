@@ -60,6 +60,15 @@ func (c *Config) Fit(m Machine) {
 	}
 }
 
+// CommitsInFlightMax is the size up to which the windows may grow. A number that was given is the bound.
+func (c *Config) CommitsInFlightMax() int {
+	const unlessSet = 16
+	if c.isSet("commits-in-flight") {
+		return c.CommitsInFlight
+	}
+	return unlessSet
+}
+
 // adapt changes a setting, unless it was given.
 func adapt[T any](c *Config, flag string, setting *T, to T) {
 	if !c.isSet(flag) {

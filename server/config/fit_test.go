@@ -80,3 +80,13 @@ func TestLoopsFollowTheBudget(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAGivenNumberOfCommitsIsABound(t *testing.T) {
+	for variable, want := range map[string]int{"": 16, "2": 2, "40": 40} {
+		env := map[string]string{"AYDER_COMMITS_IN_FLIGHT": variable}
+		c, err := Parse(nil, func(name string) string { return env[name] })
+		if got := c.CommitsInFlightMax(); err != nil || got != want {
+			t.Errorf("%q: %d, %v", variable, got, err)
+		}
+	}
+}

@@ -198,8 +198,8 @@ func storage(c *Config) []setting {
 			"how much of the newest log data to keep in memory",
 		},
 		{
-			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "16", number(&c.CommitsInFlight, 1, 64),
-			"the most commits that may overlap; the server uses as many as its disk and network take",
+			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
+			"commits that overlap; unless it is set, a slow disk or network gets up to 16 if that helps",
 		},
 		{
 			"busy-poll", "AYDER_BUSY_POLL_MS", "0", duration(&c.BusyPoll, 0, 10*millisecond),
