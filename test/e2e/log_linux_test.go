@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/proc"
@@ -60,12 +62,14 @@ func TestSIGHUPDuringTheStart(t *testing.T) {
 	t.Parallel()
 	pipe := namedPipe(t)
 	s := proc.Begin(t, proc.Options{Env: []string{"RF_BEARER_TOKENS_FILE=" + pipe}})
-	var w *os.File
+	w, err := os.OpenFile(pipe, os.O_RDWR, 0)
+	testkit.Must(t, err)
+	_, err = w.WriteString("old\n")
+	// Until it has read from the pipe, the server may still come to open its name.
 	testkit.Eventually(t, "the server reads its tokens", func() bool {
-		w, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
-		return w != nil
+		unread, err := unix.IoctlGetInt(int(w.Fd()), unix.TIOCINQ)
+		return err == nil && unread == 0
 	})
-	_, err := w.WriteString("old\n")
 	testkit.Must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600),
 		s.Signal(syscall.SIGHUP), w.Close()))
 	mustSay(t, s, "tokens reloaded")
