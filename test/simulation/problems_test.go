@@ -85,6 +85,7 @@ func (s *site) checkNoProblems() (err error) {
 	}
 	for _, p := range list.Problems {
 		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
+		stays = stays || (p.Kind == health.Elections && s.had("other-timeouts")) // The nodes warn of those settings.
 		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
 			err = errors.Join(err, fmt.Errorf("%+v", p))
 		}
