@@ -104,8 +104,14 @@ func restoreTwice(s restorable, p *program, commits bool) {
 	}
 	s.restore(saved)
 	s.produce(0, "g")
-	p.gets("a,b,c,wait,restored 4 2,d,e,f,restored 5 2,g")
-	p.warned("the log was restored to an earlier state, so offsets from 2 on may now have other messages", 2)
+	// This copy lacks the start that the reader has read from, so nothing shows where the logs part.
+	again := "a,b,"
+	if commits { // The group's restored offset is of the copy's own history.
+		again = ""
+	}
+	p.gets("a,b,c,wait,restored 4 2,d,e,f,restored 5 0," + again + "g")
+	p.warned("the log was restored to an earlier state, so offsets from 2 on may now have other messages", 1)
+	p.warned("the log was restored to an earlier state, so offsets from 0 on may now have other messages", 1)
 }
 
 func restoreBeforeTheJoin(s restorable, launch func() *program) {
