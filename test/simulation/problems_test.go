@@ -17,7 +17,7 @@ import (
 var (
 	clockFaults  = []string{"clock", "year-ahead"}
 	damageFaults = []string{"damage", "lost-file", "sidecar"}
-	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back"}
+	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "wrong-copy"}
 )
 
 // causes are the faults of which a problem needs one. Any other kind needs just some fault.

@@ -71,6 +71,7 @@ func randomSetup(random *rand.Rand) setup {
 			Latency: latency, Jitter: latency * 2 / time.Duration(from(1, 2, 10)), Depth: from(0, 1, 4, 32),
 			OperationsPerSecond: from(0, 0, 3000, 500), BytesPerSecond: int64(from(0, 500e6, 125e6)),
 		},
+		small: random.IntN(4) > 0,
 	}
 }
 
@@ -203,9 +204,11 @@ func (w *world) finish() {
 	for _, s := range w.sites() {
 		w.atEnd("the problems of "+s.prefix, s.checkNoProblems)
 	}
+	began := time.Now()
 	w.await("the end", func() error {
 		for _, c := range w.checks {
 			if err := c.do(); err != nil {
+				time.Sleep(min(time.Second+time.Since(began), 20*time.Second)) // each attempt reads all topics again
 				return fmt.Errorf("%s: %w", c.what, err)
 			}
 		}

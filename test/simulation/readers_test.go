@@ -180,20 +180,34 @@ func members(w *world) {
 	}
 }
 
-// readers store their offsets with their results, so no message may come twice without a notice.
+// readers are the manual's exact mirror. Each stores its position with its rows, and drops the rows that a notice takes
+// back. So no message may come twice without a notice, and the rows must end as the partition is.
 func readers(w *world) {
 	partitions := w.orders.partitions
 	a := w.main.newAccount("readers", followed{"orders", func() []partition { return w.orders.stored[:partitions] }})
 	a.next = map[place]uint64{}
 	for p := range partitions {
-		from := client.Reader{Topic: "orders", From: client.Position{Partition: p}, OnReset: a.notice}
+		var rows []*message
+		from := client.Reader{Topic: "orders", From: client.Position{Partition: p}}
+		from.OnReset = func(r client.OffsetReset) {
+			a.notice(r)
+			rows = rows[:min(r.To, uint64(len(rows)))]
+			from.From.Offset = r.To
+		}
 		w.main.run(fmt.Sprint("reader", p), func(c *client.Client) error {
 			for r, err := range c.ReadFrom(ctx, from) {
 				if err != nil {
 					return err
 				}
 				from.From.Offset, from.History = r.Offset+1, r.History
+				rows = append(rows, w.identify(r.Value))
 				a.handle(r.Topic, r.Position, r.Value)
+			}
+			return nil
+		})
+		w.atEnd(fmt.Sprint("the mirror of partition ", p), func() error {
+			if stored := w.orders.stored[p].messages; !slices.Equal(rows, stored) {
+				return fmt.Errorf("it has %v, and the partition has %v", rows, stored)
 			}
 			return nil
 		})

@@ -215,22 +215,43 @@ func copyBack(n *node, d time.Duration) {
 	if s.goBackAgain() {
 		return
 	}
-	members, index := slices.Clone(s.members), s.highestIndex()
+	index, putBack := s.highestIndex(), s.snapshots()
+	time.Sleep(d)
+	s.takeDownAll()
+	s.goBack(index, putBack, s.startAll)
+}
+
+// copyBackWrongOne goes back to snapshots that are too old, and after a while to newer ones. So a history comes back
+// that readers were told to forget.
+func copyBackWrongOne(n *node, d time.Duration) {
+	s := n.site
+	index, putBackOlder := s.highestIndex(), s.snapshots()
+	time.Sleep(d/2 + 3*time.Second)
+	putBackNewer := s.snapshots()
+	s.takeDownAll()
+	for _, w := range s.writers { // Their models have no room for writes that come back.
+		w.program.hold(false)
+		defer w.program.release()
+	}
+	s.goBack(index, putBackOlder, s.startAll)
+	time.Sleep(d/2 + 10*time.Second)
+	s.takeDownAll()
+	putBackNewer()
+	s.fork(index, true)
+	s.startAll()
+}
+
+// snapshots takes one of each disk. What it returns puts them back, while the nodes are down.
+func (s *site) snapshots() (putBack func()) {
+	members := slices.Clone(s.members)
 	var disks []*aoftest.MemFS
 	for _, m := range members {
 		disks = append(disks, m.snapshot())
 	}
-	time.Sleep(d)
-	s.takeDownAll()
-	s.goBack(index, func() {
+	return func() {
 		for i, m := range members {
 			m.wipe()
 			m.useDisk(disks[i].Clone())
 		}
-	}, func() {
-		for _, m := range members {
-			m.release()
-		}
-		s.awaitReady()
-	})
+	}
 }

@@ -71,11 +71,15 @@ func (w *world) newSite(prefix string, port, nodes int) *site {
 // foundCluster starts the nodes, of which only the first may have a log, and returns when they are a cluster.
 func (s *site) foundCluster() {
 	s.founders[0].founds = true
+	s.startAll()
+	s.founders[0].founds = false
+}
+
+func (s *site) startAll() {
 	for _, n := range s.members {
 		n.release()
 	}
 	s.awaitReady()
-	s.founders[0].founds = false
 }
 
 func (s *site) awaitReady() {

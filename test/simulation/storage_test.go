@@ -14,7 +14,7 @@ import (
 // retain is a writer whose topics delete by size, by age, on request, and what their queue group has finished.
 func retain(w *world) {
 	w.main.newWriter("retention", func(w *writer) {
-		w.create("bulk", 1, retention, fmt.Sprintf(`,"max_bytes":%d`, bulkBytes))
+		w.create("bulk", 1, retention, fmt.Sprintf(`,"max_bytes":%d`, w.large(bulkBytes)))
 		w.create("brief", 1, retention, fmt.Sprintf(`,"ttl_ms":%d`, briefTTL.Milliseconds()))
 		w.create("jobs", 1, retention, `,"retain":"unfinished"`)
 		w.site.do("PUT", "/broker/queues/"+w.named("jobs")+"/q", `{"lease_ms":3000,"max_attempts":0,"backoff_ms":1}`)
@@ -28,7 +28,7 @@ func retain(w *world) {
 		case n < 60:
 			w.produce("keep", rand.N(2), w.upTo(3000))
 		case n < 75:
-			w.produce("jobs", 0, w.upTo(8000))
+			w.produce("jobs", 0, w.upTo(w.large(8000)))
 		case n < 92:
 			w.finishJobs()
 		case n < 96:
@@ -41,11 +41,11 @@ func retain(w *world) {
 
 // produceBulk lets all go but half of what the topic keeps. Retention cuts at marks, so a message that fits may go.
 func (w *writer) produceBulk() {
-	m := w.upTo(200_000)
+	m := w.upTo(w.large(200_000))
 	size := m.size
 	for _, earlier := range slices.Backward(w.now.partition("bulk", 0).messages) {
 		size += earlier.size
-		if size > bulkBytes/2 {
+		if size > w.large(bulkBytes)/2 {
 			earlier.mayGoFrom(time.Now())
 		}
 	}
@@ -53,7 +53,7 @@ func (w *writer) produceBulk() {
 }
 
 func (w *writer) produceBrief() {
-	m := w.upTo(8000)
+	m := w.upTo(w.large(8000))
 	m.mayGoFrom(m.sent.Add(briefTTL - 10*time.Millisecond)) // its batch may have been opened before it was sent
 	if w.expects(clockFaults...) {
 		m.mayGoFrom(m.sent)
@@ -122,7 +122,7 @@ func (w *writer) compactTable() {
 }
 
 func (w *writer) changeRow() change {
-	m := w.upTo(pick(6000, 6000, 100_000))
+	m := w.upTo(w.large(pick(6000, 6000, 100_000)))
 	key, p := w.someKey()
 	m.key, m.null = key, oneIn(3)
 	return w.append("table", p, m)
@@ -138,7 +138,7 @@ func (w *writer) useScratchTopic() {
 		w.do("DELETE", "/broker/topics/"+w.named(name), "", func(s *state) { s.deleteTopic(name) }, nil)
 		w.scratch++
 	default:
-		m := w.upTo(30_000)
+		m := w.upTo(w.large(30_000))
 		m.key = fmt.Sprint(m.id)
 		w.atomic(w.append(name, 0, m))
 	}

@@ -45,6 +45,9 @@ type setup struct {
 
 	// varied has the loops' turns take time, and gives each start of a server its own number of loops and shards.
 	varied bool
+
+	// small makes the writers' large messages a sixteenth of their size. Those take most of a run's CPU time.
+	small bool
 }
 
 // world is one run. It needs no lock, because one goroutine runs at a time, until it blocks.

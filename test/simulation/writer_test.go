@@ -27,8 +27,9 @@ const (
 // always be the model after some number of its writes.
 type writer struct {
 	*site
-	name   string // of its workload
-	client *client.Client
+	name    string // of its workload
+	program *program
+	client  *client.Client
 
 	writes []write
 	now    *state // after those that were acknowledged
@@ -56,7 +57,7 @@ func (s *site) newWriter(name string, setUp, step func(*writer)) *writer {
 	w.create("keep", 2, keepsAll, "")
 	w.atomic(w.commit())
 	setUp(w)
-	p := s.run(name, func(c *client.Client) error {
+	w.program = s.run(name, func(c *client.Client) error {
 		w.client = c
 		s.await(name+" finds its state after a fork", w.catchUp)
 		for s.pause(300 * time.Millisecond) {
@@ -65,8 +66,8 @@ func (s *site) newWriter(name string, setUp, step func(*writer)) *writer {
 		}
 		return nil
 	})
-	p.steady = true
-	s.restartAtFork(p)
+	w.program.steady = true
+	s.restartAtFork(w.program)
 	s.writers = append(s.writers, w)
 	s.atEnd("the writer "+name, w.checkNodes)
 	return w
@@ -173,6 +174,14 @@ func (w *writer) atomic(changes ...change) {
 }
 
 func (w *writer) upTo(size int) *message { return w.newMessage(rand.N(size)) }
+
+// large is a size that depends on the world.
+func (w *writer) large(size int) int {
+	if w.small {
+		return size / 16
+	}
+	return size
+}
 
 func (w *writer) append(topic string, i int, m *message) change {
 	return change{client.ProduceOp(w.named(topic), m.forClient(), client.ToPartition(i)), func(s *state) {

@@ -35,7 +35,7 @@ func build(o *options, scratch string) (*binary, error) {
 		return nil, fmt.Errorf("go allows no overlay on a toolchain that it has downloaded itself: "+
 			"copy %s elsewhere, and put the copy's bin first in PATH", env.GOROOT)
 	}
-	b := &binary{options: o, root: filepath.Dir(env.GOMOD), path: filepath.Join(scratch, "test")}
+	b := &binary{options: o, root: filepath.Dir(env.GOMOD), path: filepath.Join(scratch, "test"+o.plant)}
 	files, err := goOverlay(filepath.Join(env.GOROOT, "src"))
 	if err == nil && o.plant != "" {
 		err = files.plant(b.root, o.plant)

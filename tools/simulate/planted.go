@@ -72,6 +72,12 @@ func searchPlanted(ctx context.Context, o *options, scratch string, out io.Write
 	if o.plant != "" {
 		paths = []string{o.plant}
 	}
+	plain := *o
+	plain.plant = ""
+	sound, err := build(&plain, scratch)
+	if err != nil {
+		return err
+	}
 	missed := 0
 	for _, path := range paths {
 		with := *o
@@ -83,7 +89,7 @@ func searchPlanted(ctx context.Context, o *options, scratch string, out io.Write
 		if err != nil {
 			return fmt.Errorf("%s: %w", with.plant, err)
 		}
-		found, err := b.search(ctx, out)
+		found, err := b.search(ctx, sound, out)
 		if err != nil {
 			return err
 		}
@@ -98,18 +104,30 @@ func searchPlanted(ctx context.Context, o *options, scratch string, out io.Write
 	return nil
 }
 
-func (b *binary) search(ctx context.Context, out io.Writer) (found bool, err error) {
+// search counts a failure only if the same seed passes with the binary that lacks the fault. Otherwise it has found
+// something else, which is an error.
+func (b *binary) search(ctx context.Context, sound *binary, out io.Writer) (found bool, err error) {
 	var sum totals
+	var first *result
 	err = b.runAll(ctx, []string{randomTest}, func(r *result) (more bool) {
-		sum.add(r)
-		if r.err != nil && !found && sum.cpu <= searchMax {
-			fmt.Fprintf(out, "found  %s: %v\n       %.300v\n       %s\n", b.plant, &sum, r.err, b.repeat(r))
-			found = true
+		if first == nil {
+			sum.add(r)
 		}
-		return !found && sum.cpu <= searchMax
+		if r.err != nil && first == nil && sum.cpu <= searchMax {
+			first = r
+		}
+		return first == nil && sum.cpu <= searchMax
 	})
-	if err == nil && !found {
-		fmt.Fprintf(out, "MISSED %s: %v\n", b.plant, &sum)
+	if err != nil {
+		return false, err
 	}
-	return found, err
+	if first == nil {
+		fmt.Fprintf(out, "MISSED %s: %v\n", b.plant, &sum)
+		return false, nil
+	}
+	if _, err := sound.once(ctx, &result{test: first.test, seed: first.seed}); err != nil {
+		return false, fmt.Errorf("seed %d fails without %s too: %w", first.seed, b.plant, err)
+	}
+	fmt.Fprintf(out, "found  %s: %v\n       %.300v\n       %s\n", b.plant, &sum, first.err, b.repeat(first))
+	return true, nil
 }

@@ -77,7 +77,10 @@ func (k *Books) Check() error {
 	jobs, replaced := map[uint64]bool{}, map[version]bool{}
 	var want [accounts]account
 	for n := range want {
-		want[n] = account{1, opening}
+		want[n] = account{k.accounts[n].cas, opening}
+	}
+	for _, e := range k.ledger { // A new key begins above the versions of deleted ones, so not always at 1.
+		want[e.From].cas, want[e.To].cas = min(want[e.From].cas, e.CAS[0]), min(want[e.To].cas, e.CAS[1])
 	}
 	for _, e := range k.ledger {
 		if jobs[e.Job] {
