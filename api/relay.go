@@ -36,6 +36,7 @@ type relay struct {
 	to         proxy.Target
 	change     *broker.ChangeSignal // ends when to may no longer be the leader
 	cluster    *routing.Cluster     // instead of change, for another cluster
+	term       uint64               // in which to leads; 0 until the first check
 	request    *proxy.Request
 	noWait     bool // this node stops, so the leader was told not to wait
 	timer      broker.Timer
@@ -193,13 +194,17 @@ func (r *relay) check(at int64) {
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
 }
 
-// replaced reports that the node that the request was sent to is no longer the leader.
+// replaced reports that the node that the request was sent to is no longer the leader, or has been elected again. After
+// a power cut it then knows nothing of the request, and has not closed its connection.
 func (r *relay) replaced(l *loop) bool {
 	if r.change.Err() == nil {
+		if r.term == 0 { // Most requests end before their first check, and need not pay for this.
+			r.term = l.server.broker.Status().Term
+		}
 		return false
 	}
 	to, _ := l.server.leaderOf(r.x.exchange)
-	return to != r.to
+	return to != r.to || (r.term != 0 && r.term != l.server.broker.Status().Term)
 }
 
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {

@@ -97,3 +97,32 @@ func TestAnInstallSkipsAReplacement(t *testing.T) {
 	replaced.release()
 	w.finish()
 }
+
+// A power cut ends no connection. If the leader is back and elected again at once, its followers see no other leader,
+// and their heartbeats hide from a client that the stream which they forward is dead.
+func TestAForwardedStreamEndsWithItsLeadersTerm(t *testing.T) {
+	w := newWorld(t, setup{nodes: 3, roundTrip: time.Millisecond})
+	s, seen := w.main, ""
+	leader := s.leader()
+	for _, n := range s.others(leader) { // so that they do not call an election first
+		n.flags = longLease
+		n.crash(false, 0)
+		s.awaitReady()
+	}
+	follower := w.connect(client.Options{NoRedirects: true}, s.others(leader)[0])
+	go func() {
+		for change, err := range follower.KV("n").Watch(ctx, "") {
+			w.must("the watch", err)
+			seen = change.Key
+		}
+	}()
+	for _, key := range []string{"a", "b", "c"} {
+		time.Sleep(time.Minute)
+		leader.crash(true, 0)
+		s.do("PUT", "/kv/n/"+key, "x")
+		time.Sleep(5 * time.Second)
+		if seen != key {
+			t.Errorf("the watch has not seen the key %s", key)
+		}
+	}
+}
