@@ -38,8 +38,10 @@ func TestRandom(t *testing.T) {
 	length, err := time.ParseDuration(setting("SIM_FOR", "2m"))
 	testkit.Must(t, err)
 
-	names, _ := choose(t, random, "SIM_WORK", workloadNames(), func(name string) string { return name })
-	kinds, named := choose(t, random, "SIM_FAULTS", faults, func(f fault) string { return f.name })
+	// A run costs about as much as it has workloads, so most have few, and try more faults for the same time.
+	tenths := []int{1, 1, 2, 4}[random.IntN(4)]
+	names, _ := choose(t, random, "SIM_WORK", tenths, workloadNames(), func(name string) string { return name })
+	kinds, named := choose(t, random, "SIM_FAULTS", 3, faults, func(f fault) string { return f.name })
 	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
 		if nodes > 0 && !f.suits(nodes) && slices.Contains(strings.Split(setting("SIM_FAULTS", ""), ","), f.name) {
 			t.Fatalf("USAGE the fault %s cannot be made with -nodes %d", f.name, nodes)
@@ -75,14 +77,16 @@ func randomSetup(random *rand.Rand) setup {
 	}
 }
 
-// choose returns those that a variable names, or else about three in ten.
-func choose[T any](t *testing.T, r *rand.Rand, variable string, all []T, nameOf func(T) string) (_ []T, named bool) {
+// choose returns those that a variable names, or else about so many tenths.
+func choose[T any](
+	t *testing.T, r *rand.Rand, variable string, tenths int, all []T, nameOf func(T) string,
+) (_ []T, named bool) {
 	var chosen []T
 	var names []string
 	list := setting(variable, "")
 	wanted := strings.Split(list, ",")
 	for _, one := range all {
-		byChance := r.IntN(10) < 3 && list == ""
+		byChance := r.IntN(10) < tenths && list == ""
 		names = append(names, nameOf(one))
 		if byChance || list == "all" || slices.Contains(wanted, nameOf(one)) {
 			chosen = append(chosen, one)
