@@ -157,7 +157,7 @@ func consumeLikeC(l *loop, x *exchange) (reply, error) {
 		First: x.args.offset, Committed: last.Out(committed), NoCommit: last.Null(committed), Follower: x.Follower,
 	}
 	pg.Reset(l.body)
-	return l.pageReply(&pg, nil), nil
+	return (&partitionRead{Page: &pg}).reply(l), nil
 }
 
 // hasReceipt reports whether a, the answer to the request of m, has one. Deleting a missing key is no write.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"ayder/api/page"
@@ -159,72 +158,33 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	return l.onConnLoop(x, func(l *loop, x *exchange) (reply, error) { return l.makePage(x, pg) })
+	r := &partitionRead{Page: pg, memory: &x.conn.memory, known: bytes.Clone(x.req.IfNoneMatch)}
+	return l.finishOnConnLoop(x, r)
 }
 
-// makePage renders on the loop if the page is small and in memory, as it is for consumers that keep up.
-func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
-	memory := x.conn.memory.begin(l)
-	pg.Limiter = memory
-	pg.Bytes = l.pageBytes(pg.Bytes)
-	pg.Out = l.body
-	err := memory.readPage(pg, l.broker.Reader(), false)
-	l.body, err = pg.Out, memory.check(pg.Count, err)
-	switch {
-	case err == broker.ErrCold:
-		return l.makePageOffLoop(x, pg)
-	case err != nil:
-		return reply{}, err
-	case pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x):
-		l.searchOn(l.detach(x), pg)
-		return reply{later: true}, nil
-	}
-	r := l.pageReply(pg, x.req.IfNoneMatch)
-	if cap(r.body) > cap(l.body) { // The page's end has made it grow, which the next need not repeat.
-		l.body = r.body
-	}
-	return r, nil
+// partitionRead is the pageRead of one partition.
+type partitionRead struct {
+	*page.Page
+	memory *responseMemory
+	known  []byte // the tags of the pages that the client has
 }
 
-func (l *loop) makePageOffLoop(x *exchange, pg *page.Page) (reply, error) {
-	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, k.conn.memory.offload(l, k.conn.memory.pageRenderJob(pg), func(err error) {
-		if err = k.conn.memory.check(pg.Count, err); err == nil && pg.Missing() {
-			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
-		}
-		switch {
-		case errors.Is(err, problem.OffsetGone): // each dialect has its own way to say so
-			l.rerun(k)
-		case err != nil:
-			l.refuseDetached(k, err)
-		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
-			l.searchOn(k, pg)
-		default:
-			l.finishRendered(k, l.pageReply(pg, known))
-		}
-	})
-}
+func (pg *partitionRead) target() *page.Page { return pg.Page }
 
-// searchOn continues a long poll after a page whose messages were all too old or filtered out.
-func (l *loop) searchOn(k detachedRequest, pg *page.Page) {
-	k.wait.read.at = cursor{pg.Stream, pg.Next}
-	l.rerun(k)
-}
-
-// readPage makes pg from its beginning. Only a read that may block can tell that a message is missing.
-func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block bool) error {
-	for {
+// read leaves it to a read that may block to tell that a message is missing.
+func (pg *partitionRead) read(r broker.Reader, block bool) error {
+	for l := pg.memory.conn.loop; ; {
 		pg.Reset(pg.Out)
-		err := pg.Read(reader, block)
+		err := pg.Read(r, block)
 		pg.EndMessages()
-		if err != nil || r.need > 0 || !pg.Missing() {
+		if err != nil || pg.memory.need > 0 || !pg.Missing() {
 			return err
 		}
 		// Going back to the owner would not do: a full rocket topic may move its floor during every such trip.
-		switch p := r.conn.loop.engine.Partition(pg.Stream); {
+		switch p := l.engine.Partition(pg.Stream); {
 		case pg.FromFloor && p != nil && p.Floor() > pg.Next:
 			pg.First, pg.End = p.Floor(), p.Next()
-			pg.History = pg.History.OrLater(r.conn.loop.server.broker.HistoryOf(p))
+			pg.History = pg.History.OrLater(l.server.broker.HistoryOf(p))
 		case block:
 			return nil
 		default:
@@ -233,14 +193,22 @@ func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block boo
 	}
 }
 
-func (r *responseMemory) pageRenderJob(pg *page.Page) renderJob {
-	return renderJob{&pg.Out, pg.Bytes, func(in broker.Reader, block bool) error { return r.readPage(pg, in, block) }}
+func (pg *partitionRead) whyMissing(b *broker.Broker) error {
+	if !pg.Missing() {
+		return nil
+	}
+	return b.WhyMissing(pg.Stream, pg.Next)
 }
 
-// pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304
-// saves only bandwidth.
-func (l *loop) pageReply(pg *page.Page, known []byte) reply {
-	pg.Resets = l.skipped(pg, pg.Next)
+func (pg *partitionRead) pass(x *exchange) bool {
+	x.wait.read.at = cursor{pg.Stream, pg.Next}
+	return true
+}
+
+// reply returns the page, or 304 if the client has it. The tag is known only once the page is built, so a 304 saves
+// only bandwidth.
+func (pg *partitionRead) reply(l *loop) reply {
+	pg.Resets = l.skipped(pg.Page, pg.Next)
 	logged := pg.Count > 0 && pg.LastFrameMs != 0 // A rocket topic's messages are in no frame.
 	if pg.Dialect == page.Feed && logged && pg.LastFrameMs <= l.server.broker.Upgrade().TimeMs {
 		pg.History = broker.History{} // A page that could be read before the upgrade stays the same, byte for byte.
@@ -265,15 +233,10 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 	case pg.Count > 0:
 		tag := pg.Tag()
 		r.header = "ETag: " + tag + "\r\n"
-		if wire.NotModified(known, tag) {
+		if wire.NotModified(pg.known, tag) {
 			return reply{status: 304, header: r.header}
 		}
 	}
 	l.consumed(pg.Count, pg.Payload)
 	return r
-}
-
-func (l *loop) consumed(messages, payload int) {
-	l.counters.MessagesConsumed.Add(uint64(messages))
-	l.counters.BytesConsumed.Add(uint64(payload))
 }

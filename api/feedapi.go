@@ -132,7 +132,7 @@ func (l *loop) feedOfSeveral(x *exchange, t *engine.Topic) (reply, error) {
 	if m.resets != nil {
 		return reply{}, l.feedCursorGone(t.Partition(m.resets[0].Partition), m.resets[0])
 	}
-	return m.answer(l, x, &page.Merge{Page: *newFeedPage(&x.args)})
+	return m.answer(l, x, newFeedPage(&x.args))
 }
 
 func (m *merge) beginAtFeedCursors(l *loop, x *exchange, t *engine.Topic) error {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"ayder/api/page"
@@ -10,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 )
 
 // merge is the state that a request for several partitions of a topic keeps across reruns. It runs on its connection's
@@ -83,7 +83,7 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	if streams {
 		return l.followTopic(x, m, &pg), nil
 	}
-	return m.answer(l, x, &page.Merge{Page: pg})
+	return m.answer(l, x, &pg)
 }
 
 // begin sets the positions of a request without a cursor.
@@ -220,56 +220,18 @@ func (m *merge) ready(e *engine.Engine) bool {
 	return t == nil || t.Partitions() != m.partitions || hasMessages(e, m.positions)
 }
 
-// answer waits for messages if x may, and makes the page: on the loop if it is small and they are in memory.
-func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
+// answer waits for messages if x may, and has a page like pg made.
+func (m *merge) answer(l *loop, x *exchange, pg *page.Page) (reply, error) {
 	some := slices.ContainsFunc(m.positions, func(p position) bool { return p.first < p.end })
-	mayWait := l.longPolls.mayWait(x)
-	if !some && mayWait {
+	if !some && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
-	mp.Parts = make([]page.Part, 0, len(m.positions))
+	r := &topicRead{Merge: page.Merge{Page: *pg}, buffers: l.server.broker.Buffers(), of: m}
+	r.Parts = make([]page.Part, 0, len(m.positions))
 	for _, p := range m.positions {
-		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
+		r.Parts = append(r.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}
-	pg := &mp.Page
-	memory := x.conn.memory.begin(l)
-	pg.Limiter = memory
-	pg.Bytes = l.pageBytes(pg.Bytes)
-	pg.Out = l.body
-	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
-	err := read(l.broker.Reader(), false)
-	l.body, err = pg.Out, memory.check(pg.Count, err)
-	switch {
-	case err == errNoMemory:
-		return reply{}, err
-	case err == nil && pg.Count == 0 && mayWait:
-		m.advance(mp)
-		return m.answer(l, x, &page.Merge{Page: *pg})
-	case err == nil:
-		return m.reply(l, mp), nil
-	}
-	k := l.detach(x)
-	return reply{later: true}, memory.offload(l, renderJob{&pg.Out, pg.Bytes, read}, func(err error) {
-		if err = memory.check(pg.Count, err); err == nil && mp.Lost != nil {
-			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
-		}
-		switch overtaken := errors.Is(err, problem.OffsetGone); { // the next run, or request, deals with that
-		case err != nil && !overtaken:
-			l.refuseDetached(k, err)
-		case pg.Count == 0 && (overtaken || mayWait):
-			m.advance(mp)
-			l.rerun(k)
-		default:
-			l.finishRendered(k, m.reply(l, mp))
-		}
-	})
-}
-
-// advance moves past the offsets in which an empty page has found nothing to show.
-func (m *merge) advance(mp *page.Merge) {
-	for i, p := range mp.Parts {
-		m.positions[i].first = p.Next
-	}
+	return l.finishRead(x, r)
 }
 
 // skipped returns what the reader will not get below an offset in each of the positions.
@@ -285,7 +247,33 @@ func (m *merge) skipped(l *loop, below func(i int) uint64) (resets []problem.Res
 	return resets
 }
 
-func (m *merge) reply(l *loop, mp *page.Merge) reply {
+// topicRead is the pageRead of several partitions of a topic.
+type topicRead struct {
+	page.Merge
+	buffers *budget.Buffers
+	of      *merge // nil in a stream
+}
+
+func (mp *topicRead) target() *page.Page { return &mp.Page }
+
+func (mp *topicRead) read(r broker.Reader, block bool) error { return mp.Read(mp.buffers, r, block) }
+
+func (mp *topicRead) whyMissing(b *broker.Broker) error {
+	if mp.Lost == nil {
+		return nil
+	}
+	return b.WhyMissing(mp.Lost.Stream, mp.Lost.First)
+}
+
+func (mp *topicRead) pass(*exchange) bool {
+	for i, p := range mp.Parts {
+		mp.of.positions[i].first = p.Next
+	}
+	return true
+}
+
+func (mp *topicRead) reply(l *loop) reply {
+	m := mp.of
 	mp.Page.History = m.history
 	mp.Page.Resets = m.skipped(l, func(i int) uint64 { return mp.Parts[i].Next })
 	for i := 0; i < len(mp.Parts) && m.searches; i++ {

@@ -114,8 +114,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if some := x.poll.refresh(l.server.broker, a.group); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
 		return l.awaitMessages(x)
 	}
-	l.at(x.conn.loop, l.newPollPage(x, mine).make)
-	return reply{later: true}, nil
+	return l.finishOnConnLoop(x, l.newPollPage(x, mine))
 }
 
 // awaitMessages makes a poll wait that has found nothing in its positions.

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -13,9 +12,10 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// pollPage is the response to a poll under construction, on or off the connection's loop.
+// pollPage is the pageRead of a member's partitions.
 type pollPage struct {
-	x            detachedRequest
+	request      meta
+	memory       *responseMemory
 	assignment   broker.Assignment
 	page         page.Page
 	list         []position // in the order in which they are read
@@ -27,8 +27,11 @@ type pollPage struct {
 // newPollPage runs on the Catalogue's loop.
 func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	a, series := &x.args, x.poll.series
-	pp := &pollPage{x: l.detach(x), assignment: mine, bytes: l.pageBytes(a.maxBytes), onlyNews: series != nil}
-	pp.page.Base64 = a.b64
+	pp := &pollPage{
+		request: x.meta, memory: &x.conn.memory, assignment: mine, bytes: l.pageBytes(a.maxBytes),
+		onlyNews: series != nil,
+	}
+	pp.page.Base64, pp.page.Bytes = a.b64, pp.bytes
 	if x.wantsBinary() {
 		pp.page.Form = page.Binary
 	}
@@ -47,29 +50,7 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	return pp
 }
 
-func (pp *pollPage) make() {
-	l := pp.x.conn.loop
-	memory := pp.x.conn.memory.begin(l)
-	pp.page.Limiter, pp.page.Out = memory, l.body
-	err := pp.read(l.broker.Reader(), false)
-	l.body, err = pp.page.Out, memory.check(pp.page.Count, err)
-	if err == broker.ErrCold {
-		err = memory.offload(l, renderJob{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
-			if err = cmp.Or(memory.check(pp.page.Count, err), pp.damage(l)); err != nil {
-				l.refuseDetached(pp.x, err)
-			} else {
-				l.finishRendered(pp.x, pp.finish(l))
-			}
-		})
-	} else if err == nil {
-		r := pp.finish(l)
-		l.body = r.body
-		l.responder.finish(pp.x.conn, &pp.x.meta, 0, &r)
-	}
-	if err != nil {
-		l.refuseDetached(pp.x, err)
-	}
-}
+func (pp *pollPage) target() *page.Page { return &pp.page }
 
 // read shares the page among the partitions that have messages.
 func (pp *pollPage) read(r broker.Reader, block bool) error {
@@ -101,7 +82,7 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		p.next, p.count = pg.Next, int32(pg.Count-before)
 	}
 	pg.Bytes = pp.bytes
-	if !block && pp.x.conn.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
+	if !block && pp.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
 		return broker.ErrCold // only a read that may block can tell that a message is missing
 	}
 	return nil
@@ -110,29 +91,35 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 // stuck reports that the page is empty although p has messages. So damage does not hold up other partitions.
 func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end }
 
-// damage is why the page is empty, unless its messages were deleted meanwhile. The member would poll in vain for ever.
-func (pp *pollPage) damage(l *loop) error {
+// whyMissing returns only damage, at which the member would poll in vain for ever. Its next poll reports a deletion.
+func (pp *pollPage) whyMissing(b *broker.Broker) error {
 	for _, p := range pp.list {
 		if !pp.stuck(p) {
 			continue
 		}
-		if err := l.server.broker.WhyMissing(p.stream, p.next); errors.Is(err, problem.Damaged) {
+		if err := b.WhyMissing(p.stream, p.next); errors.Is(err, problem.Damaged) {
 			return err
 		}
 	}
 	return nil
 }
 
-// finish ends the page with the member's position in each partition.
-func (pp *pollPage) finish(l *loop) reply {
+// pass has nothing to do, because a poll has no filter.
+func (pp *pollPage) pass(*exchange) bool { return false }
+
+func (pp *pollPage) truncated() bool {
+	return slices.ContainsFunc(pp.list, func(p position) bool { return p.next < p.end })
+}
+
+// reply ends the page with the member's position in each partition.
+func (pp *pollPage) reply(l *loop) reply {
 	pg := &pp.page
 	l.consumed(pg.Count, pg.Payload)
 	b := append(pg.WithCount(), `,"partitions":[`...)
-	truncated, empty := false, len(b)
+	empty := len(b)
 	var resets []problem.Reset
 	for i := range pp.list {
 		p := &pp.list[i]
-		truncated = truncated || p.next < p.end
 		if pp.onlyNews && p.next <= p.from {
 			continue
 		}
@@ -142,7 +129,7 @@ func (pp *pollPage) finish(l *loop) reply {
 		b = pp.appendPosition(b, p, l.server.options.CommitIsLast)
 		resets = l.server.broker.AppendSkipped(resets, p.stream, p.reached(), p.floor, p.next)
 	}
-	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), truncated), resets)
+	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), pp.truncated()), resets)
 	if pp.inSeries != nil {
 		b = append(append(append(b, `,"page":"`...), pp.inSeries.token...), '"')
 		pp.inSeries.sent.Store(true)
@@ -166,5 +153,5 @@ func (pp *pollPage) appendPosition(b []byte, p *position, commits wire.CommitIsL
 	} else {
 		b = append(b, `,"committed_offset":null`...)
 	}
-	return append(pp.x.given(p.history).AppendMember(b), '}')
+	return append(pp.request.given(p.history).AppendMember(b), '}')
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"ayder/api/page"
-	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/internal/record"
@@ -15,14 +14,9 @@ import (
 // subscriber streams one partition to one client. When there are new messages, or its connection has drained, it
 // takes the next chunk: from a tail that it shares with others, or rendered separately if it is behind them.
 type subscriber struct {
-	page.Source
-	stream       *eventStream
+	streamRead
 	subscription broker.Subscription
 	next         uint64 // offset
-	since        uint64 // as in page.Page
-	left         int    // messages until the stream ends; -1: it does not
-	behind       int    // bytes of messages sent since it was last at the end
-	opening      []byte // what the stream begins with, until it is sent
 
 	// Of a feed.
 	token      []byte
@@ -31,24 +25,12 @@ type subscriber struct {
 }
 
 // follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, resets
-// say why. Gaps do not change while a server runs, so those ahead are announced at once too.
+// say why.
 func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply {
-	sub := &subscriber{
-		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
-		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
-	}
+	sub := &subscriber{next: pg.First, token: bytes.Clone(x.args.token), durationMs: x.args.streamMs}
 	sub.subscription.Group = string(x.args.group)
-	if x.args.has(pLimit) {
-		sub.left = x.args.streamLimit
-	}
-	if sub.Form == page.Events {
-		sub.opening = resetEvent(append(resets, l.skipped(pg, pg.End)...))
-	}
-	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
-	// time, which needs no id as long as it restarts at the same place.
-	if sub.Form == page.Events && (sub.since == 0 || x.args.start == startLatest) {
-		sub.opening = sub.AppendEventID(sub.opening, sub.next)
-	}
+	id := func(b []byte) []byte { return sub.AppendEventID(b, sub.next) }
+	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.End)...))
 	connLoop := x.conn.loop
 	if connLoop == l {
 		return l.beginStream(x, sub.Form == page.Events, sub)
@@ -58,11 +40,9 @@ func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply 
 	return reply{later: true}
 }
 
-func (sub *subscriber) begin(l *loop, s *eventStream) {
-	sub.stream = s
+func (sub *subscriber) subscribe(l *loop, s *eventStream) {
 	l.broker.Subscribe(&sub.subscription, sub.Stream, s.notify)
-	s.write(sub.opening)
-	sub.opening = nil
+	sub.begin(s)
 	sub.checkpoint(l) // for a client that began with _first or _last
 	if sub.Dialect == page.Feed && sub.durationMs != streamEndless {
 		l.broker.SetTimer(&sub.timer, l.net.Now()+sub.durationMs*1e6, func(int64) { s.end() })
@@ -72,7 +52,7 @@ func (sub *subscriber) begin(l *loop, s *eventStream) {
 // more implements streamSource.
 func (sub *subscriber) more(l *loop, s *eventStream) {
 	if sub.stream == nil {
-		sub.begin(l, s)
+		sub.subscribe(l, s)
 	}
 	if sub.Dialect == page.Feed && !isTokenOf(sub.token, l.engine.TopicByID(sub.Stream.Topic)) {
 		s.end()
@@ -115,14 +95,6 @@ func (sub *subscriber) heartbeat(l *loop) {
 	}
 }
 
-// skippedTo implements filteringSource.
-func (sub *subscriber) skippedTo() []byte {
-	if sub.Filter == nil || sub.since != 0 {
-		return nil
-	}
-	return sub.AppendEventID(nil, sub.next)
-}
-
 // fail tells the client why the stream is ending. A feed's client would mistake that for an event, so it finds out from
 // its next request instead.
 func (sub *subscriber) fail(err error) {
@@ -136,11 +108,8 @@ func (sub *subscriber) fail(err error) {
 // newChunk is an empty page at the subscriber's offset.
 func (sub *subscriber) newChunk(buf []byte, end uint64) *page.Page {
 	pg := &page.Page{
-		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Limit: sub.left, Bytes: streamChunkBytes,
-		Restores: sub.stream.conn.loop.server.broker,
-	}
-	if sub.left < 0 {
-		pg.Limit = streamChunkBytes
+		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Bytes: streamChunkBytes,
+		Limit: sub.limit(streamChunkBytes), Restores: sub.stream.conn.loop.server.broker,
 	}
 	pg.Reset(buf)
 	return pg
@@ -163,13 +132,9 @@ func (sub *subscriber) sendOwn(l *loop, end uint64) {
 	}
 }
 
-// sendOffLoop has a chunk rendered off the loop; warm says that it may be in memory. A trip to a worker is dear, and a
-// read of the disk may take in more than it needs, so the chunk grows with what the client has shown that it takes.
 func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
-	memory := sub.stream.conn.memory.beginChunk()
-	pg.Limiter, pg.Bytes = memory, min(max(sub.behind, pg.Bytes), wire.PageBytes)
-	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	sub.stream.offload(memory.pageRenderJob(pg), func(err error) { sub.send(l, pg, err, sub.stream.writePooled) })
+	r := &partitionRead{Page: pg, memory: &sub.stream.conn.memory}
+	sub.offload(r, warm, func(err error) { sub.send(l, pg, err, sub.stream.writePooled) })
 }
 
 // send writes a chunk whose read ended with err.
@@ -181,7 +146,8 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte
 	case err == errNoMemory:
 		sub.next, sub.since = pg.Next, pg.Since
 		if !sub.stream.awaitMemory() {
-			sub.sendLarge(l)
+			sub.sendLarge(sub.newChunk(nil, sub.next+1), fmt.Sprint(sub.Style, sub.Headers), sub.fail,
+				func(payload int) { sub.sent(l, sub.next+1, 1, payload) })
 		}
 	case err != nil:
 		sub.fail(err)
@@ -194,35 +160,12 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte
 	}
 }
 
-// sendLarge sends the next message as a shared chunk.
-func (sub *subscriber) sendLarge(l *loop) {
-	pg := sub.newChunk(nil, sub.next+1)
-	key := sharedChunkKey{stream: sub.Stream, offset: sub.next, style: fmt.Sprint(sub.Style, sub.Headers)}
-	sub.stream.share(key, func(p *sharedChunk, r broker.Reader) error {
-		err := pg.Read(r, true)
-		p.text, p.payload = pg.Out, pg.Payload
-		return err
-	}, func(p *sharedChunk) {
-		if p.err != nil {
-			sub.fail(problem.Damaged.With("%v", p.err))
-		} else if len(p.text) > 0 { // or it has gone meanwhile, and the next read finds out why
-			sub.sent(l, sub.next+1, 1, p.payload)
-		}
-	})
-}
-
 // sent notes that count messages were written, which end before next.
 func (sub *subscriber) sent(l *loop, next uint64, count, payload int) {
-	l.consumed(count, payload)
 	sub.behind += payload
 	sub.next = next
-	if sub.left > 0 {
-		sub.left -= count
-	}
 	sub.checkpoint(l)
-	if sub.left == 0 {
-		sub.stream.end()
-	}
+	sub.count(l, count, payload)
 }
 
 // checkpoint tells a feed's client where it is.

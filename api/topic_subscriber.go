@@ -1,10 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 
 	"ayder/api/page"
-	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -13,18 +13,11 @@ import (
 // topicSubscriber streams all partitions of a topic to one client. Each chunk is a page.Merge of the partitions that
 // have news, so quiet ones are not looked at. Between chunks it holds only positions.
 type topicSubscriber struct {
-	page.Source
-	stream  *eventStream
+	streamRead
 	group   string
 	cursor  page.TopicCursor // a worker may read it while the stream is busy
 	watches []*partitionWatch
-	due     []uint32        // partitions that may have messages, in the order of their turns
-	resets  []problem.Reset // why the stream does not begin where the client left off
-
-	// As in subscriber.
-	since        uint64
-	left, behind int
-	fromEnd      bool
+	due     []uint32 // partitions that may have messages, in the order of their turns
 }
 
 type partitionWatch struct {
@@ -34,25 +27,10 @@ type partitionWatch struct {
 
 // followTopic starts a stream at m's positions.
 func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
-	sub := &topicSubscriber{
-		Source: pg.Source, group: string(x.args.group), cursor: m.cursor(),
-
-		since: pg.Since, left: -1, fromEnd: x.args.start == startLatest,
-	}
-	sub.resets = append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...)
-	if x.args.has(pLimit) {
-		sub.left = x.args.streamLimit
-	}
+	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor()}
+	id := func(b []byte) []byte { return sub.cursor.AppendEventID(b) }
+	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...))
 	return l.beginStream(x, sub.Form == page.Events, sub)
-}
-
-// begin sends the first id, under the same condition as follow.
-func (sub *topicSubscriber) begin(s *eventStream) {
-	sub.stream = s
-	if s.sse && (sub.since == 0 || sub.fromEnd) {
-		s.write(sub.cursor.AppendEventID(resetEvent(sub.resets)))
-	}
-	sub.resets = nil
 }
 
 // more implements streamSource.
@@ -88,14 +66,6 @@ func (sub *topicSubscriber) gone(l *loop) {
 
 // heartbeat implements lineSource.
 func (sub *topicSubscriber) heartbeat(*loop) { sub.stream.pad() }
-
-// skippedTo implements filteringSource.
-func (sub *topicSubscriber) skippedTo() []byte {
-	if sub.Filter == nil || sub.since != 0 {
-		return nil
-	}
-	return sub.cursor.AppendEventID(nil)
-}
 
 // watchNext subscribes to one more partition.
 func (sub *topicSubscriber) watchNext(l *loop, t *engine.Topic) {
@@ -138,38 +108,30 @@ func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part
 	return parts, nil
 }
 
-// render makes a chunk and sends it: at once if it is in memory and the client keeps up, or else like
-// subscriber.sendOffLoop.
+// render makes a chunk and sends it: at once if it is in memory and the client keeps up, or else off the loop.
 func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	s, warm := sub.stream, sub.behind >= streamBehindMin
-	memory := s.conn.memory.beginChunk()
-	mp := &page.Merge{Parts: parts, From: sub.cursor, Page: page.Page{
-		Source: sub.Source, Since: sub.since, Limit: consumeLimitMax, Bytes: streamChunkBytes,
-		Limiter: memory, Out: l.body,
+	mp := &topicRead{buffers: l.server.broker.Buffers()}
+	mp.Merge = page.Merge{Parts: parts, From: sub.cursor, Page: page.Page{
+		Source: sub.Source, Since: sub.since, Limit: sub.limit(consumeLimitMax), Bytes: streamChunkBytes,
+		Limiter: s.conn.memory.beginChunk(), Out: l.body,
 	}}
-	pg := &mp.Page
-	if sub.left > 0 {
-		pg.Limit = min(pg.Limit, sub.left)
-	}
-	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	if !warm {
-		err := read(l.broker.Reader(), false)
-		l.body = pg.Out
+		err := mp.read(l.broker.Reader(), false)
+		l.body = mp.Page.Out
 		if err == nil {
 			sub.send(l, mp, nil, s.write)
 			return
 		}
 	}
-	pg.Bytes = min(max(sub.behind, pg.Bytes), wire.PageBytes)
-	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	s.offload(renderJob{&pg.Out, pg.Bytes, read}, func(err error) { sub.send(l, mp, err, s.writePooled) })
+	sub.offload(mp, warm, func(err error) { sub.send(l, mp, err, s.writePooled) })
 }
 
 // send writes a chunk whose read ended with err.
-func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func([]byte)) {
+func (sub *topicSubscriber) send(l *loop, mp *topicRead, err error, write func([]byte)) {
 	s, pg := sub.stream, &mp.Page
-	if err = s.conn.memory.check(pg.Count, err); mp.Lost != nil && (err == nil || err == errNoMemory) {
-		err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
+	if err = s.conn.memory.check(pg.Count, err); err == nil || err == errNoMemory {
+		err = cmp.Or(mp.whyMissing(l.server.broker), err)
 	}
 	if err != nil && err != errNoMemory {
 		s.fail(err)
@@ -190,14 +152,14 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 	if err == nil {
 		sub.behind += len(pg.Out)
 		write(pg.Out)
-		sub.sent(l, pg.Count, pg.Payload)
+		sub.count(l, pg.Count, pg.Payload)
 	} else if !s.awaitMemory() {
-		sub.sendLarge(l, mp.Unfit)
+		sub.sendNextOf(l, mp.Unfit)
 	}
 }
 
-// sendLarge sends the next message of part as a shared chunk. Only the id that follows it is this client's own.
-func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
+// sendNextOf sends a part's next message as a shared chunk. Only the id that follows it is this client's own.
+func (sub *topicSubscriber) sendNextOf(l *loop, part *page.Part) {
 	s, pg := sub.stream, &page.Page{First: part.Next, End: part.Next + 1, Limit: 1}
 	pg.Stream = part.Stream
 	pg.Form = page.Lines
@@ -206,32 +168,11 @@ func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 	if s.sse {
 		pg.Out = append(pg.Out, "data: "...)
 	}
-	key := sharedChunkKey{stream: pg.Stream, offset: pg.First, style: fmt.Sprint("topic", sub.Style)}
-	s.share(key, func(p *sharedChunk, r broker.Reader) error {
-		err := pg.Read(r, true)
-		if pg.Count > 0 { // or it has gone meanwhile, and the next read finds out why
-			p.text, p.payload = pg.Out, pg.Payload
+	sub.sendLarge(pg, fmt.Sprint("topic", sub.Style), s.fail, func(payload int) {
+		sub.cursor.Offsets[pg.Stream.Partition]++
+		if s.sse {
+			s.write(sub.id(nil))
 		}
-		return err
-	}, func(p *sharedChunk) {
-		if p.err != nil {
-			s.fail(problem.Damaged.With("%v", p.err))
-		} else if len(p.text) > 0 {
-			sub.cursor.Offsets[key.stream.Partition]++
-			if s.sse {
-				s.write(sub.cursor.AppendEventID(nil))
-			}
-			sub.sent(l, 1, p.payload)
-		}
+		sub.count(l, 1, payload)
 	})
-}
-
-func (sub *topicSubscriber) sent(l *loop, count, payload int) {
-	l.consumed(count, payload)
-	if sub.left > 0 {
-		sub.left -= count
-	}
-	if sub.left == 0 {
-		sub.stream.end()
-	}
 }

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"errors"
+
+	"ayder/api/page"
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+// pageRead is a read whose positions are decided, and whose page remains to be made: of one partition (consume.go), of
+// a whole topic (merge.go) or of a member's partitions (poll_page.go). It holds nothing that aliases its request.
+type pageRead interface {
+	// target has the text, its limits and its counts.
+	target() *page.Page
+	// read makes the text from its beginning, on any goroutine. Without block it may fail with broker.ErrCold.
+	read(r broker.Reader, block bool) error
+	// whyMissing explains a message that a read with block has not found. It returns nil if there is none.
+	whyMissing(b *broker.Broker) error
+	// pass makes the next run of x begin behind what an empty page has left out. It returns false if the page is
+	// the answer all the same.
+	pass(x *exchange) bool
+	// reply ends the text.
+	reply(l *loop) reply
+}
+
+// finishOnConnLoop is finishRead for the loop that owns the state. All connections share that loop, so it only decides
+// what a response holds.
+func (l *loop) finishOnConnLoop(x *exchange, r pageRead) (reply, error) {
+	if x.conn.loop == l {
+		return l.finishRead(x, r)
+	}
+	return l.onConnLoop(x, func(l *loop, x *exchange) (reply, error) { return l.finishRead(x, r) })
+}
+
+// finishRead runs on the connection's loop. It makes the page there if that is small and in memory, as it is for
+// readers that keep up, and otherwise on a worker. Then x is answered, or run again.
+func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
+	pg, memory := r.target(), x.conn.memory.begin(l)
+	pg.Limiter, pg.Out = memory, l.body
+	pg.Bytes = l.pageBytes(pg.Bytes)
+	err := r.read(l.broker.Reader(), false)
+	l.body, err = pg.Out, memory.check(pg.Count, err)
+	switch {
+	case err == broker.ErrCold:
+		return reply{later: true}, l.finishOffLoop(l.detach(x), r)
+	case err != nil:
+		return reply{}, err
+	case pg.Count == 0 && l.longPolls.mayWait(x) && r.pass(x):
+		l.rerun(l.detach(x))
+		return reply{later: true}, nil
+	}
+	answer := r.reply(l)
+	if cap(answer.body) > cap(l.body) { // The page's end has made it grow, which the next need not repeat.
+		l.body = answer.body
+	}
+	return answer, nil
+}
+
+func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
+	pg, memory := r.target(), &x.conn.memory
+	return memory.offload(l, renderJob{&pg.Out, pg.Bytes, r.read}, func(err error) {
+		if err = memory.check(pg.Count, err); err == nil {
+			err = r.whyMissing(l.server.broker)
+		}
+		// Each dialect has its own way to say that the floor has overtaken a reader, so the next run or request does.
+		switch overtaken := errors.Is(err, problem.OffsetGone); {
+		case err != nil && !overtaken:
+			l.refuseDetached(x, err)
+		case pg.Count == 0 && ((l.longPolls.mayWait(x.exchange) && r.pass(x.exchange)) || overtaken):
+			l.rerun(x)
+		default:
+			l.finishRendered(x, r.reply(l))
+		}
+	})
+}
+
+func (l *loop) consumed(messages, payload int) {
+	l.counters.MessagesConsumed.Add(uint64(messages))
+	l.counters.BytesConsumed.Add(uint64(payload))
+}

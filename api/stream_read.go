@@ -1,0 +1,95 @@
+package api
+
+import (
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+// streamRead is what the streams of a partition and of a whole topic have in common: how they begin and end, and how a
+// chunk is made elsewhere. They differ in their ids, and in how they choose the messages of a chunk.
+type streamRead struct {
+	page.Source
+	stream  *eventStream
+	id      func(b []byte) []byte // appends the id that resumes the stream where it is
+	opening string                // what the stream begins with, until it is sent
+	since   uint64                // as in page.Page
+	left    int                   // messages until the stream ends; -1: it does not
+	behind  int                   // bytes sent since it was last at the end
+}
+
+// prepare takes the limits from x. If the stream does not begin where the client left off, resets say why. Gaps do not
+// change while a server runs, so those ahead are announced at once too.
+func (sr *streamRead) prepare(x *exchange, pg *page.Page, id func([]byte) []byte, resets []problem.Reset) {
+	a := &x.args
+	*sr = streamRead{Source: pg.Source, id: id, since: pg.Since, left: -1}
+	if a.has(pLimit) {
+		sr.left = a.streamLimit
+	}
+	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
+	// time, which needs no id as long as it restarts at the same place, and has no resets yet.
+	if sr.Form == page.Events && (sr.since == 0 || a.start == startLatest) {
+		sr.opening = string(id(resetEvent(resets)))
+	}
+}
+
+func (sr *streamRead) begin(s *eventStream) {
+	sr.stream = s
+	s.write([]byte(sr.opening))
+	sr.opening = ""
+}
+
+// skippedTo implements filteringSource.
+func (sr *streamRead) skippedTo() []byte {
+	if sr.Filter == nil || sr.since != 0 {
+		return nil
+	}
+	return sr.id(nil)
+}
+
+// limit is how many messages the next chunk may have.
+func (sr *streamRead) limit(most int) int {
+	if sr.left < 0 {
+		return most
+	}
+	return min(sr.left, most)
+}
+
+// offload has a chunk rendered off the loop; warm says that it may be in memory. A trip to a worker is dear, and a read
+// of the disk may take in more than it needs, so the chunk grows with what the client has shown that it takes.
+func (sr *streamRead) offload(r pageRead, warm bool, done func(error)) {
+	pg, memory := r.target(), sr.stream.conn.memory.beginChunk()
+	pg.Limiter, pg.Bytes = memory, min(max(sr.behind, pg.Bytes), wire.PageBytes)
+	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
+	sr.stream.offload(renderJob{&pg.Out, pg.Bytes, r.read}, done)
+}
+
+// sendLarge sends the one message of pg as a chunk that all streams of that style share. Then it calls sent.
+func (sr *streamRead) sendLarge(pg *page.Page, style string, fail func(error), sent func(payload int)) {
+	key := sharedChunkKey{stream: pg.Stream, offset: pg.First, style: style}
+	sr.stream.share(key, func(p *sharedChunk, r broker.Reader) error {
+		err := pg.Read(r, true)
+		if pg.Count > 0 { // or it has gone meanwhile, and the next read finds out why
+			p.text, p.payload = pg.Out, pg.Payload
+		}
+		return err
+	}, func(p *sharedChunk) {
+		if p.err != nil {
+			fail(problem.Damaged.With("%v", p.err))
+		} else if len(p.text) > 0 {
+			sent(p.payload)
+		}
+	})
+}
+
+// count notes that messages were written, with all that belongs to them.
+func (sr *streamRead) count(l *loop, messages, payload int) {
+	l.consumed(messages, payload)
+	if sr.left > 0 {
+		sr.left -= messages
+	}
+	if sr.left == 0 {
+		sr.stream.end()
+	}
+}
