@@ -59,6 +59,9 @@ type session struct {
 
 	sentGeneration uint64 // generation of the last response to its join or poll; 0: there was none in this term
 	implicit       bool   // its last poll named no generation
+
+	revokedIn uint64        // the generation that began its last hand-over
+	revokedAt time.Duration // when this leader noticed that, by the Clock's steady count
 }
 
 // session returns a member's session, and begins it if need be.
@@ -110,6 +113,7 @@ func (ms *Members) expire(now int64) {
 	for left := sessionsPerTurn; ms.unchecked > 0 && left > 0; ms.unchecked-- {
 		m := groups[ms.unchecked-1]
 		ms.expireGroup(m, now)
+		ms.noteHandOvers(m)
 		left -= sessionsOfGroup + len(m.Members())
 	}
 	if ms.unchecked > 0 {

@@ -228,6 +228,7 @@ func (b *Broker) noSpaceReason(st *Status) string {
 type LoopProblems struct {
 	CommitWait time.Duration     // of the oldest batch that the log has not committed
 	Pipelines  []StoppedPipeline // of all tokens, by name; see Call.CanSee
+	HandOvers  []HandOver        // of all tokens; only a leader has any
 }
 
 // StoppedPipeline is a pipeline that has failed on this node, or waits for something other than a message.
@@ -252,6 +253,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 	for _, part := range parts {
 		t.CommitWait = max(t.CommitWait, part.CommitWait)
 		t.Pipelines = append(t.Pipelines, part.Pipelines...)
+		t.HandOvers = append(t.HandOvers, part.HandOvers...)
 	}
 	byName := func(a, b StoppedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
 	slices.SortFunc(t.Pipelines, byName)
@@ -260,6 +262,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 
 func (l *Loop) trouble() (t LoopProblems) {
 	l.slow.Flush()
+	t.HandOvers = l.members.handOvers()
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}

@@ -201,6 +201,40 @@ func (m *Membership) Rebalancing() bool {
 	return false
 }
 
+// Revocation is what one member has yet to give up.
+type Revocation struct {
+	Member     *Member
+	Partitions int // how many
+
+	// The partition that was revoked first, and in which generation.
+	Topic      string
+	Partition  uint32
+	Generation uint64
+}
+
+// Revocations has one for each member that keeps the group rebalancing.
+func (m *Membership) Revocations() (list []Revocation) {
+	places := map[int32]int{}
+	for i := range m.topics {
+		for n, s := range m.topics[i].shares {
+			if s.moved == 0 {
+				continue
+			}
+			if _, listed := places[s.owner]; !listed {
+				places[s.owner] = len(list)
+				list = append(list, Revocation{Member: &m.members[s.owner]})
+			}
+			r := &list[places[s.owner]]
+			if r.Partitions == 0 || s.moved < r.Generation {
+				r.Topic, r.Partition = m.topics[i].name, uint32(n)
+				r.Generation = s.moved
+			}
+			r.Partitions++
+		}
+	}
+	return list
+}
+
 // Assigned calls visit for every partition that member i has or had, in order: kept ones are to be handled, the others
 // to be given up, which naming this generation acknowledges.
 func (m *Membership) Assigned(i int, visit func(topic string, s record.Stream, kept bool)) {

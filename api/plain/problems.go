@@ -183,6 +183,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 			stalled(fmt.Sprintf("a write has been waiting for its commit for %v", loops.CommitWait.Round(time.Second)))
 		}
 		r.addPipelines(own, loops.Pipelines)
+		r.addHandOvers(own, loops.HandOvers)
 		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
 			r.addLosses(own)
 		}

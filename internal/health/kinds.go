@@ -42,6 +42,7 @@ const (
 	Pipeline       Kind = "pipeline"
 	RepeatedCommit Kind = "repeated_commit"
 	Link           Kind = "link"
+	HandOver       Kind = "hand_over"
 	GroupLoss      Kind = "group_loss"
 	GroupAtRisk    Kind = "group_at_risk"
 	GroupUnread    Kind = "group_unread"
@@ -100,6 +101,7 @@ var Kinds = []KindInfo{
 	{Pipeline, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
+	{HandOver, Warning, ScopeOther, false},
 	{GroupLoss, Warning, ScopeOther, false},
 	{GroupAtRisk, Notice, ScopeOther, false}, // every new group that begins at the oldest message is, for a moment
 	{GroupUnread, Notice, ScopeOther, false}, // a group may be meant to read only some partitions
