@@ -255,7 +255,8 @@ func (lp *longPoll) wake(finished bool) {
 	x.Confirmed, x.wait = !lp.wait.take.unconfirmed, lp.wait
 	x.wait.finished = finished
 	if lp.poll != nil {
-		x.poll, x.body = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true}, lp.poll.body
+		x.poll = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true, charged: lp.poll.charged}
+		x.body = lp.poll.body
 	}
 	if x.queued != slow.ForMemory { // which it has not asked for
 		x.leaveOutWait(now())

@@ -142,3 +142,18 @@ func TestPollThatWaitsForItsGroupIsCharged(t *testing.T) {
 	generation := f.expect(200, "POST", "/broker/groups/g/join", fmt.Sprintf(join, "n"), app...)["generation"]
 	f.expect(429, "GET", fmt.Sprint("/broker/groups/g/poll?member=m&generation=", generation), "", app...)
 }
+
+func TestAPollThatWaitsCountsOnceAgainstItsLimit(t *testing.T) {
+	f, app := limited(t, "daily=1")
+	generation := f.join("g", "a", "t").Generation
+	c, r := f.dial()
+	request := get(fmt.Sprint("/broker/groups/g/poll?member=a&wait_ms=30000&generation=", generation))
+	fmt.Fprint(c, strings.Replace(request, "Bearer dev", "Bearer app", 1))
+	f.awaitWaiting(1)
+	waitFor(t, "the limit", func() bool {
+		status, _, _ := f.raw("GET", "/broker/consume/t/g/0", "", app...)
+		return status == 429
+	})
+	f.put(0, "a")
+	expect(t, r, `200 "count":1,`)
+}
