@@ -57,6 +57,7 @@ type args struct {
 	streamLimit                 int // limit as it was given: only pages have a maximum
 	waitMs, readTimeoutMs       int64
 	maxAgeMs                    int64
+	streamMs                    int64 // of a feed, it may be streamEndless
 	prefix, after, member       []byte
 
 	// Of durable streams.
@@ -73,7 +74,6 @@ type args struct {
 	cursors                map[uint32][]byte // cursorN, by N
 	types                  []byte
 	pageSize               int
-	streamMs               int64 // or streamEndless
 	count                  uint32
 
 	path, query map[string]string // all of them as text, for the plain lane

@@ -294,6 +294,7 @@ var badValues = map[string][]string{
 	"history":         {"", "1", "0.1.1.aaaaabbbbb", "1.1.1.aaaaabbbb", "1.-1.1.aaaaabbbbb"},
 	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1,5"},
 	"linger_ms":       {"", "-1", "1001", "2s"},
+	"stream_ms":       {"", "-1", "30001", "1y", "18446744073709551616"},
 	"wait_ms":         {"", "-1", "30001", "1y", "18446744073709551616"},
 	"max_age_ms":      {"", "-1", "1y", "2592000001"},
 	"consistency":     {"", "local", "LEADER", "1"},

@@ -51,8 +51,9 @@ type conn struct {
 
 	call     *call // under way in the plain lane, or at the leader
 	stream   *eventStream
-	longPoll *longPoll // on any loop; it may have woken by now
-	idleWait bool      // see beginIdleWait
+	response chunkedResponse // that is being sent, or was last
+	longPoll *longPoll       // on any loop; it may have woken by now
+	idleWait bool            // see beginIdleWait
 
 	tokens        *auth.Tokens // what the last check was made against,
 	authorization []byte       // of this field,

@@ -68,6 +68,10 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
+	if a.has(pStreamMs) && source.Form != page.Binary {
+		return reply{}, wire.ErrBadParameter.With("stream_ms needs %s in Accept; %s is a stream without it",
+			wire.PageType, wire.LinesType)
+	}
 	if a.has(pHistory) && a.start != startOffset {
 		return reply{}, wire.ErrBadParameter.With("history needs the offset that it belongs to")
 	}
@@ -127,6 +131,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	case pg.Dialect == page.CloudEvents:
 		pg.Query = a.repeated()
 	}
+	x.allowStream(a.streamMs)
 	return l.answerPage(x, pg)
 }
 
@@ -158,7 +163,10 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	r := &partitionRead{Page: pg, memory: &x.conn.memory, known: bytes.Clone(x.req.IfNoneMatch)}
+	r := &partitionRead{Page: pg, memory: &x.conn.memory}
+	if x.flags&midStream == 0 {
+		r.known = bytes.Clone(x.req.IfNoneMatch)
+	}
 	return l.finishOnConnLoop(x, r)
 }
 
@@ -203,6 +211,12 @@ func (pg *partitionRead) whyMissing(b *broker.Broker) error {
 func (pg *partitionRead) pass(x *exchange) bool {
 	x.wait.read.at = cursor{pg.Stream, pg.Next}
 	return true
+}
+
+func (pg *partitionRead) continueIn(s *pageStream) bool {
+	s.stream, s.offset = pg.Stream, pg.Next
+	s.history = pg.History
+	return pg.Next >= pg.End
 }
 
 // reply returns the page, or 304 if the client has it. The tag is known only once the page is built, so a 304 saves

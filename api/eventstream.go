@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"strconv"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -43,7 +42,6 @@ type eventStream struct {
 	of         record.Stream
 	consistent bool // the client reads only from the leader
 	sse        bool // events; else lines
-	chunked    bool
 	padded     bool // the last line has only spaces so far
 	busy       bool // the next chunk waits for memory, or is being made elsewhere
 	over       bool
@@ -77,8 +75,7 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 		source.gone(l)
 	default:
 		l.openStream(&eventStream{
-			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, chunked: x.flags&isHTTP10 == 0,
-			of: x.Stream, consistent: x.Consistent,
+			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, of: x.Stream, consistent: x.Consistent,
 		}, x, &r)
 	}
 	return reply{later: true}
@@ -91,7 +88,7 @@ func (l *loop) openStream(s *eventStream, x *exchange, r *reply) {
 	c.stream, c.closing = s, true // what the client still sends is thrown away
 	c.endIdleWait()
 	c.net.LimitOutput(streamQueuedMax)
-	c.net.SetBuffer(l.responder.render(c.net.Reserve(headBytesTypical), &m, 0, r))
+	c.beginChunks(&m, *r)
 	c.net.Hold(-1) // the client's end of stream is the end of this one
 	c.net.Watch(false)
 	if c.paused {
@@ -119,8 +116,6 @@ var (
 	retryField = []byte("retry: 1000\n\n")
 	comment    = []byte(":\n\n")
 	padding    = []byte(" ")
-	crlf       = []byte("\r\n")
-	lastChunk  = []byte("0\r\n\r\n")
 )
 
 // full reports that nothing more should be written now. Once the output has drained, more is called.
@@ -153,22 +148,13 @@ func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
 	c := s.conn.net
 	before := c.Queued()
 	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
-	if s.chunked {
-		c.SetBuffer(append(strconv.AppendUint(c.Buffer(), uint64(len(p)), 16), crlf...))
-	}
-	write(p)
-	if s.chunked {
-		c.Write(crlf)
-	}
+	s.conn.writeChunk(nil, p, write)
 	s.given += uint64(c.Queued() - before)
 }
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
 // most readers of lines, and any value would be taken for a message.
 func (s *eventStream) pad() { s.write(padding) }
-
-// chunkBytesMax is what a chunk has besides its data.
-const chunkBytesMax = len("ffffffff\r\n\r\n")
 
 // offload is responseMemory.offload for a chunk, which is never refused. done is not called if the stream is over by
 // then.
@@ -222,7 +208,7 @@ func (s *eventStream) end() {
 		return
 	}
 	l := s.conn.loop
-	if s.chunked {
+	if s.conn.response.chunked {
 		s.conn.net.Write(lastChunk)
 	}
 	s.close(l)

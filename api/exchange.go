@@ -84,6 +84,7 @@ const (
 	relayed       // another node serves it (relay.go)
 	wantsHistory  // in Ayder-Batch-Id
 	routedByOlder // see proxy.RoutedByOlder
+	midStream     // its response has begun, and can only get another page or end (page_stream.go)
 )
 
 // given returns h, unless the client could not send it back the way that the request has come.
@@ -154,6 +155,11 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	}
 	if err := l.decodeQuery(x); err != nil {
 		return nil, err
+	}
+	if x.flags&midStream != 0 {
+		if err := x.wait.stream.nextRequest(&x.args); err != nil {
+			return nil, err
+		}
 	}
 	if x.args.timing {
 		x.flags |= wantsTiming
@@ -242,6 +248,9 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 // refuse answers x with an error, or sends it to the leader.
 func (l *loop) refuse(x *exchange, err error) {
 	switch {
+	case x.flags&midStream != 0:
+		l.responder.finishError(x.conn, &x.meta, err)
+		return
 	case err != broker.ErrNotLeader && !errors.Is(err, problem.NoLeader):
 	case x.wait.take.acked && err != broker.ErrNotLeader: // the batch with its acknowledgement was never proposed
 	case x.wait.take.acked || x.wait.ack.isCommitted(): // the next leader would call its receipt stale

@@ -69,7 +69,7 @@ const (
 	consumeLimitMax = 1000     // messages in a page at most
 	binaryLimitMax  = 16 << 10 // and in a binary one
 	consumeBytesMax = 16 << 20 // bytes of a page at most
-	waitMsMax       = 30_000   // wait_ms
+	waitMsMax       = 30_000   // wait_ms and stream_ms
 	lingerMsMax     = 1000     // linger_ms
 	feedPage        = 1000     // events in a page of a feed unless asked otherwise
 	feedPageMax     = 10_000   // events in a page of a feed at most

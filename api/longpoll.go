@@ -48,6 +48,8 @@ type waitState struct {
 	read  readState
 	ack   *lingeringAck // of a take
 
+	stream *pageStream // of a read whose response may go on after its first page
+
 	// These hold only booleans. Side by side they take one word, in every exchange and every longPoll.
 	take           takeState
 	routing        routingState

@@ -324,7 +324,7 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 // its places among subscriptions and timers. So does a stream.
 func TestLongPollIsSmall(t *testing.T) {
 	head := get("/broker/consume/a-topic-with-a-name/a-group/17?wait_ms=30000&offset=123456")
-	if n := int(unsafe.Sizeof(longPoll{})+unsafe.Sizeof(broker.Subscription{})) + len(head) + 2*8; n > 440 {
+	if n := int(unsafe.Sizeof(longPoll{})+unsafe.Sizeof(broker.Subscription{})) + len(head) + 2*8; n > 448 {
 		t.Errorf("a long poll has %d bytes", n)
 	}
 	if n := unsafe.Sizeof(eventStream{}) + unsafe.Sizeof(subscriber{}) + 2*8; n > 400 {

@@ -56,6 +56,7 @@ const (
 	pConsistency
 	pMaxAge
 	pWait
+	pStreamMs
 	pSince
 	pReadTimeout
 	pMember
@@ -160,6 +161,7 @@ var paramTable = [paramCount]struct {
 	pConsistency: {"consistency", asWord("leader", nil)},
 	pMaxAge:      {"max_age_ms", asDuration(0, maxAgeMsMax, func(a *args, ms uint64) { a.maxAgeMs = int64(ms) })},
 	pWait:        {"wait_ms", asDuration(0, waitMsMax, func(a *args, ms uint64) { a.waitMs = int64(ms) })},
+	pStreamMs:    {"stream_ms", asDuration(0, waitMsMax, func(a *args, ms uint64) { a.streamMs = int64(ms) })},
 	pSince:       {"from_ts_ms", asUnixMs(1<<63-1, func(a *args, ms uint64) { a.sinceMs = ms })},
 	pReadTimeout: {
 		"linearizable_timeout_ms",

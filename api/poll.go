@@ -83,6 +83,9 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if !a.has(pMember) {
 		return reply{}, wire.ErrBadParameter.With("member is required")
 	}
+	if err := x.checkPollStream(); err != nil {
+		return reply{}, err
+	}
 	continues := a.has(pAfter) && string(a.after) != seriesStart
 	if continues && (len(a.after) == 0 || len(x.poll.from) > 0) {
 		return reply{}, wire.ErrBadParameter.With("after must be start, or the last response's page without offsets")
@@ -115,6 +118,19 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return l.awaitMessages(x)
 	}
 	return l.finishOnConnLoop(x, l.newPollPage(x, mine))
+}
+
+func (x *exchange) checkPollStream() error {
+	if !x.args.has(pStreamMs) {
+		return nil
+	}
+	if accepted := wire.Preferred(x.req.Accept); accepted != wire.PageType && accepted != wire.LinesType {
+		return wire.ErrBadParameter.With("stream_ms needs %s or %s in Accept", wire.LinesType, wire.PageType)
+	}
+	if !x.args.has(pAfter) {
+		return wire.ErrBadParameter.With("stream_ms needs a series of polls, which after=start begins")
+	}
+	return nil
 }
 
 // awaitMessages makes a poll wait that has found nothing in its positions.

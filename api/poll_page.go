@@ -22,6 +22,7 @@ type pollPage struct {
 	limit, bytes int
 	inSeries     *seriesPage // nil: the poll has asked for none, or there is no memory for it
 	onlyNews     bool        // the member has the rest from an earlier page
+	known        uint64      // the generation that the poll has named
 }
 
 // newPollPage runs on the Catalogue's loop.
@@ -29,7 +30,7 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	a, series := &x.args, x.poll.series
 	pp := &pollPage{
 		request: x.meta, memory: &x.conn.memory, assignment: mine, bytes: l.pageBytes(a.maxBytes),
-		onlyNews: series != nil,
+		onlyNews: series != nil, known: x.poll.known,
 	}
 	pp.page.Base64, pp.page.Bytes = a.b64, pp.bytes
 	if x.wantsBinary() {
@@ -46,6 +47,9 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	}
 	if series != nil {
 		pp.inSeries = series.nextPage(pp.list)
+	}
+	if !x.route.is(safe) { // The body of a POST would have to be kept and searched for its cluster with every page.
+		x.allowStream(min(a.streamMs, x.poll.waitMaxMs))
 	}
 	return pp
 }
@@ -106,6 +110,15 @@ func (pp *pollPage) whyMissing(b *broker.Broker) error {
 
 // pass has nothing to do, because a poll has no filter.
 func (pp *pollPage) pass(*exchange) bool { return false }
+
+// continueIn leaves a new generation to the member, since the poll that names it hands partitions over.
+func (pp *pollPage) continueIn(s *pageStream) bool {
+	if pp.inSeries == nil || pp.known != pp.assignment.Group.Generation() || pp.truncated() {
+		return false
+	}
+	s.after = append(s.after[:0], pp.inSeries.token...)
+	return true
+}
 
 func (pp *pollPage) truncated() bool {
 	return slices.ContainsFunc(pp.list, func(p position) bool { return p.next < p.end })

@@ -54,6 +54,9 @@ func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
 	if cap(answer.body) > cap(l.body) { // The page's end has made it grow, which the next need not repeat.
 		l.body = answer.body
 	}
+	if x.wait.stream != nil && l.streamPage(x, r, &answer, x.conn.net.Write) {
+		return reply{later: true}, nil
+	}
 	return answer, nil
 }
 
@@ -70,7 +73,10 @@ func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
 		case pg.Count == 0 && ((l.longPolls.mayWait(x.exchange) && r.pass(x.exchange)) || overtaken):
 			l.rerun(x)
 		default:
-			l.finishRendered(x, r.reply(l))
+			answer := r.reply(l)
+			if x.wait.stream == nil || !l.streamPage(x.exchange, r, &answer, x.conn.writePooled) {
+				l.finishRendered(x, answer)
+			}
 		}
 	})
 }

@@ -44,6 +44,10 @@ type relay struct {
 	chunkTaken chan struct{} // tells the goroutine that the client has taken a chunk of a stream
 	blocked    bool          // it waits for the stream
 	claim      *budget.Claim // for the answer, or for a large event of a stream
+
+	pages     bool  // the response is a stream of pages, which has begun
+	midPage   bool  // the client has only a part of the last one
+	stalledAt int64 // since when it has left some of them unread; 0: it has not
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -188,7 +192,13 @@ func (r *relay) check(at int64) {
 		(r.x.route.is(pipelined) && l.server.broker.Status().Leader != "") {
 		r.cancel() // the answer to a plain write is small and comes at once, and its client could go on by now
 	}
+	if r.stalledAt != 0 && at-r.stalledAt >= max(l.server.options.IdleNs, int64(streamStallMin)) {
+		r.x.conn.net.Abort()
+	}
 	if silent && r.waits && l.draining && (!r.noWait || at-r.x.started >= int64(relayNoWaitMax)) {
+		r.cancel()
+	}
+	if r.pages && l.draining {
 		r.cancel()
 	}
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
@@ -216,6 +226,10 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 		x.conn.call = nil
 	}
 	switch s := x.conn.stream; {
+	case r.midPage:
+		x.conn.breakChunks()
+	case r.pages: // It may end after any page, and the client's next request finds out what is wrong.
+		x.conn.endChunks()
 	case r.streaming && (s == nil || s.source != r): // it has ended
 	case r.streaming && err == nil:
 		s.end()
@@ -294,11 +308,18 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 
 // writeChunk lets the next chunk be read only once the client has taken this one, so a slow client slows the leader.
 func (r *relay) writeChunk(l *loop, chunk *proxy.Answer) {
-	if !r.streaming {
-		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
+	if !r.streaming && !r.pages { // The response is timed when its head is sent.
+		r.leaveOutWait()
 		if r.cluster == nil {
 			l.held.failingIn = nil
 		}
+	}
+	if chunk.ContentType == wire.PagesType {
+		r.writePages(l, chunk)
+		return
+	}
+	if !r.streaming {
+		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
 		l.beginStreamWith(r.x.exchange, reply{contentType: chunk.ContentType, header: r.header(chunk)}, r)
 	}
 	s := r.x.conn.stream
@@ -309,6 +330,27 @@ func (r *relay) writeChunk(l *loop, chunk *proxy.Answer) {
 	if s == nil || !s.full() {
 		r.more(l, s)
 	}
+}
+
+// writePages passes on a part of a stream of pages. Unlike other streams, that leaves the connection open.
+func (r *relay) writePages(l *loop, chunk *proxy.Answer) {
+	c := r.x.conn
+	switch {
+	case c.gone():
+	case !r.pages:
+		r.pages = true
+		c.beginIdleWait()
+		c.beginChunks(&r.x.meta, reply{contentType: chunk.ContentType, header: r.header(chunk)})
+	default:
+		c.writeChunk(nil, chunk.Body, c.net.Write)
+		r.midPage, r.stalledAt = chunk.MidPage, l.net.Now()
+		c.net.AfterSent(func() {
+			r.stalledAt = 0
+			r.chunkTaken <- struct{}{}
+		})
+		return
+	}
+	r.chunkTaken <- struct{}{}
 }
 
 // more and gone implement streamSource.

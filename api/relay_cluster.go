@@ -13,6 +13,8 @@ import (
 func (l *loop) toCluster(x *exchange, c *routing.Cluster, hash string) error {
 	to, err := c.Leader(x.conn.net.Secure())
 	switch {
+	case x.flags&midStream != 0:
+		return wire.ErrOtherCluster
 	case x.Access == broker.Anywhere:
 		return wire.ErrBadParameter.With("this call is about one node; send it to a node of cluster %s", c.Name)
 	case err != nil:

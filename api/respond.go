@@ -90,6 +90,10 @@ func (w *responder) send(c *conn, m *meta, durable int64, r *reply, inOrder bool
 // finishError is finish for an error.
 func (w *responder) finishError(c *conn, m *meta, err error) {
 	l := w.loop
+	if m.flags&midStream != 0 { // The client's next request is told.
+		l.at(c.loop, c.endChunks)
+		return
+	}
 	e := wire.From(err)
 	if turnsAway(err, e) {
 		l.warn(c, m, e)

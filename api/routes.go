@@ -28,7 +28,7 @@ var (
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
 		pKey, pKeyPrefix, pHeader)
-	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter)
+	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter, pStreamMs)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck, pLinger)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
 	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)
@@ -54,7 +54,7 @@ func dataRoutes() []route {
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed,
-			consumeParams.with(pHistory)),
+			consumeParams.with(pHistory, pStreamMs)),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed, consumeParams.with(pCursor)),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout, pLinger), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),

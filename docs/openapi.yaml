@@ -308,6 +308,7 @@ paths:
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/stream_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -318,6 +319,7 @@ paths:
           content:
             application/json: {schema: {$ref: '#/components/schemas/Page'}}
             application/vnd.ayder.page: {schema: {$ref: '#/components/schemas/BinaryPage'}}
+            application/vnd.ayder.pages: {schema: {$ref: '#/components/schemas/BinaryPages'}}
             text/event-stream: {schema: {type: string}}
             application/x-ndjson: {schema: {type: string}}
         '304': {description: The page matches `If-None-Match`. Every page with messages has an `ETag`}
@@ -1974,6 +1976,9 @@ paths:
       description: |
         Also counts as a heartbeat. Each partition is read from the group's committed offset, so uncommitted messages come again.
         The page is shared among the partitions that have messages.
+
+        `stream_ms` needs `after`, and is capped at a third of the session. With `Accept: application/x-ndjson` each page is a
+        line of JSON. Only the request is a heartbeat, and a new generation ends the response.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -1984,12 +1989,15 @@ paths:
         - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/stream_ms'
       responses:
         '200':
           description: A page
           content:
             application/json: {schema: {$ref: '#/components/schemas/Polled'}}
             application/vnd.ayder.page: {schema: {$ref: '#/components/schemas/BinaryPage'}}
+            application/vnd.ayder.pages: {schema: {$ref: '#/components/schemas/BinaryPages'}}
+            application/x-ndjson: {schema: {type: string}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     post:
@@ -2008,6 +2016,7 @@ paths:
         - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - {name: stream_ms, in: query, description: 'checked as in the GET, but the response is always one page', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       requestBody:
         required: true
         description: at most 512 KiB
@@ -2988,6 +2997,7 @@ paths:
         not by their clients' doing. Its `subject` is the main cause. It ends within a minute.
         `group_loss` lasts an hour from when a group was overtaken, committed past a loss, or lost jobs. It is only `group_unread`
         where the group has neither a commit nor a member. `group_at_risk` goes by a group's `at_risk`. `restored` lasts a day.
+        `hand_over` means that a member has kept a revoked partition for a minute. Its `subject` is the group, a slash and the member.
       x-role: read
       parameters:
         - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
@@ -3013,7 +3023,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
-                            group_loss, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            hand_over, group_loss, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3302,13 +3312,25 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    stream_ms:
+      name: stream_ms
+      in: query
+      description: |
+        For how long after its first page the response goes on. Each further page is the answer to the request that the client
+        would have sent next, and counts as a request against the token's limits. `limit` and `max_bytes` count for all pages together.
+        `Accept` must prefer `application/vnd.ayder.page`, and the response then has the type `application/vnd.ayder.pages`.
+
+        The response ends after a page that is `truncated` or uses up a limit, and with a page that may be empty when its time is
+        over. If the first page is also the last, or is empty, it is an ordinary response. Whatever would refuse a further page
+        only ends the response, and the client's next request gets that error.
+      schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}
     after_page:
       name: after
       in: query
       description: |
         `start` begins a series of polls. The `page` of its last response goes on after that page, whatever has been committed, and takes no `offsets`.
         If a response is lost, send the same value again. 409 `page_unknown` says that the series has ended, with its generation, its leader,
-        or a whole session without a poll: begin another, with `offsets` for what you have read but not committed.
+        a whole session without a poll, or the loss of several pages of a stream: begin another, with `offsets` for what you have read but not committed.
       schema: {type: string, minLength: 1}
     clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
@@ -4061,6 +4083,13 @@ components:
         2. Each message's key, value and extra, with nothing between them. Extra is empty, or a JSON object with the members `deliver_at_ms`, `headers` and `header_pairs`, as in a JSON page.
         3. A row of 32 bytes for each message: `u64` offset, `u64` ts_ms, the `u32` lengths of key, value and extra, and `u32` flags. Flag 1 says that it has a key, and flag 2 that its value is null. Ignore other flags.
         4. Up to the end of the body, the JSON page without `messages`. In a poll's, each entry of `partitions` has the `count` of its messages, which come in the order of those entries.
+    BinaryPages:
+      type: string
+      contentMediaType: application/vnd.ayder.pages
+      description: |
+        The pages of a response with `stream_ms`, one after the other. Each is a `BinaryPage` behind two little-endian `u32`: its
+        size, and the milliseconds from the sending of the first page to its own. If pages that were sent far apart arrive
+        together, a proxy buffers the response, and polls without `stream_ms` are quicker.
     GroupLost:
       type: integer
       format: int64

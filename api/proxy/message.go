@@ -130,6 +130,7 @@ type Answer struct {
 	Header      string // further lines, each with CRLF
 	Body        []byte // after HEAD, only its length counts
 	Stream      bool
+	MidPage     bool   // Body is a part of a page, and not its last
 	BatchID     uint64 // from Ayder-Batch-Id, which is in Header too; 0: there is none
 }
 
@@ -174,7 +175,10 @@ func answerOf(r *http.Response) *Answer {
 // two pieces.
 func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
 	end := []byte("\n")
-	if a.ContentType == wire.EventsType {
+	switch a.ContentType {
+	case wire.PagesType:
+		return relayPages(body, a, stream)
+	case wire.EventsType:
 		end = []byte("\n\n")
 	}
 	stream(a)

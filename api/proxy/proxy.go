@@ -79,7 +79,8 @@ type Proxy struct {
 func New(o Options) *Proxy { return &Proxy{options: o} }
 
 // Do sends a request once and returns the response. If the response is a stream, Do calls stream once with no data,
-// then with whole events or lines until it ends; stream must not retain them. It is nil if no stream is expected.
+// then with whole events, whole lines or parts of pages until it ends; stream must not retain them. It is nil if no
+// stream is expected.
 //
 // After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
 // whose query may hold a credential.
@@ -102,7 +103,9 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if a.Stream && stream == nil {
 		return nil, errors.New("the response has no Content-Length")
 	} else if a.Stream {
-		return a, relay(ctx, response.Body, a, r, stream)
+		err = relay(ctx, response.Body, a, r, stream)
+		reusable = err == nil && writeErr == nil && !response.Close
+		return a, err
 	}
 	size := int(max(response.ContentLength, 0))
 	if err := r.reserve(ctx, size); err != nil {

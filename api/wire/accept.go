@@ -13,7 +13,11 @@ const (
 	EventsType = "text/event-stream"
 	LinesType  = "application/x-ndjson"
 	PageType   = "application/vnd.ayder.page"
+	PagesType  = "application/vnd.ayder.pages" // never asked for by name: stream_ms does that
 )
+
+// PageHeadBytes precede each page in a response of PagesType: its size, and the milliseconds since the first page.
+const PageHeadBytes = 8
 
 // weighted yields the elements of a list such as Accept, each with its quality in thousandths.
 func weighted(field []byte) iter.Seq2[[]byte, int] {

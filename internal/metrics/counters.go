@@ -25,6 +25,7 @@ type Counters struct {
 	MembersExpired   atomic.Uint64 // members of groups that were not heard of for too long
 	AtomicRequests   atomic.Uint64 // atomic requests whose conditions held
 	AtomicRounds     atomic.Uint64 // times that loops were held to write one frame together
+	PagesStreamed    atomic.Uint64 // pages that were sent in a stream of pages
 	SeriesRefused    atomic.Uint64 // polls that began no series, for lack of memory
 
 	Streams atomic.Int64 // answers without an end that are open

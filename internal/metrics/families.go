@@ -115,6 +115,8 @@ var families = []family{
 		gaugeOf(func(c *Counters) int64 { return c.Series.Load() })),
 	counter("poll_series_refused_total", "Polls that asked to begin a series when the memory for series was used up.",
 		sum(func(c *Counters) uint64 { return c.SeriesRefused.Load() })),
+	counter("pages_streamed_total", "Pages that were sent as part of a longer response, as stream_ms asks for.",
+		sum(func(c *Counters) uint64 { return c.PagesStreamed.Load() })),
 	gauge("requests_held", "Requests waiting for a leader, or for this node to apply a write that they must see.",
 		gaugeOf(func(c *Counters) int64 { return c.Held.Load() })),
 	labelled("queue_depth", "Entries in a bounded queue.", collectQueues, "queue", "loop"),

@@ -1,0 +1,135 @@
+package api
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/internal/record"
+)
+
+// pageStream is a response that goes on after its first page (docs/decisions/0042-one-member.md).
+//
+// Each further page is the answer to the request that the client would have sent next. The server runs that request
+// itself, so every check of a read applies to every page. Whatever would refuse it only ends the response, and the
+// client's own next request meets the same refusal.
+//
+// That request runs only once the kernel has taken the last page. So a client that has stopped reading holds one page
+// here, as it does without a stream.
+//
+// It belongs to whichever loop has the request.
+type pageStream struct {
+	lines        bool  // the pages are JSON; else they are binary, and each has a head
+	unsent       bool  // the last page is still queued
+	limit, bytes int   // that the remaining pages may have together
+	lastsMs      int64 // from the first page on
+	began        int64 // when the first page was sent
+	until        int64 // when the last one is
+
+	// Where the next page begins: a poll has the first, and the read of a partition the others.
+	after   []byte
+	stream  record.Stream
+	offset  uint64
+	history broker.History
+}
+
+// streamedRead is a pageRead that a pageStream can continue.
+type streamedRead interface {
+	// continueIn notes where the page after this one begins. It returns false if the client has to ask for that itself.
+	continueIn(s *pageStream) bool
+}
+
+var errPageUnsent = errors.New("the client has not taken the last page")
+
+// allowStream notes that the response to x may go on for some time after its first page.
+func (x *exchange) allowStream(ms int64) {
+	a := &x.args
+	if x.wait.stream == nil && ms > 0 && x.flags&isHead == 0 {
+		x.wait.stream = &pageStream{
+			lines: !x.wantsBinary(), limit: max(a.limit, a.streamLimit), bytes: a.maxBytes, lastsMs: ms,
+			until: x.wait.since + (a.waitMs+ms)*1e6, // A follower that stops says that all this time has passed.
+		}
+	}
+}
+
+// nextRequest turns the parameters of the stream's request into those of the request for its next page.
+func (s *pageStream) nextRequest(a *args) error {
+	if s.unsent {
+		return errPageUnsent
+	}
+	a.limit, a.streamLimit = min(s.limit, consumeLimitMax), s.limit
+	a.maxBytes, a.waitMs = s.bytes, s.lastsMs
+	a.after = s.after
+	a.start, a.offset = startOffset, s.offset
+	a.history, a.sinceMs = s.history, 0
+	a.set.remove(pSince)
+	return nil
+}
+
+// streamPage runs on the connection's loop. It sends a page as part of a stream and returns true, unless the page is to
+// be an ordinary response. So a reader that is idle, or far behind, gets no stream.
+func (l *loop) streamPage(x *exchange, r pageRead, page *reply, write func([]byte)) bool {
+	s, c := x.wait.stream, x.conn
+	at, first := now(), x.flags&midStream == 0
+	if c.gone() || page.status != 200 {
+		return !first
+	}
+	if first {
+		s.began, s.until = at, min(s.until, at+s.lastsMs*1e6)
+	}
+	count := r.target().Count
+	s.limit -= count
+	s.bytes -= len(page.body)
+	goesOn := count > 0 && s.limit > 0 && s.bytes > 0 && at < s.until && !x.wait.finished && !l.draining &&
+		r.(streamedRead).continueIn(s) && x.Scope.Limit().Take(at, 0) == 0
+	if first && !goesOn {
+		return false
+	}
+	c.endIdleWait()
+	if first {
+		c.beginChunks(&x.meta, reply{contentType: s.contentType()})
+	}
+	s.write(c, page.body, at, write)
+	l.counters.PagesStreamed.Add(1)
+	if goesOn {
+		l.awaitPageSent(x)
+	} else {
+		c.endChunks()
+	}
+	return true
+}
+
+// awaitPageSent runs the request for the next page once the last is sent. It waits as a long poll, so that the end of
+// its time, a stop and a disconnect end this wait like any other.
+func (l *loop) awaitPageSent(x *exchange) {
+	s := x.wait.stream
+	s.unsent = true
+	x.flags |= midStream
+	x.wait.until = s.until
+	lp := l.longPolls.add(x, cursor{s.stream, s.offset}, true)
+	sent := func() {
+		s.unsent = false
+		lp.wake(false)
+	}
+	x.conn.net.AfterSent(func() { l.net.Post(sent) })
+}
+
+func (s *pageStream) contentType() string {
+	if s.lines {
+		return wire.LinesType
+	}
+	return wire.PagesType
+}
+
+func (s *pageStream) write(c *conn, page []byte, at int64, write func([]byte)) {
+	if s.lines {
+		c.writeChunk(nil, append(page, '\n'), write)
+	} else {
+		var head [wire.PageHeadBytes]byte
+		binary.LittleEndian.PutUint32(head[:], uint32(len(page)))
+		binary.LittleEndian.PutUint32(head[4:], uint32((at-s.began)/1e6))
+		c.writeChunk(head[:], page, write)
+	}
+	c.memory.queued(len(page), nil)
+}
