@@ -87,6 +87,10 @@ const (
 	seriesCheckEvery     = 3 * time.Second
 )
 
+// pagesUndeliveredMax bytes in its socket end a stream of pages. That is half of what netpoll lets the kernel keep for
+// a slow peer.
+const pagesUndeliveredMax = 128 << 10
+
 // Limits of rendering (wait_memory.go).
 const (
 	memoryStepBytes = 64 << 10         // reserved ahead as a page grows

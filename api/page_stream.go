@@ -15,13 +15,14 @@ import (
 // itself, so every check of a read applies to every page. Whatever would refuse it only ends the response, and the
 // client's own next request meets the same refusal.
 //
-// That request runs only once the kernel has taken the last page. So a client that has stopped reading holds one page
-// here, as it does without a stream.
+// That request runs only once the kernel has taken the last page, and gets no page while the socket is backed up. So a
+// client that has stopped reading holds no more memory than it does without a stream.
 //
 // It belongs to whichever loop has the request.
 type pageStream struct {
 	lines        bool  // the pages are JSON; else they are binary, and each has a head
 	unsent       bool  // the last page is still queued
+	undelivered  int   // bytes of pages that the socket holds at most
 	limit, bytes int   // that the remaining pages may have together
 	lastsMs      int64 // from the first page on
 	began        int64 // when the first page was sent
@@ -65,6 +66,15 @@ func (s *pageStream) nextRequest(a *args) error {
 	a.history, a.sinceMs = s.history, 0
 	a.set.remove(pSince)
 	return nil
+}
+
+// backedUp reports that the socket might not take another page, which would then keep memory from other readers. It
+// runs on the connection's loop, and seldom needs a system call.
+func (s *pageStream) backedUp(c *conn) bool {
+	if s.undelivered >= pagesUndeliveredMax {
+		s.undelivered = c.net.Undelivered()
+	}
+	return s.undelivered >= pagesUndeliveredMax
 }
 
 // streamPage runs on the connection's loop. It sends a page as part of a stream and returns true, unless the page is to
@@ -131,5 +141,6 @@ func (s *pageStream) write(c *conn, page []byte, at int64, write func([]byte)) {
 		binary.LittleEndian.PutUint32(head[4:], uint32((at-s.began)/1e6))
 		c.writeChunk(head[:], page, write)
 	}
+	s.undelivered += len(page)
 	c.memory.queued(len(page), nil)
 }

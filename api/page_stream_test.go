@@ -374,33 +374,50 @@ func TestEachPageCountsAgainstTheTokensLimit(t *testing.T) {
 	}
 }
 
-func TestAClientThatDoesNotReadHoldsOnePage(t *testing.T) {
+// streamed is how many pages were sent in streams, and how many responses have not ended.
+func (f *fixture) streamed() (pages, open int) {
+	f.onLoops(func(l *loop) {
+		pages += int(l.counters.PagesStreamed.Load())
+		for c := range l.conns {
+			open += c.pending
+		}
+	})
+	return pages, open
+}
+
+func TestAClientThatDoesNotReadGetsNoMoreThanItsSocketTakes(t *testing.T) {
 	eachReader(t, func(t *testing.T, f *fixture, path string) {
-		const size = 256 << 10
-		s := f.openPages(path + "&max_bytes=16MiB")
-		value, puts := strings.Repeat("x", size), 0
-		for unsent := 0; unsent < 4; puts++ { // The kernel's buffers fill first.
+		s, value := f.openPages(path+"&max_bytes=16MiB"), strings.Repeat("x", 32<<10)
+		pages, open := 1, 1
+		for puts := 1; open > 0; puts++ {
 			f.put(0, value)
-			if puts > 60 {
-				t.Fatal("the sockets take all")
-			} else if f.queuedMost() > 0 {
-				unsent++
-			} else {
-				unsent = 0
-			}
+			waitFor(t, "the page to leave the server, or the end", func() bool {
+				pages, open = f.streamed()
+				return (pages > puts || open == 0) && f.queuedMost() == 0
+			})
 		}
-		waitFor(t, "the end of the stream", func() bool {
-			f.broker.AdvanceTimers(10 * time.Second)
-			return f.waiting() == 0
-		})
-		queued, largest := f.queuedMost(), 0
-		err := s.next()
-		for ; err == nil; err = s.next() {
-			largest = max(largest, len(s.last.values))
+		if pages > 64 {
+			t.Errorf("it was sent %d pages", pages)
 		}
-		if err != io.EOF || queued > largest*size+size/2 {
-			t.Errorf("%d bytes were queued, and the largest page has %d messages; %v", queued, largest, err)
+		for s.want("a"); pages > 1; pages-- {
+			s.want(value)
 		}
+		s.wantEnd()
+	})
+}
+
+func TestNoPageIsMadeBehindOneThatIsQueued(t *testing.T) {
+	eachReader(t, func(t *testing.T, f *fixture, path string) {
+		large := strings.Repeat("x", 2<<20)
+		f.put(0, large)
+		s := f.openPages(path + "&max_bytes=16MiB")
+		f.put(0, "b", "c")
+		if pages, open := f.streamed(); pages != 1 || open != 1 {
+			t.Errorf("%d pages, and %d open responses", pages, open)
+		}
+		f.broker.AdvanceTimers(30 * time.Second)
+		s.want("a " + large)
+		s.wantEnd()
 	})
 }
 

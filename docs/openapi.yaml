@@ -3322,7 +3322,7 @@ components:
 
         The response ends after a page that is `truncated` or uses up a limit, and with a page that may be empty when its time is
         over. If the first page is also the last, or is empty, it is an ordinary response. Whatever would refuse a further page
-        only ends the response, and the client's next request gets that error.
+        only ends the response, and the client's next request gets that error. It also ends if 128 KiB are waiting in its socket.
       schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}
     after_page:
       name: after

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ayder/api/wire"
+	"ayder/internal/budget"
 )
 
 // relayPages passes a stream of pages on. A large page goes in several parts, so it needs no claim.
@@ -20,7 +21,7 @@ func relayPages(body io.Reader, a *Answer, stream func(*Answer)) error {
 		}
 		have := wire.PageHeadBytes
 		for left := have + int(binary.LittleEndian.Uint32(buf)); left > 0; have = 0 {
-			size := min(left, smallBytes)
+			size := min(left, budget.SmallBytes)
 			buf = slices.Grow(buf[:have], size-have)[:size]
 			if _, err := io.ReadFull(body, buf[have:]); err != nil {
 				return err
