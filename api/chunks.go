@@ -30,7 +30,8 @@ func (c *conn) beginChunks(m *meta, r reply) {
 // writeChunk sends prefix and p, which are not both empty. write queues p.
 func (c *conn) writeChunk(prefix, p []byte, write func([]byte)) {
 	if c.response.chunked {
-		c.net.SetBuffer(append(strconv.AppendUint(c.net.Reserve(chunkBytesMax), uint64(len(prefix)+len(p)), 16), crlf...))
+		size := uint64(len(prefix) + len(p))
+		c.net.SetBuffer(append(strconv.AppendUint(c.net.Reserve(chunkBytesMax), size, 16), crlf...))
 	}
 	c.net.Write(prefix)
 	write(p)

@@ -184,7 +184,8 @@ func TestPagesComeUntilTheirTimeIsOver(t *testing.T) {
 		before := s.last.sentMs
 		time.Sleep(2 * time.Millisecond)
 		f.broker.AdvanceTimers(30 * time.Second)
-		if s.want(""); s.last.sentMs < before+2 {
+		s.want("")
+		if s.last.sentMs < before+2 {
 			t.Errorf("the last page was sent at %d ms, and the one before at %d", s.last.sentMs, before)
 		}
 		f.put(0, "f")
@@ -313,7 +314,8 @@ func TestPagesOverHTTP10(t *testing.T) {
 		s.want("a")
 		f.put(0, "b")
 		s.want("b")
-		if s.wantEnd(); !s.response.Close || s.response.TransferEncoding != nil {
+		s.wantEnd()
+		if !s.response.Close || s.response.TransferEncoding != nil {
 			t.Errorf("%+v", s.response)
 		}
 	})
