@@ -44,7 +44,7 @@ const (
 	pageBytesMin       = 8 << 10
 	pageBytesMax       = 4 << 20 // With less, requests and garbage collections are most of the work.
 	takeBytesMax       = 1 << 20
-	pageGrowth         = 4                      // from one page to the next, at most
+	pageGrowth         = 4                      // from one response to the next, at most
 	pageShare          = 4                      // a page is to arrive within this fraction of a session or lease,
 	pageTimeMax        = time.Second            // and within this time
 	othersEvery        = 250 * time.Millisecond // a member that is at its end asks whether the others are
@@ -52,6 +52,13 @@ const (
 	commitDelay        = 100 * time.Millisecond // from a handled record until its background commit is sent
 	commitLinger       = 100 * time.Millisecond // for which the server may hold that, to share another's write
 	upgradeEvery       = time.Minute            // a parameter that an older server has refused is tried again
+	paceTime           = 500 * time.Millisecond // a response has what the program handles in this time
+	staleAfter         = 2 * time.Second        // from its arrival, the rest of a member's page is dropped
+	streamTimeFirst    = 100 * time.Millisecond // for which a response goes on, until that is known to arrive in time
+	bufferedFor        = 10 * time.Minute       // a feed polls after a proxy has held a stream back
+	handOverDefault    = 30 * time.Second
+	unfinishedDefault  = 1000
+	readerGroup        = "ayder-client" // in the path of a read without a group
 	sessionDefault     = 10 * time.Second
 	leaseDefault       = 30 * time.Second
 	renewals           = 3                      // per session or lease

@@ -2,10 +2,11 @@ package client
 
 import (
 	"bytes"
-	"context"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -22,6 +23,9 @@ type page struct {
 	isBinary  bool
 	Resets    []OffsetReset
 	Truncated bool
+	body      []byte
+	sent      time.Duration // after the first page of its response
+	arrivedAt time.Time
 
 	// A read has these.
 	Next    uint64 `json:"next_offset"`
@@ -36,38 +40,80 @@ type page struct {
 	runs       []messageRun
 }
 
-// fetchPage makes a request that has binarypage.Accept in its header.
-func (c *Client) fetchPage(ctx context.Context, q Request) (*page, error) {
-	var body []byte
-	var isBinary bool
-	err := c.Stream(ctx, q, func(resp *http.Response) (err error) {
-		isBinary = strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type)
-		body, err = readWhole(resp)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	p := new(page)
-	if isBinary {
-		err = p.decodeBinary(body)
-	} else {
-		err = json.Unmarshal(body, p)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("decode the response of %s: %w", q.Path, err)
-	}
-	return p, nil
+// partitionEnd is where a poll's page ends in one partition.
+type partitionEnd struct {
+	topicPartition
+	Next      uint64 `json:"next_offset"`
+	Committed uint64 `json:"committed_offset"` // only a lower bound, because --commit-is last takes 1 off
+	History   string
+	Count     uint32 // only in a binary page
 }
 
-// readWhole is io.ReadAll without its copies, if the length is known.
-func readWhole(resp *http.Response) ([]byte, error) {
-	if resp.ContentLength <= 0 || resp.ContentLength > trustedLengthMax {
-		return io.ReadAll(resp.Body)
+// messageRun is the consecutive messages of one partition in a poll's page.
+type messageRun struct {
+	topicPartition
+	history string
+	first   uint64
+	count   int
+}
+
+// isStream reports whether a response may have several pages. Each follows its size and when it was sent.
+func isStream(resp *http.Response) bool {
+	return strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type+"s")
+}
+
+// pagesIn yields the pages of a response as they arrive. It yields at least one, or ends with an error.
+func pagesIn(resp *http.Response) iter.Seq2[*page, error] {
+	return func(yield func(*page, error) bool) {
+		if !isStream(resp) {
+			isBinary := strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type)
+			yield(readPage(resp.Body, resp.ContentLength, &page{isBinary: isBinary}))
+			return
+		}
+		for first := true; ; first = false {
+			var head [8]byte
+			var p *page
+			_, err := io.ReadFull(resp.Body, head[:])
+			switch {
+			case err == nil:
+				sent := time.Duration(binary.LittleEndian.Uint32(head[4:])) * time.Millisecond
+				size := int64(binary.LittleEndian.Uint32(head[:]))
+				p, err = readPage(io.LimitReader(resp.Body, size), size, &page{isBinary: true, sent: sent})
+			case err == io.EOF && !first:
+				return
+			}
+			if !yield(p, unexpected(err)) || err != nil {
+				return
+			}
+		}
 	}
-	body := make([]byte, resp.ContentLength)
-	_, err := io.ReadFull(resp.Body, body)
-	return body, err
+}
+
+func unexpected(err error) error {
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// readPage fills in p. It spares the copies of io.ReadAll if the size is known.
+func readPage(body io.Reader, size int64, p *page) (_ *page, err error) {
+	if size <= 0 || size > trustedLengthMax {
+		p.body, err = io.ReadAll(body)
+	} else {
+		p.body = make([]byte, size)
+		_, err = io.ReadFull(body, p.body)
+	}
+	p.arrivedAt = time.Now()
+	switch {
+	case err != nil:
+		return nil, unexpected(err)
+	case int64(len(p.body)) < size:
+		return nil, io.ErrUnexpectedEOF
+	case p.isBinary:
+		return p, p.decodeBinary(p.body)
+	}
+	return p, json.Unmarshal(p.body, p)
 }
 
 func (p *page) decodeBinary(body []byte) (err error) {
@@ -83,6 +129,45 @@ func (p *page) decodeBinary(body []byte) (err error) {
 		return binarypage.ErrSizes
 	}
 	return err
+}
+
+// findRuns is for a poll's page.
+func (p *page) findRuns() error {
+	if len(p.Messages) > 0 {
+		p.findJSONRuns()
+	} else if !p.findBinaryRuns() {
+		return binarypage.ErrSizes
+	}
+	return nil
+}
+
+// findBinaryRuns reports whether the partitions' counts add up.
+func (p *page) findBinaryRuns() bool {
+	at := 0
+	for _, end := range p.Partitions {
+		if uint64(end.Count) > uint64(p.binary.Len()-at) {
+			return false
+		}
+		if count := int(end.Count); count > 0 {
+			p.runs = append(p.runs, messageRun{end.topicPartition, end.History, p.binary.Offset(at), count})
+			at += count
+		}
+	}
+	return at == p.binary.Len()
+}
+
+func (p *page) findJSONRuns() {
+	histories := make(map[topicPartition]string, len(p.Partitions))
+	for _, end := range p.Partitions {
+		histories[end.topicPartition] = end.History
+	}
+	for i := range p.Messages {
+		e := &p.Messages[i]
+		if of := (topicPartition{e.Topic, e.Partition}); i == 0 || p.runs[len(p.runs)-1].topicPartition != of {
+			p.runs = append(p.runs, messageRun{of, histories[of], e.Offset, 0})
+		}
+		p.runs[len(p.runs)-1].count++
+	}
 }
 
 // left is the number of messages that have not been taken.

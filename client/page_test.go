@@ -10,6 +10,8 @@ import (
 	"path"
 	"reflect"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -126,25 +128,29 @@ func TestARecordCostsOneAllocation(t *testing.T) {
 }
 
 func TestAReadAsksForLongPagesOnlyAfterABinaryOne(t *testing.T) {
-	for _, tt := range []struct{ contentType, body, want string }{
-		{"application/json", `{"messages":[{}]}`, "1000 1000 "},
-		{binarypage.Type, string(binaryPage(1, "", "{}")), "1000 16384 "},
+	for _, tt := range []struct {
+		contentType, body string
+		want              int
+	}{
+		{"application/json", `{"messages":[{}` + strings.Repeat(",{}", pageMessages-1) + `]}`, pageMessages},
+		{binarypage.Type, string(binaryPage(pageMessages, "", "{}")), binaryPageMessages},
 	} {
-		limits := ""
+		var limits []int
 		simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
-			limits += r.URL.Query().Get("limit") + " "
+			limit, _ := strconv.Atoi(r.URL.Query().Get("limit"))
+			limits = append(limits, limit)
 			return respond(200, tt.body, "Content-Type", tt.contentType)
 		}, func(t *testing.T, c *Client) {
-			pages := 0
+			records := 0
 			for _, err := range c.Read(t.Context(), "t", Position{}) {
-				pages++
-				if err != nil || pages == 2 {
+				records++
+				if err != nil || records == 3*pageMessages {
 					break
 				}
 			}
 		})
-		if limits != tt.want {
-			t.Errorf("%s: limits %s, want %s", tt.contentType, limits, tt.want)
+		if limits[0] != pageMessages || slices.Max(limits) != tt.want {
+			t.Errorf("%s: limits %v, want up to %d", tt.contentType, limits, tt.want)
 		}
 	}
 }

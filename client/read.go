@@ -2,15 +2,12 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"net/http"
 	"net/url"
 	"strconv"
-
-	"ayder/internal/binarypage"
+	"time"
 )
 
 // Reader describes a read of one partition without a group.
@@ -24,6 +21,31 @@ type Reader struct {
 	// OnReset is told when the read does not go on where it was, before the records that follow. It is called on the
 	// loop's goroutine, after [Options.OnWarning] has been told.
 	OnReset func(OffsetReset)
+
+	// Start, if it is set, counts instead of the offset in From.
+	Start Start
+	// UntilEnd ends the loop once it has caught up with the partition.
+	UntilEnd bool
+	// Filter has the server leave out the messages that do not match.
+	Filter Filter
+}
+
+// Filter selects the messages that meet all of its conditions. The zero value has none.
+type Filter struct {
+	Key, KeyPrefix      []byte // nil is no condition
+	Header, HeaderValue string
+}
+
+func (f *Filter) setIn(query url.Values) {
+	if f.Key != nil {
+		query.Set("key", string(f.Key))
+	}
+	if f.KeyPrefix != nil {
+		query.Set("key_prefix", string(f.KeyPrefix))
+	}
+	if f.Header != "" {
+		query.Set("header", f.Header+":"+f.HeaderValue)
+	}
 }
 
 // Read is [Client.ReadFrom] for a position without a history.
@@ -38,103 +60,25 @@ func (c *Client) Read(ctx context.Context, topic string, from Position) iter.Seq
 // Like all iterators of this package, it ends quietly with ctx, or after it has yielded an error.
 func (c *Client) ReadFrom(ctx context.Context, r Reader) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
-		read := &partitionRead{Reader: r, client: c, next: historyOffset{r.From.Offset, r.History}}
-		read.pageSize = newPageSize(sessionDefault, pageBytesMax)
-		defer read.ahead.drop()
-		for {
-			p, err := read.nextPage(ctx)
-			if err != nil {
-				return err
+		read := newPartitionRead(c, PageReader{Reader: r}, func(reset OffsetReset) {
+			c.warn("%v", reset)
+			if r.OnReset != nil {
+				r.OnReset(reset)
 			}
-			read.report(p.Resets)
+		})
+		return read.run(ctx, func(p *page) error {
 			record := Record{Topic: r.Topic, Position: r.From, History: p.History}
 			for p.left() > 0 {
-				if err := p.take(&record); err != nil || ctx.Err() != nil || !yield(record) {
+				if err := p.take(&record); err != nil {
 					return err
 				}
+				if ctx.Err() != nil || !yield(record) {
+					return errStopped
+				}
 			}
-		}
+			return nil
+		})
 	})
-}
-
-// partitionRead is one loop of [Client.ReadFrom].
-type partitionRead struct {
-	Reader
-	client   *Client
-	budget   Budget
-	pageSize *pageSize
-	next     historyOffset
-	begun    bool // next is the server's, and no longer the program's
-	waits    bool // only behind a page, whose history shows a restore meanwhile
-	binary   bool // the last page was
-	ahead    pageAhead
-}
-
-// nextPage turns a refusal from which the read can go on into an empty page.
-func (r *partitionRead) nextPage(ctx context.Context) (p *page, err error) {
-	if r.ahead.usable() {
-		p, err = r.ahead.await(ctx)
-	} else {
-		p, err = r.client.fetchPage(ctx, r.request())
-	}
-	switch {
-	case err == nil:
-		r.waits, r.binary = true, p.isBinary
-	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
-		p, r.waits = &page{Resets: resetsOf(err), Next: resetsOf(err)[0].To}, false
-	case r.next.offset == 0 && earliestIn(err) > 0: // Offset 0 is never an error.
-		p, r.waits = &page{Next: earliestIn(err)}, false
-		p.Resets = []OffsetReset{{r.Topic, r.From.Partition, ResetDeleted, 0, p.Next}}
-	case errors.Is(err, errUnknownParameter) && r.next.history != "":
-		p = &page{Next: r.next.offset}
-	default:
-		return nil, err
-	}
-	r.next, r.begun = historyOffset{p.Next, p.History}, true
-	if p.Truncated {
-		q := r.request()
-		r.ahead.begin(ctx, func(ctx context.Context) (*page, error) { return r.client.fetchPage(ctx, q) })
-	}
-	return p, nil
-}
-
-func (r *partitionRead) request() Request {
-	q := pageRequest(partitionPath(r.Topic, r.From.Partition), http.Header{"Accept": {binarypage.Accept}})
-	q.Budget = &r.budget
-	r.pageSize.limit(&q)
-	q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
-	if r.binary {
-		q.Query.Set("limit", strconv.Itoa(binaryPageMessages))
-	}
-	if !r.waits {
-		q.Query.Del("wait_ms")
-	}
-	if r.begun {
-		r.next.setIn(q.Query)
-	} else {
-		r.next.setFirstIn(q.Query)
-	}
-	return q
-}
-
-func (r *partitionRead) report(resets []OffsetReset) {
-	for _, reset := range resets {
-		r.client.warn("%v", reset)
-		if r.OnReset != nil {
-			r.OnReset(reset)
-		}
-	}
-}
-
-// earliestIn returns the earliest offset that an offset_gone names, and otherwise 0.
-func earliestIn(err error) uint64 {
-	var fields struct {
-		Earliest uint64 `json:"earliest_offset"`
-	}
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == "offset_gone" {
-		_ = json.Unmarshal(e.Body, &fields) // Its code was read from there.
-	}
-	return fields.Earliest
 }
 
 // CheckOffset is for programs that store offsets. It takes the offset after a record, and the record's history. The
@@ -144,7 +88,7 @@ func (c *Client) CheckOffset(ctx context.Context, topic string, next Position, h
 	if history == "" {
 		return nil, nil
 	}
-	q := Request{Path: partitionPath(topic, next.Partition)}
+	q := Request{Path: partitionPath(topic, readerGroup, next.Partition)}
 	q.Query = url.Values{"limit": {"1"}, "consistency": {"leader"}}
 	historyOffset{next.Offset, history}.setFirstIn(q.Query)
 	switch _, err := c.Do(ctx, q); {
@@ -156,9 +100,6 @@ func (c *Client) CheckOffset(ctx context.Context, topic string, next Position, h
 		return nil, err
 	}
 }
-
-// errUnknownParameter is how an older server refuses what it lacks, such as a history from before a downgrade.
-const errUnknownParameter Code = "unknown_parameter"
 
 // historyOffset is the offset of the next message, with the history of the page that it came from.
 type historyOffset struct {
@@ -182,8 +123,8 @@ func (at historyOffset) setIn(query url.Values) {
 	}
 }
 
-func partitionPath(topic string, partition int) string {
-	return fmt.Sprintf("/broker/consume/%s/ayder-client/%d", url.PathEscape(topic), partition)
+func partitionPath(topic, group string, partition int) string {
+	return fmt.Sprintf("/broker/consume/%s/%s/%d", url.PathEscape(topic), url.PathEscape(group), partition)
 }
 
 func pollRequest(path string) Request {
@@ -191,10 +132,12 @@ func pollRequest(path string) Request {
 	return Request{Path: path, Query: query, Wait: pollWait}
 }
 
-// pageRequest is a pollRequest for fetchPage.
-func pageRequest(path string, header http.Header) Request {
-	q := pollRequest(path)
-	q.Header, q.readsPage = header, true
+// pageRequest is the beginning of a request for a feed.
+func pageRequest(wait time.Duration) Request {
+	q := Request{Query: url.Values{"encoding": {"b64"}}, Wait: wait, readsPage: true}
+	if wait > 0 {
+		q.Query.Set("wait_ms", millis(wait))
+	}
 	return q
 }
 

@@ -158,13 +158,7 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 	if c.err != nil {
 		return c.err
 	}
-	header := http.Header{}
-	if c.cluster != "" {
-		header.Set(clusterHeader, c.cluster)
-	}
-	if c.minBatch > 0 {
-		header.Set("Ayder-Min-Batch-Id", strconv.FormatUint(c.minBatch, 10))
-	}
+	header := c.header()
 	for name, value := range q.header {
 		header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
@@ -180,6 +174,18 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 	r.Wait = q.wait
 	r.Budget = c.budget
 	return withHint(c.api.Stream(ctx, r, read))
+}
+
+// header has what the flags add to every call.
+func (c *client) header() http.Header {
+	header := http.Header{}
+	if c.cluster != "" {
+		header.Set(clusterHeader, c.cluster)
+	}
+	if c.minBatch > 0 {
+		header.Set("Ayder-Min-Batch-Id", strconv.FormatUint(c.minBatch, 10))
+	}
+	return header
 }
 
 func withHint(err error) error {

@@ -6,14 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -31,29 +30,21 @@ var consumeCommands = []command{
 
 // consumer is one run of consume.
 //
-// Each partition has a reader that requests page after page, and switches to long polls at the end if the user wants
-// more. One printer writes their messages, and a group's offset is committed after printing, in the background. It uses
-// pages rather than a stream because a failed page can simply be requested again, from any node. However the run ends,
-// every reader first commits what it has printed.
+// Each partition has a reader of the library, which also commits what is printed. One printer writes their messages.
 type consumer struct {
 	s        *session
 	progress *progress
-	topic    string
-	group    string
-	query    url.Values
+	reader   ayder.PageReader // for each partition
 	follow   bool
 	commit   bool
 	format   printer      // nil: whole pages are printed, for --json-answer
 	only     *uint32      // the partition to read; nil: all
 	tail     uint64       // begin so many messages before the end of each partition
+	since    bool         // the reader's Start is a time
 	left     atomic.Int64 // messages that may still be printed
 	print    sync.Mutex
 	out      bytes.Buffer // what format has made, until it is written; under print
 	closed   atomic.Bool  // the output is a pipe that nobody reads any more
-
-	commitEachPage bool
-	lingerRefused  atomic.Bool // by an older server; any reader may find out
-	commitIsNext   atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
 
 // errLongPage is why a page cannot be printed whole: other partitions have used up some of the limit meanwhile.
@@ -84,10 +75,9 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 			*format = "value"
 			s.notice("printing values; a pipe or file gets a table only with --format table")
 		}
-		c := consumer{
-			s: s, progress: s.progress("read", false), topic: args[0], group: *group, query: url.Values{},
-			follow: *follow, commit: *commit, commitEachPage: *eachPage,
-		}
+		c := consumer{s: s, progress: s.progress("read", false), follow: *follow, commit: *commit}
+		c.reader.Topic, c.reader.Group = args[0], *group
+		c.reader.CommitEachPage = *eachPage
 		var err error
 		c.format, err = s.printer(&c.out, *format, args[0])
 		if *join {
@@ -99,12 +89,12 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if *limit == 0 {
 			c.left.Store(1<<63 - 1)
 		}
-		if err := cmp.Or(err, c.prepare(*from, *since), c.setHistory(*history, f), filter(c.query)); err != nil {
+		err = cmp.Or(err, c.prepare(*from, *since), c.setHistory(*history, f), filter(&c.reader.Filter))
+		if err != nil {
 			return err
 		}
 		if s.json && *format == "" && s.output != "json" {
 			c.format = nil
-			c.query.Del("encoding")
 		}
 		if f.Changed("partition") {
 			c.only = partition
@@ -115,6 +105,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 			return c.asMember()
 		}
 		s.client.budget = new(ayder.Budget) // or under a rate limit, the readers would starve one of them to its end
+		c.prepareRequests()
 		if c.commit {
 			return c.delaySIGPIPE(c.all)
 		}
@@ -122,24 +113,24 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// filterFlags declares the filters, and returns a function that puts them into a query.
-func filterFlags(f *pflag.FlagSet) func(url.Values) error {
+// filterFlags declares the filters, and returns a function that reads them.
+func filterFlags(f *pflag.FlagSet) func(*ayder.Filter) error {
 	key := f.String("key", "", "only messages with this key")
 	prefix := f.String("key-prefix", "", "only messages whose key begins with this")
 	headers := f.StringArray("header", nil, "only messages with the header `NAME=VALUE`")
-	return func(query url.Values) error {
+	return func(filter *ayder.Filter) error {
 		if f.Changed("key") {
-			query.Set("key", *key)
+			filter.Key = []byte(*key)
 		}
 		if f.Changed("key-prefix") {
-			query.Set("key_prefix", *prefix)
+			filter.KeyPrefix = []byte(*prefix)
 		}
 		for i, header := range *headers {
 			name, value, ok := strings.Cut(header, "=")
 			if !ok || name == "" || i > 0 {
 				return usagef("--header takes NAME=VALUE, and can be given once")
 			}
-			query.Set("header", name+":"+value)
+			filter.Header, filter.HeaderValue = name, value
 		}
 		return nil
 	}
@@ -150,7 +141,7 @@ func (c *consumer) prepare(from, since string) error {
 	switch {
 	case c.left.Load() < 0:
 		return usagef("--limit cannot be negative: 0 is no limit, and --offset -N begins with the last N")
-	case c.commit && c.group == "":
+	case c.commit && c.reader.Group == "":
 		return usagef("--commit needs --group")
 	case from != "" && since != "":
 		return usagef("--offset and --since are mutually exclusive")
@@ -159,39 +150,50 @@ func (c *consumer) prepare(from, since string) error {
 		if !ok {
 			return usagef("--since %q is not %s", since, units.TimeForms)
 		}
-		c.query.Set("from_ts_ms", strconv.FormatInt(ms, 10))
-	case from != "":
+		c.reader.Start, c.since = ayder.AtTime(time.UnixMilli(ms)), true
+	case from == "":
+		c.reader.FromGroup = c.reader.Group != ""
+	case from == "latest":
+		c.reader.Start = ayder.AtEnd()
+	case from != "earliest":
 		n, err := strconv.ParseInt(from, 10, 64)
-		if err != nil && from != "earliest" && from != "latest" {
+		if err != nil {
 			return usagef("--offset %q is not earliest, latest, an offset, or -N for the last N", from)
 		}
 		if n < 0 {
-			c.tail, from = uint64(-n), "earliest"
+			c.tail = uint64(-n)
+		} else {
+			c.reader.From.Offset, c.reader.Exact = uint64(n), true
 		}
-		c.query.Set("offset", from)
-	case c.group == "":
-		c.query.Set("offset", "earliest")
 	}
-	if c.group == "" {
-		c.group = consumeGroup
-	}
-	if c.commit { // a follower may not have the last run's commit yet
-		c.query.Set("consistency", "leader")
-	}
-	c.query.Set("encoding", "b64")
-	c.query.Set("max_bytes", strconv.Itoa(pageBytes))
 	return nil
 }
 
 func (c *consumer) setHistory(history string, f *pflag.FlagSet) error {
-	if history == "" {
-		return nil
-	}
-	if _, err := strconv.ParseUint(c.query.Get("offset"), 10, 64); err != nil || !f.Changed("partition") {
+	if history != "" && (!c.reader.Exact || !f.Changed("partition")) {
 		return usagef("--history needs --partition, and an offset in --offset")
 	}
-	c.query.Set("history", history)
+	c.reader.History = history
 	return nil
+}
+
+// prepareRequests gives pages a fixed size, because scripts may count on that.
+func (c *consumer) prepareRequests() {
+	r := &c.reader
+	r.Group, r.OnReset = cmp.Or(r.Group, consumeGroup), c.warnOf
+	r.UntilEnd = !c.follow
+	r.AnyNode = !c.commit // A follower may not have the last run's commit yet.
+	r.Header, r.Budget = c.s.client.header(), c.s.client.budget
+	if c.format == nil {
+		r.Header.Set("Accept", "application/json")
+	}
+	r.Query = func(query url.Values) {
+		query.Set("limit", strconv.FormatInt(max(1, min(c.left.Load(), pageMessages)), 10))
+		query.Set("max_bytes", strconv.Itoa(pageBytes))
+		if c.format == nil {
+			query.Del("encoding")
+		}
+	}
 }
 
 // all reads every partition at once. The first reader that fails, or reaches the limit, stops the others.
@@ -209,8 +211,8 @@ func (c *consumer) all() error {
 			stop()
 		}
 	}
-	ended(c.eachPartition(ctx, func(partition uint32, query url.Values) {
-		readers.Go(func() { ended(c.read(ctx, partition, query)) })
+	ended(c.eachPartition(ctx, func(r ayder.PageReader) {
+		readers.Go(func() { ended(c.read(ctx, r)) })
 	}))
 	readers.Wait()
 	if failure == nil && c.closed.Load() {
@@ -220,7 +222,7 @@ func (c *consumer) all() error {
 }
 
 // eachPartition calls start for the partitions to read, and with --follow for those that the topic gets later.
-func (c *consumer) eachPartition(ctx context.Context, start func(partition uint32, query url.Values)) (err error) {
+func (c *consumer) eachPartition(ctx context.Context, start func(ayder.PageReader)) (err error) {
 	var t topic
 	if c.only == nil || c.follow || c.tail > 0 {
 		if t, err = c.awaitTopic(ctx); err != nil {
@@ -228,12 +230,12 @@ func (c *consumer) eachPartition(ctx context.Context, start func(partition uint3
 		}
 	}
 	if c.only != nil {
-		start(*c.only, c.firstQuery(&t, *c.only))
+		start(c.readerOf(&t, *c.only))
 		return nil
 	}
 	for known := uint32(0); err == nil; t, err = c.describe(ctx) {
 		for ; known < t.Partitions; known++ {
-			start(known, c.firstQuery(&t, known))
+			start(c.readerOf(&t, known))
 		}
 		if !c.follow || !backoff.Sleep(ctx, growthEvery) {
 			return nil
@@ -244,7 +246,7 @@ func (c *consumer) eachPartition(ctx context.Context, start func(partition uint3
 }
 
 func (c *consumer) describe(ctx context.Context) (t topic, err error) {
-	q := getCall("/broker/topics/"+segment(c.topic), nil)
+	q := getCall("/broker/topics/"+segment(c.reader.Topic), nil)
 	if !c.commit {
 		err = c.s.client.fetch(ctx, q, &t)
 	}
@@ -263,7 +265,7 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 			return t, err
 		}
 		if first {
-			c.s.notice("waiting for topic %q to be created", c.topic)
+			c.s.notice("waiting for topic %q to be created", c.reader.Topic)
 			c.beginAtEarliest()
 		}
 		if !backoff.Sleep(ctx, topicEvery) {
@@ -274,22 +276,23 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 
 // beginAtEarliest ignores --offset for partitions that are created later, since all their messages are new.
 func (c *consumer) beginAtEarliest() {
-	c.tail = 0
-	c.query.Del("history")
-	if c.query.Has("offset") {
-		c.query.Set("offset", "earliest")
+	r := &c.reader
+	c.tail, r.From.Offset = 0, 0
+	r.Exact, r.History = false, ""
+	if !c.since {
+		r.Start = ayder.Start{}
 	}
 }
 
-// firstQuery asks for a partition's first page.
-func (c *consumer) firstQuery(t *topic, partition uint32) url.Values {
-	query := maps.Clone(c.query)
+func (c *consumer) readerOf(t *topic, partition uint32) ayder.PageReader {
+	r := c.reader
+	r.From.Partition = int(partition)
 	for _, p := range t.List {
 		if c.tail > 0 && p.Partition == partition && p.Next-p.Earliest > c.tail {
-			query.Set("offset", strconv.FormatUint(p.Next-c.tail, 10))
+			r.From.Offset = p.Next - c.tail
 		}
 	}
-	return query
+	return r
 }
 
 func ignoreLimit(err error) error {
@@ -299,81 +302,35 @@ func ignoreLimit(err error) error {
 	return err
 }
 
-// read prints a partition's messages until its end or the limit, or indefinitely. It owns query.
-func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) (err error) {
-	var told uint64 // losses up to this offset are reported
-	commits := c.newCommitter(ctx)
-	defer func() {
-		if failure := commits.finish(); isDiverged(failure) {
-			c.warnOf(refusal(failure).Resets[0])
-		} else if failure != nil {
-			err = fmt.Errorf("partition %d: %w", partition, failure)
-		}
-	}()
-	for q := c.pageCall(partition, query); ; {
-		query.Set("limit", strconv.FormatInt(max(1, min(c.left.Load(), pageMessages)), 10))
-		pg, err := c.fetchPage(commits.ctx, q, partition)
-		if refusal(err).Status == http.StatusRequestedRangeNotSatisfiable && !query.Has("consistency") {
-			query.Set("consistency", "leader") // this node may be behind the one that gave the last page
-			continue
-		}
-		if refusal(err).Code == "unknown_parameter" && query.Has("history") { // the server was downgraded
-			query.Del("history")
-			continue
-		}
-		if err == nil {
-			told = c.warnOfLosses(pg.Resets, told)
-			err = c.show(&pg, commits)
-		}
-		if errors.Is(err, errLongPage) {
-			pg.Next, err = pg.Messages[0].Offset, nil
-		}
-		if isDiverged(err) || commits.ctx.Err() != nil { // No commit may be under way when it goes back.
-			if failure := commits.finish(); failure != nil && (!isDiverged(failure) || !isDiverged(err)) {
-				err = failure
-			}
-			commits = c.newCommitter(ctx)
-		}
-		if isDiverged(err) { // the read, or a commit
-			reset := refusal(err).Resets[0]
-			c.warnOf(reset)
-			pg, told = page{Next: reset.To, Truncated: true}, 0
-			err = c.checkLimit()
-			query.Del("wait_ms") // until a page has brought a history, which shows another restore
-		}
+// read prints a partition's messages until its end or the limit, or indefinitely.
+func (c *consumer) read(ctx context.Context, r ayder.PageReader) error {
+	err := c.printPages(ctx, &r)
+	for errors.Is(err, errLongPage) {
+		err = c.printPages(ctx, &r)
+	}
+	if err != nil {
+		return fmt.Errorf("partition %d: %w", r.From.Partition, withHint(err))
+	}
+	return nil
+}
+
+// printPages is one loop of the library. After errLongPage, r begins with that page.
+func (c *consumer) printPages(ctx context.Context, r *ayder.PageReader) (failure error) {
+	api, err := c.s.client.library()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for pg, err := range api.ReadPages(ctx, *r) {
 		if err != nil {
-			return fmt.Errorf("partition %d: %w", partition, err)
+			return err
 		}
-		query.Del("from_ts_ms")
-		query.Set("offset", strconv.FormatUint(pg.Next, 10))
-		query.Del("history")
-		if pg.History != "" {
-			query.Set("history", pg.History)
-		}
-		if len(pg.Messages) == 0 && !pg.Truncated {
-			if !c.follow {
-				return nil
-			}
-			q.wait = followWait
-			query.Set("wait_ms", strconv.FormatInt(followWait.Milliseconds(), 10))
+		if failure = c.show(ctx, pg, r); failure != nil {
+			stop() // After a break it would not learn that the last commit has failed.
 		}
 	}
-}
-
-func isDiverged(err error) bool {
-	e := refusal(err)
-	return e.Code == "diverged" && len(e.Resets) > 0
-}
-
-// warnOfLosses reports those that end after told, and returns where the last one ends.
-func (c *consumer) warnOfLosses(resets []ayder.OffsetReset, told uint64) uint64 {
-	for _, r := range resets {
-		if r.To > told {
-			c.warnOf(r)
-			told = r.To
-		}
-	}
-	return told
+	return failure
 }
 
 func (c *consumer) warnOf(r ayder.OffsetReset) {
@@ -389,28 +346,27 @@ func (c *consumer) checkLimit() error {
 	return nil
 }
 
-func (c *consumer) pageCall(partition uint32, query url.Values) call {
-	return getCall(fmt.Sprintf("/broker/consume/%s/%s/%d", segment(c.topic), segment(c.group), partition), query)
-}
-
-// show prints messages, and has the group's offset committed past the last one.
-func (c *consumer) show(pg *page, commits *committer) error {
-	if len(pg.Messages) == 0 {
-		return nil
+// show prints a page, and has the group's offset committed past what is written.
+func (c *consumer) show(ctx context.Context, pg ayder.Page, r *ayder.PageReader) error {
+	messages, err := messagesIn(pg, uint32(r.From.Partition))
+	if err != nil {
+		return err
 	}
-	if c.commitEachPage {
-		defer commits.commitDue(false) // The reader learns of a failure from the committer's context.
-	}
-	commits.beginPage()
-	err := c.write(commits.ctx, pg, func(printed []message) {
-		c.left.Add(-int64(len(printed)))
+	done := func(next uint64) {
 		if c.commit {
-			last := &printed[len(printed)-1]
-			commits.add(printedRange{last.Partition, printed[0].Offset, last.Offset, pg.History})
+			pg.Done(next)
 		}
+	}
+	err = c.write(ctx, messages, pg.Body, func(printed []message) {
+		c.left.Add(-int64(len(printed)))
+		done(printed[len(printed)-1].Offset + 1)
 	})
-	if errors.Is(err, syscall.EPIPE) { // A program like head has not used all that the pipe has taken.
-		commits.dropPage()
+	switch {
+	case errors.Is(err, errLongPage):
+		r.From.Offset, r.History = messages[0].Offset, pg.History
+		r.Start, r.Exact = ayder.Start{}, true
+	case errors.Is(err, syscall.EPIPE): // A program like head has not used all that the pipe has taken.
+		done(messages[0].Offset)
 		c.closed.Store(true)
 		return errOutputClosed
 	}
@@ -419,25 +375,25 @@ func (c *consumer) show(pg *page, commits *committer) error {
 
 // write prints as many messages as the limit allows. It reports each part as soon as that is written, because the next
 // may have to wait for a slow reader of the output.
-func (c *consumer) write(ctx context.Context, pg *page, written func([]message)) (err error) {
+func (c *consumer) write(ctx context.Context, messages []message, body []byte, written func([]message)) (err error) {
 	c.print.Lock()
 	defer c.print.Unlock()
-	n := int(max(0, min(c.left.Load(), int64(len(pg.Messages)))))
+	n := int(max(0, min(c.left.Load(), int64(len(messages)))))
 	switch {
 	case n == 0:
 	case c.format != nil:
-		for rest := pg.Messages[:n]; len(rest) > 0 && err == nil; rest = rest[n:] {
+		for rest := messages[:n]; len(rest) > 0 && err == nil; rest = rest[n:] {
 			n, err = c.writeSome(ctx, rest)
 			if n > 0 {
 				written(rest[:n])
 			}
 		}
-	case n < len(pg.Messages):
+	case n < len(messages):
 		err = errLongPage
 	default:
-		if err = c.s.printJSON(pg.body); err == nil {
-			written(pg.Messages)
-			c.progress.add(n, len(pg.body))
+		if err = c.s.printJSON(body); err == nil {
+			written(messages)
+			c.progress.add(n, len(body))
 		}
 	}
 	return cmp.Or(c.checkLimit(), err)

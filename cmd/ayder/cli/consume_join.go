@@ -35,7 +35,8 @@ func (c *consumer) asMember() error {
 	}
 	ctx, stop := context.WithCancel(c.s.ctx)
 	defer stop()
-	group := ayder.Group{Name: c.group, Topics: []string{c.topic}, CommitEachPage: c.commitEachPage}
+	group := ayder.Group{Name: c.reader.Group, Topics: []string{c.reader.Topic}}
+	group.CommitEachPage = c.reader.CommitEachPage
 	if c.s.quiet { // which hides the library's own warnings
 		group.OnReset = c.warnOf
 	}
@@ -50,7 +51,7 @@ func (c *consumer) asMember() error {
 			return withHint(err)
 		}
 		printed++
-		if printed%pageMessages == 0 && !c.commitEachPage {
+		if printed%pageMessages == 0 && !group.CommitEachPage {
 			if err := member.Commit(ctx); err != nil { // The loop goes on, and commits or prints these lines again.
 				c.s.warn("commit: %v", err)
 			}

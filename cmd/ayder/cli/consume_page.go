@@ -1,69 +1,34 @@
 package cli
 
 import (
-	"bytes"
-	"context"
-	"net/http"
-	"strings"
-
 	ayder "ayder/client"
 	"ayder/internal/binarypage"
 )
 
-// page is one answer. The library's records lack some of what consume prints.
-type page struct {
-	Messages  []message           `json:"messages"`
-	Next      uint64              `json:"next_offset"`
-	Truncated bool                `json:"truncated"` // under a filter, even an empty page may be
-	History   string              `json:"history"`
-	Resets    []ayder.OffsetReset `json:"resets"`
-	body      []byte
-}
-
-// fetchPage asks for a binary page, unless the server's JSON is to be printed.
-func (c *consumer) fetchPage(ctx context.Context, q call, partition uint32) (pg page, err error) {
-	if c.format != nil {
-		q.header = map[string]string{"Accept": binarypage.Accept}
+// messagesIn decodes a page, because the library's records lack some of what consume prints.
+func messagesIn(pg ayder.Page, partition uint32) ([]message, error) {
+	if !pg.Binary {
+		var page struct{ Messages []message }
+		err := decode(pg.Body, &page)
+		return page.Messages, err
 	}
-	var isBinary bool
-	err = c.s.client.exchange(ctx, q, func(resp *http.Response) error {
-		isBinary = strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type)
-		body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), pageBytes)+bytes.MinRead))
-		_, err := body.ReadFrom(resp.Body)
-		pg.body = body.Bytes()
-		return err
-	})
-	switch {
-	case err != nil:
-	case isBinary:
-		err = pg.decodeBinary(partition)
-	default:
-		err = decode(pg.body, &pg)
-	}
-	return pg, err
-}
-
-func (pg *page) decodeBinary(partition uint32) error {
-	rows, rest, err := binarypage.Split(pg.body)
+	rows, _, err := binarypage.Split(pg.Body)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := decode(rest, pg); err != nil {
-		return err
-	}
-	pg.Messages = make([]message, rows.Len())
+	messages := make([]message, rows.Len())
 	var row binarypage.Message
-	for i := range pg.Messages {
-		m := &pg.Messages[i]
+	for i := range messages {
+		m := &messages[i]
 		rows.Take(&row)
 		if len(row.Extra) > 0 {
 			if err := decode(row.Extra, m); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		m.Offset, m.TimeMs = row.Offset, row.TimeMs
 		m.Key, m.Value = row.Key, row.Value
 		m.Partition = partition
 	}
-	return nil
+	return messages, nil
 }

@@ -48,7 +48,7 @@ func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		q, err := commitCall(args[0], args[1], uint32(partition), offset, "")
+		q, err := commitCall(args[0], args[1], uint32(partition), offset)
 		if err != nil {
 			return err
 		}
@@ -136,11 +136,7 @@ func groupDelete(*pflag.FlagSet) func(*session, []string) error {
 }
 
 // commitCall advances a group's offset, in the server's convention. It is idempotent.
-func commitCall(group, topic string, partition uint32, offset uint64, history string) (call, error) {
-	fields := map[string]any{"group": group, "topic": topic, "partition": partition, "offset": offset}
-	if history != "" {
-		fields["history"] = history
-	}
-	body, err := json.Marshal(fields)
+func commitCall(group, topic string, partition uint32, offset uint64) (call, error) {
+	body, err := json.Marshal(map[string]any{"group": group, "topic": topic, "partition": partition, "offset": offset})
 	return call{method: http.MethodPost, path: "/broker/commit", body: body, repeat: true}, err
 }

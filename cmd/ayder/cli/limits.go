@@ -26,9 +26,6 @@ const (
 	pageMessages   = 1000                   // messages asked for at once
 	pageBytes      = 4 << 20                // bytes asked for at once
 	outputBytes    = 16 << 10               // consume gathers so much of a page for one write
-	commitDelay    = 100 * time.Millisecond // from printing a message until its commit is sent
-	commitLinger   = 100 * time.Millisecond // for which the server may hold that, to share another's write
-	followWait     = 5 * time.Second        // a long poll
 	followPause    = 250 * time.Millisecond // before a stream that broke is opened again
 	signalLag      = 25 * time.Millisecond  // by which a signal may trail the end of a pipe
 	progressEvery  = time.Second

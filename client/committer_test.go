@@ -3,6 +3,7 @@ package client
 // When a member commits and polls, in virtual time.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,8 @@ type script struct {
 	polls  []string                                      // a response, the code of a refusal, or "down"
 	commit func(r *http.Request) (*http.Response, error) // by default it succeeds after its linger
 	group  string                                        // its description
+
+	heartbeat string // the response, if the generation has changed
 
 	mu    sync.Mutex
 	began time.Time
@@ -55,6 +58,8 @@ func (s *script) serve(r *http.Request) (*http.Response, error) {
 	switch path.Base(r.URL.Path) {
 	case "join":
 		s.note("join")
+	case "heartbeat":
+		return respond(200, cmp.Or(s.heartbeat, `{"generation":1}`))
 	case "groups":
 		s.note("describe")
 		return respond(200, s.group)
@@ -114,9 +119,9 @@ func TestHandledRecordsAreCommittedInTheBackground(t *testing.T) {
 	s := &script{polls: []string{scriptedPage(0, 4, `,"page":"A"`)}}
 	s.run(t, Options{}, s.consuming(Group{}, 10, 10, 130, 1000),
 		"0 poll 1 start",
+		"0 poll 1 A",
 		"110 commit @2 linger_ms=100",
-		"250 commit @3 linger_ms=100", // while the body is busy
-		"1150 poll 1 A",
+		"250 commit @3 linger_ms=100",  // while the body is busy
 		"1250 commit @4 linger_ms=100") // while the poll waits, and none follows
 }
 
@@ -153,7 +158,7 @@ func TestABackgroundCommitThatFailsInterruptsTheLoop(t *testing.T) {
 			"0 poll 1 A", "100 commit @3 linger_ms=100", "100 join", "100 poll 1 start",
 		}},
 		{"disk_full", 0, nil, []string{"0 poll 1 A", "100 commit @3 linger_ms=100", "100 error (409 disk_full)"}},
-		{"disk_full", 500, nil, []string{"100 commit @1 linger_ms=100", "500 error (409 disk_full)"}},
+		{"disk_full", 500, nil, []string{"0 poll 1 A", "100 commit @1 linger_ms=100", "500 error (409 disk_full)"}},
 	} {
 		var w warnings
 		s := &script{polls: []string{scriptedPage(0, 3, `,"page":"A"`)}}
@@ -170,7 +175,7 @@ func TestAnOutageDuringALongRecordDoesNotEndTheLoop(t *testing.T) {
 	s.run(t, once, s.consuming(Group{ManualCommit: true}, 1000),
 		"0 poll 1 start", "0 poll 1 A", "1000 poll 1 A", "1000 poll 1 start @2")
 
-	for back, last := range map[bool]string{true: "1000 poll 1 A", false: "1000 error (503 overloaded)"} {
+	for back, last := range map[bool][]string{true: nil, false: {"1000 error (503 overloaded)"}} {
 		s = &script{polls: []string{scriptedPage(0, 2, `,"page":"A"`)}}
 		s.commit = func(*http.Request) (*http.Response, error) {
 			if back {
@@ -178,8 +183,8 @@ func TestAnOutageDuringALongRecordDoesNotEndTheLoop(t *testing.T) {
 			}
 			return respond(503, `{"error":"overloaded"}`)
 		}
-		s.run(t, once, s.consuming(Group{}, 0, 1000),
-			"0 poll 1 start", "100 commit @1 linger_ms=100", "1000 commit @2", last)
+		want := []string{"0 poll 1 start", "0 poll 1 A", "100 commit @1 linger_ms=100", "1000 commit @2"}
+		s.run(t, once, s.consuming(Group{}, 0, 1000), append(want, last...)...)
 	}
 }
 
@@ -221,7 +226,7 @@ func TestOnlyOnePageIsFetchedAhead(t *testing.T) {
 		scriptedPage(2, 3, `,"page":"C"`),
 	}}
 	s.run(t, Options{}, s.consuming(Group{}, 10, 10, 10),
-		"0 poll 1 start", "0 poll 1 A", "10 poll 1 B", "20 poll 1 start @2", "30 poll 1 C",
+		"0 poll 1 start", "0 poll 1 A", "10 poll 1 B", "20 poll 1 start @2", "20 poll 1 C",
 		"110 commit @3 linger_ms=100")
 }
 
@@ -234,7 +239,7 @@ func TestAHandOverWaitsForTheCommit(t *testing.T) {
 	}}
 	s.commit = func(r *http.Request) (*http.Response, error) { return after(7*time.Millisecond, r) }
 	s.run(t, Options{}, s.consuming(Group{}, 10),
-		"0 poll 1 start", "10 poll 1 A", "10 poll 1 start @1", "10 commit @1", "17 poll 2 start")
+		"0 poll 1 start", "0 poll 1 A", "10 poll 1 start @1", "10 commit @1", "17 poll 2 start")
 }
 
 // A series tells of a partition's commit only with its next message, and an atomic request commits without the member.
@@ -277,7 +282,7 @@ func TestDeletedMessagesAreCommittedWithTheOpenBatch(t *testing.T) {
 	s.run(t, Options{}, func(ctx context.Context, c *Client) {
 		for range c.Batches(ctx, Group{CommitEachPage: true}, 2, time.Second) {
 		}
-	}, "0 poll 1 start", "0 poll 1 A", "0 commit @5 @1", "0 poll 1 B")
+	}, "0 poll 1 start", "0 poll 1 A", "0 commit @5 @1", "0 poll 1 B", "1000 commit @2")
 }
 
 func TestAMemberLeavesOutWhatAnOlderServerRefuses(t *testing.T) {
