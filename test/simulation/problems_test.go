@@ -53,9 +53,10 @@ func (w *world) checkWarning(n *node, line string) {
 	}
 }
 
-// aboutLosses reports whether a problem says that a group may lose messages of a topic that deletes some.
+// aboutLosses reports whether a problem says that a group may lose messages of a topic that deletes some. Its members
+// dawdle for that, which can also hold up a hand-over.
 func aboutLosses(p health.Problem) bool {
-	kinds := []health.Kind{health.GroupLoss, health.GroupAtRisk, health.GroupUnread}
+	kinds := []health.Kind{health.GroupLoss, health.GroupAtRisk, health.GroupUnread, health.HandOver}
 	return slices.Contains(kinds, p.Kind) && strings.Contains(p.Subject, lossyGroup)
 }
 

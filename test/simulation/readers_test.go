@@ -158,18 +158,13 @@ func (a *account) join(group string) []*program {
 		}
 	}
 	return a.runMany(group, 2, func(c *client.Client) error {
-		g := client.Group{Name: group, Topics: a.topicNames(), OnReset: a.notice, CommitEachPage: oneIn(4)}
-		for r, err := range c.Consume(ctx, g) {
-			if err != nil {
+		g := client.Group{Name: group, Topics: a.topicNames(), OnReset: a.notice}
+		loop := pick(a.inRecords, a.inRecords, a.inBatches, a.inPool, a.inPool)
+		for {
+			if err := loop(c, g); err != nil {
 				return err
 			}
-			a.pause(5 * time.Millisecond)
-			if group == lossyGroup {
-				a.dawdle()
-			}
-			a.handle(r.Topic, r.Position, r.Value)
 		}
-		return nil
 	})
 }
 
