@@ -253,7 +253,7 @@ func (m *member) checkCommit(body []byte) {
 }
 
 func (m *member) notePage(r *http.Response) error {
-	if !isPage(r) {
+	if !isPage(r) || m.way != inPages { // The other ways get streams.
 		return nil
 	}
 	body, err := io.ReadAll(r.Body)
