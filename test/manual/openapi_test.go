@@ -275,6 +275,12 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/groups/m/poll?member=one", "", "Accept: application/vnd.ayder.page"},
 	{200, "POST", "/broker/groups/m/poll?member=one", `{"offsets":[]}`, "Accept: application/vnd.ayder.page"},
 	{200, "GET", "/broker/consume/t/m/0", "", "Accept: application/vnd.ayder.page"},
+	{200, "GET", "/broker/consume/t/m/0?offset=earliest&stream_ms=10", "", "Accept: application/vnd.ayder.page"},
+	{200, "GET", "/broker/groups/m/poll?member=one&after=start&stream_ms=10", "", "Accept: application/vnd.ayder.page"},
+	{
+		200, "POST", "/broker/groups/m/poll?member=one&after=start&stream_ms=10", `{"offsets":[]}`,
+		"Accept: application/vnd.ayder.page",
+	},
 	{
 		200, "POST", "/broker/groups/m/poll?member=one&generation=1&limit=5&max_bytes=1000&encoding=b64&wait_ms=10",
 		`{"offsets":[]}`, "",
