@@ -48,6 +48,7 @@ type conn struct {
 	progress  httpparse.Progress // of its head
 	chunked   *chunkedBody
 	deadline  int64
+	wakeHeld  func() // of a produce that waits for its predecessor; it may have woken by now
 
 	call     *call // under way in the plain lane, or at the leader
 	stream   *eventStream

@@ -114,7 +114,7 @@ func (r *forwardedRequest) copyFrom(x *exchange) {
 	if !x.route.is(checkedOnConnLoop) {
 		a, headers = &args{}, nil
 	}
-	size := len(x.head) + len(a.topic) + len(a.key) + len(a.idem) + len(headers)
+	size := len(x.head) + len(a.topic) + len(a.key) + len(a.idem) + len(a.after) + len(headers)
 	if !x.owned {
 		x.buffer = x.conn.net.Take(x.body)
 	}
@@ -134,6 +134,7 @@ func (r *forwardedRequest) copyFrom(x *exchange) {
 	k.args.topic = r.copyBytes(a.topic)
 	k.args.key = r.copyBytes(a.key)
 	k.args.idem = r.copyBytes(a.idem)
+	k.args.after = r.copyBytes(a.after)
 	r.headers = r.copyBytes(headers)
 	if copied {
 		k.body = r.copyBytes(x.body)

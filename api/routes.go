@@ -23,7 +23,7 @@ func accepts(params ...param) paramSet { return paramSet{}.with(params...) }
 var (
 	noParams      = accepts()
 	produceParams = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pTime, pConcern, pExpected, pDurable,
-		pKeepHeaders, pDelay, pDeliverAt)
+		pKeepHeaders, pDelay, pDeliverAt, pAfter)
 	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,

@@ -90,6 +90,7 @@ paths:
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
         - $ref: '#/components/parameters/session'
+        - $ref: '#/components/parameters/after_call'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/ts_ms'
@@ -133,6 +134,7 @@ paths:
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
         - $ref: '#/components/parameters/session'
+        - $ref: '#/components/parameters/after_call'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/ts_ms'
@@ -3385,6 +3387,7 @@ components:
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
     max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
     session: {name: Ayder-Session, in: header, description: "says that the idempotency key is `SESSION.NUMBER`, perhaps followed by a dot and any text. The server then remembers only the session's last call. SESSION is random and has 12 to 64 bytes, and NUMBER rises with each call. Send `first` until an attempt may have been stored, and then `retry_ms=` with the milliseconds since that one was sent. 409 `uncertain` stores nothing: the session has gone on to another call, or may have been forgotten since the first attempt", schema: {type: string, pattern: '^(first|retry_ms=[0-9]+)$'}}
+    after_call: {name: after, in: query, description: "the idempotency key of a produce to the same topic, in another session, that must be stored first. It needs `Ayder-Session`. A request that has overtaken that call is held until the timeout, and then gets 503 `out_of_order`, which stores nothing. A duplicate is answered as one, whatever it names", schema: {type: string}}
     min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: string}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
@@ -4615,6 +4618,7 @@ components:
             - change_failed # 503
             - erase_unfinished # 503
             - not_upgraded # 503
+            - out_of_order # 503
             - redirect_to_cluster # 307
             - two_clusters # 400
             - unknown_cluster # 400

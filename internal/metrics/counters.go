@@ -18,6 +18,8 @@ type Counters struct {
 	MessagesConsumed atomic.Uint64 // messages handed to consumers
 	BytesConsumed    atomic.Uint64 // their values and keys
 	Duplicates       atomic.Uint64 // produces answered from the idempotency window
+	HeldForOrder     atomic.Uint64 // produces held because they had overtaken the call that they name
+	OutOfOrder       atomic.Uint64 // produces refused because that call was not stored
 	AuthFailures     atomic.Uint64 // requests answered 401 or 403
 	RateLimited      atomic.Uint64 // requests answered 429
 	CommitTimeouts   atomic.Uint64 // requests that gave up waiting for their commit

@@ -117,8 +117,12 @@ var families = []family{
 		sum(func(c *Counters) uint64 { return c.SeriesRefused.Load() })),
 	counter("pages_streamed_total", "Pages that were sent as part of a longer response, as stream_ms asks for.",
 		sum(func(c *Counters) uint64 { return c.PagesStreamed.Load() })),
-	gauge("requests_held", "Requests waiting for a leader, or for this node to apply a write that they must see.",
+	gauge("requests_held", "Requests waiting for a leader, or for a write that they must see or follow.",
 		gaugeOf(func(c *Counters) int64 { return c.Held.Load() })),
+	counter("produces_held_total", "Produces that were held because they had overtaken the call in their after.",
+		sum(func(c *Counters) uint64 { return c.HeldForOrder.Load() })),
+	counter("produces_out_of_order_total", "Produces that were refused because the call in their after was not stored.",
+		sum(func(c *Counters) uint64 { return c.OutOfOrder.Load() })),
 	labelled("queue_depth", "Entries in a bounded queue.", collectQueues, "queue", "loop"),
 
 	gauge("response_room_bytes", "Memory for responses that are being made or sent.",
