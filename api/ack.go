@@ -119,6 +119,9 @@ func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w 
 	a.conn = x.conn
 	a.appended = now()
 	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
+	if w.Soft {
+		w.Deadline = x.started + x.args.timeoutMs*1e6
+	}
 	w.Receipt = a.awaitsReceipt(x.exchange, l)
 	if x.conn.loop == l {
 		w.Order = &x.conn.order

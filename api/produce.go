@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 
 	"ayder/api/ndjson"
@@ -16,6 +17,9 @@ import (
 
 // produce appends the request's body as one message.
 func produce(l *loop, x *exchange) (reply, error) {
+	if err := x.checkAfter(); err != nil {
+		return reply{}, err
+	}
 	m, err := l.requestMessage(x)
 	if err != nil {
 		return reply{}, err
@@ -45,7 +49,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 // produceNDJSON appends every line of the body as a message, all or none, to one partition, unless they are routed by
 // key. A large body is checked off the loop: checking it takes milliseconds, appending it does not.
 func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
-	if err = x.checkWriter(); err != nil {
+	if err = cmp.Or(x.checkWriter(), x.checkAfter()); err != nil {
 		return reply{}, err
 	}
 	envelope := x.args.envelope
@@ -350,6 +354,7 @@ func (l *loop) appended(
 	case p.Rocket():
 		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
 	case !got.Duplicate:
+		l.server.wakeSuccessors(x)
 		if x.args.move != nil {
 			to.Move(p, *x.args.move)
 		}

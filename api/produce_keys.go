@@ -17,6 +17,7 @@ type routedLines struct {
 	x        *exchange
 	defaults *record.Record
 	bytes    int
+	nowMs    uint64 // when its first message was appended; the clock would be half of the work for each
 }
 
 func (r *routedLines) store() (reply, error) {
@@ -60,12 +61,16 @@ func (r *routedLines) checkRepeat(t *engine.Topic, partitions []uint32) error {
 	if !r.x.args.has(pIdem) {
 		return nil
 	}
-	shares, nowMs := map[uint32]int{}, r.loop.server.broker.NowMs()
+	shares, nowMs := make([]int, t.Partitions()), r.loop.server.broker.NowMs()
 	for _, n := range partitions {
 		shares[n]++
 	}
 	for n, lines := range shares {
-		if before := int(t.Partition(n).CountForIdempotencyKey(r.x.args.idem, nowMs)); before != 0 && before != lines {
+		if lines == 0 {
+			continue
+		}
+		before := int(t.Partition(uint32(n)).CountForIdempotencyKey(r.x.args.idem, nowMs))
+		if before != 0 && before != lines {
 			return wire.ErrBadParameter.With("the idempotency key was used for another batch: "+
 				"its count in partition %d was %d, not %d", n, before, lines)
 		}
@@ -88,8 +93,11 @@ func (r *routedLines) storedTogether(t *engine.Topic) (partition uint32, ok bool
 }
 
 func (r *routedLines) message(i int, to broker.Appender) *record.Record {
+	if r.nowMs == 0 {
+		r.nowMs = to.NowMs()
+	}
 	r.x.args.setTimes(r.defaults, to)
-	return r.x.lines.Envelope(i, r.defaults, to.NowMs(), !r.x.args.has(pTime))
+	return r.x.lines.Envelope(i, r.defaults, r.nowMs, !r.x.args.has(pTime))
 }
 
 // partitionOfLines places a batch whose lines have one key. Version 0.2.0 placed it by its idempotency key, so that is

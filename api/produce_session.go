@@ -5,7 +5,6 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/engine"
 )
 
@@ -17,10 +16,6 @@ var (
 		"the header Ayder-Session must be first, or retry_ms= and the milliseconds since the first attempt was sent")
 	errSessionKey = wire.ErrBadParameter.With("with Ayder-Session the idempotency key must be SESSION.NUMBER, "+
 		"with a random SESSION of %d to %d bytes", engine.SessionNameMin, engine.SessionNameMax)
-
-	// After problem.Uncertain a client may send the call in a new session, so it must mean that nothing was stored.
-	errCallInParts = problem.CommitTimeout.With("Some of the messages are stored, and the server no longer knows " +
-		"whether the others are; retry with the same idempotency_key")
 )
 
 // readSession decodes the header Ayder-Session of a route that takes idempotency keys. It is a header so that older
@@ -63,9 +58,12 @@ func (x *exchange) checkCall(owner *broker.Loop, p *engine.Partition) (engine.Pr
 	return owner.CheckCall(p, x.args.idem, s)
 }
 
-// produceOptions are those of a produce to one partition.
+// produceOptions are those of a produce to one partition. After an error x must not be used.
 func (l *loop) produceOptions(x *exchange, p *engine.Partition) (engine.ProduceOptions, error) {
 	o, err := x.checkCall(l.broker, p)
 	o.ExpectedOffset, o.HasExpected = x.args.expected, x.args.has(pExpected)
-	return o, err
+	if err != nil {
+		return o, err
+	}
+	return o, l.checkOrder(x)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/broker/brokertest"
 	"ayder/engine"
 )
 
@@ -100,20 +101,21 @@ func TestARetryOfAForgottenSessionIsRefused(t *testing.T) {
 	}
 }
 
-// With a timeout, a batch is stored loop by loop. The first loop finds the call new, and the next one cannot tell.
-func TestUncertainMeansThatThisAttemptStoredNothing(t *testing.T) {
-	oneSession := func(o *settings) { o.Engine = engine.New(engine.Config{Shards: 3, SessionBytesMax: 1}) }
-	f := newFixture(t, "auto", stopClock, oneSession, func(o *settings) { o.Loops = 4 })
+// Without a session, a batch with a timeout is stored loop by loop.
+func TestACallWithATimeoutIsOneFrame(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 4 })
 	f.create(3)
-	const inParts = 4
-	f.sessionCall(200, 0, "1", "first")
-	f.advance(time.Second)
-	f.sessionCall(200, inParts, "1", "first")
-	f.sessionCall(504, inParts, "2", "retry_ms=10")
-	stored := f.messagesIn("t")
-	f.sessionCall(409, inParts, "2", "retry_ms=20")
-	if now := f.messagesIn("t"); now != stored {
-		t.Errorf("%d messages after the refusal, not %d", now, stored)
+	frames := f.frameCount()
+	f.log.Set(func(l *brokertest.Log) { l.Hold = true })
+	path := routedPath + "&timeout_ms=0&idempotency_key=" + callKey(0)
+	m := f.expect(200, "POST", path, keyedLines("abcdefgh", 0), sessionHeader, "first")
+	if m["durable"] != false || m["count"] != 8.0 {
+		t.Error(m)
+	}
+	f.log.Release()
+	waitFor(t, "the commit", func() bool { return f.messagesIn("t") == 8 })
+	if n := f.frameCount() - frames; n != 1 {
+		t.Errorf("%d frames", n)
 	}
 }
 

@@ -51,6 +51,8 @@ const unplaced = 1<<64 - 1
 // store appends all messages in one frame, unless they are for a rocket topic or the client may not wait for their
 // commit, which a round would make it do. Then this loop appends its share, and once that is acknowledged the request
 // moves to the next. If it fails in between, some messages are stored; an idempotent retry stores the rest.
+//
+// A session's call is always in one frame, because any trace of it lets its successor follow.
 func (s splitter) store() (_ reply, err error) {
 	l, x := s.loop, s.x
 	t, at := l.engine.Topic(x.args.topic), x.stored
@@ -69,7 +71,9 @@ func (s splitter) store() (_ reply, err error) {
 		}
 		at.offsets = slices.Repeat([]uint64{unplaced}, s.count)
 		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
-		if !t.Partition(0).Rocket() && !x.args.has(pTimeout) && concern != broker.ConcernAsync && at.spansLoops(t) {
+		first := t.Partition(at.partitions[0])
+		mayWait := x.args.session.Named || (!x.args.has(pTimeout) && concern != broker.ConcernAsync)
+		if !first.Rocket() && mayWait && (at.spansLoops(t) || x.followsOtherShard(t, first.Shard())) {
 			return s.storeInRound(t, at, concern)
 		}
 	}
@@ -85,11 +89,12 @@ func (s splitter) store() (_ reply, err error) {
 	}
 	options := make([]engine.ProduceOptions, len(partitions))
 	for i, p := range partitions {
-		if options[i], err = x.checkCall(l.broker, p); err != nil && at.storedAny() {
-			return reply{}, errCallInParts
-		} else if err != nil {
+		if options[i], err = x.checkCall(l.broker, p); err != nil {
 			return reply{}, err
 		}
+	}
+	if err = l.checkOrder(x); err != nil {
+		return reply{}, err
 	}
 	if x.stored != nil { // the client's time is for all of it
 		x.args.timeoutMs = max(0, x.args.timeoutMs-(x.started-x.complete)/1e6)
@@ -128,13 +133,29 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 	}
 	partitions, messages := at.share(t, everyLoop)
 	options := make([]engine.ProduceOptions, len(partitions))
+	if x.args.has(pAfter) {
+		inFlight, err := l.awaitPredecessor(x, t)
+		if err != nil {
+			return reply{}, err
+		}
+		if inFlight != nil { // its loop takes part, with no messages
+			partitions = append(partitions, inFlight)
+		}
+	}
 	check := func(i int, owner *broker.Loop) (err error) {
+		if i == len(messages) {
+			return s.x.checkOrderInRound(t, l.server.loops[owner.Index()])
+		}
 		options[i], err = s.x.checkCall(owner, partitions[i])
 		return err
 	}
 	write := func(i int, to broker.Appender) {
+		if i == len(messages) {
+			return
+		}
 		known := at.known
 		s.append(to, partitions[i:i+1], messages[i:i+1], options[i:i+1])
+		l.server.wakeSuccessors(s.x)
 		l.counters.Duplicates.Add(uint64(at.known - known))
 	}
 	size := s.size(t.Partitions())
@@ -146,10 +167,11 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 	s.x = &exchange{route: x.route, args: x.args, progress: progress{lines: x.lines, cloud: x.cloud, stored: at}}
 	s.x.first = x.first
 	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
+	s.x.args.after = bytes.Clone(x.args.after)
 	s.batch = s.batch.detach(s.x, k.body)
 	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem)}
 	a.noteWarnings(x)
-	return l.acks.awaitRound(k, request, a, broker.Waiter{Concern: concern}), nil
+	return l.acks.awaitRound(k, request, a, broker.Waiter{Concern: concern, Soft: x.args.has(pTimeout)}), nil
 }
 
 // size is the most space that the request takes in a batch, if its topic has the given number of partitions.
@@ -232,13 +254,17 @@ const everyLoop = -1
 
 // share returns one loop's remaining work: its partitions, in order, and the message indexes for each.
 func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Partition, messages [][]int) {
-	var left []int
+	left := make([]int, 0, at.left)
 	for i, offset := range at.offsets {
 		if offset == unplaced && (loop == everyLoop || t.Partition(at.partitions[i]).Shard() == loop) {
 			left = append(left, i)
 		}
 	}
-	slices.SortFunc(left, func(i, j int) int { return cmp.Or(cmp.Compare(at.partitions[i], at.partitions[j]), i-j) })
+	if at.apart() {
+		slices.SortFunc(left, func(i, j int) int {
+			return cmp.Or(cmp.Compare(at.partitions[i], at.partitions[j]), i-j)
+		})
+	}
 	for len(left) > 0 {
 		p, n := at.partitions[left[0]], 1
 		for n < len(left) && at.partitions[left[n]] == p {
@@ -255,9 +281,6 @@ func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Part
 func (at *placement) apart() bool {
 	return slices.ContainsFunc(at.partitions, func(n uint32) bool { return n != at.partitions[0] })
 }
-
-// storedAny reports whether this request has appended a message that was not there before.
-func (at *placement) storedAny() bool { return len(at.offsets)-at.left > at.known }
 
 // put notes where a message is.
 func (at *placement) put(message int, offset uint64, known bool) {

@@ -376,6 +376,8 @@ func (r *round) scan(l *Loop, at int64) {
 		case w.To == nil:
 		case w.Deadline > at || l.waits.blocked(w):
 			l.waits.keepWaiting(w, at)
+		case w.Soft && e.passed() && !r.broken:
+			w.complete(Outcome{}, at, nil)
 		default:
 			l.counters.CommitTimeouts.Add(1)
 			w.complete(Outcome{}, at, problem.CommitTimeout)

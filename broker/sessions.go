@@ -61,3 +61,6 @@ func (b *Broker) judgeCall(s Session, found engine.Attempt, err error) error {
 	}
 	return nil
 }
+
+// WaitForShard returns the Wait for the commit of all that a shard has in flight.
+func (b *Broker) WaitForShard(shard int) error { return &Wait{loop: b.loops[shard]} }

@@ -112,6 +112,14 @@ func (p *Partition) applyKeys(sec section) error {
 	return nil
 }
 
+// isPending may be called from any goroutine.
+func (ks *idempotencyKeys) isPending(k pendingKey) bool {
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	_, is := ks.pending[k]
+	return is
+}
+
 // removePending notes that a session's call is no longer in flight.
 func (ks *idempotencyKeys) removePending(k pendingKey) {
 	ks.mu.Lock()

@@ -94,6 +94,26 @@ func (e *Engine) findCall(stream record.Stream, key []byte, h dedupe.Hash) (Atte
 	return Attempt{ForgottenMs: e.keyBudget.DroppedCallMs()}, nil
 }
 
+// LocateCall reports whether a session's call is in flight in t, or is committed and still its session's last. In the
+// first case it returns a partition that has it, of the given shard if one has. Any goroutine may ask.
+func (t *Topic) LocateCall(key []byte, shard int) (inFlight *Partition, found bool) {
+	h, sessions := dedupe.Sum(key), &t.partitions[0].owner.engine.sessions
+	c, _ := dedupe.CallOf(key, h)
+	if sessions.IsLast(c) {
+		return nil, true
+	}
+	for _, p := range t.partitions {
+		if (inFlight == nil || p.Shard() == shard) && p.owner.keys.isPending(pendingKey{p.stream, h}) {
+			inFlight = p
+			if p.Shard() == shard {
+				break
+			}
+		}
+	}
+	// A call that is applied meanwhile is in its session before it ceases to be pending.
+	return inFlight, inFlight != nil || sessions.IsLast(c)
+}
+
 // storedCall finds a key that is the last call of a session. Its retry may come as an ordinary key, through a proxy
 // that drops the header.
 func (e *Engine) storedCall(stream record.Stream, key []byte, h dedupe.Hash) (Append, bool) {

@@ -93,6 +93,8 @@ var (
 			"retry with the same idempotency_key")
 	NotUpgraded = define("not_upgraded",
 		"A cluster node runs an older version, or has not responded since startup; try again later")
+	OutOfOrder = define("out_of_order",
+		"The call in after is not stored, so this batch is not stored either; send it again once that call is")
 	EraseUnfinished = define("erase_unfinished", "Deleted data may still be in this node's files; try again")
 	ChangeFailed    = define("change_failed", "The cluster could not be changed; try again")
 	CommitTimeout   = define("commit_timeout", "The commit did not finish in time; it may still take effect")

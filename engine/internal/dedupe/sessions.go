@@ -156,6 +156,14 @@ func (t *Sessions) Judge(c Call, stream record.Stream) (Result, Verdict) {
 	return Result{}, Unknown
 }
 
+// IsLast reports whether c is the last call of its session.
+func (t *Sessions) IsLast(c Call) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.byName[c.Session]
+	return s != nil && s.Call == c
+}
+
 // Put notes a result of a call, unless the session has gone on to a later one.
 func (t *Sessions) Put(c Call, r Result, timeMs uint64) {
 	t.mu.Lock()
