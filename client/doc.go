@@ -3,7 +3,8 @@
 // Give [New] the address of every node. The [Client] finds the leader, follows it through failovers, and retries
 // whatever is safe to retry.
 //
-//   - [Client.Produce] and [Client.ProduceBatch] store messages once and wait for them. A [Producer] batches a stream.
+//   - [Client.Produce] and [Client.ProduceBatch] store messages once and wait for them. A [Producer] batches a stream,
+//     and outlives an outage.
 //   - [Client.Consume] and [Client.Batches] share topics among the members of a group. A [Consumer] can also commit by
 //     itself. [Client.Read] and [Client.ReadFrom] follow one partition. An [OffsetReset] tells of a restore or a loss.
 //   - [Client.Work] runs the jobs of a queue.

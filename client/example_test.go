@@ -17,14 +17,16 @@ var (
 )
 
 func ExampleProducer() {
-	p := c.NewProducer(ctx, "clicks", client.ProducerOptions{InFlight: 4})
+	p := c.NewProducer(ctx, "clicks", client.ProducerOptions{
+		OnFailure: func(_ context.Context, f *client.Failure) { log.Printf("a click of %s: %v", f.Message.Key, f) },
+	})
 	for i := range 1_000_000 {
 		m := client.Message{Key: fmt.Append(nil, "user-", i%100), Value: []byte("click")}
 		if err := p.Send(ctx, m); err != nil {
 			log.Fatal(err)
 		}
 	}
-	if err := p.Flush(ctx); err != nil {
+	if err := p.Close(ctx); err != nil {
 		log.Fatal(err)
 	}
 }

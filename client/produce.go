@@ -99,19 +99,6 @@ func (c *Client) ProduceBatch(
 	return positions, nil
 }
 
-// batch is the body of one request.
-type batch struct {
-	lines []byte
-	count int
-	keyed bool
-}
-
-func (b *batch) add(m *Message) {
-	b.lines = m.appendLine(b.lines)
-	b.count++
-	b.keyed = b.keyed || m.Key != nil
-}
-
 // linesRequest leaves the routing to the server. It alone knows the current number of partitions, and it splits a
 // retry as it did the first attempt, even if the topic has grown in between.
 func linesRequest(topic string, lines []byte, route bool, options []ProduceOption) Request {

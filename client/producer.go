@@ -5,182 +5,208 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"slices"
-	"sync"
+	"iter"
+	"time"
 )
 
 // ProducerOptions configure a [Producer].
 type ProducerOptions struct {
-	// InFlight is how many batches may be under way at once. With 1, the default, each partition gets its messages in
-	// the order of Send. With more, only messages with the same key keep their order.
+	// InFlight is how many batches may be under way at once. They keep their order. The default is 16. A rocket topic
+	// or an older server gets one at a time.
 	InFlight int
-	// BatchBytes limits the size of a request, unless a single message is larger. The default is 512 KiB.
+	// BatchBytes limits the size of a request, unless a single message is larger. The default is 512 KiB. The producer
+	// holds InFlight times as much, and one batch more.
 	BatchBytes int
 	// Partition, if set, gets all messages.
 	Partition *int
+
+	// OnFailure gets each message that is refused or uncertain, and the producer goes on with the others. Without it,
+	// the first failure stops the producer. It is called for one message at a time, in their order, and before a Flush
+	// that covers the message returns. If it calls the producer it must pass on ctx, or it may wait for itself.
+	OnFailure func(ctx context.Context, f *Failure)
 }
 
-// Producer sends messages to one topic in the background. While one batch is under way the next one fills, so batches
-// grow with the load and no message waits for a timer. It is safe for concurrent use.
+// Producer sends messages to one topic in the background, in batches that grow with the load. Each partition gets its
+// messages once, and in the order of Send. It is safe for concurrent use, and does nothing while it is idle.
 //
-// If a batch fails in spite of retries, the Producer stops, so that no later message overtakes it. Send and Flush then
-// return that error, and only the messages before the last successful Flush are certain to be stored.
+// In an outage it keeps its messages, tells [Options.OnWarning], and goes on when the server is back. A call that has
+// to wait fails once the attempts have failed for [Options.RetryFor]. A batch that has had no response for half an
+// hour fails with [ErrUncertain].
+//
+// Without [ProducerOptions.OnFailure], the producer stops when a message or such a call fails, so that no later message
+// is stored. Its calls then return a [*StoppedError].
 type Producer struct {
-	batchBytes int
-	store      func(b batch, onFailure func(error)) error
-
-	mu      sync.Mutex
-	lanes   []lane
-	turn    int           // the lane for messages without a key
-	changed chan struct{} // closed and replaced whenever a batch leaves or is stored
-	err     error
-	doubt   bool // a batch that was under way at the first failure is stored, or may be
+	window window
+	closed bool // under the window's lock
 }
 
-// lane has at most one batch under way, and a key always takes the same lane. Two in a row would not keep their order:
-// a server can refuse the first for now, and store the second.
-type lane struct {
-	open             batch
-	failure          error       // of the last attempt with the batch that is under way
-	onFailure        func(error) // sets that
-	sending          bool
-	accepted, stored uint64 // counts of messages
-}
+// ErrNotSent is the failure of a message that is certainly not stored, because its producer has stopped first.
+var ErrNotSent = errors.New("the message is not stored, because the producer has stopped")
 
-// NewProducer returns a Producer that works until ctx ends. It needs no closing, but call Flush before you exit.
+var errProducerClosed = errors.New("it is closed")
+
+// NewProducer returns a Producer that works until ctx ends. Call Flush or Close before you exit.
 func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOptions) *Producer {
-	var options []ProduceOption
+	o.InFlight, o.BatchBytes = positiveOr(o.InFlight, inFlightDefault), positiveOr(o.BatchBytes, batchBytesDefault)
 	if o.Partition != nil {
-		options = append(options, ToPartition(*o.Partition))
+		o.Partition = new(*o.Partition)
 	}
-	p := &Producer{
-		batchBytes: positiveOr(o.BatchBytes, batchBytesDefault),
-		lanes:      make([]lane, max(1, o.InFlight)),
-		changed:    make(chan struct{}),
-		store: func(b batch, onFailure func(error)) error {
-			q := linesRequest(topic, b.lines, b.keyed, options)
-			q.onFailure = onFailure
-			_, err := c.produce(ctx, topic, q, nil)
-			return err
-		},
-	}
-	for i := range p.lanes {
-		p.lanes[i].onFailure = func(err error) {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.lanes[i].failure = err
-		}
-	}
-	return p
+	return &Producer{window: window{
+		client: c, ctx: ctx, topic: topic, options: o, changed: make(chan struct{}), limit: o.InFlight,
+	}}
 }
 
-// Send copies m into a batch. It waits only if that batch is full. If it returns an error, m is not sent.
-func (p *Producer) Send(ctx context.Context, m Message) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for p.err == nil {
-		if p.enqueue(&m) {
+// Send copies m into a batch. It waits only while the producer is full. If it returns an error, m is not sent.
+func (p *Producer) Send(ctx context.Context, m Message) error { return p.accept(ctx, &m, nil) }
+
+// Submit is like Send, and lets the caller wait for the message's outcome.
+func (p *Producer) Submit(ctx context.Context, m Message) (*Submission, error) {
+	o := &Submission{done: make(chan struct{})}
+	if err := p.accept(ctx, &m, o); err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+func (p *Producer) accept(ctx context.Context, m *Message, o *Submission) error {
+	w := &p.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var began time.Time
+	for w.stopCause == nil && !p.closed {
+		if w.add(ctx, m, o) {
 			return nil
 		}
-		if err := p.wait(ctx); err != nil {
+		if began.IsZero() {
+			began = time.Now()
+		}
+		if err := p.wait(ctx, began); err != nil {
 			return err
 		}
 	}
-	return p.err
+	if w.stopCause == nil {
+		return &StoppedError{Cause: errProducerClosed, Stored: w.stored}
+	}
+	return p.stopped(ctx)
 }
 
-// Flush waits until all messages sent so far are durable. If it gives up while a batch is under way, the error matches
-// [ErrUncertain].
+// Flush waits until each message so far is durable, or has been given to OnFailure. If it gives up while the producer
+// goes on, the error matches [ErrUncertain].
 func (p *Producer) Flush(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for i, before := range slices.Clone(p.lanes) {
-		for p.lanes[i].stored < before.accepted && p.err == nil {
-			if err := p.wait(ctx); err == context.DeadlineExceeded {
-				return p.withUncertainty(fmt.Errorf("%w: %w", err, cmp.Or(p.lanes[i].failure, ErrTimeout)))
-			} else if err != nil {
-				return p.withUncertainty(err)
+	w := &p.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := p.flush(ctx); err != nil {
+		return fmt.Errorf("%w; %w", err, ErrUncertain)
+	}
+	return p.stopped(ctx)
+}
+
+// Close takes no more messages, and flushes. If that fails, it stops the producer and hands back what is left.
+func (p *Producer) Close(ctx context.Context) error {
+	w := &p.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p.closed = true
+	if err := p.flush(ctx); err != nil {
+		w.stop(err)
+		w.advance()
+	}
+	return p.stopped(ctx)
+}
+
+func (p *Producer) flush(ctx context.Context) error {
+	w := &p.window
+	for count, began := w.accepted, time.Now(); w.pendingBefore(ctx, count); {
+		if err := p.wait(ctx, began); err == context.DeadlineExceeded {
+			return fmt.Errorf("%w: %w", err, cmp.Or(w.outage.err, ErrTimeout))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// wait returns at the next change. It fails if ctx has ended, or if an outage has used up the time of a call that began
+// then. Without a handler, such an outage stops the producer instead.
+func (p *Producer) wait(ctx context.Context, began time.Time) error {
+	w := &p.window
+	if err := w.wait(ctx); err != nil {
+		return err
+	}
+	o := w.outage
+	if o.err == nil || min(o.lastAt.Sub(o.firstAt), o.lastAt.Sub(began)) < w.client.options.RetryFor {
+		return nil
+	}
+	if w.options.OnFailure != nil {
+		return o.err
+	}
+	w.stop(o.err)
+	w.advance()
+	return nil
+}
+
+// stopped returns nil unless the producer has stopped. Then it first waits until all messages are handed back, which
+// needs no server.
+func (p *Producer) stopped(ctx context.Context) error {
+	w := &p.window
+	if w.stopCause == nil {
+		return nil
+	}
+	for w.pendingBefore(ctx, w.accepted) {
+		_ = w.wait(context.Background())
+	}
+	e := &StoppedError{Cause: w.stopCause, Stored: w.stored, uncertain: w.uncertain}
+	if w.options.OnFailure == nil {
+		e.failed = w.failed
+	}
+	return e
+}
+
+// StoppedError is the error of a [Producer] that takes no more messages. It matches its cause, and also [ErrUncertain]
+// if a message that has failed may be stored.
+type StoppedError struct {
+	Cause error
+	// Stored is how many messages, from the producer's first on, are all known to be stored.
+	Stored uint64
+
+	failed    []*batch
+	uncertain bool
+}
+
+// Failures yields the accepted messages that were refused, not sent or are uncertain, in their order. There are none
+// if OnFailure has had them.
+func (e *StoppedError) Failures() iter.Seq[*Failure] {
+	return func(yield func(*Failure) bool) {
+		for _, b := range e.failed {
+			for f := range b.failures {
+				if !yield(f) {
+					return
+				}
 			}
 		}
 	}
-	return p.withUncertainty(p.err)
 }
 
-// withUncertainty adds ErrUncertain to an error if a batch may be stored, although the error is not that batch's.
-func (p *Producer) withUncertainty(err error) error {
-	doubt := p.doubt || slices.ContainsFunc(p.lanes, func(l lane) bool { return l.sending })
-	if err != nil && doubt && !errors.Is(err, ErrUncertain) {
-		return fmt.Errorf("%w; %w", err, ErrUncertain)
+// Error says why the producer has stopped, and how many messages it hands back.
+func (e *StoppedError) Error() string {
+	text, count := "the producer has stopped: "+e.Cause.Error(), 0
+	if e.uncertain && !errors.Is(e.Cause, ErrUncertain) {
+		text += "; " + ErrUncertain.Error()
 	}
-	return err
+	for _, b := range e.failed {
+		count += b.count
+	}
+	if count > 0 {
+		text += fmt.Sprintf("; it hands back %d of its messages", count)
+	}
+	return text
 }
 
-// enqueue reports whether m fitted into a lane's batch.
-func (p *Producer) enqueue(m *Message) bool {
-	if m.Key != nil {
-		return p.add(&p.lanes[crc32.ChecksumIEEE(m.Key)%uint32(len(p.lanes))], m)
+// Unwrap returns what the error matches.
+func (e *StoppedError) Unwrap() []error {
+	if e.uncertain {
+		return []error{e.Cause, ErrUncertain}
 	}
-	for range p.lanes {
-		if p.add(&p.lanes[p.turn], m) {
-			return true
-		}
-		p.turn = (p.turn + 1) % len(p.lanes)
-	}
-	return false
-}
-
-func (p *Producer) add(l *lane, m *Message) bool {
-	grown := l.open
-	grown.add(m)
-	if (grown.count > 1 && len(grown.lines) > p.batchBytes) || grown.count > batchMessagesMax {
-		return false
-	}
-	l.open = grown
-	l.accepted++
-	if !l.sending {
-		l.sending = true
-		go p.drain(l)
-	}
-	return true
-}
-
-// drain sends a lane's batches until it has none.
-func (p *Producer) drain(l *lane) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for l.open.count > 0 && p.err == nil {
-		b := l.open // Its buffer is not reused, because a transport may still read it after an attempt has ended.
-		l.open = batch{lines: make([]byte, 0, min(len(b.lines), p.batchBytes)*9/8)}
-		p.notify()
-		p.mu.Unlock()
-		err := p.store(b, l.onFailure)
-		p.mu.Lock()
-		l.failure = nil
-		if p.err == nil {
-			l.stored, p.err = l.stored+uint64(b.count), err
-		} else if err == nil || errors.Is(err, ErrUncertain) {
-			p.doubt = true
-		}
-	}
-	l.sending = false
-	p.notify()
-}
-
-func (p *Producer) notify() {
-	close(p.changed)
-	p.changed = make(chan struct{})
-}
-
-// wait is like sync.Cond's, but ends with ctx.
-func (p *Producer) wait(ctx context.Context) error {
-	changed := p.changed
-	p.mu.Unlock()
-	defer p.mu.Lock()
-	select {
-	case <-changed:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return []error{e.Cause}
 }

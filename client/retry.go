@@ -135,6 +135,9 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		r.troubledAt = time.Now()
 	}
 	r.last = err
+	if q.namesBatch() { // Its producer decides when it goes again, and what it names then.
+		return false
+	}
 	if q.onFailure != nil {
 		q.onFailure(err)
 	}
@@ -172,7 +175,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	if r.options.OnRetry != nil {
 		r.options.OnRetry(err)
 	}
-	return sleep(ctx, wait) && !r.keyExpired()
+	return sleep(ctx, wait) && !q.keyExpired()
 }
 
 // noteCutShort notes that s was slow in an attempt that has ended with the context.
@@ -201,8 +204,7 @@ func (r *retrier) nextPause() time.Duration {
 }
 
 // keyExpired reports whether the server may soon forget the idempotency key, so that a retry could store a duplicate.
-func (r *retrier) keyExpired() bool {
-	q := r.request
+func (q *Request) keyExpired() bool {
 	keyed := q.AutoKey || q.Query.Has(keyParameter)
 	return keyed && !q.uncertainAt.IsZero() && age(q.uncertainAt) > keyLifetime
 }

@@ -284,7 +284,7 @@ func TestAProducerSendsNothingAfterAFailedBatch(t *testing.T) {
 		time.Sleep(time.Second)
 		return respond(507, `{"error":"disk_full"}`)
 	}, func(t *testing.T, c *Client) {
-		p, sent := c.NewProducer(t.Context(), "t", ProducerOptions{BatchBytes: 1}), 0
+		p, sent := c.NewProducer(t.Context(), "t", ProducerOptions{InFlight: 1, BatchBytes: 1}), 0
 		for p.Send(t.Context(), Message{}) == nil {
 			sent++
 		}

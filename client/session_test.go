@@ -71,7 +71,9 @@ var writes = map[string]func(context.Context, *Client, ...ProduceOption) error{
 		return err
 	},
 	"Producer": func(ctx context.Context, c *Client, _ ...ProduceOption) error {
-		p := c.NewProducer(context.WithoutCancel(ctx), "t", ProducerOptions{})
+		life, end := context.WithCancel(context.Background()) // It would outlive any outage.
+		defer end()
+		p := c.NewProducer(life, "t", ProducerOptions{})
 		return errors.Join(p.Send(ctx, Message{}), p.Flush(ctx))
 	},
 }

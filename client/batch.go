@@ -1,0 +1,166 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// batchState is where a producer's batch is in the table of docs/decisions/0043.
+type batchState uint8
+
+const (
+	batchWaiting batchState = iota
+	batchUnderWay
+	batchStored // it ends once it is the oldest
+	batchFailed // only the oldest can
+)
+
+// batch is the lines of one request. In a producer it also has what became of them.
+type batch struct {
+	lines []byte
+	count int
+	keyed bool
+
+	first    uint64        // how many messages the producer had accepted before these
+	outcomes []*Submission // of those that were submitted, in order
+	sealed   bool          // it takes no more lines
+
+	state    batchState
+	callBack context.CancelFunc // ends its attempts, while it is under way
+	ack      ack                // if it is stored
+	err      error              // if it has failed
+
+	session     keySession // zero until it leaves, and in a rocket topic
+	uncertainAt time.Time  // when the first attempt was sent that may have been stored
+	newSession  bool       // it has left one that somebody else uses
+}
+
+func (b *batch) add(m *Message) {
+	b.lines = m.appendLine(b.lines)
+	b.count++
+	b.keyed = b.keyed || m.Key != nil
+}
+
+// addWithin adds m unless that would make b larger than bytesMax.
+func (b *batch) addWithin(m *Message, bytesMax int) bool {
+	if b.sealed || b.count == batchMessagesMax {
+		return false
+	}
+	lines, keyed := b.lines, b.keyed
+	b.add(m)
+	if len(b.lines) > bytesMax {
+		b.lines, b.keyed = lines, keyed
+		b.count--
+		b.sealed = true
+	}
+	return !b.sealed
+}
+
+// halves returns two new batches with the messages of b.
+func (b *batch) halves() (front, back *batch) {
+	count, size := b.count/2, 0
+	for range count {
+		size += bytes.IndexByte(b.lines[size:], '\n') + 1
+	}
+	front = &batch{lines: b.lines[:size], count: count, keyed: b.keyed, first: b.first, sealed: true}
+	back = &batch{lines: b.lines[size:], count: b.count - count, keyed: b.keyed, sealed: true}
+	back.first = b.first + uint64(count)
+	for _, o := range b.outcomes {
+		if o.number < back.first {
+			front.outcomes = append(front.outcomes, o)
+		} else {
+			back.outcomes = append(back.outcomes, o)
+		}
+	}
+	return front, back
+}
+
+// setOutcomes is called when b has ended.
+func (b *batch) setOutcomes() {
+	var lines [][]byte
+	if b.state == batchFailed && len(b.outcomes) > 0 {
+		lines = slices.Collect(bytes.Lines(b.lines))
+	}
+	for _, o := range b.outcomes {
+		i := int(o.number - b.first)
+		if b.state == batchFailed {
+			o.err = &Failure{messageOfLine(lines[i]), b.err}
+		} else {
+			o.position = b.ack.position(i)
+		}
+		close(o.done)
+	}
+}
+
+// failures yields the messages of a batch that has failed.
+func (b *batch) failures(yield func(*Failure) bool) {
+	for line := range bytes.Lines(b.lines) {
+		if !yield(&Failure{messageOfLine(line), b.err}) {
+			return
+		}
+	}
+}
+
+// messageOfLine undoes appendLine, so that a producer need not keep each message twice.
+func messageOfLine(line []byte) Message {
+	var e struct {
+		Key     []byte `json:"key_b64"`
+		Value   []byte `json:"value_b64"`
+		Null    bool
+		Pairs   [][2]string `json:"header_pairs"`
+		TimeMs  *int64      `json:"ts_ms"`
+		DelayMs int64       `json:"delay_ms"`
+	}
+	if err := json.Unmarshal(line, &e); err != nil {
+		panic("bug: a line of a batch does not decode: " + err.Error())
+	}
+	m := Message{Key: e.Key, Value: e.Value, Null: e.Null, Delay: time.Duration(e.DelayMs) * time.Millisecond}
+	m.Headers = (&envelope{Pairs: e.Pairs}).headers()
+	if e.TimeMs != nil {
+		m.Time = time.UnixMilli(*e.TimeMs)
+	}
+	return m
+}
+
+// Submission is a message that [Producer.Submit] has accepted, and later its outcome.
+type Submission struct {
+	number   uint64 // among the producer's messages
+	done     chan struct{}
+	position Position
+	err      error
+}
+
+// Done is closed once the outcome is known. That happens in the order of the messages.
+func (o *Submission) Done() <-chan struct{} { return o.done }
+
+// Wait returns the message's position once it is durable, or a [*Failure]. It waits through an outage, so give ctx a
+// deadline. If ctx ends first, the message stays with the producer, and the error matches [ErrUncertain].
+func (o *Submission) Wait(ctx context.Context) (Position, error) {
+	select {
+	case <-o.done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-o.done:
+		return o.position, o.err
+	default:
+		return Position{}, fmt.Errorf("%w; %w", ctx.Err(), ErrUncertain)
+	}
+}
+
+// Failure is a message that a [Producer] has accepted and given up. It is certainly not stored unless Err matches
+// [ErrUncertain].
+type Failure struct {
+	Message Message // its times are in whole milliseconds
+	Err     error   // such as the server's refusal, or [ErrNotSent]
+}
+
+// Error returns that of Err.
+func (f *Failure) Error() string { return f.Err.Error() }
+
+// Unwrap returns Err.
+func (f *Failure) Unwrap() error { return f.Err }

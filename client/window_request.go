@@ -1,0 +1,87 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+)
+
+const afterParameter = "after"
+
+var errTooLateToRetry = fmt.Errorf("an attempt has had no response for %v, and a retry could now store it twice; %w",
+	keyLifetime, ErrUncertain)
+
+// request seals b and returns its request. after is the key that it names, if any.
+func (w *window) request(b *batch, after string) *Request {
+	b.sealed, w.lastBytes = true, len(b.lines)
+	var options []ProduceOption
+	if w.options.Partition != nil {
+		options = append(options, ToPartition(*w.options.Partition))
+	}
+	// A routed batch without keys goes to the same partition, and need not wait for the commit of the one before.
+	q := linesRequest(w.topic, b.lines, b.keyed || after != "", options)
+	q.session, q.uncertainAt = b.session, b.uncertainAt
+	q.AutoKey = b.session.key != ""
+	q.Idempotent = q.AutoKey
+	if after != "" {
+		q.Query.Set(afterParameter, after)
+	} else {
+		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, err) }) }
+	}
+	return &q
+}
+
+// namesBatch reports whether q is a produce that names the one before it. The client makes only one attempt with it.
+func (q *Request) namesBatch() bool { return q.produces && q.Query.Has(afterParameter) }
+
+// attemptFailed is told of each failed attempt of the oldest batch.
+func (w *window) attemptFailed(b *batch, err error) {
+	w.callBackAfter(b)
+	if temporary, _ := classify(err); !temporary {
+		return
+	}
+	now := time.Now()
+	if w.outage.err == nil {
+		w.outage.firstAt = now
+	}
+	w.outage.err, w.outage.lastAt = err, now
+	w.notify()
+	if now.Sub(w.outage.firstAt) >= outageWarnAfter && now.Sub(w.warnedAt) >= warnEvery {
+		w.warnedAt = now
+		go w.client.warn("the producer of %s keeps its messages, and goes on trying: %w", w.topic, err)
+	}
+}
+
+// store sends q. Unless that names a batch, it goes on through an outage. It runs without the lock.
+func (w *window) store(ctx context.Context, q *Request) (a ack, err error) {
+	read := func(resp *http.Response) error {
+		body, err := io.ReadAll(resp.Body)
+		if err == nil && json.Unmarshal(body, &a) != nil {
+			return fmt.Errorf("decode the response of %s: %w", q.Path, io.ErrUnexpectedEOF)
+		}
+		return err
+	}
+	for pause := pauseMin; !q.keyExpired(); pause = min(2*pause, pauseMax) {
+		err = w.client.retry(ctx, q, read)
+		if a.Sealed && !q.AutoKey { // The rocket topic has been recreated.
+			w.client.rockets.Delete(w.topic)
+		}
+		temporary, uncertain := classify(err)
+		if !temporary || (uncertain && !q.repeatable()) || q.namesBatch() || ctx.Err() != nil {
+			return a, err
+		}
+		sleep(ctx, pause)
+	}
+	return a, errTooLateToRetry
+}
+
+// mayConcernOneMessage reports whether a part of a refused batch could be stored.
+func mayConcernOneMessage(err error) bool {
+	codes := []Code{"bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed"}
+	return isTooLarge(err) || slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
+}
