@@ -11,7 +11,7 @@ Lines above a CSV header are skipped with a warning if the header is certain. If
 nothing is stored, and --skip-lines says where the table begins. With --columns, the first line
 after those is a row. An encoding is never guessed, but a byte order mark overrules --encoding.
 
-With --key-separator, no more lines are sent for a key once one has failed. Do not add
+With --key-separator, no more lines are stored for a key once one has failed. Do not add
 partitions while keyed messages are being retried, or between runs with one --idempotency-prefix.
 
 With --envelope, a message without a key keeps its partition number, modulo the number of

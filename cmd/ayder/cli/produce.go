@@ -37,7 +37,8 @@ const lookAheadWait = time.Second
 
 // producer is one run of produce.
 //
-// Package fileformat turns rows and JSON values into lines. Input then comes in four ways:
+// Package fileformat turns rows and JSON values into lines. Plain lines usually go through the library's Producer: see
+// stream. Otherwise the command makes its own requests, and input comes in four ways:
 //
 //	lines          each line a message; many go in one request (produce-ndjson with envelopes), all or none of them
 //	--key-separator  the same with a key in front; a key decides the partition, so each message is one request
@@ -58,6 +59,7 @@ type producer struct {
 	envelope  bool
 	input     fileformat.Options
 	resume    bool // prefix is the name of a writer
+	streams   bool // see mayStream
 	separator string
 	keyField  string
 	batch     int
@@ -93,7 +95,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.Bool("text", false, "treat the input as text: convert UTF-16, "+
 		"drop byte order marks and carriage returns; the same as --format lines")
 	f.StringVar(&p.separator, "key-separator", "", `separator between a line's key and value; \t is a tab, \x1f a byte`)
-	f.IntVar(&p.batch, "batch", batchLines, "maximum lines per request")
+	f.IntVar(&p.batch, "batch", batchLines, "maximum lines per request, with one request at a time")
 	f.StringVar(&p.prefix, "idempotency-prefix", "", "rerunning with the same prefix, "+
 		"input and settings appends no duplicates while the server remembers the keys (an hour)")
 	resume := f.String("resume", "", "a name under which the topic remembers how much of this input it has; "+
@@ -143,6 +145,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if *whole {
 			return p.whole(args[1:])
 		}
+		p.streams = p.mayStream(f)
 		return p.lines(args[1:])
 	}
 }
@@ -282,6 +285,9 @@ func (p *producer) lines(files []string) error {
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
 	if p.resume {
 		return p.resumed(source)
+	}
+	if p.streams {
+		return p.stream(source)
 	}
 	if p.separator != "" {
 		return p.keyed(source)

@@ -52,7 +52,7 @@ func (p *producer) distribute(source *lineSource, lanes []chan keyedLine) (dealt
 		}
 		key, value, ok := bytes.Cut(line, []byte(p.separator))
 		if !ok {
-			return dealt, fmt.Errorf("line %d of the input has no --key-separator %q", dealt+1, p.separator)
+			return dealt, p.errNoSeparator(dealt + 1)
 		}
 		select {
 		case lanes[hash(key)%keyWorkers] <- keyedLine{dealt + 1, key, value}:
@@ -60,4 +60,8 @@ func (p *producer) distribute(source *lineSource, lanes []chan keyedLine) (dealt
 			return dealt, source.err()
 		}
 	}
+}
+
+func (p *producer) errNoSeparator(line int) error {
+	return fmt.Errorf("line %d of the input has no --key-separator %q", line, p.separator)
 }

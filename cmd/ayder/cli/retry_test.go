@@ -46,7 +46,7 @@ func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestWhatStoresNothingIsNotUncertain(t *testing.T) {
 	server := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	for _, command := range []string{"query -", "produce t"} { // produce only gets to count the partitions
+	for _, command := range []string{"query -", "produce t --json"} { // produce only gets to count the partitions
 		var said strings.Builder
 		code := Run(t.Context(), append(strings.Fields(command), "--retry=0s", "--server", server), noEnv,
 			Streams{In: strings.NewReader("{}"), Err: &said})
@@ -119,7 +119,7 @@ func TestNoLineOfAKeyFollowsOneThatFailed(t *testing.T) {
 	for _, text := range []string{"k:good\nk:bad\n", "k:good\nk:bad\nk:later\n"} {
 		open, w := io.Pipe()
 		var said strings.Builder
-		code := Run(t.Context(), []string{"produce", "t", "--key-separator", ":", "--server", server}, noEnv,
+		code := Run(t.Context(), strings.Fields("produce t --key-separator : --batch 1 --server "+server), noEnv,
 			Streams{In: io.MultiReader(strings.NewReader(text), open), Err: &said})
 		w.Close()
 		if code != 1 || !strings.Contains(said.String(), "up to line 2 ") {
@@ -258,7 +258,7 @@ func TestWhatIsTooLargeAfterALostResponseIsStoredOnce(t *testing.T) {
 			if err := os.WriteFile(file, []byte(input), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			out, code := run(t, server, "produce", "t", file, "--partition", "0")
+			out, code := run(t, server, "produce", "t", file, "--partition", "0", "--batch", "1000")
 			mu.Lock()
 			if code != 0 || stored != strings.Count(input, "\n") {
 				t.Errorf("%q: %d stored, exit status %d: %s", input, stored, code, out)
