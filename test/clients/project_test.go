@@ -42,6 +42,11 @@ func begin(t *testing.T) {
 	t.Helper()
 	testkit.Slow(t)
 	t.Parallel()
+	needProject(t)
+}
+
+func needProject(t *testing.T) {
+	t.Helper()
 	if _, err := os.Stat(root + "/bin/clients/requirements.txt"); err != nil {
 		t.Skipf("run clients/install.sh first: %v", err)
 	}

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/api/wire"
 	"ayder/client"
 )
 
@@ -114,30 +116,119 @@ func (l *ledger) produceInBursts(c *client.Client) error {
 	return nil
 }
 
-// produceInBackground is a program with the library's Producer. That stops at its first failure, after which only what
-// was flushed is certain, so the program starts again.
+// produceInBackground is a program with the library's Producer, with or without a handler. It keeps no message whose
+// outcome it was not told. A producer without a handler stops at its first failure, so the program starts again.
 func (l *ledger) produceInBackground(c *client.Client) error {
-	p, from := c.NewProducer(ctx, l.topic, client.ProducerOptions{}), &sender{"a background producer"}
+	b := l.newBackground(c, oneIn(3), pick(0, 0, 1, 4), pick(0, 3000))
 	for l.writing {
-		var unflushed []*attempt
-		for range 1 + rand.N(12) {
-			l.pause(pick(0, time.Millisecond, time.Second))
-			a := l.next()
-			a.sender, unflushed = from, append(unflushed, a)
-			if err := p.Send(ctx, a.forClient()); err != nil {
-				a.refusal = err
-				return err
+		for range 1 + rand.N(pick(12, 12, 60)) {
+			l.pause(pick(0, l.roundTrip/8, time.Millisecond, time.Second/4))
+			if b.submit(oneIn(100)) != nil {
+				break
 			}
 		}
-		if err := p.Flush(ctx); err != nil {
+		if err := b.flush(); errors.As(err, new(*client.StoppedError)) {
 			return err
+		} else if err == nil {
+			l.did("background")
 		}
-		for _, a := range unflushed {
-			l.record(a, nil, nil)
-		}
-		l.did("background")
 	}
 	return nil
+}
+
+// background is one life of a program with a Producer.
+type background struct {
+	*ledger
+	producer   *client.Producer
+	sender     *sender
+	stops      bool
+	pending    []submitted // oldest first
+	handedBack []*message  // that pending has not been compared with yet
+	hasFailed  bool
+}
+
+type submitted struct {
+	*attempt
+	*client.Submission
+	invalid bool
+}
+
+func (l *ledger) newBackground(c *client.Client, stops bool, inFlight, batchBytes int) *background {
+	b := &background{ledger: l, sender: &sender{"a background producer"}, stops: stops}
+	o := client.ProducerOptions{InFlight: inFlight, BatchBytes: batchBytes}
+	if !stops {
+		o.OnFailure = func(_ context.Context, f *client.Failure) { b.takeBack(f) }
+	}
+	b.producer = c.NewProducer(ctx, l.topic, o)
+	return b
+}
+
+func (b *background) takeBack(f *client.Failure) {
+	b.handedBack = append(b.handedBack, b.identify(f.Message.Value))
+}
+
+// submit sends a message. An invalid one has a key that is too large.
+func (b *background) submit(invalid bool) error {
+	a := b.next()
+	a.sender = b.sender
+	m := a.forClient()
+	if invalid {
+		m.Key = make([]byte, wire.KeyBytesMax+1)
+	}
+	s, err := b.producer.Submit(ctx, m)
+	if err != nil {
+		a.refusal = err
+		return err
+	}
+	b.pending = append(b.pending, submitted{a, s, invalid})
+	return nil
+}
+
+// flush records the outcomes, unless the producer still has the messages. Exactly those that have failed must have been
+// handed back, in their order.
+func (b *background) flush() error {
+	err := b.producer.Flush(ctx)
+	if stopped, is := errors.AsType[*client.StoppedError](err); is {
+		for f := range stopped.Failures() {
+			b.takeBack(f)
+		}
+	} else if err != nil {
+		return err
+	}
+	var failed []*message
+	for _, s := range b.pending {
+		select {
+		case <-s.Done():
+		default:
+			b.found("%v has no outcome after a flush: %v", s.attempt, err)
+		}
+		at, failure := s.Wait(ctx)
+		b.record(s.attempt, &at, failure)
+		b.judge(s, failure)
+		if failure != nil {
+			failed = append(failed, s.message)
+		}
+	}
+	if !slices.Equal(failed, b.handedBack) {
+		b.found("%v have failed, and %v were handed back", failed, b.handedBack)
+	}
+	b.pending, b.handedBack = nil, nil
+	return err
+}
+
+func (b *background) judge(s submitted, failure error) {
+	switch {
+	case errors.Is(failure, client.ErrUncertain):
+		if !b.stops {
+			s.sender = nil // An attempt that is long on its way may be stored after later messages.
+		}
+	case failure == nil && b.stops && b.hasFailed:
+		b.found("%v is stored after a message that has stopped its producer", s.attempt)
+	case errors.Is(failure, client.Code("bad_ndjson")) && !s.invalid:
+		b.found("%v has failed for another message: %v", s.attempt, failure)
+	case failure != nil:
+		b.hasFailed = true
+	}
 }
 
 // checkNodes compares every node's copy with what the producers were told, and with each other.
