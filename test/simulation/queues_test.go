@@ -112,7 +112,7 @@ func takeJobs(w *world, c *client.Client, deliveries map[*message][]*delivery) e
 			}
 			UntilMs int64 `json:"lease_until_ms"`
 		}
-		err := call(c, "POST", strictQueue+"/take?limit=4&wait_ms=5000"+ack, "", &taken)
+		err := call(c, "POST", strictQueue+"/take?wait_ms=5000&limit="+pick("1", "4")+ack, "", &taken)
 		if err != nil && !errors.Is(err, client.ErrStaleReceipt) {
 			return err
 		}

@@ -54,7 +54,8 @@ func TestRandom(t *testing.T) {
 	s.backups = slices.Contains(names, "backup")
 
 	w := newWorld(t, s)
-	w.pace = scaled(random.Float64(), time.Second/3, 3*time.Second).Seconds()
+	w.pace.factor = scaled(random.Float64(), time.Second/2, 4*time.Second).Seconds()
+	w.pace.rushOneIn = random.IntN(4)
 	w.expected = kinds
 	w.start(names...)
 	w.disturb(kinds, length)
@@ -165,6 +166,7 @@ func (w *world) inject(f fault, n *node, d time.Duration) {
 		n = pick(w.main.members...)
 	}
 	if f.traits&operated == 0 {
+		w.mayRush()
 		n.awaitWrite(time.Second) // most faults matter only in the middle of a commit
 		time.Sleep(rand.N(1 + w.roundTrip + 2*w.disk.Latency))
 		if w.truce || n.held || !slices.Contains(n.site.members, n) {

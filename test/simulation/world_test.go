@@ -69,7 +69,7 @@ type world struct {
 
 	// The load, and its model.
 	writing   bool
-	pace      float64 // by which the programs' pauses are multiplied
+	pace      pace
 	messages  []*message
 	orders    *ledger
 	writers   []*writer
@@ -89,7 +89,7 @@ type check struct {
 // newWorld starts the cluster, and returns when it has a leader. A process has room for one world.
 func newWorld(t *testing.T, s setup) *world {
 	w := &world{
-		T: t, setup: s, began: time.Now(), writing: true, pace: 1,
+		T: t, setup: s, began: time.Now(), writing: true, pace: pace{factor: 1, rushBegins: make(chan struct{})},
 		made: map[string]int{}, lastDid: map[string]time.Time{}, clients: map[clientKey]*client.Client{},
 	}
 	t.Cleanup(w.summarize)
@@ -166,12 +166,6 @@ func (w *world) had(faults ...string) bool {
 		}
 	}
 	return false
-}
-
-// pause sleeps for about that long, and reports whether a writer should go on.
-func (w *world) pause(mean time.Duration) bool {
-	time.Sleep(time.Duration(rand.ExpFloat64() * w.pace * float64(mean)))
-	return w.writing
 }
 
 // connect returns a client that tries the nodes in a random order.

@@ -82,12 +82,7 @@ func newKVClient(w *kvWorld, number int) *kvClient {
 
 func (c *kvClient) run(done <-chan struct{}) []kvOp {
 	defer c.caller.close()
-	for {
-		select {
-		case <-done:
-			return c.ops
-		case <-time.After(c.pause/2 + time.Duration(c.random.Int64N(int64(c.pause)+1))):
-		}
+	for c.rest(done, c.random, c.pause/2, c.pause*3/2) {
 		o := c.perform(c.keys.pick(c.random), c.random.IntN(100))
 		c.report(o.outcome)
 		if o.outcome == outcomeRefused {
@@ -96,6 +91,7 @@ func (c *kvClient) run(done <-chan struct{}) []kvOp {
 			c.keys.count(o.key, openWeight)
 		}
 	}
+	return c.ops
 }
 
 // kvGetDice is the least throw, of a hundred, that makes an operation a get.

@@ -38,6 +38,8 @@ type Options struct {
 	Pause  time.Duration // of each client between two operations, on average
 	Length time.Duration // about how long Run will take
 
+	Sleep func(time.Duration) // makes those pauses, if it is not nil
+
 	Expiry   bool   // some keys expire, which needs clocks that are right
 	OnAnswer func() // is told of each success, on the client's goroutine; it may be nil
 }
@@ -60,6 +62,9 @@ func New(o Options) *Load {
 	l := &Load{Options: o, bank: bank.New(o.Name + "-bank"), faults: &audit.Faults{}}
 	l.world = newWorld(o.Seed, o.Addrs, int64(o.Clients)*int64(o.Length/o.Pause)+1, o.Pause, l.faults)
 	l.world.name, l.world.onAnswer = o.Name, o.OnAnswer
+	if o.Sleep != nil {
+		l.world.sleep = o.Sleep
+	}
 	l.keys = newKVWorld(l.world, o.Expiry)
 	return l
 }

@@ -40,12 +40,7 @@ func (p *positions) work(w *world, number int, done <-chan struct{}) {
 	defer c.close()
 	random := rand.New(rand.NewPCG(w.seed, positionStream+uint64(number)))
 	known := map[int]string{}
-	for writer := 0; ; {
-		select {
-		case <-done:
-			return
-		case <-time.After(time.Duration(random.Int64N(2*int64(w.pause) + 1))):
-		}
+	for writer := 0; w.rest(done, random, 0, 2*w.pause); {
 		o := positionOp{client: number, writer: writer, call: w.now()}
 		if random.IntN(3) > 0 {
 			o.from, o.to = known[writer], fmt.Sprint(w.ids.Add(1))

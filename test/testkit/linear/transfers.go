@@ -46,13 +46,8 @@ func (l *Load) teller(number int) (ask bank.Ask, random *rand.Rand, end func()) 
 func (l *Load) transfer(number int, done <-chan struct{}) {
 	ask, random, end := l.teller(number)
 	defer end()
-	for {
-		select {
-		case <-done:
-			return
-		case <-time.After(time.Duration(random.Int64N(4*int64(l.world.pause) + 1))):
-			l.bank.Step(ask, random)
-		}
+	for l.world.rest(done, random, 0, 4*l.world.pause) {
+		l.bank.Step(ask, random)
 	}
 }
 

@@ -18,6 +18,7 @@ type world struct {
 	began     time.Time
 	addresses []string
 	pause     time.Duration
+	sleep     func(time.Duration)
 	faults    *audit.Faults
 
 	// Atomic because all clients use them; nothing else is ordered by them.
@@ -28,7 +29,7 @@ type world struct {
 
 // newWorld begins with the first partitions. operations is how many there will be, at most.
 func newWorld(seed uint64, addresses []string, operations int64, pause time.Duration, f *audit.Faults) *world {
-	w := &world{seed: seed, began: time.Now(), addresses: addresses, pause: pause, faults: f}
+	w := &world{seed: seed, began: time.Now(), addresses: addresses, pause: pause, sleep: time.Sleep, faults: f}
 	w.active.begin(partitionsAll, max(partitionOps, operations/(partitionsAll-activeMax)+1))
 	return w
 }
@@ -44,6 +45,17 @@ func (w *world) learn(partition int, next uint64) {
 }
 
 func (w *world) now() int64 { return int64(time.Since(w.began)) }
+
+// rest pauses for a random time between least and most, and reports whether to go on.
+func (w *world) rest(done <-chan struct{}, random *rand.Rand, least, most time.Duration) bool {
+	w.sleep(least + time.Duration(random.Int64N(int64(most-least)+1)))
+	select {
+	case <-done:
+		return false
+	default:
+		return true
+	}
+}
 
 // report tells the load's owner of an operation that has succeeded.
 func (w *world) report(o outcome) {
@@ -73,13 +85,7 @@ func newClient(w *world, number int) *client {
 // run works until done, and returns what it has recorded.
 func (c *client) run(done <-chan struct{}) []op {
 	defer c.caller.close()
-	for {
-		pause := c.pause/2 + time.Duration(c.random.Int64N(int64(c.pause)+1))
-		select {
-		case <-done:
-			return c.ops
-		case <-time.After(pause):
-		}
+	for c.rest(done, c.random, c.pause/2, c.pause*3/2) {
 		o := c.begin()
 		c.perform(&o)
 		c.report(o.outcome)
@@ -90,6 +96,7 @@ func (c *client) run(done <-chan struct{}) []op {
 			time.Sleep(pauseRefused/2 + time.Duration(c.random.Int64N(int64(pauseRefused))))
 		}
 	}
+	return c.ops
 }
 
 // mix is how often each kind occurs, in percent, in the order of the kinds. Committed offsets are read with messages.
