@@ -6,12 +6,15 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -172,17 +175,89 @@ func TestThePaceFollowsTheProgram(t *testing.T) {
 		took            time.Duration
 		want            int64
 	}{
-		{1, 1000, time.Millisecond, binaryPageMessages},
+		{1, 1000, time.Millisecond, pageGrowth * pageMessages},
+		{10_000, 10_000, time.Millisecond, binaryPageMessages},
 		{1, 40, 2 * time.Second, 10},
 		{1, 1, time.Minute, 1},
 		{500, 500, time.Minute, 500},
 		{1, 10, time.Millisecond, pageMessages}, // too little to go by
 	} {
-		p := newPace(sessionDefault, tt.least)
+		p := newPace(sessionDefault, tt.least, binaryPageMessages)
 		p.note(tt.messages, tt.took)
 		if got := p.limit.Load(); got != tt.want {
 			t.Errorf("%+v: the limit is %d", tt, got)
 		}
+	}
+}
+
+// twoBacklogs is a server with two endless partitions. Like the real one, it shares each page between them, and begins
+// it with another each time.
+type twoBacklogs struct {
+	mu              sync.Mutex
+	polls, sent     int
+	committed, read [2]int
+}
+
+func (b *twoBacklogs) serve(r *http.Request) (*http.Response, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var body struct{ Offsets []partitionOffset }
+	_ = json.NewDecoder(r.Body).Decode(&body)
+	call, offsets := path.Base(r.URL.Path), &b.committed
+	if r.URL.Query().Get("after") == "start" {
+		b.read, offsets = b.committed, &b.read
+	}
+	for _, o := range body.Offsets {
+		offsets[o.Partition] = int(o.Offset)
+	}
+	if call != "poll" {
+		return respond(200, `{"generation":1}`)
+	}
+	limit, _ := strconv.Atoi(r.URL.Query().Get("limit"))
+	var messages []string
+	for i := range limit {
+		p := (b.polls + 2*i/limit) % 2
+		messages = append(messages, fmt.Sprintf(`{"partition":%d,"offset":%d}`, p, b.read[p]))
+		b.read[p]++
+	}
+	b.polls++
+	b.sent += limit
+	return respond(200, `{"generation":1,"page":"A","truncated":true,"messages":[`+strings.Join(messages, ",")+`]}`)
+}
+
+// consume has a member handle so many records, and pause after some of them. It counts those of each partition.
+func (b *twoBacklogs) consume(t *testing.T, g Group, count, every int, pause time.Duration) (got [2]int) {
+	simulate(t, "a", Options{}, b.serve, func(t *testing.T, c *Client) {
+		for r, err := range c.Consume(t.Context(), g) {
+			if err != nil || int(r.Offset) != got[r.Partition] {
+				t.Fatalf("%v after %v: %v", r, got, err)
+			}
+			got[r.Partition]++
+			if handled := got[0] + got[1]; handled == count {
+				break
+			} else if handled%every == 0 {
+				time.Sleep(pause)
+			}
+		}
+	})
+	return got
+}
+
+func TestASlowMemberStarvesNoPartition(t *testing.T) {
+	for _, g := range []Group{{}, {CommitEachPage: true}} {
+		if got := new(twoBacklogs).consume(t, g, 200, 1, 70*time.Millisecond); min(got[0], got[1]) < 50 {
+			t.Errorf("CommitEachPage %v: records of each partition: %v", g.CommitEachPage, got)
+		}
+	}
+}
+
+// Each pause makes the pages stale that the member has.
+func TestAMemberThatPausesNowAndThenReadsLittleTwice(t *testing.T) {
+	const count = 2000
+	b := new(twoBacklogs)
+	b.consume(t, Group{ManualCommit: true}, count, 100, 3*time.Second)
+	if b.sent > 5*count {
+		t.Errorf("%d messages were sent for %d records", b.sent, count)
 	}
 }
 

@@ -57,7 +57,11 @@ func newMember(c *Client, g Group, y yielding) *member {
 	m.MaxUnfinished = positiveOr(g.MaxUnfinished, unfinishedDefault)
 	m.HandOver = positiveOr(g.HandOver, handOverDefault)
 	m.membership = newMembership(c, &m.Group, m.wake)
-	m.feed = newFeed(c, newPace(m.membership.session, y.size), m.wake)
+	most := binaryPageMessages
+	if g.CommitEachPage { // A page is what a crash can repeat.
+		most = pageMessages
+	}
+	m.feed = newFeed(c, newPace(m.membership.session, y.size, most), m.wake)
 	m.resets = newResets(c, func(r OffsetReset) {
 		m.warn("%v", r)
 		if g.OnReset != nil {
@@ -209,9 +213,6 @@ func (m *member) poll(generation uint64, after string, wait time.Duration) Reque
 	q.Query.Set("generation", strconv.FormatUint(generation, 10))
 	if after != "" {
 		q.Query.Set("after", after)
-	}
-	if m.CommitEachPage { // A page is what a crash can repeat.
-		q.Query.Set("limit", strconv.Itoa(pageMessages))
 	}
 	return q
 }

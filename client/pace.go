@@ -15,27 +15,29 @@ type pace struct {
 	line  *pageSize    // only the feed's goroutine uses it
 	limit atomic.Int64 // of messages; the loop sets it, and the feed's goroutine reads it
 	least int          // A batch may take as long however small it is, so the limit stays above its size.
+	most  int
 
 	handled int // since the limit was set
 	busy    time.Duration
 }
 
-func newPace(session time.Duration, least int) *pace {
-	p := &pace{line: newPageSize(session, pageBytesMax), least: least}
+func newPace(session time.Duration, least, most int) *pace {
+	p := &pace{line: newPageSize(session, pageBytesMax), least: least, most: most}
 	p.setLimit(pageMessages)
 	return p
 }
 
 func (p *pace) setLimit(n float64) {
-	p.limit.Store(int64(min(max(n, float64(p.least)), binaryPageMessages)))
+	p.limit.Store(int64(min(max(n, float64(p.least)), float64(p.most))))
 }
 
-// note is told how long the program has taken for some messages.
+// note is told how long the program has taken for some messages. The limit grows in steps, because a quick program may
+// only be between two pauses, and each of those makes stale all that it has asked for.
 func (p *pace) note(messages int, took time.Duration) {
 	p.handled += messages
 	p.busy += took
-	if p.busy >= paceTime || p.handled >= int(p.limit.Load()) {
-		p.setLimit(float64(p.handled) * float64(paceTime) / float64(max(p.busy, 1)))
+	if limit := int(p.limit.Load()); p.busy >= paceTime || p.handled >= limit {
+		p.setLimit(min(float64(p.handled)*float64(paceTime)/float64(max(p.busy, 1)), float64(limit*pageGrowth)))
 		p.handled, p.busy = 0, 0
 	}
 }

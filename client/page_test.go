@@ -144,7 +144,7 @@ func TestAReadAsksForLongPagesOnlyAfterABinaryOne(t *testing.T) {
 			records := 0
 			for _, err := range c.Read(t.Context(), "t", Position{}) {
 				records++
-				if err != nil || records == 3*pageMessages {
+				if err != nil || records == 3*tt.want {
 					break
 				}
 			}

@@ -99,7 +99,7 @@ func newPartitionRead(c *Client, o PageReader, tell func(OffsetReset)) *partitio
 	}
 	r.Budget = cmp.Or(o.Budget, new(Budget))
 	r.atLeader.Store(!o.AnyNode) // A follower that is cut off would just have no news.
-	r.feed = newFeed(c, newPace(sessionDefault, 1), r.wake)
+	r.feed = newFeed(c, newPace(sessionDefault, 1, binaryPageMessages), r.wake)
 	r.committer = newCommitter(r.progress, r.resets, r.wake)
 	r.committer.send = r.sendCommit
 	return r
