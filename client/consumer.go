@@ -80,10 +80,11 @@ func (c *Client) Batches(ctx context.Context, g Group, size int, wait time.Durat
 // Consumer is for programs that commit or finish records by themselves. It is a member of its group while one of its
 // loops runs. Only Done and Fail are safe for concurrent use.
 type Consumer struct {
-	client *Client
-	group  Group
-	hidden bool                   // from the program, which has only a loop
-	member atomic.Pointer[member] // of the latest loop
+	client  *Client
+	group   Group
+	hidden  bool                   // from the program, which has only a loop
+	member  atomic.Pointer[member] // of the latest loop
+	looping atomic.Bool            // only with ManualDone
 }
 
 // NewConsumer returns a Consumer, which does not join yet and needs no closing.
@@ -115,7 +116,10 @@ func (c *Consumer) loop(ctx context.Context, y yielding) error {
 		return errors.New("with ManualDone, loop over a Consumer from NewConsumer, because only that has Done")
 	case c.group.ManualDone && c.group.CommitEachPage:
 		return errors.New("with ManualDone, MaxUnfinished and not CommitEachPage limits what a crash repeats")
+	case c.group.ManualDone && c.looping.Swap(true):
+		return errors.New("with ManualDone, a Consumer has one loop at a time; give each loop its own")
 	}
+	defer c.looping.Store(false)
 	m := newMember(c.client, c.group, y)
 	c.member.Store(m)
 	return m.run(ctx)

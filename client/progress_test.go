@@ -131,3 +131,22 @@ func TestDoneIsNeverIgnoredInSilence(t *testing.T) {
 		}
 	})
 }
+
+// Done would reach only the later loop.
+func TestAConsumerWithManualDoneHasOneLoopAtATime(t *testing.T) {
+	simulate(t, "a", Options{}, (&backlog{count: 2}).serve, func(t *testing.T, c *Client) {
+		consumer := c.NewConsumer(Group{ManualDone: true})
+		first := func(then func()) (err error) {
+			for _, err = range consumer.Records(t.Context()) {
+				then()
+				break
+			}
+			return err
+		}
+		var during error
+		before := first(func() { during = first(func() {}) })
+		if after := first(func() {}); before != nil || after != nil || during == nil {
+			t.Errorf("the first loop: %v; one during it: %v; one after it: %v", before, during, after)
+		}
+	})
+}
