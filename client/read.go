@@ -43,7 +43,7 @@ func (f *Filter) setIn(query url.Values) {
 	if f.KeyPrefix != nil {
 		query.Set("key_prefix", string(f.KeyPrefix))
 	}
-	if f.Header != "" {
+	if f.Header != "" || f.HeaderValue != "" { // The server refuses a value without a name.
 		query.Set("header", f.Header+":"+f.HeaderValue)
 	}
 }

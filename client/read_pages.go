@@ -59,19 +59,23 @@ func (p Page) Done(next uint64) {
 
 // ReadPages is [Client.ReadFrom] for tools, such as the command line, that need more of a message than a [Record] has.
 // If [Reader.OnReset] is set, it is told instead of [Options.OnWarning]. A commit that fails ends the loop, and the
-// last one is made even after ctx has ended. To learn whether that has failed, end the loop with ctx.
+// last one is made even after ctx has ended. If that fails after a break, OnWarning is told.
 func (c *Client) ReadPages(ctx context.Context, r PageReader) iter.Seq2[Page, error] {
 	if r.OnReset == nil {
 		r.OnReset = func(reset OffsetReset) { c.warn("%v", reset) }
 	}
 	return iterate(ctx, func(yield func(Page) bool) error {
-		read := newPartitionRead(c, r, r.OnReset)
-		return read.run(ctx, func(p *page) error {
-			if p.left() > 0 && !yield(Page{p.body, p.isBinary, p.History, read}) {
+		read, more := newPartitionRead(c, r, r.OnReset), true
+		err := read.run(ctx, func(p *page) error {
+			if more = p.left() == 0 || yield(Page{p.body, p.isBinary, p.History, read}); !more {
 				return errStopped
 			}
 			return nil
 		})
+		if err != nil && !more {
+			c.warn("group %s: the last commit has failed, so messages may be repeated: %w", r.Group, err)
+		}
+		return err
 	})
 }
 
@@ -143,7 +147,7 @@ func (r *partitionRead) step(ctx context.Context, handle func(*page) error) erro
 	}
 	r.feed.handled(count)
 	if r.CommitEachPage || r.committer.failedInOutage() {
-		return r.committer.flush(ctx)
+		return r.committer.flush(context.WithoutCancel(ctx)) // It may be the last one.
 	}
 	return nil
 }
