@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// pace is how fast the programs work. They are slow most of the time, which is cheap to simulate. But many faults of the
-// code show only when requests overlap, so now and then all programs hurry at once.
+// pace is how fast the programs work. They are slow most of the time, which is cheap to simulate. But many faults of
+// the code show only when requests overlap, so now and then all programs hurry at once.
 type pace struct {
 	factor     float64       // by which their pauses are multiplied
 	rushOneIn  int           // of the faults of machines come during a rush; 0: none
