@@ -144,6 +144,36 @@ func TestOnlyTheNamedCallLetsABatchFollow(t *testing.T) {
 	})
 }
 
+// A producer sends a batch again as soon as it has called it back, so two attempts can wait for a round at once.
+func TestAttemptsOnBothSidesOfAGrowthAreStoredOnce(t *testing.T) {
+	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops, o.Window = 4, congestion.New(1, 1) })
+	f.manual()
+	var calls sync.WaitGroup
+	calls.Go(func() { f.call("POST", "/broker/topics/t/partitions", `{"partitions":7}`) })
+	f.await(1)
+	f.sendInTurn(&calls, 200, routedPath, keyedLines("uvwxyz", 0), 0)
+	f.await(2)
+	attempt := func() {
+		req := f.newRequest("POST", routedPath+"&idempotency_key=another-session.1", keyedLines(manyKeys, 0),
+			sessionHeader, "first")
+		calls.Go(func() {
+			if resp, text, err := f.roundTrip(req); err != nil || resp.StatusCode != 200 {
+				t.Errorf("%s, %v", text, err)
+			}
+		})
+		time.Sleep(50 * time.Millisecond) // If it comes later, the test only shows less.
+	}
+	attempt()
+	f.commit(1)
+	waitFor(t, "the growth", func() bool { return f.broker.Engine().Topic([]byte("t")).Grown() })
+	attempt()
+	f.rep.with(func() { f.rep.manual = false })
+	calls.Wait()
+	if n := f.messagesIn("t"); n != 6+uint64(len(manyKeys)) {
+		t.Errorf("%d messages", n)
+	}
+}
+
 func TestAHeldBatchEndsWithItsConnection(t *testing.T) {
 	withAnyLoops(t, func(t *testing.T, f *fixture) {
 		c, _ := f.dial()

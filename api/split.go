@@ -143,6 +143,9 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 		}
 	}
 	check := func(i int, owner *broker.Loop) (err error) {
+		if current := l.engine.TopicByID(t.ID()); current != nil && current.Partitions() != t.Partitions() {
+			return &broker.Wait{} // It is placed anew, or another attempt with its key could be stored elsewhere.
+		}
 		if i == len(messages) {
 			return s.x.checkOrderInRound(t, l.server.loops[owner.Index()])
 		}
