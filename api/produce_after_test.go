@@ -144,6 +144,18 @@ func TestOnlyTheNamedCallLetsABatchFollow(t *testing.T) {
 	})
 }
 
+// The first call may have lost its response. Its retry would be stored in the new topic, and must not come second.
+func TestACallInADeletedTopicLetsNoBatchFollow(t *testing.T) {
+	withAnyLoops(t, func(t *testing.T, f *fixture) {
+		f.expect(200, "POST", inTurn(afterPath, 0), "x", sessionHeader, "first")
+		f.expect(200, "DELETE", "/broker/topics/t", "")
+		f.create(3)
+		f.expect(503, "POST", inTurn(afterPath+"&timeout_ms=1", 1), "x", sessionHeader, "first")
+		f.expect(200, "POST", inTurn(afterPath, 0), "x", sessionHeader, "retry_ms=1")
+		f.expect(200, "POST", inTurn(afterPath, 1), "x", sessionHeader, "first")
+	})
+}
+
 // A producer sends a batch again as soon as it has called it back, so two attempts can wait for a round at once.
 func TestAttemptsOnBothSidesOfAGrowthAreStoredOnce(t *testing.T) {
 	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops, o.Window = 4, congestion.New(1, 1) })

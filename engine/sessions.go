@@ -94,12 +94,12 @@ func (e *Engine) findCall(stream record.Stream, key []byte, h dedupe.Hash) (Atte
 	return Attempt{ForgottenMs: e.keyBudget.DroppedCallMs()}, nil
 }
 
-// LocateCall reports whether a session's call is in flight in t, or is committed and still its session's last. In the
-// first case it returns a partition that has it, of the given shard if one has. Any goroutine may ask.
+// LocateCall reports whether a session's call is in flight in t, or is committed there and still its session's last. In
+// the first case it returns a partition that has it, of the given shard if one has. Any goroutine may ask.
 func (t *Topic) LocateCall(key []byte, shard int) (inFlight *Partition, found bool) {
 	h, sessions := dedupe.Sum(key), &t.partitions[0].owner.engine.sessions
 	c, _ := dedupe.CallOf(key, h)
-	if sessions.IsLast(c) {
+	if sessions.IsLast(c, t.id) {
 		return nil, true
 	}
 	for _, p := range t.partitions {
@@ -111,7 +111,7 @@ func (t *Topic) LocateCall(key []byte, shard int) (inFlight *Partition, found bo
 		}
 	}
 	// A call that is applied meanwhile is in its session before it ceases to be pending.
-	return inFlight, inFlight != nil || sessions.IsLast(c)
+	return inFlight, inFlight != nil || sessions.IsLast(c, t.id)
 }
 
 // storedCall finds a key that is the last call of a session. Its retry may come as an ordinary key, through a proxy

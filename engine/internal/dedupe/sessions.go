@@ -3,6 +3,7 @@ package dedupe
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -156,12 +157,13 @@ func (t *Sessions) Judge(c Call, stream record.Stream) (Result, Verdict) {
 	return Result{}, Unknown
 }
 
-// IsLast reports whether c is the last call of its session.
-func (t *Sessions) IsLast(c Call) bool {
+// IsLast reports whether c is the last call of its session, and has a result in a topic.
+func (t *Sessions) IsLast(c Call, topic uint32) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.byName[c.Session]
-	return s != nil && s.Call == c
+	inTopic := func(r Result) bool { return r.Stream.Topic == topic }
+	return s != nil && s.Call == c && slices.ContainsFunc(s.Results, inTopic)
 }
 
 // Put notes a result of a call, unless the session has gone on to a later one.
