@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +28,27 @@ type tally struct{ lines, bytes int }
 func (p *producer) mayStream(f *pflag.FlagSet) bool {
 	ownRequests := slices.ContainsFunc([]string{"batch", "concern", "delay", "header"}, f.Changed)
 	return !ownRequests && !p.json && !p.full && !p.s.json && p.s.client.cluster == ""
+}
+
+// await waits for the next line, and reports whether there is one.
+func (s *lineSource) await() bool {
+	line, ok := s.next(true)
+	if ok {
+		s.kept = append([]byte{}, line...) // An empty line must not be nil.
+	}
+	return ok
+}
+
+// serverRoutes reports whether the server chooses partitions as the Producer needs: by each line's key, and the same
+// for a retry. Those before 0.3.0 do not know the parameter. Later ones refuse the request because it has no lines.
+func (p *producer) serverRoutes() (bool, error) {
+	q := p.linesCall(nil, url.Values{"route": {"key"}})
+	q.repeat, q.asks = true, true
+	_, err := p.s.doUninterrupted(q)
+	if refused := refusal(err); refused.Status == http.StatusBadRequest {
+		return refused.Code != "unknown_parameter", nil
+	}
+	return true, err
 }
 
 // stream sends the lines through the library's Producer, which has several batches under way. It has no handler for
