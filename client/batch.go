@@ -35,7 +35,7 @@ type batch struct {
 	err      error              // if it has failed
 
 	session     keySession // zero until it leaves, and in a rocket topic
-	uncertainAt time.Time  // when the first attempt was sent that may have been stored
+	uncertainAt time.Time  // if an attempt may have been stored, it was not before this
 	newSession  bool       // it has left one that somebody else uses
 }
 

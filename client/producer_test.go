@@ -264,6 +264,28 @@ func TestAProducerOutlivesAnOutage(t *testing.T) {
 	}
 }
 
+// The later batches were called back, but they have followed one that the server has refused all the time.
+func TestAnHourOfRefusalsMakesNoBatchUncertain(t *testing.T) {
+	var backAt time.Time
+	l := orderedLog{fault: func(r *http.Request) (*http.Response, error) {
+		if time.Now().Before(backAt) {
+			return respond(503, `{"error":"no_leader"}`)
+		}
+		if state := r.Header.Get(sessionHeader); len(state) > len("retry_ms=9999") {
+			t.Errorf("the server may have forgotten a call with %s", state)
+		}
+		return nil, nil
+	}}
+	l.run(t, Options{}, func(t *testing.T, c *Client) {
+		backAt = time.Now().Add(time.Hour)
+		p := c.NewProducer(t.Context(), "t", ProducerOptions{})
+		submitAll(t, p, numbered(200))
+		time.Sleep(time.Until(backAt))
+		mustSucceed(t, p.Flush(t.Context()))
+		l.want(t, numbered(200))
+	})
+}
+
 // Without a handler a flush that fails stops the producer. A close does so in any case.
 func TestWhatAnOutageHasKeptIsHandedBack(t *testing.T) {
 	for _, uncertain := range []bool{false, true} {

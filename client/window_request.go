@@ -31,7 +31,7 @@ func (w *window) request(b *batch, after string) *Request {
 	if after != "" {
 		q.Query.Set(afterParameter, after)
 	} else {
-		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, err) }) }
+		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, q.uncertainAt.IsZero(), err) }) }
 	}
 	return &q
 }
@@ -39,13 +39,18 @@ func (w *window) request(b *batch, after string) *Request {
 // namesBatch reports whether q is a produce that names the one before it. The client makes only one attempt with it.
 func (q *Request) namesBatch() bool { return q.produces && q.Query.Has(afterParameter) }
 
-// attemptFailed is told of each failed attempt of the oldest batch.
-func (w *window) attemptFailed(b *batch, err error) {
+// attemptFailed is told of each failed attempt of the oldest batch, and whether that is certainly not stored so far.
+func (w *window) attemptFailed(b *batch, certain bool, err error) {
+	now := time.Now()
 	w.callBackAfter(b)
+	for _, later := range w.batches[1:] {
+		if certain && !later.uncertainAt.IsZero() { // Its attempts can be stored only after b, so not before now.
+			later.uncertainAt = now
+		}
+	}
 	if temporary, _ := classify(err); !temporary {
 		return
 	}
-	now := time.Now()
 	if w.outage.err == nil {
 		w.outage.firstAt = now
 	}
