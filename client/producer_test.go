@@ -323,6 +323,7 @@ func TestAProducerFallsBackToOneBatch(t *testing.T) {
 	}{
 		{400, "unknown_parameter", afterParameter},
 		{503, "not_upgraded", afterParameter},
+		{400, "bad_parameter", afterParameter}, // A proxy drops the session's header.
 		{400, "needs_sealed", keyParameter},
 	} {
 		l := orderedLog{fault: func(r *http.Request) (*http.Response, error) {

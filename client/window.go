@@ -167,7 +167,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 		w.stop(err)
 	case calledBack:
 	case q.namesBatch():
-		if errors.Is(err, Code("unknown_parameter")) || errors.Is(err, Code("not_upgraded")) {
+		if refusesNaming(err) {
 			w.aloneUntil = time.Now().Add(upgradeEvery)
 		}
 		w.callBackAfter(b)

@@ -85,8 +85,18 @@ func (w *window) store(ctx context.Context, q *Request) (a ack, err error) {
 	return a, errTooLateToRetry
 }
 
+// refusesNaming reports whether a batch is refused only because it names another: by an older server, by a cluster with
+// one, or behind a proxy that drops the session's header.
+func refusesNaming(err error) bool {
+	return hasCode(err, "unknown_parameter", "not_upgraded", "bad_parameter")
+}
+
 // mayConcernOneMessage reports whether a part of a refused batch could be stored.
 func mayConcernOneMessage(err error) bool {
-	codes := []Code{"bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed"}
-	return isTooLarge(err) || slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
+	return isTooLarge(err) ||
+		hasCode(err, "bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed")
+}
+
+func hasCode(err error, codes ...Code) bool {
+	return slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
 }
