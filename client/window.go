@@ -42,6 +42,8 @@ type window struct {
 	lastBytes   int        // of the batch that has left last
 	leftAt      time.Time  // and when it did
 	roundTrip   time.Duration
+	fastest     time.Duration // of the round trips since a batch has left as the oldest
+	slowed      int           // by so many, the limit is lower for a batch that is not full
 	turn        *time.Timer
 
 	outage   outage
@@ -109,12 +111,15 @@ func (w *window) sendAllowed() {
 		w.turn.Stop()
 	}
 	var before *batch
-	for _, b := range w.batches[:min(w.limit, len(w.batches))] {
+	for i, b := range w.batches[:min(w.limit, len(w.batches))] {
 		if w.stopCause != nil || (before != nil && (before.session.key == "" || time.Now().Before(w.aloneUntil))) {
 			return
 		}
 		if b.state == batchWaiting {
 			mayFill := before != nil && !b.sealed && b == w.batches[len(w.batches)-1]
+			if mayFill && i >= w.options.InFlight-w.slowed {
+				return
+			}
 			turn := w.leftAt.Add(max(turnMin, w.roundTrip/time.Duration(w.options.InFlight)))
 			if wait := time.Until(turn); mayFill && wait > 0 {
 				w.turn = time.AfterFunc(wait, func() { w.locked(w.sendAllowed) })
@@ -161,7 +166,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	case err == nil:
 		b.state = batchStored
 		if q.namesBatch() || w.outage.err == nil {
-			w.roundTrip = took
+			w.noteRoundTrip(took, !q.namesBatch())
 		}
 	case w.ctx.Err() != nil:
 		w.stop(err)
@@ -174,6 +179,20 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	default:
 		b.state, b.err = batchFailed, err
 		w.callBackAfter(b)
+	}
+}
+
+// noteRoundTrip is told how long a stored batch has taken. Twice the fastest shows that batches wait for each other at
+// the server, as when each takes a commit of its own. Then fewer and larger ones are stored sooner.
+func (w *window) noteRoundTrip(took time.Duration, leftAsOldest bool) {
+	w.roundTrip = took
+	if leftAsOldest || took < w.fastest {
+		w.fastest = took
+	}
+	if took > 2*w.fastest {
+		w.slowed = min(w.slowed+1, w.options.InFlight-1)
+	} else {
+		w.slowed = max(w.slowed-1, 0)
 	}
 }
 

@@ -56,6 +56,33 @@ func checkBatchesOverlap(t *testing.T, flags ...string) {
 	}
 }
 
+// Each batch takes a commit of its own here, so with many under way a message would wait for all of them.
+func TestBatchesDoNotQueueAtADiskWithoutDepth(t *testing.T) {
+	const syncedWrite = 8 * ms
+	disk := aoftest.Speed{Latency: syncedWrite, Depth: 1}
+	w := newWorld(t, setup{nodes: 1, roundTrip: ms, disk: disk, flags: severalShards})
+	w.main.createTopic("t", 6)
+	p := w.connect(client.Options{}, w.main.leader()).NewProducer(ctx, "t", client.ProducerOptions{})
+	var took []time.Duration
+	var waiting sync.WaitGroup
+	for i := range 1500 {
+		began := time.Now()
+		s, err := p.Submit(ctx, client.Message{Key: fmt.Append(nil, i), Value: []byte("x")})
+		testkit.Must(t, err)
+		waiting.Go(func() {
+			_, err := s.Wait(ctx)
+			w.must("the message", err)
+			took = append(took, time.Since(began))
+		})
+		time.Sleep(ms)
+	}
+	waiting.Wait()
+	slices.Sort(took)
+	if median := took[len(took)/2]; median > 5*syncedWrite {
+		t.Errorf("the median is %v, and p90 %v", median, took[len(took)*9/10])
+	}
+}
+
 // The producer with a handler has batches under way when the power fails, so their fate cannot be learned an hour
 // later. The other is idle then, and so loses nothing.
 func TestProducersOutliveAnOutageOfAnHour(t *testing.T) {
