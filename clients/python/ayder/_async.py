@@ -4,19 +4,18 @@ from collections.abc import AsyncGenerator, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
-from ._consumers import RecordMember
-from ._group import Member
+from ._consumer import BaseConsumer, Consuming
 from ._io import Asyncio
+from ._member import Loop
 from ._producer import BATCH_BYTES_DEFAULT, Sender
 from ._streams import Stream
 from ._values import Record
 
-M = TypeVar("M", bound=Member[Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-async def _iterate(source: Member[T] | Stream[T]) -> AsyncGenerator[T, None]:
+async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
     try:
         while (item := await source.next()) is not None:
             yield item
@@ -24,28 +23,32 @@ async def _iterate(source: Member[T] | Stream[T]) -> AsyncGenerator[T, None]:
         await source.close()
 
 
-async def _iterate_records(member: RecordMember) -> AsyncGenerator[Record, None]:
+async def _run_loop(consuming: Consuming, loop: Loop) -> AsyncGenerator[Any, None]:
     try:
-        while page := await member.next():
-            for record in page.take(member.deadline):
-                yield record
+        while items := await consuming.next(loop):
+            for item in items:
+                yield item
     finally:
-        await member.close()
+        loop.end()
 
 
-class AsyncConsumer(AsyncGenerator[T, None]):
-    """The iterator of `consume` or `batches`. Use it in `async with`, so that it leaves its group at once."""
+class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
+    """Is like Consumer, with `async for` and anext(). Use it in `async with`, so that it leaves its group at once."""
 
-    def __init__(self, member: Member[Any], items: AsyncGenerator[T, None]) -> None:
-        self._member, self._items = member, items
+    def __init__(self, consuming: Consuming) -> None:
+        super().__init__(consuming)
+        self._begin_own_loop()
 
     async def commit(self) -> None:
-        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
-        await self._member.commit()
+        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
+
+        Without `auto_done`, it commits only what is done and follows nothing unfinished.
+        """
+        await self._consuming.commit()
 
     async def aclose(self) -> None:
-        """Commits what is handled, unless auto_commit is off, and leaves the group. It ends another task's loop."""
-        await self._member.close()
+        """Commits what is done, unless auto_commit is off, and leaves the group. It ends another task's loop."""
+        await self._consuming.close()
         if not getattr(self._items, "ag_running", False):
             await self._items.aclose()
 
@@ -55,14 +58,24 @@ class AsyncConsumer(AsyncGenerator[T, None]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
+    def __aiter__(self) -> AsyncGenerator[T, None]:
+        return _run_loop(self._consuming, Loop())
+
     def __anext__(self) -> Coroutine[Any, Any, T]:
+        if self._loop.ended.is_set:
+            self._begin_own_loop()
         return self._items.__anext__()  # The inherited method would make two coroutines for each record.
 
     async def asend(self, value: None) -> T:
-        return await self._items.asend(value)
+        return await anext(self)
 
     async def athrow(self, *error: Any) -> T:
+        await self._consuming.close()
         return await self._items.athrow(*error)
+
+    def _begin_own_loop(self) -> None:
+        self._loop = Loop()
+        self._items: AsyncGenerator[T, None] = _run_loop(self._consuming, self._loop)
 
 
 class AsyncProducer(Sender):
@@ -83,11 +96,10 @@ class AsyncProducer(Sender):
 
 
 def _consuming(
-    method: Callable[Concatenate[Calls, P], M], iterate: Callable[[M], AsyncGenerator[T, None]]
+    method: Callable[Concatenate[Calls, P], Consuming], _: type[T]
 ) -> Callable[Concatenate["AsyncClient", P], AsyncConsumer[T]]:
     def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncConsumer[T]:
-        member = method(self, *args, **kwargs)
-        return AsyncConsumer(member, iterate(member))
+        return AsyncConsumer(method(self, *args, **kwargs))
 
     return named_like(method, call)
 
@@ -118,7 +130,7 @@ class AsyncClient(Calls):
         """Returns a producer that batches in the background. The arguments are as in Client.producer."""
         return AsyncProducer(lambda: self._transport, self._producer_settings(topic, in_flight, batch_bytes, partition))
 
-    consume = _consuming(Calls._consume, _iterate_records)
-    batches = _consuming(Calls._batches, _iterate)
+    consume = _consuming(Calls._consume, Record)
+    batches = _consuming(Calls._batches, list[Record])
     follow = _streaming(Calls._follow)
     watch = _streaming(Calls._watch)

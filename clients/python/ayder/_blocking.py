@@ -5,20 +5,18 @@ import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from inspect import iscoroutinefunction
-from itertools import chain
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
 from ._calls import Calls, named_like
-from ._consumers import RecordMember
-from ._group import Member
+from ._consumer import BaseConsumer, Consuming
 from ._io import Threads, WrongHandlerError, run
+from ._member import Loop
 from ._producer import BATCH_BYTES_DEFAULT, Sender, flush_at_exit
 from ._streams import Stream
 from ._transport import Transport
 from ._values import Job, Record
 
-M = TypeVar("M", bound=Member[Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -42,7 +40,7 @@ class BlockingCalls(Calls):
         return transport
 
 
-def _iterate(source: Member[T] | Stream[T]) -> Generator[T, None, None]:
+def _iterate(source: Stream[T]) -> Generator[T, None, None]:
     try:
         while (item := run(source.next())) is not None:
             yield item
@@ -50,30 +48,36 @@ def _iterate(source: Member[T] | Stream[T]) -> Generator[T, None, None]:
         run(source.close())
 
 
-def _iterate_records(member: RecordMember) -> Generator[Record, None, None]:
+def _run_loop(consuming: Consuming, loop: Loop) -> Generator[Any, None, None]:
     try:
-        while page := run(member.next()):
-            yield from page.take(member.deadline)
+        while items := run(consuming.next(loop)):
+            yield from items
     finally:
-        run(member.close())
+        loop.end()
 
 
-class Consumer(chain[T], Generator[T, None, None]):
-    """The iterator of `consume` or `batches`. It leaves its group when it ends, is closed or is dropped."""
+class Consumer(BaseConsumer, Generator[T, None, None]):
+    """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
-    def __new__(cls, _: Member[Any], items: Generator[T, None, None]) -> Self:
-        return super().__new__(cls, items)  # The __next__ of a chain runs no line of Python for each record.
+    Each `for`, islice() or iter() is a new loop, which begins with the record or batch at which the last one has ended.
+    Calls of next() are one loop together. The member leaves when the consumer is closed or dropped, and a second after
+    a loop has ended without another.
+    """
 
-    def __init__(self, member: Member[Any], items: Generator[T, None, None]) -> None:
-        self._member, self._items = member, items
+    def __init__(self, consuming: Consuming) -> None:
+        super().__init__(consuming)
+        self._begin_own_loop()
 
     def commit(self) -> None:
-        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError."""
-        run(self._member.commit())
+        """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
+
+        Without `auto_done`, it commits only what is done and follows nothing unfinished.
+        """
+        run(self._consuming.commit())
 
     def close(self) -> None:
-        """Commits what is handled, unless auto_commit is off, and leaves the group. It ends another thread's loop."""
-        run(self._member.close())
+        """Commits what is done, unless auto_commit is off, and leaves the group. It ends another thread's loop."""
+        run(self._consuming.close())
 
     def __enter__(self) -> Self:
         return self
@@ -81,11 +85,24 @@ class Consumer(chain[T], Generator[T, None, None]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def __iter__(self) -> Generator[T, None, None]:
+        return _run_loop(self._consuming, Loop())
+
+    def __next__(self) -> T:
+        if self._loop.ended.is_set:
+            self._begin_own_loop()
+        return next(self._items)
+
     def send(self, value: None) -> T:
-        return self._items.send(value)
+        return next(self)
 
     def throw(self, *error: Any) -> T:
+        self.close()
         return self._items.throw(*error)
+
+    def _begin_own_loop(self) -> None:
+        self._loop = Loop()
+        self._items: Generator[T, None, None] = _run_loop(self._consuming, self._loop)
 
 
 def _sending(
@@ -134,11 +151,10 @@ def _blocking(
 
 
 def _consuming(
-    method: Callable[Concatenate[Calls, P], M], iterate: Callable[[M], Generator[T, None, None]]
+    method: Callable[Concatenate[Calls, P], Consuming], _: type[T]
 ) -> Callable[Concatenate["Client", P], Consumer[T]]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Consumer[T]:
-        member = method(self._calls, *args, **kwargs)
-        return Consumer(member, iterate(member))
+        return Consumer(method(self._calls, *args, **kwargs))
 
     return named_like(method, call)
 
@@ -213,8 +229,8 @@ class Client:
 
     produce = _blocking(Calls.produce)
     produce_batch = _blocking(Calls.produce_batch)
-    consume = _consuming(Calls._consume, _iterate_records)
-    batches = _consuming(Calls._batches, _iterate)
+    consume = _consuming(Calls._consume, Record)
+    batches = _consuming(Calls._batches, list[Record])
     follow = _streaming(Calls._follow)
     check_offset = _blocking(Calls.check_offset)
     get = _blocking(Calls.get)

@@ -11,11 +11,11 @@ from functools import update_wrapper
 from typing import Any, Literal, TypeVar
 
 from ._cluster import PROBE_SECONDS
-from ._consumers import BatchMember, RecordMember
+from ._consumer import Consuming
 from ._errors import AyderError, ServerError
-from ._group import Start, Subscription
 from ._http import Server
 from ._io import IO
+from ._membership import Group, Start
 from ._pages import Offset
 from ._producer import Settings, busy_producers
 from ._queue import Worker
@@ -202,13 +202,20 @@ class Calls:
         auto_commit: bool = True,
         commit_each_page: bool = False,
         on_reset: OnReset | None = None,
-    ) -> RecordMember:
+        auto_done: bool = True,
+        max_unfinished: int = 1000,
+        hand_over: float = 30,
+    ) -> Consuming:
         """Joins a group, and yields the messages of this member's partitions at least once.
 
-        A message counts as handled when the next is asked for. Handled messages are committed in the background
-        within about 0.2 s, and always before a partition moves and at the end. With `commit_each_page`, the loop
-        instead waits for a commit after each page of up to 100 messages. Without `auto_commit`, only the iterator's
-        commit() commits. Closing the iterator leaves the group.
+        A record is done when the same loop asks for the next. So the one at which a loop breaks or fails comes again,
+        also in a later loop over the same consumer. What is done is committed in the background within about 0.2 s,
+        and always before a partition moves and at the end. With `commit_each_page`, the loop instead waits for a commit
+        after each page of up to 100 messages. Without `auto_commit`, only the consumer's commit() commits.
+
+        Without `auto_done`, only the consumer's done() finishes a record, and each partition is committed up to its
+        oldest unfinished one. The loop waits while there are `max_unfinished` records from those on. Before it gives up
+        a partition or leaves, the member waits for them for up to `hand_over`, unless its task was cancelled.
 
         `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
         group has read what was there at its beginning. Only one process at a time may use a `member`'s name. A topic
@@ -217,8 +224,21 @@ class Calls:
         If the member does not go on where it was, as after a restore, it logs a warning. It then passes a Reset to
         `on_reset`, before the records that follow. An AsyncClient awaits what that returns.
         """
-        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset)
-        return RecordMember(self._transport, asked, commit_each_page)
+        asked = Group(
+            name=group,
+            topics=[topics] if isinstance(topics, str) else list(topics),
+            session=session,
+            member=member,
+            start=start,
+            until_end=until_end,
+            auto_commit=auto_commit,
+            on_reset=on_reset,
+            auto_done=auto_done,
+            max_unfinished=max_unfinished,
+            hand_over=hand_over,
+            commit_each_page=commit_each_page,
+        )
+        return Consuming(self._transport, asked)
 
     def _batches(
         self,
@@ -233,13 +253,31 @@ class Calls:
         until_end: bool = False,
         auto_commit: bool = True,
         on_reset: OnReset | None = None,
-    ) -> BatchMember:
-        """Is like consume, but yields lists that count as handled together. If the loop fails, a list comes again.
+        auto_done: bool = True,
+        max_unfinished: int = 1000,
+        hand_over: float = 30,
+    ) -> Consuming:
+        """Is like consume, but yields lists that are done together. If the loop fails, a list comes again.
 
         A list is never empty. It is yielded when it has `size` records, or `wait` after its first one came.
         """
-        asked = Subscription(topics, group, session, member, start, until_end, auto_commit, on_reset)
-        return BatchMember(self._transport, asked, size, wait)
+        asked = Group(
+            name=group,
+            topics=[topics] if isinstance(topics, str) else list(topics),
+            session=session,
+            member=member,
+            start=start,
+            until_end=until_end,
+            auto_commit=auto_commit,
+            on_reset=on_reset,
+            auto_done=auto_done,
+            max_unfinished=max_unfinished,
+            hand_over=hand_over,
+            batches=True,
+            size=size,
+            wait=wait,
+        )
+        return Consuming(self._transport, asked)
 
     def _follow(
         self,

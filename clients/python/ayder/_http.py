@@ -1,5 +1,6 @@
 """HTTP/1.1 connections to one server. Nothing here repeats a request, and every failure is an OSError."""
 
+import math
 import os
 import re
 import socket
@@ -26,6 +27,10 @@ TOKEN = r"[-!#$%&'*+.^_`|~0-9A-Za-z]+"
 REQUEST_LINE = re.compile(TOKEN + r" /[!-~]* HTTP/1\.1")
 HEADER_NAME, HEADER_VALUE = re.compile(TOKEN), re.compile(r"[\t -~]*")
 STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)\b")
+
+
+class NotYetError(Exception):
+    """A read has got nothing `until` the time that its caller has named. It can be called again."""
 
 
 class WaitLimits(NamedTuple):
@@ -130,10 +135,10 @@ class Connection:
         self._is_head = request.startswith(b"HEAD ")
         self._write(self._tls.encrypt(request) if self._tls else request)
 
-    async def read_head(self) -> tuple[int, dict[str, str]]:
+    async def read_head(self, until: float = math.inf) -> tuple[int, dict[str, str]]:
         """Returns the response's status and headers. A refusal is read even while the body is still going out."""
         while True:
-            first, *lines = (await self._read_until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+            first, *lines = (await self._read_to(b"\r\n\r\n", until)).decode("latin-1").split("\r\n")
             if not (parts := STATUS_LINE.match(first)):
                 raise ConnectionError("the response is not HTTP")
             if (status := int(parts[2])) >= 200:
@@ -153,14 +158,14 @@ class Connection:
             self._chunked, self._left = False, UNTIL_CLOSED if length is None else _length(length, 10)
         return status, headers
 
-    async def read(self) -> bytes:
+    async def read(self, until: float = math.inf) -> bytes:
         """Returns the next piece of the response's body, or nothing at its end."""
         if self._chunked and not self._left:
-            await self._begin_chunk()
+            await self._begin_chunk(until)
         if not self._left:
             self.finished = True
             return b""
-        data = self._buffer or await self._receive()
+        data = self._buffer or await self._receive(until)
         if not data and self._left < UNTIL_CLOSED // 2:
             raise ConnectionError("the connection was lost")
         piece, self._buffer = data[: self._left], data[self._left :]
@@ -190,37 +195,38 @@ class Connection:
         self._left, self.finished = 0, True
         return body.getvalue()  # It makes no copy.
 
-    async def _begin_chunk(self) -> None:
-        line = await self._read_until(b"\r\n") or await self._read_until(b"\r\n")  # A chunk ends with an empty one.
+    async def _begin_chunk(self, until: float) -> None:
+        # A chunk ends with an empty line.
+        line = await self._read_to(b"\r\n", until) or await self._read_to(b"\r\n", until)
         self._left = _length(line.partition(b";")[0].decode("latin-1"), 16)
         if not self._left:
             self._chunked = False
-            while await self._read_until(b"\r\n"):  # These are trailers.
+            while await self._read_to(b"\r\n", math.inf):  # These are trailers.
                 pass
 
-    async def _read_until(self, end: bytes) -> bytes:
+    async def _read_to(self, end: bytes, until: float) -> bytes:
         while end not in self._buffer:
             if len(self._buffer) > HEAD_BYTES_MAX:
                 raise ConnectionError("the response is not HTTP")
-            if not (data := await self._receive()):
+            if not (data := await self._receive(until)):
                 raise ConnectionError("the connection was lost")
             self._buffer += data
         text, _, self._buffer = self._buffer.partition(end)
         return text
 
-    async def _receive(self) -> bytes:
+    async def _receive(self, until: float) -> bytes:
         if not self._tls:
-            return await self._receive_raw()
+            return await self._receive_raw(until)
         while (data := self._tls.decrypt()) is None:
-            if not (raw := await self._receive_raw()):
+            if not (raw := await self._receive_raw(until)):
                 return b""
             self._tls.incoming.write(raw)
         return data
 
-    async def _receive_raw(self) -> bytes:
+    async def _receive_raw(self, until: float = math.inf) -> bytes:
         """Returns input, or nothing at its end. Meanwhile it sends what is left of the request."""
         while True:
-            await self._wait(writing=bool(self._unsent))
+            await self._wait(bool(self._unsent), until)
             try:
                 return self._socket.recv(READ_BYTES)
             except BlockingIOError:
@@ -236,15 +242,20 @@ class Connection:
             else:
                 self.sent = not self._unsent
 
-    async def _wait(self, writing: bool) -> None:
+    async def _wait(self, writing: bool, until: float = math.inf) -> None:
         _, deadline, timeout, expected, overdue = self.limits
         end, seconds = min(monotonic() + expected + timeout, deadline), expected + OVERDUE_SECONDS
         while not self._aborted:
-            if (left := end - monotonic()) <= 0:
+            if (now := monotonic()) >= until:
+                if is_ready(self._socket, writing, 0):
+                    break
+                raise NotYetError
+            if now >= end:
                 raise TimeoutError
-            if await self._io.ready(self._socket, writing, min(seconds, left)):
+            if await self._io.ready(self._socket, writing, min(seconds, end - now, until - now)):
                 break
-            overdue()
+            if until - now > seconds:
+                overdue()
             seconds = OVERDUE_SECONDS
         if self._aborted:
             raise ConnectionError("the connection was given up")

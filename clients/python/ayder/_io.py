@@ -86,6 +86,10 @@ class IO(ABC):
             if task.running:
                 await self.wait(task.ended, seconds=end - time.monotonic())
 
+    def is_cancelling(self) -> bool:
+        """Tells whether the caller is a task that was cancelled, and should not wait for other tasks."""
+        return False
+
     @abstractmethod
     def start(self, work: Work) -> Task:
         """Raises RuntimeError if there is no thread for it."""
@@ -185,6 +189,9 @@ class Threads(IO):
 class Asyncio(IO):
     """Nothing here outlives a wait, so a client can go from one event loop to the next."""
 
+    def is_cancelling(self) -> bool:
+        return bool((task := asyncio.current_task()) and task.cancelling())
+
     def start(self, work: Work) -> Task:
         def end(_: object) -> None:
             del self._tasks[task]
@@ -251,11 +258,35 @@ class Asyncio(IO):
         try:
             await running
         except asyncio.CancelledError as error:
-            if (caller := asyncio.current_task()) and caller.cancelling():
+            if self.is_cancelling():
                 raise
             raise CancelledHandlerError from error
         finally:
             interrupt.forget(cancel)
+
+
+class Changes:
+    """Wakes those who wait for a condition. It takes no lock, like a Signal."""
+
+    def __init__(self, io: IO) -> None:
+        self._io = io
+        self._waiters: set[Signal] = set()
+
+    def notify(self) -> None:
+        for waiter in self._waiters.copy():
+            if not waiter.is_set:
+                waiter.set()
+
+    async def wait(self, attempt: Callable[[], T], until: float = math.inf) -> T:
+        """Repeats an attempt after each change, until its result is true or the time has come."""
+        while True:
+            self._waiters.add(changed := Signal())
+            try:
+                if (result := attempt()) or time.monotonic() >= until:
+                    return result
+                await self._io.wait(changed, seconds=until - time.monotonic())
+            finally:
+                self._waiters.discard(changed)
 
 
 class BackgroundTask:

@@ -41,7 +41,6 @@ class Part(NamedTuple):
     first: int  # This is the offset of its first message, or else its end.
     end: Offset
     committed: int
-    skips: bool  # It ends beyond its last message, as it can in a compacted topic.
 
 
 class Columns(NamedTuple):
@@ -64,9 +63,17 @@ class Deadline:
 class Page:
     """Its records are made when they are taken, so that they do not pile up for the garbage collector."""
 
-    def __init__(self, fields: Any, columns: Columns) -> None:
+    last: Record  # It was taken last.
+
+    def __init__(self, fields: Any, columns: Columns, is_binary: bool) -> None:
         """`fields` are the JSON of the page. The messages come in the order of its partitions, which have a count."""
-        self.fields = fields
+        self.fields, self.is_binary = fields, is_binary
+        self.generation: int = fields["generation"]
+        self.truncated: bool = fields["truncated"]
+        self.revoked = set(map(place_of, fields.get("revoked", ())))
+        self.token: str | None = fields.get("page")  # The next poll names it, if the server keeps a series.
+        self.continues = False  # It goes on in a series, so it lists only the partitions that have moved.
+        self.arrived_at = 0.0
         self.size = len(columns.offsets)
         self.taken = 0
         self.parts: list[Part] = []
@@ -78,8 +85,11 @@ class Page:
         for entry, start in zip(fields["partitions"], self._starts, strict=False):
             count, end = entry["count"], Offset(entry["next_offset"], entry.get("history"))
             first = offsets[start] if count else end.offset
-            skips = not count or offsets[start + count - 1] + 1 < end.offset
-            self.parts.append(Part(place_of(entry), count, first, end, entry.get("committed_offset") or 0, skips))
+            self.parts.append(Part(place_of(entry), count, first, end, entry.get("committed_offset") or 0))
+
+    @property
+    def left(self) -> int:
+        return self.size - self.taken
 
     def take(self, deadline: Deadline) -> Iterator[Record]:
         """Yields the next record, and more until the deadline. All that a single record costs is spent here."""
@@ -99,6 +109,7 @@ class Page:
                 record.cursor = None
                 record.history = history
                 record.__class__ = Record
+                self.last = record
                 yield record
                 if monotonic() > deadline.at:
                     return
@@ -111,10 +122,6 @@ class Page:
             part, start = self.parts[index], min(self._starts[index + 1], stop)
             reached[part.place] = Offset(self._offsets[start - 1] + 1, part.end.history)
         return reached
-
-
-def empty_page() -> Page:
-    return Page({"partitions": []}, Columns((), (), (), (), ()))
 
 
 def place_of(fields: Any) -> Place:
@@ -142,7 +149,7 @@ def json_page(body: bytes) -> Page:
         raise ValueError("the page has other messages than its partitions say")
     offsets, times = [m["offset"] for m in messages], (m["ts_ms"] for m in messages)
     keys, values = map(bytes_field, messages, repeat("key")), map(bytes_field, messages, repeat("value"))
-    return Page(fields, Columns(offsets, times, keys, values, map(headers_in, messages)))
+    return Page(fields, Columns(offsets, times, keys, values, map(headers_in, messages)), is_binary=False)
 
 
 def binary_page(body: bytes) -> Page:
@@ -167,9 +174,8 @@ def binary_page(body: bytes) -> Page:
         keys = (read(size) if flag & HAS_KEY else None for size, flag in zip(key_sizes, flags, strict=True))
         values = (None if flag & IS_NULL else read(size) for size, flag in zip(value_sizes, flags, strict=True))
     headers = (headers_in(json.loads(read(size).decode())) if size else None for size in extra_sizes)
-    return Page(
-        fields, Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers)
-    )
+    columns = Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers)
+    return Page(fields, columns, is_binary=True)
 
 
 def _is_all(column: "array[int]", value: int) -> bool:

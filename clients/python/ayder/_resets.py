@@ -1,6 +1,7 @@
 """Tells a reader when it does not go on where it was."""
 
 import logging
+import threading
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -9,6 +10,7 @@ from typing import Any
 
 from ._errors import ServerError, log
 from ._pages import NO_OFFSET, Offset, Page, Place
+from ._progress import Progress
 from ._transport import Call, Transport, path_of
 from ._values import Reset
 
@@ -53,56 +55,73 @@ class PartitionState:
     went_back: bool = False  # That is reported, and no page has come since.
 
 
-class GroupResets:
-    """Reports each reset of a member's partitions once, also across joins."""
+class Resets:
+    """Reports each reset of a member's partitions once, also across joins. Any thread may use it."""
 
-    def __init__(self, transport: Transport, group: str, on_reset: OnReset | None) -> None:
-        self._transport, self._group, self._on_reset = transport, group, on_reset
+    def __init__(self, transport: Transport, progress: Progress, group: str, on_reset: OnReset | None) -> None:
+        self._transport, self._progress, self._group, self._on_reset = transport, progress, group, on_reset
+        self._lock = threading.RLock()  # This is for the states, and is never held during a wait.
         self._partitions = defaultdict[Place, PartitionState](PartitionState)
 
-    def note_commit(self, place: Place, at: Offset) -> None:
-        if at.offset > self._partitions[place].committed.offset:
-            self._partitions[place].committed = at
+    def note_join(self) -> None:
+        with self._lock:
+            for state in self._partitions.values():
+                state.rejoined = True
 
-    async def report(self, resets: list[Reset]) -> None:
+    def note_commit(self, place: Place, at: Offset) -> None:
+        with self._lock:
+            if at.offset > self._partitions[place].committed.offset:
+                self._partitions[place].committed = at
+
+    async def report_in(self, refusal: ServerError) -> None:
+        """Reports the resets of a refusal. If that is of a commit, the loop may have gone on since it was sent."""
+        for reset in resets_in(refusal.details):
+            yielded = 0 if reset.reason in SKIPS else self._progress.yielded_in((reset.topic, reset.partition))
+            await self._report(replace(reset, from_offset=max(reset.from_offset, yielded)))
+
+    async def report_page(self, page: Page, **how: Any) -> None:
+        """Reports the resets that a page names or shows. A commit above the page's beginning is forgotten."""
+        if not page.continues:  # A series only goes forward.
+            firsts = {part.place: part.first for part in page.parts}
+            for place, first in firsts.items():
+                await self._check_beginning(place, first, **how)
+            self._progress.forget(lambda at: firsts.get(at.place, at.committed) < at.committed)
+        with self._lock:
+            for part in page.parts:
+                state = self._partitions[part.place]
+                state.read = part.end
+                state.rejoined = state.went_back = False
+                self.note_commit(part.place, Offset(part.committed, part.end.history))
+        for reset in resets_in(page.fields):
+            await self._report(reset)
+
+    async def _report(self, reset: Reset) -> None:
         """The server repeats a loss until the group has committed beyond it."""
-        for reset in resets:
-            state = self._partitions[reset.topic, reset.partition]
-            from_offset = reset.from_offset
+        place, from_offset = (reset.topic, reset.partition), reset.from_offset
+        with self._lock:
+            state = self._partitions[place]
             if reset.reason in SKIPS and reset.to_offset > state.skipped_to:
                 from_offset, state.skipped_to = max(from_offset, state.skipped_to), reset.to_offset
             elif reset.reason not in SKIPS and not state.went_back:
-                self._partitions[reset.topic, reset.partition] = PartitionState(went_back=True)
+                self._partitions[place] = PartitionState(went_back=True)
             else:
-                continue
-            await tell_reset(replace(reset, from_offset=from_offset), self._on_reset, f"group {self._group}")
-
-    def note_join(self) -> None:
-        for state in self._partitions.values():
-            state.rejoined = True
-
-    async def note_page(self, page: Page, **how: Any) -> None:
-        """Reports the resets that a page names or shows."""
-        for part in page.parts:
-            await self._check_beginning(part.place, part.first, **how)
-            state = self._partitions[part.place]
-            state.read = part.end
-            state.rejoined = state.went_back = False
-            self.note_commit(part.place, Offset(part.committed, part.end.history))
-        await self.report(resets_in(page.fields))
+                return
+        await tell_reset(replace(reset, from_offset=from_offset), self._on_reset, f"group {self._group}")
 
     async def _check_beginning(self, place: Place, first: int, **how: Any) -> None:
         """Reports a page that begins below the group's offset, or below a lost offset of an earlier membership.
 
         The server cannot: it hears of no position if all is committed, and judges none of an unknown member.
         """
-        state = self._partitions[place]
-        was = state.read if state.rejoined and state.read.offset > state.committed.offset else state.committed
+        with self._lock:
+            state = self._partitions[place]
+            committed = state.committed
+            was = state.read if state.rejoined and state.read.offset > committed.offset else committed
         if first >= was.offset:
             return
         try:
             reset = await check_offset(self._transport, *place, was, **how)
         except ServerError:
             reset = None
-        if reset or first < state.committed.offset:
-            await self.report([reset or Reset(*place, "rewound", state.committed.offset, first)])
+        if reset or first < committed.offset:
+            await self._report(reset or Reset(*place, "rewound", committed.offset, first))

@@ -24,6 +24,7 @@ from ._sessions import Session, Sessions
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
 CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to tell the server.
+WARN_SECONDS = 60  # A wait that does not end is logged this often.
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
@@ -150,36 +151,18 @@ class Request:
     """A call with its attempts. The first can be sent some time before its response is read."""
 
     def __init__(self, transport: Transport, call: Call) -> None:
-        self.call = call
-        self.sent_at = monotonic()
-        self.answered_at = math.inf  # The head of the successful response came then, with this type.
-        self.content_type = ""
-        self._attempts = Attempts(transport, call)
-
-    async def send(self) -> None:
-        """`finish` or `abandon` must follow. After a failure, `finish` sends it again and has the error."""
-        try:
-            await self._attempts.begin()
-        except (OSError, ClosedError, UnavailableError):
-            self.abandon()
-        except BaseException:
-            self.abandon()
-            raise
-
-    def abandon(self) -> None:
-        self._attempts.disconnect()
+        self.call, self.attempts = call, Attempts(transport, call)
 
     async def decoded(self) -> Any:
         return _decode(await self.finish(), self.call)
 
     async def finish(self) -> bytes:
         """Returns the body of a successful response."""
-        attempts = self._attempts
+        attempts = self.attempts
         while True:
             try:
                 try:
                     conn = await attempts.send()
-                    self.answered_at, self.content_type = monotonic(), conn.content_type
                     body = await conn.read_all()
                 finally:
                     attempts.disconnect()
@@ -208,7 +191,17 @@ class Attempts:
         self._last_error: OSError | ServerError | None = None
         self._failures: dict[Server, str] = {}
 
-    async def begin(self) -> Connection:
+    async def send_ahead(self) -> None:
+        """`send` or `disconnect` must follow. After a failure, `send` tries again and has the error."""
+        try:
+            await self._begin()
+        except (OSError, ClosedError, UnavailableError):
+            self.disconnect()
+        except BaseException:
+            self.disconnect()
+            raise
+
+    async def _begin(self) -> Connection:
         """Sends the call once, without waiting for the response. Whatever happens, disconnect must follow."""
         transport, call = self._transport, self._call
         while call.fetches and (left := self._budget.reserved_until - monotonic()) > 0 and not self._stop.is_set:
@@ -245,10 +238,10 @@ class Attempts:
         """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""
         return max(monotonic() - self._sent_at[0], time() - self._sent_at[1])
 
-    async def send(self) -> Connection:
+    async def send(self, until: float = math.inf) -> Connection:
         """Begins an attempt unless one is begun, and returns the connection with the body of a successful response."""
-        conn = self._conn or await self.begin()
-        status, headers = await conn.read_head()
+        conn = self._conn or await self._begin()
+        status, headers = await conn.read_head(until)
         if "ayder-cluster" in headers:
             self._transport.routes.learn_from(self._server, self._transport.headers)
         if status < 300:

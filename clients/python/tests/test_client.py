@@ -21,7 +21,7 @@ from typing import Any
 from unittest.mock import patch
 
 import ayder
-from ayder._group import Member
+from ayder._membership import GroupPartition, Membership
 
 SERVER = os.environ["AYDER_SERVER"]
 BINARY = bytes(range(256))
@@ -159,10 +159,11 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(self.requests("transit/g/release"), 1)
 
     def test_a_lost_last_commit_is_logged(self) -> None:
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
         self.fill("last", "a", "b")
         records = self.client.consume("last", "last", session=300, commit_each_page=True)
         list(islice(records, 2))
-        with patch("ayder._group.CLEANUP_SECONDS", 0), self.assertLogs("ayder", "WARNING"):
+        with patch("ayder._member.CLEANUP_SECONDS", 0), self.assertLogs("ayder", "WARNING"):
             records.close()
 
     def test_keys(self) -> None:
@@ -343,15 +344,22 @@ class ClientTest(unittest.TestCase):
         """Returns what the group of the topic's name has not committed."""
         return [r.text for r in self.client.consume(topic, topic, until_end=True, auto_commit=False)]
 
+    def describe(self, group: str) -> Any:
+        """A group without offsets and members does not exist."""
+        try:
+            return self.client.request("GET", f"/broker/groups/{group}")
+        except ayder.ServerError as error:
+            self.assertEqual(error.code, "unknown_group")
+            return {"partitions": [], "members": []}
+
     def committed(self, group: str) -> int:
-        partitions = self.client.request("GET", f"/broker/groups/{group}")["partitions"]
-        return sum(p["next_offset"] - p["lag"] for p in partitions)
+        return sum(p["next_offset"] - p["lag"] for p in self.describe(group)["partitions"])
 
     def test_handled_records_are_committed_while_the_program_is_busy(self) -> None:
         self.fill("behind", *"abcde")
         with self.client.consume("behind", "behind", session=300) as records:
             for handled in (1, 3):
-                list(islice(records, 2))
+                next(records), next(records)
                 wait_until(lambda: self.committed("behind") >= handled)  # noqa: B023
                 self.assertEqual(self.committed("behind"), handled)
 
@@ -368,6 +376,8 @@ class ClientTest(unittest.TestCase):
         asyncio.run(compute())
 
     def test_commit_each_page(self) -> None:
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
+        self.enterContext(patch("ayder._feed.STALE_SECONDS", 600))
         self.fill("paged", *["x"] * 150)
         with self.client.consume("paged", "paged", session=300, commit_each_page=True) as records:
             list(islice(records, 101))
@@ -377,17 +387,17 @@ class ClientTest(unittest.TestCase):
         self.client.create_topic("backlog", partitions=3)
         sent = [ayder.Message(f"{n:100}", key=str(n)) for n in range(1500)]
         want = sorted(zip(self.client.produce_batch("backlog", sent), sent, strict=True))
-        self.enterContext(patch.multiple("ayder._polls", PAGE_BYTES_FIRST=8192, PAGE_BYTES_MAX=8192))
+        self.enterContext(patch.multiple("ayder._pace", PAGE_BYTES_FIRST=8192, PAGE_BYTES_MAX=8192))
         other = {"member": "b", "topics": ["backlog"], "session_ms": 300_000}
         with self.client.consume("backlog", "backlog", session=300, until_end=True) as records:
-            got = list(islice(records, 10))
+            got = list(islice(loop := iter(records), 10))
             self.client.request("POST", "/broker/groups/backlog/join", other)
-            got += islice(records, 400)
+            got += islice(loop, 400)
             self.assertTrue(
                 self.client.request("POST", "/broker/groups/backlog/heartbeat", {"member": "b"})["assigned"]
             )
             self.client.request("POST", "/broker/groups/backlog/leave", {"member": "b"})
-            got += records
+            got += loop
         got.sort(key=lambda r: r.partition)
         self.assertEqual([((r.partition, r.offset), ayder.Message(r.text, key=r.key_text)) for r in got], want)
         self.assertEqual(self.committed("backlog"), 1500)
@@ -402,9 +412,10 @@ class ClientTest(unittest.TestCase):
         other = {"member": "b", "topics": ["booked"], "session_ms": 300_000}
         records = self.client.consume("booked", "booked", session=300, auto_commit=False)
         with ThreadPoolExecutor() as threads, records, self.assertNoLogs("ayder", "WARNING"):
-            self.client.atomic([ayder.op.commit("booked", record) for record in islice(records, 2)])
+            loop = iter(records)
+            self.client.atomic([ayder.op.commit("booked", record) for record in islice(loop, 2)])
             self.client.request("POST", "/broker/groups/booked/join", other)
-            threads.submit(list, records)
+            threads.submit(list, loop)
             wait_until(lambda: beat()["assigned"])
             records.commit()
 
@@ -426,11 +437,125 @@ class ClientTest(unittest.TestCase):
             want = fields | more | {"cursor": None, "history": None, "parsed": record.parsed}
             self.assertEqual((vars(record), vars(copy.copy(record))), (want, want))
 
-    def test_a_consumer_is_its_own_iterator(self) -> None:
-        with self.client.consume("own", "own") as records, self.client.batches("own", "own") as batches:
-            self.assertEqual((iter(records), iter(batches)), (records, batches))
-        awaited = connect_async().consume("own", "own")
-        self.assertIs(aiter(awaited), awaited)
+    def members(self, group: str) -> Any:
+        return self.describe(group)["members"]
+
+    def test_each_loop_begins_where_the_last_has_ended_with_or_without_a_join(self) -> None:
+        for topic, grace, joins in (("sliced", 600, 1), ("resliced", 0, 3)):
+            self.fill(topic, *"abcdef")
+            chunks = []
+            with patch("ayder._member.GRACE_SECONDS", grace):
+                records = self.client.consume(topic, topic, session=300, until_end=True)
+                while chunk := "".join(r.text for r in islice(records, 3)):
+                    chunks.append(chunk)
+                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
+            self.assertEqual((chunks, self.requests(f"/{topic}/join")), (["abc", "cde", "ef"], joins))
+            self.assertEqual((self.committed(topic), self.members(topic)), (6, []))
+
+    def test_loops_that_get_nowhere_commit_nothing_and_warn(self) -> None:
+        self.fill("stuck", "a", "b")
+        with self.client.batches("stuck", "stuck", 1) as batches, self.assertLogs("ayder", "WARNING") as logs:
+            for _ in range(9):
+                (batch,) = islice(batches, 1)
+                self.assertEqual(batch.pop().text, "a")
+        self.assertRegex("".join(logs.output), "^[^/]*makes no progress: 3 loops have ended at stuck/0/0[^/]*$")
+        self.assertEqual(self.committed("stuck"), 0)
+
+    def test_a_commit_after_a_break_covers_the_last_record(self) -> None:
+        for topic, grace in (("broken", 600), ("rebroken", 0)):
+            self.fill(topic, *"abc")
+            with patch("ayder._member.GRACE_SECONDS", grace), self.client.consume(topic, topic, session=300) as records:
+                for offset in range(3):
+                    self.assertEqual(next(iter(records)).offset, offset)
+                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
+                    records.commit()
+                    self.assertEqual(self.committed(topic), offset + 1)
+
+    def test_a_loop_that_was_taken_over_finishes_nothing(self) -> None:
+        self.fill("nested", *"abc")
+        with patch("ayder._member.STEP_SECONDS", 600), self.client.consume("nested", "nested", session=300) as records:
+            outer = iter(records)
+            self.assertEqual([next(items).text for items in (outer, outer, records)], [*"abb"])
+            self.assertRaisesRegex(ayder.AyderError, "a later loop", next, outer)
+        self.assertEqual(self.rest("nested"), [*"bc"])
+
+    def test_a_loop_that_keeps_failing_lets_partitions_go(self) -> None:
+        self.client.create_topic("poison", partitions=2)
+        self.fill("poison", "a")
+        other = {"member": "b", "topics": ["poison"], "session_ms": 300_000}
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
+        self.enterContext(patch("ayder._consumer.STUCK_LOOPS", 0))
+        with ThreadPoolExecutor() as threads, self.client.consume("poison", "poison", session=1) as records:
+            next(iter(records))
+            self.client.request("POST", "/broker/groups/poison/join", other)
+            threads.submit(wait_until, lambda: not next(iter(records), None))
+            wait_until(
+                lambda: self.client.request("POST", "/broker/groups/poison/heartbeat", {"member": "b"})["assigned"]
+            )
+
+    def test_the_member_of_a_dead_task_leaves(self) -> None:
+        async def fail(records: ayder.AsyncConsumer[ayder.Record]) -> None:
+            async for record in records:
+                if record.offset:
+                    raise KeyError
+
+        async def outlive() -> None:
+            async with connect_async() as client:
+                records = client.consume("dead", "dead", session=300)
+                with self.assertRaises(KeyError):
+                    await asyncio.create_task(fail(records))
+                await asyncio.to_thread(wait_until, lambda: not self.members("dead"))
+                self.assertEqual((self.committed("dead"), (await anext(records)).text), (1, "b"))
+
+        self.fill("dead", "a", "b")
+        with patch("ayder._member.GRACE_SECONDS", 0):
+            asyncio.run(outlive())
+
+    def test_only_the_finished_prefix_is_committed(self) -> None:
+        self.fill("prefix", *"abcde")
+        with self.client.consume("prefix", "prefix", session=300, auto_done=False, hand_over=600) as records:
+            a, b, c, d = (next(records) for _ in range(4))
+            records.done([c, a, dataclasses.replace(b, history="another")])
+            records.commit()
+            self.assertEqual(self.committed("prefix"), 1)
+            records.done(b)
+            wait_until(lambda: self.committed("prefix") == d.offset)
+            records.fail(ayder.ClosedError("of the handler"))
+            self.assertRaisesRegex(ayder.ClosedError, "of the handler", next, records)
+            with self.assertLogs("ayder", "WARNING"):
+                records.fail(KeyError())
+            self.assertEqual(next(records), d)
+
+    def test_a_hand_over_waits_for_unfinished_records(self) -> None:
+        def assigned() -> Any:
+            return self.client.request("POST", "/broker/groups/pooled/heartbeat", {"member": "b"})["assigned"]
+
+        self.client.create_topic("pooled", partitions=2)
+        for partition in (0, 1):
+            self.client.produce("pooled", "a", partition=partition)
+        records = self.client.consume("pooled", "pooled", session=300, auto_done=False, hand_over=600)
+        with ThreadPoolExecutor() as threads, records:
+            held = [next(records), next(records)]
+            other = {"member": "b", "topics": ["pooled"], "session_ms": 300_000}
+            self.client.request("POST", "/broker/groups/pooled/join", other)
+            threads.submit(next, records, None)
+            time.sleep(0.2)  # A wrong hand-over would be made by now.
+            early = assigned()
+            records.done(held)
+            wait_until(assigned)
+            self.assertEqual((early, self.committed("pooled")), ([], 2))
+
+    def test_a_cancelled_task_does_not_wait_for_unfinished_records(self) -> None:
+        async def keep() -> None:
+            async with connect_async() as client, asyncio.timeout(None) as timeout:
+                async for record in client.consume("kept-on", "kept-on", auto_done=False, hand_over=600):
+                    if record.offset:
+                        timeout.reschedule(0)
+
+        self.fill("kept-on", "a", "b")
+        with self.assertLogs("ayder", "WARNING"):
+            self.assertRaises(TimeoutError, asyncio.run, keep())
+        self.assertEqual((self.committed("kept-on"), self.members("kept-on")), (0, []))
 
     def test_a_batch_spans_pages_and_comes_again_whole(self) -> None:
         self.fill("spans", "a", "b")
@@ -516,14 +641,14 @@ class ClientTest(unittest.TestCase):
         self.fill("removed", "a")
         self.fill("removed-too", "b")
         list(self.client.consume("removed", "removed", until_end=True))  # So the group exists even without members.
-        describe, calls = Member._describe, count()
+        describe, calls = Membership.describe, count()
 
-        async def remove_first(member: Member[Any]) -> list[Any]:
+        async def remove_first(member: Membership) -> list[GroupPartition]:
             if next(calls) == 0:
                 self.client.request("POST", "/broker/groups/removed/leave", {"member": "ann"})
             return await describe(member)
 
-        with patch.object(Member, "_describe", remove_first):
+        with patch.object(Membership, "describe", remove_first):
             records = self.client.consume("removed-too", "removed", member="ann", until_end=True)
             self.assertEqual([r.text for r in records], ["b"])
 
@@ -531,7 +656,7 @@ class ClientTest(unittest.TestCase):
         async def compute() -> None:
             async with connect_async() as client, client.consume("greedy", "greedy", session=300) as records:
                 await anext(records)
-                with patch("ayder._group.monotonic", lambda: time.monotonic() + 150):
+                with patch("ayder._membership.monotonic", lambda: time.monotonic() + 150):
                     self.assertEqual((await anext(records)).text, "b")
 
         self.fill("greedy", "a", "b")
@@ -616,6 +741,8 @@ class ClientTest(unittest.TestCase):
         self.assertRaisesRegex(TypeError, "seconds", self.client.put, "n", "k", "v", ttl="1h")
         self.assertRaisesRegex(ValueError, "latest", self.client.consume, "t", "g", start="end")
         self.assertRaisesRegex(ValueError, "size", self.client.batches, "t", "g", 0)
+        self.assertRaisesRegex(ValueError, "max_unfinished", self.client.consume, "t", "g", max_unfinished=0)
+        self.assertRaisesRegex(ValueError, "auto_done=False", self.client.consume("t", "g").done, [])
         self.assertRaisesRegex(ValueError, "forbidden", self.client.request, "GET", "/", headers={"A": "1\r\nB: 2"})
         self.assertRaisesRegex(ayder.ServerError, "400", self.client.work, "t", "no name", print)
         self.assertRaisesRegex(ayder.ServerError, "unknown_topic", next, self.client.follow("none"))

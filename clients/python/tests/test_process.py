@@ -103,7 +103,7 @@ class ProcessTest(unittest.TestCase):
         got = self.output("""
             import warnings
             warnings.simplefilter("ignore", DeprecationWarning)
-            client, ayder._consumers.STEP_SECONDS = connect(), 600
+            client, ayder._member.STEP_SECONDS = connect(), 600
             records, followed = client.consume("forked", "forked", session=300), client.follow("forked")
             next(records), next(records), next(followed), next(followed), next(followed)
             if not os.fork():

@@ -11,6 +11,7 @@ import unittest
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stderr, suppress
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import cycle, islice, takewhile
 from queue import SimpleQueue
@@ -271,6 +272,18 @@ def binary(offsets: list[int], end: int, **fields: object) -> bytes:
     return head + body + json.dumps(rest | {"truncated": False} | fields).encode()
 
 
+class Unfinished(bytes):
+    """A piece of a response that goes on."""
+
+
+STREAM = b"HTTP/1.0 200 OK\r\nContent-Type: application/vnd.ayder.pages\r\n\r\n"
+
+
+def frame(sent_ms: int, whole: bytes) -> bytes:
+    body = whole.partition(b"\r\n\r\n")[2]
+    return struct.pack("<II", len(body), sent_ms) + body
+
+
 def refused(status: int, code: str) -> bytes:
     return response(status, {"error": code})
 
@@ -292,7 +305,9 @@ class MemberTest(unittest.TestCase):
                 else:
                     answer.put(response(200, JOINED))
                 with suppress(ConnectionError):
-                    self.wfile.write(answer.get())
+                    while isinstance(piece := answer.get(), Unfinished):
+                        self.wfile.write(piece)
+                    self.wfile.write(piece)
 
             do_GET = do_POST  # noqa: N815
 
@@ -305,13 +320,15 @@ class MemberTest(unittest.TestCase):
         server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self.addCleanup(server.shutdown)
-        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 0.001))
+        self.enterContext(patch("ayder._committer.COMMIT_SECONDS", 0.001))
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
+        self.enterContext(patch("ayder._feed.STALE_SECONDS", 600))
         self.threads = self.enterContext(ThreadPoolExecutor())
         self.client = ayder.Client(f"127.0.0.1:{server.server_port}", timeout=120, retry_for=0)
         self.addCleanup(end)
 
     def take(self, items: Any, count: int) -> Any:
-        return self.threads.submit(lambda: list(islice(items, count)))
+        return self.threads.submit(lambda: list(islice(iter(partial(next, items, None), None), count)))
 
     def expect(self, verb: str, offsets: list[int], **query: str | None) -> Asked:
         asked = self.asked[verb].get(timeout=120)
@@ -329,10 +346,11 @@ class MemberTest(unittest.TestCase):
         self.assertEqual([r.offset for r in rest.result()], [1, 2])
 
     def test_a_partition_is_handed_over_only_after_a_commit_that_does_not_linger(self) -> None:
-        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 600))
+        self.enterContext(patch("ayder._committer.COMMIT_SECONDS", 600))
         self.take(self.client.consume("t", "g", session=300), 9)
         revoked = [{"topic": "t", "partition": 1}]
-        self.expect("poll", []).answer(binary([0, 1], 2, page="a", truncated=True, generation=2, revoked=revoked))
+        self.expect("poll", []).answer(binary([0], 1, page="z"))
+        self.expect("poll", []).answer(binary([1, 2], 3, page="a", truncated=True, generation=2, revoked=revoked))
         self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
         self.expect("poll", [], after="start", generation="2")
 
@@ -341,7 +359,6 @@ class MemberTest(unittest.TestCase):
         self.expect("poll", []).answer(binary([0], 1, page="a"))
         self.expect("poll", [], after="a")
         self.expect("commit", [1], linger_ms="100").answer(refused(403, "forbidden"))
-        self.expect("commit", [1], linger_ms=None).answer(refused(403, "forbidden"))
         self.expect("commit", [1], linger_ms=None).answer(response(200, {}))  # It tries again as it leaves.
         self.assertRaisesRegex(ayder.ServerError, "forbidden", loop.result)
 
@@ -379,13 +396,52 @@ class MemberTest(unittest.TestCase):
         self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
 
     def test_a_server_that_cannot_read_on_gets_a_commit_after_each_page(self) -> None:
-        self.enterContext(patch("ayder._consumers.COMMIT_SECONDS", 600))
+        self.enterContext(patch("ayder._committer.COMMIT_SECONDS", 600))
         self.take(self.client.consume("t", "g", session=300), 9)
-        self.expect("poll", [], limit="16384").answer(refused(400, "bad_parameter"))
+        self.expect("poll", [], limit="1000").answer(refused(400, "unknown_parameter"))
         self.expect("poll", [], limit="1000", after=None).answer(page("a"))
         self.expect("poll", [1]).answer(refused(405, "method_not_allowed"))
         self.expect("commit", [1]).answer(response(200, {}))
         self.expect("poll", [], limit="100")
+
+    def stream(self, items: Any) -> Asked:
+        """Returns the first request for a stream."""
+        self.loop = self.take(items, 2)
+        self.expect("poll", [], stream_ms=None).answer(binary([], 0, page="a"))
+        return self.expect("poll", [], after="a", stream_ms="100")
+
+    def test_pages_of_a_stream_are_yielded_as_they_come_and_a_broken_one_just_ends(self) -> None:
+        self.enterContext(patch("ayder._feed.LATE_SECONDS", 600))
+        records = self.client.consume("t", "g", session=300, auto_commit=False)
+        asked = self.stream(records)
+        body = STREAM + frame(0, binary([0], 1, page="b")) + frame(60, binary([1], 2, page="c"))
+        for start in range(0, len(body), 50):
+            asked.answer(Unfinished(body[start : start + 50]))
+        self.assertEqual([r.offset for r in self.loop.result()], [0, 1])
+        self.take(records, 1)
+        asked.answer(frame(70, binary([2], 3, page="d"))[:-1])
+        self.expect("poll", [], after="c", stream_ms="400").answer(refused(400, "unknown_parameter"))
+        self.expect("poll", [], after="c", stream_ms=None)
+
+    def test_a_stream_that_comes_all_at_once_is_followed_by_polls(self) -> None:
+        asked = self.stream(self.client.consume("t", "g", session=300, auto_commit=False))
+        asked.answer(STREAM + frame(0, binary([], 0, page="b")) + frame(900_000, binary([], 0, page="c")))
+        self.expect("poll", [], after="c", stream_ms=None)
+
+    def test_a_batch_is_due_in_the_middle_of_a_stream(self) -> None:
+        asked = self.stream(self.client.batches("t", "g", 9, 0.01, session=300))
+        for offset in (0, 1):
+            asked.answer(Unfinished(STREAM * (1 - offset) + frame(0, binary([offset], offset + 1, page="b"))))
+            if not offset:
+                self.expect("commit", [1]).answer(response(200, {}))
+        self.assertEqual([len(batch) for batch in self.loop.result()], [1, 1])
+
+    def test_the_rest_of_a_stale_page_is_read_again_at_the_programs_pace(self) -> None:
+        self.enterContext(patch("ayder._feed.STALE_SECONDS", 0))
+        self.enterContext(patch("ayder._pace.PACE_SECONDS", 1e-9))
+        self.take(self.client.consume("t", "g", session=300, auto_commit=False), 9)
+        self.expect("poll", [], limit="1000").answer(binary([0, 1, 2], 3))
+        self.expect("poll", [1], after="start", limit="1")
 
     def test_a_page_that_is_cut_short_yields_nothing(self) -> None:
         for kept in (2, 20):
