@@ -2,14 +2,27 @@
 
 from . import op
 from ._async import AsyncClient, AsyncConsumer, AsyncProducer
-from ._blocking import Client, Consumer, Producer
-from ._errors import AyderError, CasMismatchError, ClosedError, Reject, ServerError, UnavailableError, UncertainError
+from ._blocking import Client, Consumer, Producer, Submission
+from ._errors import (
+    AyderError,
+    CasMismatchError,
+    ClosedError,
+    Failure,
+    NotSentError,
+    Reject,
+    ServerError,
+    StoppedError,
+    UnavailableError,
+    UncertainError,
+)
+from ._producer import AsyncSubmission
 from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Reset, Topic
 
 __all__ = [
     "AsyncClient",
     "AsyncConsumer",
     "AsyncProducer",
+    "AsyncSubmission",
     "AyderError",
     "CasMismatchError",
     "Change",
@@ -17,8 +30,10 @@ __all__ = [
     "ClosedError",
     "Consumer",
     "Entry",
+    "Failure",
     "Job",
     "Message",
+    "NotSentError",
     "Outcome",
     "Partition",
     "Position",
@@ -27,6 +42,8 @@ __all__ = [
     "Reject",
     "Reset",
     "ServerError",
+    "StoppedError",
+    "Submission",
     "Topic",
     "UnavailableError",
     "UncertainError",

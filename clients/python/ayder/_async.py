@@ -5,11 +5,13 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
 from ._consumer import BaseConsumer, Consuming
+from ._errors import Failure
 from ._io import Asyncio
 from ._member import Loop
-from ._producer import BATCH_BYTES_DEFAULT, Sender
+from ._producer import Sender
 from ._streams import Stream
 from ._values import Record
+from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -125,10 +127,16 @@ class AsyncClient(Calls):
         await self.aclose()
 
     def producer(
-        self, topic: str, *, in_flight: int = 1, batch_bytes: int = BATCH_BYTES_DEFAULT, partition: int | None = None
+        self,
+        topic: str,
+        *,
+        in_flight: int = IN_FLIGHT_DEFAULT,
+        batch_bytes: int = BATCH_BYTES_DEFAULT,
+        partition: int | None = None,
+        on_failure: Callable[[Failure], object] | None = None,
     ) -> AsyncProducer:
-        """Returns a producer that batches in the background. The arguments are as in Client.producer."""
-        return AsyncProducer(lambda: self._transport, self._producer_settings(topic, in_flight, batch_bytes, partition))
+        """Is like Client.producer. It awaits what `on_failure` returns."""
+        return AsyncProducer(lambda: self._transport, Settings(topic, in_flight, batch_bytes, partition, on_failure))
 
     consume = _consuming(Calls._consume, Record)
     batches = _consuming(Calls._batches, list[Record])

@@ -10,12 +10,14 @@ from weakref import WeakSet
 
 from ._calls import Calls, named_like
 from ._consumer import BaseConsumer, Consuming
+from ._errors import Failure
 from ._io import Threads, WrongHandlerError, run
 from ._member import Loop
-from ._producer import BATCH_BYTES_DEFAULT, Sender, flush_at_exit
+from ._producer import AsyncSubmission, Sender, flush_at_exit
 from ._streams import Stream
 from ._transport import Transport
-from ._values import Job, Record
+from ._values import Job, Position, Record
+from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -114,14 +116,43 @@ def _sending(
     return named_like(method, call)
 
 
+class Submission:
+    """A message that `submit` has accepted, and later its outcome. Outcomes come in the order of the messages."""
+
+    def __init__(self, submission: AsyncSubmission) -> None:
+        self._submission = submission
+
+    def done(self) -> bool:
+        """Tells whether the outcome is known."""
+        return self._submission.done()
+
+    def result(self, *, deadline: float | None = None) -> Position:
+        """Returns the message's position once it is durable, or raises a Failure with the message.
+
+        It waits through an outage. At the `deadline` it raises UncertainError, and the producer keeps the message.
+        """
+        return run(self._submission.result(deadline=deadline))
+
+
+def _submitting(
+    method: Callable[Concatenate[Sender, P], Coroutine[Any, Any, AsyncSubmission]],
+) -> Callable[Concatenate["Producer", P], Submission]:
+    def call(self: "Producer", /, *args: P.args, **kwargs: P.kwargs) -> Submission:
+        return Submission(run(method(self._sender, *args, **kwargs)))
+
+    return named_like(method, call)
+
+
 class Producer:
     """Sends messages to one topic in the background. Threads may share one.
 
-    While one batch is under way the next one fills, so batches grow with the load and no message waits for a timer.
+    Batches grow with the load. Each partition gets its messages once, and in the order of send.
 
-    If a batch fails in spite of retries, the producer stops, so that no later message overtakes it. It logs that
-    error, and send, flush and close raise it. Only the messages before the last successful flush are then certain to
-    be stored.
+    In an outage it keeps its messages, warns, and goes on when the server is back. A call that has to wait fails once
+    the attempts have failed for the client's `retry_for`. A batch without a response for half an hour is uncertain.
+
+    Without `on_failure`, the producer stops when a message or such a call fails, so that no later message is stored.
+    It logs that, and its calls then raise StoppedError, which hands back what was not stored.
 
     It is flushed at the end of a `with` block, at its client's close, and when the program exits, unless by os._exit
     or a fatal signal. After a fork the parent stores what was sent before, and a child's flush is only for its own.
@@ -137,6 +168,7 @@ class Producer:
         run(self._sender._leave(failing=kind is not None))
 
     send = _sending(Sender.send)
+    submit = _submitting(Sender.submit)
     flush = _sending(Sender.flush)
     close = _sending(Sender.close)
 
@@ -215,17 +247,29 @@ class Client:
         run(self._calls.aclose())
 
     def producer(
-        self, topic: str, *, in_flight: int = 1, batch_bytes: int = BATCH_BYTES_DEFAULT, partition: int | None = None
+        self,
+        topic: str,
+        *,
+        in_flight: int = IN_FLIGHT_DEFAULT,
+        batch_bytes: int = BATCH_BYTES_DEFAULT,
+        partition: int | None = None,
+        on_failure: Callable[[Failure], object] | None = None,
     ) -> Producer:
         """Returns a producer that batches in the background. With `partition`, that one gets all messages.
 
-        `in_flight` batches may be under way at once, and as many may wait. With 1, each partition gets its messages in
-        the order of send. With more, only messages with the same key keep their order. `batch_bytes` limits the size
-        of a request, unless a single message is larger.
+        `in_flight` batches may be under way at once, and keep their order. A rocket topic or an older server gets one
+        at a time. `batch_bytes` limits the size of a request, unless a single message is larger. The producer holds
+        `in_flight` times as much, and one batch more.
+
+        `on_failure` gets each message that is refused or uncertain, and the producer goes on with the others. It is
+        called on another thread, for one message at a time and in their order, before a flush that covers it returns.
         """
+        if iscoroutinefunction(on_failure):
+            raise WrongHandlerError("an async handler needs AsyncClient")
         calls = self._calls
-        settings = calls._producer_settings(topic, in_flight, batch_bytes, partition)
-        return Producer(Sender(lambda: calls._transport, settings))
+        return Producer(
+            Sender(lambda: calls._transport, Settings(topic, in_flight, batch_bytes, partition, on_failure))
+        )
 
     produce = _blocking(Calls.produce)
     produce_batch = _blocking(Calls.produce_batch)

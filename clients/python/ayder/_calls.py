@@ -1,7 +1,6 @@
 """The methods of both clients."""
 
 import json
-import math
 import os
 import ssl
 from base64 import b64decode
@@ -17,12 +16,12 @@ from ._http import Server
 from ._io import IO
 from ._membership import Group, Start
 from ._pages import Offset
-from ._producer import Settings, busy_producers
+from ._producer import busy_producers
 from ._queue import Worker
 from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._streams import Event, Stream
-from ._transport import Call, Transport, path_of, time_of
+from ._transport import Call, Transport, path_of, produce_call, time_of
 from ._values import (
     Change,
     DuplicatePosition,
@@ -37,6 +36,7 @@ from ._values import (
     Topic,
     bytes_field,
     envelope,
+    positions_in,
     record_fields,
     to_bytes,
     to_message,
@@ -54,12 +54,6 @@ def named_like(method: Callable[..., object], call: F) -> F:
     update_wrapper(call, method)
     call.__name__ = method.__name__.removeprefix("_")
     return call
-
-
-def _produce_call(topic: str, partition: int | None, lines: bytes, until: float) -> Call:
-    query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
-    path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
-    return Call("POST", path, query, lines, write=True, deadline=until)
 
 
 class Calls:
@@ -83,7 +77,6 @@ class Calls:
         self._token, self._timeout, self._retry_for = token, timeout, retry_for
         self._tls, self._learn_routes = tls, learn_routes
         self._own_transport = self._new_transport()
-        self._rocket_topics: set[str] = set()
 
     def _new_transport(self) -> Transport:
         io = self._io()
@@ -134,7 +127,7 @@ class Calls:
         If `idempotency_key` was used before, nothing is stored, and the position says that it is a `duplicate`.
         """
         until = time_of(deadline)
-        lines = [envelope(Message(value, key=key, headers=headers, delay=delay))]
+        lines = [envelope(value, key, headers, delay)]
         return (await self._produce(topic, lines, partition, idempotency_key, until))[0]
 
     async def produce_batch(
@@ -150,45 +143,34 @@ class Calls:
         if isinstance(messages, str | bytes | Mapping | Message):
             raise TypeError(f"messages must be a list, not {type(messages).__name__}")
         until = time_of(deadline)
-        lines = [envelope(to_message(message)) for message in messages]
+        lines = [envelope(m.value, m.key, m.headers, m.delay) for m in map(to_message, messages)]
         return await self._produce(topic, lines, partition, idempotency_key, until) if lines else []
 
     async def _produce(
         self, topic: str, lines: list[str], partition: int | None, idempotency_key: str | None, until: float
     ) -> list[Position]:
-        call = _produce_call(topic, partition, "\n".join(lines).encode(), until)
+        call = produce_call(topic, partition, "\n".join(lines).encode(), until)
         stored = await self._append(self._transport, topic, call, idempotency_key)
         if stored.get("duplicate") and (count := stored["count"]) != len(lines):
             raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(lines)}")
         # A key of the library's is known only from this call's own earlier attempt.
         position = DuplicatePosition if idempotency_key and stored.get("duplicate") else Position
-        if "offsets" in stored:
-            return list(map(position, stored["partitions"], stored["offsets"]))
-        return [position(stored["partition"], stored["first_offset"] + i) for i in range(len(lines))]
+        return positions_in(stored, len(lines), position)
 
     async def _append(self, transport: Transport, topic: str, call: Call, idempotency_key: str | None) -> Any:
         """Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome."""
-        if idempotency_key or topic not in self._rocket_topics:
+        if idempotency_key or topic not in transport.rocket_topics:
             try:
                 return await transport.do_once(call, idempotency_key)
             except ServerError as error:
                 if idempotency_key or error.code != "needs_sealed":
                     raise
-                self._rocket_topics.add(topic)
+                transport.rocket_topics.add(topic)
                 del call.query["idempotency_key"]
         stored = await transport.do(replace(call, idempotent=False, in_session=False))
         if stored["sealed"]:
-            self._rocket_topics.discard(topic)
+            transport.rocket_topics.discard(topic)
         return stored
-
-    def _producer_settings(self, topic: str, in_flight: int, batch_bytes: int, partition: int | None) -> Settings:
-        async def store(transport: Transport, lines: bytes) -> None:
-            call = _produce_call(topic, partition, lines, math.inf)
-            call.stop, call.logs_aside = transport.io.closed, True  # The client's close waits for it.
-            await self._append(transport, topic, call, None)
-
-        path_of(topic)  # A wrong name fails here, and not in the background.
-        return Settings(topic, in_flight, batch_bytes, store)
 
     def _consume(
         self,

@@ -13,7 +13,7 @@ from time import monotonic
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from ._io import IO, Signal, is_ready
+from ._io import IO, Ready, Signal, is_ready
 
 OVERDUE_SECONDS = 0.3  # A server whose response is this late is asked whether it is alive.
 IDLE_CONNECTIONS_MAX = 64
@@ -41,6 +41,7 @@ class WaitLimits(NamedTuple):
     timeout: float  # The server may be silent for this long, beyond what is expected.
     expected: float = 0
     overdue: Callable[[], None] = lambda: None  # This is called again and again while the server is late.
+    ready: Ready | None = None  # It waits for its socket with this, instead of the client's way.
 
 
 class Tls:
@@ -243,7 +244,7 @@ class Connection:
                 self.sent = not self._unsent
 
     async def _wait(self, writing: bool, until: float = math.inf) -> None:
-        _, deadline, timeout, expected, overdue = self.limits
+        _, deadline, timeout, expected, overdue, ready = self.limits
         end, seconds = min(monotonic() + expected + timeout, deadline), expected + OVERDUE_SECONDS
         while not self._aborted:
             if (now := monotonic()) >= until:
@@ -252,7 +253,7 @@ class Connection:
                 raise NotYetError
             if now >= end:
                 raise TimeoutError
-            if await self._io.ready(self._socket, writing, min(seconds, end - now, until - now)):
+            if await (ready or self._io.ready)(self._socket, writing, min(seconds, end - now, until - now)):
                 break
             if until - now > seconds:
                 overdue()

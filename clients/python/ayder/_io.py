@@ -13,8 +13,9 @@ import select
 import socket
 import threading
 import time
+import types
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from contextlib import suppress
 from inspect import isawaitable, iscoroutine
 from typing import Any, TypeVar
@@ -23,6 +24,7 @@ PAUSE_TURNS = 4  # A task runs two turns of an event loop after its timer or soc
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, object]]
+Ready = Callable[[socket.socket, bool, float], Awaitable[bool]]
 
 
 class Signal:
@@ -86,6 +88,9 @@ class IO(ABC):
             if task.running:
                 await self.wait(task.ended, seconds=end - time.monotonic())
 
+    def exchanges(self) -> "Exchanges":
+        return Exchanges(self)
+
     def is_cancelling(self) -> bool:
         """Tells whether the caller is a task that was cancelled, and should not wait for other tasks."""
         return False
@@ -116,6 +121,9 @@ class IO(ABC):
 
 
 class Threads(IO):
+    def exchanges(self) -> "Exchanges":
+        return PolledExchanges(self)
+
     def start(self, work: Work) -> Task:
         def main() -> None:
             self._tasks[task] = None
@@ -265,6 +273,93 @@ class Asyncio(IO):
             interrupt.forget(cancel)
 
 
+class Exchanges:
+    """Lets one task have several requests under way. Only one of them, or the task, runs at a time."""
+
+    def __init__(self, io: IO) -> None:
+        self._io = io
+
+    def start(self, work: Work) -> None:
+        """The work begins in the next `wait`. It must wait for its sockets with `ready`."""
+        self._io.start(work)
+
+    def ready(self, sock: socket.socket, writing: bool, seconds: float) -> Awaitable[bool]:
+        return self._io.ready(sock, writing, seconds)
+
+    async def wait(self, signal: Signal, seconds: float) -> None:
+        await self._io.wait(signal, seconds=seconds)
+
+    def close(self) -> None:
+        """Frees what it has needed for waiting."""
+
+
+class PolledExchanges(Exchanges):
+    """Runs them all on the caller's thread. Only here does a coroutine of the blocking client suspend.
+
+    Any wait but that for a socket, such as the pause before a retry, holds the others up.
+    """
+
+    def __init__(self, io: IO) -> None:
+        super().__init__(io)
+        self._new: list[Work] = []
+        self._waiting: dict[Coroutine[Any, Any, object], tuple[socket.socket, bool, float]] = {}
+        self._pair: Sequence[socket.socket] = ()  # A signal writes to the first, which ends a poll of the second.
+        self._closing = threading.RLock()  # That write must not hit the next file that gets its number.
+
+    def start(self, work: Work) -> None:
+        self._new.append(work)
+
+    @types.coroutine
+    def ready(self, sock: socket.socket, writing: bool, seconds: float) -> Generator[Any, bool, bool]:
+        return (yield sock, writing, time.monotonic() + seconds)
+
+    async def wait(self, signal: Signal, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while self._new:
+            self._resume(self._new.pop(0)(), None)
+        if not self._pair:
+            try:
+                self._pair = socket.socketpair()
+            except OSError:  # There are too many open files, and the signal is seen late.
+                end = min(end, time.monotonic() + 0.01)
+            for sock in self._pair:
+                sock.setblocking(False)
+        while not signal.is_set and time.monotonic() < end:
+            self._poll(signal, end)
+
+    def close(self) -> None:
+        for coroutine in self._waiting:
+            coroutine.close()
+        with self._closing:
+            for sock in self._pair:
+                sock.close()
+
+    def _wake(self) -> None:
+        with self._closing, suppress(OSError, IndexError):
+            self._pair[0].send(b"!")
+
+    def _poll(self, signal: Signal, end: float) -> None:
+        waiting = self._waiting.copy()
+        wanted = {sock: writing for sock, writing, _ in waiting.values()} | dict.fromkeys(self._pair[1:], False)
+        soonest = min([end, *(until for _, _, until in waiting.values())])
+        signal.listen(self._wake)
+        try:
+            found = ready_among(wanted, max(0, min(soonest - time.monotonic(), 60)))
+        finally:
+            signal.forget(self._wake)
+        now = time.monotonic()
+        for sock in found.intersection(self._pair):
+            sock.recv(4096)
+        for coroutine, (sock, _, until) in waiting.items():
+            if sock in found or now >= until:
+                self._resume(coroutine, sock in found)
+
+    def _resume(self, coroutine: Coroutine[Any, Any, object], is_ready: bool | None) -> None:
+        self._waiting.pop(coroutine, None)
+        with suppress(StopIteration):
+            self._waiting[coroutine] = coroutine.send(is_ready)
+
+
 class Changes:
     """Wakes those who wait for a condition. It takes no lock, like a Signal."""
 
@@ -327,6 +422,17 @@ def is_ready(sock: socket.socket, writing: bool, seconds: float) -> bool:
     poll = select.poll()
     poll.register(sock, select.POLLIN | select.POLLOUT if writing else select.POLLIN)
     return bool(poll.poll(seconds * 1000))
+
+
+def ready_among(writing: dict[socket.socket, bool], seconds: float) -> set[socket.socket]:
+    """Is is_ready for several sockets."""
+    if not hasattr(select, "poll"):
+        return set().union(*select.select([*writing], [*filter(writing.get, writing)], [*writing], seconds))
+    poll = select.poll()
+    for sock in writing:
+        poll.register(sock, select.POLLIN | select.POLLOUT if writing[sock] else select.POLLIN)
+    found = dict(poll.poll(seconds * 1000))
+    return {sock for sock in writing if sock.fileno() in found}
 
 
 async def _ready_on_a_thread(sock: socket.socket, writing: bool, seconds: float) -> bool:

@@ -1,324 +1,333 @@
-"""A producer that batches in the background.
-
-Only senders take its lock. So a signal handler that has interrupted a send can still wait for the batches.
-"""
+"""What a program calls to produce in the background: send, submit, flush and close."""
 
 import logging
 import math
 import os
 import sys
 import threading
-from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from contextvars import ContextVar
 from functools import partial
 from time import monotonic
-from typing import Any, NamedTuple, TypeVar
-from zlib import crc32
+from typing import Any
 
-from ._errors import ClosedError, UnavailableError, UncertainError, log
+from ._batch import Result, SubmittedLine
+from ._errors import AyderError, ClosedError, Failure, StoppedError, UnavailableError, UncertainError, log, stopped
 from ._io import Signal, Task, Threads, run
-from ._transport import CLEANUP_SECONDS, Transport, time_of
-from ._values import Message, envelope, to_bytes
+from ._transport import CLEANUP_SECONDS, Transport, path_of, time_of
+from ._values import Position, envelope
+from ._window import Settings, Window
 
-BATCH_BYTES_DEFAULT = 512 << 10
-BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
-
-T = TypeVar("T")
-
-_busy: dict[object, "Batcher"] = {}  # It has an entry for each task that sends batches.
+_busy: dict[object, "Producing"] = {}  # It has an entry for each task of a producer.
 _exiting = Signal()
 _finalizers: dict[int, Any] = {}  # With these, multiprocessing calls flush_at_exit in the process of that id.
+_handler_of: ContextVar[Window | None] = ContextVar("the window whose on_failure runs here", default=None)
 
 
-class Settings(NamedTuple):
-    topic: str
-    in_flight: int
-    batch_bytes: int
-    store: Callable[[Transport, bytes], Awaitable[object]]
-
-
-class Lane:
-    """It has at most one batch under way, and a key always takes the same lane.
-
-    Two in a row would not keep their order: a server can refuse the first for now, and store the second.
-    """
+class Runner:
+    """Lets one task at a time do some work, and only while there is any."""
 
     def __init__(self) -> None:
-        self.waiting = deque[str]()  # These lines are the next batch.
-        self.blocked = OrderedDict[Signal, str]()  # The lines of tasks that wait for room, while `waiting` has some.
-        self.accepted = 0  # These three count bytes. Among threads, only senders change this one.
-        self.taken = 0
-        self.stored = 0
-        self.sending = threading.Lock()  # Nobody waits for it. Its holder looks at `waiting` after releasing it.
-        self.under_way = False  # A batch may be on its way to the server, and its outcome is not noted yet.
-        self.starting = False  # A task is about to look at `waiting`.
+        self.running = threading.Lock()  # Nobody waits for it. Its holder looks for more work after releasing it.
+        self.starting = False  # A task is about to look.
         self.task: Task | None = None
 
-    def add(self, line: str, batch_bytes: int) -> bool:
-        """Tells whether the line has fitted."""
-        size = len(line) + 1
-        full = len(self.waiting) >= BATCH_MESSAGES_MAX or self.accepted + size - self.taken > batch_bytes
-        if full and self.waiting:
-            return False
-        self.accepted += size  # A signal handler may have sent a message since the check.
-        self.waiting.append(line)
-        return True
-
-    def offer(self, line: str, batch_bytes: int) -> bool:
-        """Is add for a line that must not overtake those that are blocked."""
-        return not self.blocked and self.add(line, batch_bytes)
-
-    def admit(self, batch_bytes: int) -> None:
-        while self.blocked and self.add(next(iter(self.blocked.values())), batch_bytes):
-            admitted, _ = self.blocked.popitem(last=False)
-            admitted.set()
-
-    def take(self) -> bytes:
-        body = "\n".join([self.waiting.popleft() for _ in range(len(self.waiting))]).encode()
-        self.taken += len(body) + 1
-        return body
-
-    def has_stored(self, accepted: int) -> bool:
-        """An interrupted send may have counted a line that it has not added."""
-        return self.stored >= accepted or not (self.waiting or self.sending.locked())
+    @property
+    def active(self) -> bool:
+        return (self.starting and self.task is not None) or self.running.locked()
 
 
-class Batcher:
-    """A producer's messages in one process. It has a thread or a task only while it has messages."""
+class Producing:
+    """A producer in one process. One task runs its window, and another calls on_failure. An idle one has neither."""
 
     def __init__(self, transport: Transport, settings: Settings) -> None:
         self.transport, self._settings = transport, settings
-        self.closed = False
-        self.errors: list[Exception] = []  # The first has stopped it.
-        self._told = False  # The program has heard of that one.
+        self.window = Window(transport, settings)
+        self._sender, self._reporter = Runner(), Runner()
+        self._reported = 0  # The handler has had so many messages of the first failed batch. The reporter owns it.
+        self._logging = threading.Lock()  # Whoever gets it first logs the stop, and it is never released.
         self._logged = Signal()
-        self._in_doubt = False  # A batch that was under way at the first failure is stored, or may be.
-        self._lanes = [Lane() for _ in range(settings.in_flight)]
-        self._turn = 0  # This lane takes the messages without a key.
-        self._adding = threading.RLock()
-        self._waiters: set[Signal] = set()
+        self._told = False  # The program has heard of the stop.
 
-    async def send(self, message: Message, until: float) -> None:
-        line = envelope(message)
-        lane = self._add(line, message.key) or await self._wait_for_room(line, message.key, until)
-        if not lane:
-            raise UnavailableError("the message is not sent: earlier batches are too slow for the deadline")
-        if not (lane.starting or lane.sending.locked()):
-            await self._start(lane)
-        if _exiting.is_set or self.closed or self.transport.closing.is_set:  # The last flush may be over.
+    async def send(self, line: str, until: float) -> None:
+        window = self.window
+        if not (self._is_open() and not window.blocked and window.add(line)):
+            await self._wait_for_room(line, until)
+        if not (self._sender.starting or self._sender.running.locked()):
+            await self._resume()
+        if _exiting.is_set or window.closed or self.transport.closing.is_set:  # The last flush may be over.
             await self.flush(until)
 
     async def flush(self, until: float) -> None:
-        done = await self._wait_for_stored(until)
-        if self.errors:
-            raise self._tell()
-        if not done:
-            raise UncertainError("the messages may or may not be stored: their batches are too slow for the deadline")
+        if (why := await self._wait_for_all(until)) and not self.window.causes:
+            raise _in_doubt(why)
+        await self._raise_if_stopped()
 
     async def close(self, until: float) -> None:
-        self.closed = True
-        self._notify()
-        await self.flush(until)
+        self.window.closed = True
+        self.window.changes.notify()
+        if why := await self._wait_for_all(until):
+            self.window.stop(_in_doubt(why) if isinstance(why, str) else why)
+        await self._raise_if_stopped()
 
     async def finish(self) -> None:
-        """Is a flush that leaves a failure to the log."""
-        await self._wait_for_stored(math.inf)
-        if self.errors:
+        """Is the last flush, which leaves a failure to the log."""
+        if isinstance(outage := await self._wait_for_all(math.inf), AyderError):
+            self.window.stop(outage)
+        if self.window.causes:
+            await self._hand_back()
+            self._log_stop()
             await self.transport.io.wait(self._logged, seconds=CLEANUP_SECONDS)
 
-    def inherit(self, parent: "Batcher") -> None:
-        self.closed, self.errors = parent.closed, parent.errors[:1]
+    async def wait_for(self, result: Result, until: float) -> Position:
+        if result.outcome is None:
+            if self.transport.pid != os.getpid():
+                raise AyderError("only the process that has submitted a message learns its outcome")
+            await self._resume()
+            await self.window.changes.wait(lambda: result.outcome is not None, until)
+        if isinstance(result.outcome, Failure):
+            raise result.outcome.with_traceback(None)
+        if result.outcome is None:
+            raise UncertainError("the message may or may not be stored: its batch is too slow for the deadline")
+        return result.outcome
 
-    def raise_untold(self) -> None:
-        if not self._told:
-            raise self._tell()
+    def inherit(self, parent: "Producing") -> None:
+        self.window.closed = parent.window.closed
+        if parent.window.causes:
+            self.window.stop(parent.window.causes[0])
 
-    def abandon(self) -> None:
-        """Stops it if it has messages, because its event loop has ended."""
-        why = "the event loop has ended before the producer was flushed"
-        if any(lane.under_way for lane in self._lanes):
-            self._fail(UncertainError(f"a batch may or may not be stored: {why}"))
-        elif any(lane.waiting for lane in self._lanes):
-            self._fail(ClosedError(why))
+    def abandon(self, why: str = "the event loop has ended before the producer was flushed") -> None:
+        """Stops it if it has messages, because its tasks cannot go on."""
+        window = self.window
+        if window.batches:
+            window.abort(UncertainError(f"a batch may or may not be stored: {why}"))
+        elif window.lines or window.failed:
+            window.abort(ClosedError(why))
+        self._log_stop()
 
-    def _check_open(self) -> None:
-        if self.errors:
-            self._told = True
-            raise self.errors[0].with_traceback(None)
-        if self.closed or self.transport.closing.is_set:
-            raise ClosedError("the producer is closed" if self.closed else "the client is closed")
+    # Waiting
 
-    def _lane_of(self, key: bytes | str | None) -> Lane:
-        lanes = self._lanes
-        return lanes[self._turn if key is None or len(lanes) == 1 else crc32(to_bytes(key)) % len(lanes)]
+    def _is_open(self) -> bool:
+        return not (self.window.causes or self.window.closed or self.transport.closing.is_set)
 
-    def _add(self, line: str, key: bytes | str | None) -> Lane | None:
-        """Returns the lane that has taken the line, or None if there is no room."""
-        self._check_open()
-        with self._adding:
-            for _ in self._lanes:
-                if (lane := self._lane_of(key)).offer(line, self._settings.batch_bytes):
-                    return lane
-                if key is not None:
-                    break
-                self._turn = (self._turn + 1) % len(self._lanes)
-        return None
-
-    async def _wait_for_room(self, line: str, key: bytes | str | None, until: float) -> Lane | None:
+    async def _wait_for_room(self, line: str, until: float) -> None:
         """The calls of tasks have an order to keep, as in asyncio.gather. Those of threads have none."""
 
-        def is_admitted() -> bool:
-            if not admitted.is_set:
-                self._check_open()
-            return admitted.is_set
+        def is_over() -> bool:
+            if not (in_turn or added.is_set) and self._is_open() and window.add(line, for_handler):
+                added.set()
+            return added.is_set or not self._is_open()
 
-        if isinstance(self.transport.io, Threads):
-            return await self._wait(partial(self._add, line, key), until)
-        lane, admitted = self._lane_of(key), Signal()
-        lane.blocked[admitted] = line
+        window, added = self.window, Signal()
+        for_handler = _handler_of.get() is window
+        if in_turn := not (for_handler or isinstance(self.transport.io, Threads)):
+            window.blocked[added] = line
         try:
-            return lane if await self._wait(is_admitted, until) else None
+            why = await self._wait(is_over, until)
         finally:
-            lane.blocked.pop(admitted, None)
+            window.blocked.pop(added, None)
+        if added.is_set:
+            return
+        await self._raise_if_stopped()
+        if not why:
+            raise ClosedError("the producer is closed" if window.closed else "the client is closed")
+        raise UnavailableError(f"the message is not sent: {why}") from (None if isinstance(why, str) else why)
 
-    async def _wait_for_stored(self, until: float) -> bool:
-        sent = [(lane, lane.accepted) for lane in self._lanes]
-        return await self._wait(lambda: bool(self.errors) or all(lane.has_stored(n) for lane, n in sent), until)
+    async def _wait_for_all(self, until: float) -> str | AyderError | None:
+        window = self.window
+        return await self._wait(partial(window.has_settled, window.accepted, _handler_of.get() is window), until)
 
-    async def _wait(self, attempt: Callable[[], T], until: float) -> T:
-        """Repeats an attempt after each change, until its result is true or the deadline has come."""
-        while True:
-            await self._resume()
-            self._waiters.add(changed := Signal())
-            try:
-                if (result := attempt()) or monotonic() >= until:
-                    return result
-                await self.transport.io.wait(changed, seconds=until - monotonic())
-            finally:
-                self._waiters.discard(changed)
+    async def _wait(self, ready: Callable[[], bool], until: float) -> str | AyderError | None:
+        """Returns why it gives up, if it does: the deadline, or the error of an outage that has used up its time.
 
-    def _notify(self) -> None:
-        for waiter in self._waiters.copy():
-            waiter.set()
+        Without a handler such an outage stops the producer, because programs count on no later message being stored.
+        """
+
+        def is_over() -> bool:
+            if ready():
+                return True
+            if (now := window.outage) and now.last_at - max(now.first_at, began) >= self.transport.retry_for:
+                outages.append(now.error)
+            return bool(outages)
+
+        window, began, outages = self.window, monotonic(), list[AyderError]()
+        await self._resume()
+        if not await window.changes.wait(is_over, until):
+            return "the producer's batches are too slow for the deadline"
+        if outages and not self._settings.on_failure:
+            window.stop(outages[0])
+        return outages[0] if outages else None
+
+    async def _hand_back(self) -> None:
+        """Waits until a producer that has stopped has given up all its messages, which needs no server."""
+        window = self.window
+        await self._resume()
+        await window.changes.wait(partial(window.has_settled, window.accepted, _handler_of.get() is window))
+
+    async def _raise_if_stopped(self) -> None:
+        if self.window.causes:
+            self._told = True
+            await self._hand_back()
+            raise self._stopped()
+
+    def _raise_untold(self) -> None:
+        if not self._told:
+            self._told = True
+            raise self._stopped()
+
+    def _stopped(self) -> StoppedError:
+        window = self.window
+        failures = [failure for batch in window.failed.copy() for failure in batch.failures]
+        return stopped(window.causes[0], window.uncertain, window.stored, [] if self._settings.on_failure else failures)
+
+    # The tasks
 
     async def _resume(self) -> None:
         """Makes sure that a wait can end, also after an interrupted send or on another event loop."""
-        for lane in self._lanes:
-            if self.errors:
-                return
-            if lane.task and lane.task.suspended:
-                self.abandon()
-            elif lane.waiting and not ((lane.starting and lane.task) or lane.sending.locked()):
-                await self._start(lane)
+        if self._sender.task and self._sender.task.suspended:
+            self._sender = Runner()
+            self.abandon()
+        if self._reporter.task and self._reporter.task.suspended:
+            self._reporter = Runner()
+        # There may be no thread, as while Python 3.12 exits.
+        if self.window.lines and not self._start(self._sender, self._send_all):
+            await self._send_all(self._sender)
+        if not self._start_reporter():
+            await self._report_all(self._reporter)
 
-    async def _start(self, lane: Lane) -> None:
-        """Two tasks for one lane do no harm, since only one gets to send."""
+    def _start_reporter(self) -> bool:
+        return not (self.window.failed and self._settings.on_failure) or self._start(self._reporter, self._report_all)
 
-        async def work() -> None:
+    def _start(self, runner: Runner, work: Callable[[Runner], Awaitable[None]]) -> bool:
+        """Returns False if there is no thread for it. Two tasks do no harm, since only one gets to work."""
+
+        async def begin() -> None:
             begun.set()
-            lane.starting = False
-            await self._drain(lane)
+            runner.starting = False
+            await work(runner)
 
         def end() -> None:
             """The task keeps this. With a reference to `self`, a dropped client's sockets would stay open."""
-            if (batcher := _busy.pop(begun, None)) and not begun.is_set:
-                batcher._fail(ClosedError("the producer's task was cancelled before it had begun"))
+            if (producing := _busy.pop(begun, None)) and not begun.is_set:
+                runner.starting = False
+                producing.abandon("the producer's task was cancelled before it had begun")
 
+        if runner.active:
+            return True
         begun = Signal()
         try:
             _watch_exit_of_child()
-            _busy[begun], lane.task = self, None
-            lane.starting = True
-            lane.task = task = self.transport.io.start(work)
+            _busy[begun], runner.task = self, None
+            runner.starting = True
+            runner.task = task = self.transport.io.start(begin)
             task.ended.listen(end)
-        except RuntimeError:  # There is no thread for it, as while Python 3.12 exits.
-            try:
-                await work()
-            finally:
-                end()
+        except RuntimeError:
+            runner.starting = False
+            del _busy[begun]
+            return False
         except BaseException:
-            lane.starting = False
+            runner.starting = False
             raise
+        return True
 
-    async def _drain(self, lane: Lane) -> None:
-        while lane.waiting and not self.errors and lane.sending.acquire(blocking=False):
-            error: Exception | None = None
+    async def _send_all(self, runner: Runner) -> None:
+        while self.window.lines and runner.running.acquire(blocking=False):
             try:
-                lane.under_way = True
-                if lane.waiting and not self.errors:
-                    await self._store(lane)
-            except Exception as failure:
-                error = failure
+                await self.window.run(self._start_reporter)
             except BaseException as interruption:
                 why = f"it was interrupted by {type(interruption).__name__} before the producer was flushed"
-                error = UncertainError(f"a batch may or may not be stored: {why}")
+                self.window.abort(UncertainError(f"a batch may or may not be stored: {why}"))
                 raise
             finally:
-                if isinstance(error, UncertainError):
-                    self._in_doubt = True
-                lane.under_way = False
-                if error:
-                    self.errors.append(error)
-                lane.sending.release()
-                self._report(error)
+                runner.running.release()
+                self._log_stop()
 
-    async def _store(self, lane: Lane) -> None:
-        body = lane.take()
-        if not (self.closed or self.transport.closing.is_set):
-            lane.admit(self._settings.batch_bytes)
-        self._notify()
-        await self._settings.store(self.transport, body)
-        if self.errors:
-            self._in_doubt = True
-        lane.stored = lane.taken
+    async def _report_all(self, runner: Runner) -> None:
+        window, handler = self.window, self._settings.on_failure
+        while handler and window.failed and runner.running.acquire(blocking=False):
+            outside = _handler_of.set(window)
+            try:
+                for failure in window.failed[0].failures[self._reported :]:
+                    await self._report(handler, failure)
+                    self._reported += 1
+                del window.failed[0]
+                self._reported = 0
+            except BaseException:
+                log(logging.ERROR, "the producer for %s was interrupted in on_failure", self._settings.topic)
+                raise
+            finally:
+                runner.running.release()
+                with suppress(ValueError):  # A task that was never resumed is closed in another context.
+                    _handler_of.reset(outside)
+            window.note_room()
+            if window.lines:  # They may be of tasks that were admitted just now, and are cancelled before they go on.
+                self._start(self._sender, self._send_all)
 
-    def _fail(self, error: Exception) -> None:
-        self.errors.append(error)
-        self._report(error)
+    async def _report(self, handler: Callable[[Failure], object], failure: Failure) -> None:
+        try:
+            await self.transport.io.call(handler, failure, Signal())
+        except Exception:
+            message = "the producer for %s has lost a message, because on_failure has failed at: %s"
+            log(logging.ERROR, message, self._settings.topic, failure, exc_info=True)
 
-    def _report(self, error: Exception | None) -> None:
-        """The program may never call again, so a failure is logged too. A log handler may be among the waiters."""
-        first = error is not None and error is self.errors[0]
-        if first:
-            self.transport.failed_producers.append(self.raise_untold)
-        self._notify()
-        if first:
+    def _log_stop(self) -> None:
+        """The program may never call again. A log handler may use this producer, so nothing waits for it."""
+        if self.window.causes and self._logging.acquire(blocking=False):
+            self.transport.failed_producers.append(self._raise_untold)
             message = "the producer for %s has stopped, and messages since its last flush may be lost: %s"
-            log(logging.ERROR, message, self._settings.topic, error)
+            log(logging.ERROR, message, self._settings.topic, self.window.causes[0])
             self._logged.set()
 
-    def _tell(self) -> Exception:
-        """Returns the error of a flush, which is about all lanes."""
-        self._told, error = True, self.errors[0]
-        unsure = any(lane.under_way for lane in self._lanes) or self._in_doubt
-        if isinstance(error, UncertainError) or not unsure:
-            return error.with_traceback(None)
-        doubt = UncertainError(f"other batches may or may not be stored, after one has failed: {error}")
-        doubt.__cause__ = error
-        return doubt
+
+def _in_doubt(why: str | AyderError) -> UncertainError:
+    error = UncertainError(f"the messages may or may not be stored: {why}")
+    error.__cause__ = None if isinstance(why, str) else why
+    return error
+
+
+class AsyncSubmission:
+    """A message that `submit` has accepted, and later its outcome. Outcomes come in the order of the messages."""
+
+    def __init__(self, producing: Producing, result: Result) -> None:
+        self._producing, self._result = producing, result
+
+    def done(self) -> bool:
+        """Tells whether the outcome is known."""
+        return self._result.outcome is not None
+
+    async def result(self, *, deadline: float | None = None) -> Position:
+        """Returns the message's position once it is durable, or raises a Failure with the message.
+
+        It waits through an outage. At the `deadline` it raises UncertainError, and the producer keeps the message.
+        """
+        return await self._producing.wait_for(self._result, time_of(deadline))
 
 
 class Sender:
     """AsyncProducer has these methods, and Producer runs them to their end."""
 
     def __init__(self, transport: Callable[[], Transport], settings: Settings) -> None:
+        path_of(settings.topic)  # A wrong name fails here, and not in the background.
         if settings.in_flight < 1 or settings.batch_bytes < 1:
             raise ValueError("in_flight and batch_bytes must be at least 1")
+        if not (settings.on_failure is None or callable(settings.on_failure)):
+            raise TypeError(f"on_failure must be a function, not {type(settings.on_failure).__name__}")
         self._transport, self._settings = transport, settings
-        self._by_process: dict[int, Batcher] = {}
-        self._new_batcher()
+        self._by_process: dict[int, Producing] = {}
+        self._begin_in_process()
 
-    def _new_batcher(self) -> Batcher:
+    def _begin_in_process(self) -> Producing:
         """Threads of a forked process may get here at once, and must agree on one."""
-        batcher = Batcher(self._transport(), self._settings)
+        producing = Producing(self._transport(), self._settings)
         if self._by_process:
-            batcher.inherit(next(reversed(self._by_process.copy().values())))
-        return self._by_process.setdefault(os.getpid(), batcher)
+            producing.inherit(next(reversed(self._by_process.copy().values())))
+        return self._by_process.setdefault(os.getpid(), producing)
 
     @property
-    def _batcher(self) -> Batcher:
+    def _producing(self) -> Producing:
         """What was sent before a fork is the parent's to store."""
-        return self._by_process.get(os.getpid()) or self._new_batcher()
+        return self._by_process.get(os.getpid()) or self._begin_in_process()
 
     async def send(
         self,
@@ -329,19 +338,37 @@ class Sender:
         delay: float | None = None,
         deadline: float | None = None,
     ) -> None:
-        """Copies a message into a batch, and waits only if that is full. The arguments are as in Message.
+        """Copies a message into a batch, and waits only while the producer is full. The arguments are as in Message.
 
-        It raises the error of an earlier batch, or UnavailableError at the `deadline`. This message is then not sent.
+        It raises StoppedError, or UnavailableError if it finds no room in time. This message is then not sent.
         """
-        await self._batcher.send(Message(value, key=key, headers=headers, delay=delay), time_of(deadline))
+        await self._producing.send(envelope(value, key, headers, delay), time_of(deadline))
+
+    async def submit(
+        self,
+        value: bytes | str | None,
+        *,
+        key: bytes | str | None = None,
+        headers: Mapping[str, bytes | str] | None = None,
+        delay: float | None = None,
+        deadline: float | None = None,
+    ) -> AsyncSubmission:
+        """Is like send, and lets the caller wait for the message's outcome."""
+        producing, line = self._producing, SubmittedLine(envelope(value, key, headers, delay))
+        line.result, producing.window.has_results = Result(), True
+        await producing.send(line, time_of(deadline))
+        return AsyncSubmission(producing, line.result)
 
     async def flush(self, *, deadline: float | None = None) -> None:
-        """Waits until all messages sent so far are durable. At the `deadline` it raises UncertainError."""
-        await self._batcher.flush(time_of(deadline))
+        """Waits until each message so far is durable, or has been given to on_failure.
+
+        If it gives up while the producer goes on, at the `deadline` or in an outage, it raises UncertainError.
+        """
+        await self._producing.flush(time_of(deadline))
 
     async def close(self, *, deadline: float | None = None) -> None:
-        """Refuses further messages, and flushes."""
-        await self._batcher.close(time_of(deadline))
+        """Refuses further messages, and flushes. If that fails, it stops the producer and hands back what is left."""
+        await self._producing.close(time_of(deadline))
 
     async def _leave(self, failing: bool) -> None:
         """A block's own exception goes on. The producer's is in the log."""
@@ -352,20 +379,20 @@ class Sender:
                 raise
 
 
-def busy_producers(transport: Transport | None = None) -> list[Batcher]:
+def busy_producers(transport: Transport | None = None) -> list[Producing]:
     """Returns those of a client, or all of this process."""
-    own = [batcher for batcher in _busy.copy().values() if batcher.transport.pid == os.getpid()]
-    return [batcher for batcher in own if transport in (None, batcher.transport)]
+    own = [producing for producing in _busy.copy().values() if producing.transport.pid == os.getpid()]
+    return [producing for producing in own if transport in (None, producing.transport)]
 
 
 def flush_at_exit() -> None:
     """From here on, each send waits until its message is stored."""
     _exiting.set()
-    for batcher in busy_producers():
-        if isinstance(batcher.transport.io, Threads):
-            run(batcher.finish())
+    for producing in busy_producers():
+        if isinstance(producing.transport.io, Threads):
+            run(producing.finish())
         else:
-            batcher.abandon()
+            producing.abandon()
 
 
 def _watch_exit_of_child() -> None:

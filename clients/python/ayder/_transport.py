@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
 from ._http import Connection, Server, WaitLimits
-from ._io import IO, BackgroundTask, Signal
+from ._io import IO, BackgroundTask, Ready, Signal
 from ._routes import Destination, Routes
 from ._sessions import Session, Sessions
 
@@ -67,6 +67,32 @@ class Call:
     fetches: bool = False  # It asks for more work.
     in_session: bool = False  # Its idempotency key is a session's.
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
+    # Only a producer's batches have the rest.
+    single_attempt: bool = False  # Its caller decides when it goes again.
+    on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, retries have no time limit.
+    ready: Ready | None = None  # It waits for its socket with this, instead of the client's way.
+
+
+class Doubt:
+    """Whether an attempt of a call may have taken effect."""
+
+    def __init__(self) -> None:
+        self.uncertain = False
+        self._sent_at = (0.0, 0.0)  # By both clocks. It stays that of the first attempt that may have taken effect.
+
+    def note_attempt(self) -> None:
+        if not self.uncertain:
+            self._sent_at = monotonic(), time()
+
+    def seconds(self) -> float:
+        """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""
+        return max(monotonic() - self._sent_at[0], time() - self._sent_at[1])
+
+
+def produce_call(topic: str, partition: int | None, lines: bytes, until: float = math.inf) -> Call:
+    query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
+    path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
+    return Call("POST", path, query, lines, write=True, deadline=until)
 
 
 def time_of(deadline: float | None) -> float:
@@ -104,7 +130,8 @@ class Transport:
         # An atomic write tells this to a running job, which it names by topic, group and receipt.
         self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
         self.failed_producers = deque[Callable[[], None]](maxlen=FAILED_PRODUCERS_MAX)  # Each raises an untold error.
-        self._sessions = Sessions()
+        self.sessions = Sessions()
+        self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
         # Under --compat=c some refusals would have the status 200.
         self.headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
@@ -127,7 +154,7 @@ class Transport:
             call.query["idempotency_key"] = idempotency_key
             return await self.do(call)
         try:
-            return await self._do_in(self._sessions.take(), call)
+            return await self._do_in(self.sessions.take(), call)
         except ServerError as error:
             if not _refuses_session(error):
                 raise
@@ -144,14 +171,14 @@ class Transport:
             raise
         finally:
             if usable:
-                self._sessions.give_back(session)
+                self.sessions.give_back(session)
 
 
 class Request:
     """A call with its attempts. The first can be sent some time before its response is read."""
 
-    def __init__(self, transport: Transport, call: Call) -> None:
-        self.call, self.attempts = call, Attempts(transport, call)
+    def __init__(self, transport: Transport, call: Call, doubt: Doubt | None = None) -> None:
+        self.call, self.attempts = call, Attempts(transport, call, doubt)
 
     async def decoded(self) -> Any:
         return _decode(await self.finish(), self.call)
@@ -176,7 +203,7 @@ class Request:
 class Attempts:
     """Decides where a call is sent, and whether and when it is tried again."""
 
-    def __init__(self, transport: Transport, call: Call) -> None:
+    def __init__(self, transport: Transport, call: Call, doubt: Doubt | None = None) -> None:
         self._transport, self._call = transport, call
         self._stop, self._budget = call.stop or transport.closing, call.budget or Budget()
         self._cluster = transport.routes.given  # These three are those of the current attempt.
@@ -185,8 +212,7 @@ class Attempts:
         self._sent = False  # The current attempt may have reached the server.
         self._retry_after = 0.0
         self._pause = PAUSE_MIN_SECONDS
-        self._uncertain = False
-        self._sent_at = (0.0, 0.0)  # By both clocks. It stays that of the first attempt that may have taken effect.
+        self._doubt = doubt or Doubt()
         self._connected = False  # The current attempt has got that far.
         self._last_error: OSError | ServerError | None = None
         self._failures: dict[Server, str] = {}
@@ -215,13 +241,13 @@ class Attempts:
         if monotonic() >= call.deadline:  # On an open connection it would still leave, and be in doubt.
             raise self._give_up(self._unavailable(late=True), late=True) from self._last_error
         overdue = partial(self._cluster.overdue, server)
-        self._conn = conn = await server.connect(WaitLimits(self._stop, call.deadline, transport.timeout, 0, overdue))
+        limits = WaitLimits(self._stop, call.deadline, transport.timeout, 0, overdue, call.ready)
+        self._conn = conn = await server.connect(limits)
         timeout = transport.timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
-        conn.limits = WaitLimits(self._stop, call.deadline, timeout, call.wait, overdue)
+        conn.limits = WaitLimits(self._stop, call.deadline, timeout, call.wait, overdue, call.ready)
         self._connected = True
-        if not self._uncertain:
-            self._sent_at = monotonic(), time()
-        elif call.in_session:
+        self._doubt.note_attempt()
+        if self._doubt.uncertain and call.in_session:
             request = self._encode()  # The time for connecting counts too.
         conn.begin(request)
         return conn
@@ -230,13 +256,9 @@ class Attempts:
         call = self._call
         headers = {**self._transport.headers, **call.headers}
         if call.in_session:
-            retry = self._uncertain and f"retry_ms={math.ceil(self._seconds_in_doubt() * 1000)}"
+            retry = self._doubt.uncertain and f"retry_ms={math.ceil(self._doubt.seconds() * 1000)}"
             headers["Ayder-Session"] = retry or "first"
         return self._server.encode(call.method, _target(call), headers, call.body)
-
-    def _seconds_in_doubt(self) -> float:
-        """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""
-        return max(monotonic() - self._sent_at[0], time() - self._sent_at[1])
 
     async def send(self, until: float = math.inf) -> Connection:
         """Begins an attempt unless one is begun, and returns the connection with the body of a successful response."""
@@ -269,6 +291,12 @@ class Attempts:
         again = self._classify(error)
         if self._stop.is_set and not isinstance(error, ServerError):
             raise self._give_up(ClosedError("the client is closed")) from error
+        if call.single_attempt:
+            raise error
+        if again and call.on_retry:
+            failure = self._give_up(self._unavailable(late=False))
+            failure.__cause__ = self._last_error
+            call.on_retry(failure)
         if again and not self._retry_after:
             self._cluster.failed(self._server)
             if to := self._destination():
@@ -280,14 +308,14 @@ class Attempts:
                 budget.reserved_until = max(budget.reserved_until, now + pause + PAUSE_MIN_SECONDS)
         elif again:
             budget.failing_since = since = budget.failing_since or now
-            deadline = min(since + self._transport.retry_for, call.deadline)
-        if again and (call.idempotent or not self._uncertain) and now + pause < deadline:
+            deadline = min(math.inf if call.on_retry else since + self._transport.retry_for, call.deadline)
+        if again and (call.idempotent or not self._doubt.uncertain) and now + pause < deadline:
             await self._log_retry(self._failures[self._server])
             self._sent, self._retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
             await self._transport.io.wait(self._stop, seconds=pause)
-            if not (self._uncertain and call.write) or self._seconds_in_doubt() < KEY_SECONDS:
+            if not (self._doubt.uncertain and call.write) or self._doubt.seconds() < KEY_SECONDS:
                 return
-        if isinstance(error, ServerError) and not again and not (self._uncertain and call.write):
+        if isinstance(error, ServerError) and not again and not (self._doubt.uncertain and call.write):
             raise error
         late = again and now + pause >= call.deadline
         raise self._give_up(self._unavailable(late), late) from self._last_error
@@ -319,15 +347,17 @@ class Attempts:
     def _classify(self, error: OSError | ServerError) -> bool:
         """Notes whether the attempt may have taken effect, and tells whether another could succeed."""
         if isinstance(error, ServerError):
-            self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
-            self._uncertain |= bool(error.details.get("uncertain"))  # A batch can be refused halfway with any code.
+            self._doubt.uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
+            self._doubt.uncertain |= bool(
+                error.details.get("uncertain")
+            )  # A batch can be refused halfway with any code.
             return error.status in RETRIED
-        self._uncertain |= self._sent
+        self._doubt.uncertain |= self._sent
         return len(self._cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
 
     def _give_up(self, error: AyderError, late: bool = False) -> AyderError:
         """Whatever ends a call, a doubt about its write comes first."""
-        if not (self._uncertain and self._call.write):
+        if not (self._doubt.uncertain and self._call.write):
             return error
         why = error if late or isinstance(error, ClosedError) else self._describe()
         return UncertainError(f"the write may or may not have taken effect: {why}")

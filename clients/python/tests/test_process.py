@@ -157,8 +157,8 @@ class ProcessTest(unittest.TestCase):
             def held(*args):
                 if os.getpid() == parent: forked.wait()
                 return take(*args)
-            parent, forked, take = os.getpid(), threading.Event(), ayder._producer.Lane.take
-            ayder._producer.Lane.take = held
+            parent, forked, take = os.getpid(), threading.Event(), ayder._window.Window._cut
+            ayder._window.Window._cut = held
             producer = connect().producer("inherited", partition=0)
             producer.send("parent")
             if not os.fork(): raise SystemExit(producer.send("child"))
@@ -197,7 +197,7 @@ class ProcessTest(unittest.TestCase):
                 return wrapper
             handling, producer = threading.Lock(), connect().producer("interrupted", partition=0)
             signal.signal(signal.SIGTERM, lambda *_: producer.flush())
-            ayder._producer.Lane.add = interrupted(ayder._producer.Lane.add)
+            ayder._window.Window.add = interrupted(ayder._window.Window.add)
             ayder._io.Threads.start = interrupted(ayder._io.Threads.start)
             for value in "abc": producer.send(value)
         """)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import logging
+import pickle
 import socket
 import threading
 import time
@@ -252,14 +253,14 @@ class DeadlineTest(Scripted):
 
 
 class ProducerTest(Scripted):
-    def begin(self, **options: int) -> tuple[ayder.Producer, Asked]:
+    def begin(self, **options: Any) -> tuple[ayder.Producer, Asked]:
         """Returns a producer whose first batch is under way."""
-        producer = self.client.producer("t", **options)
+        producer = self.client.producer("t", **{"in_flight": 1, **options})
         producer.send("a")
         return producer, self.next()
 
-    def test_one_batch_fills_up_to_its_bound_while_one_is_under_way(self) -> None:
-        producer, first = self.begin(batch_bytes=3 * LINE_BYTES, partition=2)
+    def test_it_holds_one_batch_more_than_may_be_under_way(self) -> None:
+        producer, first = self.begin(batch_bytes=2 * LINE_BYTES, partition=2)
         for value in "bcd":
             producer.send(value, deadline=0)
         self.assertRaisesRegex(ayder.UnavailableError, "not sent", producer.send, "x", deadline=0.01)
@@ -267,37 +268,155 @@ class ProducerTest(Scripted):
         waiting = self.threads.submit(producer.send, "e" * 99)
         self.assertTrue(self.asked.empty())
         first.answer()
+        second, third = self.next().answer(), self.next().answer()
         waiting.result()
-        closing = self.threads.submit(producer.close)
-        second, third = self.next().answer(), self.next()
+        closing, last = self.threads.submit(producer.close), self.next()
         self.assertFalse(closing.done())
-        third.answer()
+        last.answer()
         closing.result()
-        self.assertEqual([one.values for one in (first, second, third)], ["a", "bcd", "e" * 99])
+        self.assertEqual([one.values for one in (first, second, third, last)], ["a", "bc", "d", "e" * 99])
         self.assertEqual((third.query["partition"], third.key[:2]), ("2", [first.key[0], "3"]))
         self.assertRaises(ayder.ClosedError, producer.send, "f")
 
     def test_a_batch_has_no_more_messages_than_a_server_takes(self) -> None:
-        self.enterContext(patch("ayder._producer.BATCH_MESSAGES_MAX", 1))
+        self.enterContext(patch("ayder._window.BATCH_MESSAGES_MAX", 1))
         producer, first = self.begin()
         producer.send("b")
-        self.assertRaises(ayder.UnavailableError, producer.send, "c", deadline=0)
+        producer.send("c")
         first.answer()
-        self.assertEqual(self.next().answer().values, "b")
+        self.assertEqual([self.next().answer().values for _ in range(2)], ["b", "c"])
 
-    def test_a_key_waits_for_its_own_batch_and_others_do_not(self) -> None:
-        producer = self.client.producer("t", in_flight=2)
-        producer.send("a", key="one")
-        first = self.next()
-        producer.send("b", key=b"one")
-        producer.send("c", key="two")
-        self.assertEqual(self.next().answer().values, "c")
-        first.answer(503, error="no_leader")
-        self.assertEqual([self.next().answer().values for _ in range(2)], ["a", "b"])
+    def send_each(self, producer: ayder.Producer, values: str) -> list[Asked]:
+        """Returns a batch for each of the values, which are all under way."""
+        asked = []
+        for value in values:
+            producer.send(value)
+            asked.append(self.next())
+        return asked
+
+    def test_each_batch_names_the_one_before_and_all_share_one_thread(self) -> None:
+        before = set(threading.enumerate())
+        producer = self.client.producer("t", in_flight=3)
+        a, b, c = self.send_each(producer, "abc")
+        self.assertEqual([thread.name for thread in set(threading.enumerate()) - before].count("ayder"), 1)
+        submitted = producer.submit("d")
+        self.assertRaises(ayder.UncertainError, submitted.result, deadline=0.01)
+        self.assertTrue(self.asked.empty())
+        c.answer()
+        a.answer()
+        d = self.next().answer()
+        self.assertFalse(submitted.done())
+        b.answer()
+        self.assertEqual(submitted.result(), (0, 7))
+        keys = [one.query["idempotency_key"] for one in (a, b, c)]
+        self.assertEqual([one.query.get("after") for one in (a, b, c, d)], [None, *keys])
+        self.assertEqual(len({one.key[0] for one in (a, b, c, d)}), 4)
+
+    def test_after_a_failed_attempt_the_oldest_goes_first_and_all_keep_their_keys(self) -> None:
+        producer = self.client.producer("t")
+        a, b = self.send_each(producer, "ab")
+        a.lose()
+        again = [self.next().answer(), self.next().answer()]
+        producer.flush()
+        self.assertEqual([(one.key, one.query.get("after")) for one in again], [(a.key, None), (b.key, None)])
+        self.assertRegex(f"{again[0].header} {again[1].header}", r"^retry_ms=\d+ retry_ms=\d+$")
+
+    def test_an_older_server_gets_one_batch_at_a_time(self) -> None:
+        producer = self.client.producer("t")
+        a, b = self.send_each(producer, "ab")
+        b.answer(400, error="unknown_parameter")
+        a.answer()
+        b = self.next()
+        producer.send("c")
+        self.assertRaises(ayder.UncertainError, producer.flush, deadline=0.02)
+        self.assertTrue(self.asked.empty())
+        self.assertEqual(
+            [(one.values, one.query.get("after")) for one in (b.answer(), self.next().answer())],
+            [("b", None), ("c", None)],
+        )
+
+    def test_a_rocket_topic_gets_no_key_and_no_second_attempt(self) -> None:
+        failures: list[ayder.Failure] = []
+        producer, first = self.begin(in_flight=2, on_failure=failures.append)
+        first.answer(400, error="needs_sealed")
+        plain = self.next()
+        producer.send("b")
+        plain.lose()
+        last = self.next().answer()
+        producer.flush()
+        self.assertEqual((last.values, last.query.keys() & {"after", "idempotency_key"}), ("b", set()))
+        self.assertEqual([(f.message.value, type(f.error)) for f in failures], [(b"a", ayder.UncertainError)])
+
+    def test_a_refused_message_fails_alone_and_its_handler_may_send(self) -> None:
+        def on_failure(failure: ayder.Failure) -> None:
+            failures.append(failure)
+            producer.send("e")
+            producer.flush()
+            raise KeyError
+
+        failures: list[ayder.Failure] = []
+        producer, asked = self.begin(on_failure=on_failure)
+        sent = ayder.Message(b"X", key=b"k", headers={"h": b"\xff"}, delay=1.5)
+        b, refused, d = producer.submit("b"), producer.submit(**vars(sent)), producer.submit("d")
+        stored = ""
+        with self.assertLogs("ayder", "ERROR"):
+            while not (stored := stored + asked.answer().values).endswith("e"):
+                while "X" in (asked := self.next()).values:
+                    asked.answer(413, error="body_too_large")
+            producer.close()
+        self.assertEqual((stored, b.result(), d.result()), ("abde", (0, 7), (0, 7)))
+        with self.assertRaisesRegex(ayder.Failure, "413") as raised:
+            refused.result()
+        self.assertEqual((failures, raised.exception.message), ([raised.exception], sent))
+
+    def test_an_outage_stops_it_only_if_a_call_fails_and_there_is_no_handler(self) -> None:
+        unheard = self.enterContext(socket.socket())
+        unheard.bind(("127.0.0.1", 0))
+        client = self.enterContext(ayder.Client(f"127.0.0.1:{unheard.getsockname()[1]}", retry_for=0))
+        failures: list[ayder.Failure] = []
+        handled = client.producer("t", in_flight=1, batch_bytes=1, on_failure=failures.append)
+        plain = client.producer("t")
+        with patch("ayder._window.OUTAGE_WARN_SECONDS", 0), self.assertLogs("ayder", "WARNING") as logs:
+            plain.send("a")
+            while not logs.output:
+                time.sleep(0.01)
+            self.assertIn("keeps its messages", logs.output[0])
+            plain.send("b")
+            with self.assertRaisesRegex(ayder.UnavailableError, "has stopped: no server is available") as raised:
+                plain.flush()
+            for value in "cd":
+                handled.send(value)
+            self.assertRaisesRegex(ayder.UnavailableError, "^the message is not sent", handled.send, "x")
+            self.assertRaisesRegex(ayder.UncertainError, "^the messages may", handled.flush)
+            self.assertEqual(failures, [])
+            self.assertRaises(ayder.StoppedError, handled.close)
+            client.close()
+        assert isinstance(raised.exception, ayder.StoppedError)
+        back = [(f.message.value, type(f.error)) for f in raised.exception.failures + failures]
+        self.assertEqual(back, [(value, ayder.NotSentError) for value in (b"a", b"b", b"c", b"d")])
+
+    def test_a_batch_is_uncertain_once_its_key_may_be_forgotten(self) -> None:
+        async def on_failure(failure: ayder.Failure) -> None:
+            failures.append(failure)
+
+        async def send() -> None:
+            async with self.connect_async() as client, client.producer("t", on_failure=on_failure) as producer:
+                for value in "ab":
+                    await producer.send(value)
+                    asked.append(await asyncio.to_thread(self.next))
+                with patch("ayder._transport.time", lambda: time.time() + 3600):
+                    asked[0].lose()
+                    await producer.flush()
+
+        failures: list[ayder.Failure] = []
+        asked: list[Asked] = []
+        asyncio.run(send())
+        self.assertEqual([type(f.error) for f in failures], [ayder.UncertainError] * 2)
+        self.assertTrue(self.asked.empty())
 
     def test_a_flush_does_not_wait_for_later_messages(self) -> None:
         async def flush() -> None:
-            async with self.connect_async() as client, client.producer("t") as producer:
+            async with self.connect_async() as client, client.producer("t", in_flight=1) as producer:
                 await producer.send("a")
                 flushing = asyncio.create_task(producer.flush())
                 first = await asyncio.to_thread(self.next)
@@ -311,7 +430,10 @@ class ProducerTest(Scripted):
 
     def test_sends_of_tasks_keep_their_order_while_they_wait(self) -> None:
         async def gather() -> None:
-            async with self.connect_async() as client, client.producer("t", batch_bytes=2 * LINE_BYTES) as producer:
+            async with (
+                self.connect_async() as client,
+                client.producer("t", in_flight=1, batch_bytes=LINE_BYTES) as producer,
+            ):
                 sends = [asyncio.create_task(producer.send(value)) for value in ["a", "large", "b", "x", *"cdefghij"]]
                 first = await asyncio.to_thread(self.next)
                 sends.pop(3).cancel()
@@ -327,18 +449,18 @@ class ProducerTest(Scripted):
 
     def test_a_send_that_interrupts_another_is_counted_for_the_flush(self) -> None:
         class Interrupting(int):
-            """The comparison with this limit stands for a signal handler, which sends."""
+            """The product with this size stands for a signal handler, which sends."""
 
-            def __le__(self, other: int) -> bool:
+            def __rmul__(self, other: int) -> int:
                 while interruptions:
                     producer.send(interruptions.pop())
-                return False
+                return other * int(self)
 
-        producer, first = self.begin()
+        interruptions: list[str] = []
+        producer, first = self.begin(batch_bytes=Interrupting(1000))
         producer.send("b")
-        interruptions = ["c"]
-        with patch("ayder._producer.BATCH_MESSAGES_MAX", Interrupting()):
-            producer.send("d")
+        interruptions.append("c")
+        producer.send("d")
         first.answer()
         self.assertEqual(self.next().answer().values, "bcd")
         producer.flush()
@@ -366,18 +488,23 @@ class ProducerTest(Scripted):
             self.client.close()
         self.assertTrue(self.asked.empty())
 
-    def test_a_failure_beside_another_batch_is_uncertain(self) -> None:
-        with self.assertLogs("ayder", "ERROR"):
-            producer = self.client.producer("t", in_flight=2)
-            producer.send("a", key="one")
-            producer.send("b", key="two")
-            refused, other = self.next(), self.next()
-            refused.answer(403, error="forbidden")
-            self.assertRaisesRegex(ayder.UncertainError, "forbidden", producer.flush)
-            self.assertRaisesRegex(ayder.ServerError, "forbidden", producer.send, "c")
-            other.answer()
-            self.client.close()
-            self.assertRaisesRegex(ayder.UncertainError, "forbidden", producer.flush)
+    def test_a_stop_hands_back_what_is_not_stored(self) -> None:
+        for status, kind, errors in (
+            (403, ayder.ServerError, [ayder.ServerError, ayder.NotSentError]),
+            (500, ayder.UncertainError, [ayder.UncertainError] * 2),
+        ):
+            with self.assertLogs("ayder", "ERROR"), ayder.Client(self.url, timeout=120) as client:
+                producer = client.producer("t")
+                self.send_each(producer, "a")[0].answer()
+                producer.flush()
+                self.send_each(producer, "bc")[0].answer(status, error="no")
+                with self.assertRaisesRegex(kind, "^the producer has stopped: .*hands back 2") as raised:
+                    producer.flush()
+            error = pickle.loads(pickle.dumps(raised.exception))
+            self.assertEqual((error.stored, str(error)), (1, str(raised.exception)))
+            self.assertEqual(
+                [(f.message.value, type(f.error)) for f in error.failures], [*zip([b"b", b"c"], errors, strict=True)]
+            )
 
     def test_the_clients_close_flushes_and_raises_what_nobody_has_heard(self) -> None:
         with self.assertLogs("ayder", "ERROR"):
@@ -441,5 +568,6 @@ class ProducerTest(Scripted):
     def test_mistakes_fail_at_once_and_do_not_stop_it(self) -> None:
         self.assertRaisesRegex(ValueError, "empty", self.client.producer, "")
         self.assertRaisesRegex(ValueError, "in_flight", self.client.producer, "t", in_flight=0)
+        self.assertRaisesRegex(TypeError, "on_failure", self.client.producer, "t", on_failure=[])
         with self.client.producer("t") as producer:
             self.assertRaisesRegex(TypeError, "a value must", producer.send, 7)
