@@ -3,7 +3,7 @@
 import atexit
 import os
 import ssl
-from collections.abc import Callable, Coroutine, Generator, Sequence
+from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
 from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
@@ -15,8 +15,8 @@ from ._io import Threads, WrongHandlerError, run
 from ._member import Loop
 from ._producer import AsyncSubmission, Sender, flush_at_exit
 from ._streams import Stream
-from ._transport import Transport
-from ._values import Job, Position, Record
+from ._transport import Transport, time_of
+from ._values import Job, Position, Record, envelope
 from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
 
 P = ParamSpec("P")
@@ -167,7 +167,19 @@ class Producer:
     def __exit__(self, kind: object, *_: object) -> None:
         run(self._sender._leave(failing=kind is not None))
 
-    send = _sending(Sender.send)
+    def send(
+        self,
+        value: bytes | str | None,
+        *,
+        key: bytes | str | None = None,
+        headers: Mapping[str, bytes | str] | None = None,
+        delay: float | None = None,
+        deadline: float | None = None,
+    ) -> None:
+        if rest := self._sender._producing.send(envelope(value, key, headers, delay), time_of(deadline)):
+            run(rest)
+
+    send.__doc__ = Sender.send.__doc__
     submit = _submitting(Sender.submit)
     flush = _sending(Sender.flush)
     close = _sending(Sender.close)

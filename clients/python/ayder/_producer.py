@@ -5,7 +5,7 @@ import math
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
@@ -50,13 +50,19 @@ class Producing:
         self._logged = Signal()
         self._told = False  # The program has heard of the stop.
 
-    async def send(self, line: str, until: float) -> None:
-        window = self.window
-        if not (self._is_open() and not window.blocked and window.add(line)):
-            await self._wait_for_room(line, until)
-        if not (self._sender.starting or self._sender.running.locked()):
-            await self._resume()
-        if _exiting.is_set or window.closed or self.transport.closing.is_set:  # The last flush may be over.
+    def send(self, line: str, until: float) -> Coroutine[Any, Any, None] | None:
+        """Returns what is left to do, if anything. A coroutine for each message would be a third of its cost."""
+        window, sender = self.window, self._sender
+        added = self._is_open() and not window.blocked and window.add(line)
+        if added and (sender.starting or sender.running.locked()) and self._is_open() and not _exiting.is_set:
+            return None
+        return self._finish_send(None if added else line, until)
+
+    async def _finish_send(self, waiting: str | None, until: float) -> None:
+        if waiting:
+            await self._wait_for_room(waiting, until)
+        await self._resume()
+        if _exiting.is_set or self.window.closed or self.transport.closing.is_set:  # The last flush may be over.
             await self.flush(until)
 
     async def flush(self, until: float) -> None:
@@ -342,7 +348,8 @@ class Sender:
 
         It raises StoppedError, or UnavailableError if it finds no room in time. This message is then not sent.
         """
-        await self._producing.send(envelope(value, key, headers, delay), time_of(deadline))
+        if rest := self._producing.send(envelope(value, key, headers, delay), time_of(deadline)):
+            await rest
 
     async def submit(
         self,
@@ -356,7 +363,8 @@ class Sender:
         """Is like send, and lets the caller wait for the message's outcome."""
         producing, line = self._producing, SubmittedLine(envelope(value, key, headers, delay))
         line.result, producing.window.has_results = Result(), True
-        await producing.send(line, time_of(deadline))
+        if rest := producing.send(line, time_of(deadline)):
+            await rest
         return AsyncSubmission(producing, line.result)
 
     async def flush(self, *, deadline: float | None = None) -> None:

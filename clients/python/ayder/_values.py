@@ -2,7 +2,8 @@
 
 import dataclasses
 import json
-from base64 import b64decode, b64encode
+from base64 import b64decode
+from binascii import b2a_base64
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
@@ -281,7 +282,7 @@ def to_ms(seconds: float | None) -> int | None:
 
 
 def to_base64(data: bytes | str, what: str = "a value") -> str:
-    return b64encode(to_bytes(data, what)).decode()
+    return b2a_base64(data if type(data) is bytes else to_bytes(data, what), newline=False).decode()
 
 
 def to_message(message: Message | bytes | str) -> Message:
