@@ -13,7 +13,7 @@ from time import monotonic
 from ._errors import ServerError
 from ._fallback import Fallback
 from ._http import Connection, NotYetError
-from ._pace import BINARY_PAGE_MESSAGES, GROWTH, PAGE_MESSAGES, Pace
+from ._pace import GROWTH, PAGE_MESSAGES, Pace
 from ._pages import BINARY_TYPE, Page, binary_page, json_page
 from ._transport import Attempts, Call, Transport
 from ._values import to_ms
@@ -92,7 +92,7 @@ class Feed:
     async def _send(self, call: Call, binary: bool) -> None:
         """Only a binary page shows that the server takes a high limit, and may stream."""
         streams = binary and call.wait > 0 and not self._only_polls.active
-        call.query.setdefault("limit", min(self._pace.limit, BINARY_PAGE_MESSAGES if binary else PAGE_MESSAGES))
+        call.query["limit"] = self._pace.limit if binary else min(self._pace.limit, PAGE_MESSAGES)
         call.query["max_bytes"] = self._pace.max_bytes
         call.query["stream_ms"] = to_ms(self._stream_seconds) if streams else None
         self._response = Response(self._transport, call)

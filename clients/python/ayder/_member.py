@@ -20,7 +20,7 @@ from ._fallback import Fallback
 from ._feed import Feed
 from ._io import Changes, Signal
 from ._membership import Group, Membership
-from ._pace import Pace
+from ._pace import BINARY_PAGE_MESSAGES, Pace
 from ._pages import BINARY_TYPE, Deadline, Offset, Offsets, Page, Place, offset_list
 from ._progress import Progress
 from ._resets import Resets
@@ -87,7 +87,8 @@ class Member:
 
         self._turn = threading.Lock()  # Its holder owns the rest, and nobody waits for it.
         self._interrupt = Signal()  # This ends any wait of the loop. Others set it after their notice.
-        self._feed = Feed(transport, Pace(group.session, group.size))
+        most = COMMITTED_PAGE_MESSAGES if group.commit_each_page else BINARY_PAGE_MESSAGES
+        self._feed = Feed(transport, Pace(group.session, group.size, most))
         self._ends = Ends(self._membership)
         self._no_series = Fallback()
         self._each_page, self._wait = group.commit_each_page, group.wait  # An old server changes these.
@@ -272,8 +273,6 @@ class Member:
     def _poll(self, after: str | None, generation: int, wait: float, read: Offsets | None = None) -> Call:
         call = self._membership.call("/poll", {"offsets": offset_list(read)} if read else None)
         call.query = {"member": self._membership.id, "generation": generation, "wait_ms": to_ms(wait), "after": after}
-        if self._each_page:
-            call.query["limit"] = COMMITTED_PAGE_MESSAGES
         call.headers = {**call.headers, "Accept": f"{BINARY_TYPE}, application/json;q=0.9"}
         call.wait, call.stop, call.fetches = wait, self._interrupt, True
         return call

@@ -82,7 +82,11 @@ class Doubt:
 
     def note_attempt(self) -> None:
         if not self.uncertain:
-            self._sent_at = monotonic(), time()
+            self.restart()
+
+    def restart(self) -> None:
+        """Notes that no attempt has taken effect before now."""
+        self._sent_at = monotonic(), time()
 
     def seconds(self) -> float:
         """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""

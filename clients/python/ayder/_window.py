@@ -26,6 +26,7 @@ BATCH_BYTES_DEFAULT = 512 << 10
 BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
 TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones.
 OUTAGE_WARN_SECONDS = 5  # This is longer than a failover.
+OF_NAMING = ("unknown_parameter", "not_upgraded", "bad_parameter")  # A proxy may drop the session's header.
 OF_ONE_MESSAGE = ("bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed")
 
 
@@ -80,7 +81,8 @@ class Window:
         self._alone = Fallback()  # No batch names another, because the server has refused that.
         self._last_session: Session | None = None  # The oldest batch may have named its call.
         self._left_at = self._warned_at = -math.inf
-        self._round_trip = 0.0
+        self._round_trip = self._fastest = 0.0  # The second is of those since a batch has left as the oldest.
+        self._slowed = 0  # For a batch that is not full, the limit is lower by so many.
 
     # For senders
 
@@ -183,7 +185,10 @@ class Window:
                     break
                 self._wants_lines = False
                 wait = self._left_at + max(TURN_SECONDS_MIN, self._round_trip / self._settings.in_flight) - monotonic()
-                if before and wait > 0 and self.accepted - self._taken < self._settings.batch_bytes:
+                may_fill = before and self.accepted - self._taken < self._settings.batch_bytes
+                if may_fill and index >= self._settings.in_flight - self._slowed:
+                    break
+                if may_fill and wait > 0:
                     return wait
                 self._cut()
             if (batch := self.batches[index]).state is State.WAITING:
@@ -246,13 +251,19 @@ class Window:
         if not error:
             batch.state = State.STORED
             if named or not self.outage:
-                self._round_trip = seconds
+                self._note_round_trip(seconds, named)
         elif not batch.call_back.is_set:
             self._call_back_after(batch)
             if not named:
                 batch.state, batch.error = State.FAILED, error
-            elif isinstance(error, ServerError) and error.code in ("unknown_parameter", "not_upgraded"):
+            elif isinstance(error, ServerError) and error.code in OF_NAMING:
                 self._alone.begin()
+
+    def _note_round_trip(self, seconds: float, named: bool) -> None:
+        """Twice the fastest shows that batches wait for each other at the server. Fewer are then stored sooner."""
+        self._round_trip, self._fastest = seconds, min(self._fastest, seconds) if named else seconds
+        slowed = self._slowed + (1 if seconds > 2 * self._fastest else -1)
+        self._slowed = max(0, min(slowed, self._settings.in_flight - 1))
 
     def _attempt_failed(self, oldest: Batch, error: AyderError) -> None:
         async def warn() -> None:
@@ -260,6 +271,8 @@ class Window:
             log(logging.WARNING, message, self._settings.topic, error)
 
         self._call_back_after(oldest)
+        for later in () if oldest.doubt.uncertain else self.batches[1:]:
+            later.doubt.restart()  # Its attempts can be stored only after the oldest, so not before now.
         now = monotonic()
         self.outage = Outage(error, self.outage.first_at if self.outage else now, now)
         self.changes.notify()

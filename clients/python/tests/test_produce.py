@@ -299,6 +299,7 @@ class ProducerTest(Scripted):
         producer = self.client.producer("t", in_flight=3)
         a, b, c = self.send_each(producer, "abc")
         self.assertEqual([thread.name for thread in set(threading.enumerate()) - before].count("ayder"), 1)
+        self.enterContext(patch("ayder._window.Window._note_round_trip"))  # The test's pauses would slow it.
         submitted = producer.submit("d")
         self.assertRaises(ayder.UncertainError, submitted.result, deadline=0.01)
         self.assertTrue(self.asked.empty())
@@ -394,6 +395,14 @@ class ProducerTest(Scripted):
         assert isinstance(raised.exception, ayder.StoppedError)
         back = [(f.message.value, type(f.error)) for f in raised.exception.failures + failures]
         self.assertEqual(back, [(value, ayder.NotSentError) for value in (b"a", b"b", b"c", b"d")])
+
+    def test_a_long_outage_leaves_no_doubt_behind_a_batch_that_it_has_refused(self) -> None:
+        producer = self.client.producer("t")
+        a, _ = self.send_each(producer, "ab")
+        with patch("ayder._transport.time", lambda: time.time() + 3600):
+            a.answer(503, error="no_leader")
+            self.assertEqual([self.next().answer().values for _ in range(2)], ["a", "b"])
+            producer.flush()
 
     def test_a_batch_is_uncertain_once_its_key_may_be_forgotten(self) -> None:
         async def on_failure(failure: ayder.Failure) -> None:

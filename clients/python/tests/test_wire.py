@@ -402,7 +402,7 @@ class MemberTest(unittest.TestCase):
         self.expect("poll", [], limit="1000", after=None).answer(page("a"))
         self.expect("poll", [1]).answer(refused(405, "method_not_allowed"))
         self.expect("commit", [1]).answer(response(200, {}))
-        self.expect("poll", [], limit="100")
+        self.expect("poll", [], after=None)
 
     def stream(self, items: Any) -> Asked:
         """Returns the first request for a stream."""
