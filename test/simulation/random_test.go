@@ -24,8 +24,8 @@ const (
 	activeSince = 15 * time.Second // a workload that has made progress so recently is active
 )
 
-// TestRandom lets the seed choose a world, some workloads and some faults. A few at a time find more than all at once,
-// because most faults keep others from having an effect.
+// TestRandom lets the seed choose a world, some workloads and some faults. A few faults find more than all at once,
+// because most keep others from having an effect.
 func TestRandom(t *testing.T) {
 	// These choices have a generator of their own, so that a change of the code leaves them as they are.
 	random := rand.New(rand.NewPCG(sim.Seed, 0))
@@ -38,8 +38,8 @@ func TestRandom(t *testing.T) {
 	length, err := time.ParseDuration(setting("SIM_FOR", "2m"))
 	testkit.Must(t, err)
 
-	// A run costs about as much as it has workloads, so most have few, and try more faults for the same time.
-	tenths := []int{1, 1, 2, 4}[random.IntN(4)]
+	// Much of a run's cost is the cluster's own, and a fault of the code shows only to the workload that it concerns.
+	tenths := 3 + random.IntN(5)
 	names, _ := choose(t, random, "SIM_WORK", tenths, workloadNames(), func(name string) string { return name })
 	kinds, named := choose(t, random, "SIM_FAULTS", 3, faults, func(f fault) string { return f.name })
 	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
@@ -135,7 +135,7 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 		})
 		pauseMin, pauseMax := 30*time.Millisecond, between(5*time.Second, time.Minute)
 		if byOperator {
-			pauseMin, pauseMax = 2*time.Second, time.Minute
+			pauseMin, pauseMax = 2*time.Second, 30*time.Second
 		}
 		tracks.Go(func() {
 			for time.Now().Before(end) {

@@ -1,7 +1,7 @@
 // Command simulate builds the tests of test/simulation with a deterministic runtime, and runs them on all cores, each
 // seed in a process of its own. A run that fails prints the command that repeats it.
 //
-//	make simulate                                  the directed tests, and twenty random runs
+//	make simulate                                  the directed tests, and ten random runs
 //	make simulate SIM='-run Random -seeds 17'      one run, whose log is kept; -dump adds all that is sent
 //	make simulate SIM='-seeds new -total 48h -table'   two simulated days, and which features have met which faults
 //	make simulate SIM='-seeds 1-100 -twice'        each run twice, which must give the same bytes
@@ -70,7 +70,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	f.VisitAll(func(option *flag.Flag) { decisive[option.Name] = true })
 
 	tests := f.String("run", "", "only the tests that match this `pattern`; Random leaves out the directed ones")
-	seeds := f.String("seeds", "1-20", "a `seed`, a range such as 1-100, or new: twenty from a random one on")
+	seeds := f.String("seeds", "1-10", "a `seed`, a range such as 1-100, or new: ten from a random one on")
 	f.DurationVar(&o.total, "total", 0, "go on from the first seed until so much time has been simulated")
 	f.IntVar(&o.cores, "cores", runtime.GOMAXPROCS(0), "runs at a time")
 	f.BoolVar(&o.twice, "twice", false, "run each seed twice, and compare all that is sent and logged")
@@ -107,7 +107,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 func parseSeeds(text string) (first, last uint64, err error) {
 	if text == "new" {
 		first = rand.Uint64N(1e9)
-		return first, first + 19, nil
+		return first, first + 9, nil
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
