@@ -1,4 +1,11 @@
-import { type BatchOptions, type ConsumeOptions, type Consumer, consumer, inBatches, singly } from "./consumer.js";
+import {
+  type BatchOptions,
+  batchesOf,
+  type ConsumeOptions,
+  consumer,
+  type GroupConsumer,
+  settingsOf,
+} from "./consumer.js";
 import { type CallOptions, limitsOf } from "./deadline.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Op } from "./op.js";
@@ -158,17 +165,18 @@ export class Client {
   }
 
   /**
-   * Joins a group, and yields the messages of this member's partitions at least once. A message counts as handled when
-   * the next is asked for, so it comes again after a break or an exception. To stop after it, commit and then break.
+   * Joins a group, and yields the messages of this member's partitions at least once. A message is done when the same
+   * loop asks for the next, so it comes again after a break or an exception. To stop after it, commit and then break. A
+   * body that passes messages on without waiting needs `autoDone: false`, and so does Node's `pipeline`.
    * To leave the group, end the loop, abort the signal, call `return()`, or declare it with `await using`.
    */
-  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): Consumer {
-    return consumer(this.#transport, topics, group, options, singly);
+  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): GroupConsumer {
+    return consumer(this.#transport, settingsOf(topics, group, options));
   }
 
-  /** Is like `consume`, but yields arrays that are never empty, and that count as handled together. */
-  batches(topics: string | string[], group: string, options: BatchOptions = {}): Consumer<StoredRecord[]> {
-    return consumer(this.#transport, topics, group, options, inBatches(options));
+  /** Is like `consume`, but yields arrays that are never empty, and that are done together. */
+  batches(topics: string | string[], group: string, options: BatchOptions = {}): GroupConsumer<StoredRecord[]> {
+    return consumer(this.#transport, { ...settingsOf(topics, group, options), batches: batchesOf(options) });
   }
 
   /** Creates a topic, unless it exists with these settings. It needs the role admin. */

@@ -1,116 +1,137 @@
-import { abortable } from "./abort.js";
 import { UnavailableError } from "./errors.js";
-import type { Member } from "./member.js";
-import type { Progress, Stage } from "./progress.js";
-import type { Call } from "./transport.js";
+import { Fallback } from "./fallback.js";
+import type { Offset, Progress } from "./progress.js";
+import type { Resets } from "./resets.js";
+import type { Call, Query } from "./transport.js";
+import type { Waker } from "./waker.js";
 
-/** A background commit begins this long after its first record was yielded. It leaves a timer 10 ms to be late. */
+/** A background commit begins this long after its first record. It leaves a timer 10 ms to be late. */
 const delayMs = 90;
 /** It then waits this long on the server for another write to share. */
 const lingerMs = 100;
+const overdueMs = 1000;
+
+type CommitCall = Pick<Call, "signal" | "write">;
 
 interface BackgroundCommit {
   readonly abort: AbortController;
-  readonly lingers: boolean;
-  /** A later commit covers it, so its outcome no longer matters. */
+  /** Another commit has taken its place, so its outcome no longer matters. */
   isOvertaken: boolean;
-  done?: Promise<void>;
 }
 
-/** Commits a member's progress: in the background, one commit at a time, or while the caller waits. */
+/** Commits what is done: in the background, one request at a time, or while the caller waits. */
 export class Committer {
-  /** A background commit has failed with this, and no later one has made up for it. */
+  /** It commits in the background. */
+  runs = false;
+  /** A background commit has failed with this. None follows until another commit has made up for it. */
   failure?: { error: unknown };
-  /** Something is handled that no commit covers yet, and one should begin at this time. */
+  /** Something is done that no commit covers yet, and one should begin at this time. */
   #dueAt?: number;
   #timer?: ReturnType<typeof setTimeout>;
   #running?: BackgroundCommit;
+  readonly #noLinger = new Fallback();
 
   constructor(
-    readonly member: Member,
     readonly progress: Progress,
-    readonly onFailure: (error: unknown) => void,
+    readonly resets: Resets,
+    readonly waker: Waker,
+    readonly send: (offsets: Offset[], call: CommitCall, query?: Query) => Promise<unknown>,
   ) {}
 
-  /**
-   * Has what is handled committed soon. The time counts from the yield, because after a record that took long, the next
-   * may keep timers from running.
-   */
-  schedule(yieldedAt: number): void {
-    if (this.#dueAt !== undefined) return;
-    this.#dueAt = yieldedAt + delayMs;
-    const start = () => {
-      this.#dueAt = 0;
-      this.startIfDue();
-    };
-    this.#timer = setTimeout(start, Math.max(0, this.#dueAt - performance.now()));
+  start(): void {
+    this.runs = true;
   }
 
-  startIfDue(): void {
-    if (this.#dueAt !== undefined && this.#dueAt <= performance.now()) this.start(true);
-  }
-
-  /** Begins to commit what is handled, unless a commit is under way. */
-  start(lingers: boolean): void {
-    if (this.failure || this.#running?.isOvertaken === false) return;
-    this.#unschedule();
-    const offsets = this.progress.uncommitted("handled");
-    if (offsets.length === 0) return;
-    this.#running?.abort.abort();
-    const commit: BackgroundCommit = { abort: new AbortController(), lingers, isOvertaken: false };
-    this.#running = commit;
-    const end = (takeEffect: () => void) => {
-      if (this.#running === commit) this.#running = undefined;
-      if (!commit.isOvertaken) takeEffect();
-      this.startIfDue();
-    };
-    commit.done = this.member.commit(offsets, { signal: commit.abort.signal }, lingers ? lingerMs : undefined).then(
-      () => end(() => this.progress.committed(offsets)),
-      (error) => end(() => this.#fail(error)),
-    );
-  }
-
-  /** Begins again if a commit has used up its time for retries, and tells whether it has. */
-  retryAfterOutage(): boolean {
-    if (!(this.failure?.error instanceof UnavailableError)) return false;
+  /** Gives up the commit that is under way, and forgets a failure. */
+  stop(): void {
+    this.runs = false;
     this.failure = undefined;
-    this.start(false);
-    return true;
+    this.#overtake();
+    this.#running?.abort.abort();
   }
 
-  #fail(error: unknown): void {
-    this.failure = { error };
-    this.onFailure(error);
+  /**
+   * The loop should wait for a commit. A program that computes leaves the background too few turns. And if a commit has
+   * used up its time for retries while the program worked, the server may be back.
+   */
+  get isBehind(): boolean {
+    if (this.failure) return this.failure.error instanceof UnavailableError;
+    return performance.now() - (this.#dueAt ?? Infinity) > overdueMs;
   }
 
-  #unschedule(): void {
+  /**
+   * Has what is done committed in the background. A loop counts the time from the yield, because after a record that
+   * took long, the next may keep timers from running.
+   */
+  soon(since?: number): void {
+    if (!this.runs || this.#dueAt !== undefined) return;
+    this.#dueAt = (since ?? performance.now()) + delayMs;
+    const begin = () => {
+      this.#dueAt = Math.min(this.#dueAt ?? 0, performance.now()); // A timer can be a little early.
+      this.beginIfDue();
+    };
+    this.#timer = setTimeout(begin, Math.max(0, this.#dueAt - performance.now()));
+  }
+
+  beginIfDue(): void {
+    if (this.#dueAt === undefined || this.#dueAt > performance.now()) return;
+    if (this.failure || this.#running?.isOvertaken === false) return;
+    this.#overtake();
+    const offsets = this.progress.beyondCommit("done");
+    if (offsets.length > 0) void this.#commitInBackground(offsets);
+  }
+
+  async #commitInBackground(offsets: Offset[]): Promise<void> {
+    this.#running?.abort.abort();
+    const commit: BackgroundCommit = { abort: new AbortController(), isOvertaken: false };
+    this.#running = commit;
+    try {
+      await this.#sendLingering(offsets, { signal: commit.abort.signal });
+      if (!commit.isOvertaken) this.#noteCommit(offsets);
+    } catch (error) {
+      if (!commit.isOvertaken) this.failure = { error };
+      this.waker.wake();
+    }
+    if (this.#running === commit) this.#running = undefined;
+    this.beginIfDue();
+  }
+
+  /** Nobody waits for this commit, so the server may let it share another's write. */
+  async #sendLingering(offsets: Offset[], call: CommitCall): Promise<unknown> {
+    try {
+      if (!this.#noLinger.isActive) return await this.send(offsets, call, { linger_ms: lingerMs });
+    } catch (error) {
+      if (!this.#noLinger.beginAfter(error)) throw error;
+    }
+    return this.send(offsets, call);
+  }
+
+  /** The commit that is under way is not aborted, because that would close its connection. */
+  #overtake(): void {
     clearTimeout(this.#timer);
     this.#dueAt = undefined;
+    if (this.#running) this.#running.isOvertaken = true;
   }
 
-  /** Waits for the commit that is under way, unless it lingers: another one is then faster. */
-  async settle(signal: AbortSignal): Promise<void> {
-    const commit = this.#running;
-    if (commit?.done && !commit.lingers && !commit.isOvertaken) await abortable(commit.done, signal);
+  /** Commits what is done, and waits for that. */
+  flush(signal: AbortSignal): Promise<void> {
+    return this.commit(this.progress.beyondCommit("done"), { signal });
   }
 
-  /** Commits a stage at once, and waits for that. */
-  async commit(stage: Stage, call: Pick<Call, "signal" | "write">): Promise<void> {
-    const offsets = this.progress.uncommitted(stage);
-    if (offsets.length === 0) return;
-    this.#unschedule();
-    if (this.#running) this.#running.isOvertaken = true; // To abort it would close its connection.
-    await this.member.commit(offsets, call);
-    this.progress.committed(offsets);
+  /** Overtakes the background's commit, and waits for its own. */
+  async commit(offsets: Offset[], call: CommitCall): Promise<void> {
+    if (offsets.length > 0) {
+      this.#overtake();
+      await this.send(offsets, call).finally(() => this.soon());
+      this.#noteCommit(offsets);
+    }
     this.failure = undefined;
   }
 
-  /** Gives up all that it does in the background. */
-  cancel(): void {
-    this.#unschedule();
-    this.failure = undefined;
-    if (!this.#running) return;
-    this.#running.isOvertaken = true;
-    this.#running.abort.abort();
+  #noteCommit(offsets: Offset[]): void {
+    for (const at of offsets) {
+      this.progress.noteCommit(at, at.offset);
+      this.resets.noteCommit(at);
+    }
   }
 }

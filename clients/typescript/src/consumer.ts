@@ -1,10 +1,10 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { type JoinRequest, Member } from "./member.js";
-import type { Progress } from "./progress.js";
-import { type Batching, Reader } from "./reader.js";
+import { AyderError } from "./errors.js";
+import { Member, type Settings } from "./member.js";
+import type { Group } from "./membership.js";
 import type { ResetOptions } from "./resets.js";
 import type { Transport } from "./transport.js";
-import { type Abortable, randomID, type StoredRecord, wrongType } from "./values.js";
+import { type Abortable, asyncDispose, positive, randomID, type StoredRecord, wrongType } from "./values.js";
 
 export interface ConsumeOptions extends Abortable, ResetOptions {
   /** How long a member that has died keeps its partitions. The default is 10 seconds. */
@@ -22,6 +22,21 @@ export interface ConsumeOptions extends Abortable, ResetOptions {
    * are committed in the background, within about 0.2 seconds. Batches are always committed one by one.
    */
   commitEachPage?: boolean;
+  /**
+   * If false, only `done()` finishes a record, and a partition is committed up to its oldest record that is not done.
+   * That is for programs that pass records on without waiting, as to a pool or through Node's `pipeline`.
+   */
+  autoDone?: boolean;
+  /**
+   * The loop waits while there are so many records from the oldest unfinished ones on. A crash repeats them. The
+   * default is 1,000.
+   */
+  maxUnfinished?: number;
+  /**
+   * How long the member waits for unfinished records before it gives up their partition, or leaves. The default is 30
+   * seconds.
+   */
+  handOverMs?: number;
 }
 
 export interface BatchOptions extends ConsumeOptions {
@@ -31,69 +46,146 @@ export interface BatchOptions extends ConsumeOptions {
   waitMs?: number;
 }
 
-/** The records or batches of a group's member. It joins when the first is asked for, and leaves when it is closed. */
+/**
+ * The records or batches of a group's member. It joins when the first is asked for, and leaves when its loop ends. A
+ * later loop joins again and begins with what is unfinished, unless `return()` or the signal has closed the consumer.
+ */
 export interface Consumer<T = StoredRecord> extends AsyncGenerator<T, void>, AsyncDisposable {
   /**
-   * Commits all that was yielded, also the current record or batch, and also after the loop. If it throws, some of that
-   * may come again.
+   * Commits all that the latest loop has yielded, also the current record or batch, and also after the loop. Without
+   * `autoDone`, it commits only what is done and follows nothing unfinished. If it throws, some of that may come again.
    */
   commit(): Promise<void>;
 }
 
-export const singly: Batching<StoredRecord> = {
-  size: 1,
-  waitMs: 0,
-  commitsEach: false,
-  take: (progress) => progress.take(),
-};
+/** What `done()` needs of a record. A copy from another thread will do. */
+type Place = Pick<StoredRecord, "topic" | "partition" | "offset" | "history">;
 
-export function inBatches({ size = 100, waitMs = 1000 }: BatchOptions): Batching<StoredRecord[]> {
-  if (!Number.isInteger(size) || size < 1) throw new RangeError("size must be a whole number of at least 1");
-  if (typeof waitMs !== "number" || !(waitMs >= 0)) throw new RangeError("waitMs must be a number of at least 0");
-  const take = (progress: Progress) => {
-    const batch: StoredRecord[] = [];
-    while (batch.length < size && progress.held > 0) batch.push(progress.take());
-    return batch;
-  };
-  return { size, waitMs, commitsEach: true, take };
+/** The consumer that a client returns. */
+export interface GroupConsumer<T = StoredRecord> extends Consumer<T> {
+  /**
+   * Finishes a record or several, in any order. It needs `autoDone: false`. A record whose partition has gone to
+   * another member, or whose offset now has another message, is ignored. What is done after the loop has left is
+   * committed only by `commit()`.
+   */
+  done(records: Place | readonly Place[]): void;
+  /**
+   * Makes the loop throw an error, for a record that will never be done. The loop commits what is done, and waits for
+   * no other record. If it has ended already, `onWarning` is told.
+   */
+  fail(error: unknown): void;
 }
 
-function toStart(start: ConsumeOptions["start"] = "earliest"): JoinRequest["start"] {
+function toStart(start: ConsumeOptions["start"] = "earliest"): Group["start"] {
   if (start === "earliest") return undefined;
   if (start === "latest") return start;
   if (start instanceof Date && !Number.isNaN(start.getTime())) return { ts_ms: Math.max(0, start.getTime()) };
   throw new TypeError(`start must be "earliest", "latest" or a valid Date, not ${start}`);
 }
 
-export function consumer<T>(
-  transport: Transport,
-  topics: string | string[],
-  group: string,
-  options: ConsumeOptions,
-  batching: Batching<T>,
-): Consumer<T> {
+function duration(name: string, ms: number): number {
+  if (typeof ms === "number" && ms >= 0) return ms;
+  throw new RangeError(`${name} must be a number of at least 0`);
+}
+
+export function settingsOf(topics: string | string[], name: string, options: ConsumeOptions): Settings {
   if (typeof options !== "object") throw wrongType("the options", "an object", options);
-  const { member = randomID(), sessionMs = 10_000, start } = options; // An id of its own makes a join safe to repeat.
-  const joinRequest = { member, topics: [topics].flat(), session_ms: sessionMs, start: toStart(start) };
-  const reader = new Reader(new Member(transport, group, joinRequest, options), options, batching);
-  const items = reader.items();
-  const resume = items.next.bind(items);
-  let waiting = 0;
-  const next: typeof resume = () => {
-    const value = waiting === 0 ? reader.takeAtOnce() : undefined;
+  const { member = randomID(), sessionMs = 10_000 } = options; // An id of its own makes a join safe to repeat.
+  const { signal, untilEnd, commitEachPage, maxUnfinished = 1000, handOverMs = 30_000 } = options;
+  if (options.autoDone === false && commitEachPage) {
+    throw new TypeError("with autoDone: false, maxUnfinished and not commitEachPage limits what a crash repeats");
+  }
+  return {
+    group: { name, topics: [topics].flat(), member, sessionMs, start: toStart(options.start) },
+    signal,
+    untilEnd,
+    commitEachPage,
+    onReset: (reset) => options.onReset?.(reset),
+    autoCommit: options.autoCommit !== false,
+    autoDone: options.autoDone !== false,
+    maxUnfinished: positive("maxUnfinished", maxUnfinished),
+    handOverMs: duration("handOverMs", handOverMs),
+  };
+}
+
+export function batchesOf({ size = 100, waitMs = 1000 }: BatchOptions): Settings["batches"] {
+  return { size: positive("size", size), waitMs: duration("waitMs", waitMs) };
+}
+
+/** The iterator of one `for await`. Its end leaves the group, and does not close the consumer. */
+class Loop<T> implements AsyncGenerator<T, void> {
+  /** So many `for await` have begun with it. */
+  users = 0;
+  readonly #items: AsyncGenerator<T, void>;
+  /** So many calls of `next` have not returned. */
+  #waiting = 0;
+
+  constructor(
+    readonly member: Member,
+    before?: Loop<T>,
+  ) {
+    this.#items = member.run(before?.return()) as AsyncGenerator<T, void>;
+  }
+
+  next(): Promise<IteratorResult<T, void>> {
+    const value = this.#waiting === 0 ? (this.member.takeAtOnce() as T | undefined) : undefined;
     if (value) return Promise.resolve({ value, done: false });
-    waiting++;
-    return resume().finally(() => waiting--);
+    this.#waiting++;
+    return this.#items.next().finally(() => this.#waiting--);
+  }
+
+  return(): Promise<IteratorResult<T, void>> {
+    this.member.stop(); // A generator would first wait for the record that has been asked for.
+    return this.#items.return();
+  }
+
+  async throw(error: unknown): Promise<never> {
+    await this.return();
+    throw error;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async [asyncDispose](): Promise<void> {
+    await this.return();
+  }
+}
+
+export function consumer<T>(transport: Transport, settings: Settings): GroupConsumer<T> {
+  let loop = new Loop<T>(new Member(transport, settings));
+  let isClosed = false;
+  const running = () => {
+    if (loop.member.isOver && !isClosed && !settings.signal?.aborted) {
+      loop = new Loop(new Member(transport, settings), loop);
+    }
+    return loop;
   };
-  const finish = items.return.bind(items);
-  const close: typeof finish = (value) => {
-    reader.stop.abort(); // A generator would first wait for the record that has been asked for.
-    return finish(value);
+  const closed = () => {
+    isClosed = true;
+    return loop;
   };
-  return Object.assign(items, {
-    next,
-    return: close,
-    commit: () => reader.commit(),
-    [Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]: async () => void (await close()),
-  });
+  return {
+    [Symbol.asyncIterator]() {
+      if (++running().users === 2 && settings.autoDone && !loop.member.isOver) {
+        loop.member.warn("loops share a consumer, so each commits the others' unfinished records; use autoDone: false");
+      }
+      return loop;
+    },
+    next: () => (loop.member.hasReachedEnds ? loop : running()).next(),
+    return: () => closed().return(),
+    throw: (error) => closed().throw(error),
+    [asyncDispose]: () => closed()[asyncDispose](),
+    commit: () => loop.member.commitForProgram(),
+    fail: (error) => loop.member.fail(error ?? new AyderError("the program has called fail() without an error")),
+    done(records) {
+      if (settings.autoDone) throw new TypeError("done() needs autoDone: false");
+      const list: readonly Place[] = Array.isArray(records) ? records : [records];
+      if (list.some((record) => typeof record?.offset !== "bigint")) {
+        throw wrongType("what is done", "a record or an array of records", records);
+      }
+      loop.member.markDone(list);
+    },
+  };
 }

@@ -2,7 +2,7 @@ import { onAbort } from "./abort.js";
 import { type Abortable, wrongType } from "./values.js";
 
 /** A timer for longer would fire at once. */
-const timerMsMax = 2 ** 31 - 1;
+export const timerMsMax = 2 ** 31 - 1;
 
 /** The options of a call that makes one request. */
 export interface CallOptions extends Abortable {

@@ -30,7 +30,7 @@ export function findDispatcher(): Dispatcher | undefined {
   return checked.isNodes ? dispatcher : undefined;
 }
 
-/** It reads the body as fast as that comes, so it is not for streams. It fails in the same way as fetch. */
+/** It reads the body as fast as that comes, so it is not for endless ones. It fails in the same way as fetch. */
 export function dispatch(dispatcher: Dispatcher, request: DirectRequest, abort: Abort): Promise<Reply> {
   return new Promise((resolve, reject) => {
     // Fetch sends these too. Some firewalls refuse a request without a user agent, and a cache could repeat a page.

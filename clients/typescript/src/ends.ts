@@ -1,50 +1,65 @@
-import type { Member } from "./member.js";
-import type { Polled } from "./poller.js";
+import type { Membership } from "./membership.js";
+import type { Page } from "./page.js";
 import { nameOf, type Offset } from "./progress.js";
 
-/** Tells when a group has read all that was there when one of its members began. */
+/** A member that is at its own ends asks this often whether the others are. */
+const othersEveryMs = 200;
+
+/** Knows where a loop with `untilEnd` stops. */
 export class Ends {
-  #ends = new Map<string, bigint>();
-  /** The ends are whole only if it was a member when it asked for them, which the next poll shows. */
-  #areWhole = false;
-  /** The member has fetched its own partitions up to here. */
+  /** Its own partitions were at their ends, but not all. */
+  othersLeft = false;
+  #all = new Map<string, bigint>();
+  /** They are whole only for a member, which the next page shows. */
+  #areCertain = false;
+  /** The pages so far end here in the member's partitions. */
   readonly #own = new Map<string, Offset>();
   /** In these, that is before the end. */
-  readonly #unfinished = new Set<string>();
+  readonly #behind = new Set<string>();
 
-  constructor(readonly member: Member) {}
+  constructor(readonly membership: Membership) {}
 
-  /** Is called before each poll. */
+  /** Asks where the partitions end now, unless that is known. */
   async find(signal: AbortSignal): Promise<void> {
-    if (!this.#areWhole) this.#ends = new Map((await this.member.groupOffsets(signal)).map((p) => [nameOf(p), p.end]));
+    if (!this.#areCertain) this.#all = new Map((await this.membership.describe(signal)).map((p) => [nameOf(p), p.end]));
   }
 
-  /** Is called with each page. It tells whether the member has now fetched all of its own partitions. */
-  areReachedBy({ runs, continues, truncated }: Polled): boolean {
-    this.#areWhole = true;
+  /** A poll may wait this long. */
+  get waitMs(): number {
+    return this.othersLeft ? othersEveryMs : 0;
+  }
+
+  /** Notes where a page ends, and tells whether that is the end in each of the member's partitions. */
+  areReachedBy({ runs, continues, truncated }: Page): boolean {
+    this.#areCertain = true;
     if (!continues) {
       this.#own.clear();
-      this.#unfinished.clear();
+      this.#behind.clear();
     }
     for (const { next } of runs) {
       const name = nameOf(next);
       this.#own.set(name, next);
-      if (next.offset < (this.#ends.get(name) ?? 0n)) this.#unfinished.add(name);
-      else this.#unfinished.delete(name);
+      if (next.offset < (this.#all.get(name) ?? 0n)) this.#behind.add(name);
+      else this.#behind.delete(name);
     }
-    return !truncated || this.#unfinished.size === 0;
+    return !truncated || this.#behind.size === 0;
   }
 
-  /** So a run that follows a crashed one waits for the dead member's partitions, and does not end with nothing. */
-  async othersAreDone(signal: AbortSignal): Promise<boolean> {
-    const ends = new Map([...this.#ends].filter(([name]) => !this.#own.has(name)));
-    if (ends.size === 0) return true;
-    const groupOffsets = await this.member.groupOffsets(signal);
-    if (groupOffsets.every((p) => p.committed === p.end || p.committed >= (ends.get(nameOf(p)) ?? 0n))) return true;
-    // All its messages are committed, so only deleted ones are left. No manual commit covers those, and others wait.
-    const committed = new Map(groupOffsets.map((p) => [nameOf(p), p.committed]));
-    const gaps = [...this.#own.values()].filter((end) => end.offset > (committed.get(nameOf(end)) ?? 0n));
-    if (gaps.length > 0) await this.member.commit(gaps, { signal });
-    return false;
+  /**
+   * Sets `othersLeft`. Their owner may have died, and the partitions would then come to this member.
+   *
+   * It returns where the member's pages end beyond the group's offsets. With all their messages committed, only deleted
+   * ones are there. No manual commit covers those, and the other members would wait for them.
+   */
+  async checkOthers(signal: AbortSignal): Promise<Offset[]> {
+    this.othersLeft = false;
+    if ([...this.#all.keys()].every((name) => this.#own.has(name))) return [];
+    const gaps: Offset[] = [];
+    for (const p of await this.membership.describe(signal)) {
+      const own = this.#own.get(nameOf(p));
+      if (!own) this.othersLeft ||= p.committed < p.end && p.committed < (this.#all.get(nameOf(p)) ?? 0n);
+      else if (own.offset > p.committed) gaps.push(own);
+    }
+    return gaps;
   }
 }

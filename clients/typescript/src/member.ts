@@ -1,196 +1,513 @@
-import { AyderError, hasCode } from "./errors.js";
-import { type Assignment, type Page, pageTypes, toPage } from "./page.js";
-import type { Offset, TopicPartition } from "./progress.js";
-import { GroupResets, type ResetOptions } from "./resets.js";
-import { type Budget, type Call, pathOf, pollMs, type Query, type Transport } from "./transport.js";
-import { type Int64, toBody } from "./values.js";
+import { onAbort, outlast } from "./abort.js";
+import { Committer } from "./committer.js";
+import type { ConsumeOptions } from "./consumer.js";
+import { Ends } from "./ends.js";
+import { AyderError, hasCode, ServerError } from "./errors.js";
+import { Fallback } from "./fallback.js";
+import { Feed, type PageRequest } from "./feed.js";
+import { type Group, heartbeatsPerSession, Membership } from "./membership.js";
+import { Pace, pageMessages } from "./pace.js";
+import type { Page } from "./page.js";
+import { nameOf, type Offset, type PartitionProgress, Progress, type TopicPartition } from "./progress.js";
+import { Resets } from "./resets.js";
+import { cleanupMs, pollMs, type Transport, warnEveryMs } from "./transport.js";
+import { Turns } from "./turns.js";
+import { type StoredRecord, toBody } from "./values.js";
+import { Waker } from "./waker.js";
 
-/** A session has this many heartbeats. */
-const heartbeatsPerSession = 3;
-const pageBytesFirst = 32 << 10;
-const pageBytesMin = 8 << 10;
-const pageBytesMax = 1 << 20;
-/** A page should arrive within this time, and a quarter of the session, because heartbeats share its line. */
-const pageMsMax = 1000;
-/** What a server has refused is tried again after this time, since it may have been upgraded. */
-const featureRetryMs = 60_000;
+/** With these codes the server says that partitions have gone to another member, or with their topic or history. */
+const partitionsLost = [
+  "fenced",
+  "diverged",
+  "unknown_member",
+  "unknown_group",
+  "unknown_topic",
+  "unknown_partition",
+  "offset_out_of_range",
+  "unknown_field", // A server that was downgraded refuses histories.
+];
 
-interface Description {
-  partitions: (TopicPartition & { next_offset: Int64; lag: Int64 })[];
-  truncated: boolean;
+/** A consumer's options, with the defaults filled in. */
+export interface Settings extends Pick<ConsumeOptions, "signal" | "onReset" | "untilEnd" | "commitEachPage"> {
+  group: Group;
+  autoCommit: boolean;
+  autoDone: boolean;
+  maxUnfinished: number;
+  handOverMs: number;
+  /** Without this, records are yielded one by one. */
+  batches?: { size: number; waitMs: number };
 }
 
-export interface JoinRequest {
-  member: string;
-  topics: string[];
-  session_ms: number;
-  start?: "latest" | { ts_ms: number };
-}
+type Yielding = AsyncGenerator<StoredRecord | StoredRecord[], void>;
 
-interface PollRequest {
-  after?: string;
-  /** It reads from these, and elsewhere from the committed ones. */
-  offsets: Offset[];
-  limit: number;
-  waitMs: number;
-}
-
-/** Something that older servers refuse. */
-class Feature {
-  #refusedAt?: number;
-
-  get isUsable(): boolean {
-    return this.#refusedAt === undefined || performance.now() - this.#refusedAt > featureRetryMs;
-  }
-
-  refused(): void {
-    this.#refusedAt = performance.now();
-  }
-
-  tryAgain(): void {
-    this.#refusedAt = undefined;
-  }
-}
-
-/** Makes the calls of a group's member, and keeps its session from join to leave. */
+/**
+ * One loop of a consumer, with the states and events of docs/decisions/0042-one-member.md. Only `run` changes its
+ * state. What its parts do in the background, they tell it through the waker.
+ */
 export class Member {
-  /** It is that of the last page, so sending it hands over what that page has revoked. Without one it has to join. */
-  generation?: Int64;
-  readonly resets: GroupResets;
-  /** A poll can go on after the page before. */
-  readonly series = new Feature();
-  /** A poll can name offsets that are not committed. */
-  readonly readingOn = new Feature();
-  readonly #linger = new Feature();
-  readonly #budget: Budget = {};
-  /** The server has had a request that was sent at this time. */
-  #renewedAt = -Infinity;
-  #heartbeatTimer?: ReturnType<typeof setInterval>;
-  readonly #heartbeats: AbortController[] = [];
-  #pageBytes = pageBytesFirst;
+  /** The loop has ended, or is about to. */
+  isOver = false;
+  hasReachedEnds = false;
+  readonly #stop = new AbortController();
+  readonly #waker = new Waker();
+  readonly #turns = new Turns();
+  readonly #membership: Membership;
+  readonly #feed: Feed;
+  readonly #progress: Progress;
+  readonly #committer: Committer;
+  readonly #resets: Resets;
+  readonly #ends: Ends;
+  readonly #noSeries = new Fallback();
+
+  /** A poll with it hands over what it has revoked. */
+  #generation = 0n;
+  /** The group is known to have an offset in these topics. */
+  readonly #hasOffset = new Set<string>();
+  /** The program has called `fail`. */
+  #failure?: { error: unknown; isThrown: boolean };
+  #hasLeft = false;
+  /** It has to join again, as the program's commit has shown. */
+  #lost?: unknown;
+  /** The next commit of the program throws this, because some of what it stands for can no longer be committed. */
+  #forgotten?: Error;
+
+  /** These two can change for an older server. */
+  #commitsEachPage: boolean;
+  #batchWaitMs: number;
+  /** This is the batch that is filling. */
+  #open: StoredRecord[] = [];
+  #dueAt = 0;
+  /** The program has a single record of this page, and `run` waits to be asked for more. */
+  #current?: Page;
+  #yieldedAt = 0;
 
   constructor(
     readonly transport: Transport,
-    readonly group: string,
-    readonly joinRequest: JoinRequest,
-    options: ResetOptions,
+    readonly settings: Settings,
   ) {
-    this.resets = new GroupResets(transport, group, options);
-  }
-
-  /** From 1 on, the partitions may be another member's. */
-  get sessionUsed(): number {
-    return (performance.now() - this.#renewedAt) / this.joinRequest.session_ms;
-  }
-
-  async join(signal: AbortSignal): Promise<void> {
-    try {
-      this.generation = (await this.#post("join", this.joinRequest, { signal })).generation;
-    } catch (cause) {
-      if (!this.joinRequest.start || !hasCode(cause, "unknown_field")) throw cause;
-      throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
-    }
-    this.joinRequest.start = undefined; // A topic that has appeared since must be read from its beginning.
-    this.resets.noteJoin();
-    for (const feature of [this.series, this.readingOn, this.#linger]) feature.tryAgain();
-    this.#heartbeatTimer ??= setInterval(
-      () => this.#startHeartbeat(),
-      this.joinRequest.session_ms / heartbeatsPerSession,
-    );
-    Object(this.#heartbeatTimer).unref?.(); // A consumer that nobody reads must not keep Node from exiting.
-  }
-
-  /** A heartbeat does not wait for the one before, which may be on a dead connection. The reader hears of failures. */
-  #startHeartbeat(): void {
-    const beat = new AbortController();
-    if (this.#heartbeats.push(beat) > heartbeatsPerSession) this.#heartbeats.shift()?.abort();
-    this.heartbeat(beat.signal).catch(() => {});
-  }
-
-  /** It names no generation, so it hands over no partition whose message is still being handled. */
-  heartbeat(signal: AbortSignal): Promise<Assignment> {
-    return this.#post("heartbeat", {}, { signal });
-  }
-
-  async poll({ after, offsets, limit, waitMs: waitMaxMs }: PollRequest, signal: AbortSignal): Promise<Page> {
-    const { member, session_ms } = this.joinRequest;
-    const waitMs = Math.ceil(Math.max(0, Math.min(waitMaxMs, pollMs, session_ms / heartbeatsPerSession)));
-    const query = { member, generation: this.generation, after, limit, wait_ms: waitMs };
-    const path = () => this.#path(["poll"], { ...query, max_bytes: this.#pageBytes });
-    const common = this.#common;
-    const sentAt = performance.now();
-    const body = await this.transport.body({
-      ...common,
-      ...(offsets.length > 0 ? { method: "POST", body: toBody({ offsets }) } : { method: "GET" }),
-      get path() {
-        return path(); // A retry may ask for less.
-      },
-      headers: { ...common.headers, Accept: pageTypes },
-      waitMs,
-      signal,
-      onBody: (bytes, ms, whole) => this.#fitPages(bytes, ms, whole),
+    const { group, batches } = settings;
+    this.#commitsEachPage = Boolean(settings.commitEachPage);
+    this.#batchWaitMs = batches?.waitMs ?? 0;
+    this.#membership = new Membership(transport, group, this.#waker);
+    this.#feed = new Feed(transport, new Pace(group.sessionMs, batches?.size ?? 1), this.#waker);
+    this.#progress = new Progress(!settings.autoDone);
+    this.#resets = new Resets(transport, group.name, settings);
+    this.#ends = new Ends(this.#membership);
+    this.#committer = new Committer(this.#progress, this.#resets, this.#waker, (offsets, call, query) => {
+      // After the loop only histories are checked. No commit moves back another's.
+      const fence = this.#membership.hasJoined && { member: group.member, generation: this.#generation };
+      return this.#membership.post("commit", { ...fence, offsets }, call, query);
     });
-    this.#renewedAt = Math.max(this.#renewedAt, sentAt);
-    return toPage(body);
   }
 
-  #fitPages(bytes: number, ms: number, whole: boolean): void {
-    if (whole && bytes < this.#pageBytes / 2) return; // A short page says little about the line.
-    const inTime = (bytes * Math.min(pageMsMax, this.joinRequest.session_ms / 4)) / Math.max(ms, 1);
-    const wanted = whole ? Math.min(inTime, 4 * this.#pageBytes) : this.#pageBytes / 2;
-    this.#pageBytes = Math.floor(Math.max(pageBytesMin, Math.min(wanted, pageBytesMax)));
+  warn(message: string, cause?: unknown): void {
+    this.transport.warn(`a member of ${this.settings.group.name}: ${message}`, cause);
   }
 
-  /** Once it has left, it commits as anybody may, which never moves an offset back. */
-  async commit(offsets: Offset[], call: Pick<Call, "signal" | "write">, lingerMs?: number): Promise<void> {
-    const fence = this.generation === undefined ? { member: undefined } : { generation: BigInt(this.generation) };
-    const send = (query?: Query) => this.#post("commit", { ...fence, offsets }, call, query);
-    if (lingerMs === undefined || !this.#linger.isUsable) await send();
-    else {
-      await send({ linger_ms: lingerMs }).catch((error) => {
-        if (!hasCode(error, "unknown_parameter")) throw error;
-        this.#linger.refused();
-        return send();
-      });
+  /** Is the whole membership, from the first join to the leave. It begins once the loop before it has left. */
+  async *run(before?: Promise<unknown>): Yielding {
+    const forget = onAbort(this.settings.signal, () => this.stop());
+    try {
+      await before;
+      await this.#join();
+      while (!this.hasReachedEnds) {
+        try {
+          yield* this.#step();
+        } catch (error) {
+          await this.#resets.reportIn(error, this.#progress);
+          if (!hasCode(error, ...partitionsLost) || this.#failure) throw error;
+          await this.#rejoin(error);
+        }
+      }
+    } catch (error) {
+      if (this.#failure && error === this.#failure.error) this.#failure.isThrown = true;
+      else if (this.#stop.signal.aborted) return;
+      throw error;
+    } finally {
+      forget();
+      await this.#finish();
     }
-    for (const at of offsets) this.resets.noteCommit(at);
   }
 
-  /** Returns the end of each partition of its topics, and how far the group has committed there. */
-  async groupOffsets(signal: AbortSignal): Promise<(TopicPartition & { end: bigint; committed: bigint })[]> {
-    const path = this.#path([], { whole_topics: 1, consistency: "leader" });
-    const call = { ...this.#common, method: "GET", path, signal };
-    const { partitions, truncated } = await this.transport.do<Description>(call);
-    if (truncated) throw new AyderError(`the group ${this.group} has too many partitions for untilEnd`);
-    return partitions
-      .filter((p) => this.joinRequest.topics.includes(p.topic))
-      .map((p) => ({ ...p, end: BigInt(p.next_offset), committed: BigInt(p.next_offset) - BigInt(p.lag) }));
+  // Joining
+
+  async #join(): Promise<void> {
+    const { autoCommit, autoDone, batches } = this.settings;
+    this.#generation = await this.#membership.join(this.#stop.signal);
+    this.#hasOffset.clear();
+    this.#resets.noteJoin();
+    if (autoCommit && (!autoDone || !(batches || this.#commitsEachPage))) this.#committer.start();
   }
 
-  /** Hands the partitions over at once. If it fails, the end of the session does the same. */
-  async leave(signal: AbortSignal): Promise<void> {
-    this.generation = undefined;
-    clearInterval(this.#heartbeatTimer);
-    for (const beat of this.#heartbeats) beat.abort();
-    await this.#post("leave", {}, { signal }).catch(() => {});
+  /** Drops all that the member holds, so that it reads from the group's offsets. */
+  async #rejoin(cause: unknown): Promise<void> {
+    this.#feed.drop();
+    this.#committer.stop();
+    this.#noteRepeats(
+      this.#progress.forget(() => true),
+      "it has lost its partitions",
+      cause,
+    );
+    this.#open = [];
+    this.#lost = undefined;
+    await this.#join();
   }
 
-  async #post(verb: string, fields: object, call: Pick<Call, "signal" | "write">, query?: Query): Promise<Assignment> {
-    const body = toBody({ member: this.joinRequest.member, ...fields });
-    const sentAt = performance.now();
-    const path = this.#path([verb], query);
-    const response = await this.transport.do<Assignment>({ ...this.#common, ...call, method: "POST", path, body });
-    this.#renewedAt = Math.max(this.#renewedAt, sentAt);
-    return response;
+  #noteRepeats(repeats: PartitionProgress[], why: string, cause?: unknown): void {
+    if (repeats.length === 0) return;
+    const places = repeats.map((at) => `${nameOf(at)} from offset ${at.committed}`);
+    const message = `${why}, so ${places.join(", ")} will come again`;
+    if (!this.settings.autoCommit && !this.#lost) this.#forgotten = new ServerError(409, { error: "fenced", message });
+    const advice = hasCode(cause, "unknown_member") ? "; if the event loop was blocked, raise sessionMs" : "";
+    this.warn(message + advice, cause);
   }
 
-  #path(verb: string[], query?: Query): string {
-    return pathOf(["broker", "groups", this.group, ...verb], query);
+  // Reading
+
+  /** Handles the next page, or yields the open batch when it is due. */
+  async *#step(): Yielding {
+    this.#throwIfInterrupted();
+    if (this.#feed.isIdle) await this.#beginFeed();
+    if (!this.#feed.isReady) {
+      await this.#waitFor(() => this.#feed.isReady, this.#open.length > 0 ? this.#dueAt : Infinity);
+      this.#turns.had();
+    }
+    const { page, failure } = this.#feed.take();
+    if (page) yield* this.#handlePage(page);
+    else if (failure) yield* this.#handleRefusal(failure.error);
+    else yield* this.#yieldDueBatch();
   }
 
-  /** The group lives in its topics' cluster, whatever its name. */
-  get #common(): Pick<Call, "headers" | "budget" | "direct"> {
-    const headers = { "Ayder-Topic": encodeURIComponent(this.joinRequest.topics[0] ?? "") };
-    return { headers, budget: this.#budget, direct: true };
+  /** Returns false at the deadline. It gives way to whatever ends or interrupts the loop. */
+  async #waitFor(isReady: () => boolean, deadline: number): Promise<boolean> {
+    const inTime = await this.#waker.until(() => this.#hasFailed || this.isOver || isReady(), deadline);
+    this.#throwIfInterrupted();
+    return inTime;
+  }
+
+  get #hasFailed(): boolean {
+    return this.#failure !== undefined || this.#lost !== undefined || this.#committer.failure !== undefined;
+  }
+
+  #throwIfInterrupted(): void {
+    if (this.#failure) throw this.#failure.error;
+    this.#stop.signal.throwIfAborted();
+    if (this.#lost) throw this.#lost;
+    if (this.#committer.failure) throw this.#committer.failure.error;
+  }
+
+  /** Reads on after all that the member has. The feed goes on by itself, unless a poll would hand partitions over. */
+  async #beginFeed(): Promise<void> {
+    const { untilEnd, group } = this.settings;
+    if (untilEnd) await this.#ends.find(this.#stop.signal);
+    const waitMs = Math.ceil(Math.min(untilEnd ? this.#ends.waitMs : pollMs, group.sessionMs / heartbeatsPerSession));
+    // Without this, the feed goes on only behind a truncated page. A stream would make a commit of each message.
+    const aheadWaitMs = untilEnd || this.#commitsEachPage ? 0 : waitMs;
+    const generation = this.#generation;
+    const { token } = this.#feed;
+    const first = this.#poll(generation, token ?? (this.#noSeries.isActive ? undefined : "start"), waitMs);
+    const offsets = token ? [] : this.#progress.beyondCommit("read");
+    this.#membership.forgetChanges();
+    this.#feed.begin(offsets.length > 0 ? { ...first, method: "POST", body: toBody({ offsets }) } : first, (page) => {
+      const isInSeries = page.token && page.generation === generation && page.revoked.length === 0;
+      const goesOn = isInSeries && (page.truncated || aheadWaitMs > 0);
+      return goesOn ? this.#poll(generation, page.token, aheadWaitMs) : undefined;
+    });
+  }
+
+  #poll(generation: bigint, after: string | undefined, waitMs: number): PageRequest {
+    const limit = this.#commitsEachPage && { limit: pageMessages }; // A page is what a crash can repeat.
+    const query = { member: this.settings.group.member, generation, after, wait_ms: waitMs, ...limit };
+    return { ...this.#membership.common, method: "GET", segments: this.#membership.segments("poll"), query, waitMs };
+  }
+
+  /** Returns if the feed only has to begin again. */
+  async *#handleRefusal(cause: unknown): Yielding {
+    this.#feed.drop();
+    if (hasCode(cause, "page_unknown") || this.#noSeries.beginAfter(cause)) return;
+    if (!hasCode(cause, "method_not_allowed")) throw cause;
+    // This server reads only from the group's offsets, so the member may hold nothing when it polls.
+    if (this.#batchWaitMs > 0) {
+      this.warn("batches do not wait to fill, because that needs a server of 0.4.0 or newer");
+      this.#batchWaitMs = 0;
+      return yield* this.#yieldOpenBatch();
+    }
+    if (!this.settings.autoCommit || !this.settings.autoDone || this.#commitsEachPage) {
+      throw new AyderError("reading on without a commit needs a server of 0.4.0 or newer", { cause });
+    }
+    this.#commitsEachPage = true;
+    await this.#flush();
+  }
+
+  async *#handlePage(page: Page): Yielding {
+    if (page.truncated) this.#turns.need(); // The next request leaves before the program works.
+    await this.#resets.reportPage(page, this.#progress, this.#stop.signal);
+    if (page.generation !== this.#generation) await this.#enterGeneration(page.generation);
+    // The next poll has these messages too, and the new owner need not wait for them.
+    if (page.revoked.length > 0) return yield* this.#handOver(page.revoked);
+    const isAtEnd = this.settings.untilEnd && this.#ends.areReachedBy(page);
+    if (this.settings.group.start) await this.#commitFirstOffsets(page);
+    const count = page.left;
+    if (!(yield* this.#yieldPage(page))) this.#feed.drop();
+    this.#feed.handled(count - page.left);
+    if (page.left === 0) {
+      this.#notePageEnds(page);
+      if (isAtEnd) return yield* this.#stopWithOthers();
+    }
+    yield* this.#yieldDueBatch();
+    if (this.#commitsEachPage || !this.#committer.runs) await this.#flush();
+  }
+
+  /** Forgets the partitions that are all committed, because each may now be another of the same name. */
+  async #enterGeneration(generation: bigint): Promise<void> {
+    await this.#flush();
+    this.#generation = generation;
+    this.#hasOffset.clear();
+    this.#progress.forget((at) => at.read.offset <= at.committed);
+    // The commit of a first offset would cover what the member holds there.
+    for (const { topic } of this.#progress.beyondCommit("read")) this.#hasOffset.add(topic);
+  }
+
+  /**
+   * Commits the offset of the first message of each topic. In one that has appeared since the join, the group has no
+   * offset, so if the program failed at that message, the start of its next run would skip it.
+   */
+  async #commitFirstOffsets({ runs }: Page): Promise<void> {
+    for (const { next, first, count } of runs) {
+      if (count === 0 || this.#hasOffset.has(next.topic)) continue;
+      await this.#committer.commit([{ ...next, offset: first }], { signal: this.#stop.signal });
+      this.#hasOffset.add(next.topic);
+    }
+  }
+
+  /**
+   * Yields the messages of a page, or moves them into batches. It returns false if the rest is to be dropped, because
+   * another member or another partition may be waiting.
+   */
+  async *#yieldPage(page: Page): AsyncGenerator<StoredRecord | StoredRecord[], boolean> {
+    const { batches } = this.settings;
+    while (page.left > 0) {
+      if (this.#open.length === 0 && !this.#hasRoom) {
+        await this.#waitForRoom();
+        if (this.#groupHasChanged) return false;
+      }
+      if (!batches) yield* this.#yield(this.#read(page), page);
+      else if (this.#fillBatch(page, batches.size)) yield* this.#yieldOpenBatch();
+      else break;
+      if (this.#groupHasChanged || this.#feed.isStale(page)) return false;
+    }
+    return true;
+  }
+
+  #read(page: Page): StoredRecord {
+    const record = page.take();
+    this.#progress.read(record);
+    return record;
+  }
+
+  get #groupHasChanged(): boolean {
+    return this.#membership.hasChangedSince(this.#generation);
+  }
+
+  /** Another record or batch may be unfinished. */
+  get #hasRoom(): boolean {
+    return this.#progress.hasRoom(this.settings.batches?.size ?? 1, this.settings.maxUnfinished);
+  }
+
+  async #waitForRoom(): Promise<void> {
+    while (!(await this.#waitFor(() => this.#hasRoom || this.#groupHasChanged, performance.now() + warnEveryMs))) {
+      this.warn("the loop waits, because maxUnfinished records follow one that has had neither done() nor fail()");
+    }
+  }
+
+  /** Tells whether the page has filled the open batch. */
+  #fillBatch(page: Page, size: number): boolean {
+    const batch = this.#open;
+    if (batch.length === 0) this.#dueAt = performance.now() + this.#batchWaitMs;
+    while (batch.length < size && page.left > 0) batch.push(this.#read(page));
+    return batch.length === size;
+  }
+
+  /** It first lets the pages in that have arrived, or a stream would make a batch of each message. */
+  async *#yieldDueBatch(): Yielding {
+    if (performance.now() >= this.#dueAt && this.#feed.waiting === 0) yield* this.#yieldOpenBatch();
+  }
+
+  async *#yieldOpenBatch(): Yielding {
+    const batch = this.#open;
+    if (batch.length === 0) return;
+    this.#open = []; // The program may keep the batch.
+    yield* this.#yield(batch);
+  }
+
+  /** Gives the loop's body a batch, or a record of a page. Only a body that asks for more has accepted that. */
+  async *#yield(item: StoredRecord | StoredRecord[], page?: Page): Yielding {
+    this.#committer.beginIfDue(); // A program that computes lets no timer run.
+    await this.#turns.give();
+    await this.#membership.confirm(this.#stop.signal);
+    this.#throwIfInterrupted();
+    this.#progress.yield();
+    this.#yieldedAt = performance.now();
+    this.#current = page;
+    yield item;
+    this.#current = undefined;
+    if (this.#failure) throw this.#failure.error;
+    this.#accept();
+    if ((!page && this.settings.autoDone) || this.#committer.isBehind) await this.#flush();
+    this.#throwIfInterrupted();
+  }
+
+  #accept(): void {
+    this.#progress.accept();
+    this.#committer.soon(this.#yieldedAt);
+  }
+
+  /**
+   * Returns the record that `run` would yield next, if that needs no wait: to resume a generator costs more than to
+   * make a record. It leaves all that depends on time to `run`, which goes on whenever the event loop is due for a
+   * turn. The caller must have received all that it has asked for.
+   */
+  takeAtOnce(): StoredRecord | undefined {
+    const page = this.#current;
+    if (!page || page.left === 0 || this.isOver || this.#hasFailed || !this.#hasRoom) return undefined;
+    const now = performance.now();
+    if (now >= this.#turns.dueAt) return undefined;
+    this.#accept();
+    const record = this.#read(page);
+    this.#progress.yield();
+    this.#yieldedAt = now;
+    return record;
+  }
+
+  /** Counts deleted messages after the last one of a page as read, or the group would seem to lag for ever. */
+  #notePageEnds({ runs }: Page): void {
+    for (const { next, committed } of runs) {
+      this.#progress.noteCommit(next, committed);
+      if (!this.settings.autoCommit || next.offset === (this.#progress.find(next)?.read.offset ?? committed)) continue;
+      this.#progress.skip(next, committed);
+      this.#committer.soon();
+    }
+  }
+
+  // Handing over
+
+  /** Finishes with the partitions that the next poll gives up. */
+  async *#handOver(revoked: TopicPartition[]): Yielding {
+    this.#feed.drop();
+    yield* this.#settle(revoked);
+    const names = new Set(revoked.map(nameOf));
+    const isRevoked = (place: TopicPartition) => names.has(nameOf(place));
+    // The program may have used `op.commit`. If this request fails, the records count as not committed.
+    if (this.#progress.beyondCommit("yielded").some(isRevoked)) {
+      const partitions = await this.#membership.describe(this.#stop.signal).catch(() => []);
+      for (const p of partitions.filter(isRevoked)) this.#progress.noteCommit(p, p.committed);
+    }
+    this.#noteRepeats(this.#progress.forget(isRevoked), "partitions go to another member");
+  }
+
+  /** Yields the open batch, waits for the records of some partitions or of all, and commits. */
+  async *#settle(partitions?: TopicPartition[]): Yielding {
+    yield* this.#yieldOpenBatch();
+    await this.#waitForRecords(partitions);
+    this.#throwIfInterrupted();
+    await this.#flush();
+  }
+
+  /** Waits until the records are done, the hand-over's time is over, or something has failed. */
+  async #waitForRecords(partitions: TopicPartition[] = this.#progress.beyondCommit("yielded")): Promise<void> {
+    const { handOverMs } = this.settings;
+    const awaited = partitions.flatMap((place) => this.#progress.find(place) ?? []);
+    const areDone = () => {
+      while (awaited.at(-1)?.isAwaited === false) awaited.pop();
+      return awaited.length === 0 || this.#hasFailed;
+    };
+    if (await this.#waker.until(areDone, performance.now() + handOverMs)) return;
+    const late = nameOf(awaited.at(-1) as TopicPartition);
+    this.warn(`a record of ${late} is not done after ${handOverMs} ms, so it and those after it may come again`);
+    for (const at of awaited) at.awaited = 0n;
+  }
+
+  // Leaving
+
+  /**
+   * Is for a member at its own ends. It stops once the partitions of the others are at theirs too. One that has yet to
+   * commit does not wait for that, or two might wait for ever.
+   */
+  async *#stopWithOthers(): Yielding {
+    const { signal } = this.#stop;
+    yield* this.#settle();
+    if (this.#progress.beyondCommit("yielded").length === 0) {
+      const gaps = await this.#ends.checkOthers(signal);
+      if (this.#ends.othersLeft) return await this.#committer.commit(gaps, { signal });
+    }
+    this.hasReachedEnds = true;
+  }
+
+  /** Commits what is done, and leaves. */
+  async #finish(): Promise<void> {
+    this.isOver = true;
+    this.#feed.drop();
+    await this.#waitForRecords();
+    const signal = AbortSignal.timeout(cleanupMs);
+    try {
+      await this.#commitLast(signal);
+    } finally {
+      this.#committer.stop();
+      await this.#membership.leave(signal);
+      this.#hasLeft = true;
+    }
+    if (this.#failure?.isThrown === false) this.fail(this.#failure.error);
+  }
+
+  async #commitLast(signal: AbortSignal): Promise<void> {
+    if (!this.settings.autoCommit || this.#lost) return;
+    await this.#committer
+      .flush(signal)
+      .catch((error) => this.#resets.reportIn(error, this.#progress).then(() => Promise.reject(error)))
+      .catch((error) => this.warn("the last commit was not confirmed, so handled messages may come again", error));
+  }
+
+  /** Is the automatic commit that the loop waits for. */
+  async #flush(): Promise<void> {
+    if (this.#lost) throw this.#lost;
+    if (this.settings.autoCommit) await this.#committer.flush(this.#stop.signal);
+  }
+
+  // What the program asks for
+
+  stop(): void {
+    this.isOver = true;
+    this.#stop.abort();
+    this.#feed.drop();
+    this.#waker.wake();
+  }
+
+  /** A loop has only one error, so a further one is a warning. */
+  fail(error: unknown): void {
+    if (this.#failure || this.#hasLeft) this.warn("a record has failed, and will come again", error);
+    this.#failure ??= { error, isThrown: false };
+    this.#waker.wake();
+  }
+
+  markDone(records: readonly Offset[]): void {
+    for (const record of records) this.#progress.markDone(record);
+    this.#committer.soon();
+    this.#waker.wake();
+  }
+
+  async commitForProgram(): Promise<void> {
+    if (this.#lost) throw this.#lost; // After the loop, an older server would accept it in a topic made anew.
+    const offsets = this.#progress.beyondCommit(this.settings.autoDone ? "yielded" : "done");
+    const forgotten = this.#forgotten;
+    this.#forgotten = undefined;
+    try {
+      await outlast(this.#stop.signal, cleanupMs, (signal) => this.#committer.commit(offsets, { signal, write: true }));
+    } catch (error) {
+      if (hasCode(error, ...partitionsLost)) this.#lost = error;
+      else this.#forgotten ??= forgotten;
+      await this.#resets.reportIn(error, this.#progress).finally(() => this.#waker.wake());
+      throw error;
+    }
+    if (forgotten) throw forgotten;
   }
 }

@@ -1,12 +1,14 @@
-import { join, Pieces } from "./pieces.js";
-import { nameOf, type Offset, type Run, type TopicPartition } from "./progress.js";
+import { between, join, Pieces } from "./pieces.js";
+import { nameOf, type Offset, type TopicPartition } from "./progress.js";
 import type { WireResets } from "./resets.js";
-import type { Body } from "./transport.js";
 import { type Int64, parseBytes, recordOf, type StoredRecord, toHeaders, toRecord, type WireRecord } from "./values.js";
 
 const binaryType = "application/vnd.ayder.page";
 /** The Accept header of a poll. Older servers answer JSON. */
 export const pageTypes = `${binaryType}, application/json;q=0.9`;
+
+/** In a stream, each page follows its size and when it was sent. */
+const frameHeadBytes = 8;
 
 // A binary page has a head, the messages' bytes, a row for each message, and then JSON.
 const headBytes = 8;
@@ -14,17 +16,25 @@ const rowBytes = 32;
 const [tsAt, keyLengthAt, valueLengthAt, extraLengthAt, flagsAt] = [8, 16, 20, 24, 28];
 const [hasKey, isNull] = [1, 2];
 
-export interface Assignment {
-  generation: Int64;
-  revoked?: TopicPartition[];
+/** The bytes of a page. */
+interface Frame {
+  type: string | null;
+  pieces: Uint8Array[];
+  /** The server has sent it this long after the first page of its response. */
+  sentMs: number;
 }
 
-/** What a poll has brought. */
-export interface Page extends Assignment, WireResets {
-  runs: Run[];
-  truncated: boolean;
-  /** The next poll of the series names this. */
-  token?: string;
+/** One partition's part of a page. */
+interface Run {
+  /** It ends here, which can be beyond its last message, as in a compacted topic. */
+  readonly next: Offset;
+  /** This is only a lower bound of the group's offset, because --commit-is last takes 1 off. */
+  readonly committed: bigint;
+  /** The offset of its first message, or else of its end. */
+  readonly first: bigint;
+  readonly count: number;
+  /** Returns the next of its records. */
+  read(): StoredRecord;
 }
 
 interface WirePartition extends TopicPartition {
@@ -35,19 +45,83 @@ interface WirePartition extends TopicPartition {
   count?: number;
 }
 
-interface WirePage extends Assignment, WireResets {
+interface WirePage extends WireResets {
+  generation: Int64;
+  revoked?: TopicPartition[];
   messages: (WireRecord & TopicPartition)[];
   partitions: WirePartition[];
   truncated: boolean;
   page?: string;
 }
 
-export function toPage({ type, pieces }: Body): Page {
-  return type?.startsWith(binaryType) ? fromBinary(pieces) : fromJSON(parseBytes(join(pieces)));
+/** What a poll has brought. */
+export class Page implements WireResets {
+  readonly generation: bigint;
+  readonly revoked: TopicPartition[];
+  readonly resets: WireResets["resets"];
+  readonly truncated: boolean;
+  /** The next poll of the series names this. */
+  readonly token?: string;
+  readonly arrivedAt = performance.now();
+  /** It goes on after the page before, and lists only the partitions that have moved. */
+  continues = false;
+  /** So many messages have not been taken. */
+  left: number;
+  /** The last message was taken from this run, which has so many more. */
+  #run = -1;
+  #leftInRun = 0;
+
+  constructor(
+    wire: WirePage,
+    readonly runs: Run[],
+    readonly isBinary: boolean,
+    readonly sentMs: number,
+  ) {
+    this.generation = BigInt(wire.generation);
+    this.revoked = wire.revoked ?? [];
+    this.resets = wire.resets;
+    this.truncated = wire.truncated;
+    this.token = wire.page;
+    this.left = runs.reduce((sum, run) => sum + run.count, 0);
+  }
+
+  /** Returns the next message. One must be left. */
+  take(): StoredRecord {
+    while (this.#leftInRun === 0) this.#leftInRun = (this.runs[++this.#run] as Run).count;
+    this.#leftInRun--;
+    this.left--;
+    return (this.runs[this.#run] as Run).read();
+  }
 }
 
-function pageOf({ generation, revoked, resets, truncated, page }: WirePage, runs: Run[]): Page {
-  return { generation, revoked, resets, truncated, token: page, runs };
+/** Tells by its Content-Type whether a response may have several pages. */
+export function isStream(type: string | null): boolean {
+  return Boolean(type?.startsWith(`${binaryType}s`));
+}
+
+/** Yields the pages of a response as they arrive. It yields at least one, or throws. */
+export async function* framesIn(body: AsyncIterable<Uint8Array>, type: () => string | null): AsyncGenerator<Frame> {
+  let pieces: Uint8Array[] = [];
+  let [bytes, count] = [0, 0];
+  for await (const piece of body) {
+    pieces.push(piece);
+    bytes += piece.length;
+    while (bytes >= frameHeadBytes && isStream(type())) {
+      const head = new DataView(new Pieces(pieces).copy(frameHeadBytes).buffer);
+      const end = frameHeadBytes + head.getUint32(0, true);
+      if (bytes < end) break;
+      yield { type: binaryType, pieces: between(pieces, frameHeadBytes, end), sentMs: head.getUint32(4, true) };
+      pieces = between(pieces, end, bytes);
+      bytes -= end;
+      count++;
+    }
+  }
+  if (!isStream(type())) yield { type: type(), pieces, sentMs: 0 };
+  else if (bytes > 0 || count === 0) throw new Error("the response is cut short");
+}
+
+export function toPage({ type, pieces, sentMs }: Frame): Page {
+  return type?.startsWith(binaryType) ? fromBinary(pieces, sentMs) : fromJSON(parseBytes(join(pieces)));
 }
 
 function nextOf({ topic, partition, next_offset, history }: WirePartition): Offset {
@@ -66,7 +140,7 @@ function fromJSON(wire: WirePage): Page {
     }
     run.messages.push(message);
   }
-  return pageOf(wire, [...runs.values()]);
+  return new Page(wire, [...runs.values()], false, 0);
 }
 
 class JSONRun implements Run {
@@ -93,7 +167,7 @@ class JSONRun implements Run {
   }
 }
 
-function fromBinary(pieces: Uint8Array[]): Page {
+function fromBinary(pieces: Uint8Array[], sentMs: number): Page {
   const head = new DataView(new Pieces(pieces).copy(headBytes).buffer);
   const rowsEnd = rowBytes * head.getUint32(0, true);
   const bytesEnd = headBytes + head.getUint32(4, true);
@@ -111,7 +185,7 @@ function fromBinary(pieces: Uint8Array[]): Page {
     return run;
   });
   if (row !== rowsEnd || at !== bytesEnd) throw new SyntaxError("the lengths in a binary page do not add up");
-  return pageOf(wire, runs);
+  return new Page(wire, runs, true, sentMs);
 }
 
 /** It makes each record only when that is yielded, so that the garbage collector seldom has to move one. */

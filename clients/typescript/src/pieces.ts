@@ -42,3 +42,14 @@ export class Pieces {
 export function join(pieces: Uint8Array[], from = 0): Uint8Array {
   return new Pieces(pieces, from).copy(pieces.reduce((sum, piece) => sum + piece.length, 0) - from);
 }
+
+/** Returns the bytes from one position up to another, without a copy. */
+export function between(pieces: Uint8Array[], from: number, to: number): Uint8Array[] {
+  const part: Uint8Array[] = [];
+  let at = 0;
+  for (const piece of pieces) {
+    if (at < to && at + piece.length > from) part.push(piece.subarray(Math.max(0, from - at), to - at));
+    at += piece.length;
+  }
+  return part;
+}

@@ -3,7 +3,7 @@ import { abortable, onAbort } from "./abort.js";
 import { type CallOptions, type Limits, limitsOf } from "./deadline.js";
 import { AyderError, UnavailableError, UncertainError } from "./errors.js";
 import { Turns } from "./turns.js";
-import { type Data, envelope, type Message, toBytes, wrongType } from "./values.js";
+import { asyncDispose, type Data, envelope, type Message, positive, toBytes, wrongType } from "./values.js";
 
 const batchBytesDefault = 512 << 10;
 /** This is the server's limit for a batch that is routed by key. */
@@ -122,11 +122,6 @@ function noteBusy(producer: BatchingProducer): void {
   busy.add(producer);
 }
 
-function positive(name: string, value: number): number {
-  if (Number.isInteger(value) && value > 0) return value;
-  throw new RangeError(`${name} must be a whole number of at least 1`);
-}
-
 function utf8Length(text: string): number {
   return /[\u0080-\uffff]/.test(text) ? toBytes(text).length : text.length;
 }
@@ -155,8 +150,6 @@ const notSent = (options: ErrorOptions) =>
   new UnavailableError("the message is not sent: earlier batches are too slow for the deadline", options);
 const notFlushed = (options: ErrorOptions) =>
   new UncertainError("the messages may or may not be stored: their batches are too slow for the deadline", options);
-
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 export class BatchingProducer implements Producer {
   readonly #topic: string;

@@ -1,170 +1,174 @@
-import type { StoredRecord } from "./values.js";
-
 export interface TopicPartition {
   topic: string;
   partition: number;
 }
 
-/** The offset of the next message, with the history of the page that it came from. */
-interface Next {
+/** An offset, with the history of the page that it came from. */
+interface HistoryOffset {
   offset: bigint;
   history?: string;
 }
 
-export type Offset = TopicPartition & Next;
+export type Offset = TopicPartition & HistoryOffset;
 
-/** One partition's part of a page. */
-export interface Run {
-  /** It ends here, which can be beyond its last message, as in a compacted topic. */
-  readonly next: Offset;
-  /** This is only a lower bound of the group's offset, because --commit-is last takes 1 off. */
-  readonly committed: bigint;
-  /** The offset of its first message, or else of its end. */
-  readonly first: bigint;
-  readonly count: number;
-  /** Returns the next of its records. */
-  read(): StoredRecord;
-}
-
-export type Stage = "fetched" | "yielded" | "handled";
-
-/** Each is the offset after the last message that has got so far. */
-type PartitionOffsets = TopicPartition & Record<Stage, Next> & { committed: bigint; isUnhandled: boolean };
-
-interface HeldRun {
-  run: Run;
-  left: number;
-  offsets: PartitionOffsets;
-}
+export type Stage = "read" | "yielded" | "done";
 
 export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
-/** Knows how far a member's messages have got, from fetched to committed. It does no I/O. */
+/** Has the offset of the next message at each stage. */
+export class PartitionProgress implements TopicPartition, Record<Stage, HistoryOffset> {
+  read: HistoryOffset = { offset: 0n };
+  yielded = this.read;
+  done = this.read;
+  isOpen = false;
+  isPending = false;
+  /** Only manual progress has any. They begin with the oldest that is not done. */
+  readonly unfinished: (HistoryOffset & { isDone: boolean })[] = [];
+  /** The program has accepted the records below, so a hand-over waits for them. */
+  awaited = 0n;
+
+  constructor(
+    readonly topic: string,
+    readonly partition: number,
+    public committed: bigint,
+  ) {}
+
+  get isAwaited(): boolean {
+    return (this.unfinished[0]?.offset ?? this.awaited) < this.awaited;
+  }
+
+  findUnfinished(offset: bigint): (typeof this.unfinished)[number] | undefined {
+    for (let low = 0, high = this.unfinished.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const record = this.unfinished[middle];
+      if (!record || record.offset === offset) return record;
+      if (record.offset < offset) low = middle + 1;
+      else high = middle;
+    }
+    return undefined;
+  }
+}
+
+/** Knows how far a loop has come in each partition. It does no I/O. */
 export class Progress {
-  /** So many records are fetched and not yielded yet. */
-  held = 0;
-  /** These have those records. The first has at least one. */
-  #runs: HeldRun[] = [];
-  readonly #partitions = new Map<string, PartitionOffsets>();
-  /** Here more may be fetched than is committed, so a commit need not look at any other. */
-  readonly #uncommitted = new Set<PartitionOffsets>();
-  /** Here more may be yielded than is handled. */
-  readonly #unhandled: PartitionOffsets[] = [];
+  readonly #partitions = new Map<string, PartitionProgress>();
+  /** The last record was read in this one. To look it up for each would take longer than all the rest. */
+  #last?: PartitionProgress;
+  /** These have records that are read, and with which the loop's body has not returned yet. */
+  readonly #open: PartitionProgress[] = [];
+  /** These are all that are read beyond their commit, so a commit need not look at any other. */
+  readonly #pending = new Set<PartitionProgress>();
+  /** This counts those of all partitions together. */
+  #unfinished = 0;
 
-  /** With `allGaps`, it also passes the gaps of partitions from which it has had no message. */
-  add(runs: Run[], allGaps: boolean): void {
-    for (const run of runs) {
-      let offsets = this.#partitions.get(nameOf(run.next));
-      if (run.count > 0 && (!offsets || run.first < offsets.committed)) offsets = this.#begin(run.next, run.first);
-      if (allGaps) offsets ??= this.#begin(run.next, run.committed);
-      if (!offsets || (run.count === 0 && run.next.offset <= offsets.fetched.offset)) continue;
-      offsets.fetched = run.next;
-      this.#uncommitted.add(offsets);
-      this.#runs.push({ run, left: run.count, offsets });
-      this.held += run.count;
+  /** If it is manual, only `markDone` finishes a record. */
+  constructor(readonly isManual: boolean) {}
+
+  find(place: TopicPartition): PartitionProgress | undefined {
+    return this.#partitions.get(nameOf(place));
+  }
+
+  /** A partition that is new has nothing to commit below `first`. */
+  #in(place: TopicPartition, first: bigint): PartitionProgress {
+    const at = this.find(place) ?? new PartitionProgress(place.topic, place.partition, first);
+    this.#partitions.set(nameOf(place), at);
+    return at;
+  }
+
+  /** Notes a record that is about to be yielded, alone or in a batch. */
+  read(record: Offset): void {
+    const { offset, history } = record;
+    let at = this.#last;
+    if (at?.partition !== record.partition || at.topic !== record.topic) at = this.#last = this.#in(record, offset);
+    at.read = { offset: offset + 1n, history };
+    if (!at.isOpen) this.#open.push(at);
+    at.isOpen = true;
+    this.#enlist(at);
+    if (!this.isManual) return;
+    at.unfinished.push({ offset, history, isDone: false });
+    this.#unfinished++;
+  }
+
+  /** Notes that the program gets all that is read. */
+  yield(): void {
+    for (const at of this.#open) at.yielded = at.read;
+  }
+
+  /** Notes that the loop's body has returned, and asks for more. */
+  accept(): void {
+    for (let at = this.#open.pop(); at; at = this.#open.pop()) {
+      at.isOpen = false;
+      at.awaited = at.read.offset;
+      this.#catchUp(at);
     }
-    this.#passFinishedRuns();
   }
 
-  #begin({ topic, partition }: TopicPartition, offset: bigint): PartitionOffsets {
-    const first = { offset };
-    const stages = { fetched: first, yielded: first, handled: first, committed: offset };
-    const offsets = { topic, partition, ...stages, isUnhandled: false };
-    this.#remove(nameOf(offsets));
-    this.#partitions.set(nameOf(offsets), offsets);
-    return offsets;
+  /** Counts the deleted messages up to `next` as read. They are done with the record before them. */
+  skip(next: Offset, committed: bigint): void {
+    const at = this.#in(next, committed);
+    at.read = next;
+    this.#enlist(at);
+    if (at.isOpen) return;
+    at.yielded = next;
+    this.#catchUp(at);
   }
 
-  #remove(name: string): void {
-    const offsets = this.#partitions.get(name);
-    if (offsets) this.#uncommitted.delete(offsets);
-    this.#partitions.delete(name);
+  #catchUp(at: PartitionProgress): void {
+    if (at.unfinished.length === 0) at.done = at.read;
   }
 
-  /** The gap at the end of a run counts as yielded once all its records are. */
-  #passFinishedRuns(): void {
-    while (this.#runs[0]?.left === 0) {
-      const { run, offsets } = this.#runs.shift() as HeldRun;
-      if (run.next.offset > offsets.yielded.offset) this.#noteYielded(offsets, run.next);
+  #enlist(at: PartitionProgress): void {
+    if (!at.isPending) this.#pending.add(at);
+    at.isPending = true;
+  }
+
+  /** It ignores a record that is not unfinished, such as one from before a restore. */
+  markDone(record: Offset): void {
+    const at = this.find(record);
+    const found = at?.findUnfinished(record.offset);
+    if (!at || !found || found.history !== record.history) return;
+    found.isDone = true;
+    for (let oldest = at.unfinished[0]; oldest?.isDone; oldest = at.unfinished[0]) {
+      at.done = { offset: oldest.offset + 1n, history: oldest.history };
+      at.unfinished.shift();
+      this.#unfinished--;
     }
+    this.#catchUp(at);
   }
 
-  #noteYielded(offsets: PartitionOffsets, next: Next): void {
-    offsets.yielded = next;
-    if (!offsets.isUnhandled) this.#unhandled.push(offsets);
-    offsets.isUnhandled = true;
-  }
-
-  /** Removes the record that is to be yielded next. One must be held. */
-  take(): StoredRecord {
-    const first = this.#runs[0] as HeldRun;
-    const record = first.run.read();
-    this.#noteYielded(first.offsets, { offset: record.offset + 1n, history: record.history });
-    this.held--;
-    if (--first.left === 0) this.#passFinishedRuns();
-    return record;
-  }
-
-  /** Notes that the caller has asked for more, and tells whether anything was yielded since the last time. */
-  handled(): boolean {
-    const some = this.#unhandled.length > 0;
-    for (let offsets = this.#unhandled.pop(); offsets; offsets = this.#unhandled.pop()) {
-      offsets.handled = offsets.yielded;
-      offsets.isUnhandled = false;
-    }
-    return some;
-  }
-
-  yieldedIn(place: TopicPartition): bigint {
-    return this.#partitions.get(nameOf(place))?.yielded.offset ?? 0n;
+  /** Tells whether so many more records stay within a bound. With none unfinished, any number does. */
+  hasRoom(records: number, bound: number): boolean {
+    return this.#unfinished === 0 || this.#unfinished + records <= bound;
   }
 
   /** Returns the offsets of a stage that are not committed. */
-  uncommitted(stage: Stage): Offset[] {
-    const ahead: Offset[] = [];
-    for (const offsets of this.#uncommitted) {
-      const { offset, history } = offsets[stage];
-      if (offset > offsets.committed)
-        ahead.push({ topic: offsets.topic, partition: offsets.partition, offset, history });
+  beyondCommit(stage: Stage): Offset[] {
+    const list: Offset[] = [];
+    for (const at of this.#pending) {
+      const { offset, history } = at[stage];
+      if (offset > at.committed) list.push({ topic: at.topic, partition: at.partition, offset, history });
+      at.isPending = at.read.offset > at.committed;
+      if (!at.isPending) this.#pending.delete(at);
     }
-    return ahead;
+    return list;
   }
 
-  committed(commits: Offset[]): void {
-    for (const at of commits) {
-      const offsets = this.#partitions.get(nameOf(at));
-      if (!offsets || at.offset <= offsets.committed) continue;
-      offsets.committed = at.offset;
-      if (at.offset >= offsets.fetched.offset) this.#uncommitted.delete(offsets);
-    }
+  noteCommit(place: TopicPartition, offset: bigint): void {
+    const at = this.find(place);
+    if (at && offset > at.committed) at.committed = offset;
   }
 
-  /** Drops the records that are held, so that they are fetched again. */
-  rewind(): void {
-    for (const { offsets } of this.#runs) offsets.fetched = offsets.yielded;
-    this.#runs = [];
-    this.held = 0;
-  }
-
-  /** Forgets the partitions in which all is committed. Their names may come to mean another topic's. */
-  prune(): void {
-    for (const [name, offsets] of this.#partitions) {
-      if (offsets.fetched.offset <= offsets.committed) this.#remove(name);
+  /** Drops the partitions that match, and returns those in which more was yielded than committed. */
+  forget(matches: (at: PartitionProgress) => boolean): PartitionProgress[] {
+    const forgotten = [...this.#partitions.values()].filter(matches);
+    for (const at of forgotten) {
+      this.#unfinished -= at.unfinished.length;
+      this.#partitions.delete(nameOf(at));
+      this.#pending.delete(at);
     }
-  }
-
-  /** Forgets some partitions or all, and names the yielded messages that will therefore come again. */
-  forget(partitions: TopicPartition[] = [...this.#partitions.values()]): string[] {
-    const repeated: string[] = [];
-    if (partitions.length > 0) this.rewind();
-    for (const name of partitions.map(nameOf)) {
-      const offsets = this.#partitions.get(name);
-      if (!offsets) continue;
-      if (offsets.yielded.offset > offsets.committed) repeated.push(`${name} from offset ${offsets.committed}`);
-      this.#remove(name);
-    }
-    return repeated;
+    this.#last = undefined;
+    return forgotten.filter((at) => at.yielded.offset > at.committed);
   }
 }

@@ -1,7 +1,7 @@
 import type { Limits } from "./deadline.js";
 import { hasCode, ServerError } from "./errors.js";
-import type { Polled } from "./poller.js";
-import { nameOf, type Offset, type TopicPartition } from "./progress.js";
+import type { Page } from "./page.js";
+import { nameOf, type Offset, type Progress, type TopicPartition } from "./progress.js";
 import { pathOf, type Transport } from "./transport.js";
 import { type Int64, serialisable } from "./values.js";
 
@@ -44,7 +44,7 @@ export function resetsIn({ resets }: WireResets): Reset[] {
   return (resets ?? []).map((r) => serialisable({ ...r, from: BigInt(r.from), to: BigInt(r.to) }));
 }
 
-export function resetsOf(error: unknown): Reset[] {
+function resetsOf(error: unknown): Reset[] {
   return error instanceof ServerError ? resetsIn(error.details) : [];
 }
 
@@ -86,7 +86,7 @@ interface PartitionState {
 }
 
 /** Reports each reset of a member's partitions once, also across joins. */
-export class GroupResets {
+export class Resets {
   readonly #partitions = new Map<string, PartitionState>();
 
   constructor(
@@ -107,7 +107,7 @@ export class GroupResets {
   }
 
   /** The server repeats a loss until the group has committed beyond it. */
-  async report(resets: Reset[]): Promise<void> {
+  async #report(resets: Reset[]): Promise<void> {
     for (const reset of resets) {
       const state = this.#stateOf(reset);
       if (reset.reason === "deleted" || reset.reason === "repaired") {
@@ -122,12 +122,26 @@ export class GroupResets {
     }
   }
 
+  /** Reports the resets of a refusal. If that is of a commit, the loop may have gone on since it was sent. */
+  async reportIn(refusal: unknown, progress: Progress): Promise<void> {
+    const resets = resetsOf(refusal);
+    for (const reset of resets) {
+      const yielded = progress.find(reset)?.yielded.offset ?? 0n;
+      if ((reset.reason === "restored" || reset.reason === "recreated") && yielded > reset.from) reset.from = yielded;
+    }
+    await this.#report(resets);
+  }
+
   noteJoin(): void {
     for (const state of this.#partitions.values()) state.rejoined = true;
   }
 
-  /** Reports the resets that a page names or shows. */
-  async notePage(page: Polled, signal: AbortSignal): Promise<void> {
+  /** Reports the resets that a page names or shows. Where it begins below the member's commit, that is forgotten. */
+  async reportPage(page: Page, progress: Progress, signal: AbortSignal): Promise<void> {
+    if (!page.continues) {
+      const firsts = new Map(page.runs.map(({ next, first }) => [nameOf(next), first]));
+      progress.forget((at) => (firsts.get(nameOf(at)) ?? at.committed) < at.committed);
+    }
     for (const { next, first, committed } of page.runs) {
       const state = this.#stateOf(next);
       // A series never goes back, and it may well be behind an offset that the program has committed by itself.
@@ -135,7 +149,7 @@ export class GroupResets {
       Object.assign(state, { read: next, rejoined: false, wentBack: false });
       this.noteCommit({ ...next, offset: committed });
     }
-    await this.report(resetsIn(page));
+    await this.#report(resetsIn(page));
   }
 
   /**
@@ -150,6 +164,6 @@ export class GroupResets {
       if (!(error instanceof ServerError)) throw error;
     });
     const rewound: Reset = { topic: was.topic, partition: was.partition, reason: "rewound", from, to: first };
-    if (reset || first < from) await this.report([reset ?? serialisable(rewound)]);
+    if (reset || first < from) await this.#report([reset ?? serialisable(rewound)]);
   }
 }

@@ -12,6 +12,8 @@ import { parseBytes, parseJSON, wrongType } from "./values.js";
 export const pollMs = 5000;
 /** A consumer or worker that is stopping tries this long to tell the server. */
 export const cleanupMs = 5000;
+/** Something that stays stuck is warned of this often. */
+export const warnEveryMs = 60_000;
 /** The server sends something this often on an idle stream. */
 const heartbeatMs = 15_000;
 /** This is half of the time for which a server remembers an idempotency key by default. */
@@ -77,14 +79,8 @@ export interface Call extends Limits {
   budget?: Budget;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
-  /** Is told how much of a successful response has come in what time, and whether that was all. */
-  onBody?: (bytes: number, ms: number, whole: boolean) => void;
-}
-
-/** The body of a successful response, and its Content-Type. */
-export interface Body {
-  type: string | null;
-  pieces: Uint8Array[];
+  /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
+  onBody?: (bytes: number, ms: number, whole: boolean, type: string | null) => void;
 }
 
 type Sender = (server: Server, request: Abort) => Promise<Reply>;
@@ -291,7 +287,7 @@ export class Transport {
 
   /** Returns the JSON of a successful response, which is null if it is empty, or what `read` makes of it. */
   async do<T, Wire = T>(call: Call, read = (wire: Wire) => wire as unknown as T): Promise<T> {
-    const { pieces } = await this.body(call);
+    const pieces = await this.#body(call);
     try {
       return read(parseBytes(join(pieces)));
     } catch (cause) {
@@ -300,7 +296,7 @@ export class Transport {
     }
   }
 
-  body(call: Call): Promise<Body> {
+  #body(call: Call): Promise<Uint8Array[]> {
     const { deadline } = call;
     if (!deadline) return this.#retry(new Attempts(this.#routes, this.#options, call));
     return deadline.run(call.signal, (signal) => {
@@ -311,7 +307,7 @@ export class Transport {
     });
   }
 
-  async #retry(attempts: Attempts): Promise<Body> {
+  async #retry(attempts: Attempts): Promise<Uint8Array[]> {
     const { call } = attempts;
     const unchanging = call.session ? undefined : this.#sender(call, call.headers);
     for (;;) {
@@ -319,15 +315,37 @@ export class Transport {
       const send = unchanging ?? this.#sender(call, { "Ayder-Session": attempts.sessionHeader() });
       const pieces: Uint8Array[] = [];
       try {
-        for await (const { buffer, byteOffset, length } of this.#attempt(server, send, attempts)) {
-          pieces.push(new Uint8Array(buffer, byteOffset, length)); // The slice() of Node's Buffer would not copy.
-        }
+        for await (const piece of this.#attempt(server, send, attempts)) pieces.push(piece);
       } catch (error) {
         await attempts.failed(server, error);
         continue;
       }
       if (call.budget) call.budget.failingSince = undefined;
-      return { type: attempts.type, pieces };
+      return pieces;
+    }
+  }
+
+  /**
+   * Yields the parts into which `split` cuts a response, as they arrive. A response that breaks after a part just ends
+   * there. `split` can ask for the Content-Type once the body has begun.
+   */
+  async *parts<T>(
+    call: Call,
+    split: (body: AsyncIterable<Uint8Array>, type: () => string | null) => AsyncIterable<T>,
+  ): AsyncGenerator<T, void> {
+    const attempts = new Attempts(this.#routes, this.#options, call);
+    const send = this.#sender(call, call.headers);
+    for (let hasBegun = false; !hasBegun; ) {
+      const server = await attempts.choose();
+      try {
+        for await (const part of split(this.#attempt(server, send, attempts), () => attempts.type)) {
+          hasBegun = true;
+          if (call.budget) call.budget.failingSince = undefined;
+          yield part;
+        }
+      } catch (error) {
+        if (!hasBegun) await attempts.failed(server, error);
+      }
     }
   }
 
@@ -415,14 +433,14 @@ export class Transport {
         const piece = next instanceof Promise ? await wait(next) : next;
         if (!piece) break;
         bytes += piece.length;
-        yield piece;
+        yield new Uint8Array(piece.buffer, piece.byteOffset, piece.length); // The slice() of a Buffer would not copy.
       }
       whole = true;
     } finally {
       forget();
       server.requests.delete(request);
       if (!whole) request.abort();
-      if (headAt !== undefined) attempts.call.onBody?.(bytes, performance.now() - headAt, whole);
+      if (headAt !== undefined) attempts.call.onBody?.(bytes, performance.now() - headAt, whole, attempts.type);
     }
   }
 }

@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 /** Text is stored as UTF-8. */
 export type Data = string | Uint8Array;
 
@@ -171,6 +173,13 @@ export function wrongType(what: string, wanted: string, given: unknown): TypeErr
   const kind = given == null ? given : (Object(given).constructor?.name ?? "Object");
   return new TypeError(`${what} must be ${wanted}, not ${kind}`);
 }
+
+export function positive(name: string, value: number): number {
+  if (Number.isInteger(value) && value > 0) return value;
+  throw new RangeError(`${name} must be a whole number of at least 1`);
+}
+
+export const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 export function toBytes(data: string | ArrayBufferView, what = "a value"): Uint8Array<ArrayBuffer> {
   if (typeof data === "string") return encoder.encode(data);

@@ -1,6 +1,8 @@
 // Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
@@ -341,9 +343,162 @@ test("a batch whose loop fails comes again whole", async () => {
   assert.equal(await rest("sink"), "");
 });
 
+test("a later loop begins with what is unfinished, unless the consumer is closed", async () => {
+  await fill("twice", ..."abcde");
+  const records = client.consume("twice", "twice", toEnd);
+  assert.deepEqual(await texts(records, 2), ["a", "b"]);
+  assert.deepEqual(await texts(records, 2), ["b", "c"]);
+  for (const text of "cd") assert.equal((await records.next()).value?.text, text);
+  await records.return();
+  assert.deepEqual([await texts(records, 1), (await records.next()).done], [[], true]);
+  assert.equal(await rest("twice"), "de");
+});
+
+test("loops that share a consumer are warned, unless they say what is done", async () => {
+  await fill("sharing", ..."ab");
+  for (const autoDone of [true, false]) {
+    const { own, warnings } = watched();
+    const records = own.consume("sharing", `sharing-${autoDone}`, { autoDone, ...toEnd });
+    const loop = async () => {
+      for await (const record of records) if (!autoDone) records.done(record);
+    };
+    await Promise.all([loop(), loop()]);
+    assert.match(warnings.join(), autoDone ? /loops share a consumer/ : /^$/);
+    assert.equal(await lagOf(`sharing-${autoDone}`), 0);
+  }
+});
+
+test("a pipeline that reads ahead commits only what is written", async () => {
+  await fill("piped", ..."abcdef");
+  const batches = client.batches("piped", "piped", { size: 1, autoDone: false, handOverMs: Infinity, ...toEnd });
+  const write = (batch: StoredRecord[], _: unknown, written: (error?: Error) => void) =>
+    setTimeout(() => {
+      const error = textsOf(batch) === "c" ? new Error("the disk is full") : undefined;
+      if (error) batches.fail(error);
+      else batches.done(batch);
+      written(error);
+    }, 5);
+  await assert.rejects(pipeline(batches, new Writable({ objectMode: true, write })), /the disk is full/);
+  assert.equal(await rest("piped"), "cdef");
+});
+
+test("only the finished prefix is committed, and a record is known by its history", async () => {
+  await fill("prefix", ..."abcd");
+  const { own, warnings } = watched();
+  const records = own.consume("prefix", "prefix", { autoDone: false, handOverMs: 0, ...lasting });
+  const [a, b, c] = (await take(records, 3)) as [StoredRecord, StoredRecord, StoredRecord];
+  assert.match(warnings.join(), /prefix.0 is not done after 0 ms/);
+  records.done([c, { ...b, history: "other" }, structuredClone(a)]);
+  await records.commit();
+  assert.equal(await lagOf("prefix"), 3);
+  records.done(b);
+  await records.commit();
+  assert.equal(await lagOf("prefix"), 1);
+  records.fail(new Error("late"));
+  assert.match(warnings.join(), /a record has failed/);
+  assert.throws(() => records.done("a" as never), /must be a record/);
+  assert.throws(() => own.consume("t", "g").done(a), /needs autoDone/);
+  assert.throws(() => own.consume("t", "g", { autoDone: false, commitEachPage: true }), /maxUnfinished and not/);
+});
+
+test("a hand-over waits for unfinished records", async () => {
+  await client.createTopic("awaited", { partitions: 2 });
+  for (const partition of [0, 1]) await client.produce("awaited", "a", { partition });
+  let polls = 0;
+  const { own, warnings } = watched((url, send) => send().finally(() => (polls += Number(/poll/.test(url.pathname)))));
+  const settings = { member: "ann", autoDone: false, handOverMs: Infinity, ...lasting };
+  const records = own.consume("awaited", "awaited", settings);
+  const held = [(await records.next()).value, (await records.next()).value] as StoredRecord[];
+  const waiting = records.next();
+  await joinAs("bob", "awaited");
+  while (polls < 3) await sleep(20);
+  await sleep(50);
+  const beat = () => client.request<{ assigned: [] }>("POST", "/broker/groups/awaited/heartbeat", { member: "bob" });
+  assert.deepEqual((await beat()).assigned, []);
+  records.done(held);
+  while ((await beat()).assigned.length === 0) await sleep(20);
+  assert.deepEqual([await lagOf("awaited"), warnings], [0, []]);
+  await Promise.all([records.return(), waiting]);
+});
+
+/** Returns a binary page without messages. */
+function emptyPage(token: string): Buffer<ArrayBuffer> {
+  return Buffer.concat([Buffer.alloc(8), utf8(JSON.stringify({ generation: 1, partitions: [], page: token }))]);
+}
+
+/** Returns the pages of a stream that were sent at these times, which are also their tokens. */
+function streamOf(...times: number[]): Buffer<ArrayBuffer> {
+  const frames = times.flatMap((ms) => {
+    const [head, page] = [Buffer.alloc(8), emptyPage(`${ms}`)];
+    head.writeUInt32LE(page.length);
+    head.writeUInt32LE(ms, 4);
+    return [head, page];
+  });
+  return Buffer.concat(frames);
+}
+
+/** Runs a member for so many polls, and returns their parameters. `stream` answers those that ask for one. */
+async function pollsOf(count: number, stream: (ms: number) => BodyInit | Response, onPoll = () => {}) {
+  const polls: URLSearchParams[] = [];
+  const { own } = watched(async ({ pathname, searchParams }) => {
+    if (!pathname.endsWith("/poll")) return Response.json({ generation: 1 });
+    if (polls.push(searchParams) === count) return refuse(403, "forbidden");
+    const ms = Number(searchParams.get("stream_ms"));
+    if (!ms) onPoll();
+    const body = ms ? stream(ms) : emptyPage("polled");
+    const headers = { "Content-Type": `application/vnd.ayder.page${ms ? "s" : ""}` };
+    return body instanceof Response ? body : new Response(body, { headers });
+  });
+  await assert.rejects(own.consume("t", "g", lasting).next(), { code: "forbidden" });
+  return (name: string) => polls.map((poll) => poll.get(name) ?? "-").join(" ");
+}
+
+test("streams grow while they arrive in time, and an older server is polled", async () => {
+  assert.equal((await pollsOf(6, (ms) => streamOf(ms)))("stream_ms"), "- 100 400 1600 3000 3000");
+  assert.equal(
+    (await pollsOf(4, () => Response.json({ error: "unknown_parameter" }, { status: 400 })))("stream_ms"),
+    "- 100 - -",
+  );
+});
+
+test("a broken stream goes on after its last whole page, however it is cut", async () => {
+  const start = (stream: ReadableStreamDefaultController) => {
+    for (const byte of streamOf(0, 1, 2).subarray(0, -3)) stream.enqueue(Uint8Array.of(byte));
+    stream.close();
+  };
+  assert.equal((await pollsOf(3, () => new ReadableStream({ start })))("after"), "start polled 1");
+});
+
+test("a stream that is held back once costs a second of polls, and one that always is costs ever more", async (t) => {
+  let now = performance.now();
+  t.mock.method(performance, "now", () => now);
+  const poll = () => {
+    now += 1100;
+  };
+  let streams = 0;
+  const once = await pollsOf(6, (ms) => (++streams === 1 ? streamOf(0, ms) : streamOf(ms)), poll);
+  assert.equal(once("stream_ms"), "- 100 - 100 400 1600");
+  assert.equal((await pollsOf(14, (ms) => streamOf(0, ms), poll))("stream_ms"), "- 100 - 100 - - - - 100 - - - - -");
+});
+
+test("a member that keeps up gets messages without a request for each", async () => {
+  await fill("streamed", "first");
+  let polls = 0;
+  const { own } = watched((url, send) => {
+    if (url.pathname.endsWith("/poll")) polls++;
+    return send();
+  });
+  let got = 0;
+  for await (const _ of own.consume("streamed", "streamed", lasting)) {
+    if (++got > 2 * polls) break;
+    assert.ok(got < 1000);
+    await fill("streamed", "next");
+  }
+});
+
 test("a batch spans pages without a commit, until it is full or due", async () => {
   await fill("spans", "a");
-  const later = [..."bcd"];
+  const later = [..."bc"];
   const { own } = watched(async (url, send) => {
     const response = await send();
     if (url.pathname.endsWith("/poll") && later.length > 0) await fill("spans", ...later.splice(0, 1));
@@ -352,6 +507,7 @@ test("a batch spans pages without a commit, until it is full or due", async () =
   const batches = own.batches("spans", "spans", { size: 3, waitMs: 600_000, ...lasting });
   assert.equal(textsOf((await batches.next()).value ?? []), "abc");
   assert.equal(await requests("spans/commit"), 0);
+  await fill("spans", "d");
   await batches.return();
   assert.deepEqual((await take(client.batches("spans", "spans", { waitMs: 20 }), 1)).map(textsOf), ["abcd"]);
 });
@@ -551,7 +707,8 @@ test("a consumer that computes commits and keeps its session between messages", 
     calls += ` ${text}`;
     pass(0.4 * lasting.sessionMs);
   }
-  assert.match(calls, /poll a commit heartbeat b commit heartbeat c commit heartbeat d commit leave$/);
+  // No record is begun with half of the session gone.
+  assert.match(calls.replaceAll(" poll", ""), / a commit b commit heartbeat c commit d commit leave$/);
 });
 
 test("what is handled is committed while a later record is, and nothing more", async () => {
