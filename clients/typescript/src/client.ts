@@ -1,3 +1,4 @@
+import { Appender, placeIn, type Stored } from "./append.js";
 import {
   type BatchOptions,
   batchesOf,
@@ -9,10 +10,9 @@ import {
 import { type CallOptions, limitsOf } from "./deadline.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import type { Op } from "./op.js";
-import { BatchingProducer, type Producer, type ProducerOptions } from "./producer.js";
+import { BatchingProducer, type ProducerOptions, type TopicProducer } from "./producer.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
-import { Sessions } from "./sessions.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
 import type { Abortable, Change, Data, Entry, Message, Outcome, Position, Produced, StoredRecord } from "./values.js";
@@ -52,22 +52,6 @@ export interface RequestOptions extends CallOptions {
   idempotent?: boolean;
 }
 
-interface Stored {
-  partition: number;
-  first_offset: wire.Int64;
-  partitions?: number[];
-  offsets?: wire.Int64[];
-  count: number;
-  duplicate?: boolean;
-  sealed: boolean;
-}
-
-/** A proxy's answer must not pass for the server's. */
-function toStored(stored: Stored): Stored {
-  if (!Number.isInteger(stored.partition) && !stored.partitions) throw new TypeError("it has no partition");
-  return stored;
-}
-
 /** With a key of the library's, the server can have found only an earlier attempt of the same call. */
 function isDuplicate(stored: Stored, { idempotencyKey }: ProduceOptions): boolean {
   return Boolean(idempotencyKey && stored.duplicate);
@@ -85,8 +69,7 @@ function isDuplicate(stored: Stored, { idempotencyKey }: ProduceOptions): boolea
  */
 export class Client {
   readonly #transport: Transport;
-  readonly #sessions = new Sessions();
-  readonly #rocketTopics = new Set<string>();
+  readonly #appender: Appender;
 
   /** `servers` are the URLs of all nodes, in an array or separated by commas. */
   constructor(servers: string | readonly string[], options: ClientOptions = {}) {
@@ -94,6 +77,7 @@ export class Client {
       throw wire.wrongType("the servers", "a string or an array of URLs", servers);
     }
     this.#transport = new Transport(typeof servers === "string" ? servers.split(",") : servers, options);
+    this.#appender = new Appender(this.#transport);
   }
 
   /** Stores a message once, however often it has to be sent. */
@@ -117,51 +101,31 @@ export class Client {
       const counts = `its count was ${stored.count}, not ${lines.length}`;
       throw new AyderError(`the idempotency key was used for another batch: ${counts}`);
     }
-    return lines.map((_, i) =>
-      wire.toProduced(
-        stored.partitions?.[i] ?? stored.partition,
-        stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i),
-        isDuplicate(stored, options),
-      ),
-    );
+    return lines.map((_, i) => wire.toProduced(...placeIn(stored, i), isDuplicate(stored, options)));
   }
 
   /** Returns a producer that sends messages to a topic in batches, in the background. */
-  producer(topic: string, options: ProducerOptions = {}): Producer {
+  producer(topic: string, options: ProducerOptions = {}): TopicProducer {
     if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { inFlight }", options);
     pathOf([topic]); // A wrong name throws here, and not in the background.
-    const { partition, signal } = options;
-    const store = (lines: string) => this.#append(topic, lines, { partition, signal });
-    return new BatchingProducer(topic, options, store, (message, cause) => this.#transport.warn(message, cause));
+    return new BatchingProducer(this.#appender, topic, options);
   }
 
-  /** Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome. */
   async #append(topic: string, lines: string, options: ProduceOptions): Promise<Stored> {
     const { partition, idempotencyKey } = options;
-    const { signal, deadline } = limitsOf(options);
+    const { sessions, rocketTopics } = this.#appender;
+    const limits = limitsOf(options);
     const body = wire.toBytes(lines);
-    const send = (key?: string) => {
-      const query = {
-        envelope: 1,
-        partition,
-        route: partition === undefined ? "key" : undefined,
-        idempotency_key: key,
-      };
-      const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
-      const session = Boolean(key) && !idempotencyKey;
-      const call = { method: "POST", path, body, write: true, once: !key, session, direct: true, signal, deadline };
-      return this.#transport.do(call, toStored);
-    };
+    const send = (key?: string) =>
+      this.#appender.append(topic, body, { partition, key, session: Boolean(key) && !idempotencyKey, ...limits });
     if (idempotencyKey) return send(idempotencyKey);
     try {
-      if (!this.#rocketTopics.has(topic)) return await this.#sessions.run(send);
+      if (!rocketTopics.has(topic)) return await sessions.run(send);
     } catch (error) {
       if (!hasCode(error, "needs_sealed")) throw error;
-      this.#rocketTopics.add(topic);
+      rocketTopics.add(topic);
     }
-    const stored = await send();
-    if (stored.sealed) this.#rocketTopics.delete(topic);
-    return stored;
+    return send();
   }
 
   /**
@@ -286,7 +250,7 @@ export class Client {
     const call = { method: "POST", body, name, write: true, session: !idempotencyKey, ...limitsOf(options) };
     const send = (key: string) =>
       this.#transport.do({ ...call, path: pathOf(["broker", "atomic"], { idempotency_key: key }) }, wire.toOutcome);
-    return idempotencyKey ? send(idempotencyKey) : this.#sessions.run(send);
+    return idempotencyKey ? send(idempotencyKey) : this.#appender.sessions.run(send);
   }
 
   /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */

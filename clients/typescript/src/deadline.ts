@@ -64,3 +64,16 @@ export interface Limits extends Abortable {
 export function limitsOf({ signal, deadlineMs }: CallOptions): Limits {
   return { signal, deadline: deadlineMs === undefined ? undefined : new Deadline(deadlineMs) };
 }
+
+/** Runs a wait with a signal that also ends it at the deadline. It then throws what `late` makes of the reason. */
+export async function within<T>(
+  { signal, deadline }: Limits,
+  wait: (signal?: AbortSignal) => Promise<T>,
+  late: (options: ErrorOptions) => Error,
+): Promise<T> {
+  try {
+    return await (deadline ? deadline.run(signal, wait) : wait(signal));
+  } catch (cause) {
+    throw deadline?.caused(cause) ? late({ cause }) : cause;
+  }
+}

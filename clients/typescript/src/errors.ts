@@ -52,3 +52,13 @@ export function refusal(status: number, body: string): ServerError {
 export function hasCode(error: unknown, ...codes: string[]): boolean {
   return error instanceof ServerError && codes.includes(error.code);
 }
+
+/** Returns the failure of a call's last attempt, also if an earlier one has left the call in doubt. */
+export function refusalIn(error: unknown): unknown {
+  return error instanceof UncertainError ? error.cause : error;
+}
+
+/** A program can throw anything, and abort with any reason. */
+export function toError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new AyderError(String(thrown), { cause: thrown });
+}

@@ -1,10 +1,13 @@
+export type { Submission } from "./batch.js";
+export { Failure } from "./batch.js";
 export type { FollowOptions, ProduceOptions, PutOptions, RequestOptions } from "./client.js";
 export { Client } from "./client.js";
 export type { BatchOptions, ConsumeOptions, Consumer, GroupConsumer } from "./consumer.js";
 export type { CallOptions } from "./deadline.js";
 export { AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError } from "./errors.js";
 export * as op from "./op.js";
-export type { Producer, ProducerOptions } from "./producer.js";
+export type { Producer, ProducerOptions, TopicProducer } from "./producer.js";
+export { StoppedError } from "./producer.js";
 export type { Handler, WorkOptions } from "./queue.js";
 export type { Reset } from "./resets.js";
 export type { Topic, TopicOptions } from "./topics.js";

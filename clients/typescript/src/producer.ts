@@ -1,24 +1,30 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { abortable, onAbort } from "./abort.js";
-import { type CallOptions, type Limits, limitsOf } from "./deadline.js";
-import { AyderError, UnavailableError, UncertainError } from "./errors.js";
+import { onAbort } from "./abort.js";
+import type { Appender } from "./append.js";
+import { type Failure, PendingOutcome, type Submission } from "./batch.js";
+import { type CallOptions, type Limits, limitsOf, within } from "./deadline.js";
+import { AyderError, toError, UnavailableError, UncertainError } from "./errors.js";
+import { type Line, lineOf } from "./lines.js";
 import { Turns } from "./turns.js";
-import { asyncDispose, type Data, envelope, type Message, positive, toBytes, wrongType } from "./values.js";
+import { asyncDispose, type Data, type Message, positive, wrongType } from "./values.js";
+import { Window } from "./window.js";
 
+const inFlightDefault = 16;
 const batchBytesDefault = 512 << 10;
-/** This is the server's limit for a batch that is routed by key. */
-const batchMessagesMax = 100_000;
 const waitingBytesDefault = 64 << 20;
 /** A call of `send` that waits takes about this much memory besides its message. */
 const blockedBytes = 1 << 10;
 
 export interface ProducerOptions {
   /**
-   * How many batches may be under way at once. With 1, the default, each partition gets its messages in the order of
-   * `send`. With more, only messages with the same key keep their order.
+   * How many batches may be under way at once. They keep their order. The default is 16. A rocket topic and an older
+   * server get one at a time, and a browser sends one at a time.
    */
   inFlight?: number;
-  /** Limits the size of a request, unless a single message is larger. The default is 512 KiB. */
+  /**
+   * Limits the size of a request, unless a single message is larger. The default is 512 KiB. The producer holds
+   * `inFlight` times as much, and one batch more.
+   */
   batchBytes?: number;
   /**
    * Limits the memory of the calls of `send` that wait for room in a batch, unless there is only one. Each counts as
@@ -29,83 +35,105 @@ export interface ProducerOptions {
   partition?: number;
   /** Stops the producer at once, and gives up the messages that it holds. To keep them, call `close` instead. */
   signal?: AbortSignal;
+  /**
+   * Gets each message that is refused or uncertain, and the producer goes on with the others. Without it, the first
+   * failure stops the producer, as does an error that it throws. It is called and awaited for one message at a time,
+   * before a flush that covers the message returns. So it may wait for this producer only in its first `await`.
+   */
+  onFailure?: (failure: Failure) => unknown;
 }
 
+type SendOptions = Omit<Message, "value"> & CallOptions;
+
 /**
- * Sends messages to one topic in the background. While one batch is under way the next one fills, so batches grow with
- * the load and no message waits for a timer. It holds at most twice `inFlight` batches, and `waitingBytes`.
+ * Sends messages to one topic in the background, in batches that grow with the load. Each partition gets its messages
+ * once, and in the order of `send`.
  *
- * If a batch fails in spite of retries, the producer stops, so that no later message overtakes it. All its methods then
- * throw that error, and only the messages before the last successful `flush` are certain to be stored. If no call is
- * waiting at that moment, `onWarning` is told too.
+ * In an outage it keeps its messages, tells `onWarning`, and goes on when the server is back. A call that has to wait
+ * fails once the attempts have failed for `retryForMs`. Without `onFailure`, the producer stops when a message or such
+ * a call fails, so that no later message is stored. Its methods then throw a StoppedError. If no flush is waiting at
+ * that moment, `onWarning` is told.
  *
- * Node runs until all is sent, and an idle producer does not keep it running. `process.exit()` does not wait, and
- * causes a warning. Nor does a page that is closed.
+ * Node runs until all is sent, also through an outage, and an idle producer does not keep it running. `process.exit()`
+ * does not wait, and causes a warning. Nor does a page that is closed.
  */
 export interface Producer extends AsyncDisposable {
   /**
-   * Copies a message into a batch, and waits if that is full. If it throws, the message is not sent. Calls keep their
-   * order even if you do not await them. It throws UnavailableError at its deadline, and if `waitingBytes` are in use.
-   * The producer then goes on.
+   * Copies a message into a batch, and waits while the producer is full. If it throws, the message is not sent. Calls
+   * keep their order even if you do not await them. It throws UnavailableError at its deadline, and if `waitingBytes`
+   * are in use. The producer then goes on.
    */
-  send(value: Data | null, options?: Omit<Message, "value"> & CallOptions): Promise<void>;
+  send(value: Data | null, options?: SendOptions): Promise<void>;
   /**
-   * Waits until the messages of all earlier calls of `send` are durable. Its signal and its deadline end only the wait,
-   * the latter with UncertainError.
+   * Waits until the messages of all earlier calls of `send` are durable, or `onFailure` has had them. Its signal and
+   * its deadline end only the wait, the latter with UncertainError.
    */
   flush(options?: CallOptions): Promise<void>;
-  /** Refuses further messages, and flushes. */
+  /** Refuses further messages, and flushes. An outage that outlasts `retryForMs` then stops the producer. */
   close(options?: CallOptions): Promise<void>;
 }
 
-/** An encoded message. Numbers count the calls of `send`. */
-interface Line {
-  number: number;
-  text: string;
-  bytes: number;
+/** The producer that a client returns. */
+export interface TopicProducer extends Producer {
+  /** Is like `send`, so it returns before the message is stored. The result's `wait()` gives the outcome. */
+  submit(value: Data | null, options?: SendOptions): Promise<Submission>;
 }
 
-class Batch {
-  readonly lines: string[] = [];
-  bytes = 0;
-  /** The number of its first line. */
-  first = Infinity;
+const stoppedErrors = new WeakSet<object>();
 
-  /** Returns false if the line does not fit. */
-  add({ number, text, bytes }: Line, bytesMax: number): boolean {
-    if (this.lines.length === 0) this.first = number;
-    else if (this.bytes + bytes > bytesMax || this.lines.length === batchMessagesMax) return false;
-    this.lines.push(text);
-    this.bytes += bytes;
-    return true;
+/**
+ * What a producer throws once it has stopped. It is an UncertainError too if a message that has failed may be stored,
+ * and otherwise of the class of its `cause`, such as ServerError, with the same fields.
+ */
+export class StoppedError extends AyderError {
+  /** So many messages, from the producer's first on, are all known to be stored. */
+  declare readonly stored: number;
+  /** The messages that were refused, not sent or are uncertain, in order, except those that `onFailure` took. */
+  declare readonly failures: readonly Failure[];
+
+  static override [Symbol.hasInstance](error: unknown): boolean {
+    return stoppedErrors.has(error as object);
   }
 }
 
-/** A call of `send` whose batch is full. */
-interface Blocked {
-  line: Line;
-  resolve(): void;
+/** The window must have stopped, and ended all its batches. */
+function stoppedError(window: Window): StoppedError {
+  const cause = window.stopCause as Error;
+  const { count, isUncertain, stored } = window;
+  const doubt = isUncertain && !(cause instanceof UncertainError) ? "; some messages may or may not be stored" : "";
+  const back = count > 0 ? `; it hands back ${count} of its messages` : "";
+  const error = new (doubt ? UncertainError : AyderError)(`the producer has stopped: ${cause.message}${doubt}${back}`, {
+    cause,
+  });
+  // Programs tell failures apart by their class. That of an abort works only for the platform's own objects.
+  if (!doubt && !(cause instanceof DOMException)) {
+    Object.setPrototypeOf(Object.assign(error, { ...cause, name: cause.name }), Object.getPrototypeOf(cause));
+  }
+  let failures: Failure[] | undefined;
+  stoppedErrors.add(error);
+  const fields = { stored: { value: stored }, failures: { get: () => (failures ??= window.failures()) } };
+  return Object.defineProperties(error, fields) as StoppedError;
+}
+
+/** A call that waits, as one of a set, until it is resolved or rejected. */
+interface Waiter {
+  readonly began: number;
+  /** It is told whether the producer has stopped. */
+  resolve(hasStopped: boolean): void;
   reject(error: unknown): void;
 }
 
-/**
- * A lane has at most one batch under way, and a key always takes the same lane. Two in a row would not keep their
- * order: a server can refuse the first for now, and store the second.
- */
-class Lane {
-  sending?: Batch;
-  open = new Batch();
-  /** They are in the order of their calls. There are none while the open batch is empty. */
-  readonly blocked = new Set<Blocked>();
+interface Send {
+  /** Numbers count the calls of `send`. */
+  readonly number: number;
+  readonly line: Line;
+  readonly outcome?: PendingOutcome;
+}
 
-  /** The number of the first line that is not stored yet, or Infinity if the lane is idle. */
-  get oldest(): number {
-    return (this.sending ?? this.open).first;
-  }
-
-  get count(): number {
-    return (this.sending?.lines.length ?? 0) + this.open.lines.length + this.blocked.size;
-  }
+interface Flush {
+  /** It waits for the messages below. */
+  readonly number: number;
+  readonly isHandler: boolean;
 }
 
 const { process } = globalThis as { process?: { on?(event: "exit", listener: () => void): unknown } };
@@ -122,96 +150,70 @@ function noteBusy(producer: BatchingProducer): void {
   busy.add(producer);
 }
 
-function utf8Length(text: string): number {
-  return /[\u0080-\uffff]/.test(text) ? toBytes(text).length : text.length;
-}
-
-/** This is FNV-1a. It takes the bytes, so that a key has one lane whether it is given as text or not. */
-function hash(key: Data): number {
-  let sum = 0x811c9dc5;
-  for (const byte of toBytes(key)) sum = Math.imul(sum ^ byte, 0x01000193);
-  return sum >>> 0;
-}
-
-/** Runs a wait with a signal that also ends it at the deadline. It then throws what `late` makes of the reason. */
-async function within(
-  { signal, deadline }: Limits,
-  wait: (signal?: AbortSignal) => Promise<void>,
-  late: (options: ErrorOptions) => Error,
-): Promise<void> {
-  try {
-    await (deadline ? deadline.run(signal, wait) : wait(signal));
-  } catch (cause) {
-    throw deadline?.caused(cause) ? late({ cause }) : cause;
-  }
-}
-
 const notSent = (options: ErrorOptions) =>
   new UnavailableError("the message is not sent: earlier batches are too slow for the deadline", options);
 const notFlushed = (options: ErrorOptions) =>
   new UncertainError("the messages may or may not be stored: their batches are too slow for the deadline", options);
 
-export class BatchingProducer implements Producer {
-  readonly #topic: string;
-  readonly #store: (lines: string) => Promise<unknown>;
-  readonly #warn: (message: string, cause?: unknown) => void;
-  readonly #batchBytes: number;
+export class BatchingProducer implements TopicProducer {
+  readonly #window: Window;
+  readonly #signal?: AbortSignal;
+  /** It is set while the producer holds messages. An idle one leaves nothing behind on a signal that lives long. */
+  #forgetSignal?: () => void;
+  #calls = 0;
+  /** These are in the order of their calls. */
+  readonly #sends = new Set<Send & Waiter>();
+  readonly #flushes = new Set<Flush & Waiter>();
   readonly #waitingBytesMax: number;
   #waitingBytes = 0;
-  readonly #signal?: AbortSignal;
-  readonly #lanes: Lane[];
-  /** The index of the lane for messages without a key. */
-  #keyless = 0;
-  #sent = 0;
-  /** They wake the calls of `flush` whenever a batch has ended. */
-  readonly #flushes = new Set<() => void>();
   readonly #turns = new Turns();
   #turning?: Promise<void>;
-  #closed = false;
-  #failure?: { error: unknown };
-  /** A batch that was under way at the failure is stored, or may be. */
-  #doubt = false;
+  #closedAt?: number;
+  #stopped?: StoppedError;
 
-  constructor(
-    topic: string,
-    { inFlight = 1, batchBytes = batchBytesDefault, waitingBytes = waitingBytesDefault, signal }: ProducerOptions,
-    store: (lines: string) => Promise<unknown>,
-    warn: (message: string, cause?: unknown) => void,
-  ) {
-    this.#topic = topic;
-    this.#store = store;
-    this.#warn = warn;
-    this.#batchBytes = positive("batchBytes", batchBytes);
+  constructor(appender: Appender, topic: string, options: ProducerOptions) {
+    const { inFlight = inFlightDefault, batchBytes = batchBytesDefault, waitingBytes = waitingBytesDefault } = options;
+    const { partition, onFailure } = options;
+    if (onFailure && typeof onFailure !== "function") throw wrongType("onFailure", "a function", onFailure);
+    const sizes = { inFlight: positive("inFlight", inFlight), batchBytes: positive("batchBytes", batchBytes) };
     this.#waitingBytesMax = positive("waitingBytes", waitingBytes);
-    this.#signal = signal;
-    this.#lanes = Array.from({ length: positive("inFlight", inFlight) }, () => new Lane());
+    this.#signal = options.signal;
+    this.#window = new Window(
+      appender,
+      { topic, partition, onFailure, ...sizes },
+      {
+        hasMore: () => this.#turning !== undefined,
+        changed: () => this.#endWaits(),
+        failing: (error, since) => this.#failWaits(error, since),
+        stopping: (cause) => this.#warnOfStop(cause),
+      },
+    );
   }
 
-  async send(value: Data | null, options: Omit<Message, "value"> & CallOptions = {}): Promise<void> {
-    if (typeof options !== "object") throw wrongType("the options", "an object such as { key }", options);
-    if (this.#failure) throw this.#failure.error;
-    if (this.#closed) throw new AyderError("the producer is closed");
-    const { key, headers, delayMs } = options;
-    const limits = limitsOf(options);
-    this.#signal?.throwIfAborted();
-    limits.signal?.throwIfAborted();
-    const text = envelope({ value, key, headers, delayMs });
-    const line = { number: ++this.#sent, text, bytes: utf8Length(text) + 1 };
-    const full = this.#enqueue(line, key);
-    if (full) await within(limits, (signal) => this.#block(full, line, signal), notSent);
-    else if (performance.now() >= this.#turns.dueAt) await this.#giveTurns();
+  async send(value: Data | null, options: SendOptions = {}): Promise<void> {
+    const waiting = this.#accept(value, options);
+    if (waiting) await waiting;
+  }
+
+  async submit(value: Data | null, options: SendOptions = {}): Promise<Submission> {
+    const outcome = new PendingOutcome();
+    await this.#accept(value, options, outcome);
+    return outcome;
   }
 
   async flush(options: CallOptions = {}): Promise<void> {
-    await within(limitsOf(options), (signal) => this.#waitForStored(this.#sent, signal), notFlushed);
-    if (!this.#failure) return;
-    const { error } = this.#failure;
-    if (error instanceof UncertainError || !(this.#doubt || this.#lanes.some((lane) => lane.sending))) throw error;
-    throw new UncertainError(`some messages may or may not be stored: ${error}`, { cause: error });
+    const window = this.#window;
+    const flush = { number: this.#calls, isHandler: window.isInHandler };
+    const limits = limitsOf(options);
+    if (this.#isPending(flush)) await within(limits, (signal) => this.#wait(this.#flushes, flush, signal), notFlushed);
+    if (!window.stopCause) return;
+    if (flush.isHandler) throw stoppedError(window); // It has more to hand back.
+    this.#stopped ??= stoppedError(window);
+    throw this.#stopped;
   }
 
   close(options?: CallOptions): Promise<void> {
-    this.#closed = true;
+    this.#closedAt ??= performance.now();
     return this.flush(options);
   }
 
@@ -219,56 +221,33 @@ export class BatchingProducer implements Producer {
     return this.close();
   }
 
-  warnOfExit(): void {
-    this.#warn(`the program exits without a flush, and ${this.#unconfirmed()}`);
-  }
-
-  #unconfirmed(): string {
-    const count = this.#lanes.reduce((sum, lane) => sum + lane.count, 0);
-    return `${count} of the messages for ${this.#topic} may be lost`;
-  }
-
-  /** Adds a line to a batch, or returns the lane for which it has to wait. */
-  #enqueue(line: Line, key?: Data | null): Lane | undefined {
-    const { length } = this.#lanes;
-    if (key != null && length > 1) return this.#add(hash(key) % length, line);
-    for (let tries = 1; ; tries++) {
-      const full = this.#add(this.#keyless, line);
-      if (!full || tries === length) return full;
-      this.#keyless = (this.#keyless + 1) % length;
-    }
-  }
-
-  /** Returns the lane if it is full. A small line must not overtake a large one that waits. */
-  #add(index: number, line: Line): Lane | undefined {
-    const lane = this.#lanes[index] as Lane;
-    const wasIdle = lane.oldest === Infinity;
-    if (lane.blocked.size > 0 || !lane.open.add(line, this.#batchBytes)) return lane;
-    if (wasIdle) void this.#drain(lane);
+  /** Returns a promise only if the caller has to wait. */
+  #accept(value: Data | null, options: SendOptions, outcome?: PendingOutcome): Promise<void> | undefined {
+    if (typeof options !== "object") throw wrongType("the options", "an object such as { key }", options);
+    const window = this.#window;
+    this.#signal?.throwIfAborted();
+    if (window.stopCause) return this.flush();
+    if (this.#closedAt !== undefined) throw new AyderError("the producer is closed");
+    const limits = limitsOf(options);
+    limits.signal?.throwIfAborted();
+    const line = lineOf(value, options);
+    const number = this.#calls++;
+    // A small message must not overtake a large one that waits. The handler must not wait for the room that it takes.
+    const hasRoom = window.isInHandler || (this.#sends.size === 0 && window.hasRoom(line));
+    if (!hasRoom) return this.#waitForRoom({ line, number, outcome }, limits);
+    window.add(line, number, outcome);
+    if (!this.#forgetSignal) this.#becomeBusy();
+    else if (performance.now() >= this.#turns.dueAt) return this.#giveTurns();
     return undefined;
   }
 
-  #block(lane: Lane, line: Line, signal?: AbortSignal): Promise<void> {
-    if (this.#waitingBytes > 0 && this.#waitingBytes + line.bytes + blockedBytes > this.#waitingBytesMax) {
-      throw new UnavailableError("the message is not sent: await each send, or raise waitingBytes");
-    }
-    this.#waitingBytes += line.bytes + blockedBytes;
-    let forget: () => void;
-    return new Promise<void>((resolve, reject) => {
-      const blocked = { line, resolve, reject };
-      lane.blocked.add(blocked);
-      forget = onAbort(signal, () => {
-        this.#unblock(lane, blocked);
-        reject(signal?.reason);
-      });
-    }).finally(() => forget());
+  #becomeBusy(): void {
+    noteBusy(this);
+    this.#turns.had();
+    this.#forgetSignal = onAbort(this.#signal, () => this.#window.stop(toError(this.#signal?.reason)));
   }
 
-  #unblock(lane: Lane, blocked: Blocked): void {
-    if (lane.blocked.delete(blocked)) this.#waitingBytes -= blocked.line.bytes + blockedBytes;
-  }
-
-  /** A loop that awaits only `send` would keep the requests from going on until a batch is full. */
+  /** A loop that awaits only `send` would keep the requests from going on until the producer is full. */
   #giveTurns(): Promise<void> {
     this.#turning ??= this.#turns.give().then(() => {
       this.#turning = undefined;
@@ -276,63 +255,99 @@ export class BatchingProducer implements Producer {
     return this.#turning;
   }
 
-  async #waitForStored(last: number, signal?: AbortSignal): Promise<void> {
-    while (!this.#failure && this.#lanes.some((lane) => lane.oldest <= last)) await this.#nextEnd(signal);
+  async #waitForRoom(send: Send, limits: Limits): Promise<void> {
+    const bytes = send.line.bytes + blockedBytes;
+    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > this.#waitingBytesMax) {
+      throw new UnavailableError("the message is not sent: await each send, or raise waitingBytes");
+    }
+    this.#waitingBytes += bytes;
+    const free = () => {
+      this.#waitingBytes -= bytes;
+    };
+    if (!(await within(limits, (signal) => this.#wait(this.#sends, send, signal, free), notSent))) return;
+    this.#signal?.throwIfAborted();
+    await this.flush(); // The producer has stopped, so this throws.
   }
 
-  async #nextEnd(signal?: AbortSignal): Promise<void> {
-    let wake = () => {};
-    const end = new Promise<void>((resolve) => {
-      wake = resolve;
+  #wait<T>(waiters: Set<T & Waiter>, call: T, signal?: AbortSignal, onEnd?: () => void): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      let forget = () => {};
+      const ending =
+        <V>(end: (value: V) => void) =>
+        (value: V) => {
+          waiters.delete(waiter);
+          forget();
+          onEnd?.();
+          end(value);
+        };
+      const waiter: T & Waiter = {
+        ...call,
+        began: performance.now(),
+        resolve: ending(resolve),
+        reject: ending(reject),
+      };
+      waiters.add(waiter);
+      forget = onAbort(signal, () => {
+        waiter.reject(signal?.reason);
+        this.#endWaits(); // Other calls may have waited only for this one.
+      });
     });
-    this.#flushes.add(wake);
-    await abortable(end, signal).finally(() => this.#flushes.delete(wake));
   }
 
-  /** Sends a lane's batches until it has none. */
-  async #drain(lane: Lane): Promise<void> {
-    noteBusy(this);
-    this.#turns.had();
-    await undefined; // Calls that follow each other without waiting share the first batch.
-    while (lane.open.lines.length > 0) {
-      const batch = this.#takeBatch(lane);
-      try {
-        await this.#store(batch.lines.join("\n"));
-        if (this.#failure) this.#doubt = true;
-      } catch (error) {
-        this.#fail(error);
-      } finally {
-        lane.sending = undefined;
-        if (this.#lanes.every((each) => each.oldest === Infinity)) busy?.delete(this);
-        for (const wake of this.#flushes) wake();
-      }
-    }
+  /** Once the producer has stopped, a flush waits until all messages are handed back, which needs no server. */
+  #isPending({ number, isHandler }: Flush): boolean {
+    if (this.#window.stopCause) return this.#window.hasPendingBefore(Infinity, isHandler);
+    const [send] = this.#sends;
+    return (
+      (!isHandler && send !== undefined && send.number < number) || this.#window.hasPendingBefore(number, isHandler)
+    );
   }
 
-  /** Marks the open batch as under way, and begins the next with the calls that wait. */
-  #takeBatch(lane: Lane): Batch {
-    lane.sending = lane.open;
-    lane.open = new Batch();
-    for (const blocked of lane.blocked) {
-      if (!lane.open.add(blocked.line, this.#batchBytes)) break;
-      this.#unblock(lane, blocked);
-      blocked.resolve();
+  #endWaits(): void {
+    const window = this.#window;
+    const hasStopped = window.stopCause !== undefined;
+    for (const send of this.#sends) {
+      if (!hasStopped && !window.hasRoom(send.line)) break;
+      if (!hasStopped) window.add(send.line, send.number, send.outcome);
+      send.resolve(hasStopped);
     }
-    return lane.sending;
+    for (const flush of this.#flushes) if (!this.#isPending(flush)) flush.resolve(hasStopped);
+    if (window.hasPendingBefore(Infinity)) return;
+    busy?.delete(this);
+    this.#forgetSignal?.();
+    this.#forgetSignal = undefined;
   }
 
-  #fail(error: unknown): void {
-    if (error instanceof UncertainError || this.#signal?.aborted) this.#doubt = true;
-    if (this.#failure) return;
-    this.#failure = { error };
-    const unconfirmed = this.#unconfirmed();
-    const isAwaited = this.#flushes.size > 0 || this.#lanes.some((lane) => lane.blocked.size > 0);
-    for (const lane of this.#lanes) {
-      for (const { reject } of lane.blocked) reject(error);
-      lane.blocked.clear();
-      lane.open = new Batch();
+  /** Ends the calls whose time an outage has used up. Without a handler, or after a close, it stops instead. */
+  #failWaits(cause: Error, since: number): void {
+    const window = this.#window;
+    const isLate = (began = Infinity) =>
+      performance.now() - Math.max(since, began) >= window.appender.transport.retryForMs;
+    const sends = [...this.#sends].filter(({ began }) => isLate(began));
+    const flushes = [...this.#flushes].filter(({ began }) => isLate(began));
+    if (isLate(this.#closedAt) || (!window.options.onFailure && sends.length + flushes.length > 0)) {
+      window.stop(cause);
+      return;
     }
-    // The program may never call the producer again.
-    if (!isAwaited) this.#warn(`a producer has stopped, and ${unconfirmed}`, error);
+    for (const send of sends) send.reject(new UnavailableError(`the message is not sent: ${cause.message}`, { cause }));
+    for (const flush of flushes) {
+      flush.reject(new UncertainError(`the producer keeps its messages, and goes on: ${cause.message}`, { cause }));
+    }
+    this.#endWaits();
+  }
+
+  /** The program may never flush, and may take the error of a send for that message's alone. */
+  #warnOfStop(cause: Error): void {
+    if (this.#flushes.size === 0) this.#warn("a producer has stopped", cause);
+  }
+
+  warnOfExit(): void {
+    this.#warn("the program exits without a flush");
+  }
+
+  #warn(what: string, cause?: unknown): void {
+    const { appender, options, count } = this.#window;
+    const lost = `${count + this.#sends.size} of the messages for ${options.topic} may be lost`;
+    appender.transport.warn(`${what}, and ${lost}`, cause);
   }
 }

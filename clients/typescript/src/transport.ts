@@ -18,14 +18,24 @@ export const warnEveryMs = 60_000;
 const heartbeatMs = 15_000;
 /** This is half of the time for which a server remembers an idempotency key by default. */
 const keyMs = 30 * 60_000;
+const retryForMsDefault = 30_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 1000;
 /** A retry needs this much time before the deadline. One that is cut short would leave a write in doubt. */
 const retryMsMin = 50;
 const uploadBytesPerMsMin = 64;
 const retried = [307, 429, 502, 503, 504];
-const withoutEffect =
-  /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls|cluster_unreachable|routes_differ)$/;
+const withoutEffect = [
+  "no_leader",
+  "overloaded",
+  "starting",
+  "node_removed",
+  "not_upgraded",
+  "leader_without_tls",
+  "cluster_unreachable",
+  "routes_differ",
+  "out_of_order",
+];
 /** These are the codes and messages of Node's failures between a connection's start and its first request. */
 const handshakeFailure =
   /CONNECT_TIMEOUT|CERT|UNABLE_TO_|_VERSION|HANDSHAKE_FAILURE|PACKET_LENGTH_TOO_LONG|before secure TLS|^bad port$/;
@@ -61,6 +71,23 @@ export interface Budget {
   failingSince?: number;
 }
 
+/** A time by the steady clock, and by the wall clock, which also runs while this machine sleeps. */
+interface Moment {
+  steadyMs: number;
+  wallMs: number;
+}
+
+/** What is known of a write, which may be sent in several calls. */
+export interface Doubt {
+  /** The first attempt that may have taken effect was sent then. */
+  since?: Moment;
+}
+
+/** Tells whether the server may soon forget a write's idempotency key, so that a retry could store it twice. */
+export function isTooOld({ since }: Doubt): boolean {
+  return since !== undefined && Date.now() - since.wallMs >= keyMs;
+}
+
 export interface Call extends Limits {
   method: string;
   path: string;
@@ -77,6 +104,11 @@ export interface Call extends Limits {
   /** A topic or namespace in the body tells the cluster. */
   name?: string;
   budget?: Budget;
+  doubt?: Doubt;
+  /** It gets one attempt, whose failure says nothing about the server. */
+  single?: boolean;
+  /** Is told of each failed attempt that is worth another. With it, the time for retries has no end. */
+  onFailure?: (error: UnavailableError) => void;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -117,11 +149,9 @@ function warn(options: ClientOptions, message: string, cause?: unknown): void {
   else console.warn(`ayder: ${message}${cause ? `: ${cause}` : ""}`);
 }
 
-/** One request of a call, and when it was sent by the steady clock and by the wall clock. */
-interface Attempt {
+/** One request of a call, and when it was sent. */
+interface Attempt extends Moment {
   request: Abort;
-  steadyMs: number;
-  wallMs: number;
 }
 
 /** Decides where a call is sent, and whether and when it is tried again. */
@@ -134,10 +164,7 @@ class Attempts {
   readonly #failures = new Map<Server, string>();
   #lastError: unknown;
   #current?: Attempt;
-  /** The first attempt that may have taken effect. */
-  #uncertain?: Attempt;
-  /** The wall clock also runs while this machine sleeps. */
-  #certainAt = Date.now();
+  readonly #doubt: Doubt;
   #failingSince?: number;
   #pauseMs = pauseMinMs;
 
@@ -147,6 +174,7 @@ class Attempts {
     readonly call: Call,
   ) {
     this.cluster = routes.given;
+    this.#doubt = call.doubt ?? {};
   }
 
   choose(): Promise<Server> {
@@ -165,9 +193,14 @@ class Attempts {
    * session can tell whether it may have forgotten it. The steady clock may stop in a sleep, and the other be set back.
    */
   sessionHeader(): string {
-    if (!this.#uncertain) return "first";
-    const { steadyMs, wallMs } = this.#uncertain;
+    if (!this.#doubt.since) return "first";
+    const { steadyMs, wallMs } = this.#doubt.since;
     return `retry_ms=${Math.ceil(Math.max(performance.now() - steadyMs, Date.now() - wallMs))}`;
+  }
+
+  /** Notes that the current attempt may have taken effect. */
+  noteDoubt(): void {
+    this.#doubt.since ??= this.#current;
   }
 
   progressed(): void {
@@ -179,37 +212,45 @@ class Attempts {
   async failed(server: Server, error: unknown): Promise<void> {
     if (this.call.signal?.aborted) this.cluster.abandoned();
     if (this.call.deadline?.caused(this.call.signal?.reason)) this.#cutShort(server);
+    else if (this.call.signal?.aborted && !this.#current?.request.connecting) this.noteDoubt();
     this.call.signal?.throwIfAborted();
     const { message, cause } = error as { message: string; cause?: Cause };
     this.#lastError = error;
     this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
-    const again = !refused || retried.includes(error.status);
+    const again = !this.call.single && (!refused || retried.includes(error.status));
     const inDoubt = refused
-      ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
+      ? error.status >= 500 && error.status !== 507 && !withoutEffect.includes(error.code)
       : !unsent(cause ?? {});
     // A batch can be refused halfway with any code.
-    if (inDoubt || (refused && error.details.uncertain)) this.#uncertain ??= this.#current;
+    if (inDoubt || (refused && error.details.uncertain)) this.noteDoubt();
+    if (again) this.call.onFailure?.(this.#unavailable());
     if (again && !this.retryAfterMs) {
       this.cluster.failed(server);
       const to = this.routes.find(this.call);
       if (to) await abortable(to.failed(), this.call.signal).catch(() => {}); // The next attempt notices an abort.
     }
     const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
-    if (again && !(this.call.once && this.#uncertain) && this.#hasTime(pauseMs, error)) {
+    if (again && !(this.call.once && this.#doubt.since) && this.#hasTime(pauseMs, error)) {
       if (this.call.deadline && this.call.deadline.leftMs < pauseMs + retryMsMin) throw this.lateError();
       this.#announce(error);
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
       await sleep(pauseMs, this.call.signal);
-      if (!(this.#uncertain && this.call.write)) this.#certainAt = Date.now();
-      if (Date.now() - this.#certainAt < keyMs) return;
+      if (!(this.call.write && isTooOld(this.#doubt))) return;
     }
-    const failures = [...this.#failures.values()].join("; ");
-    if (this.#uncertain && this.call.write) {
-      throw new UncertainError(`the write may or may not have taken effect: ${failures}`, { cause: error });
+    if (this.#doubt.since && this.call.write) {
+      throw new UncertainError(`the write may or may not have taken effect: ${this.#failuresText}`, { cause: error });
     }
-    throw again ? new UnavailableError(`no server is available: ${failures}`, { cause: error }) : error;
+    throw again ? this.#unavailable() : error;
+  }
+
+  get #failuresText(): string {
+    return [...this.#failures.values()].join("; ");
+  }
+
+  #unavailable(): UnavailableError {
+    return new UnavailableError(`no server is available: ${this.#failuresText}`, { cause: this.#lastError });
   }
 
   /** Notes that the deadline has ended the current attempt. */
@@ -222,16 +263,16 @@ class Attempts {
     const before = this.#failures.get(server);
     this.#failures.set(server, `${before ? `${before}, and then` : `${server.url}:`} it is slow to respond`);
     this.#lastError = this.call.deadline?.reason;
-    this.#uncertain ??= this.#current;
+    this.noteDoubt();
   }
 
   /** Returns the error of a call whose deadline allows for no further attempt. */
   lateError(): Error {
     const { deadline, write } = this.call;
     const unasked = Number(deadline?.ms) > 0 ? "no server has answered as the leader" : "nothing was sent";
-    const late = `within the deadline of ${deadline?.ms} ms: ${[...this.#failures.values()].join("; ") || unasked}`;
+    const late = `within the deadline of ${deadline?.ms} ms: ${this.#failuresText || unasked}`;
     const options = { cause: this.#lastError ?? deadline?.reason };
-    if (!(this.#uncertain && write)) return new UnavailableError(`no server is available ${late}`, options);
+    if (!(this.#doubt.since && write)) return new UnavailableError(`no server is available ${late}`, options);
     return new UncertainError(`the write may or may not have taken effect ${late}`, options);
   }
 
@@ -240,15 +281,16 @@ class Attempts {
     try {
       this.options.onRetry?.(error);
     } catch (cause) {
-      if (!(this.#uncertain && this.call.write)) throw cause;
+      if (!(this.#doubt.since && this.call.write)) throw cause;
       throw new UncertainError("the write may or may not have taken effect: onRetry has ended it", { cause });
     }
   }
 
   /** Counts a failure against the time for retries, and tells whether that allows for a pause and another attempt. */
   #hasTime(pauseMs: number, error: unknown): boolean {
-    const { budget, method, path } = this.call;
-    const { retryForMs = 30_000 } = this.options;
+    const { budget, method, path, onFailure } = this.call;
+    if (onFailure) return true;
+    const { retryForMs = retryForMsDefault } = this.options;
     const now = performance.now();
     if (budget && error instanceof ServerError && error.status === 429) {
       budget.failingSince = this.#failingSince = undefined; // The server is well.
@@ -281,33 +323,27 @@ export class Transport {
     this.#routes = new Routes(given, new Headers(this.#headers()));
   }
 
+  get retryForMs(): number {
+    return this.#options.retryForMs ?? retryForMsDefault;
+  }
+
   warn(message: string, cause?: unknown): void {
     warn(this.#options, message, cause);
   }
 
   /** Returns the JSON of a successful response, which is null if it is empty, or what `read` makes of it. */
   async do<T, Wire = T>(call: Call, read = (wire: Wire) => wire as unknown as T): Promise<T> {
-    const pieces = await this.#body(call);
-    try {
-      return read(parseBytes(join(pieces)));
-    } catch (cause) {
-      if (!call.write) throw cause;
-      throw new UncertainError("the write may or may not have taken effect: the response is not Ayder's", { cause });
-    }
-  }
-
-  #body(call: Call): Promise<Uint8Array[]> {
     const { deadline } = call;
-    if (!deadline) return this.#retry(new Attempts(this.#routes, this.#options, call));
+    if (!deadline) return this.#retry(new Attempts(this.#routes, this.#options, call), read);
     return deadline.run(call.signal, (signal) => {
       const attempts = new Attempts(this.#routes, this.#options, { ...call, signal });
-      return this.#retry(attempts).catch((error) => {
+      return this.#retry(attempts, read).catch((error) => {
         throw deadline.caused(error) ? attempts.lateError() : error;
       });
     });
   }
 
-  async #retry(attempts: Attempts): Promise<Uint8Array[]> {
+  async #retry<T, Wire>(attempts: Attempts, read: (wire: Wire) => T): Promise<T> {
     const { call } = attempts;
     const unchanging = call.session ? undefined : this.#sender(call, call.headers);
     for (;;) {
@@ -321,7 +357,13 @@ export class Transport {
         continue;
       }
       if (call.budget) call.budget.failingSince = undefined;
-      return pieces;
+      try {
+        return read(parseBytes(join(pieces)));
+      } catch (cause) {
+        if (!call.write) throw cause;
+        attempts.noteDoubt();
+        throw new UncertainError("the write may or may not have taken effect: the response is not Ayder's", { cause });
+      }
     }
   }
 

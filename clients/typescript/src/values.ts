@@ -133,7 +133,11 @@ const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true })
 /** JSON would spell these with six bytes, or could not make UTF-8 of them. */
 const unfitForJSON = /[\p{Cc}\p{Cs}]/u;
 /** Node has this, and makes base64 with it many times faster. */
-const { Buffer } = globalThis as { Buffer?: { from(bytes: Uint8Array): { toString(encoding: "base64"): string } } };
+const { Buffer } = globalThis as {
+  Buffer?: {
+    from(data: string | ArrayBufferLike, at?: number, length?: number): { toString(encoding: "base64"): string };
+  };
+};
 
 /** JSON.parse, except that an integer which a number would round becomes a string. */
 export function parseJSON<T>(text: string): T {
@@ -188,8 +192,10 @@ export function toBytes(data: string | ArrayBufferView, what = "a value"): Uint8
 }
 
 export function toBase64(data: Data, what?: string): string {
+  if (Buffer && typeof data === "string") return Buffer.from(data).toString("base64");
+  if (Buffer && ArrayBuffer.isView(data))
+    return Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString("base64");
   const bytes = toBytes(data, what);
-  if (Buffer) return Buffer.from(bytes).toString("base64");
   const argumentsMax = 8192;
   let binary = "";
   for (let i = 0; i < bytes.length; i += argumentsMax) {

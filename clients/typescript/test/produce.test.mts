@@ -6,7 +6,17 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Client, type ClientOptions, op, type Position, ServerError, UnavailableError, UncertainError } from "ayder";
+import {
+  Client,
+  type ClientOptions,
+  Failure,
+  op,
+  type Position,
+  ServerError,
+  StoppedError,
+  UnavailableError,
+  UncertainError,
+} from "ayder";
 
 const { AYDER_SERVER = "", ABSENT = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
@@ -16,6 +26,7 @@ interface Attempt {
   key: string;
   session: string;
   number: number;
+  after: string | null;
   header: string | null;
   body: string;
   /** Passes it to the real server. */
@@ -31,11 +42,12 @@ function recording(answer: (attempt: Attempt, count: number) => Response | Promi
     ...more,
     onWarning: (message) => warnings.push(message),
     fetch: async (url, init) => {
-      const key = new URL(String(url)).searchParams.get("idempotency_key") ?? "";
+      const { searchParams } = new URL(String(url));
+      const [key, after] = [searchParams.get("idempotency_key") ?? "", searchParams.get("after")];
       const [session = "", number] = key.split(".");
       const header = new Headers(init?.headers).get("Ayder-Session");
       const body = init?.body instanceof Uint8Array ? new TextDecoder().decode(init.body) : "";
-      const attempt = { key, session, number: Number(number), header, body, send: () => fetch(url, init) };
+      const attempt = { key, session, number: Number(number), after, header, body, send: () => fetch(url, init) };
       return answer(attempt, attempts.push(attempt));
     },
   });
@@ -46,7 +58,13 @@ const stored = () => Response.json({ partition: 0, first_offset: 0, batch_id: 1,
 const refuse = (status: number, error: string) => Response.json({ error }, { status });
 const lose = () => Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNRESET" } }));
 const silence = () => new Promise<never>(() => {});
-const valuesOf = ({ body }: Attempt): string[] => body.split("\n").map((line) => JSON.parse(line).value);
+const textOf = ({ value, value_b64 = "" }: Record<string, string>) =>
+  value ?? Buffer.from(value_b64, "base64").toString();
+const valuesOf = ({ body }: Attempt): string[] =>
+  body
+    .trim()
+    .split("\n")
+    .map((line) => textOf(JSON.parse(line)));
 const isCertain = (code: string) => (error: unknown) => error instanceof ServerError && error.code === code;
 
 /** Stops both clocks. They then move only as the returned object is changed. */
@@ -247,16 +265,16 @@ function held() {
 }
 
 /** A batch of this size holds two messages with a value of one letter. */
-const twoLines = 2 * '{"value":"a"}\n'.length;
+const twoLines = 2 * '{"value_b64":"YQ=="}\n'.length;
 
 test("a producer holds two batches, and further messages wait in order", async () => {
   const { own, attempts, arrived, answer } = held();
-  const producer = own.producer("t", { batchBytes: twoLines });
+  const producer = own.producer("t", { inFlight: 1, batchBytes: twoLines });
   const stop = new AbortController();
   const large = "L".repeat(100);
   const accepted: string[] = [];
   const send = (value: string) => producer.send(value).then(() => accepted.push(value));
-  const sends = ["a", "b", "c", "ä", "d", large, "e"].map(send);
+  const sends = ["a", "b", "c", "ää", "d", large, "e"].map(send);
   const givenUp = assert.rejects(producer.send("x", { signal: stop.signal }), { name: "AbortError" });
   let flushed = false;
   const flush = producer.flush().then(() => {
@@ -273,13 +291,13 @@ test("a producer holds two batches, and further messages wait in order", async (
   await answer(5);
   await Promise.all([flush, givenUp, ...sends]);
   await Promise.all([producer.close(), answer(6)]);
-  assert.deepEqual(attempts.map(valuesOf), [["a", "b"], ["c"], ["ä"], ["d"], [large], ["e"], ["later"]]);
+  assert.deepEqual(attempts.map(valuesOf), [["a", "b"], ["c"], ["ää"], ["d"], [large], ["e"], ["later"]]);
   await assert.rejects(producer.send("y"), /closed/);
 });
 
 test("sends that nobody awaits are refused beyond a limit, which frees as they leave", async () => {
   const { own, attempts, answer } = held();
-  const producer = own.producer("t", { batchBytes: 1, waitingBytes: 25_000 });
+  const producer = own.producer("t", { inFlight: 1, batchBytes: 1, waitingBytes: 25_000 });
   const send = (letter: string, signal?: AbortSignal) => producer.send(letter.repeat(10_000), { signal });
   for (const letter of "ab") await send(letter);
   const stop = new AbortController();
@@ -295,7 +313,7 @@ test("sends that nobody awaits are refused beyond a limit, which frees as they l
 
 test("a deadline ends only the wait of a producer's call", async () => {
   const { own, attempts, answer } = held();
-  const producer = own.producer("t", { batchBytes: 1 });
+  const producer = own.producer("t", { inFlight: 1, batchBytes: 1 });
   await producer.flush({ deadlineMs: 0 });
   for (const value of "ab") await producer.send(value, { deadlineMs: 0 });
   for (const deadlineMs of [0, 1]) {
@@ -329,9 +347,10 @@ test("a produce uses the program's dispatcher, and its fetch even if that prints
 
 test("a small message does not overtake a large one that waits", async () => {
   const { own, attempts } = recording(stored);
-  const producer = own.producer("t", { batchBytes: twoLines });
-  await Promise.all([producer.send("a"), producer.send("large"), producer.send("b"), producer.close()]);
-  assert.deepEqual(attempts.flatMap(valuesOf), ["a", "large", "b"]);
+  const producer = own.producer("t", { inFlight: 1, batchBytes: twoLines });
+  const values = ["a", "b", "c", "large", "d"];
+  await Promise.all([...values.map((value) => producer.send(value)), producer.close()]);
+  assert.deepEqual(attempts.flatMap(valuesOf), values);
 });
 
 test("a producer stores each message once and in the order of its key, through refusals and losses", async () => {
@@ -368,9 +387,22 @@ test("a loop that awaits only the producer lets its batches through", async () =
   assert.ok(attempts.flatMap(valuesOf).length < 100_000);
 });
 
+test("a loop that sends without a pause fills its batches, although they could leave", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, attempts, answer } = held();
+  const producer = own.producer("t");
+  for (let i = 1; i <= 5000; i++) {
+    await producer.send("a");
+    if (i % 100 === 0) clocks.steadyMs += 3;
+  }
+  const early = attempts.length;
+  await Promise.all([producer.close(), ...Array.from({ length: early + 1 }, (_, i) => answer(i))]);
+  assert.equal(early, 1);
+});
+
 test("a failed batch stops the producer, and every call hears of it", async () => {
   const { own, attempts, warnings, answer } = held();
-  const producer = own.producer("t", { batchBytes: 1 });
+  const producer = own.producer("t", { inFlight: 1, batchBytes: 1 });
   for (const value of "ab") await producer.send(value);
   const waiting = [producer.send("c"), producer.flush()].map((call) => assert.rejects(call, isCertain("forbidden")));
   await answer(0, () => refuse(403, "forbidden"));
@@ -381,18 +413,126 @@ test("a failed batch stops the producer, and every call hears of it", async () =
   assert.deepEqual([attempts.length, warnings], [1, []]);
 });
 
-test("a failure for which nobody waits is logged, and is uncertain if another batch may be stored", async () => {
-  const { own, warnings, arrived, answer } = held();
-  const producer = own.producer("t", { batchBytes: 1, inFlight: 2 });
-  await Promise.all([producer.send("a"), producer.send("b"), arrived(2)]);
+test("a failure for which nobody waits is logged, and the error hands back what is not stored", async () => {
+  const { own, attempts, warnings, arrived, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
+  const submissions = await Promise.all([..."abc"].map((value) => producer.submit(value)));
+  await arrived(3);
+  assert.deepEqual(
+    attempts.map(({ after }) => after),
+    [null, attempts[0]?.key, attempts[1]?.key],
+  );
   await assert.rejects(producer.flush({ signal: AbortSignal.abort() }), { name: "AbortError" });
-  await answer(0, () => refuse(403, "forbidden"));
+  await answer(0);
+  await answer(1, () => refuse(403, "forbidden"));
+  await answer(3, () => refuse(403, "forbidden"));
   await until(() => warnings.length > 0);
-  await assert.rejects(producer.flush(), UncertainError);
-  await answer(1);
-  for (let i = 0; i < 5; i++) await nextTurn();
-  await assert.rejects(producer.flush(), UncertainError);
+  const error = await producer.flush().catch((error) => error);
+  assert.ok(isCertain("forbidden")(error) && error instanceof StoppedError);
+  assert.match(`${error}`, /^ServerError: the producer has stopped: 403 forbidden.* hands back 2 /);
+  const back = error.failures.map(({ text, cause }) => `${text} ${cause.name}`);
+  assert.deepEqual([error.stored, ...back], [1, "b ServerError", "c UnavailableError"]);
+  assert.deepEqual(await submissions[0]?.wait(), { partition: 0, offset: 0n });
+  await assert.rejects(
+    async () => submissions[1]?.wait(),
+    (error) => error instanceof Failure && error.text === "b",
+  );
   assert.deepEqual(warnings, ["a producer has stopped, and 2 of the messages for t may be lost"]);
+});
+
+test("a refusal after a lost response makes the batch uncertain, and those that have named it", async () => {
+  const { own, attempts } = recording(({ after }, count) => {
+    if (count === 1) return until(() => attempts.length === 2).then(lose);
+    return after ? silence() : refuse(403, "forbidden");
+  });
+  const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
+  const [, , error] = await Promise.all([producer.send("a"), producer.send("b"), producer.flush().catch((e) => e)]);
+  assert.ok(error instanceof StoppedError && error instanceof UncertainError);
+  assert.deepEqual(
+    error.failures.map(({ cause }) => cause.name),
+    ["UncertainError", "UncertainError"],
+  );
+});
+
+test("an outage fails a call that waits, and stops only a producer without a handler", async () => {
+  for (const onFailure of [() => assert.fail("nothing is given up"), undefined]) {
+    let isDown = true;
+    const { own, attempts } = recording(() => (isDown ? refuse(503, "starting") : stored()), { retryForMs: 0 });
+    const producer = own.producer("t", { onFailure });
+    const submission = await producer.submit("a");
+    await until(() => attempts.length > 2);
+    await assert.rejects(submission.wait({ deadlineMs: 0 }), UncertainError);
+    const error = await producer.flush().catch((error) => error);
+    isDown = false;
+    assert.ok(error instanceof (onFailure ? UncertainError : UnavailableError));
+    assert.equal(error instanceof StoppedError, !onFailure);
+    if (onFailure) await submission.wait();
+    else await assert.rejects(producer.send("b"), /has stopped/);
+  }
+});
+
+test("a close that is given up lets an outage end the producer", async () => {
+  const { own } = recording(() => refuse(503, "starting"), { retryForMs: 0 });
+  const back: Failure[] = [];
+  const producer = own.producer("t", { onFailure: (failure) => back.push(failure) });
+  await Promise.all([producer.send("a"), assert.rejects(producer.close({ deadlineMs: 0 }), UncertainError)]);
+  await until(() => back.length > 0);
+  await assert.rejects(producer.close(), StoppedError);
+});
+
+test("a refused message fails alone and comes back whole, and the handler may send", async () => {
+  await client.createTopic("keyless", { partitions: 1, compact: true });
+  const back: Failure[] = [];
+  const producer = client.producer("keyless", {
+    inFlight: 1,
+    batchBytes: 200,
+    async onFailure(failure) {
+      await producer.send(failure.value, { ...failure, key: "mended" });
+      back.push(failure);
+    },
+  });
+  const values = Array.from({ length: 30 }, (_, i) => "é\ud83d".repeat(i));
+  const sends = values.map((value, i) => producer.send(value, i === 3 ? { headers: { h: "v" } } : { key: `${i}` }));
+  await Promise.all([...sends, producer.flush()]);
+  assert.deepEqual(
+    back.map(({ key, cause }) => [key, (cause as ServerError).code]),
+    [[null, "key_required"]],
+  );
+  await producer.close();
+  const got = new Map<string | null, string>();
+  for await (const { keyText, text, headersText } of client.consume("keyless", "g", { untilEnd: true })) {
+    got.set(keyText, text + (headersText.h ?? ""));
+  }
+  const wanted = values.map((_, i): [string, string] => [i === 3 ? "mended" : `${i}`, "é\ufffd".repeat(i)]);
+  assert.deepEqual(got, new Map(wanted).set("mended", `${"é\ufffd".repeat(3)}v`));
+});
+
+test("a handler that throws stops the producer, so that no flush passes for a success", async () => {
+  const { own } = recording(() => refuse(507, "disk_full"));
+  const producer = own.producer("t", { onFailure: () => Promise.reject(new RangeError("no room either")) });
+  await producer.send("a");
+  const error = await producer.flush().catch((error) => error);
+  assert.ok(error instanceof StoppedError && error instanceof RangeError);
+  assert.equal(error.failures[0]?.text, "a");
+});
+
+test("an older server, a rocket topic and a browser get one batch at a time", async (t) => {
+  for (const kind of ["older", "rocket", "browser"]) {
+    if (kind === "browser") Object.assign(globalThis, { document: {} });
+    t.after(() => Reflect.deleteProperty(globalThis, "document"));
+    const values: string[] = [];
+    const { own, attempts } = recording((attempt) => {
+      if (kind === "rocket" && attempt.key) return refuse(400, "needs_sealed");
+      if (attempt.after) return refuse(400, "unknown_parameter");
+      values.push(...valuesOf(attempt));
+      return stored();
+    });
+    const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
+    await Promise.all([...[..."abcd"].map((value) => producer.send(value)), producer.close()]);
+    const named = attempts.filter(({ after }) => after).length;
+    assert.equal(values.join(""), "abcd");
+    assert.ok(kind === "browser" ? named === 0 : named > 0 && named <= 3); // Only the first burst names any.
+  }
 });
 
 test("a producer's signal stops it, and mistakes do not", async () => {
