@@ -26,12 +26,10 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
 
 
 async def _run_loop(consuming: Consuming, loop: Loop) -> AsyncGenerator[Any, None]:
-    try:
+    with loop:
         while items := await consuming.next(loop):
             for item in items:
                 yield item
-    finally:
-        loop.end()
 
 
 class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):

@@ -51,11 +51,9 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
 
 
 def _run_loop(consuming: Consuming, loop: Loop) -> Generator[Any, None, None]:
-    try:
+    with loop:
         while items := run(consuming.next(loop)):
             yield from items
-    finally:
-        loop.end()
 
 
 class Consumer(BaseConsumer, Generator[T, None, None]):

@@ -49,7 +49,15 @@ class Loop(Deadline):
     def __init__(self) -> None:
         super().__init__(-math.inf)
         self.begun = False
+        self.broken = False  # An error such as Ctrl-C has arisen in it, perhaps halfway through a record of its page.
         self.ended, self.ended_at = Signal(), -math.inf
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        self.broken = kind not in (None, GeneratorExit)
+        self.end()
 
     def end(self) -> None:
         """It never waits, so a finalizer may call it."""
@@ -445,7 +453,7 @@ class Member:
         """Returns the record or batch at which its loop is, unless that is done or committed."""
         if not self._progress.owes_current():
             return []
-        return self._current or ([self._page.last] if self._page else [])
+        return self._current or ([self._page.last] if self._page and self._page.last else [])
 
     def take_over(self, loop: Loop) -> bool:
         """Ends its loop, and tells whether the new one can go on from there. Otherwise that needs a new member."""
@@ -455,7 +463,7 @@ class Member:
             self._loop.end()
             # A loop that fails again and again must not hold up a hand-over.
             busy = self._revoked or self._group_changed() or self._progress.awaited()
-            if busy or self._stop.is_set or self._interrupt.is_set:
+            if busy or self._loop.broken or self._stop.is_set or self._interrupt.is_set:
                 return False
             self._progress.follow(None)
             self._loop, self._current = loop, self.unfinished()

@@ -63,8 +63,6 @@ class Deadline:
 class Page:
     """Its records are made when they are taken, so that they do not pile up for the garbage collector."""
 
-    last: Record  # It was taken last.
-
     def __init__(self, fields: Any, columns: Columns, is_binary: bool) -> None:
         """`fields` are the JSON of the page. The messages come in the order of its partitions, which have a count."""
         self.fields, self.is_binary = fields, is_binary
@@ -76,6 +74,7 @@ class Page:
         self.arrived_at = 0.0
         self.size = len(columns.offsets)
         self.taken = 0
+        self.last: Record | None = None  # It was taken last.
         self.parts: list[Part] = []
         self._offsets = offsets = columns.offsets
         self._unread: list[Iterator[Any]] = list(map(iter, columns))

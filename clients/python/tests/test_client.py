@@ -479,6 +479,15 @@ class ClientTest(unittest.TestCase):
             self.assertRaisesRegex(ayder.AyderError, "a later loop", next, outer)
         self.assertEqual(self.rest("nested"), [*"bc"])
 
+    def test_a_record_that_ctrl_c_has_kept_from_its_loop_comes_in_the_next(self) -> None:
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
+        self.fill("cut-off", *"abc")
+        with self.client.consume("cut-off", "cut-off", session=300, until_end=True) as records:
+            for first in "ab":
+                with patch("ayder._pages.RecordSlots", side_effect=KeyboardInterrupt):
+                    self.assertRaises(KeyboardInterrupt, next, records)
+                self.assertEqual(next(records).text, first)
+
     def test_a_loop_that_keeps_failing_lets_partitions_go(self) -> None:
         self.client.create_topic("poison", partitions=2)
         self.fill("poison", "a")
