@@ -1,13 +1,14 @@
 """The client for asyncio."""
 
 from collections.abc import AsyncGenerator, Callable, Coroutine
+from functools import partial
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
 from ._consumer import BaseConsumer, Consuming
 from ._errors import Failure
 from ._io import Asyncio
-from ._member import Loop
+from ._loops import Iterators, Loop
 from ._producer import Sender
 from ._streams import Stream
 from ._values import Record
@@ -37,7 +38,7 @@ class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._begin_own_loop()
+        self._iterators: Iterators[AsyncGenerator[T, None]] = Iterators(partial(_run_loop, consuming))
 
     async def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
@@ -49,8 +50,8 @@ class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
     async def aclose(self) -> None:
         """Commits what is done, unless auto_commit is off, and leaves the group. It ends another task's loop."""
         await self._consuming.close()
-        if not getattr(self._items, "ag_running", False):
-            await self._items.aclose()
+        if not getattr(self._iterators.own, "ag_running", False):
+            await self._iterators.own.aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -59,23 +60,17 @@ class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
         await self.aclose()
 
     def __aiter__(self) -> AsyncGenerator[T, None]:
-        return _run_loop(self._consuming, Loop())
+        return self._iterators.new()
 
     def __anext__(self) -> Coroutine[Any, Any, T]:
-        if self._loop.ended.is_set:
-            self._begin_own_loop()
-        return self._items.__anext__()  # The inherited method would make two coroutines for each record.
+        return self._iterators.for_next().__anext__()  # The inherited method would make two coroutines.
 
     async def asend(self, value: None) -> T:
         return await anext(self)
 
     async def athrow(self, *error: Any) -> T:
         await self._consuming.close()
-        return await self._items.athrow(*error)
-
-    def _begin_own_loop(self) -> None:
-        self._loop = Loop()
-        self._items: AsyncGenerator[T, None] = _run_loop(self._consuming, self._loop)
+        return await self._iterators.own.athrow(*error)
 
 
 class AsyncProducer(Sender):

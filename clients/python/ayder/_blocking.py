@@ -4,6 +4,7 @@ import atexit
 import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
+from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
@@ -12,7 +13,7 @@ from ._calls import Calls, named_like
 from ._consumer import BaseConsumer, Consuming
 from ._errors import Failure
 from ._io import Threads, WrongHandlerError, run
-from ._member import Loop
+from ._loops import Iterators, Loop
 from ._producer import AsyncSubmission, Sender, flush_at_exit
 from ._streams import Stream
 from ._transport import Transport, time_of
@@ -60,13 +61,14 @@ class Consumer(BaseConsumer, Generator[T, None, None]):
     """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
     Each `for`, islice() or iter() is a new loop, which begins with the record or batch at which the last one has ended.
-    Calls of next() are one loop together. The member leaves when the consumer is closed or dropped, and a second after
-    a loop has ended without another.
+    In the body of a `for` over the consumer, next() advances that loop. Other calls of next() are one loop together.
+
+    The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
     """
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._begin_own_loop()
+        self._iterators: Iterators[Generator[T, None, None]] = Iterators(partial(_run_loop, consuming))
 
     def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
@@ -86,23 +88,17 @@ class Consumer(BaseConsumer, Generator[T, None, None]):
         self.close()
 
     def __iter__(self) -> Generator[T, None, None]:
-        return _run_loop(self._consuming, Loop())
+        return self._iterators.new()
 
     def __next__(self) -> T:
-        if self._loop.ended.is_set:
-            self._begin_own_loop()
-        return next(self._items)
+        return next(self._iterators.for_next())
 
     def send(self, value: None) -> T:
         return next(self)
 
     def throw(self, *error: Any) -> T:
         self.close()
-        return self._items.throw(*error)
-
-    def _begin_own_loop(self) -> None:
-        self._loop = Loop()
-        self._items: Generator[T, None, None] = _run_loop(self._consuming, self._loop)
+        return self._iterators.own.throw(*error)
 
 
 def _sending(

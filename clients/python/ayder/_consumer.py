@@ -5,7 +5,8 @@ from collections.abc import Iterable
 
 from ._errors import AyderError, log
 from ._io import Threads, run
-from ._member import Items, Loop, Member
+from ._loops import Loop
+from ._member import Items, Member
 from ._membership import Group
 from ._pages import Place
 from ._transport import Transport

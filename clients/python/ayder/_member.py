@@ -19,6 +19,7 @@ from ._errors import AyderError, ClosedError, ServerError, UnavailableError, log
 from ._fallback import Fallback
 from ._feed import Feed
 from ._io import Changes, Signal
+from ._loops import Loop
 from ._membership import Group, Membership
 from ._pace import BINARY_PAGE_MESSAGES, Pace
 from ._pages import BINARY_TYPE, Deadline, Offset, Offsets, Page, Place, offset_list
@@ -41,29 +42,6 @@ GRACE_SECONDS = 1.0  # A member whose loop has ended stays this long, for the ne
 COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, because a crash repeats it.
 
 Items = Iterable[Any]  # They are records or batches, of which the loop's body gets one after another.
-
-
-class Loop(Deadline):
-    """One iterator of a consumer. It takes records from a page by itself until its deadline."""
-
-    def __init__(self) -> None:
-        super().__init__(-math.inf)
-        self.begun = False
-        self.broken = False  # An error such as Ctrl-C has arisen in it, perhaps halfway through a record of its page.
-        self.ended, self.ended_at = Signal(), -math.inf
-
-    def __enter__(self) -> None:
-        pass
-
-    def __exit__(self, kind: object, *_: object) -> None:
-        self.broken = kind not in (None, GeneratorExit)
-        self.end()
-
-    def end(self) -> None:
-        """It never waits, so a finalizer may call it."""
-        if not self.ended.is_set:
-            self.at, self.ended_at = -math.inf, monotonic()
-            self.ended.set()
 
 
 class Member:

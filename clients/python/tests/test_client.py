@@ -11,7 +11,7 @@ import ssl
 import time
 import unittest
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -487,6 +487,46 @@ class ClientTest(unittest.TestCase):
                 with patch("ayder._pages.RecordSlots", side_effect=KeyboardInterrupt):
                     self.assertRaises(KeyboardInterrupt, next, records)
                 self.assertEqual(next(records).text, first)
+
+    def test_next_in_the_body_of_a_loop_advances_that_loop(self) -> None:
+        async def pairs() -> list[str]:
+            async with connect_async() as client, client.consume("pairs", "async-pairs", until_end=True) as records:
+                return [record.text + (await anext(records)).text async for record in records]
+
+        self.fill("pairs", *"abcdef")
+        records, got = self.client.consume("pairs", "pairs", until_end=True), []
+        for number, record in enumerate(records):
+            got.append(f"{number}{record.text}{next(records).text}")
+        self.assertEqual((got, self.committed("pairs")), (["0ab", "1cd", "2ef"], 6))
+        self.assertEqual(asyncio.run(pairs()), ["ab", "cd", "ef"])
+
+    def test_next_repeats_the_batch_of_a_failed_loop_whose_iterator_is_kept(self) -> None:
+        def fail(items: Iterable[object]) -> object:
+            for _ in items:
+                raise KeyError
+            return None
+
+        self.enterContext(patch("ayder._consumer.STUCK_LOOPS", 0))
+        self.fill("kept-alive", *"ab")
+        with self.client.batches("kept-alive", "kept-alive", 1, session=300) as batches:
+            loops: list[Callable[[], object]] = [
+                lambda: fail(enumerate(batches)),
+                lambda: fail(batch for batch in batches),
+                lambda: [fail(batch) for batch in batches],
+            ]
+            for loop in loops:
+                try:
+                    loop()
+                except KeyError:  # Its traceback has the iterator.
+                    self.assertEqual(next(batches)[0].text, "a")
+                batches.fail(IndexError())  # So that batch is not done either.
+                self.assertRaises(IndexError, next, batches)
+            kept = enumerate(batches)
+            with suppress(KeyError):
+                for _ in kept:
+                    raise KeyError
+            self.assertEqual(next(batches)[0].text, "a")
+        self.assertEqual(self.committed("kept-alive"), 0)
 
     def test_a_loop_that_keeps_failing_lets_partitions_go(self) -> None:
         self.client.create_topic("poison", partitions=2)
