@@ -61,7 +61,8 @@ class Consumer(BaseConsumer, Generator[T, None, None]):
     """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
     Each `for`, islice() or iter() is a new loop, which begins with the record or batch at which the last one has ended.
-    In the body of a `for` over the consumer, next() advances that loop. Other calls of next() are one loop together.
+    In the body of a `for` over the consumer, next() advances that loop. Other calls of next() are one loop together,
+    and a later loop goes on after what they have returned.
 
     The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
     """

@@ -23,6 +23,7 @@ class Loop(Deadline):
 
     def __init__(self, made_in: FrameType | None = None) -> None:
         super().__init__(-math.inf)
+        self.of_next = made_in is None  # It has no body that could fail, so any later loop asks for more in its place.
         self.begun = False
         self.broken = False  # An error such as Ctrl-C has arisen in it, perhaps halfway through a record of its page.
         self.ended, self.ended_at = Signal(), -math.inf

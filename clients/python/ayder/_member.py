@@ -97,8 +97,7 @@ class Member:
         if not self._turn.acquire(blocking=False):
             return None  # `close` has it.
         try:
-            if self._in_body and not self._stop.is_set and self._failure is None:
-                self._accept()
+            self._accept()
             if monotonic() - self._paused_at > STEP_SECONDS:
                 await self._io.pause()
                 self._paused_at = monotonic()
@@ -161,6 +160,8 @@ class Member:
 
     def _accept(self) -> None:
         """Drops what is not read if another member or another partition may be waiting."""
+        if not self._in_body or self._stop.is_set or self._failure is not None:
+            return
         self._progress.accept()
         self._current, self._in_body = [], False
         self._committer.soon()
@@ -438,6 +439,8 @@ class Member:
         with self._lock:
             if self._turn.locked() and not self._stop.is_set:
                 raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
+            if self._loop.of_next and self._group.auto_done and not self._loop.ended.is_set:
+                self._accept()
             self._loop.end()
             # A loop that fails again and again must not hold up a hand-over.
             busy = self._revoked or self._group_changed() or self._progress.awaited()

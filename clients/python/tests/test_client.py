@@ -528,6 +528,11 @@ class ClientTest(unittest.TestCase):
             self.assertEqual(next(batches)[0].text, "a")
         self.assertEqual(self.committed("kept-alive"), 0)
 
+    def test_a_loop_goes_on_after_a_header_that_next_has_taken(self) -> None:
+        self.fill("headed", *"abc")
+        records = self.client.consume("headed", "headed", until_end=True)
+        self.assertEqual((next(records).text, [record.text for record in records]), ("a", ["b", "c"]))
+
     def test_a_loop_that_keeps_failing_lets_partitions_go(self) -> None:
         self.client.create_topic("poison", partitions=2)
         self.fill("poison", "a")
