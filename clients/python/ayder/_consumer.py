@@ -58,6 +58,8 @@ class Consuming:
             if taken_over:
                 return last
             await last.close()
+            if self._member is not last:  # Another loop has begun meanwhile.
+                return await self._begin(loop)
         if self._closed or self._transport.closing.is_set or (last and last.at_end):
             return None
         self._member = member = Member(self._transport, self._group, loop)

@@ -533,6 +533,18 @@ class ClientTest(unittest.TestCase):
         records = self.client.consume("headed", "headed", until_end=True)
         self.assertEqual((next(records).text, [record.text for record in records]), ("a", ["b", "c"]))
 
+    def test_two_loops_that_begin_at_once_do_not_share_a_member(self) -> None:
+        async def begin_two() -> list[type]:
+            async with connect_async() as client, client.consume("rivals", "rivals", member="m") as records:
+                await anext(records)
+                records.fail(KeyError())  # So both have to wait until the member has left.
+                loops = [aiter(records), aiter(records)]
+                return [type(got) for got in await asyncio.gather(*map(anext, loops), return_exceptions=True)]
+
+        self.fill("rivals", "a")
+        with self.assertLogs("ayder", "WARNING"):
+            self.assertEqual(asyncio.run(begin_two()), [ayder.Record, ayder.AyderError])
+
     def test_a_loop_that_keeps_failing_lets_partitions_go(self) -> None:
         self.client.create_topic("poison", partitions=2)
         self.fill("poison", "a")
