@@ -248,17 +248,20 @@ class Producing:
             finally:
                 runner.running.release()
                 self._log_stop()
+            if not self._start_reporter():  # A flush may be waiting for the handler already.
+                await self._report_all(self._reporter)
 
     async def _report_all(self, runner: Runner) -> None:
         window, handler = self.window, self._settings.on_failure
         while handler and window.failed and runner.running.acquire(blocking=False):
             outside = _handler_of.set(window)
             try:
-                for failure in window.failed[0].failures[self._reported :]:
-                    await self._report(handler, failure)
-                    self._reported += 1
-                del window.failed[0]
-                self._reported = 0
+                if window.failed:  # Another task may have reported them since the check.
+                    for failure in window.failed[0].failures[self._reported :]:
+                        await self._report(handler, failure)
+                        self._reported += 1
+                    del window.failed[0]
+                    self._reported = 0
             except BaseException:
                 log(logging.ERROR, "the producer for %s was interrupted in on_failure", self._settings.topic)
                 raise

@@ -562,6 +562,13 @@ class ProducerTest(Scripted):
             producer.send("a")
         self.assertEqual(answered.result().values, "a")
 
+    def test_its_thread_calls_the_handler_when_no_other_can_be_started(self) -> None:
+        failures = SimpleQueue[ayder.Failure]()
+        _, first = self.begin(on_failure=failures.put)
+        with patch("ayder._io.Threads.start", side_effect=RuntimeError):
+            first.answer(403)
+            self.assertEqual(failures.get(timeout=120).message.value, b"a")
+
     def test_a_log_handler_may_wait_for_it_during_a_retry(self) -> None:
         class Ship(logging.Handler):
             def emit(self, record: logging.LogRecord) -> None:
