@@ -230,8 +230,10 @@ func copyBackWrongOne(n *node, d time.Duration) {
 	putBackNewer := s.snapshots()
 	s.takeDownAll()
 	for _, w := range s.writers { // Their models have no room for writes that come back.
-		w.program.hold(false)
-		defer w.program.release()
+		if w.site == s {
+			w.program.hold(false)
+			defer w.program.release()
+		}
 	}
 	s.goBack(index, putBackOlder, s.startAll)
 	time.Sleep(d/2 + 10*time.Second)
