@@ -2,8 +2,9 @@
 
 import logging
 from collections.abc import Iterable
+from contextlib import suppress
 
-from ._errors import AyderError, log
+from ._errors import AyderError, ServerError, log
 from ._io import Threads, run
 from ._loops import Loop
 from ._member import Items, Member
@@ -24,6 +25,7 @@ class Consuming:
     def __init__(self, transport: Transport, group: Group) -> None:
         self._transport, self._group = transport, group
         self._member: Member | None = None  # It is that of the latest loop.
+        self._loop: Loop | None = None  # It is the latest.
         self._closed = False  # Any thread sets it.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
@@ -52,9 +54,16 @@ class Consuming:
 
     async def _begin(self, loop: Loop) -> Member | None:
         loop.begun = True
+        sliced = self._loop is not None and self._loop.used_up and self._group.auto_commit and self._group.auto_done
+        self._loop = loop
         if last := self._member:
+            if sliced:  # As with next(), asking again finishes its record.
+                with suppress(ServerError):
+                    await last.commit()
             taken_over = last.take_over(loop)
             self._note_end(last.unfinished())
+            if sliced or self._stuck_loops > 1:
+                loop.watch_slice()
             if taken_over:
                 return last
             await last.close()
@@ -68,11 +77,11 @@ class Consuming:
     def _note_end(self, unfinished: list[Record]) -> None:
         """A loop that fails at its first record looks the same as one that wants only one, so neither gets on."""
         at = ((unfinished[0].topic, unfinished[0].partition), unfinished[0].offset) if unfinished else None
-        self._stuck_at, self._stuck_loops = at, self._stuck_loops + 1 if at == self._stuck_at else 1
+        self._stuck_at, self._stuck_loops = at, self._stuck_loops + 1 if at and at == self._stuck_at else 1
         if at and self._stuck_loops == STUCK_LOOPS and not self._closed:
             message = (
                 "group %s makes no progress: %d loops have ended at %s/%d/%d, which comes again until the same loop "
-                "asks for more. To take one at a time, use next() or anext() instead of islice() or break"
+                "asks for more. To take one at a time, use next() or anext() instead of break"
             )
             log(logging.WARNING, message, self._group.name, STUCK_LOOPS, *at[0], at[1])
 

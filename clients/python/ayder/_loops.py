@@ -1,8 +1,10 @@
 """A consumer's iterators, and which of them next() advances."""
 
+import gc
 import math
 import sys
 from collections.abc import Callable
+from itertools import islice
 from time import monotonic
 from types import FrameType
 from typing import Generic, TypeVar
@@ -29,6 +31,9 @@ class Loop(Deadline):
         self.ended, self.ended_at = Signal(), -math.inf
         self._made_at = _line_of(made_in)
         self._frame_id: int | None = None  # A reference to the frame would keep the program's variables alive.
+        self.iterator: Callable[[], object] = lambda: None
+        self.used_up = False  # It belongs to an islice that was asked for more than it has. See `watch_slice`.
+        self._slices: set[int] = set()
 
     def __enter__(self) -> None:
         if (asking := sys._getframe(1).f_back) and _line_of(asking) == self._made_at:
@@ -36,7 +41,16 @@ class Loop(Deadline):
 
     def __exit__(self, kind: object, *_: object) -> None:
         self.broken = kind not in (None, GeneratorExit)
+        if self._slices and not self.broken:
+            self.used_up = any(id(o) in self._slices for o in gc.get_objects() if type(o) is islice)
         self.end()
+
+    def watch_slice(self) -> None:
+        """An islice drops its iterator when it is used up, and is then still alive. After a failure both go together.
+
+        Telling these apart takes two walks of the heap, so it is only for loops that would otherwise never get on.
+        """
+        self._slices = {id(o) for o in gc.get_referrers(self.iterator()) if type(o) is islice}
 
     def end(self) -> None:
         """It never waits, so a finalizer may call it."""
@@ -64,6 +78,7 @@ class Iterators(Generic[G]):
         """Is for __iter__ or __aiter__."""
         items = self._run_loop(loop := Loop(made_in=sys._getframe(1).f_back))
         self._latest = loop, ref(items)
+        loop.iterator = self._latest[1]
         return items
 
     def for_next(self) -> G:
