@@ -77,6 +77,10 @@ interface Moment {
   wallMs: number;
 }
 
+export function momentNow(): Moment {
+  return { steadyMs: performance.now(), wallMs: Date.now() };
+}
+
 /** What is known of a write, which may be sent in several calls. */
 export interface Doubt {
   /** The first attempt that may have taken effect was sent then. */
@@ -184,7 +188,7 @@ class Attempts {
 
   /** Notes that an attempt is about to be sent, and returns what ends it. */
   begin(): Abort {
-    this.#current = { request: new Abort(), steadyMs: performance.now(), wallMs: Date.now() };
+    this.#current = { request: new Abort(), ...momentNow() };
     return this.#current.request;
   }
 

@@ -4,7 +4,7 @@ import { hasCode, refusalIn, ServerError, toError, UnavailableError, UncertainEr
 import { Fallback } from "./fallback.js";
 import type { Line } from "./lines.js";
 import { Session } from "./sessions.js";
-import { isTooOld, warnEveryMs } from "./transport.js";
+import { isTooOld, momentNow, warnEveryMs } from "./transport.js";
 
 /** Batches that are not full are at least this far apart, so that a near server gets large ones. */
 const turnMsMin = 1;
@@ -228,6 +228,10 @@ export class Window {
   /** Is told of each failed attempt of the oldest batch that is worth another. */
   #attemptFailed(batch: Batch, error: Error): void {
     this.#callBackAfter(batch);
+    if (!batch.doubt.since) {
+      // The attempts of the later batches can be stored only after this one, so not before now.
+      for (const { doubt } of this.#batches) doubt.since &&= momentNow();
+    }
     const now = performance.now();
     this.#failingSince ??= now;
     if (now - this.#failingSince >= outageWarnAfterMs && now - this.#warnedAt >= warnEveryMs) {

@@ -471,6 +471,18 @@ test("an outage fails a call that waits, and stops only a producer without a han
   }
 });
 
+test("a batch that was called back outlives a long outage in which the oldest is refused", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, attempts } = recording((_, count) => {
+    if (count === 2) return silence();
+    if (count === 3) clocks.wallMs += 3_600_000;
+    return count <= 3 ? until(() => attempts.length >= 2).then(() => refuse(503, "no_leader")) : stored();
+  });
+  const producer = own.producer("t", { batchBytes: twoLines, inFlight: 1000 });
+  await Promise.all([...[..."abc"].map((value) => producer.send(value)), producer.close()]);
+  assert.deepEqual(attempts.slice(3).flatMap(valuesOf), [..."abc"]);
+});
+
 test("a close that is given up lets an outage end the producer", async () => {
   const { own } = recording(() => refuse(503, "starting"), { retryForMs: 0 });
   const back: Failure[] = [];
