@@ -49,6 +49,7 @@ export interface BatchOptions extends ConsumeOptions {
 /**
  * The records or batches of a group's member. It joins when the first is asked for, and leaves when its loop ends. A
  * later loop joins again and begins with what is unfinished, unless `return()` or the signal has closed the consumer.
+ * Once it has thrown or reached its ends, only a `for await` begins such a loop, and `next()` says that it is done.
  */
 export interface Consumer<T = StoredRecord> extends AsyncGenerator<T, void>, AsyncDisposable {
   /**
@@ -116,6 +117,8 @@ export function batchesOf({ size = 100, waitMs = 1000 }: BatchOptions): Settings
 class Loop<T> implements AsyncGenerator<T, void> {
   /** So many `for await` have begun with it. */
   users = 0;
+  /** The program has ended it, and not an error or its ends. */
+  isBrokenOff = false;
   readonly #items: AsyncGenerator<T, void>;
   /** So many calls of `next` have not returned. */
   #waiting = 0;
@@ -135,6 +138,7 @@ class Loop<T> implements AsyncGenerator<T, void> {
   }
 
   return(): Promise<IteratorResult<T, void>> {
+    this.isBrokenOff ||= !this.member.isOver;
     this.member.stop(); // A generator would first wait for the record that has been asked for.
     return this.#items.return();
   }
@@ -173,7 +177,7 @@ export function consumer<T>(transport: Transport, settings: Settings): GroupCons
       }
       return loop;
     },
-    next: () => (loop.member.hasReachedEnds ? loop : running()).next(),
+    next: () => (loop.isBrokenOff ? running() : loop).next(),
     return: () => closed().return(),
     throw: (error) => closed().throw(error),
     [asyncDispose]: () => closed()[asyncDispose](),

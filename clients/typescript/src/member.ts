@@ -47,7 +47,7 @@ type Yielding = AsyncGenerator<StoredRecord | StoredRecord[], void>;
 export class Member {
   /** The loop has ended, or is about to. */
   isOver = false;
-  hasReachedEnds = false;
+  #hasReachedEnds = false;
   readonly #stop = new AbortController();
   readonly #waker = new Waker();
   readonly #turns = new Turns();
@@ -110,7 +110,7 @@ export class Member {
     try {
       await before;
       await this.#join();
-      while (!this.hasReachedEnds) {
+      while (!this.#hasReachedEnds) {
         try {
           yield* this.#step();
         } catch (error) {
@@ -440,7 +440,7 @@ export class Member {
       const gaps = await this.#ends.checkOthers(signal);
       if (this.#ends.othersLeft) return await this.#committer.commit(gaps, { signal });
     }
-    this.hasReachedEnds = true;
+    this.#hasReachedEnds = true;
   }
 
   /** Commits what is done, and leaves. */

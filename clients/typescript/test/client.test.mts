@@ -368,6 +368,16 @@ test("loops that share a consumer are warned, unless they say what is done", asy
   }
 });
 
+test("next() does not join again after the loop's own error", async () => {
+  await fill("failed", ..."ab");
+  const records = client.consume("failed", "failed", { autoDone: false, ...lasting });
+  await records.next();
+  records.fail(new Error("no luck"));
+  await assert.rejects(records.next(), /no luck/);
+  const { done } = await records.next();
+  assert.deepEqual([await texts(records, 1), done], [["a"], true]);
+});
+
 test("a pipeline that reads ahead commits only what is written", async () => {
   await fill("piped", ..."abcdef");
   const batches = client.batches("piped", "piped", { size: 1, autoDone: false, handOverMs: Infinity, ...toEnd });
