@@ -125,9 +125,9 @@ class Loop<T> implements AsyncGenerator<T, void> {
 
   constructor(
     readonly member: Member,
-    before?: Loop<T>,
+    before?: Promise<unknown>,
   ) {
-    this.#items = member.run(before?.return()) as AsyncGenerator<T, void>;
+    this.#items = member.run(before) as AsyncGenerator<T, void>;
   }
 
   next(): Promise<IteratorResult<T, void>> {
@@ -159,10 +159,15 @@ class Loop<T> implements AsyncGenerator<T, void> {
 
 export function consumer<T>(transport: Transport, settings: Settings): GroupConsumer<T> {
   let loop = new Loop<T>(new Member(transport, settings));
+  let { member } = loop; // The program's records are this one's until it has left, even if the next loop is waiting.
   let isClosed = false;
   const running = () => {
     if (loop.member.isOver && !isClosed && !settings.signal?.aborted) {
-      loop = new Loop(new Member(transport, settings), loop);
+      const next = new Member(transport, settings);
+      const left = loop.return().finally(() => {
+        member = next;
+      });
+      loop = new Loop(next, left);
     }
     return loop;
   };
@@ -181,15 +186,15 @@ export function consumer<T>(transport: Transport, settings: Settings): GroupCons
     return: () => closed().return(),
     throw: (error) => closed().throw(error),
     [asyncDispose]: () => closed()[asyncDispose](),
-    commit: () => loop.member.commitForProgram(),
-    fail: (error) => loop.member.fail(error ?? new AyderError("the program has called fail() without an error")),
+    commit: () => member.commitForProgram(),
+    fail: (error) => member.fail(error ?? new AyderError("the program has called fail() without an error")),
     done(records) {
       if (settings.autoDone) throw new TypeError("done() needs autoDone: false");
       const list: readonly Place[] = Array.isArray(records) ? records : [records];
       if (list.some((record) => typeof record?.offset !== "bigint")) {
         throw wrongType("what is done", "a record or an array of records", records);
       }
-      loop.member.markDone(list);
+      member.markDone(list);
     },
   };
 }

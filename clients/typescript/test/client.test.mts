@@ -378,6 +378,19 @@ test("next() does not join again after the loop's own error", async () => {
   assert.deepEqual([await texts(records, 1), done], [["a"], true]);
 });
 
+test("a loop that is leaving hears what is done, although the next has begun", async () => {
+  await fill("overlap", ..."ab");
+  const { own, warnings } = watched();
+  const records = own.consume("overlap", "overlap", { autoDone: false, ...lasting });
+  const loop = records[Symbol.asyncIterator]();
+  const [first] = [await loop.next(), await loop.next()];
+  const leaving = loop.return();
+  const later = texts(records, 1);
+  records.done(first.value as StoredRecord);
+  await leaving;
+  assert.deepEqual([await later, warnings], [["b"], []]);
+});
+
 test("a pipeline that reads ahead commits only what is written", async () => {
   await fill("piped", ..."abcdef");
   const batches = client.batches("piped", "piped", { size: 1, autoDone: false, handOverMs: Infinity, ...toEnd });
