@@ -18,7 +18,7 @@ const bufferedMsFirst = 1000;
 const bufferedMsMax = 600_000;
 const growth = 4;
 
-/** A request for pages, to which the feed adds the limits that it lacks. */
+/** A request for pages, to which the feed adds the limits. */
 export interface PageRequest extends Omit<Call, "path"> {
   segments: string[];
   query: Query;
@@ -135,7 +135,7 @@ export class Feed {
     for (let request: PageRequest | undefined = first; request; ) {
       const limit = isBinary ? this.pace.messages : Math.min(this.pace.messages, pageMessages);
       const streams = isBinary && Boolean(request.waitMs) && !this.#onlyPolls.isActive;
-      const query = { limit, ...request.query, stream_ms: streams ? this.#streamMs : undefined };
+      const query = { ...request.query, limit, stream_ms: streams ? this.#streamMs : undefined };
       const arrivals = new Arrivals();
       try {
         await this.#fetch(supply, { ...request, query }, arrivals);

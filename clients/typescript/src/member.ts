@@ -6,7 +6,7 @@ import { AyderError, hasCode, ServerError } from "./errors.js";
 import { Fallback } from "./fallback.js";
 import { Feed, type PageRequest } from "./feed.js";
 import { type Group, heartbeatsPerSession, Membership } from "./membership.js";
-import { Pace, pageMessages } from "./pace.js";
+import { binaryPageMessages, Pace, pageMessages } from "./pace.js";
 import type { Page } from "./page.js";
 import { nameOf, type Offset, type PartitionProgress, Progress, type TopicPartition } from "./progress.js";
 import { Resets } from "./resets.js";
@@ -89,7 +89,8 @@ export class Member {
     this.#commitsEachPage = Boolean(settings.commitEachPage);
     this.#batchWaitMs = batches?.waitMs ?? 0;
     this.#membership = new Membership(transport, group, this.#waker);
-    this.#feed = new Feed(transport, new Pace(group.sessionMs, batches?.size ?? 1), this.#waker);
+    const most = this.#commitsEachPage ? pageMessages : binaryPageMessages; // A page is what a crash can repeat.
+    this.#feed = new Feed(transport, new Pace(group.sessionMs, batches?.size ?? 1, most), this.#waker);
     this.#progress = new Progress(!settings.autoDone);
     this.#resets = new Resets(transport, group.name, settings);
     this.#ends = new Ends(this.#membership);
@@ -216,8 +217,7 @@ export class Member {
   }
 
   #poll(generation: bigint, after: string | undefined, waitMs: number): PageRequest {
-    const limit = this.#commitsEachPage && { limit: pageMessages }; // A page is what a crash can repeat.
-    const query = { member: this.settings.group.member, generation, after, wait_ms: waitMs, ...limit };
+    const query = { member: this.settings.group.member, generation, after, wait_ms: waitMs };
     return { ...this.#membership.common, method: "GET", segments: this.#membership.segments("poll"), query, waitMs };
   }
 

@@ -853,6 +853,24 @@ test("a batch, or a page with commitEachPage, is committed before the next is yi
   }
 });
 
+test("the limit follows the program's pace and grows in steps, also with commitEachPage", async (t) => {
+  await client.produceBatch("paced", Array(5000).fill({ value: "" }), { partition: 0 });
+  let now = performance.now();
+  t.mock.method(performance, "now", () => now);
+  for (const commitEachPage of [false, true]) {
+    const limits = new Set<number>();
+    const { own } = watched((url, send) => {
+      if (url.pathname.endsWith("/poll")) limits.add(Number(url.searchParams.get("limit")));
+      return send();
+    });
+    for await (const { offset } of own.consume("paced", `paced-${commitEachPage}`, { commitEachPage, ...toEnd })) {
+      if (offset === 0n) now += 2500;
+    }
+    assert.deepEqual([...limits].slice(0, 4), [1000, 1, 4, 16]);
+    assert.equal(Math.max(...limits) > 1000, !commitEachPage);
+  }
+});
+
 test("each message comes once, however polls go on and pages are cut", async () => {
   const values = [...(await fillPages("series", 0)), ...(await fillPages("series", 1))];
   for (const server of ["new", "forgetful", "older"]) {
