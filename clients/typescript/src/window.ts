@@ -80,6 +80,10 @@ export class Window {
   /** The last batch has left at this time. */
   #leftAt = -Infinity;
   #roundTripMs = 0;
+  /** It is the shortest round trip since a batch has left as the oldest. */
+  #fastestMs = 0;
+  /** By so many, the limit is lower for a batch that is not full. */
+  #slowed = 0;
   #turn?: ReturnType<typeof setTimeout>;
 
   /** The attempts of the oldest batch have failed from this time on. */
@@ -160,10 +164,11 @@ export class Window {
   #sendAllowed(): void {
     clearTimeout(this.#turn);
     let before: Batch | undefined;
-    for (const batch of this.#batches.slice(0, this.#limit)) {
+    for (const [index, batch] of this.#batches.slice(0, this.#limit).entries()) {
       if (this.stopCause || (before && (!before.session || this.#alone.isActive))) return;
       if (batch.state === "waiting") {
         const mayFill = before && !batch.isSealed && batch === this.#batches.at(-1);
+        if (mayFill && index >= this.options.inFlight - this.#slowed) return;
         const turnMs = Math.max(turnMsMin, this.#roundTripMs / this.options.inFlight);
         const waitMs = this.listener.hasMore() ? turnMs : this.#leftAt + turnMs - performance.now();
         if (mayFill && waitMs > 0) {
@@ -197,7 +202,7 @@ export class Window {
     try {
       batch.stored = await this.#store(batch, after, signal);
       batch.state = "stored";
-      if (after || this.#failingSince === undefined) this.#roundTripMs = performance.now() - leftAt;
+      if (after || this.#failingSince === undefined) this.#noteRoundTrip(performance.now() - leftAt, !after);
     } catch (error) {
       batch.state = "waiting";
       if (!signal.aborted) this.#noteFailure(batch, after, toError(error));
@@ -205,6 +210,17 @@ export class Window {
     batch.callBack = undefined;
     this.#underWay--;
     this.#advance();
+  }
+
+  /**
+   * Is told how long a stored batch has taken. Twice the fastest shows that batches wait for each other at the server,
+   * as when each takes a commit of its own. Then fewer and larger ones are stored sooner.
+   */
+  #noteRoundTrip(ms: number, hasLeftAsOldest: boolean): void {
+    this.#roundTripMs = ms;
+    if (hasLeftAsOldest || ms < this.#fastestMs) this.#fastestMs = ms;
+    if (ms > 2 * this.#fastestMs) this.#slowed = Math.min(this.#slowed + 1, this.options.inFlight - 1);
+    else this.#slowed = Math.max(this.#slowed - 1, 0);
   }
 
   /** Unless the batch names another, this goes on through an outage. */

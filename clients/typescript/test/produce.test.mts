@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import {
   Client,
@@ -481,6 +481,25 @@ test("a batch that was called back outlives a long outage in which the oldest is
   const producer = own.producer("t", { batchBytes: twoLines, inFlight: 1000 });
   await Promise.all([...[..."abc"].map((value) => producer.send(value)), producer.close()]);
   assert.deepEqual(attempts.slice(3).flatMap(valuesOf), [..."abc"]);
+});
+
+test("batches that wait for each other at the server become fewer and larger", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, attempts, arrived, answer } = held();
+  const producer = own.producer("t", { inFlight: 2 });
+  for (const [i, value] of [..."ab"].entries()) await Promise.all([producer.send(value), arrived(i + 1)]);
+  clocks.steadyMs += 10;
+  await Promise.all([answer(0), producer.send("c"), arrived(3)]);
+  clocks.steadyMs += 20;
+  await answer(1);
+  for (const value of "de") {
+    await sleep(30);
+    clocks.steadyMs += 100;
+    await producer.send(value);
+  }
+  await Promise.all([answer(2), answer(3)]);
+  assert.deepEqual(attempts.map(valuesOf), [["a"], ["b"], ["c"], ["d", "e"]]);
+  await producer.close();
 });
 
 test("a close that is given up lets an outage end the producer", async () => {
