@@ -39,6 +39,14 @@ function mayLackConnections(): boolean {
   return !process?.versions?.node || "document" in globalThis;
 }
 
+/**
+ * Tells whether a batch is refused only because it names another: by an older server, by a cluster with one, or behind
+ * a proxy that drops the session's header.
+ */
+function refusesNaming(error: unknown): boolean {
+  return hasCode(refusalIn(error), "unknown_parameter", "not_upgraded", "bad_parameter");
+}
+
 /** Tells whether a part of a refused batch could be stored. */
 function mayConcernOneMessage(error: unknown): boolean {
   const isTooLarge = error instanceof ServerError && error.status === 413;
@@ -238,7 +246,7 @@ export class Window {
     if (!after) {
       batch.state = "failed";
       batch.error = error;
-    } else if (hasCode(refusalIn(error), "unknown_parameter", "not_upgraded")) this.#alone.begin();
+    } else if (refusesNaming(error)) this.#alone.begin();
   }
 
   /** Is told of each failed attempt of the oldest batch that is worth another. */

@@ -547,22 +547,22 @@ test("a handler that throws stops the producer, so that no flush passes for a su
   assert.equal(error.failures[0]?.text, "a");
 });
 
-test("an older server, a rocket topic and a browser get one batch at a time", async (t) => {
-  for (const kind of ["older", "rocket", "browser"]) {
+test("an older server, a proxy that drops headers, a rocket topic and a browser get one batch at a time", async (t) => {
+  for (const kind of ["older", "proxy", "rocket", "browser"]) {
     if (kind === "browser") Object.assign(globalThis, { document: {} });
     t.after(() => Reflect.deleteProperty(globalThis, "document"));
     const values: string[] = [];
     const { own, attempts } = recording((attempt) => {
       if (kind === "rocket" && attempt.key) return refuse(400, "needs_sealed");
-      if (attempt.after) return refuse(400, "unknown_parameter");
+      if (attempt.after) return refuse(400, kind === "proxy" ? "bad_parameter" : "unknown_parameter");
       values.push(...valuesOf(attempt));
-      return stored();
+      return Response.json({ partition: 0, first_offset: 0, sealed: kind !== "rocket" });
     });
     const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
-    await Promise.all([...[..."abcd"].map((value) => producer.send(value)), producer.close()]);
+    await Promise.all([...[..."abcdefgh"].map((value) => producer.send(value)), producer.close()]);
     const named = attempts.filter(({ after }) => after).length;
-    assert.equal(values.join(""), "abcd");
-    assert.ok(kind === "browser" ? named === 0 : named > 0 && named <= 3); // Only the first burst names any.
+    assert.equal(values.join(""), "abcdefgh");
+    assert.ok(kind === "browser" ? named === 0 : named > 0 && named <= 7); // Only the first burst names any.
   }
 });
 
