@@ -101,7 +101,7 @@ var (
 // foreign are names of other programs, of the libraries, of things in the world, and of fields in the server's log.
 var foreign = []string{
 	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
-	"restore_time", "restore_index", "commit_each_page", "on_reset",
+	"restore_time", "restore_index", "commit_each_page", "on_reset", "on_failure", "auto_done",
 }
 
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that

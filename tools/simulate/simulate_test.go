@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -119,11 +120,22 @@ func TestAFailureAfterTheTotalIsReported(t *testing.T) {
 func TestAWrongNameIsNoFinding(t *testing.T) {
 	b := scripted(t, "-total 48h -cores 1", "echo '    random_test.go:1: USAGE no such fault'; exit 1")
 	var out strings.Builder
-	found, errSearch := b.search(t.Context(), &out)
+	found, errSearch := b.search(t.Context(), b, &out)
 	errReport := b.report(t.Context(), []string{randomTest}, &out)
 	if found || !errors.Is(errSearch, errUsage) || !errors.Is(errReport, errUsage) ||
 		strings.Contains(out.String(), "FAIL") {
 		t.Errorf("%v, %v, %v: %s", found, errSearch, errReport, &out)
+	}
+}
+
+func TestAFailureCountsForAPlantedFaultOnlyIfItsSeedPassesWithout(t *testing.T) {
+	planted := scripted(t, "-planted -cores 1", "[ $AYDER_TEST_SEED != 3 ]")
+	var out strings.Builder
+	if found, err := planted.search(t.Context(), scripted(t, "", "true"), &out); !found || err != nil {
+		t.Errorf("%v, %v: %s", found, err, &out)
+	}
+	if found, err := planted.search(t.Context(), planted, &out); found || !strings.Contains(fmt.Sprint(err), "seed 3") {
+		t.Errorf("%v, %v", found, err)
 	}
 }
 
