@@ -10,9 +10,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"time"
 
 	"ayder/client"
+	"ayder/internal/health"
 )
 
 // farSite returns the centre. If that is not there yet, it starts it, and the proxy through which links reach it.
@@ -107,6 +109,22 @@ func linkPull(w *world) {
 	w.atEnd("the link from the centre", func() error { return commands.checkCopy(w.main) })
 }
 
+var divergedLink = regexp.MustCompile(`the link (\S+) is failing: the source does not continue what was copied`)
+
+// resumeIfDiverged does what the manual says for a link that cannot tell where the histories part, as after the
+// restore of an old backup. The operator accepts duplicates.
+func (s *site) resumeIfDiverged(p health.Problem) {
+	name := divergedLink.FindStringSubmatch(p.Reason)
+	if name == nil {
+		return
+	}
+	if len(s.main.forks)+len(s.centre.forks) == 0 {
+		s.found("a link has diverged without a fork: %s", p.Reason)
+	}
+	s.linkResumed = true
+	s.note("the resume: %v", call(s.admin(), "POST", "/broker/links/"+name[1]+"/resume", `{"offset":0}`, nil))
+}
+
 // checkCopy demands each message once and in the order of its partition. One that a fork of the source has taken back
 // may be written there again, and then arrives twice.
 func (l *ledger) checkCopy(to *site) error {
@@ -121,7 +139,9 @@ func (l *ledger) checkCopy(to *site) error {
 			places[m] = client.Position{Partition: i, Offset: uint64(offset)}
 		}
 	}
-	certain := func(m *message) bool { return l.keeps(l.attempts[m].receipt) || !l.forkedSince(m.sent) }
+	certain := func(m *message) bool {
+		return !l.linkResumed && (l.keeps(l.attempts[m].receipt) || !l.forkedSince(m.sent))
+	}
 	if err := l.delivered(counts, certain); err != nil {
 		return err
 	}
@@ -141,7 +161,7 @@ func checkLossyCopy(w *world, t followed) error {
 	missing := 0
 	for _, p := range t.partitions() {
 		for _, m := range p.messages {
-			if counts[m] > 1 || (counts[m] == 0 && !m.mayBeGone(time.Now())) {
+			if (counts[m] > 1 && !w.linkResumed) || (counts[m] == 0 && !m.mayBeGone(time.Now())) {
 				return fmt.Errorf("%v has arrived %d times", m, counts[m])
 			}
 			missing += 1 - counts[m]

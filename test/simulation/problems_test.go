@@ -74,6 +74,7 @@ func (s *site) watchProblems() {
 			if !aboutLosses(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}
+			s.resumeIfDiverged(p)
 		}
 		return nil
 	})

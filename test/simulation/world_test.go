@@ -77,6 +77,8 @@ type world struct {
 	checks    []check
 	lastDid   map[string]time.Time // by workload
 
+	linkResumed bool // from the earliest offset, so its messages may arrive twice
+
 	met map[string]map[string]int // how often a fault has come while a workload was active
 }
 
