@@ -165,7 +165,7 @@ func TestSinksKeepNewMessagesAfterARestore(t *testing.T) {
 	begin(t)
 	guide := strings.NewReplacer(
 		`"signups.db"`, `__import__("sys").argv[1]`, `client.produce("signups", "ann")`, "", "wait=1.0", "wait=0",
-	).Replace(blocks("docs/guide/clients.md", "python")[0])
+	).Replace(blocks("docs/guide/clients.md", "python")[1])
 	for _, tt := range []struct{ topic, group, file, sum string }{
 		{"signups", "sink", "", "SELECT sum(name ->> 'cents') FROM signups"},
 		{"events", "sink", "sink.py", "SELECT sum(CAST(value AS TEXT) ->> 'cents') FROM events"},
