@@ -59,7 +59,7 @@ func parseEdits(text string) (edits []edit) {
 }
 
 // searchPlanted makes random runs with each planted fault until one fails. Any change of the code changes what a seed
-// does, and some of the faults are there to show what random runs do not reach, so half of them may be missed.
+// does, so a quarter of the faults may be missed.
 func searchPlanted(ctx context.Context, o *options, scratch string, out io.Writer) error {
 	root, err := proc.ModuleRoot()
 	if err != nil {
@@ -98,7 +98,7 @@ func searchPlanted(ctx context.Context, o *options, scratch string, out io.Write
 		}
 	}
 	fmt.Fprintf(out, "found %d of %d planted faults\n", len(paths)-missed, len(paths))
-	if missed > len(paths)/2 {
+	if missed > len(paths)/4 {
 		return fmt.Errorf("%d planted faults were not found", missed)
 	}
 	return nil
