@@ -19,7 +19,7 @@ type gate struct {
 
 // authorize checks the request's token or ticket against the route, and sets x.Scope.
 func (g *gate) authorize(x *exchange, r *route) (err error) {
-	x.Scope = nil
+	x.Scope, x.endsMs = nil, 0
 	if r.role == 0 && !r.is(anyToken) {
 		return nil
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"time"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -37,6 +38,7 @@ type eventStream struct {
 	timer      broker.Timer // for heartbeats, and to see whether the client reads
 	conn       *conn
 	head       []byte // of its request, to be checked again when tokens change
+	endsMs     uint64 // when its credential ends it, by the wall clock; 0: never
 	source     streamSource
 	awaited    *sharedChunk // that it has joined, and has yet to be given
 	of         record.Stream
@@ -76,6 +78,7 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 	default:
 		l.openStream(&eventStream{
 			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, of: x.Stream, consistent: x.Consistent,
+			endsMs: x.endsMs,
 		}, x, &r)
 	}
 	return reply{later: true}
@@ -259,6 +262,10 @@ func (s *eventStream) tick(at int64) {
 		s.conn.net.Abort()
 		return
 	}
+	if s.lifeLeft() <= 0 {
+		s.end()
+		return
+	}
 	if at-s.wroteAt >= int64(heartbeatEvery) && !s.full() {
 		s.heartbeat(l)
 	}
@@ -292,12 +299,20 @@ func everyStream(*eventStream) bool { return true }
 // lostLeader reports that the client reads only from the leader, and this node has lost leadership.
 func (s *eventStream) lostLeader() bool { return s.consistent && !s.conn.loop.broker.Leads(s.of) }
 
-// setHeartbeat sets the timer for the next heartbeat, or the next look at the client's progress.
+// lifeLeft is how long the stream's credential lets it go on, up to the time between two heartbeats.
+func (s *eventStream) lifeLeft() time.Duration {
+	if s.endsMs == 0 {
+		return heartbeatEvery
+	}
+	return min(heartbeatEvery, time.UnixMilli(int64(s.endsMs)).Sub(s.conn.loop.server.broker.Options().Clock.Now()))
+}
+
+// setHeartbeat sets the timer for the next heartbeat, the next look at the client's progress, or the credential's end.
 func (s *eventStream) setHeartbeat() {
 	l := s.conn.loop
 	from := l.net.Now()
 	if !s.conn.net.Full() {
 		from = s.wroteAt
 	}
-	l.broker.SetTimer(&s.timer, from+int64(heartbeatEvery), s.tick)
+	l.broker.SetTimer(&s.timer, min(from+int64(heartbeatEvery), l.net.Now()+int64(s.lifeLeft())), s.tick)
 }

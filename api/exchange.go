@@ -34,7 +34,8 @@ type exchange struct {
 	route *route // a detached one has it from the start, because it may be refused without a run
 	args  args   // and of these its time limits, for the same reason
 
-	handoverErr error // the routes give this cluster a name that it may not serve yet
+	endsMs      uint64 // when its credential ends a stream, by the wall clock; 0: never
+	handoverErr error  // the routes give this cluster a name that it may not serve yet
 }
 
 // progress is the state that a request keeps across reruns.
