@@ -17,8 +17,14 @@ import (
 
 // produce appends the request's body as one message.
 func produce(l *loop, x *exchange) (reply, error) {
+	if len(x.challenge()) > 0 {
+		return answerHandshake(l, x)
+	}
 	if err := x.checkAfter(); err != nil {
 		return reply{}, err
+	}
+	if r, err := l.takeKeys(x); err != nil || r.later {
+		return r, err
 	}
 	m, err := l.requestMessage(x)
 	if err != nil {
@@ -49,6 +55,9 @@ func produce(l *loop, x *exchange) (reply, error) {
 // produceNDJSON appends every line of the body as a message, all or none, to one partition, unless they are routed by
 // key. A large body is checked off the loop: checking it takes milliseconds, appending it does not.
 func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
+	if len(x.challenge()) > 0 {
+		return answerHandshake(l, x)
+	}
 	if err = cmp.Or(x.checkWriter(), x.checkAfter()); err != nil {
 		return reply{}, err
 	}
@@ -70,6 +79,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 			return reply{}, err
 		}
 	}
+	if r, err := l.takeKeys(x); err != nil || r.later {
+		return r, err
+	}
 	m, err := l.requestMessage(x)
 	if err != nil {
 		return reply{}, err
@@ -82,7 +94,10 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if x.delayed() {
 		each += record.DelayBytes
 	}
-	if x.args.has(pRoute) {
+	if x.hasLineKeys() {
+		size += x.keys.lineBytes
+	}
+	if x.args.has(pRoute) || x.hasLineKeys() {
 		return (&routedLines{loop: l, x: x, defaults: m, bytes: size + count*each}).store()
 	}
 	p, to, err := l.appenderFor(x, count, size+len(x.head)+count*each)
@@ -94,19 +109,15 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return reply{}, err
 	}
 	x.args.setTimes(m, to)
-	rest := x.body
-	converted := x.lines.Converted
+	rest := x.lines.Text(x.body)
+	unquotes := x.flags&likeC != 0 && !x.args.converts()
 	nowMs := to.NowMs()
 	got, err := to.AppendAll(p, count, x.args.idem, options, func(i int) *record.Record {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))
 		}
-		if len(converted) > 0 {
-			m.Value, converted, _ = bytes.Cut(converted, []byte("\n"))
-			return m
-		}
-		m.Value, rest = ndjson.Next(rest)
-		if x.flags&likeC != 0 {
+		m.Value, rest = x.lines.Cut(rest)
+		if unquotes {
 			m.Value = withoutQuotes(m.Value)
 		}
 		return m
@@ -237,6 +248,8 @@ func (l *loop) autoCreate(x *exchange, size int) error {
 func (a *args) checkRocket() error {
 	const why = "requires a sealed topic: a rocket topic keeps its messages in memory only"
 	switch {
+	case a.has(pIdemFrom):
+		return problem.NeedsSealed.With("idempotency_key_from %s, and would lose the key along with them", why)
 	case a.has(pIdem):
 		return problem.NeedsSealed.With("idempotency_key %s, and would lose the key along with them", why)
 	case a.has(pDedupe) && a.dedupe:
@@ -372,6 +385,9 @@ func (l *loop) appended(
 
 func (a *ack) noteWarnings(x *exchange) {
 	a.formatWarning, a.inSeconds = x.lines.Warning, x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
+	if x.keys != nil {
+		a.formatWarning = joinWarnings(x.keys.warning, a.formatWarning)
+	}
 }
 
 // appendProduce renders the answer to a produce.

@@ -8,7 +8,8 @@ import (
 
 // convert reads a body that is not NDJSON, and reruns x. Even a small one is read off the loop, because it can make
 // megabytes of messages. The body stays as it is, since x may yet be forwarded to a new leader.
-func (l *loop) convert(x *exchange) (reply, error) {
+// Raw lines only have to be counted, which is done at once.
+func (l *loop) convert(x *exchange) (_ reply, err error) {
 	o := fileformat.Options{Format: x.args.format, TextColumns: string(x.args.textColumns), Dates: x.args.dates}
 	if i := x.args.imported; i != nil {
 		o.Columns, o.SkipLines = i.columns, i.skipLines
@@ -18,6 +19,12 @@ func (l *loop) convert(x *exchange) (reply, error) {
 	envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax)
 	if err := o.Check(envelope); err != nil {
 		return reply{}, wire.ErrBadParameter.With("%v", err)
+	}
+	if o.Format == fileformat.Raw {
+		if x.lines, err = ndjson.Raw(x.body); err != nil {
+			return reply{}, err
+		}
+		return produceNDJSON(l, x)
 	}
 	return l.prepare(x, func(k detachedRequest) (err error) {
 		k.lines, err = ndjson.Convert(k.body, contentType, o, envelope, most)

@@ -11,7 +11,7 @@ import (
 	"ayder/internal/record"
 )
 
-// routedLines is the splitBatch of a request with route=key.
+// routedLines is the splitBatch of a request with route=key, or with keys from its lines.
 type routedLines struct {
 	loop     *loop
 	x        *exchange
@@ -22,9 +22,10 @@ type routedLines struct {
 
 func (r *routedLines) store() (reply, error) {
 	switch a := &r.x.args; {
-	case !a.envelope:
-		return reply{}, wire.ErrBadParameter.With("route=key needs envelope=1: other lines have no keys of their own")
-	case a.hasAny(pPartition, pExpected):
+	case !a.envelope && !r.x.hasLineKeys():
+		return reply{}, wire.ErrBadParameter.With(
+			"route=key needs envelope=1 or a key_from in JSON: other lines have no keys of their own")
+	case a.has(pRoute) && a.hasAny(pPartition, pExpected):
 		return reply{}, wire.ErrBadParameter.With(
 			"route=key writes to several partitions, so it cannot go with partition or expected_offset")
 	case a.has(pDelay) && a.has(pDeliverAt):
@@ -48,11 +49,41 @@ func (r *routedLines) place(t *engine.Topic) ([]uint32, error) {
 			return nil, err
 		}
 	}
+	if a := &r.x.args; a.has(pPartition) {
+		if _, err := broker.PartitionOf(t, a.partition); err != nil {
+			return nil, err
+		}
+		partitions := slices.Repeat([]uint32{a.partition}, r.x.lines.Count)
+		return partitions, r.checkRepeat(t, partitions)
+	}
+	if r.x.dedupesLines() {
+		return r.placeEach(t), nil
+	}
 	if n, ok := r.storedTogether(t); ok {
 		return slices.Repeat([]uint32{n}, r.x.lines.Count), nil
 	}
 	partitions := r.x.placeByKey(r.loop, t, r.x.lines.Count, r.x.keyOf)
 	return partitions, r.checkRepeat(t, partitions)
+}
+
+// placeEach places each line as a produce of that line alone would be. So a repeat finds its first attempt, whichever
+// batch it comes in.
+func (r *routedLines) placeEach(t *engine.Topic) []uint32 {
+	partitions, b := make([]uint32, r.x.lines.Count), r.loop.server.broker
+	for i := range partitions {
+		m := &r.x.lines.Envelopes[i]
+		switch key, hasKey := r.x.keyOf(i); {
+		case hasKey && m.HasIdem:
+			partitions[i] = b.PartitionOfWrite(t, key, m.Idem)
+		case hasKey:
+			partitions[i] = broker.PartitionOfKey(key, t.Partitions())
+		case m.HasIdem:
+			partitions[i] = b.PartitionOfWrite(t, m.Idem, m.Idem)
+		default:
+			partitions[i] = r.loop.choosePartition(r.x, t)
+		}
+	}
+	return partitions
 }
 
 // checkRepeat refuses an idempotency key that is plainly another batch's. The response would give offsets to lines
@@ -139,7 +170,7 @@ func (x *exchange) checkKeys(t *engine.Topic) error {
 	for i := range max(1, len(x.lines.Envelopes)) {
 		key, has := x.keyOf(i)
 		switch n := broker.PartitionOfKey(key, t.Partitions()); {
-		case !has && a.envelope:
+		case !has && x.lines.Envelopes != nil:
 			return problem.KeyRequired.With("topic %q is compacted, and message %d has no key", t.Name(), i+1)
 		case !has:
 			return problem.KeyRequired.With("topic %q is compacted, so a message needs a key", t.Name())

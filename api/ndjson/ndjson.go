@@ -33,6 +33,43 @@ type Lines struct {
 	HasNull   bool            // one of them has a null value
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 	keyed     bool            // one has a key
+	raw       bool            // see Raw
+}
+
+var newline = []byte("\n")
+
+// Text returns what Cut takes the messages of the body from, unless they are envelopes.
+func (l *Lines) Text(body []byte) []byte {
+	if l.Converted != nil {
+		return l.Converted
+	}
+	return body
+}
+
+// Cut splits the next message off what is left of Text.
+func (l *Lines) Cut(text []byte) (value, rest []byte) {
+	if l.raw || l.Converted != nil {
+		value, rest, _ = bytes.Cut(text, newline)
+		return value, rest
+	}
+	return Next(text)
+}
+
+// Wrap puts each message into an envelope, unless it has one, so that it can be given keys of its own.
+func (l *Lines) Wrap(body []byte) {
+	if l.Envelopes != nil {
+		return
+	}
+	text := l.Converted
+	if text == nil {
+		text = bytes.Clone(body)
+	}
+	l.Envelopes = make([]record.Record, l.Count)
+	for i := range l.Envelopes {
+		m := &l.Envelopes[i]
+		m.TimeMs = timeUnset
+		m.Value, text = l.Cut(text)
+	}
 }
 
 // Read checks the lines of a body and decodes them if they are envelopes. Only a single one may exceed bytesMax.

@@ -28,13 +28,13 @@ const (
 	JSON                 // JSON values in any layout. An array stands for its elements
 	Lines                // lines of text
 	CSV                  // a table with a header. Each row becomes a JSON object
-	Raw                  // any bytes up to a newline. It has no name
+	Raw                  // any bytes up to a newline
 )
 
 // Names lists what Parse accepts.
-const Names = "ndjson, json, lines or csv"
+const Names = "ndjson, json, lines, csv or raw"
 
-var names = []string{NDJSON: "ndjson", JSON: "json", Lines: "lines", CSV: "csv"}
+var names = []string{NDJSON: "ndjson", JSON: "json", Lines: "lines", CSV: "csv", Raw: "raw"}
 
 // Parse returns the format of that name.
 func Parse(name string) (Format, bool) {
@@ -113,6 +113,8 @@ var plainValue = regexp.MustCompile(`^[\pL\pM\pN_.,:/…-]*$`)
 
 // ErrUnfinished is explained at Options.Growing.
 var ErrUnfinished = errors.New("has no line end, so it may not be written completely yet")
+
+var errLoneReturn = errors.New(`has a carriage return alone; if lines end with those, tr '\r' '\n' converts them`)
 
 // scanner holds only the message that it is reading.
 type scanner struct {
@@ -216,8 +218,12 @@ func (s *scanner) split(data []byte, atEOF bool) (n int, message []byte, err err
 }
 
 func (s *scanner) refuse(why error) error {
+	anyBytes := s.Format == Lines && (why == textfile.ErrNotUTF8 || why == errLoneReturn)
 	if why == textfile.ErrNotUTF8 {
 		why = s.encodingError()
+	}
+	if anyBytes {
+		why = fmt.Errorf("%w; %s stores lines of any bytes", why, s.setting("format", names[Raw]))
 	}
 	if s.advice != "" {
 		why = fmt.Errorf("%w; %s", why, s.advice)
@@ -254,7 +260,7 @@ func (s *scanner) splitLine(data []byte, atEOF bool) (n int, message []byte, err
 	case s.Format == NDJSON && !s.json.Valid(text) && len(bytes.TrimSpace(text)) > 0:
 		err = errors.New(Diagnose(text, data))
 	case s.Format == Lines && bytes.ContainsRune(bytes.TrimSpace(text), '\r') && !s.json.Valid(text):
-		err = errors.New(`has a carriage return alone; if lines end with those, tr '\r' '\n' converts them`)
+		err = errLoneReturn
 	}
 	return len(data) - len(rest), text, err
 }

@@ -1,0 +1,41 @@
+package api
+
+import "ayder/api/wire"
+
+// Before some senders deliver webhooks, they post or get a challenge, which the receiver has to return.
+
+const (
+	challengeBytesMax = 1024
+
+	// Whoever has the URL chooses the text, so a browser must neither run it nor keep it.
+	challengeHeader = "X-Content-Type-Options: nosniff\r\nContent-Security-Policy: sandbox; default-src 'none'\r\n" +
+		"Cache-Control: no-store\r\n"
+)
+
+// challenge returns the text that x wants back, or nothing if x is no handshake. A request with a body is a delivery,
+// whatever fields it has, unless echo_if says otherwise.
+func (x *exchange) challenge() []byte {
+	s := x.args.sender
+	switch {
+	case !x.args.has(pEcho) || x.req == nil: // its connection's loop has looked
+		return nil
+	case len(x.body) > inlineLinesBytes:
+		return nil
+	case x.args.has(pEchoIf) && string(s.echoIf.find(x.req, x.body)) != s.echoIfValue:
+		return nil
+	case !x.args.has(pEchoIf) && len(x.body) > 0:
+		return nil
+	}
+	return s.echo.find(x.req, x.body)
+}
+
+// answerHandshake stores nothing, so any node may answer. It also serves a GET that only tests the URL.
+func answerHandshake(l *loop, x *exchange) (reply, error) {
+	challenge := x.challenge()
+	if len(challenge) > challengeBytesMax {
+		return reply{}, wire.ErrBadParameter.With("the challenge in %s has %d bytes, and at most %d are returned",
+			x.args.sender.echo, len(challenge), challengeBytesMax)
+	}
+	l.body = append(l.body[:0], challenge...)
+	return reply{status: 200, contentType: "text/plain", header: challengeHeader, body: l.body, tentative: true}, nil
+}
