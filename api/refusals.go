@@ -2,10 +2,14 @@ package api
 
 import (
 	"errors"
+	"strings"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/warn"
 )
 
 // turnsAway reports whether err, answered as e, is about the client's token, its HTTP or a limit. Other errors belong
@@ -19,14 +23,94 @@ func turnsAway(err error, e *wire.Error) bool {
 	return malformed || problem.TurnsAway(e.Code)
 }
 
+const turnedAway = "HTTP client turned away"
+
 // warn logs why a client was turned away. It names the route and not the target, which may hold a ticket.
 func (l *loop) warn(c *conn, m *meta, e *wire.Error) {
-	s, reason := l.server, e.Error()
+	reason := e.Error()
 	if int(m.route) != routeOther {
-		r := &routes[m.route]
-		reason = r.method.String() + " " + r.path + ": " + reason
+		reason = routeNames[m.route] + ": " + reason
 	}
-	l.at(c.loop, func() {
-		s.refusals.Log(s.broker.Options().Logger, "HTTP client turned away", c.net.RemoteAddr(), e.Code, reason)
-	})
+	l.logLimited(c, turnedAway, e.Code, reason)
+}
+
+// logLimited logs about a client, unless its host was logged for that kind of reason within the minute.
+func (l *loop) logLimited(c *conn, message, kind, reason string) {
+	s := l.server
+	l.at(c.loop, func() { s.refusals.Log(s.broker.Options().Logger, message, c.net.RemoteAddr(), kind, reason) })
+}
+
+// warnOfProduce logs a warning of a produce's response, which its sender may show to nobody.
+func (l *loop) warnOfProduce(x *exchange, kind, warning string) {
+	l.logLimited(x.conn, "a produce has a warning", kind, x.route.nameFor(x.args.topic)+": "+warning)
+}
+
+// produces reports whether r appends messages to the topic in its path.
+func (r *route) produces() bool {
+	return r != nil && r.access == broker.LeaderOnly && r.params.has(pKey)
+}
+
+func (r *route) nameFor(topic []byte) string {
+	return strings.Replace(routeNames[r.id], "{topic}", string(topic), 1)
+}
+
+// RefusedWrites is where the server counts the refused writes to each topic. Other protocols add theirs.
+func (s *Server) RefusedWrites() *warn.Topics { return &s.plain.RefusedWrites }
+
+// countProduce is called once for each request that its token allows.
+func (l *loop) countProduce(x *exchange) {
+	if x.route.produces() {
+		warn.Count(l.server.RefusedWrites(), x.args.topic)
+	}
+}
+
+// producedTopic returns the route and the topic of a produce, or nils. It may have been refused before it was decoded.
+func (x *exchange) producedTopic() (*route, []byte) {
+	if x.req == nil { // its connection's loop has checked it
+		return x.route, x.args.topic
+	}
+	var vars [pathVarsMax][]byte
+	n, _ := find(x.req.Path, &vars)
+	if n == nil || !n.byMethod[x.req.Method].produces() {
+		return nil, nil
+	}
+	topic, err := httpparse.UnescapePath(nil, vars[0])
+	if err != nil || !engine.ValidName(topic) {
+		topic = nil
+	}
+	return n.byMethod[x.req.Method], topic
+}
+
+// noteRefusedProduce tells the operator why x is refused, if it is a produce. A log shipper or a webhook shows the
+// response to nobody. It comes before finishError, whose line without the topic is then one too many for the minute.
+func (l *loop) noteRefusedProduce(x *exchange, err error) {
+	r, topic := x.producedTopic()
+	if !r.produces() {
+		return
+	}
+	e := wire.From(err)
+	if e.Status < 400 || problem.WriterExpects(e.Code) {
+		return
+	}
+	if topic == nil {
+		l.logLimited(x.conn, turnedAway, e.Code, routeNames[r.id]+": "+e.Error())
+		return
+	}
+	l.logLimited(x.conn, turnedAway, e.Code, r.nameFor(topic)+": "+e.Error())
+	exists := l.engine.Topic(topic) != nil
+	if !exists && (x.Scope == nil || x.CheckTopic(topic) != nil) { // or a stranger could put any name into the list
+		return
+	}
+	if x.token == nil { // it has not come as far as countProduce
+		warn.Count(l.server.RefusedWrites(), topic)
+	}
+	_, at := l.server.broker.Options().Clock.Read()
+	l.server.RefusedWrites().Refuse(string(topic), exists, e.Error(), at)
+}
+
+// noteRefusedBody is noteRefusedProduce for a request whose body is not read to its end.
+func (c *conn) noteRefusedBody(head []byte, err error) {
+	x := &exchange{conn: c, head: head}
+	c.loop.decode(x)
+	c.loop.noteRefusedProduce(x, err)
 }

@@ -6,6 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/warn"
 	"ayder/kafka/recordbatch"
 )
 
@@ -38,16 +42,44 @@ func (c *call) unsupported(err error) error {
 	return err
 }
 
-// warnOfWrite logs a refused write, unless it is one that clients get over by themselves.
-func (c *conn) warnOfWrite(err error) {
-	switch {
-	case err == errTransactions || err == errOldFormat || err == errRocketAcks:
-		c.warn(err.Error(), err.Error())
-	case errors.Is(err, recordbatch.ErrInvalid):
-		c.warn("batch", "Produce: "+err.Error())
-	case turnsAway(err):
-		c.warn("produce", "Produce: "+err.Error())
+// noteOutcome counts a write for its topic, and logs a refusal unless it is one that clients get over by themselves.
+func (w *write) noteOutcome() {
+	c := w.produce.conn
+	s := c.loop.server
+	warn.Count(s.options.RefusedWrites, w.topic)
+	kind := kindOfRefusal(w.err)
+	if kind == "" {
+		return
 	}
+	if !engine.ValidName(w.topic) {
+		c.warn(kind, "Produce: "+w.err.Error())
+		return
+	}
+	c.warn(kind, "Produce to "+w.topic+": "+w.err.Error())
+	exists := s.broker.Engine().Topic([]byte(w.topic)) != nil
+	if exists || checkTopic(&w.request, w.topic, produceRole) == nil { // a tenant adds no names of others to the list
+		_, at := s.broker.Options().Clock.Read()
+		s.options.RefusedWrites.Refuse(w.topic, exists, w.err.Error(), at)
+	}
+}
+
+// kindOfRefusal is what the log's rate is limited by. It is empty unless the operator should know of err.
+func kindOfRefusal(err error) string {
+	switch {
+	case err == nil, errors.Is(err, broker.ErrSequence), errors.Is(err, broker.ErrNoProducer),
+		errors.Is(err, broker.ErrStaleEpoch):
+		return ""
+	case err == errTransactions || err == errOldFormat || err == errRocketAcks:
+		return err.Error()
+	case errors.Is(err, recordbatch.ErrInvalid), errors.Is(err, recordbatch.ErrCorrupt):
+		return "batch"
+	case turnsAway(err):
+		return "produce"
+	}
+	if e, ok := errors.AsType[*problem.Error](err); ok && !problem.WriterExpects(e.Code) {
+		return e.Code
+	}
+	return ""
 }
 
 // ApiVersions lists the heartbeats of share groups and streams groups only so that they can be refused. Otherwise a

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,4 +90,19 @@ func TestKafkasTopicOfOffsetsIsNotCreated(t *testing.T) {
 	want(t, "metadata of one that exists", p.metadata(true, name).Topics[0].ErrorCode, 0)
 	want(t, "a write to it", p.produce(name, values("a")).ErrorCode, 0)
 	want(t, "its records", len(p.valuesIn(name, 0)), 1)
+}
+
+func TestRefusedWritesAreLoggedAndBecomeANotice(t *testing.T) {
+	t.Parallel()
+	const invalidRecord = 87
+	s := run(t, servertest.Options{})
+	c, p := s.Connect(t), dial(t, s.kafka)
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"t","partitions":1,"compact":true}`)
+	for range 3 {
+		s.Pass(40 * time.Second)
+		want(t, "a record without a key", p.produce("t", values("v")).ErrorCode, invalidRecord)
+	}
+	want(t, "the log", strings.Contains(s.Log(), "Produce to t: key_required"), true)
+	list := string(c.MustDo(t, "GET", "/admin/problems", "").Body)
+	want(t, list, strings.Contains(list, "3 of 3 writes to the topic t were refused"), true)
 }
