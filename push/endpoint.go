@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -31,6 +32,9 @@ type Settings struct {
 	TimeoutMs   int     `json:"timeout_ms"`
 	Rate        float64 `json:"rate"` // requests a second; 0: no limit
 	Paused      bool    `json:"paused"`
+
+	// UnchangedHeaders names the headers of a message that are sent without the prefix.
+	UnchangedHeaders []string `json:"unchanged_headers,omitempty"`
 }
 
 func (e *Settings) check() error {
@@ -50,7 +54,7 @@ func (e *Settings) check() error {
 	case e.Rate != 0 && (e.Rate < rateMin || e.Rate > rateMax):
 		return fmt.Errorf("rate must be from %v to %d a second, or 0 for no limit", rateMin, rateMax)
 	}
-	return nil
+	return checkUnchanged(e.UnchangedHeaders)
 }
 
 // endpoint is the body of a definition.
@@ -88,15 +92,19 @@ type Change struct {
 func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, error) {
 	e = cmp.Or(e, &endpoint{Settings: Settings{Concurrency: 8, TimeoutMs: 15_000}})
 	paused, passed := e.Settings, e.PassHeaders
+	listed := len(e.UnchangedHeaders) > 0
 	paused.Paused = true
 	change.Edit(&e.Settings)
 	if err := c.CheckName("remote", []byte(e.Remote)); err != nil && e.Remote != "" {
 		return nil, err
 	}
-	if exists := e.Salts != nil; exists && e.Settings == paused && !change.Rotate {
+	if exists := e.Salts != nil; exists && reflect.DeepEqual(e.Settings, paused) && !change.Rotate {
 		return e, nil // one that cannot work can still be paused, which ends its alert
 	}
 	if err := c.RequirePush(); err != nil && e.PassHeaders && !passed {
+		return nil, err
+	}
+	if err := c.RequireUnchangedHeaders(); err != nil && len(e.UnchangedHeaders) > 0 && !listed {
 		return nil, err
 	}
 	if k := s.key.Load(); k != nil && (change.Rotate || e.Salts == nil) {

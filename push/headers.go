@@ -45,7 +45,7 @@ func (o *idOrigin) messageID(endpoint string, d *broker.Delivery) string {
 
 // header describes and signs a job.
 func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
-	m, h := d.Message, messageHeader(d.Message, s.PassHeaders)
+	m, h := d.Message, s.messageHeader(d.Message)
 	if h.Get("Content-Type") == "" {
 		contentType := s.ContentType
 		if contentType == "" && json.Valid(m.Value) {
@@ -68,25 +68,34 @@ func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
 	return h
 }
 
-// messageHeader has all that a producer can put into a request's head: names behind a prefix, and with pass those of
-// httpHeaderOf. Neither can be credentials, or frame the request.
-func messageHeader(m *record.Record, pass bool) http.Header {
+// messageHeader has all that a producer can put into a request's head: names behind a prefix, and those of ownName.
+// Neither can be credentials, or frame the request.
+func (e *Settings) messageHeader(m *record.Record) http.Header {
 	h := make(http.Header, 12)
 	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
 		if len(name)+len(value) > fieldBytesMax || bytes.ContainsFunc(name, endsToken) {
 			continue
 		}
-		if pass {
-			if field, text := httpHeaderOf(string(name), string(value)); field != "" && h.Values(field) == nil {
-				h.Set(field, text)
-				continue
-			}
+		if field, text := e.ownName(name, value); field != "" && h.Values(field) == nil {
+			h.Set(field, text)
+			continue
 		}
 		if !bytes.ContainsFunc(value, isControl) {
 			h.Add("X-Ayder-H-"+string(name), string(value))
 		}
 	}
 	return h
+}
+
+// ownName returns a message's header as the settings let it be sent without the prefix, or else no name.
+func (e *Settings) ownName(name, value []byte) (field, text string) {
+	switch {
+	case e.sendsUnchanged(name, value):
+		return string(name), string(value)
+	case e.PassHeaders:
+		return httpHeaderOf(string(name), string(value))
+	}
+	return "", ""
 }
 
 var (

@@ -9,12 +9,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/internal/textfile"
 	"ayder/test/testkit"
@@ -104,14 +106,47 @@ func TestOnlyHarmlessHeadersPassAsThemselves(t *testing.T) {
 		{"webhook-id", "a", "X-Ayder-H-Webhook-Id"},
 	} {
 		m := &record.Record{Headers: headers(c[0], c[1])}
-		h := messageHeader(m, true)
+		h := (&Settings{PassHeaders: true}).messageHeader(m)
 		if len(h) != min(len(c[2]), 1) || (len(h) > 0 && h.Get(c[2]) != cmp.Or(c[3], c[1])) {
 			t.Errorf("%q: %q", c, h)
 		}
-		for name := range messageHeader(m, false) {
+		for name := range new(Settings).messageHeader(m) {
 			if !strings.HasPrefix(name, "X-Ayder-H-") {
 				t.Errorf("%s is passed without being asked for", name)
 			}
+		}
+	}
+}
+
+func TestListedHeadersAreSentUnchanged(t *testing.T) {
+	e := Settings{UnchangedHeaders: []string{"x-signature", "Content-Type", "X-Broken"}}
+	testkit.Must(t, checkUnchanged(e.UnchangedHeaders))
+	got := e.messageHeader(&record.Record{Headers: headers("X-SIGNATURE", "t=1, v1=%41", "x-signature", "second",
+		"X-Other", "a", "content-type", "csv", "X-Broken", "a\r\nHost: b")})
+	want := http.Header{
+		"X-Signature": {"t=1, v1=%41"}, "X-Ayder-H-X-Signature": {"second"}, "X-Ayder-H-X-Other": {"a"},
+		"X-Ayder-H-Content-Type": {"csv"},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Error(got)
+	}
+}
+
+func TestNoListOverridesTheHeadersOfPushOrOfItsConnection(t *testing.T) {
+	refused := []string{
+		"", "*", "a b", "Host", "Content-Length", "content-encoding", "Transfer-Encoding", "Connection", "TE",
+		"Upgrade", "Proxy-Authorization", "Authorization", "Cookie", "X-Forwarded-For", "webhook_id", "X-Ayder-H-A",
+	}
+	s := sender{Service: &Service{options: Options{Clock: clock.System{}}}}
+	s.runner = &broker.Runner{Definition: new(engine.Definition)}
+	for own := range s.header(&broker.Delivery{Message: &record.Record{HasKey: true}}, []key{key("k")}) {
+		if own != "Content-Type" { // which is only a default
+			refused = append(refused, own)
+		}
+	}
+	for _, name := range refused {
+		if checkUnchanged([]string{"x-signature", name}) == nil {
+			t.Errorf("%q may be listed", name)
 		}
 	}
 }

@@ -16,6 +16,8 @@ type pushRequest struct {
 	Rate        *float64 `json:"rate"`
 	Paused      *bool    `json:"paused"`
 	Rotate      bool     `json:"rotate_secret"`
+
+	UnchangedHeaders *[]string `json:"unchanged_headers"`
 }
 
 func (q *pushRequest) edit(s *push.Settings) {
@@ -29,6 +31,7 @@ func (q *pushRequest) edit(s *push.Settings) {
 	setIfGiven(&s.URL, q.URL)
 	setIfGiven(&s.ContentType, q.ContentType)
 	setIfGiven(&s.PassHeaders, q.PassHeaders)
+	setIfGiven(&s.UnchangedHeaders, q.UnchangedHeaders)
 	setIfGiven(&s.Concurrency, q.Concurrency)
 	setIfGiven(&s.TimeoutMs, q.TimeoutMs)
 	setIfGiven(&s.Rate, q.Rate)

@@ -33,6 +33,8 @@ func pushSet(f *pflag.FlagSet) func(*session, []string) error {
 	f.String("public-url", "", "an https URL instead of a remote, if the server has --push-public")
 	f.String("content-type", "", "of the requests; by default JSON or binary, as each value is")
 	f.Bool("pass-headers", false, "send a message's Content-Type, traceparent and CloudEvent under their own names")
+	unchanged := f.StringSlice("unchanged-headers", nil,
+		`a message's headers to send under their own names, such as a sender's signature; "" for none`)
 	f.Uint32("concurrency", 0, "requests at a time; 8 for a new endpoint")
 	f.Duration("request-timeout", 0, "how long the receiver has to respond; 15s for a new endpoint")
 	f.Float64("rate", 0, "requests a second; 0 is no limit")
@@ -47,6 +49,9 @@ func pushSet(f *pflag.FlagSet) func(*session, []string) error {
 				settings[field] = value
 				delete(settings, flag)
 			}
+		}
+		if f.Changed("unchanged-headers") {
+			settings["unchanged_headers"] = *unchanged
 		}
 		body, err := json.Marshal(settings)
 		if err != nil {
