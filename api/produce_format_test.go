@@ -82,7 +82,7 @@ func TestABadBodyOfAnyFormatStoresNothing(t *testing.T) {
 		{"", "zstd", inZstd("1\n2\n")[:10], 400, "bad_gzip", "not zstd"},
 		{"", "zstd", "", 400, "bad_gzip", "not zstd"},
 		{"", "zstd", inZstd(strings.Repeat("1\n", 1<<20)), 413, "body_too_large", "decompresses"},
-		{"format=xml", "", "1", 400, "bad_parameter", "lines or csv"},
+		{"format=xml", "", "1", 400, "bad_parameter", "csv or raw"},
 		{"format=csv&envelope=1", "", "1", 400, "bad_parameter", "envelopes are JSON"},
 		{"format=csv", "", "a\n\xe4\n", 400, "bad_ndjson", "charset=windows-1252"},
 		{"format=csv&encoding=cp1252", "", "a\n1\n", 400, "unknown_parameter", "encoding"},

@@ -40,6 +40,35 @@ func TestSchedulesWaitForTheLastOldRelease(t *testing.T) {
 	g.Holds(last, "t", 0, 2)
 }
 
+// A leader of 0.5.0 would send the headers with their prefix, and forget the list at the endpoint's next change.
+func TestUnchangedHeadersWaitForTheLastOldRelease(t *testing.T) {
+	older := proc.V05.Binary(t)
+	t.Parallel()
+	g := cluster.Prepare(t, 3, proc.Options{Args: testkit.MustPushFlags(t, "r http://127.0.0.1")})
+	last, current := g.Nodes[2], g.Nodes[2].Options.Bin
+	last.Options.Bin = older
+	g.Start(g.Nodes...)
+	g.Produce("t", 0, []byte("x"))
+	put := func(more string) testkit.Response {
+		g.Lead(g.Nodes[0])
+		r, _ := g.Ask(g.Nodes[0], "PUT", "/broker/queues/t/g/push", []byte(`{"remote":"r","paused":true`+more+`}`))
+		return r
+	}
+	const list = `,"unchanged_headers":["x-signature"]`
+	testkit.Eventually(t, "an endpoint without a list is made", func() bool { return put("").Status/100 == 2 })
+	testkit.Eventually(t, "the leader refuses", func() bool {
+		r := put(list)
+		if r.Status/100 == 2 {
+			t.Fatal("a setting was accepted that a member would ignore")
+		}
+		return r.ErrorCode() == "not_upgraded"
+	})
+	g.Stop(last)
+	last.Options.Bin = current
+	g.Start(last)
+	testkit.Eventually(t, "the list is set", func() bool { return put(list).Status == 200 })
+}
+
 // The job at offset 0 always fails, so it is on its way during the whole upgrade.
 func TestPushKeepsTheIDsOfAnOldRelease(t *testing.T) {
 	testkit.Slow(t)
