@@ -20,6 +20,7 @@ extra routed 150
 extra console 70
 extra clients 70
 extra streams 50
+extra senders 50
 extra kafka 170
 extra arm64 200
 extra packages 160
@@ -38,7 +39,7 @@ release planted-seeds 2400
 
 # The slow tests of these packages, and those with these words in their names, have extra steps of their own. The
 # other steps leave them out.
-readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
+readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|senders|streams))$'
 readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
 # The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
@@ -154,6 +155,11 @@ step_streams() {
 	need install_browser
 	need install_streams
 	all_tests ./tools/streams
+}
+
+step_senders() {
+	need install_senders
+	all_tests ./tools/senders
 }
 
 step_kafka() {

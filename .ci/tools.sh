@@ -51,6 +51,8 @@ whole_history() { git cat-file -e 2e756b0 || lacking "the old releases" "a clone
 
 install_streams() { tools/streams/install.sh || lacking "the Durable Streams test suite" "npm and pip"; }
 
+install_senders() { tools/senders/install.sh || lacking "log shippers and webhook libraries" "npm, and root on Debian 12"; }
+
 # conda_forge DIRECTORY PROGRAM PACKAGE installs a package below bin, unless its program is there.
 conda_forge() {
 	[ -x "bin/$1/bin/$2" ] || micromamba create -q -y -p "$PWD/bin/$1" --override-channels -c conda-forge "$3" ||

@@ -146,6 +146,7 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
 	f.call("POST", "/broker/topics", `{"name":"c","partitions":4,"compact":true}`)
 	f.warmUp()
+	f.call("POST", "/broker/topics/t/produce?unknown=1", "") // so that the topic's writes are counted
 	c := f.rawClient(64)
 	for _, tt := range []struct {
 		name    string

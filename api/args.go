@@ -38,6 +38,7 @@ type args struct {
 	// Of writes.
 	key, idem, textColumns       []byte
 	imported                     *importArgs
+	sender                       *senderArgs
 	timeoutMs, lingerMs          int64
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
@@ -128,7 +129,7 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
 			a.query[string(name)] = form.plainText(v)
 		}
 	}
-	return nil
+	return a.checkSender(allowed)
 }
 
 // parseAnyQuery takes every parameter, for the plain lane. Confluent's clients send many that make no difference here.

@@ -314,6 +314,12 @@ var badValues = map[string][]string{
 	"token":           {"", strings.Repeat("t", 129)},
 	"cursor":          {""},
 
+	"key_from":             {"", "id", "json:", "json:a..b", "query:a", "header:Authorization", "header:Host"},
+	"idempotency_key_from": {"", "header", "header:a,b", "json:" + strings.Repeat("a.", fieldStepsMax) + "a"},
+	"echo":                 {"", "challenge", "header:cookie"},
+	"echo_if":              {"", "json:type", "json:type=", "query:a=b"},
+	"ignore_params":        {"", "a,,b", "a*b", "a,%20b"},
+
 	"ignore_full_disk": {"", "2", "yes"},
 	"event-types":      {strings.Repeat("t", typeListMax+1)},
 	"skip-event-types": {strings.Repeat("t", typeListMax+1)},
@@ -324,7 +330,7 @@ var badValues = map[string][]string{
 	"n":            {"", "-1", "x", "4294967296"},
 	"headers":      {"", strings.Repeat("h", 1025)},
 	"dedupe":       {"", "2", "no"},
-	"format":       {"", "CSV", "raw"},
+	"format":       {"", "CSV", "bytes"},
 	"text_columns": {""},
 	"columns":      {""},
 	"skip_lines":   {"", "-1", "x", "2147483648"},

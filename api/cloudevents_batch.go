@@ -46,9 +46,10 @@ func (w *eventWriter) detach(x *exchange, body []byte) splitBatch {
 	return &eventWriter{x: x, events: call.events}
 }
 
-// dedupes reports whether x has events, of which those that are already stored are to be skipped.
+// dedupes reports whether x has events or lines, of which those that are already stored are to be skipped.
 func (x *exchange) dedupes() bool {
-	return x.route.params.has(pDedupe) && !x.args.has(pIdem) && (!x.args.has(pDedupe) || x.args.dedupe)
+	return x.dedupesLines() ||
+		(x.route.params.has(pDedupe) && !x.args.has(pIdem) && (!x.args.has(pDedupe) || x.args.dedupe))
 }
 
 // place decides where each event goes.

@@ -135,6 +135,7 @@ func (c *conn) next(buf []byte) int {
 		return c.beginChunked(req, buf[:n], len(buf))
 	}
 	if req.ContentLength > l.server.options.HTTP.BodyMax && req.ContentLength > l.server.bodyMax(req) {
+		c.noteRefusedBody(buf[:n], httpparse.ErrBodyTooLarge)
 		return c.refuse(httpparse.ErrBodyTooLarge, req.Method == httpparse.HEAD, len(buf))
 	}
 	size := n + int(max(req.ContentLength, 0))
@@ -195,6 +196,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 		x.flags |= wantsClose
 		c.addPending()
 		c.closing = true
+		l.noteRefusedProduce(x, err)
 		l.responder.finishError(c, &x.meta, err)
 		return true
 	}
@@ -230,6 +232,7 @@ func (c *conn) nextChunk(buf []byte) int {
 	}
 	if err != nil {
 		c.chunked = nil
+		c.noteRefusedBody(ch.head, err)
 		return c.refuse(err, ch.isHead, len(buf))
 	}
 	if !done {

@@ -44,6 +44,7 @@ type progress struct {
 	fresh    freshness      // of a read
 	pin      record.Stream  // the partition that a produce was given, or that a commit has passed the fence for
 	lines    ndjson.Lines   // of its body, once that was checked
+	keys     *foundKeys     // what key_from and idempotency_key_from have found
 	cloud    *cloudCall     // its events, if they were read off the loop
 	stored   *placement     // where its messages are, once some of a splitBatch are stored
 	atomic   *broker.Atomic // its body, once that was read
@@ -143,6 +144,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	}
 	if !x.owned {
 		x.token = x.Scope
+		l.countProduce(x)
 		if x.abandoned(x.complete) {
 			return nil, wire.ErrAbandoned
 		}
@@ -238,6 +240,7 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	case elsewhere:
 		l.forward(l.server.loops[there], x)
 	case after != nil:
+		l.noteRefusedProduce(x, err)
 		_, _ = l.acks.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{}) // Verify has vouched for it
 	case x.owned:
 		l.refuseDetached(detachedRequest{x}, err)
@@ -276,6 +279,7 @@ func (l *loop) fail(x *exchange, err error) {
 	if err == errNoMemory && !x.wait.memoryTimedOut && !l.draining {
 		l.longPolls.awaitMemory(x)
 	} else if !l.keepReconnecting(x, err) {
+		l.noteRefusedProduce(x, err)
 		l.responder.finishError(x.conn, &x.meta, err)
 	}
 }
@@ -296,7 +300,7 @@ func (l *loop) decodeQuery(x *exchange) error {
 			return err
 		}
 	}
-	return l.parseQuery(&x.args, query, x.route.params)
+	return l.parseQuery(&x.args, x.route.withoutIgnored(query), x.route.params)
 }
 
 // decode reparses the head of a detached request; the result is valid until the loop's next request.

@@ -35,6 +35,12 @@ const (
 	pDedupe
 	pLinger
 
+	pKeyFrom
+	pIdemFrom
+	pEcho
+	pEchoIf
+	pIgnoreParams
+
 	pEnvelope
 	pRoute
 	pFormat
@@ -130,6 +136,13 @@ var paramTable = [paramCount]struct {
 	pDeliverAt: {"deliver_at_ms", asUnixMs(wire.DeliverAtMsMax, func(a *args, ms uint64) { a.deliverAtMs = ms })},
 	pDedupe:    {"dedupe", asBool(func(a *args, on bool) { a.dedupe = on })},
 	pLinger:    {"linger_ms", asDuration(0, lingerMsMax, func(a *args, ms uint64) { a.lingerMs = int64(ms) })},
+
+	// Of produces whose sender cannot be changed.
+	pKeyFrom:      {"key_from", as(wantKeyField, (*args).putKeyFrom)},
+	pIdemFrom:     {"idempotency_key_from", as(wantKeyField, (*args).putIdemFrom)},
+	pEcho:         {"echo", as(wantEcho, (*args).putEcho)},
+	pEchoIf:       {"echo_if", as(wantEchoIf, (*args).putEchoIf)},
+	pIgnoreParams: {"ignore_params", as(wantIgnored, (*args).putIgnored)},
 
 	// Of batches of lines, and their writers.
 	pEnvelope: {"envelope", asBool(func(a *args, on bool) { a.envelope = on })},

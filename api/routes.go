@@ -23,7 +23,7 @@ func accepts(params ...param) paramSet { return paramSet{}.with(params...) }
 var (
 	noParams      = accepts()
 	produceParams = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pTime, pConcern, pExpected, pDurable,
-		pKeepHeaders, pDelay, pDeliverAt, pAfter)
+		pKeepHeaders, pDelay, pDeliverAt, pAfter, pKeyFrom, pIdemFrom, pEcho, pEchoIf, pIgnoreParams)
 	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,

@@ -26,6 +26,7 @@ func (r *route) takesTickets() bool {
 
 // findSigner checks a ticket for a URL of r. The URL counts as it is spelled, too: 0.2.0 has signed it that way.
 func (r *route) findSigner(tokens *auth.Tokens, path, query, ticket []byte) (*auth.Scope, uint64, error) {
+	query = r.withoutIgnored(query)
 	scope, expiresMs, err := tokens.CheckTicket(ticket, r.signed(string(path), string(query)))
 	if err != nil {
 		return tokens.CheckTicket(ticket, r.signed(canonicalPath(path), canonicalQuery(query)))
@@ -58,9 +59,7 @@ func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
 	}
 	test := *post
 	test.access = broker.Anywhere
-	test.handler = func(*loop, *exchange) (reply, error) {
-		return reply{status: 200, contentType: "text/plain", exact: true}, nil
-	}
+	test.handler = answerHandshake
 	return &test
 }
 

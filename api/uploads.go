@@ -50,7 +50,7 @@ func (x *exchange) bodyBytes() int {
 	if n == 0 {
 		return len(x.body) + len(x.lines.Converted)
 	}
-	return 2*len(x.body) + n*decodedBytes
+	return 2*len(x.body) + len(x.lines.Converted) + n*decodedBytes
 }
 
 // release gives back what the connection has reserved. After a burst the collector must be triggered explicitly: in a

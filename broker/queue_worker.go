@@ -58,6 +58,11 @@ func (c *Call) FindQueue(topic, group string) (id uint64, s engine.QueueSettings
 // RequirePush fails unless every member that may come to lead knows raftlog.FeaturePush.
 func (c *Call) RequirePush() error { return c.broker.options.require(raftlog.FeaturePush) }
 
+// RequireUnchangedHeaders is RequirePush for raftlog.FeatureUnchangedHeaders.
+func (c *Call) RequireUnchangedHeaders() error {
+	return c.broker.options.require(raftlog.FeatureUnchangedHeaders)
+}
+
 // NewWorker begins to work for the queue group with that id. Close must follow.
 func (r *Runner) NewWorker(topic, group string, id uint64) (*Worker, error) {
 	w := &Worker{call: r.Call, verdictCall: r.newLastingCall(), woken: make(chan struct{}, 1)}

@@ -97,13 +97,18 @@ paths:
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
+        - $ref: '#/components/parameters/key_from'
+        - $ref: '#/components/parameters/idempotency_key_from'
+        - $ref: '#/components/parameters/echo'
+        - $ref: '#/components/parameters/echo_if'
+        - $ref: '#/components/parameters/ignore_params'
         - $ref: '#/components/parameters/durable'
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
         - {name: 'null', in: query, description: 'the value is null, and the body must be empty. In a compacted topic this is a tombstone, which deletes the key', schema: {type: boolean, default: false}}
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
-        '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
+        '200': {description: 'Appended, or with `echo` the answer to a handshake', content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}, text/plain: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/produce-ndjson:
@@ -141,6 +146,11 @@ paths:
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
+        - $ref: '#/components/parameters/key_from'
+        - $ref: '#/components/parameters/idempotency_key_from'
+        - $ref: '#/components/parameters/echo'
+        - $ref: '#/components/parameters/echo_if'
+        - $ref: '#/components/parameters/ignore_params'
         - $ref: '#/components/parameters/durable'
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
@@ -153,8 +163,8 @@ paths:
           schema: {type: boolean, default: false}
         - name: format
           in: query
-          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. Envelopes are `ndjson` or `json`, in UTF-8'
-          schema: {type: string, enum: [ndjson, json, lines, csv], default: ndjson}
+          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. `raw`: any bytes up to a newline, unchanged, also none; an empty body is one empty line. Envelopes are `ndjson` or `json`, in UTF-8'
+          schema: {type: string, enum: [ndjson, json, lines, csv, raw], default: ndjson}
         - name: text_columns
           in: query
           description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all. In others, numbers, true and false are stored as such, and an empty cell is null'
@@ -181,7 +191,7 @@ paths:
           schema: {enum: [key]}
       requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip` or `zstd`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
-        '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
+        '200': {description: 'Appended, or with `echo` the answer to a handshake', content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}, text/plain: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/writers:
@@ -1642,6 +1652,7 @@ paths:
                 url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
                 content_type: {type: string, description: 'by default JSON or binary, as each value is'}
                 pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-; 503 `not_upgraded` until every node knows it'}
+                unchanged_headers: {type: array, maxItems: 32, items: {type: string}, description: 'the headers of a message to send without the prefix X-Ayder-H-, whatever their case; an empty list ends that. Refused are push''s own, those that frame a request or belong to its connection, Authorization, Cookie, Forwarded, X-Forwarded-* and X-Real-IP. A remote''s `header-file` goes first. 503 `not_upgraded` until every node knows it'}
                 concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
                 timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
                 rate: {type: number, minimum: 0, maximum: 1000000, description: 'requests a second, from 0.001; 0 means no limit. A twentieth of a second''s worth may go at once'}
@@ -2992,6 +3003,8 @@ paths:
         `disk_low` means less than a tenth and less than 16 GiB free. A `certificate` is listed with less than 30 days and less
         than a third of its life left. `tokens` means a placeholder, a path, or a word with all roles beside real secrets.
         `runner` includes a push that a 410 has paused, and a schedule that is sure to tick at the wrong times.
+        `writes_refused` counts a node's produces over HTTP and Kafka, for up to 256 topics, without failed conditions and elections.
+        It ends when most succeed, or two minutes after the last refusal. A topic that does not exist counts only if the token may write to it.
         `repeated_commit` needs `AYDER_COMMIT_IS=last`, and ten atomic requests in a row with `Ayder-Compat: off` that produce or put,
         and commit only offsets that the group already has. It ends when such a request moves the offset, or three minutes after
         the last one. A group that then commits the partition's end is not reported there again.
@@ -3025,7 +3038,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
-                            hand_over, group_loss, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            hand_over, group_loss, writes_refused, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3374,7 +3387,12 @@ components:
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Each partition knows only its own keys. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
     timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; after that the response is 200 with `synced:false` and `batch_id:0`, and the write continues. 0 responds at once. Without it, a slow commit gets 504. A write that the log cannot take in this time gets 503, and is not stored', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
-    keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
+    keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept, and `*` is no wildcard. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
+    key_from: {name: key_from, in: query, description: 'takes the key from `header:NAME`, `form:NAME` or `json:PATH`, whatever the `Content-Type`. A path has up to 16 names or indexes between dots, and leads to a string, a number or a boolean. If that is missing, empty or over 64 KiB, the message gets `key` or none, and the response a `warning`; a compacted topic refuses it without `key`. In a batch, a header counts for all lines, and `json:` for each of up to 100000, which are placed as with `route=key` unless `partition` is given. An envelope keeps its own key. Not the headers that `keep_headers` refuses', schema: {type: string}}
+    idempotency_key_from: {name: idempotency_key_from, in: query, description: 'takes `idempotency_key` from a field, written as for `key_from`, such as `header:Idempotency-Key`. One of over 512 bytes is hashed. A message without it is stored, with a `warning`. In a batch, a header is the key of the whole batch. With `json:` each line has its own, is placed as if it had come alone, and is skipped if it is a repeat; `duplicates` counts those. Not with `idempotency_key` or `writer`', schema: {type: string}}
+    echo: {name: echo, in: query, description: 'answers a handshake with the text of `query:NAME`, `form:NAME` or `json:PATH`, of up to 1024 bytes, as `text/plain`, and stores nothing. A request is a handshake if it has that field and matches `echo_if`, or without `echo_if` has no body. A field of the body needs `echo_if`, and a body of over 32 KiB is no handshake. With a ticket, a GET works too. The parameter NAME may be added to a ticket''s URL', schema: {type: string}}
+    echo_if: {name: echo_if, in: query, description: 'what marks a handshake: `json:PATH=VALUE`, `form:NAME=VALUE` or `header:NAME=VALUE`', schema: {type: string}}
+    ignore_params: {name: ignore_params, in: query, description: 'query parameters to ignore, separated by commas; a name may end with `*`. They may be added to a ticket''s URL, and are not stored. A parameter of this call is never ignored', schema: {type: string, maxLength: 1024}}
     timing: {name: timing, in: query, description: add the time of each stage to the response, schema: {type: boolean, default: false}}
     ts_ms: {name: ts_ms, in: query, description: "event time. Default: the server's clock", schema: {type: integer, format: int64, minimum: 0}}
     concern: {name: concern, in: query, description: "what to wait for. `async`: the leader's disk, but a majority if there is an idempotency_key. `sync-majority`: a majority's disks. `sync-all`: every voter's disk; a 504 says how many have it, and a duplicate waits until they also have what was written since. Default: the cluster's setting. On a single node they are all the same", schema: {enum: [async, sync-majority, sync-all]}}
@@ -4248,10 +4266,10 @@ components:
         ok: {type: boolean, const: true}
         first_offset: {type: integer, format: int64, description: "the first line's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer, format: int64}
-        offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if `route` has chosen several partitions"}
+        offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if the lines are in several partitions or some are repeats"}
         partitions: {type: array, items: {type: integer, format: int64}, description: "with `offsets`: every line's partition"}
         duplicates: {type: integer, format: int64, description: 'with `offsets`: lines that were already stored'}
-        warning: {type: string, description: 'the body looks like another format, a CSV column may be misread, keys were stored outside their partitions, or `deliver_at_ms` seems to be in seconds'}
+        warning: {type: string, description: 'the body looks like another format, a CSV column may be misread, keys were stored outside their partitions, a field for a key is missing, or `deliver_at_ms` seems to be in seconds'}
         partition: {type: integer, format: int64, description: of the first line}
         batch_id: {type: integer, format: int64}
         sealed: {type: boolean, description: 'false: a rocket topic'}
@@ -4330,6 +4348,7 @@ components:
         url: {type: string}
         content_type: {type: string}
         pass_headers: {type: boolean, description: absent if false}
+        unchanged_headers: {type: array, items: {type: string}, description: absent if empty}
         concurrency: {type: integer, format: int64}
         timeout_ms: {type: integer, format: int64}
         rate: {type: number}

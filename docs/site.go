@@ -82,6 +82,7 @@ func table() []section {
 			guide("exactly-once", "Exactly once"),
 			guide("queues", "Work queues"),
 			guide("push", "Push"),
+			guide("webhooks", "Webhooks and logs"),
 			guide("schedules", "Schedules"),
 			guide("queries", "Queries and pipelines"),
 			guide("links", "Links"),

@@ -22,6 +22,7 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/congestion"
 	"ayder/internal/metrics"
+	"ayder/internal/warn"
 	"ayder/netpoll"
 	"ayder/raftlog"
 	"ayder/test/testkit"
@@ -78,7 +79,8 @@ func serveUnaware(t *testing.T, election time.Duration) (*unaware, net.Conn) {
 		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	})
 	cluster.server = NewServer(b, Options{
-		Plain: Listener{Advertise: "127.0.0.1:1"}, TrustLoopback: true, BatchBytesMax: 1 << 16,
+		RefusedWrites: new(warn.Topics),
+		Plain:         Listener{Advertise: "127.0.0.1:1"}, TrustLoopback: true, BatchBytesMax: 1 << 16,
 		HeadTimeout: testkit.HangGuard, Logger: logger, Election: election, Tokens: new(auth.Holder),
 	})
 	server, err := netpoll.Listen(netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: 1, Logger: logger},

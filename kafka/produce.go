@@ -496,6 +496,9 @@ func (p *produce) answer() {
 	if p.dropped {
 		return
 	}
+	for i := range writes {
+		writes[i].noteOutcome()
+	}
 	if p.req.Acks == acksNone {
 		for i := range writes {
 			if err := writes[i].err; err != nil { // the only way to have the client ask for metadata
@@ -506,11 +509,6 @@ func (p *produce) answer() {
 		}
 		c.count(p.header, 0)
 		return
-	}
-	for i := range writes {
-		if err := writes[i].err; err != nil {
-			c.warnOfWrite(err)
-		}
 	}
 	resp := &c.loop.produced
 	resp.Version, resp.Topics = p.header.version, slices.Grow(resp.Topics[:0], len(p.req.Topics))[:len(p.req.Topics)]

@@ -38,6 +38,7 @@ type Options struct {
 	BatchBytesMax int           // of a record batch, uncompressed
 	HeadTimeout   time.Duration // for a new connection to authenticate, and for a request to arrive
 	Logger        *slog.Logger
+	RefusedWrites *warn.Topics // shared with the list of problems
 }
 
 // Server is a netpoll.Handler that speaks Kafka's protocol, on loops that another front end runs: see netpoll.Split.

@@ -48,6 +48,8 @@ const (
 	FeatureHistory Feature = transport.MinorHistory // an older node would refuse the cursors that this one hands out
 
 	FeatureSessions Feature = transport.MinorHistory // an older node would find none in a checkpoint
+
+	FeatureUnchangedHeaders Feature = transport.MinorHeaders // an older leader would push them with the prefix
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

@@ -234,7 +234,7 @@ func (s *Server) servesKafka() bool {
 }
 
 // withKafka adds the Kafka front end to the HTTP front end's loops, if a Kafka listener is configured.
-func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
+func (s *Server) withKafka(http *api.Server) netpoll.Handler {
 	c := &s.o.Config
 	if !s.servesKafka() {
 		kafka.Coordinate(s.broker)
@@ -255,7 +255,7 @@ func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 		Relay:    func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens:   s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
 		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
-		JoinDelay: c.KafkaJoinDelay, Session: c.KafkaSession, Rack: c.KafkaRack,
+		JoinDelay: c.KafkaJoinDelay, Session: c.KafkaSession, Rack: c.KafkaRack, RefusedWrites: http.RefusedWrites(),
 	})
 	if cl != nil {
 		cl.relayed = s.kafka.ServeRelayed

@@ -22,6 +22,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
 	"ayder/internal/units"
+	"ayder/internal/warn"
 	"ayder/link"
 	"ayder/link/edges"
 	"ayder/push"
@@ -61,6 +62,7 @@ type Server struct {
 	Recorders []*timing.Recorder // by loop, which alone may use its own
 
 	RepeatedCommits RepeatedCommits
+	RefusedWrites   warn.Topics
 
 	selfCalls atomic.Int32 // calls of Self under way
 	checks    problemChecks

@@ -193,6 +193,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	r.addLinks(own)
 	r.addEdges(own)
 	r.addMoves(own)
+	r.addRefusedWrites(own)
 	for _, p := range s.RepeatedCommits.problems(r.CanAccess) {
 		own.Add(p)
 	}

@@ -46,6 +46,7 @@ const (
 	GroupLoss      Kind = "group_loss"
 	GroupAtRisk    Kind = "group_at_risk"
 	GroupUnread    Kind = "group_unread"
+	WritesRefused  Kind = "writes_refused"
 	Restored       Kind = "restored"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
@@ -103,6 +104,8 @@ var Kinds = []KindInfo{
 	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
 	{HandOver, Warning, ScopeOther, false},
 	{GroupLoss, Warning, ScopeOther, false},
+	// Anybody who reaches the port can cause this one.
+	{WritesRefused, Notice, ScopeOther, false},
 	{GroupAtRisk, Notice, ScopeOther, false}, // every new group that begins at the oldest message is, for a moment
 	{GroupUnread, Notice, ScopeOther, false}, // a group may be meant to read only some partitions
 	{Restored, Notice, ScopeOther, false},    // nothing can be done to end it

@@ -82,7 +82,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.Duration("delay", 0, "delay delivery to queue groups by this long")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
 	null := f.Bool("null", false, "read no input, and append a tombstone, which deletes --key from a compacted topic")
-	f.String("format", "", fileformat.Names+" (default: lines of any bytes)")
+	f.String("format", "", fileformat.Names+" (default: raw, lines of any bytes)")
 	f.StringVar(&p.input.TextColumns, "text-columns", "", "CSV columns that hold no numbers, like zip,phone; * is all")
 	f.StringVar(&p.input.Columns, "columns", "", "the names of the columns of CSV without a header, like day,amount")
 	f.Int("skip-lines", 0, "skip so many lines at the start of each CSV file, empty ones included")

@@ -16,6 +16,7 @@ const (
 	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts; erasing
 	MinorReaders             // that no reader waits, in answers to AppendEntries
 	MinorHistory             // cursors, event ids and receipts that name their history; the keys' budget
+	MinorHeaders             // the headers that a push sends unchanged
 	minorEnd
 )
 
