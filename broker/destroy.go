@@ -1,6 +1,9 @@
 package broker
 
-import "time"
+import (
+	"ayder/internal/audit"
+	"ayder/internal/record"
+)
 
 // firstWrite is where a call's commands begin in the log.
 type firstWrite struct {
@@ -8,21 +11,35 @@ type firstWrite struct {
 	index  uint64 // 0: not known, because the wait for the commit has failed
 }
 
+func (w firstWrite) before() audit.RestorePoint {
+	return audit.RestorePoint{TimeMs: max(w.timeMs, 1) - 1, Index: max(w.index, 1) - 1}
+}
+
+// RestorePoint is the state before the call's first write.
+func (c *Call) RestorePoint() audit.RestorePoint { return c.first.before() }
+
+// RestorePointOf is the state before a batch that is not committed yet, and so has no index. It runs on the batch's
+// loop.
+func RestorePointOf(b *record.Batch) audit.RestorePoint {
+	return firstWrite{timeMs: b.Tag.(*pendingBatch).timeMs()}.before()
+}
+
 // destroy runs do, which destroys data on request and reports whether there was any. It logs what it did, with the time
-// and the index of the state before, as a restore takes them. So the node that led has the only line.
+// and the index of the state before, as a restore takes them. So the node that led has the only such line. The call's
+// audit line says who has asked for it.
 func (c *Call) destroy(did string, do func() (some bool, err error), attrs ...any) error {
+	earlier := c.first
 	c.first = firstWrite{}
 	some, err := do()
-	if (err == nil && !some) || (err != nil && c.first.timeMs == 0) {
+	own := c.first
+	if earlier.timeMs > 0 {
+		c.first = earlier
+	}
+	if (err == nil && !some) || (err != nil && own.timeMs == 0) {
 		return err
 	}
-	if c.first.timeMs > 0 { // the messages of a rocket topic are in no log
-		before := time.UnixMilli(int64(c.first.timeMs) - 1).UTC()
-		attrs = append(attrs, "restore_time", before.Format("2006-01-02T15:04:05.000Z07:00"))
-	}
-	if c.first.index > 0 {
-		attrs = append(attrs, "restore_index", c.first.index-1)
-	}
+	attrs = append(attrs, own.before().Attrs()...) // There are none for a rocket topic, whose messages are in no log.
+
 	if err != nil { // a command that has timed out, or lost its leader, may still be committed
 		did, attrs = "may have "+did, append(attrs, "error", err)
 	}
