@@ -84,6 +84,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && !x.route.params.has(pReset)
 	read = (read || x.route.is(safe)) && !c.profiles
 	go func() {
+		settings := c.x.largeSettings()
 		response, claim, err := handler.Serve(r, lane, read)
 		c.cancel()
 		l.net.Post(func() {
@@ -91,6 +92,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 			c.x.conn.memory.adopt(claim) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.x.noteTopic()
+			c.x.audit.learn(settings, r.RestorePoint())
 			c.lingerNs = r.LingerNs
 			c.finish(l, &response, r.CommitNs, err)
 		})
@@ -106,6 +108,11 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	c.leaveOutWait()
 	if c.waits && err == nil && !x.conn.gone() {
 		err = x.conn.recheck(x.head)
+	}
+	if c.streaming && err != nil { // The responder has sent only its head, and does not see its end.
+		l.endAudit(x.audit, wire.From(err))
+	} else if c.streaming {
+		l.endAudit(x.audit, nil)
 	}
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended

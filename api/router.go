@@ -59,6 +59,9 @@ func compile(routes []route) *node {
 				r.vars = append(r.vars, strings.Trim(seg, "{.}"))
 			}
 		}
+		if r.needsAudit() {
+			r.flags |= audited
+		}
 		n.add(r.method, r)
 		if r.is(safe) {
 			n.add(httpparse.QUERY, r)

@@ -104,6 +104,9 @@ func (a *api) changesState() bool {
 	return a.role == auth.Admin || a.key == kmsg.OffsetCommit || a.key == kmsg.ConsumerGroupHeartbeat
 }
 
+// audited reports whether a request is administrative or destructive. askedBy and resultsOf must know each of those.
+func (a *api) audited() bool { return a.role == auth.Admin }
+
 // waitsForGroup reports whether the response to a request comes when the group's other members have asked too.
 func waitsForGroup(key kmsg.Key) bool { return key == kmsg.JoinGroup || key == kmsg.SyncGroup }
 

@@ -19,6 +19,7 @@ type call struct {
 	timings   slow.Request
 	role      auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
 	client    string    // the id that the client gives itself
+	address   string    // the client's host:port; empty if an older follower has forwarded the request
 	host      string
 	listener  listener
 	code      int16  // the first error in its response
@@ -52,7 +53,8 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 	k := &call{
 		server: l.server, timings: h.timings(), role: a.role, client: client, listener: c.listener, release: release,
 	}
-	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
+	k.address = c.net.RemoteAddr()
+	k.host, _, _ = net.SplitHostPort(k.address)
 	c.begin()
 	c.net.Watch(!waitsForGroup(h.key))
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
