@@ -19,9 +19,16 @@ import (
 	"unicode"
 )
 
-// Options configure a [Client]. Most programs set only Token.
+// Options configure a [Client]. Most programs set only Token or TokenFunc.
 type Options struct {
 	Token string
+	// TokenFunc, in place of Token, returns a token that may change; see [TokenFile]. It is called before the first
+	// request, when its last result is a minute old, and when a server refuses that. The refused request is sent once
+	// more if the token is another by then. White space around it is ignored.
+	//
+	// It runs on a goroutine of its own, and has Timeout to return. While it is slow or fails, the last token stays in
+	// use. Without one, requests wait and are retried as if the server were down, and then fail with [ErrNoToken].
+	TokenFunc func(context.Context) (string, error)
 	// TLS is for https servers. By default the system's authorities are trusted.
 	TLS *tls.Config
 	// Transport replaces the client's own connections, and TLS with them: for proxies, tracing or tests.
@@ -52,6 +59,7 @@ type Client struct {
 	servers   []*server // a ring
 
 	root     *Client                // the one that New has returned
+	tokens   *tokens                // the root's
 	cluster  *cluster               // whose calls this one makes; nil in the root
 	routes   atomic.Pointer[routes] // nil until a call has been passed to another cluster; replaced whole
 	learning backgroundTask
@@ -73,7 +81,10 @@ type Client struct {
 // path is dropped with a warning. New does not connect yet.
 func New(servers string, o Options) (*Client, error) {
 	if strings.ContainsFunc(o.Token, unicode.IsControl) {
-		return nil, errors.New("the token contains a control character, such as a line break")
+		return nil, errControlInToken
+	}
+	if o.Token != "" && o.TokenFunc != nil {
+		return nil, errors.New("set either Token or TokenFunc, not both")
 	}
 	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
 	if o.OnWarning == nil {
@@ -87,7 +98,7 @@ func New(servers string, o Options) (*Client, error) {
 }
 
 func newClient(urls []*url.URL, o Options) *Client {
-	c := &Client{options: o, transport: o.Transport}
+	c := &Client{options: o, transport: o.Transport, tokens: newTokens(o)}
 	c.root = c
 	for _, u := range urls {
 		s := &server{URL: u, client: c, idle: make(chan *directConn, idleConnsMax), probing: make(chan struct{}, 1)}
@@ -175,6 +186,7 @@ type Request struct {
 	begun     *directConn // on which produceQuickly has sent the first attempt
 	onFailure func(error) // is told of each attempt that fails
 
+	token       string     // of the current attempt
 	session     keySession // zero unless the client makes the key
 	uncertainAt time.Time  // when the first attempt of a write was sent that may have taken effect
 }

@@ -25,6 +25,7 @@ type directConn struct {
 	out     []byte
 	usedAt  time.Time  // when it became idle, or when produceQuickly sent its request
 	session keySession // of that request
+	token   string     // likewise
 }
 
 func (c *Client) goesDirect(q *Request) bool {
@@ -45,7 +46,7 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 	_ = conn.SetDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	if q.begun == nil {
-		conn.write(cmp.Or(q.Method, http.MethodGet), uri, c.options.Token, q.sessionState(), q.Header, q.Body)
+		conn.write(cmp.Or(q.Method, http.MethodGet), uri, q.token, q.sessionState(), q.Header, q.Body)
 	}
 	q.begun = nil
 	resp, err := conn.response(q)

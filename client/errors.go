@@ -18,6 +18,8 @@ var (
 	ErrUnreachable = errors.New("cannot reach the server")
 	// ErrTimeout means that the last attempt ended because the server was silent.
 	ErrTimeout = errors.New("no response from the server")
+	// ErrNoToken means that the last attempt was not sent, because [Options.TokenFunc] has failed or was too slow.
+	ErrNoToken = errors.New("cannot get a token")
 )
 
 // Code names a refusal. A server lists all codes at /docs/errors, and errors.Is matches any of them:
@@ -96,6 +98,11 @@ func connected(err error) bool {
 func isTooLarge(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Status == http.StatusRequestEntityTooLarge
+}
+
+func isUnauthorized(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Status == http.StatusUnauthorized
 }
 
 // classify reports whether another attempt could succeed, and whether this one may have taken effect.

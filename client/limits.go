@@ -14,6 +14,9 @@ const (
 	warnEvery      = time.Minute           // at most, a task says that one of its requests is not getting through
 	keyLifetime    = 30 * time.Minute      // half of the server's default --idempotency-window
 
+	tokenEvery = time.Minute            // a client in use asks the program for its token
+	tokenGrace = 100 * time.Millisecond // for which requests then wait, before they go on with the last one
+
 	suspectAfter = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
 	probeGrace   = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's
 	probeTimeout = time.Second

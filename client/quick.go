@@ -15,7 +15,8 @@ import (
 // first ordinary attempt goes on waiting. So nothing is sent twice on its account.
 func (c *Client) produceQuickly(topic string, m *Message, options []ProduceOption) (Position, *directConn, bool) {
 	s := c.clientFor(&Request{name: topic}).current.Load()
-	if _, rocket := c.rockets.Load(topic); rocket || len(m.Value) > directBytesMax {
+	token, fresh := c.tokens.fresh()
+	if _, rocket := c.rockets.Load(topic); rocket || !fresh || len(m.Value) > directBytesMax {
 		return Position{}, nil, false
 	}
 	conn := s.takeIdle()
@@ -38,10 +39,10 @@ func (c *Client) produceQuickly(topic string, m *Message, options []ProduceOptio
 	if m.Key != nil {
 		more += "&key=" + url.QueryEscape(string(m.Key))
 	}
-	conn.usedAt = time.Now()
+	conn.usedAt, conn.token = time.Now(), token
 	_ = conn.SetReadDeadline(conn.usedAt.Add(quickWait))
 	uri := "/broker/topics/" + url.PathEscape(topic) + "/produce?" + keyParameter + "=" + key + more
-	conn.write(http.MethodPost, uri, c.options.Token, state, nil, m.Value)
+	conn.write(http.MethodPost, uri, token, state, nil, m.Value)
 	_, _ = conn.in.Peek(1) // The ordinary attempt meets any error again.
 	response, _ := conn.in.Peek(conn.in.Buffered())
 	at, ok := readPosition(response)

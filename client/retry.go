@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ func (c *Client) retryUnchanged(ctx context.Context, q *Request, read func(*http
 			s = q.begun.server
 		}
 		r.Client = s.client
-		err := r.attempt(ctx, s, read)
+		err := r.attemptWithToken(ctx, s, read)
 		if err == nil {
 			q.Budget.renew()
 			if q.writes() {
@@ -64,6 +65,29 @@ type retrier struct {
 	sentAt      time.Time // of the current attempt
 	timeouts    int
 	unreachable int
+}
+
+// attemptWithToken is attempt, and another at once if the server refuses a token that the program can replace.
+func (r *retrier) attemptWithToken(ctx context.Context, s *server, read func(*http.Response) error) (err error) {
+	q := r.request
+	if q.begun != nil {
+		q.token = q.begun.token
+	} else if q.token, err = r.tokens.get(ctx); err != nil {
+		return err
+	}
+	if err = r.attempt(ctx, s, read); !isUnauthorized(err) {
+		return err
+	}
+	refused := q.token
+	r.tokens.reject(refused)
+	if _, uncertain := r.noteDoubt(err); q.namesBatch() || (uncertain && !q.repeatable()) {
+		return err
+	}
+	var failure error
+	if q.token, failure = r.tokens.get(ctx); failure != nil || q.token == refused {
+		return cmp.Or(failure, err)
+	}
+	return r.attempt(ctx, s, read)
 }
 
 // attempt sends the request to s. Where there is a choice, s first has to show that it is alive: a frozen server
@@ -122,10 +146,7 @@ func (r *retrier) timeLeft() time.Duration {
 // backOff notes that an attempt at s has failed. If there is to be another, it waits for its time and returns true.
 func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	q := r.request
-	temporary, uncertain := classify(err)
-	if uncertain && q.writes() && q.uncertainAt.IsZero() {
-		q.uncertainAt = r.sentAt
-	}
+	temporary, uncertain := r.noteDoubt(err)
 	if ctx.Err() != nil {
 		r.noteCutShort(s, err)
 		r.recheck(s)
@@ -150,7 +171,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	} else if r.failedAt.IsZero() {
 		r.failedAt = time.Now()
 	}
-	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
+	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) && !errors.Is(err, ErrNoToken) {
 		r.failOver(s)
 		if r.cluster != nil {
 			r.cluster.failed(ctx)
@@ -178,10 +199,21 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	return sleep(ctx, wait) && !q.keyExpired()
 }
 
+// noteDoubt is classify, and remembers the first attempt of a write that may have taken effect.
+func (r *retrier) noteDoubt(err error) (temporary, uncertain bool) {
+	temporary, uncertain = classify(err)
+	if q := r.request; uncertain && q.writes() && q.uncertainAt.IsZero() {
+		q.uncertainAt = r.sentAt
+	}
+	return temporary, uncertain
+}
+
 // noteCutShort notes that s was slow in an attempt that has ended with the context.
 func (r *retrier) noteCutShort(s *server, err error) {
 	_, refused := errors.AsType[*Error](r.last)
 	switch {
+	case errors.Is(err, ErrNoToken): // Nothing else would tell that the program's own function is the cause.
+		r.last = cmp.Or(r.last, err)
 	case r.last == nil && r.request.uncertainAt.IsZero(): // Programs compare this error with the context's by ==.
 	case !connected(err):
 	case r.request.Wait > 0: // The server may be silent on purpose.

@@ -135,7 +135,7 @@ func (c *Client) newCluster(name string, listed []string, usable []*url.URL) *cl
 	}
 	to := &cluster{name: name, urls: listed, own: newClient(usable, c.options), relayed: newClient(given, c.options)}
 	for _, part := range []*Client{to.own, to.relayed} {
-		part.root = c
+		part.root, part.tokens = c, c.tokens
 		part.cluster = to
 		part.options.FailFast = false
 	}
@@ -194,7 +194,7 @@ func (to *cluster) failed(ctx context.Context) {
 func (s *server) askRoutes(limit time.Duration) (*routes, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	resp, err := s.client.send(ctx, &Request{}, s.baseURL().String()+"/broker/routes")
+	resp, err := s.client.send(ctx, s.client.probeRequest(), s.baseURL().String()+"/broker/routes")
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	if err != nil {
 		return nil, err
 	}
-	req.Header["Authorization"] = []string{"Bearer " + c.options.Token}
+	req.Header["Authorization"] = []string{"Bearer " + q.token}
 	req.Header["Ayder-Compat"] = []string{"off"} // Under AYDER_COMPAT=c some refusals have the status 200.
 	maps.Copy(req.Header, q.Header)
 	if state := q.sessionState(); state != "" {
@@ -133,7 +133,7 @@ func isDown(err error) bool {
 
 // status asks s once, for only the status of the response.
 func (c *Client) status(ctx context.Context, s *server, path string) (int, error) {
-	resp, err := c.send(ctx, &Request{}, s.baseURL().String()+path)
+	resp, err := c.send(ctx, c.probeRequest(), s.baseURL().String()+path)
 	if err != nil {
 		return 0, err
 	}
@@ -141,3 +141,6 @@ func (c *Client) status(ctx context.Context, s *server, path string) (int, error
 	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, errorBytesMax))
 	return resp.StatusCode, err
 }
+
+// probeRequest is for the client's own questions, which never wait for a token.
+func (c *Client) probeRequest() *Request { return &Request{token: c.tokens.last.Load().text} }

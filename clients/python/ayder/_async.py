@@ -109,7 +109,10 @@ def _streaming(
 
 
 class AsyncClient(Calls):
-    """Client for asyncio, with the same arguments and methods. Any number of tasks and event loops may share one."""
+    """Client for asyncio, with the same arguments and methods. Any number of tasks and event loops may share one.
+
+    A `token` function runs on the event loop, so one that may take long should be async.
+    """
 
     _io = Asyncio
 

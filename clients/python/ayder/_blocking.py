@@ -214,6 +214,11 @@ class Client:
     and a call is retried for `retry_for` after its first failure. A write that is interrupted may still take effect.
     Without `learn_routes`, calls for other clusters keep going through `servers`. All times are in seconds.
 
+    `token` may be a function, such as `Path(name).read_text`. It is called on another thread: before the first request,
+    when its last result is a minute old, and when a server refuses that. The refused request is sent once more if the
+    token is another by then. While the function fails or is slow, the last token stays in use. Without one, calls are
+    retried as if the server were down.
+
     A call's `deadline` limits all of its attempts together. It then raises UnavailableError, which says whether the
     server was down or slow, or UncertainError if a write may have taken effect.
 
@@ -230,12 +235,14 @@ class Client:
         self,
         servers: str | Sequence[str],
         *,
-        token: str = "",
+        token: str | Callable[[], str] = "",
         timeout: float = 10,
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
     ) -> None:
+        if iscoroutinefunction(token):
+            raise WrongHandlerError("an async token function needs AsyncClient")
         self._calls = BlockingCalls(
             servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls, learn_routes=learn_routes
         )

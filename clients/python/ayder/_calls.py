@@ -4,7 +4,7 @@ import json
 import os
 import ssl
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import update_wrapper
 from typing import Any, Literal, TypeVar
@@ -65,7 +65,7 @@ class Calls:
         self,
         servers: str | Sequence[str],
         *,
-        token: str = "",
+        token: str | Callable[[], str | Awaitable[str]] = "",
         timeout: float = 10,
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,

@@ -20,6 +20,7 @@ from ._http import Connection, Server, WaitLimits
 from ._io import IO, BackgroundTask, Ready, Signal
 from ._routes import Destination, Routes
 from ._sessions import Session, Sessions
+from ._tokens import NoTokenError, Tokens, TokenSource, headers_with
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
@@ -127,7 +128,7 @@ class Loop(Protocol):
 
 
 class Transport:
-    def __init__(self, io: IO, routes: Routes, token: str, timeout: float, retry_for: float) -> None:
+    def __init__(self, io: IO, routes: Routes, token: TokenSource, timeout: float, retry_for: float) -> None:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
         self.loops: set[Loop] = set()
@@ -137,8 +138,7 @@ class Transport:
         self.sessions = Sessions()
         self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
-        # Under --compat=c some refusals would have the status 200.
-        self.headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self.tokens = Tokens(io, token, timeout)
 
     def check_process(self) -> None:
         if self.pid != os.getpid():
@@ -214,6 +214,8 @@ class Attempts:
         self._server = self._cluster.servers[0]
         self._conn: Connection | None = None
         self._sent = False  # The current attempt may have reached the server.
+        self._token = ""  # The current attempt has this one.
+        self._renewed = False  # It follows one whose token was refused.
         self._retry_after = 0.0
         self._pause = PAUSE_MIN_SECONDS
         self._doubt = doubt or Doubt()
@@ -239,6 +241,7 @@ class Attempts:
         if self._stop.is_set:
             raise self._give_up(ClosedError("the client is closed"))
         to, self._connected = self._destination(), False
+        self._token = await transport.tokens.get(self._stop, call.deadline)
         self._cluster = to.way() if to else transport.routes.given
         self._server = server = await self._cluster.choose(self._stop, call.deadline)
         request = self._encode()
@@ -258,7 +261,7 @@ class Attempts:
 
     def _encode(self) -> bytes:
         call = self._call
-        headers = {**self._transport.headers, **call.headers}
+        headers = {**headers_with(self._token), **call.headers}
         if call.in_session:
             retry = self._doubt.uncertain and f"retry_ms={math.ceil(self._doubt.seconds() * 1000)}"
             headers["Ayder-Session"] = retry or "first"
@@ -269,7 +272,7 @@ class Attempts:
         conn = self._conn or await self._begin()
         status, headers = await conn.read_head(until)
         if "ayder-cluster" in headers:
-            self._transport.routes.learn_from(self._server, self._transport.headers)
+            self._transport.routes.learn_from(self._server, self._transport.tokens.headers)
         if status < 300:
             return conn
         # The Retry-After of a 503 is about one node, and is longer than an election.
@@ -286,13 +289,20 @@ class Attempts:
             self._server.take_back(conn)
 
     def progressed(self) -> None:
-        self._budget.failing_since, self._pause = None, PAUSE_MIN_SECONDS
+        self._budget.failing_since, self._pause, self._renewed = None, PAUSE_MIN_SECONDS, False
 
     async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
         call, budget = self._call, self._budget
-        self._note(error)
         again = self._classify(error)
+        try:
+            self._renewed = isinstance(error, ServerError) and error.status == 401 and await self._renew_token()
+        except NoTokenError as lack:
+            error, again = lack, True
+        self._note(error)
+        if self._renewed:
+            self._sent = False
+            return
         if self._stop.is_set and not isinstance(error, ServerError):
             raise self._give_up(ClosedError("the client is closed")) from error
         if call.single_attempt:
@@ -301,7 +311,7 @@ class Attempts:
             failure = self._give_up(self._unavailable(late=False))
             failure.__cause__ = self._last_error
             call.on_retry(failure)
-        if again and not self._retry_after:
+        if again and not self._retry_after and not isinstance(error, NoTokenError):
             self._cluster.failed(self._server)
             if to := self._destination():
                 await to.failed(self._transport.routes, self._stop, call.deadline)
@@ -324,6 +334,16 @@ class Attempts:
         late = again and now + pause >= call.deadline
         raise self._give_up(self._unavailable(late), late) from self._last_error
 
+    async def _renew_token(self) -> bool:
+        """Tells whether the call goes again at once, because the program has replaced the token that was refused."""
+        call, tokens = self._call, self._transport.tokens
+        if self._renewed:
+            return False
+        tokens.reject(self._token)
+        if call.single_attempt or (self._doubt.uncertain and not call.idempotent):
+            return False
+        return await tokens.get(self._stop, call.deadline) != self._token
+
     def _note(self, error: OSError | ServerError) -> None:
         """An attempt that the deadline has left no time to connect says less than the failure before it."""
         cut_short = isinstance(error, TimeoutError) and not self._connected and monotonic() >= self._call.deadline
@@ -342,6 +362,8 @@ class Attempts:
             await write()
 
     def _unavailable(self, late: bool) -> UnavailableError:
+        if isinstance(self._last_error, NoTokenError):
+            return UnavailableError(str(self._last_error))
         if not self._failures:
             return UnavailableError("no server was reached before the deadline")
         if late and self._connected and isinstance(self._last_error, TimeoutError):

@@ -1,5 +1,6 @@
 """Runs against scripted servers, for responses that a healthy Ayder does not give. frameworks_test.go starts it."""
 
+import asyncio
 import io
 import json
 import logging
@@ -96,6 +97,57 @@ class WireTest(unittest.TestCase):
         self.assertRaisesRegex(ayder.ServerError, "413", client.put, "n", "k", huge)
         with patch("socket.socket", side_effect=OSError(24, "Too many open files")):
             self.assertRaisesRegex(ayder.UnavailableError, "open files", client.put, "n", "k", "v")
+
+    def accepting(self, valid: list[str]) -> str:
+        return self.listen(lambda head: response(200 if f"Bearer {valid[0]}\r" in head else 401, {}))
+
+    def tokens_sent(self) -> str:
+        heads, self.heads = self.heads, []
+        return " ".join(head.partition("Bearer ")[2].split()[0] for head in heads)
+
+    def test_a_refused_token_is_replaced_once(self) -> None:
+        valid, given = ["a"], iter(["a\n", "b", "b", "x", "y"])
+        client = self.enterContext(ayder.Client(self.accepting(valid), token=given.__next__, timeout=120, retry_for=0))
+        for valid[0] in "aab":
+            client.request("POST", "/")
+        self.assertEqual(self.tokens_sent(), "a a a b")
+        valid[0] = "c"
+        for sent in ("b", "b x"):
+            self.assertRaisesRegex(ayder.ServerError, "401", client.request, "POST", "/")
+            self.assertEqual(self.tokens_sent(), sent)
+
+    def test_a_token_function_that_fails_or_hangs(self) -> None:
+        valid, given = ["a"], SimpleQueue[str]()
+        self.addCleanup(given.put, "late")
+        client = self.enterContext(ayder.Client(self.accepting(valid), token=given.get, timeout=120, retry_for=0))
+        given.put("")
+        self.assertRaisesRegex(ayder.UnavailableError, "^cannot get a token.*empty", client.request, "POST", "/")
+        given.put("a")
+        client.request("POST", "/")
+        with patch("ayder._tokens.TOKEN_SECONDS", 0), self.assertLogs("ayder") as logs:
+            client.request("POST", "/")  # The function hangs.
+            given.put("")
+            while not logs.output:
+                time.sleep(0.01)
+        self.assertRegex(logs.output[0], "going on with the last token")
+        self.assertEqual(self.tokens_sent(), "a a")
+        waiting = self.enterContext(ayder.Client(self.accepting(valid), token=given.get, timeout=120))
+        self.assertRaises(ayder.UnavailableError, waiting.request, "POST", "/", deadline=0.01)
+        given.put("late")
+
+    def test_a_token_function_may_be_async_and_is_retried(self) -> None:
+        given = iter(["", "a", "", "b"])
+
+        async def token() -> str:
+            return next(given)
+
+        async def main() -> None:
+            async with ayder.AsyncClient(self.accepting(["b"]), token=token, timeout=120, retry_for=120) as client:
+                await client.request("POST", "/")
+
+        asyncio.run(main())
+        self.assertEqual(self.tokens_sent(), "a b")
+        self.assertRaises(TypeError, ayder.Client, "localhost", token=token)
 
     def test_the_path_of_a_url_is_kept(self) -> None:
         self.connect(lambda _: response(200, {"cas": 1}), path="/ayder/").put("n", "k", "v")

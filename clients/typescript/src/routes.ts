@@ -96,7 +96,7 @@ export class Routes {
 
   constructor(
     readonly given: Cluster,
-    readonly headers: Headers,
+    readonly headers: () => Record<string, string>,
   ) {}
 
   find(call: { path: string; headers?: Record<string, string>; name?: string }): Destination | undefined {
@@ -123,7 +123,7 @@ export class Routes {
   }
 
   async ask(url: string, timeoutMs: number): Promise<Listing> {
-    const init = { headers: this.headers, signal: AbortSignal.timeout(timeoutMs) };
+    const init = { headers: new Headers(this.headers()), signal: AbortSignal.timeout(timeoutMs) };
     return (await this.given.send(`${url}/broker/routes`, init)).json();
   }
 }

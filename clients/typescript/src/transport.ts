@@ -6,6 +6,7 @@ import { refusal, ServerError, UnavailableError, UncertainError } from "./errors
 import { Abort, type Reply, toReply } from "./http.js";
 import { join } from "./pieces.js";
 import { Routes } from "./routes.js";
+import { headersWith, NoTokenError, Tokens } from "./tokens.js";
 import { parseBytes, parseJSON, wrongType } from "./values.js";
 
 /** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
@@ -19,6 +20,7 @@ const heartbeatMs = 15_000;
 /** This is half of the time for which a server remembers an idempotency key by default. */
 const keyMs = 30 * 60_000;
 const retryForMsDefault = 30_000;
+const timeoutMsDefault = 10_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 1000;
 /** A retry needs this much time before the deadline. One that is cut short would leave a write in doubt. */
@@ -49,6 +51,13 @@ const streamEndings: Record<string, number> = {
 
 export interface ClientOptions {
   token?: string;
+  /**
+   * Returns a token that may change, in place of `token`. It is called before the first request, when its last result
+   * is a minute old, and when a server refuses that. The refused request is sent once more if the token is another by
+   * then. While it fails or takes longer than `timeoutMs`, the last token stays in use. Without one, calls are retried
+   * as if the server were down.
+   */
+  getToken?: () => string | Promise<string>;
   /** An attempt fails after this much silence. The default is 10 seconds. */
   timeoutMs?: number;
   /**
@@ -119,7 +128,7 @@ export interface Call extends Limits {
   onBody?: (bytes: number, ms: number, whole: boolean, type: string | null) => void;
 }
 
-type Sender = (server: Server, request: Abort) => Promise<Reply>;
+type Sender = (server: Server, request: Abort, token: string) => Promise<Reply>;
 
 export type Query = Record<string, string | number | bigint | undefined>;
 
@@ -162,6 +171,8 @@ interface Attempt extends Moment {
 class Attempts {
   /** The current attempt goes there. */
   cluster: Cluster;
+  /** It has this token. */
+  token = "";
   retryAfterMs = 0;
   /** The Content-Type of the last response. */
   type: string | null = null;
@@ -171,9 +182,12 @@ class Attempts {
   readonly #doubt: Doubt;
   #failingSince?: number;
   #pauseMs = pauseMinMs;
+  /** The current attempt follows one whose token was refused. */
+  #isRenewed = false;
 
   constructor(
     readonly routes: Routes,
+    readonly tokens: Tokens,
     readonly options: ClientOptions,
     readonly call: Call,
   ) {
@@ -181,9 +195,48 @@ class Attempts {
     this.#doubt = call.doubt ?? {};
   }
 
+  /** Chooses the token and the server of the next attempt. */
   choose(): Promise<Server> {
+    const token = this.tokens.fresh;
+    if (token === undefined) return this.#chooseWithNewToken();
+    this.token = token;
+    return this.#chooseServer();
+  }
+
+  #chooseServer(): Promise<Server> {
     this.cluster = this.routes.find(this.call)?.currentCluster() ?? this.routes.given;
     return this.cluster.choose(this.call.signal);
+  }
+
+  async #chooseWithNewToken(): Promise<Server> {
+    for (;;) {
+      const server = await this.#chooseServer();
+      const token = await this.#getToken(server);
+      if (typeof token === "string") {
+        this.token = token;
+        return server;
+      }
+      await this.failed(server, token);
+    }
+  }
+
+  /** It throws only if the call is aborted. */
+  async #getToken(server: Server): Promise<string | NoTokenError> {
+    try {
+      return await abortable(this.tokens.get(), this.call.signal);
+    } catch (error) {
+      if (!this.#failures.has(server)) this.#failures.set(server, "the token function has not returned in time");
+      throw error;
+    }
+  }
+
+  /** Tells whether the call goes again at once, because the program has replaced the token that was refused. */
+  async #renewToken(server: Server): Promise<boolean | NoTokenError> {
+    if (this.#isRenewed) return false;
+    this.tokens.reject(this.token);
+    if (this.call.single || (this.call.once && this.#doubt.since)) return false;
+    const token = await this.#getToken(server);
+    return typeof token === "string" ? token !== this.token : token;
   }
 
   /** Notes that an attempt is about to be sent, and returns what ends it. */
@@ -210,6 +263,7 @@ class Attempts {
   progressed(): void {
     this.#failingSince = undefined;
     this.#pauseMs = pauseMinMs;
+    this.#isRenewed = false;
   }
 
   /** Waits until the next attempt is due, or throws the call's error. */
@@ -220,16 +274,21 @@ class Attempts {
     this.call.signal?.throwIfAborted();
     const { message, cause } = error as { message: string; cause?: Cause };
     this.#lastError = error;
-    this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
+    const lacksToken = error instanceof NoTokenError;
+    this.#failures.set(server, lacksToken ? message : `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
     const again = !this.call.single && (!refused || retried.includes(error.status));
     const inDoubt = refused
       ? error.status >= 500 && error.status !== 507 && !withoutEffect.includes(error.code)
-      : !unsent(cause ?? {});
+      : !lacksToken && !unsent(cause ?? {});
     // A batch can be refused halfway with any code.
     if (inDoubt || (refused && error.details.uncertain)) this.noteDoubt();
+    const renewed = refused && error.status === 401 && (await this.#renewToken(server));
+    if (renewed instanceof NoTokenError) return this.failed(server, renewed);
+    this.#isRenewed = renewed;
+    if (renewed) return;
     if (again) this.call.onFailure?.(this.#unavailable());
-    if (again && !this.retryAfterMs) {
+    if (again && !this.retryAfterMs && !lacksToken) {
       this.cluster.failed(server);
       const to = this.routes.find(this.call);
       if (to) await abortable(to.failed(), this.call.signal).catch(() => {}); // The next attempt notices an abort.
@@ -254,7 +313,9 @@ class Attempts {
   }
 
   #unavailable(): UnavailableError {
-    return new UnavailableError(`no server is available: ${this.#failuresText}`, { cause: this.#lastError });
+    const cause = this.#lastError;
+    if (cause instanceof NoTokenError) return new UnavailableError(cause.message, { cause: cause.cause });
+    return new UnavailableError(`no server is available: ${this.#failuresText}`, { cause });
   }
 
   /** Notes that the deadline has ended the current attempt. */
@@ -316,15 +377,16 @@ class Attempts {
 export class Transport {
   readonly #routes: Routes;
   readonly #options: ClientOptions;
+  readonly #tokens: Tokens;
 
   constructor(servers: readonly string[], options: ClientOptions) {
-    if (/[^ -~]/.test(options.token ?? "")) throw new TypeError("the token has a character that HTTP forbids");
     this.#options = options;
+    this.#tokens = new Tokens(options, options.timeoutMs ?? timeoutMsDefault, (message) => this.warn(message));
     // A redirect would lose the token, and a browser's cache makes equal requests wait for each other.
     const given = new Cluster(servers, (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, redirect: "manual", cache: "no-store" }),
     );
-    this.#routes = new Routes(given, new Headers(this.#headers()));
+    this.#routes = new Routes(given, () => headersWith(this.#tokens.last));
   }
 
   get retryForMs(): number {
@@ -338,9 +400,9 @@ export class Transport {
   /** Returns the JSON of a successful response, which is null if it is empty, or what `read` makes of it. */
   async do<T, Wire = T>(call: Call, read = (wire: Wire) => wire as unknown as T): Promise<T> {
     const { deadline } = call;
-    if (!deadline) return this.#retry(new Attempts(this.#routes, this.#options, call), read);
+    if (!deadline) return this.#retry(this.#attemptsOf(call), read);
     return deadline.run(call.signal, (signal) => {
-      const attempts = new Attempts(this.#routes, this.#options, { ...call, signal });
+      const attempts = this.#attemptsOf({ ...call, signal });
       return this.#retry(attempts, read).catch((error) => {
         throw deadline.caused(error) ? attempts.lateError() : error;
       });
@@ -379,7 +441,7 @@ export class Transport {
     call: Call,
     split: (body: AsyncIterable<Uint8Array>, type: () => string | null) => AsyncIterable<T>,
   ): AsyncGenerator<T, void> {
-    const attempts = new Attempts(this.#routes, this.#options, call);
+    const attempts = this.#attemptsOf(call);
     const send = this.#sender(call, call.headers);
     for (let hasBegun = false; !hasBegun; ) {
       const server = await attempts.choose();
@@ -404,7 +466,7 @@ export class Transport {
   ): AsyncGenerator<{ name?: string; data: T; cursor: string }> {
     // A follower that is cut off would keep the stream open and empty.
     const path = pathOf(segments, { ...query, consistency: "leader" });
-    const attempts = new Attempts(this.#routes, this.#options, { method: "GET", path, waitMs: heartbeatMs, signal });
+    const attempts = this.#attemptsOf({ method: "GET", path, waitMs: heartbeatMs, signal });
     let cursor = first;
     let resetting = false;
     for (;;) {
@@ -413,7 +475,7 @@ export class Transport {
         Accept: "text/event-stream",
         ...(cursor && { "Last-Event-ID": cursor }),
       });
-      const server = await attempts.choose().catch(() => undefined);
+      const server = await attempts.choose().catch((error) => (signal?.aborted ? undefined : Promise.reject(error)));
       if (!server) return;
       try {
         for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, send, attempts))) {
@@ -432,30 +494,31 @@ export class Transport {
     }
   }
 
-  #headers(more?: Record<string, string>): Record<string, string> {
-    const { token } = this.#options;
-    // Under --compat=c some refusals would have the status 200.
-    return { "Ayder-Compat": "off", ...(token && { Authorization: `Bearer ${token}` }), ...more };
+  #attemptsOf(call: Call): Attempts {
+    return new Attempts(this.#routes, this.#tokens, this.#options, call);
   }
 
   /** It throws if a header is invalid, which an attempt would take for a failure of the network. */
   #sender(call: Call, more?: Record<string, string>): Sender {
     const { method, body } = call;
-    const fields = this.#headers(more);
     const dispatcher = call.direct && !this.#options.fetch && findDispatcher();
     if (dispatcher) {
-      return ({ origin, prefix }, request) =>
-        dispatch(dispatcher, { origin, path: prefix + call.path, method, headers: fields, body }, request);
+      return ({ origin, prefix }, request, token) => {
+        const headers = headersWith(token, more);
+        return dispatch(dispatcher, { origin, path: prefix + call.path, method, headers, body }, request);
+      };
     }
-    const headers = new Headers(fields);
-    return ({ url }, request) =>
-      this.#routes.given.send(url + call.path, { method, headers, body, signal: request.toSignal() }).then(toReply);
+    if (more) new Headers(more);
+    return ({ url }, request, token) => {
+      const init = { method, headers: new Headers(headersWith(token, more)), body, signal: request.toSignal() };
+      return this.#routes.given.send(url + call.path, init).then(toReply);
+    };
   }
 
   /** Sends a call once, and yields the body of a successful response. */
   async *#attempt(server: Server, send: Sender, attempts: Attempts): AsyncGenerator<Uint8Array> {
     const { body, waitMs = 0, signal } = attempts.call;
-    const timeoutMs = (this.#options.timeoutMs ?? 10_000) + (body?.length ?? 0) / uploadBytesPerMsMin;
+    const timeoutMs = (this.#options.timeoutMs ?? timeoutMsDefault) + (body?.length ?? 0) / uploadBytesPerMsMin;
     const request = attempts.begin();
     const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
@@ -464,7 +527,7 @@ export class Transport {
     let bytes = 0;
     let whole = false;
     try {
-      const reply = await wait(send(server, request));
+      const reply = await wait(send(server, request, attempts.token));
       if (reply.header("ayder-cluster") !== null && this.#options.learnRoutes !== false) {
         this.#routes.learnFrom(server.url);
       }

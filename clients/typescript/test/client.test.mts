@@ -24,6 +24,7 @@ import {
   UncertainError,
 } from "ayder";
 import "./produce.test.mjs";
+import "./tokens.test.mjs";
 
 const { AYDER_SERVER = "", ABSENT = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };

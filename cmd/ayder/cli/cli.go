@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"sort"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	ayder "ayder/client"
 	"ayder/internal/typo"
 	"ayder/internal/units"
 )
@@ -82,10 +84,12 @@ type session struct {
 	retry    time.Duration
 	minBatch uint64
 	command  *command
+
+	tokenFile string // if set, it counts instead of token
 }
 
 // Run runs a command; args starts with its first word. getenv gives the environment (AYDER_SERVER, AYDER_TOKEN,
-// AYDER_CA). The result is the exit code that the package's documentation lists.
+// AYDER_TOKEN_FILE, AYDER_CA). The result is the exit code that the package's documentation lists.
 func Run(ctx context.Context, args []string, getenv func(string) string, streams Streams) int {
 	streams.In = newInterruptible(ctx, streams.In)
 	s := &session{ctx: ctx, Streams: streams, getenv: getenv}
@@ -200,7 +204,11 @@ func (s *session) setUp(flags *pflag.FlagSet) (err error) {
 	flags.Visit(s.warnOfSize)
 	s.json = s.json || s.output == "json"
 	s.tables = !s.json && (s.OutTerminal || s.output == "table")
+	if err := s.chooseToken(flags); err != nil {
+		return err
+	}
 	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err == nil {
+		s.client.useTokenFile(s.tokenFile)
 		s.client.failFast.Store(!flags.Changed("retry"))
 		s.client.minBatch, s.client.cluster = s.minBatch, s.cluster
 	}
@@ -210,6 +218,30 @@ func (s *session) setUp(flags *pflag.FlagSet) (err error) {
 		}
 	}
 	return err
+}
+
+// chooseToken decides between the token and its file: a flag wins over a variable. It reads the file once, so that a
+// wrong path is not retried.
+func (s *session) chooseToken(flags *pflag.FlagSet) error {
+	switch token, file := flags.Changed("token"), flags.Changed("token-file"); {
+	case token && file:
+		return usagef("give either --token or --token-file, not both")
+	case token || (!file && s.tokenFile == ""):
+		s.tokenFile = ""
+		return nil
+	case !file && s.getenv("AYDER_TOKEN") != "":
+		s.warn("AYDER_TOKEN_FILE is ignored, because AYDER_TOKEN is set")
+		s.tokenFile = ""
+		return nil
+	}
+	token, err := ayder.TokenFile(s.tokenFile)(s.ctx)
+	if err != nil {
+		return usagef("--token-file or AYDER_TOKEN_FILE: %v", err)
+	}
+	if info, err := os.Stat(s.tokenFile); err == nil && !info.Mode().IsRegular() { // A pipe can be read only once.
+		s.token, s.tokenFile = token, ""
+	}
+	return nil
 }
 
 // findCommand splits args into a command and its arguments. No command and no error: a group's name alone, or with
@@ -260,6 +292,8 @@ func (s *session) addCommonFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.cluster, "cluster", "", "send the command to this one of the clusters that ayder routes shows")
 	f.StringVar(&s.token, "token", s.env("AYDER_TOKEN", tokenDefault), "bearer token [AYDER_TOKEN]")
 	f.Lookup("token").DefValue = tokenDefault // help does not show a secret
+	f.StringVar(&s.tokenFile, "token-file", s.env("AYDER_TOKEN_FILE", ""),
+		"file with the token, which is read again while the command runs [AYDER_TOKEN_FILE]")
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")
 	f.DurationVar(&s.retry, "retry", retryDefault,
 		"how long to retry while no server responds; reads wait for a server to start only if this is set")

@@ -92,6 +92,13 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 	return c, err
 }
 
+// useTokenFile has the token come from a file, unless path is empty.
+func (c *client) useTokenFile(path string) {
+	if path != "" {
+		c.options.Token, c.options.TokenFunc = "", ayder.TokenFile(path)
+	}
+}
+
 // oncePerPath leaves out repeated warnings of a dropped path. A command may have several clients of one server, and
 // each of them warns.
 func oncePerPath(warn func(error)) func(error) {
