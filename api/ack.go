@@ -107,6 +107,9 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	if a.lingerUntil != 0 {
 		w.LingerUntil = &parked.lingerUntil
 	}
+	if x.audit != nil && a.refusal == nil && !a.duplicate {
+		x.audit.parked(b)
+	}
 	l.broker.Park(b, w)
 	return reply{later: true}, nil
 }
@@ -145,6 +148,9 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
 	if err == nil {
 		err = a.refusal
+	}
+	if a.audit != nil {
+		a.audit.committed(o.Index)
 	}
 	if a.lingerUntil > a.appended {
 		a.appended = min(a.lingerUntil, now())

@@ -63,6 +63,7 @@ type meta struct {
 	started   int64             // handler began,
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
+	audit     *auditedCall      // nil unless its route is audited
 	token     *auth.Scope       // for the slow log, like the next two
 	topicID   uint32
 	bodySize  uint32
@@ -339,7 +340,11 @@ func (l *loop) resolve(x *exchange) (err error) {
 	x.route = r
 	x.meta.route = uint16(r.id)
 	x.Access = r.access
-	if err = l.gate.authorize(x, r); err != nil {
+	err = l.gate.authorize(x, r)
+	if r.is(audited) {
+		l.beginAudit(x, vars[:count], err)
+	}
+	if err != nil {
 		return err
 	}
 	if r.is(plainLane) {

@@ -13,6 +13,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/audit"
 	"ayder/internal/budget"
 )
 
@@ -44,6 +45,7 @@ type relay struct {
 	chunkTaken chan struct{} // tells the goroutine that the client has taken a chunk of a stream
 	blocked    bool          // it waits for the stream
 	claim      *budget.Claim // for the answer, or for a large event of a stream
+	settings   []audit.Field // of an audited request with a large body; the goroutine sets them
 
 	pages     bool  // the response is a stream of pages, which has begun
 	midPage   bool  // the client has only a part of the last one
@@ -143,6 +145,7 @@ func (r *relay) begin(l *loop) {
 	if r.waits {
 		c.beginIdleWait()
 	}
+	r.noteTarget()
 	r.claim = l.server.broker.ClaimMemory(r.x.Scope)
 	r.request.Memory, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
 	r.request.UploadBytes = c.upload.Bytes()
@@ -150,6 +153,7 @@ func (r *relay) begin(l *loop) {
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
+		r.settings = r.x.largeSettings()
 		a, err := r.send(ctx, l.server, func(chunk *proxy.Answer) {
 			l.net.Post(func() { r.writeChunk(l, chunk) })
 			<-r.chunkTaken
@@ -219,6 +223,7 @@ func (r *relay) replaced(l *loop) bool {
 
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
+	x.audit.learn(r.settings, audit.RestorePoint{})
 	l.broker.StopTimer(&r.timer)
 	defer func() { r.claim.Release() }() // unless the answer has taken it
 	r.leaveOutWait()
@@ -284,6 +289,9 @@ func (r *relay) failure(l *loop, err error) error {
 // answer sends the leader's response. The wait for a write is timed as its commit stage.
 func (r *relay) answer(l *loop, a *proxy.Answer) {
 	x, at := r.x, now()
+	if x.audit != nil {
+		l.auditAnswer(x.audit, a)
+	}
 	if a.Status == 201 { // its Location must be where the client asked
 		l.decode(x.exchange)
 		if before, rest, has := strings.Cut(a.Header, "Location: "); has {

@@ -47,6 +47,9 @@ type responder struct {
 // finish sends a response, or takes it to the loop that owns the connection.
 // durable is when its batch became durable, 0 if it waited for none.
 func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
+	if m.audit != nil && !r.endless {
+		w.loop.endAudit(m.audit, nil)
+	}
 	if m.forwarded != nil {
 		m.forwarded.answer(w.loop, m, durable, r)
 		return
@@ -95,6 +98,7 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 		return
 	}
 	e := wire.From(err)
+	l.endAudit(m.audit, e)
 	if turnsAway(err, e) {
 		l.warn(c, m, e)
 	}
@@ -158,6 +162,9 @@ func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []b
 	dst = w.appendTimings(dst, m, durable, at, m.sentBytes(r))
 	dst = append(dst, w.loop.server.cors.header(m.origin)...)
 	dst = append(dst, r.header...)
+	if m.audit != nil {
+		dst = m.audit.appendField(dst)
+	}
 	if m.flags&hasBatch != 0 {
 		dst = w.appendBatch(dst, m, r)
 	}

@@ -310,6 +310,7 @@ const (
 	webPage                                 // it ignores its query, to which mail programs and login proxies add
 	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
 	anyGroup                                // the name of its group has no say in that
+	audited                                 // it leaves an audit line; compile sets this by needsAudit
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedOnConnLoop

@@ -70,6 +70,7 @@ func (w *responder) noteRefusal(c *conn, m *meta, err error, code, message strin
 
 // clientLeft counts a request that gets no response, because its connection has ended. Those are often the slowest.
 func (w *responder) clientLeft(m *meta, durable int64) {
+	w.loop.endAudit(m.audit, errClientLeft)
 	at, slowLog := now(), w.loop.broker.Slow()
 	slowLog.Count(m.kind(), at, at-m.arrived)
 	if slowLog.IsSlow(at - m.arrived) {

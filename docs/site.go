@@ -93,6 +93,7 @@ func table() []section {
 		}},
 		{"Run", []*page{
 			guide("operations", "Operations"),
+			guide("audit", "Audit log"),
 			guide("machines", "Choosing a machine"),
 			guide("cluster", "Running a cluster"),
 			guide("scale-out", "Several clusters"),

@@ -108,6 +108,7 @@ func (c *conn) next(buf []byte) (used int) {
 	case a == nil:
 		return c.refuseUnlisted(h, buf, size)
 	case !c.authenticated() && !isLogin(h.key):
+		c.auditUnread(a, saslAuthenticationFailed)
 		c.loop.broker.Counters().AuthFailures.Add(1)
 		return c.disconnect("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
 	case h.key != kmsg.Produce && size > requestBytesMax:
@@ -252,6 +253,7 @@ func (c *conn) run(request []byte, u *upload) {
 	req := kmsg.RequestForKey(int16(h.key))
 	client, body, ok := splitRequest(request, req)
 	if !ok || req.ReadFrom(body) != nil {
+		c.auditUnread(findAPI(h), invalidRequest)
 		c.disconnect("a malformed %s", h.key.Name())
 		release()
 		return

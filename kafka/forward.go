@@ -88,7 +88,8 @@ func (c *call) relay(ctx context.Context, req kmsg.Request) (kmsg.Response, uint
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
-	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
+	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.address)) // for the leader's audit line
+	request, head := formatter.AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
 	if c.Scope != nil {
 		head = append(head, c.Scope.Ticket(ticketSubject(request), 0)...)
 		head[1] = byte(len(head) - 2)
@@ -118,7 +119,8 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	if a == nil || !a.anyNode() {
 		return nil, errForwarded
 	}
-	if _, body, ok := splitRequest(r.rest, req); !ok || req.ReadFrom(body) != nil {
+	address, body, ok := splitRequest(r.rest, req)
+	if !ok || req.ReadFrom(body) != nil {
 		return nil, errForwarded
 	}
 	scope, _, err := s.options.Tokens.Load().CheckTicket(ticket, ticketSubject(r.rest))
@@ -134,7 +136,8 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	a.serve(c, req, resp)
+	c.address = string(address)
+	c.serveAudited(a, req, resp)
 	if c.uncertain {
 		return nil, problem.LeadershipLost
 	}

@@ -28,11 +28,12 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 		}
 	}
 	if c.uncertain || (leave && c.wouldMislead(a)) {
+		c.auditUnanswered(a, req)
 		return nil, true
 	}
 	// A client that must leave gets its response too: it may know no other node yet.
 	resp = req.ResponseKind()
-	a.serve(c, req, resp)
+	c.serveAudited(a, req, resp)
 	if c.uncertain {
 		return nil, true
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/internal/audit"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/metrics"
@@ -56,6 +57,7 @@ type Server struct {
 
 	sessionMemory *budget.Semaphore // of fetch sessions
 
+	audit         *audit.Log
 	refusals      warn.Refusals
 	forwarded     atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
 	followerPicks atomic.Uint64 // connections that a follower was picked for, on any loop
@@ -66,7 +68,7 @@ type Server struct {
 // NewServer returns a server for the loops of b.
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{
-		options: o, broker: b,
+		options: o, broker: b, audit: audit.NewLog(o.Logger),
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
 	s.groups.attach(b, o)
@@ -121,8 +123,8 @@ func (s *Server) BeforeWait(n *netpoll.Loop) {
 	}
 }
 
-// Stop does nothing: the other front end stops the broker.
-func (s *Server) Stop(*netpoll.Loop) {}
+// Stop leaves the broker to the other front end.
+func (s *Server) Stop(*netpoll.Loop) { s.audit.Flush() }
 
 // loop is the Kafka side of one event loop. Only that loop's thread touches it.
 type loop struct {

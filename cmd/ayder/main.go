@@ -38,7 +38,7 @@ var (
 const exitSettings = 78
 
 // clientFlag is one that other clients take before their command. Here it would be taken for a setting of the server.
-var clientFlag = regexp.MustCompile(`^(--(server|token|ca|cluster|output)|-o)(=|$)`)
+var clientFlag = regexp.MustCompile(`^(--(server|token|token-file|ca|cluster|output)|-o)(=|$)`)
 
 func main() { os.Exit(run(os.Args[1:])) }
 

@@ -391,7 +391,7 @@ func operation(c *Config) []setting {
 		},
 		{
 			"log-level", "AYDER_LOG_LEVEL", "info", choice(&c.LogLevel, "debug", "info", "warn", "error"),
-			"lowest level that is logged",
+			"lowest level that is logged; audit lines always are",
 		},
 		{"log-format", "AYDER_LOG_FORMAT", "text", choice(&c.LogFormat, "text", "json"), "format of the log lines"},
 		{

@@ -56,7 +56,7 @@ var arrows = map[string][]string{
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
 		"internal/slow", "internal/budget", "internal/warn", "internal/units",
-		"internal/fileformat", "internal/textfile",
+		"internal/fileformat", "internal/textfile", "internal/audit",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
@@ -90,7 +90,7 @@ var arrows = map[string][]string{
 	"api/wire":                {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
-		"internal/slow", "internal/warn", "internal/codec",
+		"internal/slow", "internal/warn", "internal/codec", "internal/audit",
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
 		"internal/budget", "internal/metrics",
 	},
@@ -111,7 +111,7 @@ var arrows = map[string][]string{
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
-		"internal/health", "internal/congestion",
+		"internal/health", "internal/congestion", "internal/audit",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",

@@ -62,6 +62,9 @@ func topicMove(f *pflag.FlagSet) func(*session, []string) error {
 			if m.to.client, err = newClient(*server, toToken, cmp.Or(*ca, s.caFile), s.retry, s.notice); err != nil {
 				return fmt.Errorf("the new topic's server: %w", err)
 			}
+			if *token == "" && s.getenv("AYDER_TO_TOKEN") == "" {
+				m.to.client.useTokenFile(s.tokenFile)
+			}
 			m.to.client.failFast.Store(s.client.failFast.Load())
 		case *token != "" || *ca != "":
 			return usagef("--to-token and --to-ca need --to-server")
