@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"ayder/api/page"
 	"ayder/api/wire"
@@ -46,12 +47,28 @@ func (x *exchange) nativeSource() page.Source {
 
 // filter copies its conditions, because it may outlive the request.
 func (a *args) filter() *page.Filter {
-	if !a.hasAny(pKey, pKeyPrefix, pHeader) {
+	if !a.hasAny(pKey, pAnyKey, pKeyPrefix, pHeader) {
 		return nil
 	}
 	f := &page.Filter{HasKey: a.has(pKey), Key: bytes.Clone(a.key), KeyPrefix: bytes.Clone(a.prefix)}
 	f.Header, f.HeaderValue, _ = bytes.Cut(bytes.Clone(a.headers), []byte(":"))
+	for _, key := range a.anyKey {
+		f.AnyKey = append(f.AnyKey, bytes.Clone(key))
+	}
+	slices.SortFunc(f.AnyKey, bytes.Compare)
 	return f
+}
+
+// anyKeysMax bounds the memory and the time that one reader's keys take.
+const anyKeysMax = 100
+
+// asAnyKey refuses an empty key, which is a variable left unset.
+func asAnyKey() paramForm {
+	want := fmt.Sprintf("%s, at most %d times", wantText(1, wire.KeyBytesMax), anyKeysMax)
+	return as(want, func(a *args, key []byte) bool {
+		a.anyKey = append(a.anyKey, key)
+		return len(key) > 0 && len(key) <= wire.KeyBytesMax && len(a.anyKey) <= anyKeysMax
+	})
 }
 
 // consumeCloudEvents is consume for CloudEvents. Every message is rendered as an event, however it was produced.

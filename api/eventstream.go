@@ -29,7 +29,7 @@ type lineSource interface {
 // Otherwise a client that resumes would scan them again, or be told of a loss when retention has removed them.
 type filteringSource interface {
 	// skippedTo returns a block with the current id, or nil if there is no need for one.
-	skippedTo() []byte
+	skippedTo(l *loop) []byte
 }
 
 // eventStream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing
@@ -263,6 +263,7 @@ func (s *eventStream) tick(at int64) {
 		return
 	}
 	if s.lifeLeft() <= 0 {
+		s.moveID(l)
 		s.end()
 		return
 	}
@@ -277,19 +278,25 @@ func (s *eventStream) heartbeat(l *loop) {
 	s.wroteAt = l.net.Now()
 	if s.sse {
 		s.write(comment)
-		if source, ok := s.source.(filteringSource); ok {
-			s.write(source.skippedTo())
-		}
+		s.moveID(l)
 	} else if source, ok := s.source.(lineSource); ok {
 		source.heartbeat(l)
+	}
+}
+
+// moveID tells the client how far its filter has come. Besides heartbeats, an end does so if the client will resume.
+func (s *eventStream) moveID(l *loop) {
+	if source, ok := s.source.(filteringSource); ok && s.sse && !s.full() {
+		s.write(source.skippedTo(l))
 	}
 }
 
 // endStreams ends this loop's streams for which ended returns true.
 func (l *loop) endStreams(ended func(*eventStream) bool) {
 	for c := range l.conns {
-		if c.stream != nil && ended(c.stream) {
-			c.stream.end()
+		if s := c.stream; s != nil && ended(s) {
+			s.moveID(l)
+			s.end()
 		}
 	}
 }

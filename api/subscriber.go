@@ -8,6 +8,7 @@ import (
 	"ayder/api/page"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/internal/record"
 )
 
@@ -16,9 +17,12 @@ import (
 type subscriber struct {
 	streamRead
 	subscription broker.Subscription
-	next         uint64 // offset
+	next         uint64      // offset
+	feed         *feedStream // nil in any other dialect
+}
 
-	// Of a feed.
+// feedStream is what ends the stream of a feed.
+type feedStream struct {
 	token      []byte
 	durationMs int64
 	timer      broker.Timer
@@ -27,7 +31,10 @@ type subscriber struct {
 // follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, resets
 // say why.
 func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply {
-	sub := &subscriber{next: pg.First, token: bytes.Clone(x.args.token), durationMs: x.args.streamMs}
+	sub := &subscriber{next: pg.First}
+	if pg.Dialect == page.Feed {
+		sub.feed = &feedStream{token: bytes.Clone(x.args.token), durationMs: x.args.streamMs}
+	}
 	sub.subscription.Group = string(x.args.group)
 	id := func(b []byte) []byte { return sub.AppendEventID(b, sub.next) }
 	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.End)...))
@@ -41,11 +48,16 @@ func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply 
 }
 
 func (sub *subscriber) subscribe(l *loop, s *eventStream) {
-	l.broker.Subscribe(&sub.subscription, sub.Stream, s.notify)
 	sub.begin(s)
+	sub.watchKeys(l, sub.Stream, sub.subscription.Group)
+	if sub.keys != nil {
+		sub.keys.addPartition(sub.next)
+	} else {
+		l.broker.Subscribe(&sub.subscription, sub.Stream, s.notify)
+	}
 	sub.checkpoint(l) // for a client that began with _first or _last
-	if sub.Dialect == page.Feed && sub.durationMs != streamEndless {
-		l.broker.SetTimer(&sub.timer, l.net.Now()+sub.durationMs*1e6, func(int64) { s.end() })
+	if f := sub.feed; f != nil && f.durationMs != streamEndless {
+		l.broker.SetTimer(&f.timer, l.net.Now()+f.durationMs*1e6, func(int64) { s.end() })
 	}
 }
 
@@ -54,21 +66,21 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 	if sub.stream == nil {
 		sub.subscribe(l, s)
 	}
-	if sub.Dialect == page.Feed && !isTokenOf(sub.token, l.engine.TopicByID(sub.Stream.Topic)) {
+	if sub.feed != nil && !isTokenOf(sub.feed.token, l.engine.TopicByID(sub.Stream.Topic)) {
 		s.end()
 	}
 	for s.ready() && sub.left != 0 {
 		p := l.engine.Partition(sub.Stream)
-		if p == nil || sub.next < p.Floor() {
+		if p == nil {
 			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 			return
 		}
-		end := p.Next()
-		sub.History = sub.History.OrLater(l.server.broker.HistoryOf(p))
-		switch {
+		switch end := sub.skipToUnread(l, p); {
 		case sub.next >= end:
 			sub.behind = 0
 			return
+		case sub.next < p.Floor():
+			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 		case sub.behind >= streamBehindMin:
 			sub.sendOffLoop(l, sub.newChunk(nil, end), true)
 		case !sub.sendTail(l, end):
@@ -80,10 +92,28 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 	}
 }
 
+// skipToUnread passes the messages of other keys, and returns where those end that the stream has to read.
+func (sub *subscriber) skipToUnread(l *loop, p *engine.Partition) (end uint64) {
+	sub.next, end = sub.unread(p, sub.next)
+	sub.History = sub.History.OrLater(l.server.broker.HistoryOf(p))
+	return end
+}
+
+// skippedTo implements filteringSource.
+func (sub *subscriber) skippedTo(l *loop) []byte {
+	if p := l.engine.Partition(sub.Stream); p != nil && sub.stream.ready() {
+		sub.skipToUnread(l, p)
+	}
+	return sub.filteredID()
+}
+
 // gone implements streamSource.
 func (sub *subscriber) gone(l *loop) {
+	sub.keys.stop()
 	l.broker.Unsubscribe(&sub.subscription)
-	l.broker.StopTimer(&sub.timer)
+	if sub.feed != nil {
+		l.broker.StopTimer(&sub.feed.timer)
+	}
 }
 
 // heartbeat implements lineSource. A feed may repeat its cursor at any time.
@@ -141,10 +171,11 @@ func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
 func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
 	if sub.since != 0 && pg.Since == 0 {
 		sub.stream.announceGaps(l.skipped(pg, pg.End))
+		sub.endSearch()
 	}
 	switch err = sub.stream.conn.memory.check(pg.Count, err); {
 	case err == errNoMemory:
-		sub.next, sub.since = pg.Next, pg.Since
+		sub.next = pg.Next
 		if !sub.stream.awaitMemory() {
 			sub.sendLarge(sub.newChunk(nil, sub.next+1), fmt.Sprint(sub.Style, sub.Headers), sub.fail,
 				func(payload int) { sub.sent(l, sub.next+1, 1, payload) })
@@ -155,7 +186,6 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte
 		sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 	default:
 		write(pg.Out)
-		sub.since = pg.Since
 		sub.sent(l, pg.Next, pg.Count, pg.Payload)
 	}
 }

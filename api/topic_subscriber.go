@@ -8,21 +8,18 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // topicSubscriber streams all partitions of a topic to one client. Each chunk is a page.Merge of the partitions that
 // have news, so quiet ones are not looked at. Between chunks it holds only positions.
 type topicSubscriber struct {
 	streamRead
-	group   string
-	cursor  page.TopicCursor // a worker may read it while the stream is busy
-	watches []*partitionWatch
-	due     []uint32 // partitions that may have messages, in the order of their turns
-}
-
-type partitionWatch struct {
-	broker.Subscription
-	due bool
+	group         string
+	cursor        page.TopicCursor       // a worker may read it while the stream is busy
+	subscriptions []*broker.Subscription // unless it watches keys
+	due           []uint32               // partitions that may have messages, in the order of their turns
+	isDue         []bool                 // for each partition that it follows
 }
 
 // followTopic starts a stream at m's positions.
@@ -37,14 +34,15 @@ func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 	if sub.stream == nil {
 		sub.begin(s)
+		sub.watchKeys(l, record.Stream{Topic: sub.cursor.Topic}, sub.group)
 	}
 	for s.ready() {
 		switch t := l.engine.TopicByID(sub.cursor.Topic); {
 		case t == nil:
 			s.fail(problem.UnknownTopic.With("the topic was deleted"))
-		case len(sub.watches) < int(t.Partitions()):
+		case len(sub.isDue) < int(t.Partitions()):
 			sub.watchNext(l, t)
-		case len(sub.due) == 0:
+		case !sub.findDue(l, t):
 			sub.behind = 0
 			return
 		default:
@@ -59,25 +57,40 @@ func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 
 // gone implements streamSource.
 func (sub *topicSubscriber) gone(l *loop) {
-	for _, w := range sub.watches {
-		l.broker.Unsubscribe(&w.Subscription)
+	sub.keys.stop()
+	for _, subscription := range sub.subscriptions {
+		l.broker.Unsubscribe(subscription)
 	}
+}
+
+// skippedTo implements filteringSource.
+func (sub *topicSubscriber) skippedTo(l *loop) []byte {
+	if t := l.engine.TopicByID(sub.cursor.Topic); t != nil && sub.stream.ready() {
+		sub.findDue(l, t)
+	}
+	return sub.filteredID()
 }
 
 // heartbeat implements lineSource.
 func (sub *topicSubscriber) heartbeat(*loop) { sub.stream.pad() }
 
-// watchNext subscribes to one more partition.
+// watchNext follows one more partition.
 func (sub *topicSubscriber) watchNext(l *loop, t *engine.Topic) {
-	n, w := uint32(len(sub.watches)), new(partitionWatch)
-	sub.watches = append(sub.watches, w)
-	if n == 0 {
-		w.Group = sub.group
-	}
-	if len(sub.cursor.Offsets) < len(sub.watches) { // the topic has grown
+	n := uint32(len(sub.isDue))
+	sub.isDue = append(sub.isDue, false)
+	if len(sub.cursor.Offsets) < len(sub.isDue) { // the topic has grown
 		sub.cursor.Offsets = append(sub.cursor.Offsets, 0)
 	}
-	l.broker.Subscribe(&w.Subscription, t.Partition(n).Stream(), func() {
+	if sub.keys != nil {
+		sub.keys.addPartition(sub.cursor.Offsets[n])
+		return
+	}
+	subscription := new(broker.Subscription)
+	if n == 0 {
+		subscription.Group = sub.group
+	}
+	sub.subscriptions = append(sub.subscriptions, subscription)
+	l.broker.Subscribe(subscription, t.Partition(n).Stream(), func() {
 		sub.markDue(n)
 		sub.stream.notify()
 	})
@@ -85,25 +98,46 @@ func (sub *topicSubscriber) watchNext(l *loop, t *engine.Topic) {
 }
 
 func (sub *topicSubscriber) markDue(n uint32) {
-	if w := sub.watches[n]; !w.due {
-		w.due, sub.due = true, append(sub.due, n)
+	if !sub.isDue[n] {
+		sub.isDue[n], sub.due = true, append(sub.due, n)
 	}
+}
+
+// findDue reports whether a partition is due. A stream that watches keys first passes the messages of other keys, in
+// all partitions, since each id names them all.
+func (sub *topicSubscriber) findDue(l *loop, t *engine.Topic) bool {
+	for n := uint32(0); sub.keys != nil && int(n) < len(sub.isDue); n++ {
+		first, end := sub.keys.unread(n, sub.cursor.Offsets[n])
+		if first > sub.cursor.Offsets[n] {
+			sub.moveTo(l, t.Partition(n), first)
+		}
+		if first < end {
+			sub.markDue(n)
+		}
+	}
+	return len(sub.due) > 0
+}
+
+// moveTo sets the cursor's offset in p, with a history that covers what the caller has seen of p.
+func (sub *topicSubscriber) moveTo(l *loop, p *engine.Partition, offset uint64) {
+	sub.cursor.Offsets[p.Stream().Partition] = offset
+	sub.cursor.History = sub.cursor.History.OrLater(l.server.broker.HistoryOf(p))
 }
 
 // takeDue returns the partitions for the next chunk. A search by time takes them all, because the first id ends it.
 func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part, err error) {
 	for len(sub.due) > 0 && (len(parts) < streamPartsMax || sub.since != 0) {
 		n := sub.due[0]
-		sub.due, sub.watches[n].due = sub.due[1:], false
-		p, first := t.Partition(n), sub.cursor.Offsets[n]
-		if first < p.Floor() {
+		sub.due, sub.isDue[n] = sub.due[1:], false
+		p := t.Partition(n)
+		first, end := sub.unread(p, sub.cursor.Offsets[n])
+		if first < min(end, p.Floor()) {
 			return nil, l.server.broker.WhyMissing(p.Stream(), first)
 		}
-		if first = l.engine.SkipGaps(p.Stream(), first); first < p.Next() {
-			parts = append(parts, page.Part{Stream: p.Stream(), First: first, End: p.Next()})
+		if first = l.engine.SkipGaps(p.Stream(), first); first < end {
+			parts = append(parts, page.Part{Stream: p.Stream(), First: first, End: end})
 		}
-		sub.cursor.Offsets[n] = first
-		sub.cursor.History = sub.cursor.History.OrLater(l.server.broker.HistoryOf(p))
+		sub.moveTo(l, p, first)
 	}
 	return parts, nil
 }
@@ -144,8 +178,8 @@ func (sub *topicSubscriber) send(l *loop, mp *topicRead, err error, write func([
 		}
 		sub.cursor.Offsets[p.Stream.Partition] = p.Next
 		sub.markDue(p.Stream.Partition)
-		if pg.Count > 0 || p.Next < p.End {
-			sub.since = 0
+		if p.Found < p.End {
+			sub.endSearch()
 		}
 	}
 	s.announceGaps(gaps)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -74,6 +75,11 @@ func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 		l.broker.noteReader()
 		l.SetTimer(&n.watch, l.net.Now()+int64(watchTopicsEvery), n.watchTopics)
 	}
+}
+
+// ChangesOf returns a stream that never has a message. So its subscribers hear only that the topic is deleted or grows.
+func ChangesOf(topic uint32) record.Stream {
+	return record.Stream{Topic: topic, Partition: math.MaxUint32}
 }
 
 // Unsubscribe does nothing if sub is not active.

@@ -10,7 +10,7 @@ import (
 
 // Messages that are left out never fill a page, so these limits bound the work instead.
 const (
-	filterInlineMax = 1000     // messages that a reader which must not block looks at
+	FilterInlineMax = 1000     // messages that a reader which must not block looks at
 	skippedBytesMax = 16 << 20 // of messages that one page leaves out,
 	skippedBytesMin = 64       // of which each counts as at least this
 )
@@ -21,7 +21,8 @@ type Filter struct {
 	Types [][]byte // of events
 	Skip  bool     // these types are left out; else all others are
 
-	HasKey              bool // Key is a condition, even if it is empty
+	HasKey              bool     // Key is a condition, even if it is empty
+	AnyKey              [][]byte // the key is one of these, which are sorted
 	Key, KeyPrefix      []byte
 	Header, HeaderValue []byte // the name matches in any case
 }
@@ -30,7 +31,13 @@ func (f *Filter) passes(m *record.Record) bool { return f == nil || f.matches(m)
 
 func (f *Filter) matches(m *record.Record) bool {
 	return (!f.HasKey || (m.HasKey && bytes.Equal(m.Key, f.Key))) && bytes.HasPrefix(m.Key, f.KeyPrefix) &&
-		(len(f.Header) == 0 || f.findsHeader(m.Headers)) && (len(f.Types) == 0 || f.lists(m) != f.Skip)
+		(len(f.AnyKey) == 0 || f.listsKey(m)) && (len(f.Header) == 0 || f.findsHeader(m.Headers)) &&
+		(len(f.Types) == 0 || f.lists(m) != f.Skip)
+}
+
+func (f *Filter) listsKey(m *record.Record) bool {
+	_, found := slices.BinarySearchFunc(f.AnyKey, m.Key, bytes.Compare)
+	return found && m.HasKey
 }
 
 func (f *Filter) findsHeader(headers []byte) bool {

@@ -51,7 +51,7 @@ type entry struct {
 func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err error) {
 	pg := &m.Page
 	pg.Reset(pg.Out)
-	if !block && (pg.Since != 0 || (pg.Filter != nil && m.unread() > filterInlineMax)) {
+	if !block && (pg.Since != 0 || (pg.Filter != nil && m.unread() > FilterInlineMax)) {
 		return broker.ErrCold
 	}
 	m.Lost, m.Unfit = nil, nil
@@ -236,15 +236,28 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 	}
 }
 
-// visit calls f for the messages of p from next on, until it returns false. It returns the offset after the last one.
+// visit is Visit for the messages of p from next on. It notes if one is missing.
 func (m *Merge) visit(
 	p *Part, next uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
 ) (uint64, error) {
-	if next >= p.End {
-		return next, nil
+	next, missing, err := Visit(r, p.Stream, next, p.End, block, &m.Page.message, f)
+	if missing {
+		m.Lost = p
 	}
-	more, rec := true, &m.Page.message
-	_, err := r.Read(p.Stream, next, p.End, block, func(s record.Section) bool {
+	return next, err
+}
+
+// Visit decodes the messages from next up to end into rec, and calls f for each until it returns false. It returns the
+// offset after the last one. It passes gaps, but stops at any other message that is missing.
+func Visit(
+	r broker.Reader, stream record.Stream, next, end uint64, block bool, rec *record.Record,
+	f func(uint64, *record.Record) bool,
+) (_ uint64, missing bool, err error) {
+	if next >= end {
+		return next, false, nil
+	}
+	more := true
+	_, err = r.Read(stream, next, end, block, func(s record.Section) bool {
 		if eval.IsGap(&s) {
 			next = s.Base
 		}
@@ -252,15 +265,12 @@ func (m *Merge) visit(
 			return false
 		}
 		it := s.Records()
-		for it.Skip(int(next - s.Base)); more && next < p.End && it.Read(rec); next++ {
+		for it.Skip(int(next - s.Base)); more && next < end && it.Read(rec); next++ {
 			more = f(next, rec)
 		}
 		return more
 	})
-	if more && next < p.End {
-		m.Lost = p
-	}
-	return next, err
+	return next, more && next < end, err
 }
 
 // Finish ends the page with each partition's next position, and returns it.

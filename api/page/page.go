@@ -136,7 +136,7 @@ func (pg *Page) Reset(buf []byte) {
 // Read appends messages from Next on, until the page is full or End is reached. Without block it may stop with
 // broker.ErrCold.
 func (pg *Page) Read(r broker.Reader, block bool) error {
-	if !block && (pg.Since != 0 || (pg.Filter != nil && pg.End > pg.Next+filterInlineMax)) {
+	if !block && (pg.Since != 0 || (pg.Filter != nil && pg.End > pg.Next+FilterInlineMax)) {
 		return broker.ErrCold
 	}
 	if pg.Since != 0 {

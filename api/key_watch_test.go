@@ -1,0 +1,286 @@
+package api
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/internal/record"
+)
+
+const firstPartition = "/broker/consume/t/g/0?"
+
+var consumePaths = []string{wholeTopic, firstPartition}
+
+func (f *fixture) putKeyed(partition int, key, value string) {
+	f.t.Helper()
+	f.expect(200, "POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&key=%s", partition, key), value)
+}
+
+// putOthers appends messages that nobody wants, in one batch.
+func (f *fixture) putOthers(partition, count int) {
+	f.t.Helper()
+	path := fmt.Sprint("/broker/topics/t/produce-ndjson?key=other&partition=", partition)
+	f.expect(200, "POST", path, strings.Repeat("0\n", count))
+}
+
+// awaitScans waits until every loop has looked at the keys of all messages, and has notified those who want them.
+func (f *fixture) awaitScans() {
+	f.t.Helper()
+	waitFor(f.t, "the scans of keys", func() bool {
+		done := true
+		f.onLoops(func(l *loop) {
+			for _, ix := range l.keyWatches.byTopic {
+				for _, s := range ix.scans {
+					done = done && s.next == s.end() && len(l.keyWatches.woken) == 0
+				}
+			}
+		})
+		return done
+	})
+}
+
+func (f *fixture) followEach(query string) (all []*live) {
+	f.t.Helper()
+	for _, path := range consumePaths {
+		all = append(all, f.follow(path+query, wire.EventsType))
+	}
+	f.awaitLoops()
+	return all
+}
+
+var eventID = regexp.MustCompile(`(?m)^id: ?(.*)$`)
+
+// lastID reads the stream to its end.
+func (s *live) lastID() string {
+	s.t.Helper()
+	text, err := io.ReadAll(s.r)
+	ids := eventID.FindAllSubmatch(text, -1)
+	if err != nil || ids == nil {
+		s.t.Fatalf("%q: %v", text, err)
+	}
+	return string(ids[len(ids)-1][1])
+}
+
+// countingReader adds up how many offsets it is asked for.
+type countingReader struct {
+	broker.Reader
+	offsets *atomic.Uint64
+}
+
+func (r countingReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	r.offsets.Add(end - offset)
+	return r.Reader.Read(s, offset, end, block, visit)
+}
+
+func TestAMessageIsReadOnlyForThoseWhoWantItsKey(t *testing.T) {
+	var offsets atomic.Uint64
+	f := newFixture(t, "auto", func(o *settings) {
+		newReader := o.NewReader
+		o.NewReader = func() broker.Reader { return countingReader{newReader(), &offsets} }
+	})
+	f.create(2)
+	ann := f.follow(firstPartition+"key=ann", wire.EventsType)
+	const others = 100
+	check := func() {
+		t.Helper()
+		offsets.Store(0)
+		body := strings.Repeat(`{"key":"other","value":""}`+"\n", others/2)
+		f.expect(200, "POST", "/broker/topics/t/produce-ndjson?envelope=1&partition=0",
+			body+`{"key":"ann","value":"a"}`+"\n"+body)
+		ann.values("a")
+		f.awaitScans()
+		if got := offsets.Load(); got != others+2 {
+			t.Errorf("%d messages were read: want each once by the loop, and one by its stream", got)
+		}
+	}
+	check()
+
+	var polls []*bufio.Reader
+	filters := []string{"key=bob", "any_key=bob&any_key=all", "key_prefix=bo", "key=bob&from_ts_ms=1"}
+	for _, filter := range filters {
+		for _, path := range consumePaths {
+			defer f.follow(path+filter, wire.EventsType).values("b")
+			c, r := f.dial()
+			fmt.Fprint(c, get(path+filter+"&wait_ms=30000"))
+			polls = append(polls, r)
+		}
+	}
+	f.awaitWaiting(len(polls))
+	waitFor(t, "the streams have read what was there", func() bool {
+		busy := false
+		f.eachStream(func(s *eventStream) { busy = busy || s.busy })
+		return !busy
+	})
+	check()
+
+	offsets.Store(0)
+	f.putKeyed(0, "bob", "b")
+	for _, r := range polls {
+		if _, body := answer(t, r, "GET"); !strings.Contains(body, `"value":"b"`) {
+			t.Error(body)
+		}
+	}
+	if got := offsets.Load(); got >= others {
+		t.Errorf("%d messages were read: somebody has read those that it slept through", got)
+	}
+}
+
+func TestSeveralKeys(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		const filter = "any_key=team%2C1&any_key=ann&any_key=all&any_key=ann"
+		streams := f.followEach(filter)
+		for _, key := range []string{"ann", "bob", "", "team,1", "team", "all", "an"} {
+			f.putKeyed(0, key, key+";")
+		}
+		for _, s := range append(streams, f.followEach(filter)...) {
+			s.values("ann;", "team,1;", "all;")
+		}
+		f.wantTopic(filter, "ann;team,1;all;")
+		f.wantTopic(filter+"&key_prefix=a", "ann;all;")
+		f.wantTopic("key=ann&any_key=bob", "")
+		f.wantTopic(strings.Repeat("&any_key=bob", anyKeysMax)[1:], "bob;")
+		f.refused("GET", wholeTopic+strings.Repeat("&any_key=a", anyKeysMax+1)[1:], "").
+			want(t, "too many", 400, "bad_parameter", "at most 100 times")
+	})
+}
+
+func TestRetentionTakesNothingFromASleepingStream(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(2)
+		woken, ended := f.followEach("key=ann"), f.followEach("key=bob")
+		for partition := range 2 {
+			f.putOthers(partition, 3)
+			f.awaitScans()
+			f.expect(200, "POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"t","partition":%d,"before_offset":3}`, partition))
+		}
+		f.putKeyed(0, "ann", "a")
+		woken[1].values("a")
+		afterEvent := woken[0].values("a")
+		f.onLoops(func(l *loop) { l.endStreams(everyStream) })
+
+		f.putKeyed(0, "bob", "b")
+		f.follow(wholeTopic+"key=bob", wire.EventsType, "Last-Event-ID", afterEvent).values("b")
+		for i, path := range consumePaths {
+			f.follow(path+"key=bob", wire.EventsType, "Last-Event-ID", ended[i].lastID()).values("b")
+		}
+	})
+}
+
+func TestHeartbeatMovesTheIDOfASleepingStream(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	streams := f.followEach("key=ann")
+	f.putOthers(0, 3)
+	f.awaitScans()
+	f.eachStream(func(s *eventStream) {
+		s.heartbeat(s.conn.loop)
+		s.end()
+	})
+	for i, path := range consumePaths {
+		id := streams[i].lastID()
+		f.put(0, "next")
+		f.follow(path, wire.EventsType, "Last-Event-ID", id).values("next")
+	}
+}
+
+func TestKeysAreFoundInColdAndCompactedMessages(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		f.expect(200, "POST", compactT, compactOn)
+		streams := f.followEach("key=ann")
+		f.log.Set(func(m *memLog) { m.Cold = true })
+		free := f.holdNextRead(func() { f.putKeyed(0, "other", "gone") })
+		f.putKeyed(0, "ann", "a")
+		f.putKeyed(0, "other", "gone")
+		f.putOthers(0, scanStepMessages)
+		f.putKeyed(0, "ann", "b")
+		f.compactAway("gone")
+		free()
+		for _, s := range streams {
+			s.values("a", "b")
+		}
+	})
+}
+
+func TestASleepingStreamIsToldOfWhatNobodyCouldLookAt(t *testing.T) {
+	for code, lose := range map[string]func(*fixture){
+		"offset_gone": func(f *fixture) {
+			f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
+		},
+		"storage_damaged": func(*fixture) {},
+	} {
+		subtest(t, code, func(t *testing.T) {
+			f := newFixture(t, "auto")
+			f.create(1)
+			streams := f.followEach("key=ann")
+			f.log.Set(func(m *memLog) { m.Cold = true })
+			free := f.holdNextRead(func() { f.putKeyed(0, "ann", "lost") })
+			lose(f)
+			f.compactAway("lost")
+			free()
+			for _, s := range streams {
+				s.ended(code)
+			}
+		})
+	}
+}
+
+func TestASleepingStreamFollowsItsTopic(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		streams := f.followEach("key=ann")
+		f.expect(200, "POST", "/broker/topics/t/partitions", `{"partitions":2}`)
+		f.putKeyed(1, "ann", "a")
+		f.broker.AdvanceTimers(time.Second)
+		streams[0].values("a")
+		f.expect(200, "DELETE", "/broker/topics/t", "")
+		f.broker.AdvanceTimers(time.Second)
+		for _, s := range streams {
+			s.ended("unknown_topic")
+		}
+		f.awaitNoSubscriptions()
+		f.onLoops(func(l *loop) {
+			if len(l.keyWatches.byTopic) > 0 {
+				t.Errorf("loop %d has kept an index", l.index)
+			}
+		})
+	})
+}
+
+func TestAKeyForEverybodyWakesMoreStreamsThanOneTurnDoes(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	var streams []*live
+	for i := range keyWatchesPerTurn + 2 {
+		streams = append(streams, f.follow(fmt.Sprint(wholeTopic, "any_key=all&any_key=", i), wire.LinesType))
+	}
+	f.putKeyed(0, "all", "a")
+	for _, s := range streams {
+		s.values("a")
+	}
+}
+
+func TestAnyKeysMessageEndsASearchByTime(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	streams := f.followEach("key=ann&from_ts_ms=5")
+	f.expect(200, "POST", "/broker/topics/t/produce?key=ann&ts_ms=1", "before")
+	f.expect(200, "POST", "/broker/topics/t/produce?key=other&ts_ms=5", "")
+	f.awaitScans()
+	f.expect(200, "POST", "/broker/topics/t/produce?key=ann&ts_ms=2", "after")
+	for _, s := range streams {
+		s.values("after")
+	}
+}
