@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -24,13 +25,27 @@ func (r *route) takesTickets() bool {
 	return (r.role == auth.Read && r.method == httpparse.GET) || (r.role == auth.Write && r.is(pipelined))
 }
 
+// endsMark follows a ticket that ends its streams, and precedes the request that such a ticket signs. So its holder
+// cannot take it away, and a node that would let the stream go on refuses the ticket.
+const endsMark = "~ends"
+
 // findSigner checks a ticket for a URL of r. The URL counts as it is spelled, too: 0.2.0 has signed it that way.
-func (r *route) findSigner(tokens *auth.Tokens, path, query, ticket []byte) (*auth.Scope, uint64, error) {
-	scope, expiresMs, err := tokens.CheckTicket(ticket, r.signed(string(path), string(query)))
-	if err != nil {
-		return tokens.CheckTicket(ticket, r.signed(canonicalPath(path), canonicalQuery(query)))
+func (r *route) findSigner(
+	tokens *auth.Tokens, path, query, ticket []byte,
+) (scope *auth.Scope, expiresMs uint64, err error) {
+	signature := bytes.TrimSuffix(ticket, []byte(endsMark))
+	mark := string(ticket[len(signature):])
+	for _, query := range r.issuedQueries(query) {
+		scope, expiresMs, err = tokens.CheckTicket(signature, mark+r.signed(string(path), string(query)))
+		if err != nil {
+			scope, expiresMs, err = tokens.CheckTicket(signature,
+				mark+r.signed(canonicalPath(path), canonicalQuery(query)))
+		}
+		if err == nil {
+			break
+		}
 	}
-	return scope, expiresMs, nil
+	return scope, expiresMs, err
 }
 
 // signed is what a ticket covers. That is no query of a stream, because clients add their offsets to its URL.
@@ -64,12 +79,21 @@ func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
 	return &test
 }
 
-// checkTicket checks the expiry only when a request arrives, so a stream or a long poll can outlast its ticket.
+// checkTicket checks the expiry only when a request arrives, so a stream or a long poll can outlast its ticket, unless
+// that has endsMark.
 func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte, now time.Time) (*auth.Scope, error) {
 	scope, expiresMs, err := x.route.findSigner(tokens, x.req.Path, query, ticket)
-	if expiresMs != 0 && !x.owned && uint64(now.UnixMilli()) >= expiresMs {
+	ends := bytes.HasSuffix(ticket, []byte(endsMark))
+	if expiresMs != 0 && (!x.owned || ends) && uint64(now.UnixMilli()) >= expiresMs {
 		return nil, errors.New("the ticket has expired")
 	}
+	if err != nil && len(x.route.issuedQueries(query)) > 1 {
+		return nil, fmt.Errorf("%w; to go to another position, append it and leave the signed parameters alone", err)
+	}
+	if ends {
+		x.endsMs = expiresMs
+	}
+	x.args.hasTicket = true
 	return scope, err
 }
 
@@ -83,6 +107,8 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		URL    string  `json:"url"`
 		Method string  `json:"method"`
 		TTLMs  *uint64 `json:"ttl_ms"`
+
+		EndStreams bool `json:"end_streams"`
 	}
 	if err := wire.DecodeCommand(x.body, &q); err != nil {
 		return reply{}, err
@@ -96,6 +122,8 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		return reply{}, problem.BadJSON.With("method must be GET, POST, PUT or DELETE")
 	case ttlMs > wire.TTLMsMax:
 		return reply{}, problem.BadJSON.With("ttl_ms must be at most %d; 0 means no expiry", wire.TTLMsMax)
+	case q.EndStreams && (ttlMs == 0 || method != httpparse.GET):
+		return reply{}, problem.BadJSON.With("end_streams needs a ticket for a GET that expires")
 	}
 	path, query, _ := strings.Cut(q.URL, "?")
 	wanted := &exchange{conn: x.conn, req: &httpparse.Request{
@@ -111,7 +139,11 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	}
 	// The URL is returned as it is signed, so that nodes of 0.2.0 accept it too.
 	path, query = canonicalPath(wanted.req.Path), canonicalQuery(wanted.req.Query)
-	ticket := x.Scope.Ticket(wanted.route.signed(path, query), expiresMs)
+	mark := ""
+	if q.EndStreams {
+		mark = endsMark
+	}
+	ticket := x.Scope.Ticket(mark+wanted.route.signed(path, query), expiresMs) + mark
 	if query != "" {
 		query += "&"
 	}

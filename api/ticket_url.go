@@ -34,6 +34,41 @@ func cutTicket(query []byte) (rest, ticket []byte) {
 	return bytes.Join(others, []byte("&")), ticket
 }
 
+// positionParams say where a read of a topic begins. The holder of a ticket may add each of them once, because
+// Last-Event-ID lets it choose any position anyway. If one is signed too, the later one counts.
+var positionParams = []param{pCursor, pOffset, pHistory, pSince}
+
+// takesPosition is true for the reads that know Last-Event-ID. In a list or a feed, a signed position is a limit.
+func (r *route) takesPosition() bool { return r.params.has(pOffset) && r.params.has(pSince) }
+
+// issuedQueries returns what a query may have been when its ticket was issued: itself, and itself without any of the
+// parameters that the holder may have added. Those are eight at most.
+func (r *route) issuedQueries(query []byte) [][]byte {
+	all := [][]byte{query}
+	for _, p := range positionParams {
+		if !r.takesPosition() || !r.params.has(p) {
+			continue
+		}
+		for _, with := range all {
+			if without, found := cutLast(with, p); found {
+				all = append(all, without)
+			}
+		}
+	}
+	return all
+}
+
+// cutLast takes the last occurrence of a parameter out of a query.
+func cutLast(query []byte, p param) (rest []byte, found bool) {
+	pairs := bytes.Split(query, []byte("&"))
+	for i, pair := range slices.Backward(pairs) {
+		if name, _, _ := bytes.Cut(pair, []byte("=")); paramOf(name) == p {
+			return bytes.Join(slices.Delete(pairs, i, i+1), []byte("&")), true
+		}
+	}
+	return query, false
+}
+
 // canonicalQuery spells all queries alike that have the same parameters. Tickets may last for ever, so neither its
 // result nor that of canonicalPath may ever change.
 func canonicalQuery(query []byte) string {

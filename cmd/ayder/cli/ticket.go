@@ -18,10 +18,14 @@ var ticketCommands = []command{{
 func ticket(f *pflag.FlagSet) func(*session, []string) error {
 	method := f.StringP("method", "X", http.MethodGet, "the method that the URL is for")
 	ttl := ageFlag(f, "ttl", "how long it is valid (default 10m; 0: for ever)")
+	endStreams := f.Bool("end-streams", false, "end its open streams when it expires")
 	return func(s *session, args []string) (err error) {
 		command := map[string]any{"url": args[0], "method": strings.ToUpper(*method)}
 		if f.Changed("ttl") {
 			command["ttl_ms"] = ttl.Milliseconds()
+		}
+		if *endStreams {
+			command["end_streams"] = true
 		}
 		q := call{method: http.MethodPost, path: "/broker/tickets", repeat: true, asks: true}
 		if q.body, err = json.Marshal(command); err != nil {
