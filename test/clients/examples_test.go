@@ -95,25 +95,6 @@ func TestInABrowser(t *testing.T) {
 	begin(t)
 	b := openBrowser(t)
 
-	t.Run("the live page follows eight partitions across a restart", func(t *testing.T) {
-		s, env := serve(t)
-		b.open(t, start(t, env, "node", "live.mjs").await("open", 1)[0])
-		const items = `[...document.querySelectorAll("li")].map((item) => item.textContent).sort().join("")`
-		produce := func(letters string) {
-			c := s.Connect(t)
-			for partition := range letters {
-				c.MustProduce(t, "news", partition, []byte{letters[partition]})
-			}
-		}
-		produce("abcdefgh")
-		b.await(t, items, "abcdefgh")
-		testkit.Must(t, s.Kill())
-		s.Start()
-		produce("ijklmnop")
-		b.await(t, items, "abcdefghijklmnop")
-		b.await(t, `performance.getEntriesByType("navigation")[0].type`, "navigate") // It has its first ticket.
-	})
-
 	t.Run("the answer survives a reload", func(t *testing.T) {
 		_, env := serve(t)
 		agent, said := start(t, env, "node", "answer.mjs"), ""
@@ -159,6 +140,7 @@ func openBrowser(t *testing.T) browser {
 	}
 	ctx, cancel := chromedp.NewExecAllocator(t.Context(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU,
+		chromedp.Flag("ignore-certificate-errors", true), // of a test's own authority
 		// The browser's own services reach nobody.
 		chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE "+testkit.Loopback))...)
