@@ -63,10 +63,13 @@ func (ix *keyIndex) remove(key wantedKey, w *keyWatch) {
 		return
 	}
 	delete(ix.byKey, key)
-	if n := len(key.text); key.isPrefix {
-		if ix.lengths[n]--; ix.lengths[n] == 0 {
-			delete(ix.lengths, n)
-		}
+	if !key.isPrefix {
+		return
+	}
+	n := len(key.text)
+	ix.lengths[n]--
+	if ix.lengths[n] == 0 {
+		delete(ix.lengths, n)
 	}
 }
 
@@ -125,7 +128,8 @@ func (ix *keyIndex) useScan(partition uint32) *keyScan {
 
 func (ix *keyIndex) releaseScan(partition uint32) {
 	s := ix.scans[partition]
-	if s.watches--; s.watches == 0 {
+	s.watches--
+	if s.watches == 0 {
 		ix.loop.broker.Unsubscribe(&s.subscription)
 		delete(ix.scans, partition)
 	}
@@ -163,18 +167,21 @@ func (s *keyScan) step() {
 func (s *keyScan) stepOffLoop(end uint64) {
 	var keys [][]byte
 	var offsets []uint64
-	ix, next, missing := s.index, s.next, false
+	var missing bool
+	ix, next := s.index, s.next
 	s.busy = true
 	ix.loop.broker.OffloadAnyway(func(r broker.Reader) (err error) {
 		size := 0
 		next, missing, err = page.Visit(r, s.stream, next, end, true, new(record.Record),
 			func(offset uint64, m *record.Record) bool {
-				keys, offsets, size = append(keys, bytes.Clone(m.Key)), append(offsets, offset), size+len(m.Key)
+				keys, offsets = append(keys, bytes.Clone(m.Key)), append(offsets, offset)
+				size += len(m.Key)
 				return len(keys) < scanStepMessages && size < scanStepKeyBytes
 			})
 		return err
 	}, func(err error) {
-		if s.busy = false; s.watches == 0 {
+		s.busy = false
+		if s.watches == 0 {
 			return
 		}
 		for i, key := range keys {

@@ -145,7 +145,8 @@ func (l *loop) notifyKeyWatches(now int64) {
 	all := &l.keyWatches
 	for range min(len(all.woken), keyWatchesPerTurn) {
 		w := all.woken[0]
-		all.woken[0], all.woken, w.queued = nil, all.woken[1:], false
+		all.woken[0], all.woken = nil, all.woken[1:]
+		w.queued = false
 		if w.index != nil {
 			w.notify()
 		}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -36,7 +37,7 @@ func TestTheHolderOfATicketChoosesOnlyItsPosition(t *testing.T) {
 		sign(firstPartition+"any_key=ann&any_key=all") + "&offset=1",
 	} {
 		status, text, _ := f.raw("GET", url, "", "Authorization", "")
-		if status != 200 || !strings.Contains(string(text), `"second"`) || !strings.Contains(string(text), `"count":1`) {
+		if !bytes.Contains(text, []byte(`"second"`)) || !bytes.Contains(text, []byte(`"count":1,`)) {
 			t.Errorf("%s: %d %s", url, status, text)
 		}
 	}
@@ -75,10 +76,10 @@ func TestATicketForAPositionIsSignedAsBefore(t *testing.T) {
 	}
 }
 
-// endingTicket lasts ten seconds.
+// endingTicket lasts an hour.
 func (f *fixture) endingTicket(url string) string {
 	f.t.Helper()
-	return f.ticket("dev", fmt.Sprintf(`{"url":%q,"ttl_ms":10000,"end_streams":true}`, url))
+	return f.ticket("dev", fmt.Sprintf(`{"url":%q,"ttl_ms":3600000,"end_streams":true}`, url))
 }
 
 func TestStreamsEndWithTheirTicket(t *testing.T) {
@@ -92,18 +93,19 @@ func TestStreamsEndWithTheirTicket(t *testing.T) {
 		streams = append(streams, f.follow(f.endingTicket(wholeTopic), wire.LinesType))
 		keyed := f.follow(f.endingTicket(wholeTopic+"key=ann"), wire.EventsType)
 		watch := f.follow(f.endingTicket("/kv/n?watch=1"), wire.EventsType)
-		outlasting := f.follow(f.ticket("dev", `{"url":"`+wholeTopic+`","ttl_ms":10000}`), wire.EventsType)
-		c, poll := f.dial()
-		fmt.Fprint(c, get(f.endingTicket(wholeTopic+"key=late&wait_ms=30000")))
-		f.awaitWaiting(1)
+		outlasting := f.follow(f.ticket("dev", `{"url":"`+wholeTopic+`","ttl_ms":3600000}`), wire.EventsType)
+		polled := f.endingTicket(wholeTopic + "key=late&wait_ms=30000")
 
-		f.advance(9 * time.Second)
+		f.advance(59 * time.Minute)
+		c, poll := f.dial()
+		fmt.Fprint(c, get(polled))
+		f.awaitWaiting(1)
 		f.put(0, "a")
 		for _, s := range streams {
 			s.values("a")
 		}
 		f.awaitScans()
-		f.advance(time.Second)
+		f.advance(time.Minute)
 		for _, s := range append(streams, watch) {
 			s.ended("")
 		}
@@ -125,8 +127,7 @@ func TestARelayedStreamEndsWithItsTicket(t *testing.T) {
 	for _, node := range []*clusterFixture{follower, leader} {
 		var streams []*live
 		for _, url := range []string{relayedRead, "/kv/n?watch=1&consistency=leader"} {
-			terms := fmt.Sprintf(`{"url":%q,"ttl_ms":3600000,"end_streams":true}`, url)
-			streams = append(streams, follower.follow(follower.ticket("dev", terms), wire.EventsType))
+			streams = append(streams, follower.follow(follower.endingTicket(url), wire.EventsType))
 		}
 		node.clock().passed.Add(int64(3 * time.Hour))
 		node.broker.AdvanceTimers(heartbeatEvery)

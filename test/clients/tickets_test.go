@@ -140,7 +140,8 @@ func startBalancer(t *testing.T, name, addr string) string {
 	if _, err := exec.LookPath(name); err != nil {
 		t.Skip(err)
 	}
-	dir, secure, ca := t.TempDir(), testkit.MustFreeAddr(t), certstest.New(t)
+	dir, secure := t.TempDir(), testkit.MustFreeAddr(t)
+	ca := certstest.New(t)
 	ca.Issue("balancer")
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
