@@ -51,7 +51,7 @@ type args struct {
 
 	// Of reads.
 	start                       startPosition
-	b64, raw, watch             bool
+	b64, raw, watch, hasTicket  bool
 	offset, sinceMs, generation uint64
 	history                     broker.History // of offset
 	limit, maxBytes             int
@@ -60,6 +60,7 @@ type args struct {
 	maxAgeMs                    int64
 	streamMs                    int64 // of a feed, it may be streamEndless
 	prefix, after, member       []byte
+	anyKey                      [][]byte
 
 	// Of durable streams.
 	stream []byte
@@ -84,6 +85,11 @@ func (a *args) has(p param) bool { return a.set.has(p) }
 
 func (a *args) hasAny(params ...param) bool { return slices.ContainsFunc(params, a.has) }
 
+// mayRepeat is true for a list, and for a position that a ticket's holder puts behind the signed one.
+func (a *args) mayRepeat(p param) bool {
+	return p == pAnyKey || (a.hasTicket && slices.Contains(positionParams, p))
+}
+
 // cursorOf is the partition that a parameter cursor0, cursor1 and so on refers to.
 func cursorOf(name []byte) (partition uint32, ok bool) {
 	number, ok := bytes.CutPrefix(name, []byte("cursor"))
@@ -94,7 +100,7 @@ func cursorOf(name []byte) (partition uint32, ok bool) {
 	return uint32(n), ok
 }
 
-// parseQuery decodes the query into a; only parameters in allowed may occur, each once.
+// parseQuery decodes the query into a; only parameters in allowed may occur, and most only once.
 func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
 	it := httpparse.Query(query)
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
@@ -109,7 +115,7 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
 		if !allowed.has(p) {
 			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
 		}
-		repeated := a.has(p)
+		repeated := a.has(p) && !a.mayRepeat(p)
 		a.set.add(p)
 		if p == pCursorOf {
 			a.partition, _ = cursorOf(name)

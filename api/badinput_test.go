@@ -269,6 +269,7 @@ var badValues = map[string][]string{
 	},
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"key_prefix":      {"", strings.Repeat("k", wire.KeyBytesMax+1)},
+	"any_key":         {"", strings.Repeat("k", wire.KeyBytesMax+1)},
 	"header":          {"", "name", ":value"},
 	"idempotency_key": {"", strings.Repeat("k", wire.IdemBytesMax+1)},
 	"timeout_ms":      {"", "-1", "600001", "1y", "18446744073709551616", "1e30"},
@@ -396,7 +397,9 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			if good == "" {
 				good = "1"
 			}
-			check(name+"="+good+"&"+name+"="+good, 400, "repeated_parameter", `"`+name+`"`)
+			if name != "any_key" {
+				check(name+"="+good+"&"+name+"="+good, 400, "repeated_parameter", `"`+name+`"`)
+			}
 			check(strings.ToUpper(name)+"="+good, 400, "unknown_parameter", strings.ToUpper(name))
 			check(name+"=%zz", 400, "bad_parameter", "escape")
 			check(name+"=a%2", 400, "bad_parameter", "escape")

@@ -119,7 +119,7 @@ func referenceQuery(query string) (values map[string]string, code string) {
 		if _, known := badValues[name]; !known || name == "cursor0" { // which is not one name
 			return nil, "unknown_parameter"
 		}
-		if _, twice := values[name]; twice {
+		if _, twice := values[name]; twice && name != "any_key" {
 			return nil, "repeated_parameter"
 		}
 		if v, err = url.QueryUnescape(v); err != nil || !referenceValue(name, v) {
@@ -141,6 +141,8 @@ func referenceValue(name, v string) bool {
 		return number(0, 1<<32-1)
 	case "key":
 		return len(v) <= 64<<10
+	case "any_key":
+		return len(v) >= 1 && len(v) <= 64<<10
 	case "idempotency_key":
 		return len(v) >= 1 && len(v) <= 512
 	case "timeout_ms", "linearizable_timeout_ms":

@@ -145,6 +145,9 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 		return reply{later: true}
 	}
 	lp := ps.add(x, at, true)
+	if lp.watchKeys(x) {
+		return reply{later: true}
+	}
 	var positions []position
 	switch {
 	case x.poll != nil && x.poll.series != nil:
@@ -241,6 +244,7 @@ func (lp *longPoll) end() bool {
 	}
 	l.broker.StopTimer(&lp.timer)
 	lp.taker.Cancel()
+	lp.stopWatchingKeys()
 	for i := range lp.subscriptions {
 		l.broker.Unsubscribe(&lp.subscriptions[i])
 	}

@@ -33,6 +33,7 @@ type loop struct {
 	movedConns atomic.Int32 // connections that have moved here; their loops count them, so the limit is not exact
 	rendered   int          // bytes of large responses in this turn
 	longPolls  longPolls
+	keyWatches keyWatches
 	series     allSeries
 	held       heldRequests
 	tails      tails
@@ -86,6 +87,7 @@ func newLoop(s *Server, index int) *loop {
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
 	l.series = newAllSeries(l)
+	l.keyWatches = newKeyWatches()
 	return l
 }
 

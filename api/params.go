@@ -69,6 +69,7 @@ const (
 	pGeneration
 	pHeader
 	pKeyPrefix
+	pAnyKey
 
 	pCAS
 	pTTL
@@ -185,6 +186,7 @@ var paramTable = [paramCount]struct {
 	pHeader:     {"header", as("name:value", (*args).putHeader)},
 	// An empty prefix is a variable left unset, and its ticket would show everybody's messages.
 	pKeyPrefix: {"key_prefix", asText(1, wire.KeyBytesMax, func(a *args, v []byte) { a.prefix = v })},
+	pAnyKey:    {"any_key", asAnyKey()},
 
 	// Of keys and values.
 	pCAS:    {"cas", asNumber(1<<63-1, func(a *args, n uint64) { a.cas = n })},

@@ -31,7 +31,7 @@ func (l *loop) detach(x *exchange) detachedRequest {
 	}
 	return detachedRequest{&exchange{
 		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true, route: x.route,
-		head: bytes.Clone(x.head), body: body, buffer: buffer,
+		head: bytes.Clone(x.head), body: body, buffer: buffer, endsMs: x.endsMs,
 		args: args{timeoutMs: x.args.timeoutMs, readTimeoutMs: x.args.readTimeoutMs, waitMs: x.args.waitMs},
 	}}
 }

@@ -27,7 +27,7 @@ var (
 	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
-		pKey, pKeyPrefix, pHeader)
+		pKey, pAnyKey, pKeyPrefix, pHeader)
 	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter, pStreamMs)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck, pLinger)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)

@@ -5,6 +5,8 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // streamRead is what the streams of a partition and of a whole topic have in common: how they begin and end, and how a
@@ -13,6 +15,7 @@ type streamRead struct {
 	page.Source
 	stream  *eventStream
 	id      func(b []byte) []byte // appends the id that resumes the stream where it is
+	keys    *keyWatch             // if it filters by key
 	opening string                // what the stream begins with, until it is sent
 	since   uint64                // as in page.Page
 	left    int                   // messages until the stream ends; -1: it does not
@@ -40,8 +43,37 @@ func (sr *streamRead) begin(s *eventStream) {
 	sr.opening = ""
 }
 
-// skippedTo implements filteringSource.
-func (sr *streamRead) skippedTo() []byte {
+// watchKeys lets a stream that filters by key sleep through other messages. Any message may end a search by time, so
+// until then it wants them all.
+func (sr *streamRead) watchKeys(l *loop, first record.Stream, group string) {
+	keys := keysOf(sr.Filter)
+	if keys == nil {
+		return
+	}
+	if sr.since != 0 {
+		keys = allKeys
+	}
+	sr.keys = l.watchKeys(first, keys, group, sr.stream.notify)
+}
+
+// endSearch notes that the stream has come to the time that it was to begin at.
+func (sr *streamRead) endSearch() {
+	if sr.since != 0 && sr.keys != nil {
+		sr.keys.setKeys(keysOf(sr.Filter))
+	}
+	sr.since = 0
+}
+
+// unread returns what the stream has to read of p, in which it is at an offset. It may go on at first.
+func (sr *streamRead) unread(p *engine.Partition, offset uint64) (first, end uint64) {
+	if sr.keys == nil {
+		return offset, p.Next()
+	}
+	return sr.keys.unread(p.Stream().Partition, offset)
+}
+
+// filteredID is the result of filteringSource.skippedTo.
+func (sr *streamRead) filteredID() []byte {
 	if sr.Filter == nil || sr.since != 0 {
 		return nil
 	}

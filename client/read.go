@@ -34,11 +34,19 @@ type Reader struct {
 type Filter struct {
 	Key, KeyPrefix      []byte // nil is no condition
 	Header, HeaderValue string
+	// AnyKey selects the messages that have one of up to 100 keys. nil is no condition, and an empty list is refused.
+	AnyKey [][]byte
 }
 
 func (f *Filter) setIn(query url.Values) {
 	if f.Key != nil {
 		query.Set("key", string(f.Key))
+	}
+	if f.AnyKey != nil && len(f.AnyKey) == 0 { // The server refuses that. Nothing at all would select everything.
+		query.Set("any_key", "")
+	}
+	for _, key := range f.AnyKey {
+		query.Add("any_key", string(key))
 	}
 	if f.KeyPrefix != nil {
 		query.Set("key_prefix", string(f.KeyPrefix))

@@ -256,6 +256,7 @@ paths:
         - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - $ref: '#/components/parameters/filter_key'
+        - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
@@ -317,6 +318,7 @@ paths:
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/filter_key'
+        - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
@@ -2779,8 +2781,11 @@ paths:
       description: |
         The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in requests with
         this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
-        expiry. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
+        expiry, unless the ticket has `end_streams`. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
         itself, and its use counts against that token's limits. The server never logs URLs.
+
+        To page and to resume, the holder of a ticket for `/broker/consume` or `/cloudevents` may append `cursor`, `offset`,
+        `history` and `from_ts_ms`, where the call takes them. They override signed ones, which must stay in the URL.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
         to post messages get an empty 200, and store nothing.
@@ -2796,6 +2801,7 @@ paths:
                 url: {type: string, description: 'path and query, percent-encoded'}
                 method: {enum: [GET, POST, PUT, DELETE], default: GET}
                 ttl_ms: {type: integer, format: int64, minimum: 0, default: 600000, description: '0: no expiry'}
+                end_streams: {type: boolean, default: false, description: 'for a `GET` that expires: its streams end at the expiry, and a long poll that outlasts it gets 401'}
       responses:
         '200':
           description: The signed URL
@@ -3349,6 +3355,7 @@ components:
       schema: {type: string, minLength: 1}
     clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
+    filter_any_key: {name: any_key, in: query, description: 'only messages with one of these keys. Give the parameter once for each', schema: {type: array, maxItems: 100, items: {type: string, minLength: 1}}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}

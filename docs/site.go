@@ -77,6 +77,7 @@ func table() []section {
 		{"Use", []*page{
 			guide("api", "Topics and keys over HTTP"),
 			guide("clients", "Client libraries"),
+			guide("browsers", "Browsers and live pages"),
 			guide("command-line", "Command line"),
 			guide("files", "Importing files"),
 			guide("exactly-once", "Exactly once"),

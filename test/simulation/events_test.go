@@ -34,11 +34,12 @@ func events(w *world) {
 type eventSource struct {
 	*account
 	topic, lastID string
+	filter        string // the end of the query
 }
 
 // follow returns why the stream has ended.
 func (s *eventSource) follow(n *node, path string) error {
-	request, err := http.NewRequest("GET", "http://"+n.addr()+path+"?offset=earliest", nil)
+	request, err := http.NewRequest("GET", "http://"+n.addr()+path+"?offset=earliest"+s.filter, nil)
 	if err != nil {
 		return err
 	}

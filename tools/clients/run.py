@@ -86,7 +86,7 @@ def balancer(prepare, file, nodes, scratch):
         probe.bind(("127.0.0.1", 0))
         address = "%s:%d" % probe.getsockname()
     actual = dict(zip(("7001", "8001", "9001", "8080"), nodes + [address]))
-    config = re.sub(r"127\.0\.0\.1:(\d+)", lambda example: actual[example[1]], (BALANCERS / file).read_text())
+    config = re.sub(r"127\.0\.0\.1:(7001|8001|9001|8080)", lambda example: actual[example[1]], (BALANCERS / file).read_text())
     config, command = prepare(config, scratch)
     (scratch / file).write_text(config)
     with subprocess.Popen(command + [scratch / file]) as process:

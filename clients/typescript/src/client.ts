@@ -13,6 +13,7 @@ import type { Op } from "./op.js";
 import { BatchingProducer, type ProducerOptions, type TopicProducer } from "./producer.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
+import { type GetTicket, Tickets } from "./tickets.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
 import type { Abortable, Change, Data, Entry, Message, Outcome, Position, Produced, StoredRecord } from "./values.js";
@@ -36,6 +37,12 @@ export interface FollowOptions extends Abortable, ResetOptions {
   keyPrefix?: string;
   /** Only messages with this header, as "name:value". */
   header?: string;
+  /**
+   * Reads with tickets from your backend instead of a token. Their URL has the start and the filters. The loop then
+   * outlasts any outage, and waits for a topic that does not exist. It throws if all tickets are refused for
+   * `retryForMs`.
+   */
+  getTicket?: GetTicket;
 }
 
 export interface PutOptions extends CallOptions {
@@ -170,7 +177,11 @@ export class Client {
     const path = ["broker", "consume", topic, "follow"];
     const goesOn = options.onReset ? ["restored", "repaired"] : ["restored", "repaired", "recreated"];
     type Event = wire.WireRecord & WireResets & { reason?: string };
-    const events = this.#transport.events<Event>(path, query, options.cursor, signal);
+    const tickets = options.getTicket && new Tickets(this.#transport, topic, options.getTicket);
+    if (tickets && (options.start ?? key ?? keyPrefix ?? header) !== undefined) {
+      throw new TypeError("with getTicket, the start and the filters belong in the ticket's URL");
+    }
+    const events = this.#transport.events<Event>(path, query, options.cursor, signal, tickets);
     for await (const { name, data, cursor } of events) {
       if (name !== "reset") {
         yield Object.assign(wire.toRecord(topic, data, /\.(.*)/.exec(cursor)?.[1]), { cursor });

@@ -6,6 +6,7 @@ import { refusal, ServerError, UnavailableError, UncertainError } from "./errors
 import { Abort, type Reply, toReply } from "./http.js";
 import { join } from "./pieces.js";
 import { Routes } from "./routes.js";
+import type { Tickets } from "./tickets.js";
 import { headersWith, NoTokenError, Tokens } from "./tokens.js";
 import { parseBytes, parseJSON, wrongType } from "./values.js";
 
@@ -463,6 +464,7 @@ export class Transport {
     query: Query,
     first = "",
     signal?: AbortSignal,
+    tickets?: Tickets,
   ): AsyncGenerator<{ name?: string; data: T; cursor: string }> {
     // A follower that is cut off would keep the stream open and empty.
     const path = pathOf(segments, { ...query, consistency: "leader" });
@@ -471,6 +473,7 @@ export class Transport {
     let resetting = false;
     for (;;) {
       if (resetting) cursor = first; // A reset without an id has to start over if it is interrupted.
+      if (tickets && !(await tickets.prepare(attempts.call))) return;
       const send = this.#sender(attempts.call, {
         Accept: "text/event-stream",
         ...(cursor && { "Last-Event-ID": cursor }),
@@ -486,10 +489,11 @@ export class Transport {
           cursor = id ?? cursor;
           if (data) yield { name: event, data: parseJSON<T>(data), cursor };
         }
+        tickets?.drop();
         throw new Error("the stream has ended");
       } catch (error) {
         if (signal?.aborted) return;
-        await attempts.failed(server, error);
+        await attempts.failed(server, tickets ? tickets.judge(error) : error);
       }
     }
   }

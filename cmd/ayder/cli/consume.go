@@ -116,11 +116,15 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 // filterFlags declares the filters, and returns a function that reads them.
 func filterFlags(f *pflag.FlagSet) func(*ayder.Filter) error {
 	key := f.String("key", "", "only messages with this key")
+	anyKey := f.StringArray("any-key", nil, "only messages with this `KEY`, or that of another --any-key")
 	prefix := f.String("key-prefix", "", "only messages whose key begins with this")
 	headers := f.StringArray("header", nil, "only messages with the header `NAME=VALUE`")
 	return func(filter *ayder.Filter) error {
 		if f.Changed("key") {
 			filter.Key = []byte(*key)
+		}
+		for _, key := range *anyKey {
+			filter.AnyKey = append(filter.AnyKey, []byte(key))
 		}
 		if f.Changed("key-prefix") {
 			filter.KeyPrefix = []byte(*prefix)

@@ -16,7 +16,9 @@ func checkJoin(f *pflag.FlagSet, group string) error {
 	if group == "" {
 		return usagef("--join needs --group")
 	}
-	for _, name := range []string{"partition", "offset", "since", "key", "key-prefix", "header", "json-answer"} {
+	for _, name := range []string{
+		"partition", "offset", "since", "key", "any-key", "key-prefix", "header", "json-answer",
+	} {
 		if f.Changed(name) {
 			return usagef("--join and --%s are mutually exclusive", name)
 		}
