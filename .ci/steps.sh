@@ -19,6 +19,7 @@ extra s3 50
 extra routed 150
 extra console 70
 extra clients 70
+extra generated 120
 extra streams 50
 extra kafka 170
 extra arm64 200
@@ -148,6 +149,11 @@ step_clients() {
 	need install_browser
 	client_tools || return
 	all_tests -skip "$own_step_tests" ./test/clients
+}
+
+step_generated() {
+	need debian mvn:maven javac:default-jdk-headless
+	AYDER_TEST_LONG=1 all_tests -run GeneratedClients ./api
 }
 
 step_streams() {

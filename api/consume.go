@@ -68,7 +68,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
-	if a.has(pStreamMs) && source.Form != page.Binary {
+	if a.streamMs > 0 && source.Form != page.Binary {
 		return reply{}, wire.ErrBadParameter.With("stream_ms needs %s in Accept; %s is a stream without it",
 			wire.PageType, wire.LinesType)
 	}

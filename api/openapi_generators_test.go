@@ -1,9 +1,12 @@
 package api
 
 import (
+	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,12 +18,16 @@ import (
 
 func TestOpenAPISuitsGenerators(t *testing.T) {
 	taken := map[string]bool{"": true}
-	for path, methods := range readDocument(t).Paths {
+	d := readDocument(t)
+	for path, methods := range d.Paths {
 		for method, o := range methods {
 			if taken[o.ID] {
 				t.Errorf("%s %s needs an operationId of its own", method, path)
 			}
 			taken[o.ID] = true
+			if len(o.Tags) != 1 || !slices.Contains(d.Tags, tag{o.Tags[0]}) {
+				t.Errorf("%s needs one of the document's tags, which become classes", o.ID)
+			}
 			body, _ := o.RequestBody.(map[string]any)
 			content, _ := body["content"].(map[string]any)
 			for kind, media := range content {
@@ -43,22 +50,57 @@ func checkForGenerators(t *testing.T, n *yaml.Node) {
 		return slices.ContainsFunc(nodes, func(n *yaml.Node) bool { return n.Value == value })
 	}
 	for i, child := range n.Content {
-		isType := n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Value == "type"
-		if isType && (child.Value == "integer" || has(child.Content, "integer")) && !has(n.Content, "int64") {
+		name := ""
+		if n.Kind == yaml.MappingNode && i%2 == 1 {
+			name = n.Content[i-1].Value
+		}
+		switch {
+		case name == "type" && (child.Value == "integer" || has(child.Content, "integer")) && !has(n.Content, "int64"):
 			t.Errorf("line %d: without format: int64, a generated integer has 32 bits", child.Line)
+		case name == "const" && child.Tag == "!!bool":
+			t.Errorf("line %d: write x-const, because a boolean const becomes Java that does not compile", child.Line)
+		case name == "schema" && has(n.Content, "in") && (has(child.Content, "oneOf") || has(child.Content, "anyOf")):
+			t.Errorf("line %d: Java sends a parameter that is a union as the dump of a class", child.Line)
 		}
 		checkForGenerators(t, child)
 	}
 }
 
-// Each script downloads a generator, generates a client, and produces and consumes with it.
+// Generated clients send every default that the document gives.
+func TestDocumentedDefaultsChangeNothing(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	d := readDocument(t)
+	for path, methods := range d.Paths {
+		path = regexp.MustCompile(`\{\w+\}`).ReplaceAllString(strings.Replace(path, "{partition}", "0", 1), "t")
+		for method, o := range methods {
+			defaults := url.Values{}
+			for _, p := range d.parameters(&o, "query") {
+				if p.Schema.Default != nil {
+					defaults.Set(p.Name, fmt.Sprint(p.Schema.Default))
+				}
+			}
+			if len(defaults) == 0 || strings.HasPrefix(path, "/debug/") { // A profile takes its time.
+				continue
+			}
+			method = strings.ToUpper(method)
+			_, without, _ := f.raw(method, path, "")
+			status, with, _ := f.raw(method, path+"?"+defaults.Encode(), "")
+			if status == 400 && string(with) != string(without) {
+				t.Errorf("%s with %s: %s", o.ID, defaults.Encode(), with)
+			}
+		}
+	}
+}
+
+// Each script downloads a generator, generates a client, and produces and consumes with it. Java's also commits.
 func TestGeneratedClients(t *testing.T) {
 	testkit.LongOnly(t)
 	here, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for language, tool := range map[string]string{"go": "mvn", "python": "python3"} {
+	for language, tool := range map[string]string{"go": "mvn", "java": "mvn", "python": "python3"} {
 		t.Run(language, func(t *testing.T) {
 			if _, err := exec.LookPath(tool); err != nil {
 				t.Skip(err)

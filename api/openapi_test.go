@@ -15,6 +15,7 @@ import (
 
 // document is as much of docs/openapi.yaml as must agree with the code.
 type document struct {
+	Tags       []tag                           `yaml:"tags"`
 	Paths      map[string]map[string]operation `yaml:"paths"`
 	Components struct {
 		Parameters map[string]parameter `yaml:"parameters"`
@@ -26,7 +27,12 @@ type document struct {
 	} `yaml:"components"`
 }
 
+type tag struct {
+	Name string `yaml:"name"`
+}
+
 type operation struct {
+	Tags        []string    `yaml:"tags"`
 	ID          string      `yaml:"operationId"`
 	Role        string      `yaml:"x-role"`
 	Security    []any       `yaml:"security"`
@@ -35,9 +41,12 @@ type operation struct {
 }
 
 type parameter struct {
-	Ref  string `yaml:"$ref"`
-	Name string `yaml:"name"`
-	In   string `yaml:"in"`
+	Ref    string `yaml:"$ref"`
+	Name   string `yaml:"name"`
+	In     string `yaml:"in"`
+	Schema struct {
+		Default any `yaml:"default"`
+	} `yaml:"schema"`
 }
 
 func readDocument(t *testing.T) (d document) {
@@ -57,14 +66,21 @@ func decodeDocument(t *testing.T, into any) {
 	}
 }
 
-func (d *document) names(o *operation, in string) (names []string) {
+func (d *document) parameters(o *operation, in string) (all []parameter) {
 	for _, p := range o.Parameters {
 		if ref, ok := strings.CutPrefix(p.Ref, "#/components/parameters/"); ok {
 			p = d.Components.Parameters[ref]
 		}
 		if p.In == in {
-			names = append(names, p.Name)
+			all = append(all, p)
 		}
+	}
+	return all
+}
+
+func (d *document) names(o *operation, in string) (names []string) {
+	for _, p := range d.parameters(o, in) {
+		names = append(names, p.Name)
 	}
 	slices.Sort(names)
 	return names

@@ -121,7 +121,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 }
 
 func (x *exchange) checkPollStream() error {
-	if !x.args.has(pStreamMs) {
+	if x.args.streamMs == 0 {
 		return nil
 	}
 	if accepted := wire.Preferred(x.req.Accept); accepted != wire.PageType && accepted != wire.LinesType {

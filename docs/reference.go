@@ -2,6 +2,7 @@ package docs
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"html"
 	"strings"
@@ -81,14 +82,23 @@ func reference() *content {
 		"<a href=\"/docs/errors\">error codes</a>; <a href=\"/docs/api\">examples with curl</a>.</p>\n",
 		html.EscapeString(info.get("summary").text()))
 	p.paragraphs(info.get("description").text())
-	p.WriteString("<ul class=\"calls\">\n")
-	p.operations(func(path, method string, op node) {
-		fmt.Fprintf(p, "<li><a href=\"#%s\"><code>%s %s</code></a></li>\n",
-			anchor(path, method), strings.ToUpper(method), html.EscapeString(path))
-	})
-	p.WriteString("</ul>\n")
+	for _, tag := range p.root.get("tags").items() {
+		p.contents(tag)
+	}
 	p.operations(p.operation)
 	return &content{title: "Every call", html: accessible.Replace(p.String())}
+}
+
+// contents lists the calls that have a tag.
+func (p *sheet) contents(tag node) {
+	fmt.Fprintf(p, "<p><b>%s</b></p>\n<ul class=\"calls\">\n", html.EscapeString(tag.get("description").text()))
+	p.operations(func(path, method string, op node) {
+		if op.get("tags").items()[0].text() == tag.get("name").text() {
+			fmt.Fprintf(p, "<li><a href=\"#%s\"><code>%s %s</code></a></li>\n",
+				anchor(path, method), strings.ToUpper(method), html.EscapeString(path))
+		}
+	})
+	p.WriteString("</ul>\n")
 }
 
 func (p *sheet) operations(visit func(path, method string, op node)) {
@@ -168,7 +178,7 @@ func (p *sheet) members(schema node) {
 // kind says in a few words what a value may be.
 func (p *sheet) kind(schema node) string {
 	schema = p.resolve(schema)
-	if c := schema.get("const"); c.there() {
+	if c := cmp.Or(schema.get("const"), schema.get("x-const")); c.there() {
 		return "<code>" + html.EscapeString(c.text()) + "</code>"
 	}
 	if list := schema.get("enum").items(); len(list) > 0 {
@@ -201,6 +211,9 @@ func (p *sheet) bounds(schema node) (text string) {
 		text = " " + low + "…" + high
 	case low != "":
 		text = " ≥ " + low
+	}
+	if list := schema.get("examples").items(); len(list) > 0 {
+		text += ", such as " + html.EscapeString(joined(list, " or ", node.text))
 	}
 	if d := schema.get("default"); d.there() {
 		text += ", default " + html.EscapeString(d.text())

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Usage, in an empty directory: generate_go.sh DOCUMENT URL TOKEN
 set -eu
-mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.14.0 -DoutputDirectory=.
+mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -DoutputDirectory=.
 java -XX:TieredStopAtLevel=1 -Dlog.level=error -jar openapi-generator-cli-*.jar generate -g go -i "$1" \
 	--global-property apiTests=false,apiDocs=false,modelDocs=false
 printf '\377\000' >value
@@ -34,7 +34,7 @@ func open(name string) *os.File {
 func main() {
 	config := ayder.NewConfiguration()
 	config.Servers[0].URL = os.Args[1]
-	api := ayder.NewAPIClient(config).DefaultAPI
+	api := ayder.NewAPIClient(config).MessagesAPI
 	ctx := context.WithValue(context.Background(), ayder.ContextAccessToken, os.Args[2])
 	must(api.Produce(ctx, "t").Partition(0).TsMs(1700000000000).Body(open("value")).Execute())
 	must(api.ProduceLines(ctx, "t").Partition(0).Body(open("lines")).Execute())

@@ -10,7 +10,7 @@ import io
 import sys
 
 from ayder_client import AuthenticatedClient
-from ayder_client.api.default import consume_partition, produce, produce_lines
+from ayder_client.api.messages import consume_partition, produce, produce_lines
 from ayder_client.types import File
 
 client = AuthenticatedClient(sys.argv[1], token=sys.argv[2])

@@ -88,8 +88,8 @@ func (d document) bodySchema(message any) any {
 	}}
 }
 
-// fields lists a schema's members as at.member, and the strings that it enumerates as at=string. It does not enter the
-// references that it is within.
+// fields lists a schema's members as at.member, and the strings that it enumerates as at=string. A parameter that takes
+// numbers too has its words as examples. It does not enter the references that it is within.
 func (d document) fields(schema any, at string, within ...string) (all []string) {
 	ref, _ := member(schema, "$ref").(string)
 	if schema == nil || (ref != "" && slices.Contains(within, ref)) {
@@ -99,7 +99,7 @@ func (d document) fields(schema any, at string, within ...string) (all []string)
 	for _, part := range slices.Concat(list(s["allOf"]), list(s["oneOf"]), list(s["anyOf"]), []any{s["items"]}) {
 		all = append(all, d.fields(part, at, within...)...)
 	}
-	for _, value := range list(s["enum"]) {
+	for _, value := range slices.Concat(list(s["enum"]), list(s["examples"])) {
 		if text, ok := value.(string); ok {
 			all = append(all, at+"="+text)
 		}

@@ -68,7 +68,7 @@ func (d *apiDocument) check(schema map[string]any, value any, where string) (fau
 			if !hasType(arg, value) {
 				fault("%v is no %v", value, arg)
 			}
-		case "const":
+		case "const", "x-const":
 			if !reflect.DeepEqual(arg, value) {
 				fault("%v is not %v", value, arg)
 			}
