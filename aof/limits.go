@@ -45,6 +45,7 @@ const (
 	sweepStepBytes     = 256 << 10            // that a sweep reads between two pauses
 	prefaultAheadBytes = 1 << 20              // of the log's end
 	prefaultStepBytes  = 256 << 10            // that get their pages at once
+	reclaimLogEvery    = time.Minute          // while one unfinished pass follows another
 	unmapStepBytes     = 2 << 20              // that lose them at once: a huge page
 )
 

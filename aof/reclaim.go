@@ -36,15 +36,20 @@ type ReclaimOptions struct {
 	CompressAfter time.Duration
 	// CompressFor is the time after which no further segment is begun only to compress it. If it is 0, none is.
 	CompressFor time.Duration
+	// RewriteFor is the time after which no further segment is sampled, and again that after which no further rewrite
+	// is begun. 0: no limit.
+	RewriteFor time.Duration
 	// SampleBytes limits the segments that are read only to learn how much of them is dead (reclaim_estimate.go). 0: no
 	// limit.
 	SampleBytes int64
 	// Dry frees nothing, and reports all that could be freed as Waiting.
 	Dry bool
 
-	sampled int64  // of SampleBytes
-	covered uint64 // both checkpoints cover the segments that end before it
-	state   plan.State
+	sampled   int64     // of SampleBytes
+	sampledAt time.Time // when the first sample was begun
+	unsampled bool      // the time is over for a sample that promises a gain
+	covered   uint64    // both checkpoints cover the segments that end before it
+	state     plan.State
 }
 
 // Reclaimed is what a pass did.
@@ -56,6 +61,8 @@ type Reclaimed struct {
 	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
 	// Postponed says that the next pass may free more, even if nothing else dies and no checkpoint is made.
 	Postponed bool
+	// Unfinished says that RewriteFor has ended the pass, so the next should follow at once.
+	Unfinished bool
 	// WaitFor is the time after which that is so because a segment's wait may end; 0: none waits.
 	WaitFor time.Duration
 	// WaitsFrom is the first index of the oldest segment that may be worth rewriting, but waits; 0: there is none.
@@ -75,14 +82,18 @@ type reclaimer struct {
 	erasing  atomic.Int32 // calls that erase, to which compression gives way
 	keepFrom uint64       // what Options.KeepFrom has said; under mu
 	passes   uint64       // so far; under mu
+
+	unlogged      Reclaimed // what unfinished passes have done; under mu
+	unloggedSince time.Time
 }
 
 // unreadable reports that the frames of the segment cannot be copied.
 func (s *segment) unreadable() bool { return s.malformed || s.damage.Load() != nil }
 
 // Reclaim frees the disk space of data that live reports as dead, compresses old segments, and returns when there is
-// nothing more to gain for now. Beside commits it mostly rests. Any goroutine may call it, one at a time. It returns an
-// error if the log has failed or is closing. A damaged segment is left alone until nothing in it is live.
+// nothing more to gain for now, or its time is over. Beside commits it mostly rests. Any goroutine may call it, one at
+// a time. It returns an error if the log has failed or is closing. A damaged segment is left alone until nothing in it
+// is live.
 //
 // Raising a floor or deleting a topic takes effect immediately for clients. The space is freed here, a segment at a
 // time:
@@ -127,7 +138,10 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		if len(p.Waiting) > 0 {
 			done.noteWaiting(segs[p.Waiting[0]])
 		}
-		err = r.free(p, segs, known, live, needed, &done)
+		done.Unfinished = o.unsampled
+		if err = r.dropDead(segs[:p.Remove], needed, &done); err == nil {
+			err = r.rewriteSome(p.Rewrite, segs, known, live, &o, needed, &done)
+		}
 		if err == nil || NoSpace(err) { // a compressed copy may still fit
 			err = cmp.Or(r.compressSome(p.Compress, segs, o.CompressFor, &done), err)
 		}
@@ -135,11 +149,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	l.summarize()
 	l.budget.AwaitFreed()
 	done.Freed = fileBytes(segs) - fileBytes(r.successors(segs))
-	if done.Dropped+done.Rewritten > 0 {
-		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
-			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
-			"first", l.FirstIndex(), "took", time.Since(began).Round(time.Millisecond))
-	}
+	r.logFreed(done, began)
 	if disk.Failed(err) {
 		l.fail("reclaim disk space", err)
 		err = l.Err()
@@ -148,6 +158,26 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		return done, fmt.Errorf("aof: reclaim disk space: %w", err)
 	}
 	return done, nil
+}
+
+// logFreed makes one line of a series of unfinished passes, or one in a while if the series is long.
+func (r *reclaimer) logFreed(done Reclaimed, began time.Time) {
+	sum := &r.unlogged
+	if sum.Dropped+sum.Rewritten == 0 {
+		*sum, r.unloggedSince = Reclaimed{}, began
+	}
+	sum.Dropped += done.Dropped
+	sum.Rewritten += done.Rewritten
+	sum.Files += done.Files
+	sum.Freed += done.Freed
+	took := time.Since(r.unloggedSince)
+	if sum.Dropped+sum.Rewritten == 0 || (done.Unfinished && took < reclaimLogEvery) {
+		return
+	}
+	r.l.o.Logger.Info("disk space reclaimed", "dir", r.l.dir, "bytes", sum.Freed,
+		"dropped", sum.Dropped, "rewritten", sum.Rewritten, "files", sum.Files,
+		"first", r.l.FirstIndex(), "took", took.Round(time.Millisecond))
+	*sum = Reclaimed{}
 }
 
 // keepNeeded marks the segments that another node needs, within NeededBytes. It returns a function that tells whether
@@ -173,21 +203,21 @@ func (o *ReclaimOptions) keepNeeded(segs []*segment, known []plan.Segment, done 
 	return needed
 }
 
-// free removes and rewrites what the plan says. If the disk fills meanwhile, that needs another plan.
-func (r *reclaimer) free(
-	p plan.Plan, segs []*segment, known []plan.Segment, live Liveness, needed func(*segment) bool, done *Reclaimed,
+// rewriteSome carries out the first steps of a plan. It leaves the rest to a new plan when its time is over, because
+// meanwhile other segments die that cost less to free.
+func (r *reclaimer) rewriteSome(
+	steps []plan.Step, segs []*segment, known []plan.Segment, live Liveness, o *ReclaimOptions,
+	needed func(*segment) bool, done *Reclaimed,
 ) error {
-	l, wasFull := r.l, r.l.Full()
-	if err := r.dropDead(segs[:p.Remove], needed, done); err != nil {
-		return err
-	}
-	for _, step := range p.Rewrite {
-		done.Postponed = done.Postponed || !wasFull // one may be given up, and new files may be merged
-		for from := step.From; from < step.To; {
+	l, began := r.l, time.Now()
+	for i, step := range steps {
+		done.Postponed = true // one may be given up, and new files may be merged
+		if i > 0 && o.overSince(began) {
+			done.Unfinished = true
+			break
+		}
+		for from := step.From; from < step.To && !needed(segs[step.To-1]); {
 			group := segs[from:step.To]
-			if (l.Full() && !wasFull) || needed(group[len(group)-1]) || (step.Marginal && l.spaceLeft() == plan.Ample) {
-				break
-			}
 			size := int64(BlockBytes)
 			for _, k := range known[from:step.To] {
 				size += k.Live
@@ -201,6 +231,10 @@ func (r *reclaimer) free(
 		}
 	}
 	return nil
+}
+
+func (o *ReclaimOptions) overSince(began time.Time) bool {
+	return o.RewriteFor > 0 && time.Since(began) >= o.RewriteFor
 }
 
 // EndReclaim aborts a running Reclaim, even in the middle of a segment, and all later ones, because the log is about to

@@ -124,3 +124,26 @@ func TestAFewDeathsDoNotProlongAWait(t *testing.T) {
 		mustEqual(t, done.Rewritten == 1, days == 2)
 	}
 }
+
+// Half of an old log is deleted. While that is being rewritten, newer segments die.
+func TestDeadSegmentsDoNotWaitForALongRewrite(t *testing.T) {
+	r := newRig(t, small)
+	r.mixed(12, 2000)
+	r.cover()
+	pass := func() aof.Reclaimed {
+		done, err := r.log.Reclaim(floors{one: aof.AllDead}.live(), aof.ReclaimOptions{RewriteFor: time.Nanosecond})
+		testkit.Must(t, err)
+		return done
+	}
+	if done := pass(); !done.Unfinished || done.Files != 1 {
+		t.Fatalf("the first pass: %+v", done)
+	}
+	r.fill(r.log.Segments()+7, 2000)
+	r.cover()
+	if done := pass(); !done.Unfinished || done.Files != 1 || done.Freed < 5*rigSegment {
+		t.Fatalf("the second pass: %+v", done)
+	}
+	for pass().Unfinished {
+	}
+	r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two])})
+}

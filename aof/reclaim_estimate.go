@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -121,8 +122,8 @@ func (w *liveEstimate) applySample(x *sample, live Liveness) {
 }
 
 // estimateLive estimates the live part of a sealed segment. Reading it for a sample counts towards o.SampleBytes,
-// unless the number of its dead records promises a gain. Once that is used up, what is partly alive counts as alive,
-// and done is false.
+// unless the number of its dead records promises a gain. Once that or o.RewriteFor is used up, what is partly alive
+// counts as alive, and done is false.
 func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (w liveEstimate, done bool, err error) {
 	runs, err := r.l.table(s)
 	if err != nil {
@@ -144,12 +145,9 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 		if s.Size <= o.ExpiringBytes && known.Dying() {
 			return w, false, r.stopErr() // under retention, every segment would be read just before it is removed
 		}
-		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/plan.DeadDivisor {
-			if o.sampled >= o.SampleBytes {
-				w.share = 1
-				return w, false, r.stopErr()
-			}
-			o.sampled += s.Size
+		if !o.maySample(s, &w) {
+			w.share = 1
+			return w, false, r.stopErr()
 		}
 		job := r.l.budget.Begin(slow.Rewrite)
 		defer job.End()
@@ -164,6 +162,24 @@ func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (
 	}
 	w.applySample(&s.sample, live)
 	return w, true, r.stopErr()
+}
+
+// maySample counts a sample of s, unless the pass has had enough.
+func (o *ReclaimOptions) maySample(s *segment, w *liveEstimate) bool {
+	limited := o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/plan.DeadDivisor
+	if o.sampledAt.IsZero() {
+		o.sampledAt = time.Now()
+	} else if o.overSince(o.sampledAt) {
+		o.unsampled = o.unsampled || !limited
+		return false
+	}
+	if limited {
+		if o.sampled >= o.SampleBytes {
+			return false
+		}
+		o.sampled += s.Size
+	}
+	return true
 }
 
 // activeKeptBytes is keptBytes for the active segment, whose runs still grow.

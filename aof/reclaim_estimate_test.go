@@ -114,6 +114,19 @@ func TestSamplingIsSpreadOverPasses(t *testing.T) {
 	}
 }
 
+func TestSamplesThatPromiseAGainHaveATimeLimit(t *testing.T) {
+	t.Parallel()
+	r := unevenRig(t, true)
+	for left := 3; left >= 0; left-- {
+		before := r.fs.Traffic()
+		done, err := r.log.Reclaim(set(isLarge), aof.ReclaimOptions{RewriteFor: time.Nanosecond})
+		read := r.fs.Traffic().Sub(before).ReadBytes
+		if err != nil || done.Unfinished != (left > 0) || read > 3*sampledSegment/2 {
+			t.Fatalf("%d bytes were read: %+v, %v", read, done, err)
+		}
+	}
+}
+
 func TestDryPassFreesNothing(t *testing.T) {
 	t.Parallel()
 	r := unevenRig(t, true)

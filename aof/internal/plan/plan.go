@@ -22,6 +22,7 @@ const (
 	smallDivisor  = 4        // a file of 1/n of a segment is small
 	smallFilesMax = 4        // neighbouring small files: so many become one
 	mergeDivisor  = 3        // but only if none is more than 1/n of the result
+	stepSegments  = 4        // whose size a step reads at most, since other work waits for it
 )
 
 // Segment is what is known of a sealed segment. Sizes are those before compression, except for Stored.
@@ -67,13 +68,12 @@ type State struct {
 type Step struct {
 	From, To int
 	Cold     bool // the file is compressed
-	Marginal bool // it gains so little that it is left out once there is space again
 }
 
 // Plan is what to do now, in the order of its fields.
 type Plan struct {
 	Remove   int    // so many of the oldest segments
-	Rewrite  []Step // without their dead data
+	Rewrite  []Step // without their dead data; any first ones may be done without the rest
 	Compress []int  // segments that keep all their frames
 
 	Uncovered int64         // bytes that the plan would also free if checkpoints covered all segments
@@ -185,32 +185,58 @@ func (st State) atOnce(s *Segment) action {
 	return leave
 }
 
-// steps makes files of the segments that are to be rewritten or merged. Where space is short, each segment goes alone,
-// and the emptiest first: it needs the least space, and frees some for the next.
+// steps makes files of the segments that are to be rewritten or merged, those first that free the most for their work.
+// Where space is short, each segment goes alone. On a full disk the emptiest is first: it needs the least space, and
+// frees some for the next.
 func (st State) steps(segs []Segment, actions []action) (steps []Step) {
 	for from, to := 0, 1; from < len(segs); from, to = to, to+1 {
 		first := &segs[from]
 		alone := actions[from] == rewrite && st.Space != Ample
-		for sum := first.Live; to < len(segs) && !alone; to++ {
+		for live, read := first.Live, first.read(); to < len(segs) && !alone; to++ {
 			s := &segs[to]
-			sum += s.Live
-			if actions[to] != actions[from] || s.StartsFile || sum > st.SegmentBytes-disk.BlockBytes ||
-				(actions[to] == rewrite && s.endsCold() != first.endsCold()) {
+			live, read = live+s.Live, read+s.read()
+			if actions[to] != actions[from] || s.StartsFile || live > st.SegmentBytes-disk.BlockBytes ||
+				(actions[to] == rewrite && (s.endsCold() != first.endsCold() || read > stepSegments*st.SegmentBytes)) {
 				break
 			}
 		}
 		switch actions[from] {
 		case rewrite:
-			marginal := !st.Wasteful(first) && first.Gain() < first.Size/DeadDivisor
-			steps = append(steps, Step{From: from, To: to, Cold: first.endsCold(), Marginal: marginal})
+			steps = append(steps, Step{From: from, To: to, Cold: first.endsCold()})
 		case merge:
 			steps = appendMerges(steps, segs, from, to)
 		}
 	}
-	if st.Space != Ample {
-		slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(segs[a.From].Live, segs[b.From].Live) })
-	}
+	slices.SortStableFunc(steps, func(a, b Step) int {
+		if st.Space == Full {
+			return cmp.Compare(segs[a.From].Live, segs[b.From].Live)
+		}
+		return cmp.Compare(cost(segs[a.From:a.To]), cost(segs[b.From:b.To]))
+	})
 	return steps
+}
+
+// read is how much of the segment a rewrite has to read. It can skip dead frames only in a plain file.
+func (s *Segment) read() int64 {
+	if s.Cold && s.Live > 0 {
+		return s.Size
+	}
+	return s.Live
+}
+
+// cost is the bytes that a step reads and writes for each byte of the disk that it frees.
+func cost(group []Segment) float64 {
+	var work, freed int64
+	for i := range group {
+		s := &group[i]
+		work += s.read() + s.Live
+		if s.due() {
+			freed += s.Stored // compression may free nearly all
+		} else {
+			freed += s.onDisk(s.Gain())
+		}
+	}
+	return float64(work) / float64(max(freed, 1))
 }
 
 // endsCold reports whether what is kept of the segment is compressed. What is left of a cold one could otherwise take

@@ -158,10 +158,9 @@ func TestAnyLogKeepsWithinItsBounds(t *testing.T) {
 
 func TestSingleDecisions(t *testing.T) {
 	const (
-		nothing, waits      = "{0 [] [] 0 [] 0s}", "{0 [] [] 0 [0] 21s}"
-		removed             = "{1 [] [] 0 [] 0s}"
-		rewritten, marginal = "{0 [{0 1 false false}] [] 0 [] 0s}", "{0 [{0 1 false true}] [] 0 [] 0s}"
-		compressed, both    = "{0 [] [0] 0 [] 0s}", "{0 [{0 1 true false}] [] 0 [] 0s}"
+		nothing, waits     = "{0 [] [] 0 [] 0s}", "{0 [] [] 0 [0] 21s}"
+		removed, rewritten = "{1 [] [] 0 [] 0s}", "{0 [{0 1 false}] [] 0 [] 0s}"
+		compressed, both   = "{0 [] [0] 0 [] 0s}", "{0 [{0 1 true}] [] 0 [] 0s}"
 	)
 	soon, late := []Death{{time.Second, 1}}, []Death{{-time.Hour, 1}}
 	for name, c := range map[string]struct {
@@ -171,7 +170,7 @@ func TestSingleDecisions(t *testing.T) {
 		want  string
 	}{
 		"little is dead":          {0.1, Ample, func(*Segment) {}, nothing},
-		"and space is short":      {0.1, Short, func(*Segment) {}, marginal},
+		"and space is short":      {0.1, Short, func(*Segment) {}, rewritten},
 		"half is dead":            {0.5, Ample, func(*Segment) {}, rewritten},
 		"the rest dies soon":      {0.5, Ample, func(s *Segment) { s.Deaths = soon }, waits},
 		"but the disk is full":    {0.5, Full, func(s *Segment) { s.Deaths = soon }, rewritten},
@@ -190,6 +189,27 @@ func TestSingleDecisions(t *testing.T) {
 		st := State{SegmentBytes: segmentBytes, Space: c.space, WaitingBytes: math.MaxInt64, CompressAfter: time.Hour}
 		if got := fmt.Sprint(Make([]Segment{s}, st)); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestStepsAreShortAndTheCheapestComeFirst(t *testing.T) {
+	segment := func(dead float64, cold bool) Segment {
+		s := Segment{Size: segmentBytes, Stored: segmentBytes, Used: segmentBytes, Covered: true, Cold: cold}
+		s.Live = int64((1 - dead) * segmentBytes)
+		if cold {
+			s.Stored /= 6
+		}
+		return s
+	}
+	segs := slices.Repeat([]Segment{segment(0.99, true)}, stepSegments+1)
+	segs = append(segs, segment(0.3, false), segment(0, false), segment(1, false), segment(1, false))
+	for space, want := range map[Space]string{
+		Ample: "[{7 9 false} {5 6 false} {0 4 true} {4 5 true}]",
+		Full:  "[{7 8 false} {8 9 false} {0 1 true} {1 2 true} {2 3 true} {3 4 true} {4 5 true} {5 6 false}]",
+	} {
+		if got := fmt.Sprint(Make(segs, State{SegmentBytes: segmentBytes, Space: space}).Rewrite); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

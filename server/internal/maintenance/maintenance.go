@@ -85,6 +85,8 @@ type Maintainer struct {
 
 	reclaimAlarm, cleanAlarm clock.Alarm
 
+	rewriteFor time.Duration // rewriteTimeSlice, except in tests
+
 	passWanted  atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
 	offerFailed atomic.Bool                   // set by OfferFailed, taken by the scrubber
 
@@ -95,7 +97,7 @@ type Maintainer struct {
 // New returns a Maintainer that works from Start until lifetime ends. The engine must have replayed the log.
 func New(lifetime context.Context, o Options) *Maintainer {
 	m := &Maintainer{Options: o, lifetime: lifetime, reclaimAlarm: clock.NewAlarm(), cleanAlarm: clock.NewAlarm()}
-	m.cleaner = newCleaner(m)
+	m.cleaner, m.rewriteFor = newCleaner(m), rewriteTimeSlice
 	return m
 }
 

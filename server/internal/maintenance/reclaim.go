@@ -24,7 +24,8 @@ import (
 // cluster node frees nothing by a list until there is a later checkpoint, because a restarted follower briefly serves
 // the checkpoint's state, until it learns what is committed.
 //
-// Beside producers a pass is slow (see aof.Reclaim). Later passes pick up what it left. The same passes compress.
+// Beside producers rewriting is slow (see aof.Reclaim). So a pass does only a little of it, and the next follows at
+// once with a new plan, in which what has died meanwhile comes first. The same passes compress.
 //
 // Passes, lists and checkpoints are all put off to save work, but never for longer than the free space allows.
 
@@ -39,10 +40,12 @@ const (
 	waitIntervalMax       = time.Hour        // between passes while segments wait and nothing else happens
 	compressPollInterval  = time.Minute      // or CompressAfter, if that is less
 	compressTimeSlice     = time.Second      // after which a pass ends its compression, so that dead data gets its turn
+	rewriteTimeSlice      = time.Second / 4  // the same for its rewrites, which mostly free less
 	keyListInterval       = 30 * time.Second // between lists of the live keys
 	keyListPauseFactor    = 10               // Also wait this many times as long as the last list took, with its rests.
 	snapshotTimeout       = time.Minute      // for the loops' snapshots
 	reclaimSampleBytes    = 256 << 20        // of segments that a pass reads to estimate their dead data
+	segmentsPerSlice      = 4096             // a larger log has longer slices, or planning would take most of the time
 	segmentsForFollowers  = 2                // the newest ones, which a cluster node leaves alone
 	segmentsHeldBlindly   = 4                // of dead data, where the free space is not known
 	heldSpaceDivisor      = 3                // free space ÷ this may be dead data that is left for later
@@ -53,6 +56,8 @@ type reclaimer struct {
 	m              *Maintainer
 	now            time.Time // of the current tick
 	requested      bool      // somebody waits for it, so nothing is left for later
+	unfinished     bool      // the time of this pass has run out
+	continued      bool      // that of the pass before it has
 	freed          uint64    // grows when something dies; at the last pass
 	idleAt         progress  // at which a pass has left nothing to do
 	waitEnds       time.Time // but for segments that wait at least until then; zero: none does
@@ -93,12 +98,11 @@ func (m *Maintainer) Reclaim() <-chan struct{} {
 	}
 }
 
-// tick makes a pass if there is a reason for one.
+// tick makes passes until one is finished.
 func (r *reclaimer) tick(now time.Time) {
 	if r.now.IsZero() {
 		r.lastPass = now
 	}
-	r.now = now
 	r.requested = r.m.passWanted.Load() != nil
 	if r.requested {
 		defer close(*r.m.passWanted.Swap(nil))
@@ -107,6 +111,17 @@ func (r *reclaimer) tick(now time.Time) {
 		r.lastCheckpoint = time.Time{}
 		r.keysListedAt = time.Time{}
 	}
+	began := time.Now()
+	r.unfinished = false
+	for r.passIfDue(now); r.unfinished && r.m.lifetime.Err() == nil; {
+		r.passIfDue(now.Add(time.Since(began)))
+	}
+}
+
+// passIfDue makes a pass if there is a reason for one.
+func (r *reclaimer) passIfDue(now time.Time) {
+	r.now = now
+	r.continued, r.unfinished = r.unfinished, false
 	lists := r.m.cleaner.lists.Load()
 	r.lists = lists.of
 	defer func() { r.lists = nil }()
@@ -116,7 +131,7 @@ func (r *reclaimer) tick(now time.Time) {
 		return
 	}
 	at := r.progress(lists)
-	urged := r.lastPass.IsZero() || r.compressionDue()
+	urged := r.continued || r.lastPass.IsZero() || r.compressionDue()
 	if !urged && (r.idle(at) ||
 		(at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval && !r.fillsUp(r.passSealed))) {
 		return
@@ -240,15 +255,18 @@ func (r *reclaimer) reclaimAll(first floorFunc) (freed bool, err error) {
 	return done.Dropped+done.Rewritten > 0, err
 }
 
-// reclaim adds compression to the options of a pass. One that somebody waits for compresses only what it rewrites.
+// reclaim adds compression and the time slices to the options of a pass. One that somebody waits for compresses only
+// what it rewrites, unless it is long.
 func (r *reclaimer) reclaim(live liveness, o aof.ReclaimOptions) (aof.Reclaimed, error) {
 	o.CompressAfter = r.m.CompressAfter
-	if !r.requested {
+	o.RewriteFor = r.m.rewriteFor * time.Duration(1+r.m.Log.SegmentPieceBytes()/r.m.SegmentBytes/segmentsPerSlice)
+	if !r.requested || r.continued {
 		o.CompressFor = compressTimeSlice
 	}
 	done, err := r.m.Log.Reclaim(live, o)
 	r.compressing = r.compressing || done.Compressed > 0
 	if err == nil {
+		r.unfinished = r.unfinished || done.Unfinished
 		r.noteWaits(done, o.Dry)
 	}
 	if done.Compressed > 0 || done.NotCompressed != nil {

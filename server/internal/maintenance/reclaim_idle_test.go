@@ -96,3 +96,20 @@ func TestAnIdleNodeCompressesItsLastSegment(t *testing.T) {
 		t.Error("it stays plain")
 	}
 }
+
+func TestAPassThatIsWaitedForGoesOnAfterItsTimeSlice(t *testing.T) {
+	const segments = 6
+	x := newIdleLog(t)
+	x.r.m.rewriteFor = time.Nanosecond
+	for range segments {
+		x.fill(0, liveStream, deadStream)
+	}
+	x.cover(segments)
+	before := x.log.SegmentPieceBytes()
+	done := x.r.m.Reclaim()
+	x.r.tick(x.now)
+	<-done
+	if freed := before - x.log.SegmentPieceBytes(); freed < segments*2*27<<10 {
+		t.Errorf("%d of %d bytes are freed", freed, before)
+	}
+}
