@@ -32,6 +32,9 @@ type plan struct {
 	index      uint64
 	checkpoint *File // nil: everything is replayed
 	segments   []*File
+
+	read    repair.PieceReader // of the backup
+	fetched bool               // each file is fetched into the new directory before it is copied
 }
 
 // Ranges lists the restorable indexes as ascending, disjoint ranges.

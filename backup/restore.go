@@ -18,8 +18,12 @@ type Target struct {
 	Index *uint64
 	Time  *time.Time // the last frame that is not later
 
-	Compress bool // the segments before the checkpoint, as they are written
+	Compress bool // the segments before the checkpoint, even if there is room for them as they are
 	Salvage  bool // of a damaged continuous backup, restore what is readable instead of failing
+	Force    bool // begin even if the restore is not expected to fit
+
+	// Warn, if not nil, is told that space is short.
+	Warn func(text string)
 
 	// Successor says that the new log takes the place of the one in a continuous backup, and that Finish fences the old
 	// one off. Only then may the last segment keep its id, although it grows.
@@ -34,6 +38,12 @@ type Target struct {
 }
 
 func (t Target) newest() bool { return t.Index == nil && t.Time == nil }
+
+func (t Target) warn(text string) {
+	if t.Warn != nil {
+		t.Warn(text)
+	}
+}
 
 // Restored is what came of it.
 type Restored struct {
@@ -59,6 +69,14 @@ func Restore(fsys aof.FS, from, dir string, t Target) (*Restored, error) {
 	w, copies, err := r.plan(fsys, from, t)
 	if err != nil {
 		return nil, err
+	}
+	w.read = func(p *aof.Piece, b []byte, off int64) error {
+		f, err := fsys.Open(filepath.Join(from, fileNameOf(p)), aof.ReadOnly)
+		if err != nil {
+			return err
+		}
+		_, err = f.ReadAt(b, off)
+		return errors.Join(err, f.Close())
 	}
 	return r, restoreInto(fsys, dir, w, t, func(to *destination) (err error) {
 		if r.OK() {
@@ -180,28 +198,13 @@ func (w *plan) files() []*File {
 func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(string) error) error) error {
 	c, dir := to.copier, to.dir
 	for _, f := range w.segments {
-		if to.adopted[f] {
-			continue
-		}
-		last := min(f.Last, w.index)
-		err := with(f, func(path string) error {
-			segment := c.Segment
-			if to.keepsID(f) {
-				segment = c.SameSegment
-			}
-			got, err := segment(path, f.Size, w.index)
-			if err == nil && got != last {
-				err = fmt.Errorf("%w: %s ends with index %d", errDamaged, path, got)
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		if to.cold(f) {
-			if err := c.Compress(f.First, last); err != nil {
+		if !to.adopted[f] {
+			if err := with(f, func(path string) error { return to.copySegment(f, path) }); err != nil {
 				return err
 			}
+		}
+		if err := to.noteCopied(f); err != nil {
+			return err
 		}
 	}
 	if w.checkpoint != nil {
@@ -214,6 +217,18 @@ func (r *Restored) copy(w *plan, to *destination, with func(f *File, use func(st
 		return err
 	}
 	return r.replay(to.fs, dir, w.index, w.index)
+}
+
+func (d *destination) copySegment(f *File, path string) error {
+	segment := d.copier.Segment
+	if d.keepsID(f) {
+		segment = d.copier.SameSegment
+	}
+	got, err := segment(path, f.Size, d.plan.index)
+	if err == nil && got != min(f.Last, d.plan.index) {
+		err = fmt.Errorf("%w: %s ends with index %d", errDamaged, path, got)
+	}
+	return err
 }
 
 // asSingleNode makes a frame one of a single node's.

@@ -41,10 +41,19 @@ func HoldsNoLog(fsys aof.FS, dir string) bool {
 type destination struct {
 	fs      aof.FS
 	dir     string
+	plan    *plan
+	target  Target
 	copier  *repair.Copier
-	cold    func(*File) bool // the segment is to be compressed
 	keepsID func(*File) bool // the segment is to keep its seed and frames, if none has to be changed
-	adopted map[*File]bool   // segments that an earlier restore has copied
+
+	adopted    map[*File]bool // segments that an earlier restore has copied
+	compressed map[*File]bool // those of them that it has compressed
+
+	// For noteCopied.
+	plain                         []*File // sealed segments that are copied and not compressed, oldest first
+	plainBytes, uncopiedBytes     int64
+	segmentBytes, checkpointBytes int64 // of the largest file of each kind
+	warned                        bool
 }
 
 // restoreInto has write fill a directory that holds no log. The marker is there until that has succeeded.
@@ -62,10 +71,15 @@ func restoreInto(fsys aof.FS, dir string, w *plan, t Target, write func(*destina
 	if taken {
 		return fmt.Errorf("%s: another restore is running there", dir)
 	}
-	d := &destination{fs: fsys, dir: dir, copier: repair.NewCopier(fsys, dir, asSingleNode), adopted: map[*File]bool{}}
-	d.cold = func(f *File) bool { return t.Compress && w.checkpoint != nil && f.Last < w.checkpoint.Last }
-	d.keepsID = func(*File) bool { return false }
-	err := d.begin(w)
+	d := &destination{
+		fs: fsys, dir: dir, plan: w, target: t, copier: repair.NewCopier(fsys, dir, asSingleNode),
+		keepsID: func(*File) bool { return false }, adopted: map[*File]bool{}, compressed: map[*File]bool{},
+	}
+	d.uncopiedBytes, d.segmentBytes, d.checkpointBytes = w.sizes()
+	err := d.checkSpace()
+	if err == nil {
+		err = d.begin()
+	}
 	if err == nil {
 		err = write(d)
 	}
@@ -107,8 +121,8 @@ func mustBeFree(fsys aof.FS, dir string) error {
 }
 
 // begin keeps what the plan can use of an earlier restore, removes the rest of it, and writes the marker.
-func (d *destination) begin(w *plan) error {
-	marker := filepath.Join(d.dir, RestoreMarker)
+func (d *destination) begin() error {
+	w, marker := d.plan, filepath.Join(d.dir, RestoreMarker)
 	before, err := aof.ReadFile(d.fs, marker)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -129,8 +143,9 @@ func (d *destination) begin(w *plan) error {
 			}
 		}
 	}
+	full := d.freeBytes() < d.segmentBytes // then what was fetched must make room for compression
 	for _, f := range w.files() {
-		keep[fileNameOf(&f.Piece)] = !d.adopted[f] || f.Last >= w.index
+		keep[fileNameOf(&f.Piece)] = !full && (!d.adopted[f] || f.Last >= w.index)
 	}
 	stale := func(name string) bool { return (isMadeByRestore(name) && !keep[name]) || name == cleanerFile }
 	if err := removeIf(d.fs, d.dir, stale); err != nil {
@@ -141,14 +156,11 @@ func (d *destination) begin(w *plan) error {
 
 func (d *destination) adopt(f *File, last uint64) (bool, error) {
 	whole, cold, err := d.copier.Adopt(f.First, last)
-	if err != nil || !whole || (cold && !d.cold(f)) {
+	if err != nil || !whole || (cold && last >= d.plan.index) {
 		return false, err
 	}
-	d.adopted[f] = true
-	if !cold && d.cold(f) {
-		err = d.copier.Compress(f.First, last)
-	}
-	return true, err
+	d.adopted[f], d.compressed[f] = true, cold
+	return true, nil
 }
 
 // isFetched reports whether a file is a piece as it came from a backup, or holds such pieces.

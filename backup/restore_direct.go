@@ -31,6 +31,7 @@ func RestoreFrom(
 	}
 	d := &download{copyJob: copyJob{ctx: ctx, src: src, fs: fsys, dir: dir}, progress: progress}
 	d.o.Progress = func(_ string, n int64) { d.advance(n) }
+	w.read, w.fetched = d.readFull, true
 	for _, f := range w.files() {
 		f.LastMs, _ = src.Version(&f.Piece)
 		d.total += f.Size

@@ -36,6 +36,7 @@ type MemFS struct {
 	unlocked sync.Cond
 
 	capacity   int64 // bytes that all files together may have
+	volume     int64 // the capacity without a limit from SetSpace
 	failWrite  int   // fail the n-th durable write from now, 0: none
 	failSync   int
 	failOpen   error
@@ -64,21 +65,28 @@ func NewMemFS(seed uint64) *MemFS {
 	m := &MemFS{
 		rng: rand.New(rand.NewPCG(seed, 0x6d656d6673)), names: map[string]*inode{}, durable: map[string]*inode{},
 		dirs: map[string]bool{".": true, "/": true}, locks: map[lockKey]int{}, opened: map[*inode]int{},
-		held: map[*inode]bool{}, capacity: unlimited,
+		held: map[*inode]bool{}, capacity: unlimited, volume: unlimited,
 	}
 	m.unlocked.L = &m.mu
 	return m
 }
 
 // SetSpace sets how many bytes files may still grow by; removing a file gives its bytes back. A negative n means no
-// limit.
+// limit but that of SetVolume.
 func (m *MemFS) SetSpace(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.capacity = m.used() + n
 	if n < 0 {
-		m.capacity = unlimited
+		m.capacity = m.volume
 	}
+}
+
+// SetVolume sets the size of the disk, and ends a limit from SetSpace.
+func (m *MemFS) SetVolume(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.capacity, m.volume = bytes, bytes
 }
 
 // UsedBytes is the size of all files together.
@@ -203,7 +211,7 @@ func (m *MemFS) Clone() *MemFS {
 	}
 	c.dirs, c.touches = maps.Clone(m.dirs), m.touches
 	c.life = m.life
-	c.capacity = m.capacity
+	c.capacity, c.volume = m.capacity, m.volume
 	c.speed = m.speed
 	c.traffic = m.traffic
 	c.peakInFlight = m.peakInFlight

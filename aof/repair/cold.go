@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 	"ayder/aof/internal/cold"
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/record"
 )
 
 // Decompress replaces every cold segment in dir with the original, so that earlier versions can open the log, and
@@ -82,6 +84,28 @@ func (c *Copier) Compress(first, last uint64) error {
 		}
 		return err
 	})
+}
+
+// SampleCompression compresses the first frames of a segment's copy, of about so many bytes, and returns their size
+// before and after. fileBytes is the size of the segment's file, with its unused end.
+func SampleCompression(p *aof.Piece, read PieceReader, bytes int64) (before, after, fileBytes int64, err error) {
+	file := pieceFile{piece: p, read: read}
+	h, err := format.ReadSegmentHeader(file, p.Name)
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	w := format.NewWalker(file, p.Size, h.Seed)
+	var failed error
+	after, err = cold.Measure(func(add func(*record.Frame)) {
+		for ok := true; ok && w.Pos < min(bytes, p.Size); {
+			var f format.Frame
+			if f, ok, failed = w.Next(0, math.MaxUint64); ok {
+				add(&f.Frame)
+				before = f.End() - aof.BlockBytes
+			}
+		}
+	})
+	return before, after, h.Size, errors.Join(failed, err)
 }
 
 // replaceFile has convert make a durable file from the one at path, and puts it in its place.
