@@ -105,6 +105,17 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 	return c, at
 }
 
+// SegmentPieceBytes is the size that the segments would have as pieces, which is before compression. It does not look
+// at the disk.
+func (l *Log) SegmentPieceBytes() (total int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segs {
+		total += s.End
+	}
+	return total
+}
+
 // consistentWith reports whether the segments and these checkpoints are consistent, rather than from different moments.
 func (c *Contents) consistentWith(checkpoints []Piece) bool {
 	newest := uint64(0)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"runtime"
 	"sync"
@@ -91,7 +92,7 @@ func (st *store) startArchiving(a *archive.Archive, ages clock.Ages, abort func(
 	origin, _ := aof.ReadFile(st.o.FS, filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
 	st.archive = a.WithFS(st.backupFiles).NewWriter(archived{st}, archive.Options{
 		Every: c.Backup.Every, Keep: c.Backup.Keep, Reread: c.Backup.Reread, Origin: string(origin),
-		Replica: st.cluster != nil, Now: st.o.Clock.Now, Ages: ages, Logger: st.o.Logger,
+		Replica: st.cluster != nil, Volume: archived{st}, Now: st.o.Clock.Now, Ages: ages, Logger: st.o.Logger,
 	})
 	if c.Backup.RestoreIfEmpty {
 		ctx, cancel := context.WithTimeout(st.lifetime, ownerCheckMax)
@@ -176,7 +177,15 @@ func (st *store) archiveMetrics() *metrics.Backup {
 	}
 }
 
-// archived implements archive.Log.
+// archiveMemory does not block.
+func (st *store) archiveMemory() int64 {
+	if st.archive == nil {
+		return 0
+	}
+	return st.archive.Stats.MemoryBytes.Load()
+}
+
+// archived implements archive.Log and archive.Volume.
 type archived struct{ *store }
 
 func (a archived) Committed() uint64 { return a.Synced() }
@@ -184,6 +193,13 @@ func (a archived) Committed() uint64 { return a.Synced() }
 func (a archived) Contents() (*aof.Contents, error) { return a.contents() }
 
 func (a archived) Damaged() []uint64 { return a.log.Damaged() }
+
+func (a archived) SegmentBytes() int64 { return a.log.SegmentPieceBytes() }
+
+func (a archived) FreeBytes() (int64, bool) {
+	free, size := a.o.FS.Space(a.o.Config.DataDir)
+	return int64(min(free, math.MaxInt64/2)) + a.log.FreeingBytes(), size > 0
+}
 
 func (a archived) Sound(p *aof.Piece) bool {
 	if !p.IsCheckpoint() {

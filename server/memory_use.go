@@ -72,6 +72,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return s.store.engine.SchemaBytes() },
 	},
 	{
+		label: "backup", noun: "the continuous backup's list of objects", advice: "keep fewer messages",
+		bytes: func(s *Server) int64 { return s.store.archiveMemory() }, local: true,
+	},
+	{
 		label: "connections", noun: "connections", advice: "close idle connections, or lower --conns",
 		bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }, local: true,
 	},

@@ -17,9 +17,9 @@ import (
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"sync"
 	"time"
@@ -33,15 +33,17 @@ import (
 )
 
 const (
-	chunkBytes     = 2 << 20   // of a blob before compression, unless one frame is larger
-	inlineBytes    = 128 << 10 // new frames up to this size are part of their step, which saves a request
-	stepsMin       = 512       // after a point, before their number is a reason for another
-	listedPerStep  = 32 << 20  // bytes of the log; a larger one has larger points, and so more steps between them
-	pointBytesMin  = 256 << 20 // of new frames, before their size is a reason for a point
-	pointTries     = 5         // in one round, if files leave the log during the upload
-	transfersMax   = 4         // requests at the same time
-	objectBytesMax = 1 << 30   // after decompression
-	keyBytesMin    = 32
+	chunkBytes      = 2 << 20   // of a blob before compression, unless one frame is larger
+	inlineBytes     = 128 << 10 // new frames up to this size are part of their step, which saves a request
+	stepsMin        = 512       // after a point, before their number is a reason for another
+	listedPerStep   = 32 << 20  // bytes of the log; a larger one has larger points, and so more steps between them
+	pointBytesMin   = 256 << 20 // of new frames, before their size is a reason for a point
+	urgentJoinBytes = 64 << 20  // of small blobs that a point joins if new frames or a stop are waiting for it
+	readAheadBytes  = 16 << 20  // of chunks, unless two are larger
+	pointTries      = 5         // in one round, if files leave the log during the upload
+	transfersMax    = 4         // requests at the same time
+	objectBytesMax  = 1 << 30   // after decompression
+	keyBytesMin     = 32
 
 	roundsPerStoreCheck     = 10        // while there are new frames
 	idleStoreCheckInterval  = time.Hour // otherwise
@@ -62,6 +64,7 @@ var ErrEmpty = errors.New("holds no backup")
 var (
 	errDamaged = errors.New("the backup is damaged")
 	errHeader  = fmt.Errorf("%w: the object's header has changed", errDamaged)
+	errEncoder = errors.New("its compressed bytes do not decode to the original")
 	errKey     = fmt.Errorf("--backup-key-file holds the wrong key, or %w", errDamaged)
 )
 
@@ -76,6 +79,7 @@ const (
 	magic       = "AYDERARC"
 	version     = 1
 	headerBytes = len(magic) + 2
+	plainHeader = magic + string(rune(version)) + "\x00"
 )
 
 // Archive is the destination of one continuous backup.
@@ -118,16 +122,18 @@ func (a *Archive) WithFS(files func(own aof.FS, dir string) aof.FS) *Archive {
 
 // The coders' options are constant and valid.
 var (
-	encoder = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-			zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
-		return e
-	})
+	encoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder(nil) })
 	decoder = sync.OnceValue(func() *zstd.Decoder {
 		d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(objectBytesMax))
 		return d
 	})
 )
+
+func newEncoder(to io.Writer) *zstd.Encoder {
+	e, _ := zstd.NewWriter(to, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
+	return e
+}
 
 // decodeBuffers are for compress.
 var decodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -139,21 +145,30 @@ func compress(encode func(plain, dst []byte) []byte, plain, dst []byte) ([]byte,
 	defer decodeBuffers.Put(buffer)
 	var err error
 	if *buffer, err = decoder().DecodeAll(all[len(dst):], (*buffer)[:0]); err != nil || !bytes.Equal(*buffer, plain) {
-		return nil, errors.New("its compressed bytes do not decode to the original")
+		return nil, errEncoder
 	}
 	return all, nil
 }
 
-// seal makes an object. Encryption binds it to its name, so nobody without the key can swap it for another.
+// seal makes an object.
 func (a *Archive) seal(name string, plain []byte) ([]byte, error) {
-	object, err := compress(encoder().EncodeAll, plain, append([]byte(magic), version, 0))
-	if err != nil || a.key == nil {
-		return object, wrap(name, err)
+	object, err := compress(encoder().EncodeAll, plain, []byte(plainHeader))
+	if err != nil {
+		return nil, wrap(name, err)
+	}
+	return a.encrypt(name, object), nil
+}
+
+// encrypt does nothing without a key. It binds the object to its name, so nobody without the key can swap it for
+// another.
+func (a *Archive) encrypt(name string, object []byte) []byte {
+	if a.key == nil {
+		return object
 	}
 	nonce := make([]byte, a.key.NonceSize())
 	rand.Read(nonce)
 	head := append(append([]byte(magic), version, 1), nonce...)
-	return a.key.Seal(head, nonce, object[headerBytes:], []byte(name)), nil
+	return a.key.Seal(head, nonce, object[headerBytes:], []byte(name))
 }
 
 // get fetches an object and undoes seal.
@@ -168,57 +183,53 @@ func (a *Archive) get(ctx context.Context, name string) ([]byte, error) {
 	return b, nil
 }
 
-// verify reads an object of a known state again. sum is that of the object, or of the chunk in it. Without one, the
-// checksum of its zstd frame has to do. A wrong header is damage, since it was written with this key.
-func (a *Archive) verify(ctx context.Context, name, sum string) error {
-	b, err := a.store.Get(ctx, name)
-	if err != nil {
-		return err
-	}
-	if b, err = a.unseal(name, b); err != nil || (sum != "" && sumOf(b) != sum && sumOf(afterFirstLine(b)) != sum) {
-		return fmt.Errorf("%w: %s has changed", errDamaged, name)
-	}
-	return nil
-}
-
 func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
-	if len(b) <= headerBytes || string(b[:len(magic)]) != magic {
-		return nil, fmt.Errorf("%w: the object has no header", errDamaged)
-	}
-	if b[len(magic)] != version {
-		return nil, fmt.Errorf("%w: version %d of a continuous backup", aof.ErrVersion, b[len(magic)])
-	}
-	plain, err = a.decode(name, b[headerBytes:])
-	switch encrypted := b[headerBytes-1] != 0; {
-	case encrypted == (a.key != nil):
-		return plain, err
-	case err == nil:
-		return nil, errHeader
-	case encrypted:
-		return nil, errors.New("the backup is encrypted: give its key with --backup-key-file")
-	}
-	return nil, errors.New("the backup is not encrypted: leave out --backup-key-file, or choose an empty destination")
-}
-
-// decode decrypts and decompresses what follows the header.
-func (a *Archive) decode(name string, body []byte) (plain []byte, err error) {
-	if a.key != nil {
-		n := a.key.NonceSize()
-		if len(body) < n {
-			return nil, fmt.Errorf("%w: the object is too short", errDamaged)
-		}
-		if body, err = a.key.Open(nil, body[:n], body[n:], []byte(name)); err != nil {
-			return nil, errKey
-		}
-	}
-	if plain, err = decoder().DecodeAll(body, nil); err != nil {
-		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+	err = a.open(name, b, func(frame []byte) (err error) {
+		plain, err = decoder().DecodeAll(frame, nil)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return plain, nil
 }
 
-// sumOf is the first half of a SHA-256.
-func sumOf(b []byte) string {
-	sum := sha256.Sum256(b)
-	return hex.EncodeToString(sum[:sha256.Size/2])
+// open checks an object's header, decrypts it, and has read decode its zstd frame. An error of read is damage.
+func (a *Archive) open(name string, b []byte, read func(frame []byte) error) error {
+	if len(b) <= headerBytes || string(b[:len(magic)]) != magic {
+		return fmt.Errorf("%w: the object has no header", errDamaged)
+	}
+	if b[len(magic)] != version {
+		return fmt.Errorf("%w: version %d of a continuous backup", aof.ErrVersion, b[len(magic)])
+	}
+	frame, err := a.decrypt(name, b[headerBytes:])
+	if err == nil {
+		if err = read(frame); err != nil {
+			err = fmt.Errorf("%w: %w", errDamaged, err)
+		}
+	}
+	switch encrypted := b[headerBytes-1] != 0; {
+	case encrypted == (a.key != nil):
+		return err
+	case err == nil:
+		return errHeader
+	case encrypted:
+		return errors.New("the backup is encrypted: give its key with --backup-key-file")
+	}
+	return errors.New("the backup is not encrypted: leave out --backup-key-file, or choose an empty destination")
+}
+
+// decrypt takes what follows the header.
+func (a *Archive) decrypt(name string, body []byte) (frame []byte, err error) {
+	if a.key == nil {
+		return body, nil
+	}
+	n := a.key.NonceSize()
+	if len(body) < n {
+		return nil, fmt.Errorf("%w: the object is too short", errDamaged)
+	}
+	if frame, err = a.key.Open(nil, body[:n], body[n:], []byte(name)); err != nil {
+		return nil, errKey
+	}
+	return frame, nil
 }

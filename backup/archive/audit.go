@@ -1,13 +1,12 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"ayder/backup/objstore"
@@ -112,13 +111,12 @@ func (w *Writer) ageOf(m marker) (age time.Duration, dated bool) {
 // garbage if its number is at most that of the oldest point that is kept, and that point does not name it.
 func (w *Writer) expire(ctx context.Context, uploading bool) error {
 	old := w.expirable()
-	var oldest state // if it is lost, only markers are deleted
-	err := w.a.applySteps(ctx, &oldest, w.points[old].seq, w.points[old].seq, never)
+	oldest, err := w.readOldest(ctx, w.points[old].seq) // if it is lost, only markers are deleted
 	if err != nil && !unreadable(err) {
 		return err
 	}
 	for more := true; more; old = 0 {
-		garbage, err := w.auditObjects(ctx, &oldest, uploading)
+		garbage, err := w.auditObjects(ctx, oldest, uploading)
 		if err != nil || len(w.lost) > 0 {
 			return err
 		}
@@ -141,6 +139,24 @@ func (w *Writer) expire(ctx context.Context, uploading bool) error {
 	return nil
 }
 
+// oldestPoint is the first point to keep. The zero value stands for one that cannot be read.
+type oldestPoint struct {
+	seq     uint64
+	objects objectSet // that a restore of it reads
+}
+
+func (w *Writer) readOldest(ctx context.Context, seq uint64) (oldestPoint, error) {
+	ids := append(make([]objectID, 0, w.newest.chunkCount+1), stepSum{seq: seq}.object().id())
+	s, err := w.a.getStep(ctx, seq, func(c chunk) { ids = append(ids, c.object().id()) })
+	if err != nil {
+		return oldestPoint{}, w.a.judgeStepError(ctx, seq, err)
+	}
+	if s.Seq != seq || s.Point == nil {
+		return oldestPoint{}, fmt.Errorf("%w: %s is not that point", errDamaged, stepName(seq))
+	}
+	return oldestPoint{seq, newObjectSet(ids)}, nil
+}
+
 func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 	if !uploading {
 		return nil
@@ -148,40 +164,49 @@ func (w *Writer) uploadIf(ctx context.Context, uploading bool) error {
 	return w.uploadIfDue(ctx)
 }
 
+// finding is what an audit has seen of an object that the newest state needs.
+type finding uint8
+
+const (
+	unlisted finding = iota
+	unusable
+	present
+)
+
 // auditObjects lists the steps and blobs. It notes what the newest state has lost, warns if earlier ones have, plans
 // the rereads that are due, and returns some of the objects that are garbage if oldest is the first point to keep.
-func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool) (garbage []string, err error) {
-	kept := oldest.objects()
-	unseen := w.newest.objects()
-	head := w.newest.Seq
-	unlisted := maps.Clone(unseen)
-	plan := w.newRereadPlan(unseen)
-	earlier := len(kept) + int(head-oldest.Seq) // objects of earlier states that are yet to be seen
+func (w *Writer) auditObjects(ctx context.Context, oldest oldestPoint, uploading bool) (garbage []string, err error) {
+	needed, head := w.newest.objectSet(), w.newest.Seq
+	findings := make([]finding, len(needed))
+	plan := w.newRereadPlan()
+	earlier := len(oldest.objects) + int(head-oldest.seq) // objects of earlier states that are yet to be seen
 	for _, folder := range []string{steps, blobs} {
 		err := w.a.store.List(ctx, folder, "", func(e objstore.Entry) error {
-			object := folder + "/" + e.Name
+			name := folder + "/" + e.Name
 			seq, ours := numberOf(e.Name)
-			_, isKept := kept[object]
-			delete(unlisted, object)
-			bad := e.Archived || w.rereads.changed[object]
-			if !bad {
-				delete(unseen, object)
+			o, isObject := parseObject(folder, e.Name)
+			isKept := isObject && oldest.objects.has(o)
+			bad := e.Archived || w.rereads.changed[name]
+			if i, isNeeded := needed.find(o); isObject && isNeeded && bad {
+				findings[i] = unusable
+			} else if isObject && isNeeded {
+				findings[i] = present
 			}
 			switch {
 			case !ours || seq > head:
-			case !isKept && seq <= oldest.Seq:
-				delete(w.rereads.changed, object)
-				if oldest.Seq > 0 && len(garbage) < garbageMax &&
-					(w.storeState.probeTries == 0 || object != w.probeName()) {
-					garbage = append(garbage, object)
+			case !isKept && seq <= oldest.seq:
+				delete(w.rereads.changed, name)
+				if oldest.seq > 0 && len(garbage) < garbageMax &&
+					(w.storeState.probeTries == 0 || name != w.probeName()) {
+					garbage = append(garbage, name)
 				}
-			case (isKept || object == stepName(seq)) && !bad:
+			case (isKept || (isObject && o.isStep)) && !bad:
 				earlier--
-				plan.offerListed(object)
+				plan.offerListed(o)
 			case !isKept && folder == blobs && bad:
 				earlier++
-			case folder == blobs && !bad && seq > 0:
-				plan.offerListed(object)
+			case isObject && folder == blobs && !bad:
+				plan.offerListed(o)
 			}
 			return w.uploadIf(ctx, uploading)
 		})
@@ -189,38 +214,52 @@ func (w *Writer) auditObjects(ctx context.Context, oldest *state, uploading bool
 			return nil, err
 		}
 	}
-	late, err := w.findUnlisted(ctx, unlisted)
+	late, err := w.findUnlisted(ctx, needed, findings)
 	if err != nil {
 		return nil, err
 	}
-	for _, object := range late {
-		delete(unseen, object)
-		seq, _ := numberOf(path.Base(object))
-		if _, isKept := kept[object]; isKept || (object == stepName(seq) && seq > oldest.Seq) {
+	for _, o := range late {
+		i, _ := needed.find(o)
+		findings[i] = present
+		if oldest.objects.has(o) || (o.isStep && o.seq > oldest.seq) {
 			earlier--
 		}
 	}
 	if !w.phase.isBroken() {
-		w.warnOfEarlierStates(earlier > 0 || oldest.Seq == 0)
+		w.warnOfEarlierStates(earlier > 0 || oldest.seq == 0)
 	}
-	w.noteLost(unseen)
+	lost := needed[:0]
+	for i, id := range needed {
+		if findings[i] != present {
+			lost = append(lost, id)
+		}
+	}
+	w.noteLost(lost)
 	w.beginRereads(plan)
 	return garbage, nil
 }
 
 // findUnlisted reads objects that a listing lacks, because it may lag. It begins with the newest, and ends with the
 // first that is really lost.
-func (w *Writer) findUnlisted(ctx context.Context, sums map[string]string) (found []string, err error) {
-	newestFirst := func(a, b string) int { return strings.Compare(path.Base(b), path.Base(a)) }
-	for _, object := range slices.SortedFunc(maps.Keys(sums), newestFirst) {
-		if err := w.a.verify(ctx, object, sums[object]); unreadable(err) {
-			break
+func (w *Writer) findUnlisted(ctx context.Context, needed objectSet, findings []finding) (found []object, err error) {
+	var missing []object
+	for o := range w.newest.objects() {
+		if i, isNeeded := needed.find(o); isNeeded && findings[i] == unlisted { // the state may have grown
+			missing = append(missing, o)
+		}
+	}
+	slices.SortFunc(missing, func(a, b object) int {
+		return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(a.id(), b.id()))
+	})
+	missing = slices.CompactFunc(missing, func(a, b object) bool { return a.id() == b.id() })
+	for i, o := range missing {
+		if err := w.a.verify(ctx, o); unreadable(err) {
+			return missing[:i], nil
 		} else if err != nil {
 			return nil, err
 		}
-		found = append(found, object)
 	}
-	return found, nil
+	return missing, nil
 }
 
 func (w *Writer) warnOfEarlierStates(damaged bool) {
@@ -232,17 +271,15 @@ func (w *Writer) warnOfEarlierStates(damaged bool) {
 }
 
 // noteLost has the next point replace objects that the newest state needs.
-func (w *Writer) noteLost(objects map[string]string) {
+func (w *Writer) noteLost(objects objectSet) {
 	if len(objects) == 0 {
 		return
 	}
 	w.o.Logger.Error("objects of the backup have been deleted, archived or changed, perhaps by a lifecycle rule; "+
 		"uploading them again", "to", w.a.name, "objects", len(objects))
-	for object := range objects {
-		w.lost[object] = true
-	}
+	w.lost = newObjectSet(slices.Concat(w.lost, objects))
 	// If a step is among them, the next point cannot be reached from the one before.
-	if slices.ContainsFunc(w.newest.sums, func(s stepSum) bool { return w.lost[stepName(s.seq)] }) {
+	if slices.ContainsFunc(w.newest.sums, func(s stepSum) bool { return w.lost.has(s.object()) }) {
 		w.phase.lostStep()
 	}
 	w.needsPoint = true
@@ -261,18 +298,20 @@ func (w *Writer) deleteUnused(ctx context.Context) error {
 		return err
 	}
 	pieces := byKey(c)
-	for blob, key := range w.uploads.unused {
+	for key, unused := range w.uploads.unused {
 		if pieces[key] != nil {
 			continue
 		}
-		delete(w.uploads.reusableBlobs, blob.Sum)
-		maps.DeleteFunc(w.uploads.nextPointFiles, func(_ string, f file) bool { // another piece may have the same bytes
-			return slices.ContainsFunc(f.Chunks, func(c chunk) bool { return c.Sum == blob.Sum })
-		})
-		if err := w.a.store.Delete(ctx, blob.object()); err != nil {
-			return err
+		for _, blob := range unused {
+			delete(w.uploads.reusableBlobs, blob.sum)
+			maps.DeleteFunc(w.uploads.nextPointFiles, func(_ string, f file) bool { // it may have the same bytes
+				return slices.ContainsFunc(f.Chunks, func(c chunk) bool { return c.Sum == blob.sum })
+			})
+			if err := w.a.store.Delete(ctx, blob.name()); err != nil {
+				return err
+			}
 		}
-		delete(w.uploads.unused, blob)
+		delete(w.uploads.unused, key)
 	}
 	return nil
 }

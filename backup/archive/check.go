@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -234,10 +233,9 @@ func (c *checker) checkRange(o *rangeResult, newest, oldest bool) error {
 	for seq := o.seq; seq <= o.last; seq++ {
 		object, err := objects.at(int(seq - o.seq))
 		objects.count = int(o.last + 1 - o.seq)
+		var added *summedStep
 		if err == nil {
-			if err = s.apply(seq, object); err != nil {
-				err = fault{err}
-			}
+			added, err = applyObject(&s, seq, object)
 		}
 		if isFault(err) {
 			o.faults, o.broken = append(o.faults, err), true
@@ -245,12 +243,10 @@ func (c *checker) checkRange(o *rangeResult, newest, oldest bool) error {
 		} else if err != nil {
 			return err
 		}
-		var added step
-		_ = json.Unmarshal(firstLine(object), &added) // apply has decoded it
 		if added.Point != nil && newest {
 			r = &replay{}
 		}
-		if err := c.checkFiles(o, &added, afterFirstLine(object), r); err != nil {
+		if err := c.checkFiles(o, &added.step, afterFirstLine(object), r); err != nil {
 			return err
 		}
 		reached := step{Seq: seq, Index: s.Index, TimeMs: s.TimeMs, Point: s.Point}
@@ -275,6 +271,18 @@ func (c *checker) checkRange(o *rangeResult, newest, oldest bool) error {
 		}
 	}
 	return nil
+}
+
+// applyObject returns the step that it has applied, or a fault.
+func applyObject(s *state, seq uint64, plain []byte) (*summedStep, error) {
+	next, err := decodeStep(bytes.NewReader(plain), nil)
+	if err != nil {
+		return nil, fault{fmt.Errorf("%w: %s: %w", errDamaged, stepName(seq), err)}
+	}
+	if err := s.apply(seq, next); err != nil {
+		return nil, fault{err}
+	}
+	return next, nil
 }
 
 // findEarliestState moves first to the earliest state that the files of a point restore. A restore goes that far back
@@ -307,7 +315,7 @@ func (c *checker) findEarliestState(first *step, point *state) error {
 			if found {
 				return nil
 			}
-			pos += k.Size
+			pos += k.size()
 		}
 	}
 	return nil
@@ -325,7 +333,7 @@ func (c *checker) checkFiles(o *rangeResult, s *step, inline []byte, r *replay) 
 		f := &s.Files[i]
 		pos := f.Size
 		for _, k := range f.Chunks {
-			pos -= k.Size
+			pos -= k.size()
 		}
 		if f.Damaged {
 			o.faults = append(o.faults, fmt.Errorf("%s was damaged in the log when it was uploaded", keyOf(&f.Piece)))
@@ -337,13 +345,13 @@ func (c *checker) checkFiles(o *rangeResult, s *step, inline []byte, r *replay) 
 			} else {
 				unknown = append(unknown, fileChunk{f, k, pos})
 			}
-			pos += k.Size
+			pos += k.size()
 		}
 	}
 	chunks := readAhead{count: len(unknown), get: func(i int) ([]byte, error) {
 		switch k := unknown[i].chunk; {
 		case !k.Inline:
-			return c.get(k.object())
+			return c.get(k.object().name())
 		case k.Seq == s.Seq:
 			return inline, nil
 		default:
@@ -381,8 +389,8 @@ func (c *checker) noteChunk(o *rangeResult, k chunk, chunkErr error) {
 // verify checks the bytes of a chunk, which its file has at pos.
 func verify(f *file, k *chunk, pos int64, b []byte, r *replay) (err error) {
 	switch {
-	case int64(len(b)) != k.Size || sumOf(b) != k.Sum:
-		return fmt.Errorf("%s has changed", k.object())
+	case len(b) != int(k.Size) || digestOf(b) != k.Sum:
+		return fmt.Errorf("%s has changed", k.object().name())
 	case f.Damaged:
 		return nil
 	case f.IsCheckpoint():
@@ -396,7 +404,7 @@ func verify(f *file, k *chunk, pos int64, b []byte, r *replay) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s, a part of %s: %w", k.object(), f.Name, err)
+		return fmt.Errorf("%s, a part of %s: %w", k.object().name(), f.Name, err)
 	}
 	return nil
 }

@@ -90,10 +90,10 @@ func (w *Writer) findDiffering(c *aof.Contents) (_ *file, damagedInLog bool, err
 			return &f, w.knownDamaged(p), nil
 		}
 		last := f.Chunks[len(f.Chunks)-1]
-		b, err := w.readLog(nil, p, f.Size-last.Size, last.Size)
+		b, err := w.readLog(nil, p, f.Size-last.size(), last.size())
 		if unreadable(err) {
 			return &f, true, nil
-		} else if err != nil || sumOf(b) == last.Sum {
+		} else if err != nil || digestOf(b) == last.Sum {
 			return nil, false, err
 		}
 		sound, err := w.scan(p, nil)

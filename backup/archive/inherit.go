@@ -54,13 +54,13 @@ func (s *Source) unfitToInherit(ctx context.Context) map[string]bool {
 	}
 	var newest state
 	err := s.a.applySteps(ctx, &newest, seq, seq, never)
-	unfit, read := map[string]bool{}, s.objects()
+	unfit, read := map[string]bool{}, s.objectSet()
 	for _, f := range s.Files {
 		unfit[f.Name] = err != nil
 	}
 	for _, f := range newest.Files {
 		inherited := f.Chunks[min(1, len(f.Chunks)):]
-		unfit[f.Name] = slices.ContainsFunc(inherited, func(c chunk) bool { return read[c.object()] == "" })
+		unfit[f.Name] = slices.ContainsFunc(inherited, func(c chunk) bool { return !read.has(c.object()) })
 	}
 	return unfit
 }
@@ -81,7 +81,7 @@ func (w *Writer) inheritChunks(t *transfer, p *aof.Piece, parent *file) ([]chunk
 	// Two histories with the same frame at an index agree on all before it, so a segment's last chunk is enough.
 	pos := parent.Size
 	for _, c := range slices.Backward(parent.Chunks[1:]) {
-		pos -= c.Size
+		pos -= c.size()
 		if same, err := w.logHas(p, pos, c); err != nil || !same {
 			return nil, err
 		} else if !p.IsCheckpoint() {
@@ -106,11 +106,11 @@ func (w *Writer) inheritChunks(t *transfer, p *aof.Piece, parent *file) ([]chunk
 // splitFirstChunk uploads the bytes of p in the place of first: its header as one chunk, and any rest as another. A
 // segment's first frame stays with the header, because a chunk ends with a frame. It returns nil if they are damaged.
 func (w *Writer) splitFirstChunk(t *transfer, p *aof.Piece, first chunk) ([]chunk, error) {
-	b, err := w.readLog(w.uploads.buffer, p, 0, first.Size)
+	b, err := w.readChunk(p, 0, first.size())
 	if err != nil {
 		return nil, err
 	}
-	head, timeMs := min(aof.BlockBytes, first.Size), uint64(0)
+	head, timeMs := min(aof.BlockBytes, first.size()), uint64(0)
 	if !p.IsCheckpoint() {
 		n := repair.WholeFrames(b, 0, p.ID, func(f *record.Frame) { timeMs = cmp.Or(timeMs, f.TimeMs) })
 		if _, sound := repair.FramesOf(p, b); !sound || n < len(b) {
@@ -119,7 +119,7 @@ func (w *Writer) splitFirstChunk(t *transfer, p *aof.Piece, first chunk) ([]chun
 		head = repair.FirstFrameBytes(b, 0)
 	}
 	chunks := []chunk{t.add(b[:head], timeMs, false)}
-	if head < first.Size {
+	if head < first.size() {
 		chunks = append(chunks, t.add(b[head:], first.TimeMs, false))
 	}
 	return chunks, nil

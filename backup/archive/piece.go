@@ -26,13 +26,19 @@ func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error
 	return b, nil
 }
 
-// logHas reports whether a piece has the bytes of a chunk at pos.
-func (w *Writer) logHas(p *aof.Piece, pos int64, c chunk) (bool, error) {
-	b, err := w.readLog(w.uploads.buffer, p, pos, c.Size)
-	if err == nil && cap(b) <= 2*chunkBytes {
+// readChunk is readLog into the Writer's buffer.
+func (w *Writer) readChunk(p *aof.Piece, pos, size int64) ([]byte, error) {
+	b, err := w.readLog(w.uploads.buffer, p, pos, size)
+	if err == nil && cap(b) <= 2*chunkBytes { // that of a huge frame is not kept
 		w.uploads.buffer = b
 	}
-	return err == nil && sumOf(b) == c.Sum, err
+	return b, err
+}
+
+// logHas reports whether a piece has the bytes of a chunk at pos.
+func (w *Writer) logHas(p *aof.Piece, pos int64, c chunk) (bool, error) {
+	b, err := w.readChunk(p, pos, c.size())
+	return err == nil && digestOf(b) == c.Sum, err
 }
 
 func (w *Writer) knownDamaged(p *aof.Piece) bool {
@@ -61,14 +67,10 @@ func (r *pieceReader) done() bool { return r.pos >= r.p.Size }
 
 // next returns a chunk, which is valid until the next call, and the time of its last frame. visit may be nil.
 func (r *pieceReader) next(visit func(*record.Frame)) (b []byte, timeMs uint64, err error) {
-	b = r.w.uploads.buffer
 	rest := r.p.Size - r.pos
 	for size := min(chunkBytes, rest); size > 0; {
-		if b, err = r.w.readLog(b, r.p, r.pos, size); err != nil {
+		if b, err = r.w.readChunk(r.p, r.pos, size); err != nil {
 			return nil, 0, err
-		}
-		if cap(b) <= 2*chunkBytes { // that of a huge frame is not kept
-			r.w.uploads.buffer = b
 		}
 		if r.pos == 0 && !r.p.IsCheckpoint() {
 			r.readHeader(b)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"ayder/aof"
@@ -67,6 +68,14 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	} else if w.newest.Point != nil {
 		s.Point.Parent = w.newest.Point.Parent
 	}
+	joinBytes := int64(math.MaxInt64)
+	if w.needsPoint || w.outgrowsVolume() {
+		joinBytes = urgentJoinBytes
+	}
+	if err := w.renewSealed(ctx, s.Files, &joinBytes); err != nil {
+		return err
+	}
+	sealed := len(s.Files) - 1
 	// Frames may have been uploaded meanwhile.
 	if w.newest.Point != nil && w.newest.Point.Log == c.Log && w.newest.Index > c.Index {
 		s.Index, s.TimeMs = w.newest.Index, w.newest.TimeMs
@@ -76,8 +85,8 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 			}
 		}
 	}
-	for i := range s.Files {
-		if err := w.renewChunks(ctx, &s.Files[i]); err != nil {
+	for i := sealed; i < len(s.Files); i++ {
+		if err := w.renewChunks(ctx, &s.Files[i], i == len(s.Files)-1, &joinBytes); err != nil {
 			return err
 		}
 	}
@@ -95,18 +104,29 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	return err
 }
 
+// renewSealed is renewChunks for all files but the last. That may take long, so new frames go first.
+func (w *Writer) renewSealed(ctx context.Context, files []file, joinBytes *int64) error {
+	for i := range len(files) - 1 {
+		if err := w.renewChunks(ctx, &files[i], false, joinBytes); err != nil {
+			return err
+		}
+		if err := w.uploadIfDue(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // uploadFiles returns the files of one checkpoint and of the segments. It uploads the newest first, because the oldest
 // may leave the log meanwhile.
 func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bool) (files []file, err error) {
-	held := make(map[string]file, len(w.newest.Files))
+	var held heldFiles
 	restored := w.newest.Point != nil && w.newest.Point.Log != c.Log
 	if !restored { // or the same ids stand for files with another header
-		for _, f := range w.newest.Files {
-			held[keyOf(&f.Piece)] = f
-		}
+		held = newHeldFiles(w.newest.Files)
 	}
 	for _, p := range c.Pieces { // before anything is read or sent in vain
-		if f, has := held[keyOf(&p)]; !withDamage && !f.Damaged && (!has || f.Size != p.Size) && w.knownDamaged(&p) {
+		if f, has := held.of(&p); !withDamage && !f.Damaged && (!has || f.Size != p.Size) && w.knownDamaged(&p) {
 			return nil, logDamaged(&p)
 		}
 	}
@@ -117,8 +137,9 @@ func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bo
 	if err != nil {
 		return nil, err
 	}
+	files = make([]file, 0, len(pieces))
 	for _, p := range slices.Backward(pieces) {
-		f, has := held[keyOf(&p)]
+		f, has := held.of(&p)
 		wasDamaged := f.Damaged
 		if has = has && f.Size == p.Size && (!f.Damaged || w.knownDamaged(&p)); !has { // it may be readable now
 			f, has = w.uploads.nextPointFiles[keyOf(&p)]
@@ -136,22 +157,44 @@ func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents, withDamage bo
 		}
 		files = append(files, f)
 	}
-	slices.Reverse(files)
-	if n := len(files) - 1; files[n].IsCheckpoint() {
-		files = slices.Concat(files[n:], files[:n])
+	if files[0].IsCheckpoint() { // it stays in front
+		slices.Reverse(files[1:])
+	} else {
+		slices.Reverse(files)
 	}
 	return files, nil
 }
 
+// heldFiles are the files of a state as they were at one moment, by their names.
+type heldFiles map[string]*file
+
+func newHeldFiles(files []file) heldFiles {
+	held := make(heldFiles, len(files))
+	for i := range files {
+		held[files[i].Name] = &files[i]
+	}
+	if n := len(files) - 1; n >= 0 { // later steps change only this one
+		held[files[n].Name] = new(files[n])
+	}
+	return held
+}
+
+func (h heldFiles) of(p *aof.Piece) (_ file, has bool) {
+	if f := h[p.Name]; f != nil && f.ID == p.ID {
+		return *f, true
+	}
+	return file{}, false
+}
+
 // choosePieces returns the segments, and after them the newest sound checkpoint if there are any.
-func (w *Writer) choosePieces(c *aof.Contents, held map[string]file) ([]aof.Piece, error) {
+func (w *Writer) choosePieces(c *aof.Contents, held heldFiles) ([]aof.Piece, error) {
 	first := slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })
 	if first < 0 {
 		return nil, fmt.Errorf("the log has no segment with index %d", c.Index)
 	}
 	pieces := slices.Clone(c.Pieces[first:])
 	for _, p := range slices.Backward(c.Pieces[:first]) {
-		if f, has := held[keyOf(&p)]; (has && !f.Damaged) || w.log.Sound(&p) {
+		if f, has := held.of(&p); (has && !f.Damaged) || w.log.Sound(&p) {
 			return append(pieces, p), nil
 		}
 	}
@@ -159,53 +202,4 @@ func (w *Writer) choosePieces(c *aof.Contents, held map[string]file) ([]aof.Piec
 		return nil, fmt.Errorf("%w: no checkpoint can be read", aof.ErrNotFound)
 	}
 	return pieces, nil
-}
-
-// renewChunks uploads again the chunks of f that are lost. It also joins groups of inline chunks into blobs, or a quiet
-// month would take a quarter of a million requests to restore. A group stays as it is if the log no longer has it
-// intact.
-func (w *Writer) renewChunks(ctx context.Context, f *file) (err error) {
-	t := w.newTransfer(ctx, &f.Piece)
-	var chunks []chunk
-	for rest, pos := f.Chunks, int64(0); len(rest) > 0 && err == nil; {
-		group, size := firstGroup(rest)
-		lost := slices.ContainsFunc(group, func(c chunk) bool { return w.lost[c.object()] })
-		renewed := group
-		if lost || len(group) > 1 {
-			var b []byte
-			b, err = w.readLog(w.uploads.buffer, &f.Piece, pos, size)
-			intact := err == nil && matches(b, group)
-			if intact || (lost && err == nil) {
-				renewed = []chunk{t.add(b, group[len(group)-1].TimeMs, false)}
-				f.Damaged = f.Damaged || !intact
-			} else if !lost && (errors.Is(err, aof.ErrNotFound) || errors.Is(err, aof.ErrDamaged)) {
-				err = nil
-			}
-		}
-		chunks = append(chunks, renewed...)
-		rest = rest[len(group):]
-		pos += size
-	}
-	f.Chunks = chunks
-	return cmp.Or(t.wait(), err)
-}
-
-// firstGroup returns the first chunk or, if that is inline, as many inline ones as fit into a blob.
-func firstGroup(chunks []chunk) (group []chunk, size int64) {
-	n := 1
-	size = chunks[0].Size
-	for ; chunks[0].Inline && n < len(chunks) && chunks[n].Inline && size+chunks[n].Size <= chunkBytes; n++ {
-		size += chunks[n].Size
-	}
-	return chunks[:n], size
-}
-
-func matches(b []byte, group []chunk) bool {
-	for _, c := range group {
-		if sumOf(b[:c.Size]) != c.Sum {
-			return false
-		}
-		b = b[c.Size:]
-	}
-	return true
 }

@@ -3,10 +3,12 @@ package archive
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strings"
 	"syscall"
@@ -47,8 +49,10 @@ func (a *Archive) Restore(
 		}
 		t.Time = nil
 	}
-	head, err := a.get(ctx, stepName(src.head))
-	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrNotFound) {
+	origin := sumOf(nil) // which no step has
+	if head, err := a.getStep(ctx, src.head, ignoreChunk); err == nil {
+		origin = head.sum
+	} else if !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
 	t.NewID = src.unfitToInherit(ctx)
@@ -56,7 +60,7 @@ func (a *Archive) Restore(
 	if t.Salvage {
 		snapshots = a.snapshots(ctx, src.points, src.Seq)
 	}
-	r, err := backup.RestoreFrom(ctx, src, snapshots, fsys, dir, t, sumOf(head), progress)
+	r, err := backup.RestoreFrom(ctx, src, snapshots, fsys, dir, t, origin, progress)
 	if !t.Salvage {
 		err = src.withAdvice(err)
 	}
@@ -98,11 +102,14 @@ type Source struct {
 	a      *Archive
 	points []marker
 	head   uint64
-	before step              // the state one step earlier
-	spans  map[string][]span // by file
+	before step // the state one step earlier
 	chunks readAhead
 
-	chunkCount      int
+	numbers     map[string]int // of the files, by their names
+	firstChunks []int          // by file, the number of its first chunk among those of all; at the end, their count
+	spans       []span         // of the file that was read last
+	spansOf     *file
+
 	fileEnd         int  // the number of the chunk after the file that was read last
 	readAheadInFile bool // and never into the next
 }
@@ -134,17 +141,36 @@ func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) 
 
 // open prepares the reading of the state's files.
 func (s *Source) open(ctx context.Context) {
-	s.spans = map[string][]span{}
-	var all []*chunk
-	for i := range s.Files {
-		f, pos := &s.Files[i], int64(0)
+	files, firsts := s.Files, make([]int, 1, len(s.Files)+1)
+	s.numbers = make(map[string]int, len(files))
+	for i := range files {
+		s.numbers[files[i].Name], firsts = i, append(firsts, firsts[i]+len(files[i].Chunks))
+	}
+	s.firstChunks, s.spansOf = firsts, nil
+	chunkAt := func(number int) *chunk {
+		i := sort.SearchInts(firsts, number+1) - 1
+		return &files[i].Chunks[number-firsts[i]]
+	}
+	s.chunks = readAhead{
+		get:  func(i int) ([]byte, error) { return s.a.read(ctx, chunkAt(i)) },
+		size: func(i int) int64 { return chunkAt(i).size() },
+	}
+}
+
+// spansIn returns those of a piece, if the state has it. They are valid until the next call.
+func (s *Source) spansIn(p *aof.Piece) []span {
+	i, has := s.numbers[p.Name]
+	if !has || s.Files[i].ID != p.ID {
+		return nil
+	}
+	if f, pos := &s.Files[i], int64(0); f != s.spansOf {
+		s.spans, s.spansOf = slices.Grow(s.spans[:0], len(f.Chunks)), f
 		for j := range f.Chunks {
-			s.spans[keyOf(&f.Piece)] = append(s.spans[keyOf(&f.Piece)], span{pos, len(all), &f.Chunks[j]})
-			all, pos = append(all, &f.Chunks[j]), pos+f.Chunks[j].Size
+			s.spans = append(s.spans, span{pos, s.firstChunks[i] + j, &f.Chunks[j]})
+			pos += f.Chunks[j].size()
 		}
 	}
-	s.chunkCount = len(all)
-	s.chunks = readAhead{get: func(i int) ([]byte, error) { return s.a.read(ctx, all[i]) }}
+	return s.spans
 }
 
 // stepBack goes to the state one step earlier. It goes by the step's number, since another history may have its index.
@@ -258,7 +284,7 @@ func errBetween(before, after *step) error {
 func (s *Source) indexAt(ctx context.Context, ms uint64) (*uint64, error) {
 	for i := 0; s.TimeMs > ms && i < len(s.Files); i++ {
 		f := &s.Files[i]
-		for _, c := range s.spans[keyOf(&f.Piece)] {
+		for _, c := range s.spansIn(&f.Piece) {
 			if c.TimeMs <= ms {
 				continue
 			}
@@ -283,7 +309,7 @@ func (s *Source) indexAt(ctx context.Context, ms uint64) (*uint64, error) {
 func (s *Source) Contents(context.Context) (*aof.Contents, error) {
 	c := &aof.Contents{
 		Log: s.Point.Log, Index: s.Index, TimeMs: s.TimeMs, WholeFrom: s.Point.WholeFrom,
-		Incomplete: s.Point.Incomplete,
+		Incomplete: s.Point.Incomplete, Pieces: make([]aof.Piece, 0, len(s.Files)),
 	}
 	for i := range s.Files {
 		c.Pieces = append(c.Pieces, s.Files[i].Piece)
@@ -293,17 +319,18 @@ func (s *Source) Contents(context.Context) (*aof.Contents, error) {
 
 // Version implements backup.Snapshot.
 func (s *Source) Version(p *aof.Piece) (lastMs uint64, sum string) {
-	var objects []byte
-	for _, c := range s.spans[keyOf(p)] {
-		lastMs, objects = c.TimeMs, append(objects, c.object()...)
+	names := sha256.New()
+	for _, c := range s.spansIn(p) {
+		lastMs = c.TimeMs
+		names.Write([]byte(c.object().name()))
 	}
-	return lastMs, sumOf(objects)
+	return lastMs, digest(names.Sum(nil)).String()
 }
 
 // Read implements backup.Source.
 func (s *Source) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
-	spans := s.spans[keyOf(p)]
-	i := sort.Search(len(spans), func(i int) bool { return spans[i].pos+spans[i].Size > off })
+	spans := s.spansIn(p)
+	i := sort.Search(len(spans), func(i int) bool { return spans[i].pos+spans[i].size() > off })
 	if i == len(spans) {
 		return 0, damage{fmt.Errorf("%w: %s ends before byte %d", errDamaged, keyOf(p), off)}
 	}
@@ -311,14 +338,14 @@ func (s *Source) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int
 	if end := spans[len(spans)-1].number + 1; end != s.fileEnd {
 		s.chunks.count = end
 		if !s.readAheadInFile && s.fileEnd > 0 && spans[0].number == s.fileEnd {
-			s.chunks.count = s.chunkCount
+			s.chunks.count = s.firstChunks[len(s.Files)]
 		}
 		s.fileEnd = end
 	}
 	data, err := s.chunks.at(spans[i].number)
 	damaged := errors.Is(err, errDamaged) || errors.Is(err, syscall.EIO) // a directory may have bad blocks
 	if s.Tolerant && damaged {
-		b = b[:min(int64(len(b)), spans[i].pos+spans[i].Size-off)]
+		b = b[:min(int64(len(b)), spans[i].pos+spans[i].size()-off)]
 		clear(b)
 		return len(b), nil
 	}

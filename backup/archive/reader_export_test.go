@@ -22,7 +22,7 @@ func (a *Archive) newestPoint(ctx context.Context) (s state, oldest int, err err
 func (a *Archive) LoseOldestSegment(ctx context.Context, store objstore.Store) error {
 	s, i, err := a.newestPoint(ctx)
 	for j := 0; err == nil && j < len(s.Files[i].Chunks); j++ {
-		err = store.Delete(ctx, s.Files[i].Chunks[j].object())
+		err = store.Delete(ctx, s.Files[i].Chunks[j].object().name())
 	}
 	return err
 }

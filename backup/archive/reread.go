@@ -6,8 +6,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 )
 
@@ -20,7 +19,7 @@ import (
 // its period are shortened.
 type rereadSchedule struct {
 	nextRangeStart *uint32
-	unread         [][2]string // objects and their sums, where those are known
+	unread         []object
 	plannedAt      time.Time
 	period         time.Duration // that began then
 	readPause      time.Duration
@@ -41,12 +40,12 @@ func (w *Writer) rereadPlanDue() bool {
 type rereadPlan struct {
 	start, width uint32
 	period       time.Duration
-	sums         map[string]string
+	objects      map[objectID]object
 }
 
 // newRereadPlan begins with the objects of the newest state, which a listing may not show yet. It returns nil if no
 // plan is due.
-func (w *Writer) newRereadPlan(newest map[string]string) *rereadPlan {
+func (w *Writer) newRereadPlan() *rereadPlan {
 	if !w.rereadPlanDue() || w.phase.isBroken() {
 		return nil
 	}
@@ -55,33 +54,32 @@ func (w *Writer) newRereadPlan(newest map[string]string) *rereadPlan {
 	}
 	period := w.rereadPeriod()
 	width := uint32(float64(period) / float64(w.o.Reread) * math.MaxUint32)
-	p := &rereadPlan{start: *w.rereads.nextRangeStart, width: width, period: period, sums: map[string]string{}}
-	for object, sum := range newest {
-		p.offer(object, sum)
+	p := &rereadPlan{start: *w.rereads.nextRangeStart, width: width, period: period, objects: map[objectID]object{}}
+	for o := range w.newest.objects() {
+		p.offer(o)
 	}
 	return p
 }
 
-func (p *rereadPlan) covers(object string) bool {
-	at, _ := strconv.ParseUint(sumOf([]byte(object))[:8], 16, 32)
-	return uint32(at)-p.start <= p.width
-}
+func (p *rereadPlan) covers(id objectID) bool { return uint32(id>>32)-p.start <= p.width }
 
-func (p *rereadPlan) offer(object, sum string) {
-	if p.covers(object) {
-		p.sums[object] = sum
+func (p *rereadPlan) offer(o object) {
+	if p.covers(o.id()) {
+		p.objects[o.id()] = o
 	}
-	if len(p.sums) > rereadsMax {
+	if len(p.objects) > rereadsMax {
 		p.width, p.period = p.width/2, p.period/2
-		maps.DeleteFunc(p.sums, func(object, _ string) bool { return !p.covers(object) })
+		maps.DeleteFunc(p.objects, func(id objectID, _ object) bool { return !p.covers(id) })
 	}
 }
 
-// offerListed takes a step or a blob, whose name has its sum. It leaves out the unfinished files of a directory.
-func (p *rereadPlan) offerListed(object string) {
-	if p != nil && p.sums[object] == "" && !strings.Contains(object, ".") {
-		_, sum, _ := strings.Cut(object, "-")
-		p.offer(object, sum)
+// offerListed does not replace a step of the newest state, whose sum is known.
+func (p *rereadPlan) offerListed(o object) {
+	if p == nil {
+		return
+	}
+	if _, has := p.objects[o.id()]; !has {
+		p.offer(o)
 	}
 }
 
@@ -90,9 +88,7 @@ func (w *Writer) beginRereads(p *rereadPlan) {
 	if p == nil {
 		return
 	}
-	for object, sum := range p.sums {
-		w.rereads.unread = append(w.rereads.unread, [2]string{object, sum})
-	}
+	w.rereads.unread = slices.Collect(maps.Values(p.objects))
 	*w.rereads.nextRangeStart += p.width + 1
 	w.rereads.period = p.period
 	w.rereads.readPause = p.period / time.Duration(2*len(w.rereads.unread)+1)
@@ -107,20 +103,20 @@ func (w *Writer) reread(ctx context.Context) error {
 		w.rereads.readAt = now
 	}
 	for ; due > 0 && w.o.Now().Sub(now).Abs() < w.o.Every; due-- { // on a slow connection, new writes go first
-		object, sum := w.rereads.unread[0][0], w.rereads.unread[0][1]
+		o := w.rereads.unread[0]
 		w.rereads.unread = w.rereads.unread[1:]
-		err := w.a.verify(ctx, object, sum)
+		err := w.a.verify(ctx, o)
 		if !unreadable(err) && err != nil {
 			return err
 		}
-		if err != nil && w.newest.objects()[object] != "" {
+		if err != nil && w.newest.objectSet().has(o) {
 			w.rereads.changedUpTo = w.newest.Seq
 			w.warnOfEarlierStates(true)
-			w.noteLost(map[string]string{object: sum})
+			w.noteLost(objectSet{o.id()})
 			return nil
 		}
 		if errors.Is(err, errDamaged) { // a missing one may have expired, which the audit can tell
-			w.rereads.changed[object] = true
+			w.rereads.changed[o.name()] = true
 			w.warnOfEarlierStates(true)
 		}
 	}

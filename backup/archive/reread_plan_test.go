@@ -16,20 +16,20 @@ func TestALargeArchiveIsRereadInShorterPeriods(t *testing.T) {
 	w := &Writer{o: Options{Keep: 720 * time.Hour, Reread: 24 * time.Hour, Now: func() time.Time { return now }}}
 	read := map[string]bool{}
 	for ; now.Sub(began) < w.o.Reread; now = now.Add(time.Second) {
-		plan := w.newRereadPlan(nil)
+		plan := w.newRereadPlan()
 		if plan == nil {
 			continue
 		}
 		for seq := range uint64(objects) {
-			plan.offerListed(stepName(seq + 1))
+			plan.offerListed(object{seq: seq + 1, isStep: true})
 		}
 		w.audits.beganAt = now
 		w.beginRereads(plan)
 		if len(w.rereads.unread) > rereadsMax {
 			t.Fatalf("%d names are kept in memory", len(w.rereads.unread))
 		}
-		for _, object := range w.rereads.unread {
-			read[object[0]] = true
+		for _, o := range w.rereads.unread {
+			read[o.name()] = true
 		}
 		w.rereads.unread = nil
 	}

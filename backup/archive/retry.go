@@ -46,7 +46,7 @@ func (a *Archive) listPointsWithRetries(ctx context.Context) (points []marker, h
 	return points, head, err
 }
 
-// retryingStore retries Get. A listing is retried by listPointsWithRetries, which can forget what a broken one has
+// retryingStore retries reads. A listing is retried by listPointsWithRetries, which can forget what a broken one has
 // shown.
 type retryingStore struct {
 	objstore.Store
@@ -59,6 +59,14 @@ type retryingStore struct {
 func (s *retryingStore) Get(ctx context.Context, name string) (data []byte, err error) {
 	err = s.retry(ctx, func() (err error) {
 		data, err = s.Store.Get(ctx, name)
+		return err
+	})
+	return data, err
+}
+
+func (s *retryingStore) GetPart(ctx context.Context, name string, off int64) (data []byte, err error) {
+	err = s.retry(ctx, func() (err error) {
+		data, err = objstore.GetPart(ctx, s.Store, name, off)
 		return err
 	})
 	return data, err

@@ -15,6 +15,7 @@ type Stats struct {
 	Failure         atomic.Pointer[Failure] // why it is failing, or nil
 	Warnings        [warnings]atomic.Pointer[string]
 	Requests, Bytes atomic.Uint64 // a listing counts once; bytes that were uploaded
+	MemoryBytes     atomic.Int64  // about what its lists take
 }
 
 // Failure is why new writes are not saved, or why the newest state cannot be restored.
@@ -31,6 +32,7 @@ const (
 	WarnEarlier Warning = iota // earlier states are lost
 	WarnAudit                  // the store cannot be listed or read, or nothing can be deleted
 	WarnNoPoint                // the log is damaged
+	WarnVolume                 // a restore may not fit the log's volume
 	warnings
 )
 
@@ -41,6 +43,22 @@ func (s *Stats) Failing() bool { return s.Failure.Load() != nil }
 func (s *Stats) Stopped() bool {
 	f := s.Failure.Load()
 	return f != nil && f.Final
+}
+
+// noteMemory estimates it from counts.
+func (w *Writer) noteMemory() {
+	const (
+		perChunk    = 44  // with the spare capacity of its list
+		perFile     = 200 // with its name and id
+		perStep     = 64
+		perUploaded = 48  // a blob since the newest point
+		perUnnamed  = 600 // a file with its blobs, until a step names it
+		perReread   = 32
+	)
+	u := &w.uploads
+	w.Stats.MemoryBytes.Store(int64(perChunk*w.newest.chunkCount + perFile*len(w.newest.Files) +
+		perStep*len(w.newest.sums) + perUploaded*len(u.reusableBlobs) + perReread*len(w.rereads.unread) +
+		perUnnamed*(len(u.nextPointFiles)+len(u.unused)) + cap(u.buffer)))
 }
 
 // report sets or clears the failure, and logs a change.
@@ -89,6 +107,11 @@ func (c countingStore) Put(ctx context.Context, name string, data []byte, once b
 func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
 	c.stats.Requests.Add(1)
 	return c.store.Get(ctx, name)
+}
+
+func (c countingStore) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
+	c.stats.Requests.Add(1)
+	return objstore.GetPart(ctx, c.store, name, off)
 }
 
 func (c countingStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -63,40 +62,33 @@ type file struct {
 	Damaged bool    `json:"damaged,omitempty"` // it came so from the log
 }
 
-// chunk is a range of a file's bytes. In a sound segment it ends with a frame.
+// chunk is a range of a file's bytes. In a sound segment it ends with a frame. A Writer has all of them in memory, so
+// the fields are in the order that takes the least.
 type chunk struct {
 	Seq    uint64 `json:"seq"`
-	Sum    string `json:"sum"`
-	Size   int64  `json:"size"`
-	TimeMs uint64 `json:"time_ms,omitempty"` // of its last frame
+	Sum    digest `json:"sum"`
+	Size   int32  `json:"size"`
 	Inline bool   `json:"inline,omitempty"`  // it is in the step, not in a blob
+	TimeMs uint64 `json:"time_ms,omitempty"` // of its last frame
 }
 
-func (c *chunk) object() string {
-	if c.Inline {
-		return stepName(c.Seq)
-	}
-	return blobs + "/" + number(c.Seq) + "-" + c.Sum
-}
+func (c chunk) size() int64 { return int64(c.Size) }
+
+func (c chunk) object() object { return object{c.Seq, c.Sum, c.Inline} }
 
 func keyOf(p *aof.Piece) string { return p.Name + "@" + p.ID }
 
 // read fetches a chunk and verifies it.
 func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
-	b, err := a.get(ctx, c.object())
+	b, err := a.get(ctx, c.object().name())
 	if c.Inline {
 		b = afterFirstLine(b)
 	}
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, aof.ErrVersion) || // its step had this version
-		(err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum)) {
-		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object())
+		(err == nil && (len(b) != int(c.Size) || digestOf(b) != c.Sum)) {
+		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object().name())
 	}
 	return b, err
-}
-
-func firstLine(b []byte) []byte {
-	b, _, _ = bytes.Cut(b, []byte("\n"))
-	return b
 }
 
 func afterFirstLine(b []byte) []byte {
@@ -111,36 +103,52 @@ type state struct {
 	base       marker    // the point that it builds on
 	sums       []stepSum // of that point and the steps after it
 	addedBytes int64     // since that point
+
+	// Of Files.
+	chunkCount                    int
+	segmentBytes, checkpointBytes int64
 }
 
 // apply takes the next step, or any point if s is empty. If it fails, s is unchanged.
-func (s *state) apply(seq uint64, object []byte) error {
-	var next step
-	if err := json.Unmarshal(firstLine(object), &next); err != nil {
-		return fmt.Errorf("%w: %s: %w", errDamaged, stepName(seq), err)
-	}
+func (s *state) apply(seq uint64, summed *summedStep) error {
+	next := summed.step
 	switch {
 	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
 		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
 		s.base = next.marker()
-		s.addedBytes, s.sums = 0, nil
+		s.sums, s.chunkCount, s.segmentBytes, s.checkpointBytes = nil, 0, 0, 0
+		for i := range next.Files {
+			s.count(&next.Files[i])
+		}
+		s.addedBytes = 0
 	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
 		return fmt.Errorf("%w: %s follows no point", errDamaged, stepName(seq))
 	default:
 		f := next.Files[0]
-		for _, c := range f.Chunks {
-			s.addedBytes += c.Size
-		}
+		s.count(&f)
 		if last := s.last(); keyOf(&last.Piece) == keyOf(&f.Piece) {
 			f.Chunks, f.Damaged = append(last.Chunks, f.Chunks...), f.Damaged || last.Damaged
 			s.Files = s.Files[:len(s.Files)-1]
 		}
 		next.Point, next.Files = s.Point, append(s.Files, f)
 	}
-	s.step, s.sum = next, sumOf(object)
+	s.step, s.sum = next, summed.sum
 	s.sums = append(s.sums, stepSum{seq, s.sum})
 	return nil
+}
+
+// count adds the chunks of a file to the totals.
+func (s *state) count(f *file) {
+	total := &s.segmentBytes
+	if f.IsCheckpoint() {
+		total = &s.checkpointBytes
+	}
+	s.chunkCount += len(f.Chunks)
+	for _, c := range f.Chunks {
+		*total += c.size()
+		s.addedBytes += c.size()
+	}
 }
 
 type stepSum struct {
@@ -148,18 +156,10 @@ type stepSum struct {
 	sum string
 }
 
-// objects names all that a restore of s reads, each with the sum of the object or of the chunk in it.
-func (s *state) objects() map[string]string {
-	sums := map[string]string{}
-	for _, f := range s.Files {
-		for _, c := range f.Chunks {
-			sums[c.object()] = c.Sum
-		}
-	}
-	for _, step := range s.sums {
-		sums[stepName(step.seq)] = step.sum
-	}
-	return sums
+func (s stepSum) object() object {
+	o := object{seq: s.seq, isStep: true}
+	_ = o.sum.UnmarshalText([]byte(s.sum)) // it is empty if it is not known
+	return o
 }
 
 // last is the newest segment.
@@ -167,27 +167,37 @@ func (s *state) last() *file { return &s.Files[len(s.Files)-1] }
 
 // applySteps applies the steps from one number to another, until enough says so.
 func (a *Archive) applySteps(ctx context.Context, s *state, from, to uint64, enough func() bool) error {
-	objects := readAhead{get: func(i int) ([]byte, error) { return a.get(ctx, stepName(from+uint64(i))) }}
+	objects := readAhead{get: func(i int) ([]byte, error) { return a.getFirstPart(ctx, stepName(from+uint64(i))) }}
 	objects.count = int(to + 1 - from)
 	for i := 0; i < objects.count && (i == 0 || !enough()); i++ {
-		b, err := objects.at(i)
-		if errors.Is(err, objstore.ErrNotFound) {
-			err = fmt.Errorf("%w: %w", errDamaged, err)
-		}
 		seq := from + uint64(i)
-		if errors.Is(err, aof.ErrVersion) { // no release continues a later one's steps
-			if _, failed := a.get(ctx, stepName(seq+1)); failed == nil {
-				err = fmt.Errorf("%s: %w", stepName(seq), errHeader)
-			}
-		}
+		var next *summedStep
+		var bad error
+		first, err := objects.at(i)
 		if err == nil {
-			err = s.apply(seq, b)
+			next, bad, err = a.streamStep(ctx, seq, first, nil)
 		}
-		if err != nil {
+		if err = cmp.Or(err, bad); err != nil {
+			return a.judgeStepError(ctx, seq, wrap(stepName(seq), err))
+		}
+		if err := s.apply(seq, next); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// judgeStepError makes damage of the failure to read a step that must be there, where that is what it shows.
+func (a *Archive) judgeStepError(ctx context.Context, seq uint64, err error) error {
+	if errors.Is(err, objstore.ErrNotFound) {
+		return fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	if errors.Is(err, aof.ErrVersion) { // no release continues a later one's steps
+		if _, failed := a.getStep(ctx, seq+1, ignoreChunk); failed == nil {
+			return wrap(stepName(seq), errHeader)
+		}
+	}
+	return err
 }
 
 func never() bool { return false }
@@ -268,17 +278,20 @@ func newestMarked(points []marker) uint64 {
 // findUnmarked looks for a point after the newest marker, from the head back to the first step that cannot be read. It
 // is for a reader that has met a loss, which a writer may have healed just before it died. seq is 0 if there is none.
 func (a *Archive) findUnmarked(ctx context.Context, points []marker, head uint64) (marker, error) {
-	objects := readAhead{get: func(i int) ([]byte, error) { return a.store.Get(ctx, stepName(head-uint64(i))) }}
+	objects := readAhead{get: func(i int) ([]byte, error) { return a.getFirstPart(ctx, stepName(head-uint64(i))) }}
 	objects.count = int(head - newestMarked(points))
 	for i := range objects.count {
-		b, err := objects.at(i)
+		seq := head - uint64(i)
+		var s *summedStep
+		var bad error
+		first, err := objects.at(i)
 		if err == nil {
-			b, err = a.unseal(stepName(head-uint64(i)), b)
-		} else if !unreadable(err) && !errors.Is(err, syscall.EIO) {
+			s, bad, err = a.streamStep(ctx, seq, first, ignoreChunk)
+		}
+		if err != nil && !unreadable(err) && !errors.Is(err, syscall.EIO) {
 			return marker{}, err
 		}
-		var s step
-		if err != nil || json.Unmarshal(firstLine(b), &s) != nil || s.Seq != head-uint64(i) {
+		if err != nil || bad != nil || s.Seq != seq {
 			break
 		}
 		if s.Point != nil {
@@ -304,17 +317,16 @@ func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s s
 
 // findReusableBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there
 // is a step, nothing shows that they were written with this key, so then each is read.
-func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
-	reusable := map[string]uint64{}
+func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[digest]uint64, error) {
+	reusable := map[digest]uint64{}
 	err := a.store.List(ctx, blobs, number(s.base.seq+1), func(e objstore.Entry) error {
-		name := e.Name
-		seq, ok := numberOf(name)
+		blob, ok := parseObject(blobs, e.Name)
 		if ok = ok && !e.Archived; ok && s.Seq == 0 {
-			_, err := a.get(ctx, blobs+"/"+name)
+			_, err := a.get(ctx, blob.name())
 			ok = err == nil
 		}
-		if ok && len(name) > numberDigits {
-			reusable[name[numberDigits+1:]] = seq
+		if ok {
+			reusable[blob.sum] = blob.seq
 		}
 		return ctx.Err()
 	})
@@ -325,6 +337,7 @@ func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]u
 type readAhead struct {
 	count int
 	get   func(i int) ([]byte, error)
+	size  func(i int) int64 // may be nil
 
 	first   int
 	pending []func() ([]byte, error) // for first and the following
@@ -335,7 +348,7 @@ func (r *readAhead) at(i int) ([]byte, error) {
 		r.first, r.pending = i, nil
 	}
 	r.first, r.pending = i, slices.Delete(r.pending, 0, i-r.first)
-	for next := i + len(r.pending); next < min(r.count, i+2*transfersMax); next++ {
+	for next := i + len(r.pending); next < r.end(i); next++ {
 		var b []byte
 		var err error
 		done := make(chan struct{})
@@ -346,4 +359,15 @@ func (r *readAhead) at(i int) ([]byte, error) {
 		r.pending = append(r.pending, func() ([]byte, error) { <-done; return b, err })
 	}
 	return r.pending[0]()
+}
+
+// end is the number after the last thing to fetch while i is being read.
+func (r *readAhead) end(i int) int {
+	end := min(r.count, i+2*transfersMax)
+	for next, bytes := i, int64(0); next < end && r.size != nil; next++ {
+		if bytes += r.size(next); bytes > readAheadBytes && next > i+1 {
+			return next
+		}
+	}
+	return end
 }

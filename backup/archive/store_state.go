@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -71,7 +70,7 @@ func (w *Writer) checkStoreUnchanged(ctx context.Context) error {
 		if s.seq == 0 {
 			continue
 		}
-		err := w.a.verify(ctx, stepName(s.seq), s.sum)
+		err := w.a.verify(ctx, s.object())
 		if unreadable(err) {
 			w.noteStoreChanged()
 			w.storeState.firstWritten = stepSum{}
@@ -140,7 +139,7 @@ func (w *Writer) load(ctx context.Context) error {
 	}
 	w.phase.loadMetLoss()
 	w.report(w.checkRestorable())
-	if _, err := w.auditObjects(ctx, &state{}, false); err != nil { // the next point takes over only what is left
+	if _, err := w.auditObjects(ctx, oldestPoint{}, false); err != nil { // the next point takes over only what is left
 		w.newest = known // or the next load would take these steps for this Writer's
 		return err
 	}
@@ -203,7 +202,7 @@ func (w *Writer) logHasFramesOf(s *step, c *aof.Contents) (bool, error) {
 	if p == nil || p.Size < f.Size {
 		return p != nil && w.knownDamaged(p), nil
 	}
-	has, err := w.logHas(p, f.Size-last.Size, last)
+	has, err := w.logHas(p, f.Size-last.size(), last)
 	if unreadable(err) {
 		return true, nil
 	}
@@ -225,7 +224,7 @@ func (w *Writer) deleteStraySteps(ctx context.Context, point, head uint64) error
 		if s.seq > head || s.seq < max(w.storeState.stepToCheck.seq, point) {
 			continue
 		}
-		err := w.a.verify(ctx, stepName(s.seq), s.sum)
+		err := w.a.verify(ctx, s.object())
 		if err == nil {
 			err = w.a.store.Delete(ctx, stepName(s.seq))
 		}
@@ -239,13 +238,10 @@ func (w *Writer) deleteStraySteps(ctx context.Context, point, head uint64) error
 // lastReadable returns the newest of the last few steps after a number that can be read, or nil.
 func (a *Archive) lastReadable(ctx context.Context, after, head uint64) (_ *step, sum string, err error) {
 	for seq := head; seq > after && seq+lastStepsTried > head; seq-- {
-		b, err := a.get(ctx, stepName(seq))
-		if err != nil && !unreadable(err) {
+		if s, err := a.getStep(ctx, seq, nil); err == nil {
+			return &s.step, s.sum, nil
+		} else if !unreadable(err) {
 			return nil, "", err
-		}
-		var s step
-		if err == nil && json.Unmarshal(firstLine(b), &s) == nil {
-			return &s, sumOf(b), nil
 		}
 	}
 	return nil, "", nil

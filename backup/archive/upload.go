@@ -14,16 +14,16 @@ import (
 
 // uploads is what a Writer has sent since the newest point.
 type uploads struct {
-	reusableBlobs  map[string]uint64 // their numbers, by their sums
-	nextPointFiles map[string]file   // by their keys
-	unused         map[chunk]string  // blobs that no step names yet, and the keys of their pieces
-	buffer         []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
+	reusableBlobs  map[digest]uint64   // their numbers, by their sums
+	nextPointFiles map[string]file     // by their keys
+	unused         map[string][]object // blobs that no step names yet, by the keys of their pieces
+	buffer         []byte              // for a chunk; producers make no garbage, so ours alone would wake the collector
 }
 
 func (u *uploads) reset() {
-	u.reusableBlobs = map[string]uint64{}
+	u.reusableBlobs = map[digest]uint64{}
 	u.nextPointFiles = map[string]file{}
-	u.unused = map[chunk]string{}
+	u.unused = map[string][]object{}
 }
 
 // uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets
@@ -69,8 +69,10 @@ func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
 
 // uploadIfDue uploads new frames, so that a long job does not delay the backup.
 func (w *Writer) uploadIfDue(ctx context.Context) (err error) {
+	w.noteMemory()
 	if !w.needsPoint && w.o.Now().Sub(w.uploadBeganAt) >= w.o.Every {
 		_, err = w.uploadNewFrames(ctx)
+		w.warnOfVolume()
 	}
 	return err
 }
@@ -102,6 +104,7 @@ func (w *Writer) upload(
 			err = logDamaged(r.p)
 		}
 	}
+	f.Chunks = trimmed(f.Chunks)
 	return f, inline, cmp.Or(t.wait(), err, ctx.Err())
 }
 
@@ -128,21 +131,21 @@ func (w *Writer) newTransfer(ctx context.Context, p *aof.Piece) *transfer {
 // add makes a chunk of b. It begins to upload that, unless the store has it or it is to be inline.
 func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 	w := t.w
-	c := chunk{Sum: sumOf(b), Size: int64(len(b)), TimeMs: timeMs}
-	if c.Seq = w.uploads.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost[c.object()] {
+	c := chunk{Sum: digestOf(b), Size: int32(len(b)), TimeMs: timeMs}
+	if c.Seq = w.uploads.reusableBlobs[c.Sum]; c.Seq != 0 && !w.lost.has(c.object()) {
 		return c
 	}
 	c.Seq, c.Inline = w.newest.Seq+1, inline
 	if inline {
 		return c
 	}
-	key := t.key
-	object, err := w.a.seal(c.object(), b)
+	key, name := t.key, c.object().name()
+	sealed, err := w.a.seal(name, b)
 	t.puts.Go(func() error {
 		if err != nil {
 			return err
 		}
-		err := w.putIdempotent(t.ctx, c.object(), object)
+		err := w.putIdempotent(t.ctx, name, sealed)
 		if err == nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -156,8 +159,9 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 // wait ends the transfer. What has arrived is not sent again, even if the rest has failed.
 func (t *transfer) wait() error {
 	err := t.puts.Wait()
+	u := &t.w.uploads
 	for c, key := range t.arrived {
-		t.w.uploads.reusableBlobs[c.Sum], t.w.uploads.unused[c] = c.Seq, key
+		u.reusableBlobs[c.Sum], u.unused[key] = c.Seq, append(u.unused[key], c.object())
 	}
 	return err
 }

@@ -3,9 +3,7 @@ package archive
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 
 	"ayder/backup/objstore"
@@ -13,20 +11,19 @@ import (
 
 // stepObject is a step as it is written.
 type stepObject struct {
-	name          string
-	plain, sealed []byte
+	summedStep
+	name   string
+	sealed []byte
 }
 
 // nextStep makes s the step that follows a state.
 func (a *Archive) nextStep(after *state, s step, inline []byte) (*stepObject, error) {
 	s.Seq, s.Prev = after.Seq+1, after.sum
-	head, _ := json.Marshal(s) // numbers and strings only
-	name, plain := stepName(s.Seq), slices.Concat(head, []byte("\n"), inline)
-	sealed, err := a.seal(name, plain)
+	sealed, sum, err := a.sealStep(&s, inline)
 	if err != nil {
 		return nil, err
 	}
-	return &stepObject{name, plain, sealed}, nil
+	return &stepObject{summedStep{s, sum}, stepName(s.Seq), sealed}, nil
 }
 
 // putStep writes a step, or returns errChanged if another has its number. A request that has failed may have arrived,
@@ -75,13 +72,15 @@ func (w *Writer) resolvePendingStep(ctx context.Context, again bool) error {
 		return err
 	}
 	w.pendingStep = nil
-	if err := w.newest.apply(w.newest.Seq+1, s.plain); err != nil {
+	if err := w.newest.apply(w.newest.Seq+1, &s.summedStep); err != nil {
 		return err
 	}
 	w.noteStep()
 	if w.newest.base.seq == w.newest.Seq {
-		needed := w.newest.objects() // a loss may have been found while the point was pending
-		maps.DeleteFunc(w.lost, func(object string, _ bool) bool { return needed[object] == "" })
+		if len(w.lost) > 0 { // a loss may have been found while the point was pending
+			needed := w.newest.objectSet()
+			w.lost = slices.Clone(slices.DeleteFunc(w.lost, func(id objectID) bool { return !needed.hasID(id) }))
+		}
 		w.needsPoint = len(w.lost) > 0
 		w.uploads.reset()
 	}

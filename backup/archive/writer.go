@@ -48,6 +48,7 @@ type Options struct {
 	Reread  time.Duration // within which all that the archive keeps is read again; 0: never
 	Origin  string        // the checksum of the step that this log was restored from, or empty
 	Replica bool          // the log is a cluster node's, whose files may be replaced by the leader's
+	Volume  Volume        // may be nil
 	Now     func() time.Time
 	Ages    clock.Ages // tells the age of a point, even if the wall clock has jumped
 	Logger  *slog.Logger
@@ -87,9 +88,9 @@ type Writer struct {
 	phase       phase
 	newest      state // the log as the archive has it after its last step
 	points      []marker
-	pendingStep *stepObject     // the next step, while it is unknown whether the store has it
-	needsPoint  bool            // frames or objects are missing, so only a point can follow
-	lost        map[string]bool // objects that the state needs, and that cannot be read
+	pendingStep *stepObject // the next step, while it is unknown whether the store has it
+	needsPoint  bool        // frames or objects are missing, so only a point can follow
+	lost        objectSet   // objects that the state needs, and that cannot be read
 
 	storeState storeState
 	uploads    uploads // since the newest point
@@ -104,7 +105,7 @@ type Writer struct {
 
 // NewWriter makes no request, and starts no goroutine.
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
-	w := &Writer{log: log, o: o, id: rand.Text(), lost: map[string]bool{}}
+	w := &Writer{log: log, o: o, id: rand.Text()}
 	w.a = a.On(badBlockStore{countingStore{a.store, &w.Stats}})
 	w.rereads.changed = map[string]bool{}
 	w.pagesOfOne = countingStore{objstore.WithPagesOfOne(a.store), &w.Stats}
@@ -124,7 +125,9 @@ func (w *Writer) Round(ctx context.Context) {
 			err = w.catchUp(ctx, false)
 		}
 	}
+	w.noteMemory()
 	if !errors.Is(ctx.Err(), context.Canceled) {
+		w.warnOfVolume()
 		w.report(cmp.Or(err, w.checkRestorable()))
 	}
 }
@@ -188,7 +191,7 @@ func (w *Writer) unsavedError(cause error) error {
 		w.a.name, saved+1, end, backup.ShowTime(w.savedMs), cause)
 }
 
-// catchUp uploads what the archive lacks. A point that is due but not needed is made only with optionalPoint.
+// catchUp uploads what the archive lacks. A point that is due but not urgent is made only with optionalPoint.
 func (w *Writer) catchUp(ctx context.Context, optionalPoint bool) error {
 	err := w.tryToCatchUp(ctx, optionalPoint)
 	if errors.Is(err, errChanged) {
@@ -207,7 +210,8 @@ func (w *Writer) tryToCatchUp(ctx context.Context, optionalPoint bool) error {
 	}
 	pointBlocked := w.Stats.Warnings[WarnNoPoint].Load() != nil
 	compareFiles := optionalPoint && (pointBlocked || now.Sub(w.filesComparedAt).Abs() >= w.maintenanceInterval())
-	if !hasNewFrames && w.phase.isVerified() && !w.needsPoint && !compareFiles && w.checkRestorable() == nil {
+	unchanged := !hasNewFrames && !w.needsPoint && !compareFiles && !w.outgrowsVolume()
+	if unchanged && w.phase.isVerified() && w.checkRestorable() == nil {
 		w.noteCaughtUp(now)
 	} else if err := w.uploadFramesAndPoint(ctx, optionalPoint, compareFiles); err != nil {
 		return err
@@ -229,10 +233,11 @@ func (w *Writer) uploadFramesAndPoint(ctx context.Context, optionalPoint, compar
 		return err
 	}
 	c, err := w.uploadNewFrames(ctx)
-	if err != nil || c.Index == 0 || !(optionalPoint || w.needsPoint) {
+	urgent := w.needsPoint || w.outgrowsVolume() // a stop may be followed by a restore onto the same volume
+	if err != nil || c.Index == 0 || !(optionalPoint || urgent) {
 		return err
 	}
-	if w.needsPoint || w.pointDue(c, compareFiles) {
+	if urgent || w.pointDue(c, compareFiles) {
 		err = w.makePoint(ctx, c)
 	}
 	if w.needsPoint || (err != nil && !errors.Is(err, errLogDamaged)) {

@@ -7,7 +7,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -123,6 +125,14 @@ func (p guardedRenameFS) Rename(from, to string) error {
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
+	return d.get(ctx, name, 0, math.MaxInt64)
+}
+
+func (d directory) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
+	return d.get(ctx, name, off, PartBytes)
+}
+
+func (d directory) get(ctx context.Context, name string, off, bytesMax int64) ([]byte, error) {
 	return d.call(ctx, 0, func(w *watchdog) ([]byte, error) {
 		f, err := aof.OpenReader(d.fs, d.path(name))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -135,8 +145,20 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 		if info, err := d.fs.Stat(d.path(name)); err == nil {
 			size = info.Size()
 		}
-		return readAll(w, f, size)
+		if err := skip(f, off); err != nil {
+			return nil, err
+		}
+		return readAll(w, io.LimitReader(f, bytesMax), min(size-off, bytesMax))
 	})
+}
+
+func skip(r io.Reader, bytes int64) (err error) {
+	if s, ok := r.(io.Seeker); ok && bytes > 0 { // a pipe has the method, but cannot seek
+		_, err = s.Seek(bytes, io.SeekStart)
+	} else {
+		_, err = io.Copy(io.Discard, io.LimitReader(r, bytes))
+	}
+	return err
 }
 
 func (d directory) List(ctx context.Context, folder, after string, visit func(Entry) error) error {

@@ -40,7 +40,14 @@ type landmark struct {
 	at    time.Time
 }
 
-func newDisk() *aoftest.MemFS { return aoftest.NewMemFS(rand.Uint64()) }
+// volumeBytes is the size of every disk, so a restore has no more room than its original had.
+const volumeBytes = 128 << 20
+
+func newDisk() *aoftest.MemFS {
+	disk := aoftest.NewMemFS(rand.Uint64())
+	disk.SetVolume(volumeBytes)
+	return disk
+}
 
 func (s *site) backedUp() []*node {
 	return slices.DeleteFunc(slices.Clone(s.members), func(n *node) bool { return n.store == nil })

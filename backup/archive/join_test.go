@@ -1,0 +1,85 @@
+package archive_test
+
+import (
+	"strings"
+	"testing"
+
+	"ayder/backup"
+	"ayder/backup/archive"
+	"ayder/test/testkit"
+)
+
+const smallBlobBytes = 300_000
+
+// withSmallBlobs has backed up a sealed segment in blobs that can be joined. Its next round makes a point.
+func withSmallBlobs(t *testing.T) *rig {
+	r := newRig(t)
+	for len(r.written) == 0 || len(r.segmentIDs()) < 2 {
+		r.write(smallBlobBytes)
+		r.round()
+	}
+	r.c.MustProduce(r, "junk", 0, []byte("junk"))
+	r.c.MustDo(r, "DELETE", "/broker/topics/junk", "")
+	r.round()
+	r.c.MustDo(r, "POST", "/admin/erase", "")
+	r.pass(keep / 8)
+	return r
+}
+
+// The store fails after each upload, and the server is killed.
+func TestEveryStateRestoresWhileBlobsAreJoined(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := withSmallBlobs(t)
+	index, earlier, points := r.index(), r.written[2].index, len(r.store.namesIn("points"))
+	uploads, allowed := map[string]int{}, false
+	r.store.refuse = func(name string, _ []byte) error {
+		if strings.HasPrefix(name, "blobs/00000000000000000000") { // A start tests the store.
+			return nil
+		} else if !allowed {
+			return errFault
+		}
+		allowed = false
+		uploads[name]++
+		return nil
+	}
+	for len(r.store.namesIn("points")) == points {
+		allowed = true
+		r.restart()
+		r.w.Round(t.Context())
+		if report, text := r.check(r.archive(r.store)); !report.OK() || report.Restorable[0].Last != index {
+			t.Fatalf("after %v: %s", uploads, text)
+		}
+		if len(uploads) > 10 || allowed {
+			t.Fatalf("no point after %v:\n%s", uploads, &r.said)
+		}
+	}
+	for name, times := range uploads {
+		if times > 1 {
+			t.Errorf("%s is uploaded %d times", name, times)
+		}
+	}
+	if chunks := r.w.Chunks(); chunks > 6 {
+		t.Errorf("%d messages are in %d chunks", len(r.written), chunks)
+	}
+	r.store.refuse = nil
+	r.restored(r.store, backup.Target{Index: &earlier})
+	for range 2 {
+		r.pass(keep * 2 / 3)
+		r.round()
+	}
+	if names := r.store.namesIn("blobs"); len(names) > 6 {
+		t.Errorf("the small blobs do not expire: %v", names)
+	}
+	r.mustRestore(r.store, index)
+}
+
+func TestJoiningBringsNoDamageIntoTheBackup(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := withSmallBlobs(t)
+	r.zeroBlock = new(archive.ChunkBytes / 2)
+	r.round()
+	r.zeroBlock = nil
+	r.mustRestore(r.store, r.index())
+}
