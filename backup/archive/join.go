@@ -24,9 +24,10 @@ func (w *Writer) renewChunks(ctx context.Context, f *file, growing bool, bytesLe
 	var chunks []chunk
 	for rest, pos := f.Chunks, int64(0); len(rest) > 0 && err == nil && t.ctx.Err() == nil; {
 		group, size := firstGroup(rest, isSmall)
+		mayGrow := growing && len(group) == len(rest)
 		// A first blob stays small, because each restored log uploads it again (see inheritFiles). And a lost chunk
 		// may have to be replaced by damaged bytes, which must not take the place of sound blobs too.
-		if *bytesLeft <= 0 || (pos == 0 && !rest[0].Inline) || (growing && len(group) == len(rest)) || w.anyLost(group) {
+		if (pos == 0 && !rest[0].Inline) || w.anyLost(group) || mayGrow || *bytesLeft <= 0 {
 			group, size = firstGroup(rest, isInline)
 		} else if len(group) > 1 {
 			*bytesLeft -= size
