@@ -101,6 +101,7 @@ var backupAdvice = [...]string{
 	archive.WarnEarlier: "ayder check lists the times that can be restored; remove any lifecycle rule from the bucket",
 	archive.WarnAudit:   "let the server list, read and delete in its destination; it tries again by itself",
 	archive.WarnNoPoint: "repair the log; until then restores get slower, and what the log has deleted does not expire",
+	archive.WarnVolume:  "wait for the backup's next point; otherwise free some space, or restore onto a larger volume",
 }
 
 func (st *store) backupWarnings(l *health.List, details bool) {

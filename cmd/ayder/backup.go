@@ -22,7 +22,8 @@ func restoreTool() *dirTool {
 			"without DATA_DIR, list what can be restored")
 	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
 	at := t.flags.String("time", "", "restore up to this `time`: "+units.TimeForms)
-	compress := t.flags.Bool("compress", false, "compress old segments as they are written, to need less disk")
+	compress := t.flags.Bool("compress", false, "compress old segments as they are written, even if they would fit")
+	force := t.flags.Bool("force", false, "begin even if the restore is not expected to fit the disk")
 	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		if len(args) == 0 {
@@ -40,7 +41,8 @@ func restoreTool() *dirTool {
 		case len(args) != 2 || (t.flags.Changed("index") && t.flags.Changed("time")):
 			return 0, t.usage()
 		}
-		target := backup.Target{Compress: *compress, Salvage: true}
+		target := backup.Target{Compress: *compress, Salvage: true, Force: *force}
+		target.Warn = func(text string) { fmt.Fprintln(os.Stderr, "ayder:", text) }
 		if t.flags.Changed("index") {
 			target.Index = index
 		}
