@@ -12,7 +12,7 @@
 //	background.go  the budget that all work on the disk but commits and readers shares (internal/pacing)
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
 //	summary*.go    one index for many old segments
-//	reader*.go     reading by offset, time or index, from memory or files; sweep.go: many streams at once
+//	reader*.go     reading by offset, time or index, and planning reads of files; sweep.go: many streams at once
 //	backup.go      the files for a backup; offered_files.go: for a follower; splice.go: taking them in
 //	open.go        recovery, with recover.go; log_start.go: telling a lost oldest segment from a dropped one
 //	checkpoint.go  the owner's state, so that recovery replays only the tail

@@ -125,6 +125,7 @@ func (l *Log) recordWrite(w *groupWrite, err error) {
 	l.stats.Commits.Add(1)
 	l.stats.WrittenBytes.Add(uint64(w.to - w.from))
 	l.budget.NoteCommit(took, w.to-w.from)
+	l.fetcher.NoteCommit(took, w.to-w.from)
 	if l.o.OnCommit != nil {
 		l.o.OnCommit(took.Nanoseconds(), int(w.to-w.from))
 	}

@@ -27,11 +27,16 @@ type stream struct {
 func (st *stream) find(offset uint64) (span, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	i := sort.Search(len(st.spans), func(i int) bool { return st.spans[i].run.Next > offset })
+	i := st.search(offset)
 	if i == len(st.spans) {
 		return span{}, false
 	}
 	return st.spans[i], true
+}
+
+// search is find by position in spans, under mu.
+func (st *stream) search(offset uint64) int {
+	return sort.Search(len(st.spans), func(i int) bool { return st.spans[i].run.Next > offset })
 }
 
 // hotEntries copies entries of r from offset on, as many as fit dst; ok is false when they are not on the heap.

@@ -43,9 +43,32 @@ const (
 	shortSegments      = 4                    // space is short when so many no longer fit
 	scarceSegments     = 2                    // and then small gains are worth a rewrite
 	sweepStepBytes     = 256 << 10            // that a sweep reads between two pauses
+	sweepWholeDivisor  = 4                    // it reads all of a file if 1/n of it is wanted
 	prefaultAheadBytes = 1 << 20              // of the log's end
 	prefaultStepBytes  = 256 << 10            // that get their pages at once
 	unmapStepBytes     = 2 << 20              // that lose them at once: a huge page
+)
+
+// ShortReadCost is the most that Log.ReadCost gives for a read that is soon over: 32 ms of a cloud's ordinary disk.
+const ShortReadCost = 4 << 20
+
+// Limits of reading a stream from files. Costs are in bytes, and a read counts for at least pacing.ReadCostBytes.
+const (
+	entriesPerScan = 128       // index entries that a scan copies out of a sidecar at once
+	joinedBytesMax = 256 << 10 // of one system call for several sections, which stay in the CPU's cache
+	joinedGapMax   = 4 << 10   // bytes between them that cost less to copy than another call
+	frameRestBytes = 1 << 10   // that a frame is taken to have after a section without a sum
+	sidecarDivisor = 32        // a sidecar is taken to be 1/n of its segment
+
+	planCostMin        = 64 << 10
+	planCostLong       = 1 << 20 // from which a scan is taken to go on for a while
+	planCostMax        = 6 << 20 // a scan has two plans ahead, which is more than a fetch of many partitions covers
+	planGapMax         = 512 << 10
+	plansCostMax       = 128 << 20
+	plansCostLowMemory = 8 << 20
+
+	scansMax = 4096
+	scanKept = 3 * time.Second // at least, after its last use
 )
 
 // Limits of the check of the directory.
@@ -57,23 +80,16 @@ const (
 
 // Inner limits.
 const (
-	admitFramesMin         = 2           // largest frames for which Admit keeps capacity, for all writers together
-	writerInFlightMin      = 2           // the least window of a single node: one batch fills while another is written
-	threadInFlightMin      = 1           // under Raft, where a follower's disk may take only one write at a time
-	threadOpenMax          = 8           // default of ThreadOptions.OpenMax
-	raftReservedFrames     = 1           // capacity, in largest frames, that CanAppend keeps for Raft's own entries
-	commitBytesMax         = 1 << 20     // of frames that are merged into one write, for each writer
-	hintSlots              = 64          // hints kept for readers by index
-	allocatorRetry         = time.Second // between attempts to make a spare while the disk is full
-	readAheadMin           = 64 << 10    // first read of frames by index, bytes
-	readAheadMax           = 1 << 20     // its reads while it goes on in sequence
-	denseAheadMax          = 256 << 10   // one read of small sections, which stays in the CPU's cache
-	denseGapMax            = 4 << 10     // bytes between them that cost less to read than another system call
-	scanBytesMin           = 32 << 10    // that one read of a stream must serve to count towards a sequentialScan
-	prefetchDivisor        = 4           // a file is fetched ahead when 1/n of it is being scanned
-	sequentialScanKept     = 5 * time.Second
-	prefetchBytes          = 2 << 20         // the unit of fetching ahead
-	prefetchAheadMax       = 12 << 20        // bytes ahead of a scan: more than a fetch of many partitions covers
+	admitFramesMin         = 2               // largest frames for which Admit keeps capacity, for all writers together
+	writerInFlightMin      = 2               // the least window of a single node: one batch fills while another is written
+	threadInFlightMin      = 1               // under Raft, where a follower's disk may take only one write at a time
+	threadOpenMax          = 8               // default of ThreadOptions.OpenMax
+	raftReservedFrames     = 1               // capacity, in largest frames, that CanAppend keeps for Raft's own entries
+	commitBytesMax         = 1 << 20         // of frames that are merged into one write, for each writer
+	hintSlots              = 64              // hints kept for readers by index
+	allocatorRetry         = time.Second     // between attempts to make a spare while the disk is full
+	readAheadMin           = 64 << 10        // first read of frames by index, bytes
+	readAheadMax           = 1 << 20         // its reads while it goes on in sequence
 	entriesPerLock         = 32              // index entries a reader copies out at once
 	summaryRunsMin         = 1024            // that a summary must replace
 	summarizeEvery         = 16              // segments that a start attaches between two looks for summaries to make

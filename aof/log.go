@@ -21,15 +21,16 @@ import (
 // One mutex guards placement, the commit queue and the spares. The fields that readers and Admit need on every call are
 // atomic instead.
 type Log struct {
-	o      Options
-	fs     FS // Options.FS within the budget (background.go)
-	budget *pacing.Budget
-	dir    string
-	id     format.LogID
-	lock   io.Closer
-	stats  Stats
-	pool   imagePool
-	index  *index
+	o       Options
+	fs      FS // Options.FS within the budget (background.go)
+	budget  *pacing.Budget
+	fetcher *pacing.Fetcher
+	dir     string
+	id      format.LogID
+	lock    io.Closer
+	stats   Stats
+	pool    imagePool
+	index   *index
 
 	// partlyIndexed lists the partly indexed placeholders, and some that have been replaced. A list never changes.
 	partlyIndexed atomic.Pointer[[]*segment]
@@ -73,6 +74,7 @@ type Log struct {
 	space       space
 	files       segmentFiles
 	frames      frameReader
+	scans       scans
 	allocator   allocator
 	prefaulter  prefaulter
 	reserve     reserveFile

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 )
 
@@ -26,6 +27,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.queue.window = o.newWindow(writerInFlightMin)
 	l.budget = l.newBudget()
 	l.fs = l.budget.FS()
+	l.fetcher = pacing.NewFetcher(o.FS)
 	if o.Unpaced {
 		l.budget.Lift()
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/aof/internal/cold"
+	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
@@ -14,18 +15,22 @@ import (
 //
 // Data in memory (the newest segments' images and their index) is visited in place, with no copy, no allocation and no
 // lock held during the visit; a loop restricts itself to that with block=false. Older segments are read through the
-// Reader's own read-ahead window, which grows while a stream's sections lie close together. Bytes from a file are used
-// only after they are verified: by their section's sum in the sidecar, or else by their frame's checksum. Images are
-// not verified, because this process filled them.
+// Reader's own window, which takes sections that lie close together at once, and are fetched ahead of it
+// (reader_plan.go). Bytes from a file are used only after they are verified: by their section's sum in the sidecar, or
+// else by their frame's checksum. Images are not verified, because this process filled them.
 //
 // Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
-	log     *Log
-	paced   bool                         // its user spares the disk, so nothing is fetched ahead
-	entries [entriesPerLock]format.Entry // being visited
-	sums    [entriesPerLock]format.Sum   // theirs, if summed
-	summed  bool
+	log       *Log
+	unplanned bool // nothing is fetched ahead for it, other than by the system
+
+	toVisit, toPlan entryList
+
+	// Of the Read that is under way.
+	scan     *scan // nil until it needs a file, and for a single record
+	served   int64 // bytes from files
+	unjoined bool  // a read of several sections has failed
 
 	// mu guards seg and file: a log that removes or replaces a segment closes the readers' files of it, so that its
 	// space is free.
@@ -37,9 +42,6 @@ type Reader struct {
 	at    int64        // where frame is, 0 if none
 
 	blocks cold.Reader // of a cold segment
-
-	denseFrom, denseTo int64 // what was last read of the file without a wide gap
-	scanned            int   // bytes that this Read has served from files since it last looked ahead
 
 	release *time.Timer // see releaseLater
 }
@@ -80,7 +82,7 @@ func (r *Reader) closeFile() {
 func (r *Reader) Read(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	r.scanned = 0
+	defer func() { r.endRead(next) }()
 	for offset < end {
 		st, sp, err := r.log.locate(s, offset, end, block)
 		if st == nil {
@@ -111,16 +113,15 @@ func (r *Reader) readSpan(
 		defer img.release()
 	} else if !block {
 		return offset, false, ErrCold
-	} else if sp.seg.Cold() {
+	} else if r.beginScan(sp, offset, end); sp.seg.Cold() {
 		return r.readBlocks(sp, offset, end, 0, fn)
 	}
 	for more = true; more && offset < end; {
-		list, err := r.list(st, sp, offset, block)
-		if err != nil {
+		if err := r.list(&r.toVisit, st, sp, offset, block); err != nil {
 			return offset, false, err
 		}
 		before := offset
-		if offset, more, err = r.visit(sp, img, list, offset, end, fn); err != nil {
+		if offset, more, err = r.visit(sp, img, offset, end, fn); err != nil {
 			return offset, false, err
 		}
 		if offset == before { // the run has nothing more below end
@@ -130,23 +131,23 @@ func (r *Reader) readSpan(
 	return offset, more, nil
 }
 
-// visit shows the sections of index entries, as far as they lie in [offset, end).
+// visit shows the sections of toVisit, as far as they lie in [offset, end).
 func (r *Reader) visit(
-	sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool,
+	sp span, img *image, offset, end uint64, fn func(record.Section) bool,
 ) (next uint64, more bool, err error) {
-	for i, e := range list {
+	for i, e := range r.toVisit.entries {
 		if e.Base > offset && offset < end && sp.seg.partlyIndexed { // what is missing may be alive
 			return offset, false, sp.seg.damage.Load()
 		}
 		if e.Base >= end {
 			break
 		}
-		sec, err := r.section(sp, img, e, i)
+		if img == nil {
+			r.planAhead(sp, max(e.Base, offset), end)
+		}
+		sec, err := r.section(sp, img, i, end)
 		if err != nil {
 			return offset, false, err
-		}
-		if img == nil && end-offset > 1 { // one record, such as a key's value, is no scan, however large its section is
-			r.prefetch(sp, int64(e.Frame), len(sec.Body))
 		}
 		behind := sec.Base + uint64(sec.Count)
 		if behind <= offset {
@@ -160,40 +161,16 @@ func (r *Reader) visit(
 	return offset, true, nil
 }
 
-// list returns the next index entries of a span, from the heap or the sidecar.
-func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.Entry, error) {
-	list, hot := st.hotEntries(sp.run, offset, r.entries[:0])
-	r.summed = !hot
-	if hot {
-		return list, nil
-	}
-	if !block {
-		return nil, ErrCold
-	}
-	err := r.log.files.withSidecar(sp.seg, func(side *format.Sidecar) (err error) {
-		list, err = side.From(sp.run, offset, r.entries[:0], r.sums[:])
-		return err
-	})
-	return list, err
-}
-
-// sum is that of the list's entry i.
-func (r *Reader) sum(i int) format.Sum {
-	if !r.summed {
-		return format.Sum{}
-	}
-	return r.sums[i]
-}
-
-// section finds the section of the list's entry i, which is e, in the image or in the file.
-func (r *Reader) section(sp span, img *image, e format.Entry, i int) (record.Section, error) {
+// section finds the section of entry i of toVisit, in the image or in the file. No section from end on is wanted.
+func (r *Reader) section(sp span, img *image, i int, end uint64) (record.Section, error) {
+	e := r.toVisit.entries[i]
 	var sec record.Section
 	var err error
 	if img != nil {
 		sec, err = record.ReadSection(img.mem[int(e.Frame)+e.Pos():])
 		sec.FrameMs = record.FrameTimeMs(img.mem[e.Frame:])
 	} else {
-		sec, err = r.coldSection(sp.seg, e, r.sum(i))
+		sec, err = r.coldSection(sp, i, end)
 	}
 	if err != nil {
 		return sec, err
@@ -204,14 +181,30 @@ func (r *Reader) section(sp span, img *image, e format.Entry, i int) (record.Sec
 	return sec, nil
 }
 
-// coldSection reads the entry's section from the segment's file. If it has no sum, or that does not hold, the whole
-// frame is verified, once for all its sections. So only a frame's checksum ever declares damage.
-func (r *Reader) coldSection(s *segment, e format.Entry, sum format.Sum) (sec record.Section, err error) {
+// coldSection reads a section from the segment's file, and with it about as much of the next ones as this Read has
+// served. If that fails it reads the section alone, since the disk may have lost a block that is no part of it.
+func (r *Reader) coldSection(sp span, i int, end uint64) (sec record.Section, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.open(s); err != nil {
+	if err := r.open(sp.seg); err != nil {
 		return sec, err
 	}
+	e, sum := r.toVisit.entries[i], r.toVisit.sum(i)
+	r.w.Ahead = 0
+	if !r.unjoined && !r.w.Holds(int64(e.Frame)+int64(e.Pos())) {
+		r.w.Ahead = r.toVisit.joinedBytes(sp, i, end, min(r.served, joinedBytesMax))
+	}
+	if sec, err = r.verifiedSection(sp.seg, e, sum); err != nil && r.w.Ahead > 0 {
+		r.w.Ahead, r.unjoined = 0, true
+		sec, err = r.verifiedSection(sp.seg, e, sum)
+	}
+	r.served += int64(format.SectionBytes(&sec))
+	return sec, err
+}
+
+// verifiedSection reads an entry's section. If it has no sum, or that does not hold, the whole frame is verified, once
+// for all its sections. So only a frame's checksum ever declares damage.
+func (r *Reader) verifiedSection(s *segment, e format.Entry, sum format.Sum) (sec record.Section, err error) {
 	if pos := int64(e.Frame); r.at != pos {
 		if sec, ok := r.readBySum(pos+int64(e.Pos()), sum); ok {
 			return sec, nil
@@ -240,38 +233,18 @@ func (r *Reader) readBySum(pos int64, sum format.Sum) (sec record.Section, ok bo
 		return sec, false
 	}
 	r.at = 0
-	r.setReadAhead(pos)
 	b, err := r.w.View(pos, int(sum.Size))
 	if err != nil || !sum.Matches(b) {
 		return sec, false
 	}
-	r.noteRead(pos, len(b))
 	sec, err = record.ReadSection(b)
 	sec.FrameMs = sum.FrameMs
 	return sec, err == nil
 }
 
-// setReadAhead sets the read-ahead for a read at pos to as much as was read before it without a wide gap.
-func (r *Reader) setReadAhead(pos int64) {
-	if pos < r.denseFrom || pos > r.denseTo+denseGapMax {
-		r.denseFrom = pos
-	}
-	r.w.Ahead = int(min(pos-r.denseFrom, denseAheadMax))
-}
-
-// noteRead notes that n bytes at pos were used. Large pieces are read one by one, since a piece that the window cuts in
-// two is read again.
-func (r *Reader) noteRead(pos int64, n int) {
-	r.denseTo = pos + int64(n)
-	if n > denseAheadMax/8 {
-		r.denseFrom = r.denseTo
-	}
-}
-
 // readFrame verifies the frame at pos and keeps it in r.frame.
 func (r *Reader) readFrame(s *segment, pos int64) error {
 	r.at = 0
-	r.setReadAhead(pos)
 	f, bad, err := r.w.Frame(pos, s.Seed)
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Path(), err)
@@ -280,7 +253,6 @@ func (r *Reader) readFrame(s *segment, pos int64) error {
 		return &Damage{File: s.Path(), Pos: pos, Index: f.Index, Reason: bad.Error()}
 	}
 	r.log.stats.FramesRead.Add(1)
-	r.noteRead(pos, int(f.Size))
 	r.frame, r.at = f, pos
 	return nil
 }
@@ -290,7 +262,7 @@ func (r *Reader) open(s *segment) error {
 	if r.seg == s {
 		return nil
 	}
-	buf, ahead := r.w.Mem[:0], max(readAheadMin, r.w.Ahead)
+	buf, ahead := r.w.Mem[:0], r.w.Ahead
 	r.closeFile()
 	r.log.files.addReader(r) // before the file is open: whoever removes the segment meanwhile waits for mu
 	f, err := r.log.files.open(s)
@@ -300,18 +272,18 @@ func (r *Reader) open(s *segment) error {
 	r.seg = s
 	r.file = f
 	r.at = 0
-	r.denseFrom = 0
-	r.denseTo = -denseGapMax
+	if !r.unplanned {
+		disk.NoReadAhead(f)
+		f = plannedFile{f, r, s.Path()}
+	}
 	r.w.Seed = s.Seed
-	r.blocks.Reset(f, r.growReadAhead)
+	r.blocks.Reset(f, r.countRead)
 	plain := r.log.files.stripes.plain(s, f)
-	r.w.Window = format.Window{File: plain, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
+	r.w.Window = format.Window{File: plain, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.countRead}
 	return nil
 }
 
-// growReadAhead counts a read and lengthens the next one, for readers of frames by index, which tend to continue.
-func (r *Reader) growReadAhead(n int) {
+func (r *Reader) countRead(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
 	r.releaseLater(n)
-	r.w.Ahead = min(2*r.w.Ahead, readAheadMax)
 }

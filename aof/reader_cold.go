@@ -13,7 +13,11 @@ import (
 func (r *Reader) readBlocks(
 	sp span, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, more bool, err error) {
-	for from := offset; from < min(end, sp.run.Next); {
+	first := offset
+	for from := first; from < min(end, sp.run.Next); {
+		if sinceMs == 0 || (from == offset && offset > first) { // a search by time may skip all blocks
+			r.planAhead(sp, from, end)
+		}
 		run, err := r.findRun(sp, from, sinceMs)
 		if err != nil || run.End == 0 {
 			return offset, err == nil, err
@@ -22,9 +26,6 @@ func (r *Reader) readBlocks(
 			behind := sec.Base + uint64(sec.Count)
 			if behind <= offset || cold.NewestMs(sec) < sinceMs {
 				continue
-			}
-			if end-offset > 1 {
-				r.prefetch(sp, run.Pos, len(sec.Body))
 			}
 			offset = behind
 			if !fn(*sec) {

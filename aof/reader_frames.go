@@ -118,14 +118,21 @@ func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byt
 		}
 	}
 	if x.r == nil {
-		x.r = x.l.NewReader()
+		x.r = &Reader{log: x.l, unplanned: true}
 	}
 	x.r.mu.Lock()
 	defer x.r.mu.Unlock()
 	if err := x.r.open(s); err != nil {
 		return f, err
 	}
+	x.r.w.Ahead, x.r.w.OnRead = max(x.r.w.Ahead, readAheadMin), x.growReadAhead
 	return findFrame(&x.r.w, s, from, index, buf, true)
+}
+
+// growReadAhead counts a read and lengthens the next one, because readers of frames tend to continue.
+func (x *frameReader) growReadAhead(n int) {
+	x.r.countRead(n)
+	x.r.w.Ahead = min(2*x.r.w.Ahead, readAheadMax)
 }
 
 func (x *frameReader) close() {

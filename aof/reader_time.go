@@ -24,6 +24,7 @@ import (
 func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
+	defer func() { r.endRead(next) }()
 	offset = r.skipLostFront(s, offset, end, sinceMs)
 	for offset < end {
 		offset = r.log.skipOlder(s, offset, end, sinceMs)
@@ -33,6 +34,9 @@ func (r *Reader) ReadSince(
 		}
 		if sp.seg.partlyIndexed { // the times of what it lacks are unknown
 			return offset, sp.seg.damage.Load()
+		}
+		if sp.seg.img.Load() == nil {
+			r.beginScan(sp, offset, end)
 		}
 		last := st.endOf(sp)
 		young, more := last, true
@@ -123,16 +127,16 @@ func (st *stream) endOf(sp span) uint64 {
 
 // timeAt is the time of the frame that holds offset, or of the last one before it where offsets are missing.
 func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err error) {
-	list, err := r.list(st, sp, offset, true)
-	if err != nil || len(list) == 0 {
+	if err := r.list(&r.toVisit, st, sp, offset, true); err != nil || len(r.toVisit.entries) == 0 {
 		return 0, err
 	}
+	e := r.toVisit.entries[0]
 	if img := sp.seg.acquireImage(); img != nil {
 		defer img.release()
-		h, err := record.ReadHeader(img.mem[list[0].Frame:])
+		h, err := record.ReadHeader(img.mem[e.Frame:])
 		return h.TimeMs, err
 	}
-	if sum := r.sum(0); sum.Size != 0 {
+	if sum := r.toVisit.sum(0); sum.Size != 0 {
 		return sum.FrameMs, nil
 	}
 	r.mu.Lock()
@@ -140,7 +144,8 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 	if err := r.open(sp.seg); err != nil {
 		return 0, err
 	}
-	if pos := int64(list[0].Frame); r.at != pos {
+	if pos := int64(e.Frame); r.at != pos {
+		r.w.Ahead = 0
 		if err := r.readFrame(sp.seg, pos); err != nil {
 			return 0, err
 		}
@@ -157,17 +162,21 @@ func (r *Reader) readFlagged(
 		defer img.release()
 	}
 	for from := offset; from < end; {
-		list, err := r.list(st, sp, from, true)
-		if err != nil {
+		if err := r.list(&r.toVisit, st, sp, from, true); err != nil {
 			return offset, false, err
 		}
-		behind := from
+		list, behind := r.toVisit.entries, from
 		for i, e := range list {
 			behind = max(behind, e.Base+1)
 			if e.Base >= end || !e.Ahead() {
 				continue
 			}
-			sec, err := r.section(sp, img, e, i)
+			wanted := e.Base + 1
+			if img == nil && i > 0 && list[i-1].Ahead() { // then probably all are
+				wanted = end
+				r.planAhead(sp, e.Base, end)
+			}
+			sec, err := r.section(sp, img, i, wanted)
 			if err != nil {
 				return offset, false, err
 			}

@@ -14,11 +14,10 @@ type segment struct {
 	// First is constant once the segment is in use. What else changes is guarded by Log.mu.
 	*format.Segment
 
-	file           File                  // write-through; nil once sealed and durable; under Log.mu, then the indexer's
-	indexed        bool                  // has its sidecar; under Log.mu
-	img            atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
-	side           atomic.Pointer[format.Sidecar]
-	sequentialScan atomic.Pointer[sequentialScan] // nil unless the file has lately been scanned
+	file    File                  // write-through; nil once sealed and durable; under Log.mu, then the indexer's
+	indexed bool                  // has its sidecar; under Log.mu
+	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
+	side    atomic.Pointer[format.Sidecar]
 
 	summary   atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
 	tableLost atomic.Pointer[Damage]  // why it has had runs without sections, if ever (boundLostRuns)

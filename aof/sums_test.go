@@ -240,28 +240,6 @@ func TestDenseStreamIsReadInLargePieces(t *testing.T) {
 	}
 }
 
-func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
-	t.Parallel()
-	fsys := &observedFS{}
-	r := newShared(t, func(o *aof.Options) {
-		fsys.FS = o.FS
-		o.FS = fsys
-		o.SegmentBytes = 4 << 20
-	})
-	for n := range sharedStreams {
-		_, _, err := r.scan(n, r.cold-3)
-		testkit.Must(t, err)
-	}
-	for range 3 {
-		r.mustScan(0, 1, 1)
-	}
-	mustEqual(t, fsys.prefetched.Load(), 0)
-	for n := range sharedStreams {
-		r.mustScan(n, 1, 1)
-	}
-	testkit.Eventually(t, "the file is fetched", func() bool { return fsys.prefetched.Load() >= 4<<20 })
-}
-
 // The value of a key is a read of one offset, in a section of any size.
 func TestSingleRecordsFetchNothingAhead(t *testing.T) {
 	fsys := &observedFS{}

@@ -21,7 +21,7 @@ type Cursor struct {
 // segment which they share comes from the disk once, and not once for each. Unless it is in a hurry, it pauses as
 // Reclaim does. EndReclaim ends it.
 func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
-	w := sweep{cursors: cursors, reader: &Reader{log: l, paced: !hurry}, job: l.budget.Begin(slow.Compaction)}
+	w := sweep{cursors: cursors, reader: &Reader{log: l, unplanned: !hurry}, job: l.budget.Begin(slow.Compaction)}
 	defer w.job.End()
 	if hurry {
 		w.job.Quota = pacing.AtOnce
@@ -67,7 +67,7 @@ func (w *sweep) segment(s *segment) {
 	}
 	if img := s.acquireImage(); img != nil {
 		img.release()
-	} else if bytes > s.End/prefetchDivisor && s.damage.Load() == nil {
+	} else if bytes > s.End/sweepWholeDivisor && s.damage.Load() == nil {
 		w.walk(s)
 	}
 	for _, run := range wanted {

@@ -74,6 +74,20 @@ func (f *memFile) DropCache(before int64) {
 	f.n.cached.drop(0, before-before%pageBytes)
 }
 
+// ReadCached is preadv2(2) with RWF_NOWAIT.
+func (f *memFile) ReadCached(p []byte, off int64) (cached, known bool) {
+	if f.lock() != nil {
+		return false, false
+	}
+	defer f.m.mu.Unlock()
+	end := off + int64(len(p))
+	if end > f.n.data.size || f.n.cached.missingBytes(off, end) > 0 {
+		return false, true
+	}
+	f.m.traffic.ReadBytes += int64(f.n.data.read(p, off))
+	return true, true
+}
+
 // Prefetch reads a part of a file into the cache.
 func (o *mount) Prefetch(path string, from, to int64) {
 	if o.lock() != nil {

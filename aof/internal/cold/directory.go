@@ -65,8 +65,7 @@ func (r *Reader) Reset(f disk.File, onRead func(n int)) {
 type Found struct {
 	RunIter
 	End     uint64 // the offset after it; 0 if there is no run
-	Pos     int64  // of its block in the file
-	Decoded int    // bytes of that block
+	Decoded int    // bytes of its block
 }
 
 // Find returns the first run of s that ends after offset, and may have a record from sinceMs on.
@@ -85,7 +84,7 @@ func (r *Reader) Find(s record.Stream, offset, sinceMs uint64) (Found, error) {
 		}
 		r.at = e.block
 	}
-	f, runs := Found{End: e.next, Pos: int64(e.block.pos), Decoded: len(r.block)}, codec.NewReader(r.block)
+	f, runs := Found{End: e.next, Decoded: len(r.block)}, codec.NewReader(r.block)
 	for i := uint64(0); i <= e.nth && !runs.Failed(); i++ {
 		f.RunIter = nextRun(&runs)
 	}
@@ -93,6 +92,13 @@ func (r *Reader) Find(s record.Stream, offset, sinceMs uint64) (Found, error) {
 		return Found{}, damaged(e.block.pos, "the directory points to the wrong data")
 	}
 	return f, nil
+}
+
+// Locate returns where in the file the block is that Find would read for an offset, and the offset after its run. That
+// is 0 if there is none, or if the directory cannot be read.
+func (r *Reader) Locate(s record.Stream, offset uint64) (from, to int64, next uint64) {
+	e, _ := r.entryAfter(streamKey(s), offset)
+	return int64(e.block.pos), int64(e.block.end()), e.next
 }
 
 // AllBeforeMs reads the whole directory for a time that is later than every record's. That is the highest value if some

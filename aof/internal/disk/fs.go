@@ -159,9 +159,23 @@ type Mapper interface {
 	Unmap([]byte) error
 }
 
-// Prefetcher is an FS with a cache. Prefetch reads a part of a file into it, if it can, and blocks meanwhile.
+// Prefetcher is an FS with a cache. Prefetch reads a part of a file into it, if it can, and blocks meanwhile. It asks
+// the disk for all of that part at once, and for nothing else.
 type Prefetcher interface {
 	Prefetch(path string, from, to int64)
+}
+
+// cachedReader is a File that can be read without waiting for the disk.
+type cachedReader interface {
+	ReadCached(p []byte, off int64) (cached, known bool)
+}
+
+// ReadCached fills p if the system's cache has all of it. known is false if the file system cannot tell.
+func ReadCached(f File, p []byte, off int64) (cached, known bool) {
+	if r, ok := f.(cachedReader); ok {
+		return r.ReadCached(p, off)
+	}
+	return false, false
 }
 
 // cacheDropper is a File whose pages in the system's cache can be given up, before a position or, with 0, all.

@@ -75,8 +75,13 @@ func (f *osFile) Alone() (bool, error) {
 	return err == nil, err
 }
 
-// Prefetch implements Prefetcher, by a sequential read that copies nothing. Rejected: POSIX_FADV_WILLNEED, which fills
-// the cache in single pages, at several times the cost.
+// ReadCached implements cachedReader. Newer kernels begin to read what is missing.
+func (f *osFile) ReadCached(p []byte, off int64) (cached, known bool) {
+	n, err := unix.Preadv2(int(f.Fd()), [][]byte{p}, off, unix.RWF_NOWAIT)
+	return err == nil && n == len(p), err == nil || err == unix.EAGAIN
+}
+
+// Prefetch implements Prefetcher. The advice begins the read, and a transfer that copies nothing waits for it.
 func (osFS) Prefetch(path string, from, to int64) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -88,6 +93,8 @@ func (osFS) Prefetch(path string, from, to int64) {
 		return
 	}
 	defer null.Close()
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)
+	_ = unix.Fadvise(int(f.Fd()), from, to-from, unix.FADV_WILLNEED)
 	_, _ = unix.Sendfile(int(null.Fd()), int(f.Fd()), &from, int(to-from))
 }
 

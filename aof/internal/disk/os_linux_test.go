@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -106,5 +107,26 @@ func TestALockOnAnOverlayNoticesAMount(t *testing.T) {
 	defer func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) }()
 	if err := lock.(Checker).Check(); !errors.Is(err, ErrGone) {
 		t.Errorf("the check says %v", err)
+	}
+}
+
+func TestWhatWasPrefetchedIsReadFromTheCache(t *testing.T) {
+	path, data := filepath.Join(t.TempDir(), "file"), bytes.Repeat([]byte("0123456789abcdef"), 4*BlockBytes)
+	testkit.Must(t, WriteSynced(OS(), path, data))
+	f, err := OS().Open(path, ReadOnly)
+	testkit.Must(t, err)
+	defer f.Close()
+	p := make([]byte, 20*BlockBytes)
+	if _, known := ReadCached(f, p[:1], 0); !known {
+		t.Skip("the file system cannot tell what is cached")
+	}
+	testkit.Eventually(t, "the part is cached", func() bool { // the system may evict it again at any time
+		DropCache(f)
+		osFS{}.Prefetch(path, 8*BlockBytes, 28*BlockBytes)
+		cached, _ := ReadCached(f, p, 8*BlockBytes)
+		return cached && bytes.Equal(p, data[8*BlockBytes:28*BlockBytes])
+	})
+	if cached, _ := ReadCached(f, p, int64(len(data)-1)); cached {
+		t.Error("a short read passes for a whole one")
 	}
 }

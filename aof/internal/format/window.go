@@ -37,6 +37,9 @@ func (w *Window) View(pos int64, n int) ([]byte, error) {
 	return w.Mem[at : at+int64(n) : at+int64(n)], nil
 }
 
+// Holds reports whether the byte at pos is at hand without reading.
+func (w *Window) Holds(pos int64) bool { return w.rest(pos) != nil }
+
 // rest is the bytes from pos on that are at hand without reading.
 func (w *Window) rest(pos int64) []byte {
 	if pos < w.Off || pos >= w.Off+int64(len(w.Mem)) {
