@@ -73,10 +73,37 @@ func (s *scan) yieldPage(at *extent, m *query.Message, yield func(*query.Message
 // fill adds to a page until it reaches the given number of messages or bytes. It adds nothing only at the end of the
 // extent.
 func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
+	reader := s.reader
 	if s.pause != nil {
 		s.pause()
+		reader = pausingReader{reader, s.pause}
 	}
-	return p.fill(s.reader, at, most, mostBytes, func() error { return s.skipDeleted(at) })
+	return p.fill(reader, at, most, mostBytes, func() error { return s.skipDeleted(at) })
+}
+
+// pausingReader pauses between the parts of a Read, when it holds nothing of the log. A page whose messages are
+// scattered over files takes many turns, and other queries would wait for all of it.
+type pausingReader struct {
+	Reader
+	pause func()
+}
+
+func (r pausingReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (next uint64, err error) {
+	for next = offset; ; r.pause() {
+		left := scanPauseSections
+		next, err = r.Reader.Read(s, next, end, block, func(sec record.Section) bool {
+			if !visit(sec) {
+				return false
+			}
+			left--
+			return left > 0
+		})
+		if err != nil || left > 0 {
+			return next, err
+		}
+	}
 }
 
 // skipDeleted skips ahead to the first retained message if those at next were deleted after the request arrived.
