@@ -15,6 +15,8 @@ type pageRead interface {
 	target() *page.Page
 	// read makes the text from its beginning, on any goroutine. Without block it may fail with broker.ErrCold.
 	read(r broker.Reader, block bool) error
+	// cost estimates read (read_cost.go).
+	cost(b *broker.Broker) broker.ReadCost
 	// whyMissing explains a message that a read with block has not found. It returns nil if there is none.
 	whyMissing(b *broker.Broker) error
 	// pass makes the next run of x begin behind what an empty page has left out. It returns false if the page is
@@ -65,7 +67,7 @@ func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
 
 func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
 	pg, memory := r.target(), &x.conn.memory
-	return memory.offload(l, renderJob{&pg.Out, pg.Bytes, r.read}, func(err error) {
+	return memory.offload(l, renderJob{&pg.Out, pg.Bytes, r.cost(l.server.broker), r.read}, func(err error) {
 		if err = memory.check(pg.Count, err); err == nil {
 			err = r.whyMissing(l.server.broker)
 		}

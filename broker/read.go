@@ -21,18 +21,66 @@ var ErrCold = aof.ErrCold
 // Reader is the loop's own. It must not be asked to block.
 func (l *Loop) Reader() Reader { return l.reader }
 
+// ReadCost is an estimate of a job's work in the log's files, as a number of bytes.
+//
+// Short reads have workers of their own, so that they never wait for the pages of a replay.
+type ReadCost int64
+
+// The costs of jobs that need no estimate.
+const (
+	ShortRead ReadCost = 0
+	LongRead  ReadCost = aof.ShortReadCost + 1
+)
+
+// Short reports whether the job is soon over.
+func (c ReadCost) Short() bool { return c < LongRead }
+
+// ReadCost estimates a read of up to limit messages from [offset, end). The costs of several reads add up. It does not
+// block, and any goroutine may call it.
+func (b *Broker) ReadCost(s record.Stream, offset, end, limit uint64) ReadCost {
+	if b.options.ReadCost == nil {
+		return LongRead
+	}
+	return ReadCost(b.options.ReadCost(s, offset, end, limit))
+}
+
+// ReadCost takes each append of the page for a read of its own.
+func (p *StreamPage) ReadCost(b *Broker) (cost ReadCost) {
+	for i := 0; i < len(p.parts) && cost.Short(); i++ {
+		cost += b.ReadCost(engine.StreamLog, p.parts[i].Offset, p.parts[i].Offset+1, 1)
+	}
+	return cost
+}
+
+func (b *Broker) readersFor(cost ReadCost) *eval.Pool {
+	if cost.Short() {
+		return b.shortReaders
+	}
+	return b.readers
+}
+
 // Offload runs job on a goroutine that may wait for the disk, and then calls done on this loop with its result.
 // It does neither if too many jobs are waiting.
 func (l *Loop) Offload(job func(Reader) error, done func(error)) error {
-	if !l.broker.readers.Add(l.offloaded(job, done)) {
+	return l.OffloadRead(LongRead, job, done)
+}
+
+// OffloadRead is Offload for a job that may be short.
+func (l *Loop) OffloadRead(cost ReadCost, job func(Reader) error, done func(error)) error {
+	if !l.broker.readersFor(cost).Add(l.offloaded(job, done)) {
 		return problem.Overloaded
 	}
 	return nil
 }
 
-// OffloadAnyway is Offload for a job that cannot be refused. A connection must have only one at a time.
-func (l *Loop) OffloadAnyway(job func(Reader) error, done func(error)) {
-	l.broker.readers.AddAnyway(l.offloaded(job, done))
+// OffloadAnyway is OffloadRead for a job that cannot be refused. A connection must have only one at a time.
+func (l *Loop) OffloadAnyway(cost ReadCost, job func(Reader) error, done func(error)) {
+	l.broker.readersFor(cost).AddAnyway(l.offloaded(job, done))
+}
+
+// OffloadRead is Offload for a job that may be short.
+func (c *Call) OffloadRead(cost ReadCost, job func(Reader) error) error {
+	return c.broker.readersFor(cost).Do(c.ctx, c.Scope, func(w *eval.Worker) error { return job(w.Reader()) })
 }
 
 // Render is OffloadAnyway for a job that only needs a processor. Its Reader must not be asked to block. Such jobs have

@@ -317,7 +317,7 @@ func (f *fetch) measure() (backlog, first, most int) {
 		r.from = 0
 		r.to = 0
 		if r.hasRecords() {
-			each := int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1
+			each := r.recordBytes()
 			first = cmp.Or(first, f.first, each+recordbatch.OverheadBytes)
 			all := each*int(min(r.stats.Next-r.offset, fetchBytesMax)) + recordbatch.OverheadBytes
 			r.backlog = min(all, max(int(r.maxBytes), 1))
@@ -328,6 +328,9 @@ func (f *fetch) measure() (backlog, first, most int) {
 }
 
 func (r *read) hasRecords() bool { return r.err == nil && r.offset < r.stats.Next }
+
+// recordBytes is the average size in a partition that has records.
+func (r *read) recordBytes() int { return int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1 }
 
 // due reports whether the fetch must be answered, however little it has.
 func (f *fetch) due() bool {
@@ -411,11 +414,27 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 	}
 	go func() {
 		defer cancel()
+		cost, lane := f.cost(limit), l.server.lanes[laneKey{key: kmsg.Fetch}]
+		if cost.Short() {
+			lane = l.server.shortFetches
+		}
 		var refused error
-		err := call.InTurn(l.server.lanes[laneKey{key: kmsg.Fetch}], func() { refused = call.Offload(job) })
+		err := call.InTurn(lane, func() { refused = call.OffloadRead(cost, job) })
 		l.net.Post(func() { done(answer, early, cmp.Or(err, refused)) })
 	}()
 	return cancel
+}
+
+// cost estimates collect, by the average sizes in the partitions.
+func (f *fetch) cost(limit int) (cost broker.ReadCost) {
+	b := f.conn.loop.server.broker
+	for i := 0; i < len(f.reads) && cost.Short(); i++ {
+		if r := &f.reads[i]; r.hasRecords() {
+			messages := min(limit, r.backlog)/r.recordBytes() + 1
+			cost += b.ReadCost(r.partition.Stream(), r.offset, r.stats.Next, uint64(messages))
+		}
+	}
+	return cost
 }
 
 // collect appends up to limit bytes of records to out. The very first record may exceed the client's limits, or the

@@ -62,7 +62,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
-			if err := l.call.Offload(s.fill); err != nil {
+			if err := l.call.OffloadRead(s.cost(), s.fill); err != nil {
 				return nil, err
 			}
 			if err := s.extendLineagesOverSkips(); err != nil {
@@ -150,6 +150,18 @@ type scan struct {
 	checkAll   bool
 	sumDiffers bool // the message before the position that is being read has another sum
 	scanned    int  // bytes
+}
+
+// cost estimates fill, which begins one message early in each partition that it reads.
+func (s *scan) cost() (cost broker.ReadCost) {
+	for n := 0; n < len(s.at) && cost.Short(); n++ {
+		held, next := s.page.Ranges[n], s.at[n].Next
+		if s.checkAll || next < held.Next {
+			from := max(next, held.Earliest+1) - 1
+			cost += s.call.Broker().ReadCost(s.topic.Partition(uint32(n)).Stream(), from, held.Next, held.Next)
+		}
+	}
+	return cost
 }
 
 func (s *scan) fill(r broker.Reader) (err error) {
