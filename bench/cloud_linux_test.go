@@ -24,6 +24,7 @@ func TestCloud(t *testing.T) {
 		{"go build -o " + ayder + " ../cmd/ayder", ""},
 		{"cloud/cloud.py waits " + ayder + " --only far-apart" + brief, "a lone write"},
 		{"cloud/cloud.py compare " + ayder + " " + ayder + " --only 500-iops --nodes 1" + brief, "| rate"},
+		{"cloud/cloud.py replay " + ayder + " --mb 320 --seconds 0.3", "without the producer"},
 	} {
 		words := strings.Fields(step.command)
 		text, err := exec.Command(words[0], words[1:]...).CombinedOutput()

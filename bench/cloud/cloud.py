@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Measures writes with a real round trip and a slow or limited disk. It needs root, gcc and libfuse3-dev.
+"""Measures a server with a real round trip and a slow or limited disk. It needs root, gcc and libfuse3-dev.
 
 waits sets 400 writes a second beside a lone write. compare sets further builds beside the first, in alternating turns.
+replay has eight readers catch up on one of 64 partitions each, beside a producer and without one.
 To try a setting, name a script that ends in `exec ayder --loops 4 "$@"`.
 """
 
@@ -14,6 +15,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from replay import Replay
 from rig import HERE, Disk, Host, Rig, run
 
 # The nodes, the disk, and the round trip in ms. The delays are long, so that a noisy machine does not hide them.
@@ -23,6 +25,7 @@ PLACES = {
     "far-apart": (3, Disk(1), 10),
 }
 DISKS = {"plain": None, "500-iops": Disk(1, 500), "no-depth": Disk(4, 250)}
+REPLAY_DISKS = {"3000-iops": Disk(1, 3000, 125), "plain": None}
 FIRST_PORT = 21100
 
 
@@ -44,8 +47,9 @@ class Site:
         ports = [port + 10 * i for i in range(len(nodes))]
         self.addresses = [f"{host.address}:{ports[i] + 1}" for i, host in enumerate(nodes)]
         members = ",".join(f"n{i}:{host.address}:{ports[i]}:{100 - i}:{ports[i] + 1}" for i, host in enumerate(nodes))
-        for i, folder in enumerate([rig.directory(disk) for _ in nodes]):
-            flags = ["--listen", self.addresses[i], "--data-dir", str(folder / "data")]
+        self.folders = [rig.directory(disk) / "data" for _ in nodes]
+        for i, folder in enumerate(self.folders):
+            flags = ["--listen", self.addresses[i], "--data-dir", str(folder)]
             if len(nodes) > 1:
                 flags += ["--ha-enabled", "--ha-node-id", f"n{i}", "--ha-nodes", members, "--ha-founder", "n0"]
             rig.start(*nodes[i].enter, ayder, *flags, env=os.environ | {"AYDER_BEARER_TOKENS": "dev"})
@@ -127,16 +131,42 @@ def in_turns(o: argparse.Namespace, sites: list[Site], connections: int) -> str:
     return text
 
 
+def replay(o: argparse.Namespace) -> None:
+    here = Host("127.0.0.1")
+    for name in o.only or ["3000-iops"]:
+        for ayder in o.builds:
+            with Rig() as rig:
+                site = Site(rig, ayder, [here], here, REPLAY_DISKS[name], FIRST_PORT)
+                readers = Replay(site.addresses[0], site.folders[0], o.mb)
+                site.await_quiet()
+                lone = site.load(o.seconds, "-rate", "200")
+                print(f"{name} {ayder.name}: the producer's p90 is {lone.p90_ms:.2f} ms alone", flush=True)
+                for apart in o.apart:
+                    with readers.running(apart) as beside:
+                        busy = site.load(o.seconds, "-rate", "200")
+                    with readers.running(apart) as alone:
+                        time.sleep(o.seconds)
+                    print(
+                        f"  readers {apart} messages apart: {beside}, and the p90 is {busy.p90_ms:.2f} ms; "
+                        f"without the producer {alone}",
+                        flush=True,
+                    )
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     commands = parser.add_subparsers(required=True)
-    for do, cases in ((waits, list(PLACES)), (compare, list(DISKS))):
+    for do, cases in ((waits, list(PLACES)), (compare, list(DISKS)), (replay, list(REPLAY_DISKS))):
         command = commands.add_parser(do.__name__)
         command.set_defaults(do=do)
         command.add_argument("builds", nargs="+", type=lambda name: Path(name).resolve(), metavar="AYDER")
         command.add_argument("--only", action="append", choices=cases)
-        command.add_argument("--turns", type=int, default=5)
         command.add_argument("--seconds", type=float, default=1.5, help="of each turn")
+        if do is replay:
+            command.add_argument("--apart", type=int, nargs="+", default=[0], help="messages between two readers")
+            command.add_argument("--mb", type=int, default=640, help="of the log, of which 256 MiB stay in memory")
+        else:
+            command.add_argument("--turns", type=int, default=5)
         if do is compare:
             command.add_argument("--nodes", type=int, nargs="+", default=[1, 3])
             command.add_argument("--connections", type=int, nargs="+", default=[1, 64, 400])

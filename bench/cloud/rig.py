@@ -22,6 +22,7 @@ class Host:
 class Disk:
     latency_ms: float
     per_second: float = 0  # operations; 0 sets no limit
+    mb_per_second: int = 0  # likewise
 
 
 def run(*command: str | Path) -> str:
@@ -76,7 +77,8 @@ class Rig(ExitStack):
         image = folder.with_suffix(".image")
         image.touch()
         spacing_us = 1e6 / disk.per_second if disk.per_second else 0
-        server = self.device("disk", str(int(disk.latency_ms * 1000)), str(int(spacing_us)), image)
+        limits = (int(disk.latency_ms * 1000), int(spacing_us), disk.mb_per_second)
+        server = self.device("disk", *map(str, limits), image)
         while not image.stat().st_size:
             if server.poll() is not None:
                 raise OSError("disk could not mount its file: it needs /dev/fuse, and real-time priority")
