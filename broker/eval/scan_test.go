@@ -20,7 +20,7 @@ func (r *scatteredReader) Read(
 	defer func() { r.reading = false }()
 	body := new(record.Record).AppendTo(nil)
 	for more := true; more && offset < end; offset++ {
-		more = visit(record.Section{Stream: s, Base: offset, Count: 1, Body: body})
+		more = visit(record.Section{Type: record.SectionRecords, Stream: s, Base: offset, Count: 1, Body: body})
 	}
 	return offset, nil
 }
