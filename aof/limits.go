@@ -81,7 +81,7 @@ const (
 // Inner limits.
 const (
 	admitFramesMin         = 2               // largest frames for which Admit keeps capacity, for all writers together
-	writerInFlightMin      = 2               // the least window of a single node: one batch fills while another is written
+	writerInFlightMin      = 2               // the least window of a single node: a batch fills while one is written
 	threadInFlightMin      = 1               // under Raft, where a follower's disk may take only one write at a time
 	threadOpenMax          = 8               // default of ThreadOptions.OpenMax
 	raftReservedFrames     = 1               // capacity, in largest frames, that CanAppend keeps for Raft's own entries

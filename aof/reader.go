@@ -113,8 +113,11 @@ func (r *Reader) readSpan(
 		defer img.release()
 	} else if !block {
 		return offset, false, ErrCold
-	} else if r.beginScan(sp, offset, end); sp.seg.Cold() {
-		return r.readBlocks(sp, offset, end, 0, fn)
+	} else {
+		r.beginScan(sp, offset, end)
+		if sp.seg.Cold() {
+			return r.readBlocks(sp, offset, end, 0, fn)
+		}
 	}
 	for more = true; more && offset < end; {
 		if err := r.list(&r.toVisit, st, sp, offset, block); err != nil {

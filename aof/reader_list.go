@@ -58,7 +58,8 @@ func (l *entryList) behind(sp span, i int) uint64 {
 // place returns what is read of a file for an entry: its section if that has a sum, and else its frame. The index does
 // not have the size of a frame, so that is an estimate, and 0 for an entry without a known end.
 func (l *entryList) place(sp span, i int) pacing.Range {
-	e, run, end := l.entries[i], sp.run, sp.seg.End
+	e := l.entries[i]
+	run, end := sp.run, sp.seg.End
 	from := int64(e.Frame)
 	if size := int64(l.sum(i).Size); size != 0 {
 		from += int64(e.Pos())

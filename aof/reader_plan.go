@@ -126,7 +126,8 @@ func (r *Reader) planAhead(sp span, offset, end uint64) {
 
 // planSections adds the places of a plain segment. An error ends the plan, and the Reader meets it when it gets there.
 func (r *Reader) planSections(p *readPlan, sp span, end uint64) {
-	c, list, st := r.scan, &r.toPlan, r.log.index.get(sp.run.Stream)
+	c, list := r.scan, &r.toPlan
+	st := r.log.index.get(sp.run.Stream)
 	for c.planned < min(end, sp.run.Next) {
 		before := c.planned
 		if r.list(list, st, sp, c.planned, true) != nil {
@@ -156,7 +157,8 @@ func (r *Reader) planBlocks(p *readPlan, sp span, end uint64) {
 		if next == 0 {
 			return
 		}
-		if c.planned = next; !p.add(pacing.Range{From: from, To: to}) {
+		c.planned = next
+		if !p.add(pacing.Range{From: from, To: to}) {
 			return
 		}
 	}

@@ -36,7 +36,8 @@ func inReplayRig(t *testing.T, partitions, mib int, test func(*replayRig), tune 
 	synctest.Test(t, func(t *testing.T) {
 		r := &replayRig{random: rand.New(rand.NewPCG(1, 2))}
 		r.rig = newRig(t, append(tune, func(o *aof.Options) {
-			o.SegmentBytes, o.FrameBytesMax, o.TailBytes = int64(min(mib/2, 8))<<20, 64<<10, 1
+			o.SegmentBytes = int64(min(mib/2, 8)) << 20
+			o.FrameBytesMax, o.TailBytes = 64<<10, 1
 		})...)
 		for int64(r.log.Segments()-1)*r.o.SegmentBytes < int64(mib)<<20 {
 			r.cold = r.next[sharedStream(0)]
@@ -187,7 +188,8 @@ func TestEightReadersShareALimitedDiskWithAProducer(t *testing.T) {
 			}
 			r.use(cloudDisk)
 			replay()
-			if t.Logf("without the producer: %d", rate); rate < 50_000 {
+			t.Logf("without the producer: %d", rate)
+			if rate < 50_000 {
 				t.Fail()
 			}
 		}
@@ -201,7 +203,8 @@ func TestALoneReaderWeighsReadsAgainstBytes(t *testing.T) {
 	inReplayRig(t, 64, 24, func(r *replayRig) {
 		r.use(cloudDisk)
 		rate := r.replay(1, 1, fromStart, r.cold-50)
-		if t.Log(rate); rate < 11_000 {
+		t.Log(rate)
+		if rate < 11_000 {
 			t.Fail()
 		}
 	})
@@ -216,8 +219,14 @@ func TestAReplayKeepsItsSpeedWhereCommitsAreNotDelayed(t *testing.T) {
 		alone := r.replay(1, 1, fromStart, r.cold)
 		r.use(deepDisk)
 		p90During(produce, aSecond)
-		p90During(produce, func() { beside = r.replay(1, 1, fromStart, r.cold) })
-		if t.Log(alone, beside); alone*180 < 300e6 || beside < alone*8/10 {
+		p90During(produce, func() {
+			for range 3 { // the window grows during the first two
+				r.fs.DropCaches()
+				beside = r.replay(1, 1, fromStart, r.cold)
+			}
+		})
+		t.Log(alone, beside)
+		if alone*180 < 300e6 || beside < alone*8/10 {
 			t.Fail()
 		}
 	})
@@ -235,7 +244,8 @@ func TestAProducerThatComesLateGetsItsShare(t *testing.T) {
 		replay.Go(func() { r.replay(1, 1, fromStart, r.cold) })
 		time.Sleep(100 * time.Millisecond)
 		beside := p90During(r.producer(), replay.Wait)
-		if t.Log(beside, lone); beside > 4*lone {
+		t.Log(beside, lone)
+		if beside > 4*lone {
 			t.Fail()
 		}
 	})
@@ -255,7 +265,8 @@ func TestSingleRecordsDoNotQueueBehindAReplay(t *testing.T) {
 		r.use(cloudDisk)
 		alone := p90During(get, aSecond)
 		beside := p90During(get, func() { r.replay(8, 4, fromStart, r.cold*2/3) })
-		if t.Log(alone, beside); beside > 3*alone {
+		t.Log(alone, beside)
+		if beside > 3*alone {
 			t.Fail()
 		}
 	})
@@ -270,7 +281,8 @@ func TestCompressedBlocksAreFetchedTogether(t *testing.T) {
 		r.use(deepDisk)
 		blocks := int(r.log.BytesFrom(sharedStream(0), 0) / (64 << 10))
 		trips := int(float64(r.cold) / float64(r.replay(1, 1, fromStart, r.cold)) / deepDisk.Latency.Seconds())
-		if t.Log(blocks, trips); r.coldBytes() == 0 || trips > blocks/5 {
+		t.Log(blocks, trips)
+		if r.coldBytes() == 0 || trips > blocks/5 {
 			t.Fail()
 		}
 	}, (*aof.Options).Compressing)

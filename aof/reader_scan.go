@@ -60,7 +60,8 @@ func (all *scans) take(s record.Stream, offset uint64) *scan {
 func (all *scans) put(c *scan, next uint64) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	c.taken, c.used, c.to = false, true, next
+	c.taken, c.used = false, true
+	c.to = next
 }
 
 func (all *scans) forgetUnused() {

@@ -28,7 +28,8 @@ func (r *scatteredReader) Read(
 func TestAScatteredPageIsReadInTurns(t *testing.T) {
 	reader, pauses := &scatteredReader{}, 0
 	s := scan{reader: reader, pause: func() {
-		if pauses++; reader.reading {
+		pauses++
+		if reader.reading {
 			t.Error("a pause in the middle of a read")
 		}
 	}}

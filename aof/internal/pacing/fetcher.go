@@ -130,7 +130,8 @@ func (f *Fetcher) begin() {
 		r := f.join(first, most)
 		f.reads++
 		f.cost += r.Cost()
-		if f.atDisk++; f.atDisk == 1 {
+		f.atDisk++
+		if f.atDisk == 1 {
 			f.window.noteBusy()
 		}
 		go f.fetch(first.path, r)
@@ -193,10 +194,12 @@ func (f *Fetcher) end(path string, r Range) {
 		p.done = true
 	}
 	f.parts -= to - from
-	if f.pending[path] = slices.Delete(list, from, to); len(list) == to-from {
+	f.pending[path] = slices.Delete(list, from, to)
+	if len(list) == to-from {
 		delete(f.pending, path)
 	}
-	if f.atDisk--; f.atDisk == 0 {
+	f.atDisk--
+	if f.atDisk == 0 {
 		f.window.noteIdle()
 	}
 	f.ended.Broadcast()

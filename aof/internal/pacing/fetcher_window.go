@@ -23,6 +23,9 @@ const (
 	windowMax = 4 << 20
 	// windowKept is how long the window stays small after the last operation that it could have delayed.
 	windowKept = 2 * time.Second
+	// Beside operations that come at least every oftenEvery, fetching begins with windowStart. It soon grows there.
+	windowStart = 2 * partBytes
+	oftenEvery  = 50 * time.Millisecond
 
 	delayDivisor = 3                      // an operation may take 1/n longer than usual,
 	delayMin     = 300 * time.Microsecond // or this much, which a busy core adds as well
@@ -94,6 +97,9 @@ func (w *window) note(kind int, took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.expire(now)
+	if w.idle && now.Sub(w.idleFrom) > windowKept && now.Sub(w.notedAt) < oftenEvery && w.bytes > windowStart {
+		w.bytes = max(w.bytes*7/8, windowStart)
+	}
 	w.notedAt = now
 	alone := !began.Before(w.idleFrom) && (w.idle || began.Before(w.idleTo))
 	if began.Before(w.resizedAt) && !alone {
