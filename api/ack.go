@@ -158,7 +158,7 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	}
 	if render := a.large; err == nil && render != nil {
 		a.large = nil
-		l.broker.OffloadAnyway(func(r broker.Reader) (err error) {
+		l.broker.OffloadAnyway(broker.ShortRead, func(r broker.Reader) (err error) {
 			if a.body, err = render(r); err != nil {
 				return problem.Damaged.With("%v", err)
 			}

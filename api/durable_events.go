@@ -122,7 +122,7 @@ func (sub *durableSubscriber) read() {
 // costs one character at most, which is no reason to withhold the rest.
 func (sub *durableSubscriber) findPendingText(before *broker.StreamPage) {
 	var pending durable.PendingText
-	sub.owner.broker.OffloadAnyway(func(r broker.Reader) error {
+	sub.owner.broker.OffloadAnyway(before.ReadCost(sub.owner.server.broker), func(r broker.Reader) error {
 		return before.Read(r, true, func(m *record.Record, cut uint64) bool {
 			data, _ := durable.Cut(m.Value, false, cut)
 			pending = pending.After(data)
@@ -147,7 +147,7 @@ func (sub *durableSubscriber) make(p *broker.StreamPage) {
 	}
 	body.Out = bytes.Clone(body.Out)
 	var chunk durableChunk
-	l.broker.OffloadAnyway(func(r broker.Reader) error {
+	l.broker.OffloadAnyway(p.ReadCost(l.server.broker), func(r broker.Reader) error {
 		err := p.Read(r, true, body.Add)
 		if err == nil {
 			chunk = sub.render(p, body)

@@ -129,7 +129,8 @@ func (l *loop) makeStreamPage(
 		return reply{later: true}, nil
 	}
 	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, memory.offload(l, renderJob{&body.Out, wire.PageBytes, read}, func(err error) {
+	text := renderJob{&body.Out, wire.PageBytes, start.ReadCost(l.server.broker), read}
+	return reply{later: true}, memory.offload(l, text, func(err error) {
 		if err = cmp.Or(err, memory.check(body.Appends, nil)); err != nil {
 			failed(k, err)
 		} else {

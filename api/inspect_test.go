@@ -111,13 +111,15 @@ func (f *fixture) occupyReaders() (free func()) {
 	release := make(chan struct{})
 	job := func(broker.Reader) error { begun.Add(1); <-release; return nil }
 	fill := func(l *loop) {
-		for l.broker.Offload(job, func(error) {}) == nil {
+		for _, cost := range []broker.ReadCost{broker.ShortRead, broker.LongRead} {
+			for l.broker.OffloadRead(cost, job, func(error) {}) == nil {
+			}
 		}
 	}
 	free = sync.OnceFunc(func() { close(release) })
 	f.t.Cleanup(free)
 	f.onLoops(fill)
-	waitFor(f.t, "all readers to be busy", func() bool { return int(begun.Load()) == f.readers() })
+	waitFor(f.t, "all readers to be busy", func() bool { return int(begun.Load()) == 2*f.readers() })
 	f.onLoops(fill)
 	return free
 }

@@ -98,7 +98,8 @@ func (p *sharedChunk) make(s *eventStream, render func(*sharedChunk, broker.Read
 	p.begun = true
 	p.claimOwner = s
 	p.claim = s.conn.memory.claim.Swap(nil)
-	s.conn.loop.broker.OffloadAnyway(func(r broker.Reader) error { return render(p, r) }, func(err error) {
+	job := func(r broker.Reader) error { return render(p, r) }
+	s.conn.loop.broker.OffloadAnyway(broker.ShortRead, job, func(err error) {
 		p.registry.mu.Lock()
 		defer p.registry.mu.Unlock()
 		p.made, p.err = true, err

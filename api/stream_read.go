@@ -94,7 +94,7 @@ func (sr *streamRead) offload(r pageRead, warm bool, done func(error)) {
 	pg, memory := r.target(), sr.stream.conn.memory.beginChunk()
 	pg.Limiter, pg.Bytes = memory, min(max(sr.behind, pg.Bytes), wire.PageBytes)
 	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	sr.stream.offload(renderJob{&pg.Out, pg.Bytes, r.read}, done)
+	sr.stream.offload(renderJob{&pg.Out, pg.Bytes, r.cost(sr.stream.conn.loop.server.broker), r.read}, done)
 }
 
 // sendLarge sends the one message of pg as a chunk that all streams of that style share. Then it calls sent.

@@ -172,7 +172,8 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	goOn <- struct{}{}
 	done := make(chan struct{}) // the other readers are occupied, so this job follows that read
 	connLoop.on(func() {
-		connLoop.broker.OffloadAnyway(func(broker.Reader) error { return nil }, func(error) { close(done) })
+		connLoop.broker.OffloadAnyway(broker.LongRead,
+			func(broker.Reader) error { return nil }, func(error) { close(done) })
 	})
 	<-done
 	close(free)

@@ -129,6 +129,7 @@ func (r *responseMemory) check(count int, err error) error {
 type renderJob struct {
 	out  *[]byte
 	size int // that it may well have
+	cost broker.ReadCost
 	// read begins the text again, in *out. Without block it may fail with broker.ErrCold.
 	read func(r broker.Reader, block bool) error
 }
@@ -158,12 +159,12 @@ func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) erro
 			}
 			r.begin(nil).chunkBytes, block = chunk, true
 			buffers.Put(*text.out)
-			l.broker.OffloadAnyway(job, done)
+			l.broker.OffloadAnyway(text.cost, job, done)
 		})
 	case chunk > 0 || r.claim.Load().Bytes() > 0:
-		l.broker.OffloadAnyway(job, done)
+		l.broker.OffloadAnyway(text.cost, job, done)
 	default:
-		return l.broker.Offload(job, done)
+		return l.broker.OffloadRead(text.cost, job, done)
 	}
 	return nil
 }

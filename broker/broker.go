@@ -52,8 +52,9 @@ type Broker struct {
 	leaders  changeSignals // see NextLeaderChange
 	progress changeSignals // one is given when a loop has applied committed frames
 
-	// Separate pools, so that no consumer or pipeline waits behind a query, and no page in memory behind the disk.
-	readers, renderers, queryWorkers, pipelineWorkers *eval.Pool
+	// Separate pools, so that no consumer or pipeline waits behind a query, no short read behind a replay, and no page
+	// in memory behind the disk.
+	readers, shortReaders, renderers, queryWorkers, pipelineWorkers *eval.Pool
 
 	started  chan struct{}   // closed when all loops have begun
 	lifetime context.Context // ends when all have stopped
@@ -110,9 +111,8 @@ func New(o Options) *Broker {
 		queries = min(queries, most)
 	}
 	b.parallel, b.waitMemory = n, budget.NewSemaphore(o.Memory.Share(waitMemoryBytes))
-	b.readers = eval.NewPool(eval.PoolOptions{
-		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
-	})
+	reading := eval.PoolOptions{Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader}
+	b.readers, b.shortReaders = eval.NewPool(reading), eval.NewPool(reading)
 	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, NewReader: b.newReader})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
@@ -184,6 +184,7 @@ func (b *Broker) Stop() {
 		b.owners[engine.CatalogueShard].coordinate(Coordinator.EndTerm)
 		b.end()
 		b.readers.Close()
+		b.shortReaders.Close()
 		b.renderers.Close()
 		b.queryWorkers.Close()
 		b.pipelineWorkers.Close()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 
-	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
@@ -91,9 +90,7 @@ func (c *Call) Confirm() error {
 }
 
 // Offload runs job on one of the few goroutines that may wait for the disk or take much memory.
-func (c *Call) Offload(job func(Reader) error) error {
-	return c.broker.readers.Do(c.ctx, c.Scope, func(w *eval.Worker) error { return job(w.Reader()) })
-}
+func (c *Call) Offload(job func(Reader) error) error { return c.OffloadRead(LongRead, job) }
 
 // command is what a step has put into a batch, or found in flight.
 type command struct {

@@ -32,6 +32,8 @@ type Options struct {
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had space for writes since the start; nil: always
 	NoInodes  func() bool  // whether a shortage is one of inodes; it must not block, and may be nil
+	// ReadCost is aof.Log.ReadCost. If it is nil, no page counts as a short read.
+	ReadCost func(s record.Stream, offset, end, limit uint64) int64
 	// Shortage says what may still be written while Admit returns aof.ErrNoSpace. It must not block. If it is nil,
 	// nothing may.
 	Shortage        func() aof.Shortage

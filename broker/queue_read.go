@@ -184,19 +184,21 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	var ahead readAheadRows
 	var due map[engine.QueueRef]copiedRow
 	end, spare := q.end(ref), q.loop.queues.spareBytes()/(2*max(q.group.Lanes(), len(c.cold)+1))
+	cost := q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, end)
 	job := func(r Reader) (err error) {
 		ahead, err = readAhead(r, ref, end, spare, nil)
 		return err
 	}
 	if !isNew {
 		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
+		cost = ReadCost(len(others)+1) * q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, 1)
 		job = func(r Reader) (err error) {
 			slices.SortFunc(others, engine.QueueRef.Compare)
 			due, err = readSome(r, slices.Insert(others, 0, ref), true)
 			return err
 		}
 	}
-	err := q.loop.Offload(job, func(err error) {
+	err := q.loop.OffloadRead(cost, job, func(err error) {
 		c.loading = false
 		q.markDirty()
 		switch {

@@ -56,6 +56,7 @@ type Server struct {
 	forwards chan struct{}            // and for each request on its way to the leader
 
 	sessionMemory *budget.Semaphore // of fetch sessions
+	shortFetches  *broker.Lane      // so that they do not wait for those of replays
 
 	audit         *audit.Log
 	refusals      warn.Refusals
@@ -73,7 +74,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	}
 	s.groups.attach(b, o)
 	s.replicas.Store(new(replicas))
-	s.lanes = newLanes(b)
+	s.lanes, s.shortFetches = newLanes(b), b.NewLane()
 	s.sessionMemory = budget.NewSemaphore(b.Options().Memory.Share(sessionsBytesMax))
 	s.started.Add(b.Loops())
 	for range b.Loops() {
