@@ -6,6 +6,7 @@ import (
 
 	"ayder/api/routing"
 	"ayder/api/wire"
+	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/auth"
 )
@@ -18,7 +19,7 @@ type gate struct {
 }
 
 // authorize checks the request's token or ticket against the route, and sets x.Scope.
-func (g *gate) authorize(x *exchange, r *route) (err error) {
+func (g *gate) authorize(x *exchange, r *route) error {
 	x.Scope, x.endsMs = nil, 0
 	if r.role == 0 && !r.is(anyToken) {
 		return nil
@@ -27,13 +28,15 @@ func (g *gate) authorize(x *exchange, r *route) (err error) {
 		return nil
 	}
 	x.Engine = g.loop.server.broker.Engine()
-	if x.Scope, err = g.authenticate(x); err != nil {
-		e := wire.ErrUnauthorized.With("%v", err)
-		if !fromBrowser(x.req) { // wget and Java send a password only when asked; a browser would open a dialog
-			e.Header += "WWW-Authenticate: Basic realm=\"ayder\"\r\n"
-		}
-		err = e
-	} else if err = x.CheckRole(r.role); err == nil && r.is(global) {
+	scope, err := g.authenticate(x)
+	if err == nil && !x.owned && g.expired(scope) { // what has come in time is finished, but endsMs ends its waits
+		err = auth.ErrExpired
+	}
+	x.SetToken(scope, r.role)
+	x.endsMs = auth.Earlier(x.endsMs, scope.ExpiresMs())
+	if err != nil {
+		err = unauthorized(x.req, err)
+	} else if err = x.CheckRole(); err == nil && r.is(global) {
 		err = x.CheckNoPrefix()
 	} else if err == nil && r.is(anyTopic) {
 		err = x.CheckSomeTopic()
@@ -45,25 +48,58 @@ func (g *gate) authorize(x *exchange, r *route) (err error) {
 	return err
 }
 
-// authenticate remembers its last result per connection: a producer sends the same token with every request.
-func (g *gate) authenticate(x *exchange) (*auth.Scope, error) {
+func (g *gate) expired(scope *auth.Scope) bool {
+	return scope.ExpiresMs() != 0 && scope.Expired(g.loop.server.broker.Options().Clock.Now())
+}
+
+// unauthorized is the answer to a request whose token is not accepted.
+func unauthorized(req *httpparse.Request, why error) error {
+	if auth.IsTemporary(why) { // clients give up after a 401
+		return problem.Overloaded.With("%v; try again", why)
+	}
+	e := wire.ErrUnauthorized.With("%v", why)
+	if !fromBrowser(req) { // wget and Java send a password only when asked; a browser would open a dialog
+		e.Header += "WWW-Authenticate: Basic realm=\"ayder\"\r\n"
+	}
+	return e
+}
+
+// authenticate finds the scope of the request's ticket or token. A JWT has been verified by now: see
+// awaitsVerification.
+func (g *gate) authenticate(x *exchange) (scope *auth.Scope, err error) {
 	l := g.loop
-	c := x.conn
 	tokens := l.server.options.Tokens.Load()
 	field := x.req.Authorization
 	if query, ticket := x.splitTicket(); ticket != nil {
 		return x.checkTicket(tokens, query, ticket, l.server.broker.Options().Clock.Now())
 	}
-	if c.loop == l && c.tokens == tokens && len(field) > 0 && bytes.Equal(c.authorization, field) {
-		return c.scope, nil
+	switch n := &x.conn.login; {
+	case x.owned && x.token.IsJWT(): // its connection may be another loop's, and may have gone on to another token
+		return tokens.Renew(x.token)
+	case x.owned:
+		return tokens.Check(field)
+	case !n.is(field):
+	case n.refusal != nil, n.tokens == tokens && n.scope != nil:
+		return n.scope, n.refusal
+	case n.scope.IsJWT():
+		scope, err = tokens.Renew(n.scope)
+		n.set(field, tokens, scope)
+		return scope, err
 	}
-	scope, err := tokens.Check(field)
-	if err == nil && c.loop == l {
-		c.tokens = tokens
-		c.scope = scope
-		c.authorization = append(c.authorization[:0], field...)
+	if scope, err = tokens.Check(field); err == nil {
+		x.conn.login.set(field, tokens, scope)
 	}
 	return scope, err
+}
+
+// waitEnd is when the wait of x is over, by now: when it has asked, or when its credential ends.
+func (g *gate) waitEnd(x *exchange) int64 {
+	if x.endsMs == 0 {
+		return x.wait.until
+	}
+	at := now()
+	left := time.UnixMilli(int64(x.endsMs)).Sub(g.loop.server.broker.Options().Clock.Now())
+	return at + min(x.wait.until-at, int64(left))
 }
 
 // fromBrowser checks several signs, because Origin is absent on same-site requests, Sec-Fetch-Site is absent on plain
@@ -107,12 +143,29 @@ func (g *gate) checkTokens() {
 	}
 }
 
-// revoked reports whether the current tokens would refuse the stream's request.
-func (s *eventStream) revoked() bool { return s.conn.recheck(s.head) != nil }
+// revoked reports whether the current tokens would refuse the stream's request. If not, it ends when they say.
+func (s *eventStream) revoked() bool {
+	x, err := s.conn.resolveAgain(s.head)
+	if err == nil && (x.endsMs != 0 || s.endsMs != 0) {
+		s.endsMs = x.endsMs
+		s.setHeartbeat()
+	}
+	return err != nil
+}
 
-// recheck holds a request that has waited against the current tokens.
+// recheck holds a request that has waited against the current tokens, and against the time.
 func (c *conn) recheck(head []byte) error {
-	x := &exchange{conn: c, head: head, owned: true}
+	_, err := c.resolveAgain(head)
+	return err
+}
+
+// resolveAgain is for the connection's last request.
+func (c *conn) resolveAgain(head []byte) (*exchange, error) {
+	x := &exchange{meta: meta{token: c.memory.token}, conn: c, head: head, owned: true}
 	c.loop.decode(x)
-	return c.loop.resolve(x)
+	err := c.loop.resolve(x)
+	if err == nil && c.loop.gate.expired(x.Scope) {
+		err = unauthorized(x.req, auth.ErrExpired)
+	}
+	return x, err
 }

@@ -56,10 +56,10 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 	if len(path) == 0 {
 		return nil, nil
 	}
-	if err := x.CheckStream(path); err != nil {
+	if err := x.As(auth.Any).CheckStream(path); err != nil {
 		return nil, err
 	}
-	if !x.HasRole(auth.Read) {
+	if x.As(auth.Read).CheckStream(path) != nil {
 		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the read role")
 	}
 	if err := x.conn.loop.server.broker.CheckHome("the source", string(path)); err != nil {

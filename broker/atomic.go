@@ -14,7 +14,7 @@ import (
 // AtomicOpsMax limits the operations of an atomic request.
 const AtomicOpsMax = 1000
 
-// readersKeys follows the prefix for the idempotency keys of requests that need only the read role. They are kept
+// readersKeys follows the tenant for the idempotency keys of requests that need only the read role. They are kept
 // apart, or a token that may not write could have another's write dropped as a duplicate.
 const readersKeys = "\x00"
 
@@ -138,9 +138,10 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 			return inOp(i, err)
 		}
 	}
-	a.keys = r.Prefix()
-	if !slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
-		a.keys += readersKeys
+	if slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
+		a.keys = r.As(auth.Write).Tenant()
+	} else {
+		a.keys = r.As(auth.Read).Tenant() + readersKeys
 	}
 	var refusal error
 	missing := -1

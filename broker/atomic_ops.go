@@ -92,11 +92,11 @@ func (op *Op) role() auth.Role {
 }
 
 func (op *Op) checkRights(r *Request) error {
-	role := op.role()
+	r = r.As(op.role())
 	if op.Namespace != nil {
-		return cmp.Or(r.CheckRole(role), r.CheckName("namespace", op.Namespace))
+		return cmp.Or(r.CheckRole(), r.CheckName("namespace", op.Namespace))
 	}
-	return cmp.Or(r.CheckRole(role), r.CheckTopic(op.Topic))
+	return cmp.Or(r.CheckRole(), r.CheckTopic(op.Topic))
 }
 
 // resolve finds the operation's stream, from what any loop may read.

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"ayder/aof"
 	"ayder/broker/problem"
@@ -75,6 +76,7 @@ func (c *Call) MayAddRunner() error {
 // Definitions returns those whose name and topic the token can access, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
-		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || r.CheckName(d.Kind, []byte(d.Name)) != nil
+		namedAfterTopic := strings.HasPrefix(d.Name, d.Topic+"/") // as a push is
+		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || (!namedAfterTopic && !r.allows([]byte(d.Name)))
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/record"
 )
 
@@ -42,10 +43,11 @@ func (a Assignment) keys() (group, member []byte) { return []byte(a.Group.Key())
 
 // find returns the member that a token means by an id. A token speaks only for a member all of whose topics it reaches.
 //
-// It is the one that has joined with the token's prefix, without a prefix, or with one that no token has any more. It
+// It is the one that has joined as the token's Tenant, without a prefix, or as one that no token is any more. It
 // is never another tenant's, or a worker that has expired would go on as that member and be fed by that tenant.
 func (ms *Members) find(r *Request, group, id string) Assignment {
-	for _, prefix := range [...]string{r.Prefix(), ""} {
+	r = r.As(auth.Read) // an atomic request may come with any role
+	for _, prefix := range [...]string{r.Tenant(), ""} {
 		key := []byte(engine.KeyOf(id, prefix))
 		for _, m := range ms.loop.shard.Memberships().Of(group) {
 			if i, member := m.Member(key); member != nil && r.CanAccessAll(member.Topics) {
@@ -55,7 +57,8 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 	}
 	others := sync.OnceValue(func() map[string]bool { return r.tokenKeys(id) })
 	return ms.search(group, id, func(a Assignment) bool {
-		return r.CanAccessAll(a.Member.Topics) && !others()[a.Member.ID]
+		topics := a.Member.Topics
+		return r.CanAccessAll(topics) && !others()[a.Member.ID] && !r.someSubjectCanAccess(topics)
 	})
 }
 
@@ -119,7 +122,7 @@ func (ms *Members) chooseMembership(r *Request, group, id string, topics []strin
 		return "", "", errClaimed
 	}
 	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })
-	old, prefix := l.broker.requireGroups(), r.Prefix()
+	old, prefix := l.broker.requireGroups(), r.Tenant()
 	if old != nil { // a leader of an older version would not find the member by its key
 		prefix = ""
 	}
@@ -230,7 +233,7 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, st
 	switch {
 	case slices.ContainsFunc(streams, fenced):
 		return problem.Fenced
-	case !r.CanAccessAll(a.Member.Topics):
+	case !r.As(auth.Read).CanAccessAll(a.Member.Topics):
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)

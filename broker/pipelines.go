@@ -92,7 +92,7 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		}
 		spec.Inputs = append(spec.Inputs, in.ForPipeline())
 	}
-	if err := c.CheckTopic([]byte(d.Into)); err != nil {
+	if err := c.checkOutput(d.Into); err != nil {
 		return nil, err
 	}
 	if t := c.broker.Engine().Topic([]byte(d.Into)); t != nil && t.Compacted() && plan.Keyless() {
@@ -103,7 +103,7 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 
 // pipelineOutput finds the partition that rows go to. A missing topic is created, unless the pipeline would be refused.
 func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Definition) (none record.Stream, _ error) {
-	if err := c.CheckTopic([]byte(d.Into)); err != nil { // here, because a queue group may take a free name any time
+	if err := c.checkOutput(d.Into); err != nil { // here, because a queue group may take a free name any time
 		return none, err
 	}
 	settings := l.broker.DefaultSpec(d.Into)
@@ -217,17 +217,23 @@ func pipelineError(err error, name string) error {
 // checkPipeline reports whether the token can access all topics of the pipeline of that name, which is p. If there is
 // none, a name in another tenant's prefix is refused alike, so that it can be neither taken nor probed.
 func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
-	if (p == nil && r.isOthersName([]byte(name), auth.Admin)) ||
-		(p != nil && r.HasPrefix() && !r.canAccessPipeline(p)) {
+	_, output := r.pipelineRoles()
+	if (p == nil && output.isOthersName(name, auth.Admin)) || (p != nil && r.HasPrefix() && !r.canAccessPipeline(p)) {
 		return problem.Forbidden.With("the token has no access to pipeline %q", name)
 	}
 	return nil
 }
 
+func (r *Request) checkOutput(topic string) error {
+	_, output := r.pipelineRoles()
+	return output.CheckTopic([]byte(topic))
+}
+
 func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
-	foreign := func(s *query.Source) bool { return !r.CanAccess(s.Topic) }
+	inputs, output := r.pipelineRoles()
+	foreign := func(s *query.Source) bool { return !inputs.CanAccess(s.Topic) }
 	plan, err := eval.ReadPlan(p.Spec().Text)
-	return err == nil && r.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
+	return err == nil && output.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
 }
 
 // PipelineStatus is a pipeline's status. Every node knows its progress; only the leader knows its state.

@@ -9,6 +9,7 @@ import (
 	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/netpoll"
 )
 
@@ -57,7 +58,7 @@ func (c *Call) inputs(sources []*query.Source) (inputs []eval.Input, err error) 
 }
 
 func (c *Call) input(s *query.Source) (none eval.Input, err error) {
-	if err := c.CheckTopic([]byte(s.Topic)); err != nil {
+	if err := c.As(auth.Read).CheckTopic([]byte(s.Topic)); err != nil { // a pipeline needs no more for it
 		return none, err
 	}
 	if s.Group != "" && !engine.ValidGroup(s.Group) {

@@ -59,12 +59,19 @@ func (c *Call) ConfigureQueue(
 		} else {
 			s = q.Settings()
 		}
+		hadDead := s.DeadTopic
 		edit(&s)
 		if err := s.Check(topic); err != nil {
 			return command{}, problem.BadJSON.With("%v", err)
 		}
-		if err := c.CheckTopic([]byte(s.DeadTopic)); err != nil {
-			return command{}, err
+		var refusal error // none for a default, which will be the topic's own
+		if s.DeadTopic != hadDead {
+			refusal = cmp.Or(c.CheckTopic([]byte(s.DeadTopic)), c.checkDeadTopic(topic, s.DeadTopic))
+		} else if !created {
+			refusal = c.CheckTopic([]byte(s.DeadTopic))
+		}
+		if refusal != nil {
+			return command{}, refusal
 		}
 		if dead := l.engine.Topic([]byte(s.DeadTopic)); dead != nil && dead.Mode() == engine.Rocket {
 			return command{}, errRocketLetters(s.DeadTopic)

@@ -161,7 +161,7 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 		return l.queues.of(q), nil
 	case !create:
 		return nil, unknownQueue(topic, group)
-	case !r.HasRole(auth.Write): // its dead letters would make a topic, and fill it
+	case !r.As(auth.Write).canAccess(topic): // its dead letters would make a topic, and fill it
 		return nil, problem.Forbidden.With(
 			"topic %q has no queue group %q, and a take needs the write role to create one", topic, group)
 	}

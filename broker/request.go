@@ -13,7 +13,7 @@ import (
 
 // Request is the broker's view of a client's request. A front end keeps it for as long as it may rerun the request.
 type Request struct {
-	Scope      *auth.Scope    // what its token may do; nil where none is needed
+	Scope      *auth.Scope    // what its token may do; nil where none is needed. See SetToken
 	Engine     *engine.Engine // knows who owns topics; without it a token with a prefix can access none
 	Access     Access
 	Consistent bool // the client reads from the leader only
@@ -23,6 +23,7 @@ type Request struct {
 	Follower  bool          // it is served by a node that does not lead
 	Confirmed bool          // this node led at some moment after the request came
 	MadeQueue bool          // OpenQueue has created its group
+	role      auth.Role     // that its call needs for the names that it uses: see rights.go
 	adopting  bool          // it is a move's, whose commits a closed topic takes
 	caughtUp  uint64        // a bit for each loop whose writes it has waited for, in case they brought what it missed
 }

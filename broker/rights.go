@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"bytes"
 	"slices"
+	"strings"
 
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -12,27 +14,49 @@ import (
 // Every protocol decides what a token may do through the methods in this file, and tools/tidy lets no other file ask a
 // scope. A request without a scope needs no token, and may do everything.
 //
+// A token may have different roles for different names. So a request has the roles that its call needs, from the
+// protocol's table of calls, and every question about a name is whether the token has those roles for that name. A call
+// that uses a name in another role asks As that role. No method tells about a name without a role.
+//
 // A name is checked before it is looked up, so that a refusal does not reveal whether it exists.
 
-// HasRole reports whether the token has every role of a set.
-func (r *Request) HasRole(role auth.Role) bool { return r.Scope == nil || r.Scope.Allows(role) }
+// NewRequest returns the request of a token for a call that needs a set of roles. With none, any role will do.
+func NewRequest(scope *auth.Scope, role auth.Role, access Access) Request {
+	return Request{Scope: scope, role: role | auth.Any, Access: access}
+}
 
-// CheckRole refuses a token that lacks a role of the set.
-func (r *Request) CheckRole(role auth.Role) error {
-	if r.HasRole(role) {
+// SetToken is NewRequest for a request that exists.
+func (r *Request) SetToken(scope *auth.Scope, role auth.Role) { r.Scope, r.role = scope, role|auth.Any }
+
+// As returns a copy of r that needs other roles.
+func (r Request) As(role auth.Role) *Request {
+	r.role = role | auth.Any
+	return &r
+}
+
+// grants has none for a token whose call has not said what it needs.
+func (r *Request) grants() auth.Grants {
+	if r.Scope != nil && r.role == 0 {
 		return nil
 	}
-	return problem.Forbidden.With("the token lacks the %s role", role)
+	return r.Scope.AllGrants()
 }
 
-// HasPrefix reports whether the token can access only the names that begin with a prefix.
-func (r *Request) HasPrefix() bool { return r.Scope != nil && r.Scope.Restricted() }
+func (r *Request) allows(name []byte) bool { return r.grants().AllowsName(r.role|auth.Any, name) }
 
-// Prefix is what all names that the token can access begin with.
-func (r *Request) Prefix() string {
-	prefix, _ := r.narrow("")
-	return prefix
+// HasRole reports whether the token has the request's roles at all. That says nothing about a name.
+func (r *Request) HasRole() bool { return r.grants().AllowsSome(r.role | auth.Any) }
+
+// CheckRole refuses a token for which HasRole is false.
+func (r *Request) CheckRole() error {
+	if r.HasRole() {
+		return nil
+	}
+	return problem.Forbidden.With("the token lacks the %s role", r.role)
 }
+
+// HasPrefix reports whether the token has the request's roles only for some names.
+func (r *Request) HasPrefix() bool { return !r.grants().AllowsPrefix(r.role|auth.Any, "") }
 
 // CheckNoPrefix refuses a token with a prefix. It guards what affects the whole server.
 func (r *Request) CheckNoPrefix() error {
@@ -42,9 +66,15 @@ func (r *Request) CheckNoPrefix() error {
 	return nil
 }
 
-// CheckSomeTopic refuses a token whose prefix fits only the paths of streams. It guards what the users of topics share.
+// Tenant is the key under which what the token chooses itself is stored, such as the ids of members. Tokens with the
+// same key need not have the same rights.
+func (r *Request) Tenant() string { return r.grants().Tenant(r.role) }
+
+// CheckSomeTopic refuses a token whose grants fit only the paths of streams. It guards what the users of topics share.
 func (r *Request) CheckSomeTopic() error {
-	if prefix := r.Prefix(); !engine.ValidName(prefix) && !engine.ValidName(prefix+"a") { // "." begins names
+	if !slices.ContainsFunc(r.narrow(""), func(g auth.Grant) bool {
+		return engine.ValidName(g.Name) || engine.ValidName(g.Name+"a") // "." begins names
+	}) {
 		return problem.Forbidden.With("the token reaches only streams; this call needs access to a topic")
 	}
 	return nil
@@ -53,36 +83,16 @@ func (r *Request) CheckSomeTopic() error {
 // CanAccess reports whether the token can access a topic.
 func (r *Request) CanAccess(topic string) bool { return r.canAccess([]byte(topic)) }
 
-// canAccess judges a dead-letter topic whose name is derived by the topic that its letters come from.
 func (r *Request) canAccess(topic []byte) bool {
-	return !r.HasPrefix() || (r.Engine != nil && r.Scope.AllowsName(r.Engine.Owner(topic)))
+	return !r.HasPrefix() || (r.Engine != nil && r.allows(judgedName(r.Engine, topic)))
 }
 
-// someTokenSeparates reports whether some token of the server reaches one of two names and not the other.
-func (r *Request) someTokenSeparates(a, b string) bool {
-	return r.Scope != nil && r.Scope.AnyToken(func(s *auth.Scope) bool {
-		return s.AllowsName([]byte(a)) != s.AllowsName([]byte(b))
-	})
-}
+// NoTopic ends a name that no topic has. Among a member's topics, it stands for the right to the name before it.
+const NoTopic = "\x00"
 
-// isOthersName reports whether a name lies outside the token's prefix, and in that of another token with this role.
-func (r *Request) isOthersName(name []byte, role auth.Role) bool {
-	return r.HasPrefix() && !r.Scope.AllowsName(name) && r.Scope.AnyToken(func(s *auth.Scope) bool {
-		return s.Restricted() && s.Allows(role) && s.AllowsName(name)
-	})
-}
-
-// tokenKeys returns the keys under which the server's tokens know a name.
-func (r *Request) tokenKeys(name string) map[string]bool {
-	keys := map[string]bool{}
-	if r.Scope != nil {
-		r.Scope.AnyToken(func(s *auth.Scope) bool {
-			prefix, _ := s.Narrow("")
-			keys[engine.KeyOf(name, prefix)] = true
-			return false
-		})
-	}
-	return keys
+// judgedName judges a dead-letter topic whose name is derived by the topic that its letters come from.
+func judgedName(e *engine.Engine, topic []byte) []byte {
+	return bytes.TrimSuffix(e.Owner(topic), []byte(NoTopic))
 }
 
 // CanAccessAll reports whether the token can access each of the topics.
@@ -90,13 +100,19 @@ func (r *Request) CanAccessAll(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !r.CanAccess(name) })
 }
 
+// CanAccessSome reports whether the token can access some name that begins with prefix.
+func (r *Request) CanAccessSome(prefix string) bool { return len(r.narrow(prefix)) > 0 }
+
+// narrow returns the names that begin with prefix and that the token can access, sorted.
+func (r *Request) narrow(prefix string) auth.Grants { return r.grants().Narrow(r.role, prefix) }
+
 // CheckName refuses a name that the token cannot access. kind is what the refusal calls it, such as "topic". The
 // refusal quotes the name, so it must be one that the client has sent.
 func (r *Request) CheckName(kind string, name []byte) error {
-	if r.Scope == nil || r.Scope.AllowsName(name) {
+	if r.allows(name) {
 		return nil
 	}
-	return problem.Forbidden.With("the token has no access to %s %q", kind, name)
+	return r.refusal(kind, string(name), r.grants().RolesFor(name))
 }
 
 // CheckTopic checks that name is a valid topic name, and that the token can access it.
@@ -107,30 +123,134 @@ func (r *Request) CheckTopic(name []byte) error {
 	case !engine.ValidName(name):
 		return problem.BadTopic
 	case !r.canAccess(name):
-		return problem.Forbidden.With("the token has no access to topic %q", name)
+		return r.refusal("topic", string(name), r.grants().RolesFor(name))
 	}
 	return nil
 }
 
-// SubjectName is the stored name of what the token calls a subject. Serializers name some subjects after a record or an
-// imported file, so a name outside the token's prefix is not refused, but gets the prefix.
-func (r *Request) SubjectName(name string) string {
-	if r.HasPrefix() && !r.Scope.AllowsName([]byte(name)) {
-		return r.Prefix() + name
+// refusal names the roles that are missing, if the token has others.
+func (r *Request) refusal(kind, name string, has auth.Role) error {
+	if missing := r.role &^ has; has != 0 && missing != 0 {
+		return problem.Forbidden.With("the token lacks the %s role for %s %q", missing, kind, name)
 	}
-	return name
+	return problem.Forbidden.With("the token has no access to %s %q", kind, name)
+}
+
+// checkDeadTopic refuses a dead-letter topic through which the token could read or write what it otherwise cannot.
+func (r *Request) checkDeadTopic(topic, dead string) error {
+	from, to := r.grants().RolesFor(judgedName(r.Engine, []byte(topic))),
+		r.grants().RolesFor(judgedName(r.Engine, []byte(dead)))
+	if from == to || (from&auth.Read != 0 && to&auth.Write != 0) {
+		return nil
+	}
+	return problem.Forbidden.With("dead letters copy messages, so the token needs the read role for topic %q and "+
+		"the write role for topic %q", topic, dead)
+}
+
+// pipelineRoles returns r as it concerns a pipeline's inputs and its output. A pipeline belongs to its output, and
+// does nothing to its inputs but read them.
+func (r *Request) pipelineRoles() (inputs, output *Request) {
+	if r.role&auth.Admin == 0 {
+		return r, r
+	}
+	return r.As(r.role & auth.Read), r.As(r.role &^ auth.Read)
+}
+
+// someTokenSeparates reports whether some token of the server has other roles for one of two names than for the other.
+func (r *Request) someTokenSeparates(a, b string) bool {
+	return r.Scope.AnyToken([]string{a, b}, func(gs auth.Grants) bool {
+		return gs.RolesFor([]byte(a)) != gs.RolesFor([]byte(b))
+	})
+}
+
+// isOthersName reports whether a name lies outside the token's grants, and in those of a tenant with this role.
+func (r *Request) isOthersName(name string, role auth.Role) bool {
+	return !r.allows([]byte(name)) && r.Scope.AnyToken([]string{name}, func(gs auth.Grants) bool {
+		return !gs.AllowsPrefix(role, "") && gs.AllowsName(role, []byte(name))
+	})
+}
+
+// tokenKeys returns the keys under which the server's tokens know a name. It lacks those of most subjects of JWTs.
+func (r *Request) tokenKeys(name string) map[string]bool {
+	keys := map[string]bool{}
+	r.Scope.AnyToken(nil, func(gs auth.Grants) bool {
+		keys[engine.KeyOf(name, gs.Tenant(r.role))] = true
+		return false
+	})
+	return keys
+}
+
+// someSubjectCanAccess reports whether some JWT with names of its own could access all of the topics.
+func (r *Request) someSubjectCanAccess(topics []string) bool {
+	return r.Scope.AnySubject(topics, func(gs auth.Grants) bool { return Reach{gs, r.role, r.Engine}.hasAll(topics) })
+}
+
+// Reach is which topics a request can access, in a form that may be kept. The zero Reach has them all.
+type Reach struct {
+	grants auth.Grants
+	role   auth.Role
+	engine *engine.Engine
+}
+
+// Reach returns that of r.
+func (r *Request) Reach() Reach {
+	if !r.HasPrefix() {
+		return Reach{}
+	}
+	return Reach{r.grants(), r.role | auth.Any, r.Engine}
+}
+
+// Has reports whether all of the topics can be accessed. jointName is their Engine.JointName, which mostly settles it.
+func (a Reach) Has(jointName string, topics []string) bool {
+	return a.role == 0 || a.grants.AllowsPrefix(a.role, jointName) || a.hasAll(topics)
+}
+
+func (a Reach) hasAll(topics []string) bool {
+	return !slices.ContainsFunc(topics, func(topic string) bool {
+		return !a.grants.AllowsName(a.role, judgedName(a.engine, []byte(topic)))
+	})
+}
+
+// Equal reports whether both come from the same grants.
+func (a Reach) Equal(b Reach) bool { return slices.Equal(a.grants, b.grants) }
+
+// subjectRoles returns the roles for a subject of the registry. An exact name has the two subjects that serializers
+// name after that topic. It does not have the subject of its own name, which may be one of those of another topic.
+func (r *Request) subjectRoles(name string) (roles auth.Role) {
+	for _, g := range r.grants() {
+		rest, begins := strings.CutPrefix(name, g.Name)
+		if begins && (!g.Exact || rest == "-key" || rest == "-value") {
+			roles |= g.Roles
+		}
+	}
+	return roles
+}
+
+// SubjectName is the stored name of what the token calls a subject. Serializers name some subjects after a record or an
+// imported file, so a name outside all of the token's grants is not refused, but gets its first prefix. That does not
+// depend on the role, or a serializer would not find what it has registered.
+func (r *Request) SubjectName(name string) (string, error) {
+	first := slices.IndexFunc(r.grants(), func(g auth.Grant) bool { return !g.Exact })
+	if r.subjectRoles(name) == 0 && first >= 0 {
+		name = r.grants()[first].Name + name
+	}
+	if has := r.subjectRoles(name); has == 0 || has&r.role != r.role {
+		return "", r.refusal("subject", name, has)
+	}
+	return name, nil
 }
 
 // Subjects returns the subjects that the token can access, by name.
 func (r *Request) Subjects() []*engine.Subject {
-	foreign := func(s *engine.Subject) bool { return r.SubjectName(s.Name) != s.Name }
+	role := r.role | auth.Any
+	foreign := func(s *engine.Subject) bool { return r.subjectRoles(s.Name)&role != role }
 	return slices.DeleteFunc(slices.Clone(r.Engine.Subjects().All()), foreign)
 }
 
 // LimitSlowEntry removes what the token may not know of a slow request: the names and sizes of what it cannot access,
 // and, unless it administers the whole server, who has sent it.
 func (r *Request) LimitSlowEntry(e *slow.Entry) {
-	if r.HasPrefix() || !r.HasRole(auth.Admin) {
+	if r.HasPrefix() || r.As(auth.Admin).HasPrefix() {
 		e.Token = ""
 	}
 	if !r.CanAccess(e.Topic) {
@@ -140,12 +260,4 @@ func (r *Request) LimitSlowEntry(e *slow.Entry) {
 	if !r.CanAccess(e.FilledBy.Topic) {
 		e.FilledBy = slow.Fill{}
 	}
-}
-
-// narrow returns the prefix of the names that begin with prefix and that the token can access, if there are any.
-func (r *Request) narrow(prefix string) (string, bool) {
-	if r.Scope == nil {
-		return prefix, true
-	}
-	return r.Scope.Narrow(prefix)
 }

@@ -212,18 +212,15 @@ type ListedStream struct {
 // ListStreams returns, in order, up to limit streams that the token may access, that start with prefix and that sort
 // after a path. If there may be more, next is the path to continue after.
 func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStream, next string, err error) {
-	prefix, reaches := c.narrow(prefix)
-	if !reaches {
+	ranges := c.narrow(prefix)
+	if len(ranges) == 0 {
 		return nil, "", nil
 	}
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		now := l.broker.clock.now()
 		seen := 0
-		last := ""
-		l.shard.Streams().Each([]byte(max(prefix, after+"\x00")), func(path []byte, s *engine.DurableStream) bool {
-			if len(path) < len(prefix) || string(path[:len(prefix)]) != prefix {
-				return false
-			}
+		last := after
+		visit := func(path []byte, s *engine.DurableStream) bool {
 			seen++
 			if len(found) == limit || seen > 10*limit { // deleted ones must not make the turn long
 				next = last
@@ -234,7 +231,11 @@ func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStrea
 				found = append(found, ListedStream{last, *s})
 			}
 			return true
-		})
+		}
+		for i := 0; i < len(ranges) && next == ""; i++ {
+			l.shard.Streams().Each([]byte(max(ranges[i].Name, last+"\x00")),
+				func(path []byte, s *engine.DurableStream) bool { return ranges[i].Covers(path) && visit(path, s) })
+		}
 		return command{}, nil
 	})
 	return found, next, err

@@ -28,10 +28,10 @@ func (b *Broker) Uploads() *Uploads { return &b.uploads }
 
 // Claim returns an empty claim for a request whose token was checked, or that may do everything without one.
 func (u *Uploads) Claim(r *Request) *budget.Claim {
-	switch {
-	case !r.HasRole(auth.Write):
+	switch writer := r.As(auth.Write); {
+	case !writer.HasRole():
 		return u.Readers.Claim(r.Scope)
-	case r.HasPrefix(): // a tenant leaves memory for the others
+	case writer.HasPrefix(): // a tenant leaves memory for the others
 		return u.Writers.Claim(r.Scope)
 	}
 	return u.Writers.Claim(new(byte)) // each request is an owner, so that one token can use all of the memory

@@ -177,17 +177,29 @@ const (
 		1<<kmsg.ACLOperationAlterConfigs
 )
 
-// operations returns what the token may do with the topics that it reaches, and with the cluster.
-func (c *call) operations() (topic, cluster int32) {
-	topic, cluster = mayDescribe, mayDescribe
-	if c.HasRole(auth.Read) {
-		topic |= 1 << kmsg.ACLOperationRead
+// topicOperations returns what the token may do with a topic that it can describe.
+func (c *call) topicOperations(topic string) int32 {
+	operations := int32(mayDescribe)
+	if c.As(auth.Read).CanAccess(topic) {
+		operations |= 1 << kmsg.ACLOperationRead
 	}
-	if c.HasRole(auth.Write) {
-		topic, cluster = topic|1<<kmsg.ACLOperationWrite, cluster|1<<kmsg.ACLOperationIdempotentWrite
+	if c.As(auth.Write).CanAccess(topic) {
+		operations |= 1 << kmsg.ACLOperationWrite
 	}
-	if c.HasRole(auth.Admin) {
-		topic, cluster = topic|mayManage, cluster|1<<kmsg.ACLOperationCreate
+	if c.As(auth.Admin).CanAccess(topic) {
+		operations |= mayManage
 	}
-	return topic, cluster
+	return operations
+}
+
+// clusterOperations returns what the token may do with the cluster.
+func (c *call) clusterOperations() int32 {
+	operations := int32(mayDescribe)
+	if c.As(auth.Write).HasRole() {
+		operations |= 1 << kmsg.ACLOperationIdempotentWrite
+	}
+	if c.As(auth.Admin).HasRole() {
+		operations |= 1 << kmsg.ACLOperationCreate
+	}
+	return operations
 }

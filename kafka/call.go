@@ -7,7 +7,6 @@ import (
 
 	"ayder/broker"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/slow"
 )
@@ -17,8 +16,7 @@ type call struct {
 	*broker.Call
 	server    *Server
 	timings   slow.Request
-	role      auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
-	client    string    // the id that the client gives itself
+	client    string // the id that the client gives itself
 	host      string
 	listener  listener
 	code      int16  // the first error in its response
@@ -50,12 +48,12 @@ func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
 func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, release func()) {
 	l, a := c.loop, findAPI(h)
 	k := &call{
-		server: l.server, timings: h.timings(), role: a.role, client: client, listener: c.listener, release: release,
+		server: l.server, timings: h.timings(), client: client, listener: c.listener, release: release,
 	}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	c.net.Watch(!waitsForGroup(h.key))
-	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
+	k.Call, c.cancel = l.broker.NewCall(broker.NewRequest(c.scope, a.role, a.access))
 	k.BodyBytes = size
 	cancel := c.cancel
 	go func() {
@@ -112,12 +110,12 @@ func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.C
 	return answer, memory, leave, err
 }
 
-// permitted reports whether the token has the request's role.
-func (c *call) permitted() bool { return c.HasRole(c.role) }
+// permitted reports whether the token has the request's role at all. Each response has its own place for a refusal.
+func (c *call) permitted() bool { return c.HasRole() }
 
 // topic finds a topic that the token may use in the request's role.
 func (c *call) topic(name string) (*engine.Topic, error) {
-	if err := checkTopic(&c.Request, name, c.role); err != nil {
+	if err := checkTopic(&c.Request, name); err != nil {
 		return nil, err
 	}
 	return c.Topic(name)

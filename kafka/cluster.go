@@ -29,7 +29,7 @@ type cluster struct {
 
 	log []broker.LogEpoch // empty while there is no leader; see Broker.NumberedEpochs
 
-	operations int32 // that the token may do with a topic, if it has asked
+	operations func(topic string) int32 // that the token may do with a topic, if it has asked
 }
 
 type node struct {
@@ -169,12 +169,12 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 		view.log = c.numberedEpochs()
 	}
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
-	view.operations = math.MinInt32
+	view.operations = func(string) int32 { return math.MinInt32 }
 	if req.IncludeTopicAuthorizedOperations {
-		view.operations, _ = c.operations()
+		view.operations = c.topicOperations
 	}
 	if req.IncludeClusterAuthorizedOperations {
-		_, resp.AuthorizedOperations = c.operations()
+		resp.AuthorizedOperations = c.clusterOperations()
 	}
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers,
@@ -224,7 +224,8 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 		return t, nil
 	}
 	t, err := c.topic(name)
-	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.HasRole(auth.Write) {
+	create = create && b.Options().AutoCreate && c.As(auth.Write).CanAccess(name)
+	if codeOf(err) != unknownTopicOrPartition || !create {
 		return t, err
 	}
 	if name == offsetsTopic {
@@ -240,7 +241,7 @@ func (view *cluster) describe(t *engine.Topic) kmsg.MetadataResponseTopic {
 	topic, p := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
 	topic.Topic = new(t.Name())
 	topic.TopicID = topicID(t)
-	topic.AuthorizedOperations = view.operations
+	topic.AuthorizedOperations = view.operations(t.Name())
 	p.Leader, p.LeaderEpoch = view.leaderID(), view.epochOf(t.ID())
 	p.Replicas = view.replicas
 	p.ISR = view.inSync
@@ -263,7 +264,7 @@ func describeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.Descr
 	view := c.cluster()
 	resp.ClusterID, resp.ControllerID = view.id, view.leaderID()
 	if req.IncludeClusterAuthorizedOperations {
-		_, resp.ClusterAuthorizedOperations = c.operations()
+		resp.ClusterAuthorizedOperations = c.clusterOperations()
 	}
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers,

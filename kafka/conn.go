@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
-	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/slow"
 	"ayder/netpoll"
@@ -93,7 +92,7 @@ func (c *conn) next(buf []byte) (used int) {
 	switch {
 	case !c.checkToken():
 		return c.disconnect("its token was removed")
-	case size > produceBytesMax || (!c.authenticated() && size > anonymousBytesMax):
+	case size > produceBytesMax || (!c.authenticated() && size > c.anonymousBytesMax()):
 		return c.disconnect(
 			"a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
 	case c.step == awaitingBareToken:
@@ -110,6 +109,9 @@ func (c *conn) next(buf []byte) (used int) {
 	case !c.authenticated() && !isLogin(h.key):
 		c.loop.broker.Counters().AuthFailures.Add(1)
 		return c.disconnect("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
+	case !isLogin(h.key) && c.lifeLeft() <= 0:
+		c.loop.broker.Counters().AuthFailures.Add(1)
+		return c.disconnect("its token has expired")
 	case h.key != kmsg.Produce && size > requestBytesMax:
 		return c.disconnect("%s of %d bytes", h.key.Name(), size)
 	case h.key != kmsg.Produce && len(c.pending) > 0:
@@ -183,11 +185,11 @@ func (c *conn) setIdle() {
 // beginUpload waits for memory, and then begins to collect a large request.
 func (c *conn) beginUpload(h header, size int) (used int) {
 	l := c.loop
-	r := broker.Request{Scope: c.scope}
+	r := broker.NewRequest(c.scope, produceRole, broker.Anywhere)
 	need := size
 	if h.key != kmsg.Produce {
 		need *= decodedPerByte
-	} else if !r.HasRole(auth.Write) && size > requestBytesMax+l.server.options.BatchBytesMax {
+	} else if !r.HasRole() && size > requestBytesMax+l.server.options.BatchBytesMax {
 		return c.disconnect("a Produce of %d bytes without the write role", size)
 	}
 	if c.uploadMemory == nil {
@@ -262,6 +264,7 @@ func (c *conn) run(request []byte, u *upload) {
 	case *kmsg.SASLAuthenticateRequest:
 		c.authenticate(h, req)
 	case *kmsg.FetchRequest:
+		req.MaxWaitMillis = int32(min(int64(req.MaxWaitMillis), max(c.lifeLeft().Milliseconds(), 0)))
 		c.beginFetch(h, req)
 	default:
 		if findAPI(h).changesState() && c.abandoned(h) {

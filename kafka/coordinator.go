@@ -65,7 +65,7 @@ type coordinator struct {
 type identity struct {
 	id       string
 	instance *string // of a static member, which keeps its partitions over a restart
-	prefix   string  // of its token
+	tenant
 }
 
 // client is what is known of who joins, besides the request.
@@ -100,8 +100,8 @@ func (co *coordinator) newGroup(name, creatorPrefix string) *group {
 }
 
 // join returns a channel that gets the answer, at the latest when the group's rebalance ends.
-func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from client) <-chan joined {
-	m, answer := newMember(req, prefix, from), make(chan joined, 1)
+func (co *coordinator) join(req *kmsg.JoinGroupRequest, by tenant, from client) <-chan joined {
+	m, answer := newMember(req, by, from), make(chan joined, 1)
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	if !co.leading {
@@ -114,7 +114,7 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		co.updateGroup(current)
 		current, isNew = nil, true
 	}
-	overlapping := co.overlappingGroups(req.Group, prefix, current, from.topics)
+	overlapping := co.overlappingGroups(req.Group, by, current, from.topics)
 	g, err := overlapping[0], co.checkJoin(current, m, isNew)
 	if err == nil {
 		err = checkMerge(overlapping, m, req.ProtocolType)
@@ -214,11 +214,11 @@ func (co *coordinator) member(name string, who identity, generation int32) (*gro
 }
 
 // sync returns a channel that gets the member's assignment once the group's leader has sent it.
-func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan synced {
+func (co *coordinator) sync(req *kmsg.SyncGroupRequest, by tenant) <-chan synced {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	answer := make(chan synced, 1)
-	switch g, m, err := co.member(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation); {
+	switch g, m, err := co.member(req.Group, identity{req.MemberID, req.InstanceID, by}, req.Generation); {
 	case err != nil:
 		answer <- synced{err: err}
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
@@ -232,7 +232,7 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan sy
 		m.refuse(errRebalance)
 		m.syncing = answer
 		if m == g.members[0] {
-			co.assign(g, req.GroupAssignment, prefix)
+			co.assign(g, req.GroupAssignment, by.prefix)
 		}
 	}
 	return answer
@@ -284,7 +284,7 @@ func (co *coordinator) checkCommit(name string, who identity, generation int32, 
 	if !co.leading {
 		return broker.ErrNotLeader
 	}
-	overlapping := co.overlappingGroups(name, who.prefix, co.groupOf(name, who, false), topics)
+	overlapping := co.overlappingGroups(name, who.tenant, co.groupOf(name, who, false), topics)
 	formed := func(g *group) bool { return g.generation > 0 }
 	switch {
 	case generation < 0 && len(overlapping) == 1 && len(overlapping[0].members) == 0:
@@ -348,13 +348,13 @@ func (co *coordinator) close() {
 	co.EndTerm()
 }
 
-// list returns the groups that are open to a prefix. Of those with one name, a rebalancing one gives the state.
-func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGroup {
+// list returns the groups that are open to a tenant. Of those with one name, a rebalancing one gives the state.
+func (co *coordinator) list(by tenant) map[string]kmsg.ListGroupsResponseGroup {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	all := map[string]kmsg.ListGroupsResponseGroup{}
 	for g := range co.each {
-		if _, has := all[g.name]; g.accessibleTo(prefix) && (!has || g.rebalancing()) {
+		if _, has := all[g.name]; g.accessibleTo(by) && (!has || g.rebalancing()) {
 			listed := kmsg.ListGroupsResponseGroup{
 				Group: g.name, ProtocolType: g.protocolType, GroupState: g.state, GroupType: typeClassic,
 			}
@@ -367,15 +367,15 @@ func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGro
 	return all
 }
 
-// describe fills in d with the classic groups of a name that are open to a prefix, and reports whether any group has
+// describe fills in d with the classic groups of a name that are open to a tenant, and reports whether any group has
 // members. As in Kafka, one of consumers is not a classic group that is empty, but none at all.
-func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsResponseGroup) bool {
+func (co *coordinator) describe(name string, by tenant, d *kmsg.DescribeGroupsResponseGroup) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	hasConsumers := false
 	for _, g := range co.groups[name] {
-		hasConsumers = hasConsumers || (!g.isClassic() && g.accessibleTo(prefix))
-		if !g.isClassic() || !g.accessibleTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
+		hasConsumers = hasConsumers || (!g.isClassic() && g.accessibleTo(by))
+		if !g.isClassic() || !g.accessibleTo(by) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
 			continue // a client decodes all members by one type
 		}
 		if len(d.Members) == 0 || g.rebalancing() {

@@ -48,7 +48,7 @@ var (
 type consumer struct {
 	logID string // Clients choose their member ids, so two tenants may have the same one.
 	subscription
-	resolvedTopics []string // by name and by pattern, sorted; if there are none, the token's prefix and noTopic
+	resolvedTopics []string // by name and by pattern, sorted; if there are none, the tenant's prefix and NoTopic
 	lastMatch      patternMatch
 
 	epoch              int32               // the member epoch
@@ -109,10 +109,11 @@ type heartbeatResult struct {
 // consumerOf finds a consumer by its instance id, or if there is none by its id.
 func (co *coordinator) consumerOf(name string, who identity) (*group, *member) {
 	matches := func(m *member) bool {
+		named := m.id == who.id
 		if who.instance != nil {
-			return m.instance != nil && *m.instance == *who.instance && m.prefix == who.prefix
+			named = m.instance != nil && *m.instance == *who.instance
 		}
-		return m.id == who.id && m.prefix == who.prefix
+		return named && m.prefix == who.prefix && m.client.within(who.tenant)
 	}
 	for _, g := range co.groups[name] {
 		if g.isClassic() {
@@ -168,7 +169,7 @@ func (co *coordinator) consumerHeartbeat(
 	now, joins := time.Now(), req.MemberEpoch == epochJoin
 	g, m, err := co.checkConsumer(req, who)
 	if err == nil && m != nil {
-		m.lastHeard = now
+		m.lastHeard, m.reach = now, who.reach
 	}
 	if err == nil && update != nil {
 		g, m, err = co.subscribe(g, m, req, who, from, update, now)
@@ -230,7 +231,7 @@ func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, wh
 }
 
 func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m *member) (*group, *member, error) {
-	current, withSameID := co.consumerOf(name, identity{who.id, nil, who.prefix})
+	current, withSameID := co.consumerOf(name, identity{who.id, nil, who.tenant})
 	switch {
 	case !co.persistent && co.hasOldNode():
 		return nil, nil, errOldNode
@@ -266,7 +267,7 @@ func (co *coordinator) subscribe(
 	overlapping := []*group{current}
 	if update.claim != nil {
 		next.resolvedTopics = update.resolvedTopics
-		overlapping = co.overlappingGroups(req.Group, who.prefix, current, update.resolvedTopics)
+		overlapping = co.overlappingGroups(req.Group, who.tenant, current, update.resolvedTopics)
 	}
 	if slices.Equal(next.resolvedTopics, update.resolvedTopics) {
 		next.lastMatch = update.lastMatch
@@ -323,7 +324,7 @@ func (g *group) membersWithOlderMatch(m, next *member) (found []*member) {
 	}
 	for _, other := range g.members {
 		if other != m && other.lastMatch.topicChanges < next.lastMatch.topicChanges && other.prefix == next.prefix &&
-			other.sameTopics(next.subscription) {
+			other.reach.Equal(next.reach) && other.sameTopics(next.subscription) {
 			found = append(found, other)
 		}
 	}
@@ -338,7 +339,7 @@ func (co *coordinator) admitConsumer(
 	for _, g := range overlapping {
 		members += len(g.members)
 		switch {
-		case g != current && !g.accessibleTo(m.prefix):
+		case g != current && !g.accessibleTo(m.tenant):
 			return errGroupAccess
 		case g.isClassic() && len(g.members) > 0:
 			return errClassicGroup
@@ -376,17 +377,17 @@ func (co *coordinator) consumerLeave(g *group, m *member, epoch int32, now time.
 }
 
 // checkOffsets checks a commit by a member of either protocol, or by none.
-func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
+func (co *coordinator) checkOffsets(req *kmsg.OffsetCommitRequest, by tenant, topics []string) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	return co.checkOffsetsLocked(req, prefix, topics)
+	return co.checkOffsetsLocked(req, by, topics)
 }
 
 // commitCheck repeats checkOffsets for a commit that is under way, if a group has changed. A refusal is final.
 type commitCheck struct {
 	co             *coordinator
 	req            *kmsg.OffsetCommitRequest
-	prefix         string
+	from           tenant
 	topics         []string
 	checkedChanges uint64 // coordinator.changes before the last check
 	err            error
@@ -414,19 +415,19 @@ func (k *commitCheck) await() {
 }
 
 func (k *commitCheck) recheckLocked() {
-	k.checkedChanges, k.err = k.co.changes.Load(), cmp.Or(k.err, k.co.checkOffsetsLocked(k.req, k.prefix, k.topics))
+	k.checkedChanges, k.err = k.co.changes.Load(), cmp.Or(k.err, k.co.checkOffsetsLocked(k.req, k.from, k.topics))
 }
 
 // checkOffsetsLocked allows for a commit that crosses the heartbeat which raises its member's epoch. It still counts if
 // the member has owned all of its partitions without a break since the epoch that it names.
-func (co *coordinator) checkOffsetsLocked(req *kmsg.OffsetCommitRequest, prefix string, topics []string) error {
+func (co *coordinator) checkOffsetsLocked(req *kmsg.OffsetCommitRequest, by tenant, topics []string) error {
 	const memberEpochVersionMin = 9
-	g, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
+	g, m := co.consumerOf(req.Group, identity{req.MemberID, nil, by})
 	if m == nil {
-		return co.checkCommit(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation, topics)
+		return co.checkCommit(req.Group, identity{req.MemberID, req.InstanceID, by}, req.Generation, topics)
 	}
 	switch {
-	case len(co.overlappingGroups(req.Group, prefix, g, topics)) > 1:
+	case len(co.overlappingGroups(req.Group, by, g, topics)) > 1:
 		return errUnknownMember
 	case req.Version < memberEpochVersionMin:
 		return errOldCommit
@@ -447,10 +448,10 @@ func (co *coordinator) checkOffsetsLocked(req *kmsg.OffsetCommitRequest, prefix 
 
 // recreatedTopics returns an error for each topic of a commit that was deleted and created again since it was assigned.
 // The offsets are of the old topic, and would skip messages of the new one.
-func (co *coordinator) recreatedTopics(req *kmsg.OffsetCommitRequest, prefix string) map[string]error {
+func (co *coordinator) recreatedTopics(req *kmsg.OffsetCommitRequest, by tenant) map[string]error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	_, m := co.consumerOf(req.Group, identity{req.MemberID, nil, prefix})
+	_, m := co.consumerOf(req.Group, identity{req.MemberID, nil, by})
 	if m == nil {
 		return nil
 	}
@@ -470,7 +471,7 @@ func (co *coordinator) recreatedTopics(req *kmsg.OffsetCommitRequest, prefix str
 func (co *coordinator) checkOffsetFetch(name string, who identity, epoch int32) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	accessible := func(g *group) bool { return !g.isClassic() && g.accessibleTo(who.prefix) }
+	accessible := func(g *group) bool { return !g.isClassic() && g.accessibleTo(who.tenant) }
 	switch _, m := co.consumerOf(name, who); {
 	case m != nil && (m.leftTemporarily || epoch != m.epoch):
 		return errStaleEpoch
@@ -480,14 +481,14 @@ func (co *coordinator) checkOffsetFetch(name string, who identity, epoch int32) 
 	return nil
 }
 
-// describeConsumers fills in d with the consumer groups of a name that a token with this prefix can access, and
+// describeConsumers fills in d with the consumer groups of a name that a tenant can access, and
 // reports whether there are any.
-func (co *coordinator) describeConsumers(name, prefix string, d *kmsg.ConsumerGroupDescribeResponseGroup) bool {
+func (co *coordinator) describeConsumers(name string, by tenant, d *kmsg.ConsumerGroupDescribeResponseGroup) bool {
 	const memberTypeConsumer = 1
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	for _, g := range co.groups[name] {
-		if g.isClassic() || !g.accessibleTo(prefix) {
+		if g.isClassic() || !g.accessibleTo(by) {
 			continue
 		}
 		if g.updateTargetAssignment(co.engine, time.Now()) {

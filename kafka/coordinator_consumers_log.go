@@ -113,7 +113,7 @@ func consumerMetadata(saved *engine.KafkaMember) (string, codec.Reader) {
 func decodeConsumer(saved *engine.KafkaMember, now time.Time) *member {
 	m := newConsumer(saved.ID)
 	assignor, d := consumerMetadata(saved)
-	m.identity = identity{string(d.Prefixed()), saved.Instance, saved.Prefix}
+	m.identity = identity{string(d.Prefixed()), saved.Instance, tenant{prefix: saved.Prefix}}
 	m.assignor = assignor
 	m.rack = string(d.Prefixed())
 	m.pattern = string(d.Prefixed())

@@ -203,7 +203,7 @@ func (s *consumerScene) commitAt(p *testConsumer, epoch int32, at assignedPartit
 		Version: 9, Group: "g", MemberID: p.who.id, Generation: epoch, Topics: []kmsg.OffsetCommitRequestTopic{
 			{Topic: at.topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: at.index}}},
 		},
-	}, p.who.prefix, []string{at.topic}))
+	}, p.who.tenant, []string{at.topic}))
 }
 
 func (p *testConsumer) String() string {
@@ -412,8 +412,8 @@ func TestTenantsConsumerGroupsShareNamesAndCanBeMerged(t *testing.T) {
 	for lostAfter := range uint64(4) {
 		s := newConsumerScene(t, map[string]uint32{"shop.a": 2, "bank.a": 2})
 		for _, prefix := range []string{"shop.", "bank."} {
-			s.addConsumer("same", prefix+"a").who.prefix = prefix
-			s.addConsumer("second", prefix+"a").who.prefix = prefix
+			s.addConsumer("same", prefix+"a").who.tenant = tenantOf(prefix)
+			s.addConsumer("second", prefix+"a").who.tenant = tenantOf(prefix)
 		}
 		root := s.addConsumer("root", "other")
 		s.stabilize()
@@ -428,7 +428,7 @@ func TestTenantsConsumerGroupsShareNamesAndCanBeMerged(t *testing.T) {
 		s.checkBalance()
 		want(t, "groups once they are merged", s.count, 1)
 		late := &testConsumer{
-			who: identity{id: "late", prefix: "shop."}, topics: []string{"shop.a"}, assignor: assignorRange,
+			who: identity{id: "late", tenant: tenantOf("shop.")}, topics: []string{"shop.a"}, assignor: assignorRange,
 		}
 		want(t, "a tenant that joins beside foreign topics", s.send(late), groupAuthorizationFailed)
 	}
@@ -442,7 +442,7 @@ func TestATopicStaysInItsGroupUntilItIsGivenUp(t *testing.T) {
 	s.send(a)
 	s.failOver()
 	b := s.addConsumer("b", "t")
-	b.who.prefix = "t"
+	b.who.tenant = tenantOf("t")
 	s.send(b)
 	want(t, "before it is given up", b.String(), "")
 	s.stabilize()
@@ -529,14 +529,15 @@ func TestPartitionsThatMoveNeedNoMoreMemory(t *testing.T) {
 		s := newConsumerScene(t, map[string]uint32{"t": 300, "tt": 1000})
 		s.bytesMax = (len(prefix) + 1) * 360 * partitionBytes // A tenant gets half.
 		for i := range 3 {
-			s.addConsumer(fmt.Sprint(i), "t").who.prefix = prefix
+			s.addConsumer(fmt.Sprint(i), "t").who.tenant = tenantOf(prefix)
 			s.stabilize()
 		}
 		s.quit(s.consumers[0], epochLeave)
 		s.failOver()
 		s.stabilize()
 		s.checkBalance()
-		before, greedy := s.bytes, &testConsumer{who: identity{"greedy", nil, prefix}, topics: []string{"t", "tt"}}
+		before := s.bytes
+		greedy := &testConsumer{who: identity{"greedy", nil, tenantOf(prefix)}, topics: []string{"t", "tt"}}
 		want(t, "a join with more than fits, and what it leaves", [2]int{int(s.send(greedy)), max(s.bytes, before)},
 			[2]int{int(groupMaxSizeReached), before})
 		s.resize("t", 1000)
@@ -622,7 +623,7 @@ func TestConsumersThatWaitForTooLargeATopicLeaveNothing(t *testing.T) {
 func TestAFailoverLeavesNoTopicToBothProtocols(t *testing.T) {
 	s := newConsumerScene(t, map[string]uint32{"ta": 1, "tb": 1})
 	a := s.addConsumer("a", "tb")
-	a.who.prefix = "t"
+	a.who.tenant = tenantOf("t")
 	s.stabilize()
 	classic, other := s.pair(joining("", "ta"))
 	testkit.Must(t, s.save(s, "g", s.term))

@@ -18,7 +18,7 @@ func TestOnlyGroupsThatAreDueAreChecked(t *testing.T) {
 		req.SessionTimeoutMillis += int32(i%2) * 600_000
 		m := ready(t, s.enter(req))
 		sync := &kmsg.SyncGroupRequest{Group: req.Group, MemberID: m.member, Generation: m.generation}
-		want(t, "the assignment", ready(t, s.sync(sync, "")).err, nil)
+		want(t, "the assignment", ready(t, s.sync(sync, tenant{})).err, nil)
 	}
 	checked := func(after time.Duration) uint64 {
 		before := s.changes.Load()

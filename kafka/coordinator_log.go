@@ -85,7 +85,7 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 			MemberID: saved.ID, InstanceID: saved.Instance, ProtocolType: from.ProtocolType,
 			SessionTimeoutMillis: int32(saved.SessionMs), RebalanceTimeoutMillis: int32(saved.RebalanceMs),
 		}
-		m := newMember(req, saved.Prefix,
+		m := newMember(req, tenant{prefix: saved.Prefix},
 			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
 		m.addProtocols(saved.Protocols...)
 		m.assignment = saved.Assignment

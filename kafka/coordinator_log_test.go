@@ -129,7 +129,7 @@ func TestStaticMembersOutlastTheLeader(t *testing.T) {
 	want(t, "leads, skips, members", [3]any{back.leader, back.skip, len(back.members)}, [3]any{back.member, true, 2})
 	s.failOver()
 	want(t, "its assignment", string(ready(t, s.assign(back)).assignment), a.member)
-	want(t, "its former self", s.heartbeat("g", identity{a.member, static.InstanceID, ""}, 1), errFenced)
+	want(t, "its former self", s.heartbeat("g", identity{a.member, static.InstanceID, tenant{}}, 1), errFenced)
 	want(t, "the other", ready(t, s.enter(joining(b.member, "t"))).leader, back.member)
 
 	again := s.enter(joining(b.member, "t", "u"))
@@ -154,7 +154,7 @@ func TestWhatCannotBeLoggedIsRefused(t *testing.T) {
 	leader := s.sync(&kmsg.SyncGroupRequest{
 		Group: "g", MemberID: a.member, Generation: a.generation,
 		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: b.member, MemberAssignment: assignment}},
-	}, "")
+	}, tenant{})
 	want(t, "a large assignment", [2]error{ready(t, leader).err, ready(t, waiting).err},
 		[2]error{errMemberSize, errMemberSize})
 	s.bytesMax = s.bytes

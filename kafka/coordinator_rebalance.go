@@ -89,11 +89,11 @@ type synced struct {
 }
 
 // newMember copies what it needs: a slice of the request would keep all of it in memory.
-func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
+func newMember(req *kmsg.JoinGroupRequest, by tenant, from client) *member {
 	const skipsFrom = 9 // the version
 	from.id = shortClientID(from.id)
 	m := &member{
-		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
+		identity: identity{req.MemberID, req.InstanceID, by}, client: from,
 		sessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
 		joinBytes:        memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + textBytes*len(from.topics),
@@ -217,7 +217,7 @@ func (g *group) allSupport(protocol string, except int) bool {
 func (g *group) join(m *member, protocolType string, answer chan<- joined, now time.Time) {
 	g.protocolType, m.lastHeard = protocolType, now
 	for _, other := range g.members {
-		if !m.client.within(other.prefix) { // it could become the leader, and be told of m
+		if !m.client.within(other.tenant) { // it could become the leader, and be told of m
 			other.refuse(errGroupAccess)
 		}
 	}

@@ -2,27 +2,38 @@ package kafka
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"ayder/broker"
 )
 
 // Tenants may use the same name, and a group's leader sees and decides what all its members read. So a name stands for
 // several groups here, no two of which read the same topic. A token may use those all of whose topics it reaches.
 
-// accessibleTo reports whether a token with a prefix may use g.
-func (g *group) accessibleTo(prefix string) bool {
-	if len(g.members) == 0 {
-		return g.creatorPrefix == prefix
-	}
-	return prefix == "" || !slices.ContainsFunc(g.members, func(m *member) bool { return !m.client.within(prefix) })
+// tenant is what the coordinator knows of a token.
+type tenant struct {
+	prefix string // see broker.Request.Tenant
+
+	// The log does not have this. A member that was loaded from it waits for no answer until it has asked again.
+	reach broker.Reach
 }
 
-// within reports whether a token with a prefix can access all of the client's topics.
-func (c *client) within(prefix string) bool { return strings.HasPrefix(c.jointName, prefix) }
+func (c *call) tenant() tenant { return tenant{c.Tenant(), c.Reach()} }
 
-// belongsTo reports whether only tokens with this prefix use g.
-func (g *group) belongsTo(prefix string) bool {
-	return g.accessibleTo(prefix) && !slices.ContainsFunc(g.members, func(m *member) bool { return m.prefix != prefix })
+// accessibleTo reports whether a token may use g.
+func (g *group) accessibleTo(t tenant) bool {
+	if len(g.members) == 0 {
+		return g.creatorPrefix == t.prefix
+	}
+	return !slices.ContainsFunc(g.members, func(m *member) bool { return !m.client.within(t) })
+}
+
+// within reports whether a token can access all of the client's topics.
+func (c *client) within(t tenant) bool { return t.reach.Has(c.jointName, c.topics) }
+
+// belongsTo reports whether only tokens of this tenant use g.
+func (g *group) belongsTo(t tenant) bool {
+	return g.accessibleTo(t) && !slices.ContainsFunc(g.members, func(m *member) bool { return m.prefix != t.prefix })
 }
 
 // reads reports whether a member reads one of the topics, which are sorted.
@@ -41,7 +52,7 @@ func (co *coordinator) groupOf(name string, who identity, byOperator bool) (foun
 	for _, g := range co.groups[name] {
 		_, promised := g.pendingMembers[who.id]
 		switch i := g.index(who); {
-		case i < 0 && !promised, !g.accessibleTo(who.prefix):
+		case i < 0 && !promised, !g.accessibleTo(who.tenant):
 		case promised || g.members[i].id == who.id || g.members[i].prefix == who.prefix:
 			return g
 		case byOperator:
@@ -52,17 +63,17 @@ func (co *coordinator) groupOf(name string, who identity, byOperator bool) (foun
 }
 
 // overlappingGroups returns a member's current group, if any, and the others of that name that read one of the topics.
-// If there are none, it returns the prefix's own group, or a new one.
-func (co *coordinator) overlappingGroups(name, prefix string, current *group, topics []string) []*group {
+// If there are none, it returns the tenant's own group, or a new one.
+func (co *coordinator) overlappingGroups(name string, t tenant, current *group, topics []string) []*group {
 	all := co.groups[name]
 	found := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return g != current && !g.reads(topics) })
 	if len(found) > 0 {
 		return found
 	}
-	if i := slices.IndexFunc(all, func(g *group) bool { return g.belongsTo(prefix) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(g *group) bool { return g.belongsTo(t) }); i >= 0 {
 		return []*group{all[i]}
 	}
-	return []*group{co.newGroup(name, prefix)}
+	return []*group{co.newGroup(name, t.prefix)}
 }
 
 // checkMerge checks that m may be in one group with the members of all groups that its topics overlap.
@@ -71,7 +82,7 @@ func checkMerge(overlapping []*group, m *member, protocolType string) error {
 	for _, part := range overlapping {
 		all.members = append(all.members, part.members...)
 		switch {
-		case !part.accessibleTo(m.prefix):
+		case !part.accessibleTo(m.tenant):
 			return errGroupAccess
 		case !part.isClassic():
 			return errConsumerGroup

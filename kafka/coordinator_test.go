@@ -12,6 +12,7 @@ import (
 
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/auth"
 )
 
 func want[T comparable](t *testing.T, what string, got, wanted T) {
@@ -75,11 +76,29 @@ func (s *scene) enter(req *kmsg.JoinGroupRequest) <-chan joined {
 	return s.enterAs("", req)
 }
 
+// tenantOf is that of a token with one prefix.
+func tenantOf(prefix string) tenant {
+	if prefix == "" {
+		return tenant{}
+	}
+	return tenantWith("read/" + prefix)
+}
+
+func tenantWith(grants string) tenant {
+	tokens, err := auth.Parse("t@" + grants)
+	if err != nil {
+		panic(err)
+	}
+	r := broker.NewRequest(tokens.Find([]byte("t")), auth.Read, broker.Anywhere)
+	r.Engine = new(engine.Engine)
+	return tenant{r.Tenant(), r.Reach()}
+}
+
 func (s *scene) enterAs(prefix string, req *kmsg.JoinGroupRequest) <-chan joined {
 	s.claims++
 	topics := subscribed(req, prefix)
 	joint := new(engine.Engine).JointName(topics)
-	return s.join(req, prefix, client{id: "c", topics: topics, jointName: joint, claim: s})
+	return s.join(req, tenantOf(prefix), client{id: "c", topics: topics, jointName: joint, claim: s})
 }
 
 func (s *scene) beat(m joined) int16 {
@@ -92,7 +111,7 @@ func (s *scene) assign(m joined, to ...joined) <-chan synced {
 		req.GroupAssignment = append(req.GroupAssignment,
 			kmsg.SyncGroupRequestGroupAssignment{MemberID: other.member, MemberAssignment: []byte(other.member)})
 	}
-	return s.sync(req, "")
+	return s.sync(req, tenant{})
 }
 
 // ready returns an answer that must be there.
@@ -151,7 +170,7 @@ func TestStaticMemberKeepsItsAssignment(t *testing.T) {
 	want(t, "it is told to assign", back.leader == back.member, false)
 	want(t, "its assignment", string(ready(t, s.assign(back)).assignment), a.member)
 	want(t, "the other's heartbeat", s.beat(b), 0)
-	former := identity{a.member, static.InstanceID, ""}
+	former := identity{a.member, static.InstanceID, tenant{}}
 	want(t, "its former self", groupCode(s.heartbeat("g", former, 1)), fencedInstanceID)
 	want(t, "an operator removes it", s.leave("g", identity{instance: static.InstanceID}), nil)
 	want(t, "the other's heartbeat", s.beat(b), rebalanceInProgress)
@@ -183,7 +202,7 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 	req := joining("", "t")
 	req.Protocols[0].Metadata = request[:10]
 	req.Protocols[0].UnknownTags.Set(9, request[10:])
-	m := newMember(req, "", client{id: id})
+	m := newMember(req, tenant{}, client{id: id})
 	runtime.GC()
 	want(t, "request and client id are kept", [2]bool{kept[0].Value() != nil, kept[1].Value() != nil}, [2]bool{})
 	runtime.KeepAlive(m)
@@ -191,7 +210,7 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 
 // Java decodes its member id, and could not send half a character back.
 func TestALongClientIDIsCutBetweenCharacters(t *testing.T) {
-	m := newMember(joining("", "t"), "", client{id: strings.Repeat("é", clientIDMax)})
+	m := newMember(joining("", "t"), tenant{}, client{id: strings.Repeat("é", clientIDMax)})
 	want(t, "the id", m.client.id, strings.Repeat("é", clientIDMax/2))
 }
 
@@ -216,7 +235,7 @@ func TestTenantsShareAGroupName(t *testing.T) {
 	shop, bank := ready(t, one), ready(t, two)
 	want(t, "members that each leader is told of", [2]int{len(shop.members), len(bank.members)}, [2]int{1, 2})
 	want(t, "the leader of one without a prefix", ready(t, beside).leader, bank.member)
-	impostor := identity{id: bank.member, prefix: "shop."}
+	impostor := identity{id: bank.member, tenant: tenantOf("shop.")}
 	want(t, "a heartbeat in another's name", s.heartbeat("g", impostor, 1), errUnknownMember)
 	want(t, "a leave", s.leave("g", impostor), errUnknownMember)
 
@@ -269,4 +288,17 @@ func TestLinkingGroupsShowsATenantNothingForeign(t *testing.T) {
 	s.enter(joining("", "shop.a", "shop.b"))
 	s.after(firstJoinDelay)
 	want(t, "members that the tenant is told of", len(ready(t, shop).members), 0)
+}
+
+// Tokens with several grants can be one tenant, and yet reach different topics.
+func TestOneTenantWithDifferentRights(t *testing.T) {
+	s := newConsumerScene(t, map[string]uint32{"secret": 1, "t": 1})
+	narrow, wide := tenantWith("read=t"), tenantWith("read=t,read=secret")
+	p := s.addConsumer("id", "secret", "t")
+	p.who.tenant = wide
+	want(t, "the join", s.serve(p.request(), p.who).err, nil)
+	if _, m := s.consumerOf("g", identity{"id", nil, narrow}); m != nil || len(s.list(narrow)) > 0 {
+		t.Error("a token finds a member whose topics it does not reach")
+	}
+	want(t, "groups of the token that does", len(s.list(wide)), 1)
 }

@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/auth"
 	"ayder/netpoll"
 )
 
@@ -21,6 +22,13 @@ import (
 //
 // The ticket stands in for the client's token in this one request. So the leader decides on the client's rights, and
 // the token stays secret even if the nodes have no TLS between them. A client that needs no token has no ticket.
+//
+// No secret is there to sign for a JWT, but nodes trust each other. So in its ticket's place is
+//
+//	| 127 | size of the assertion 2 | assertion: see auth.Scope.Assertion
+
+// hasAssertion is a size that no ticket has.
+const hasAssertion = 127
 
 var errForwarded = errors.New("a forwarded Kafka request or its response is malformed")
 
@@ -89,7 +97,11 @@ func (c *call) relay(ctx context.Context, req kmsg.Request) (kmsg.Response, uint
 		return nil, 0, ctx.Err()
 	}
 	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
-	if c.Scope != nil {
+	if c.Scope.IsJWT() {
+		assertion := c.Scope.Assertion()
+		head[1] = hasAssertion
+		head = append(binary.BigEndian.AppendUint16(head, uint16(len(assertion))), assertion...)
+	} else if c.Scope != nil {
 		head = append(head, c.Scope.Ticket(ticketSubject(request), 0)...)
 		head[1] = byte(len(head) - 2)
 	}
@@ -109,7 +121,12 @@ func (c *call) relay(ctx context.Context, req kmsg.Request) (kmsg.Response, uint
 func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	r := reader{rest: message}
 	from := listener(r.length(1))
-	ticket := r.take(r.length(1))
+	size := r.length(1)
+	asserted := size == hasAssertion
+	if asserted {
+		size = r.length(2)
+	}
+	ticket := r.take(size)
 	if r.failed || from > internalListener || len(r.rest) < headerBytesMin {
 		return nil, errForwarded
 	}
@@ -121,14 +138,20 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	if _, body, ok := splitRequest(r.rest, req); !ok || req.ReadFrom(body) != nil {
 		return nil, errForwarded
 	}
-	scope, _, err := s.options.Tokens.Load().CheckTicket(ticket, ticketSubject(r.rest))
-	if err != nil && (len(ticket) > 0 || !s.options.TrustLoopback) {
+	var scope *auth.Scope
+	tokens := s.options.Tokens.Load()
+	if asserted {
+		scope = tokens.Assume(ticket)
+	} else {
+		scope, _, _ = tokens.CheckTicket(ticket, ticketSubject(r.rest))
+	}
+	if scope == nil && (len(ticket) > 0 || !s.options.TrustLoopback) {
 		return nil, errors.New("the leader does not know the client's token")
 	}
 	s.started.Wait()
-	inner, cancel := s.loops[0].broker.NewCall(broker.Request{Scope: scope, Access: a.access})
+	inner, cancel := s.loops[0].broker.NewCall(broker.NewRequest(scope, a.role, a.access))
 	defer cancel()
-	c, resp := &call{Call: inner, server: s, role: a.role, listener: from}, req.ResponseKind()
+	c, resp := &call{Call: inner, server: s, listener: from}, req.ResponseKind()
 	if a.namesLeader() {
 		if err := c.ConfirmLeading(); err != nil {
 			return nil, err

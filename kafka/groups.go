@@ -21,9 +21,6 @@ const consumerProtocol = "consumer"
 // The types of groups, which are the values of the clients' group.protocol.
 const typeClassic, typeConsumer = "classic", "consumer"
 
-// noTopic ends a name that no topic has.
-const noTopic = "\x00"
-
 var (
 	errGroupRole   = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
 	errNoGroup     = refuse(groupIDNotFound, "there is no such group")
@@ -52,7 +49,7 @@ func (c *call) afterSave(name string, result error) error {
 
 // checkCommit checks whether a request may commit offsets in topics, which are sorted.
 func (c *call) checkCommit(req *kmsg.OffsetCommitRequest, topics []string) error {
-	err := c.server.groups.checkOffsets(req, c.Prefix(), topics)
+	err := c.server.groups.checkOffsets(req, c.tenant(), topics)
 	if err != nil || req.Generation < 0 {
 		return c.afterSave(req.Group, err)
 	}
@@ -69,11 +66,11 @@ func subscribed(req *kmsg.JoinGroupRequest, prefix string) (topics []string) {
 			topics = append(topics, string(r.take(r.length(2))))
 		}
 		if r.failed || req.ProtocolType != consumerProtocol {
-			return []string{req.Group + noTopic}
+			return []string{req.Group + broker.NoTopic}
 		}
 	}
 	if len(topics) == 0 {
-		return []string{prefix + noTopic}
+		return []string{prefix + broker.NoTopic}
 	}
 	slices.Sort(topics)
 	return slices.Clone(slices.Compact(topics))
@@ -109,7 +106,7 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	err := c.checkCoordinator(req.Group)
-	topics := subscribed(req, c.Prefix())
+	topics := subscribed(req, c.Tenant())
 	protocolType := req.ProtocolType
 	if err == nil && !c.CanAccessAll(topics) {
 		err = errGroupAccess
@@ -121,7 +118,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	}
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
-		got = awaitGroup(c, req, c.server.groups.join(req, c.Prefix(), from))
+		got = awaitGroup(c, req, c.server.groups.join(req, c.tenant(), from))
 		got.err = c.afterSave(name, got.err)
 	}
 	c.warnOfRefusal(name, got.err)
@@ -141,7 +138,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
 	name, got := req.Group, synced{err: c.checkCoordinator(req.Group)}
 	if got.err == nil {
-		got = awaitGroup(c, req, c.server.groups.sync(req, c.Prefix()))
+		got = awaitGroup(c, req, c.server.groups.sync(req, c.tenant()))
 		got.err = c.afterSave(name, got.err)
 	}
 	resp.ErrorCode = groupCode(got.err)
@@ -155,7 +152,7 @@ func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse
 func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
 	err := c.checkCoordinator(req.Group)
 	if err == nil {
-		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.Prefix()}, req.Generation)
+		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.tenant()}, req.Generation)
 		if err != nil {
 			err = c.afterSave(req.Group, err)
 		}
@@ -171,12 +168,12 @@ func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRespo
 		return
 	}
 	if req.Version < severalMembers {
-		err = c.server.groups.leave(req.Group, identity{req.MemberID, nil, c.Prefix()})
+		err = c.server.groups.leave(req.Group, identity{req.MemberID, nil, c.tenant()})
 	}
 	for _, m := range req.Members {
 		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{
 			MemberID: m.MemberID, InstanceID: m.InstanceID,
-			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID, c.Prefix()})),
+			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID, c.tenant()})),
 		})
 	}
 	if resp.ErrorCode = groupCode(c.afterSave(req.Group, err)); resp.ErrorCode != 0 {
@@ -196,7 +193,7 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 	for _, name := range distinct(req.Groups, itself) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		err := c.checkCoordinator(name)
-		if err == nil && !c.server.groups.describe(name, c.Prefix(), &g) {
+		if err == nil && !c.server.groups.describe(name, c.tenant(), &g) {
 			if withOffsets == nil {
 				withOffsets, err = c.groupsWithOffsets()
 			}
@@ -216,7 +213,7 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 // groupOperations is what the token may do with a group that it can describe.
 func (c *call) groupOperations() int32 {
 	operations := int32(1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe)
-	if c.HasRole(auth.Admin) {
+	if c.As(auth.Admin).HasRole() {
 		operations |= 1 << kmsg.ACLOperationDelete
 	}
 	return operations
@@ -233,7 +230,7 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 	}
 	names, err := c.groupsWithOffsets()
 	resp.ErrorCode = groupCode(err)
-	live := c.server.groups.list(c.Prefix())
+	live := c.server.groups.list(c.tenant())
 	for name := range live {
 		names[name] = true
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
 )
 
 var (
@@ -24,7 +26,7 @@ func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *k
 	if isFullRequest(req) {
 		c.awaitElection()
 	}
-	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.Prefix()}
+	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.tenant()}
 	result := heartbeatResult{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
 	var update *subscriptionUpdate
 	if result.err == nil {
@@ -104,7 +106,7 @@ func (c *call) resolveSubscription(group string, update *subscriptionUpdate) err
 		topics = slices.Compact(topics)
 	}
 	if len(topics) == 0 {
-		topics = []string{c.Prefix() + noTopic}
+		topics = []string{c.Tenant() + broker.NoTopic}
 	}
 	if slices.Equal(topics, update.resolvedTopics) {
 		return nil
@@ -166,7 +168,7 @@ func describeConsumerGroups(c *call, req *kmsg.ConsumerGroupDescribeRequest, res
 	for _, name := range distinct(req.Groups, itself) {
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		err := c.checkCoordinator(name)
-		if err == nil && !c.server.groups.describeConsumers(name, c.Prefix(), &g) {
+		if err == nil && !c.server.groups.describeConsumers(name, c.tenant(), &g) {
 			err = errNoConsumers
 		}
 		g.Group = name

@@ -107,7 +107,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	}
 	slices.Sort(topics)
 	co := &c.server.groups
-	recheck = &commitCheck{co: co, req: req, prefix: c.Prefix(), topics: topics, checkedChanges: co.changes.Load()}
+	recheck = &commitCheck{co: co, req: req, from: c.tenant(), topics: topics, checkedChanges: co.changes.Load()}
 	if err = c.checkCoordinator(req.Group); err == nil {
 		err = c.checkCommit(req, topics)
 	}
@@ -147,7 +147,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 		defer claim.Release()
 	}
 	storesMetadata := c.server.broker.RequireConfigs() == nil
-	recreated := c.server.groups.recreatedTopics(req, c.Prefix())
+	recreated := c.server.groups.recreatedTopics(req, c.tenant())
 	offsets, codes := map[*engine.Partition]broker.Committed{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
@@ -225,7 +225,7 @@ func (c *call) groupOffsets(
 	var committed commits
 	err := c.checkCoordinator(asked.Group)
 	if id := text(asked.MemberID); err == nil && id != "" && asked.MemberEpoch >= 0 {
-		who := identity{id, nil, c.Prefix()}
+		who := identity{id, nil, c.tenant()}
 		if err = c.server.groups.checkOffsetFetch(asked.Group, who, asked.MemberEpoch); err != nil {
 			err = c.afterSave(asked.Group, err)
 			return kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: groupCode(err)}

@@ -109,7 +109,8 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p.unchargedBytes = -len(request)
 	c.begin()
 	c.pending = append(c.pending, p)
-	r := broker.Request{Scope: c.scope, Engine: c.loop.server.broker.Engine(), Access: broker.LeaderOnly}
+	r := broker.NewRequest(c.scope, produceRole, broker.LeaderOnly)
+	r.Engine = c.loop.server.broker.Engine()
 	if len(request) > inlineBytes {
 		p.offLoop(func() bool { return p.decode(request, r) && p.check() })
 	} else if ok := p.decode(request, r); ok && p.tooCostlyForLoop(len(request)) {
@@ -150,7 +151,7 @@ func (p *produce) decode(request []byte, r broker.Request) bool {
 	}
 	for i := range p.req.Topics {
 		t := &p.req.Topics[i]
-		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic, produceRole))
+		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic))
 		for j := range t.Partitions {
 			w := write{produce: p, request: r, topic: t.Topic, index: t.Partitions[j].Partition, err: refused}
 			if w.err == nil {

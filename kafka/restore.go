@@ -75,7 +75,7 @@ func (c *call) checkProgress(
 	req *kmsg.OffsetCommitRequest, p *engine.Partition, asked kmsg.OffsetCommitRequestTopicPartition,
 ) error {
 	restore := c.server.broker.RestoreWithin(broker.RestoreRemembered)
-	co, who := &c.server.groups, identity{req.MemberID, nil, c.Prefix()}
+	co, who := &c.server.groups, identity{req.MemberID, nil, c.tenant()}
 	isMember := req.Generation >= 0
 	switch {
 	case restore == nil, isMember && co.isNewInThisTerm(req.Group, who):

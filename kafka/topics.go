@@ -69,7 +69,7 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, nodes []int32) (en
 			assigned = refuse(invalidReplicaAssignment, "assign the partitions from 0 on, and give -1 as their number")
 		}
 	}
-	switch err, factor := checkTopic(&c.Request, asked.Topic, c.role), int(asked.ReplicationFactor); {
+	switch err, factor := checkTopic(&c.Request, asked.Topic), int(asked.ReplicationFactor); {
 	case err != nil || assigned != nil:
 		return spec, cmp.Or(err, assigned)
 	case spec.Partitions < 1 || spec.Partitions > engine.TopicPartitionsMax:
@@ -116,8 +116,8 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 		var err error
 		if asked.Topic != nil {
 			t, err = c.topic(*asked.Topic)
-		} else if t, err = c.topicByID(asked.TopicID); err == nil {
-			err = checkTopic(&c.Request, t.Name(), c.role)
+		} else if err = c.CheckRole(); err == nil {
+			t, err = c.topicByID(asked.TopicID)
 		}
 		if err == nil {
 			r.Topic = new(t.Name())

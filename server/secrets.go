@@ -52,6 +52,9 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	if err := s.loadOutgoing(o); err != nil {
 		return nil, SettingsError{err}
 	}
+	tokens.Configure(auth.Options{
+		Remotes: s.remotes, Now: func() time.Time { return s.clock.Now() }, Logger: s.logger, Memory: s.c.Budget(),
+	})
 	s.all = s.list()
 	s.warnOfDamage()
 	if s.c.TLSCert != "" {
@@ -69,7 +72,8 @@ func (s *secrets) list() (all []*secret) {
 		}
 	}
 	c := s.c
-	add(c.BearerTokensFile != "", "tokens", files(c.BearerTokensFile), s.reloadTokens)
+	add(c.BearerTokensFile != "", "tokens",
+		func() []string { return append(s.tokens.Load().KeyFiles(), c.BearerTokensFile) }, s.reloadTokens)
 	add(c.TLSCert != "", "certificate for clients", files(c.TLSCert, c.TLSKey),
 		func() error { return s.https.reload(s.clock.Now()) })
 	add(c.HA != nil && c.HA.TLS != nil, "certificates between nodes", files(c.HATLSCA, c.HATLSCert, c.HATLSKey),
@@ -116,6 +120,7 @@ func (s *secrets) reloadTokens() error {
 	t, err := loadTokens(s.files, s.c, s.logger)
 	if err == nil {
 		s.tokens.Swap(t)
+		s.tokens.RefreshKeys()
 	}
 	return err
 }
@@ -155,7 +160,7 @@ func parseTokens(files textfile.Files, c *config.Config, logger *slog.Logger) (*
 		return nil, fmt.Errorf("%s: %w", variable, err)
 	}
 	for _, d := range t.Warnings() {
-		logger.Warn(variable+": "+d.Reason, "position", d.Position)
+		logger.Warn(variable+": "+d.Reason, "position", d.Position, "token", d.Token)
 	}
 	return t, nil
 }

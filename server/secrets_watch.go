@@ -64,10 +64,15 @@ func (s *secret) stable() bool {
 	return s.seen != nil && s.seen.equal(before)
 }
 
-// watch reloads the files when they change, until ctx ends. It keeps real time, as those who write them do.
+// watch reloads the files when they change, and fetches the keys of issuers, until ctx ends. It keeps real time, as
+// those who write them do.
 func (s *secrets) watch(ctx context.Context) {
 	if len(s.all) > 0 {
-		clock.System{}.Every(ctx, watchInterval, s.reloadIfChanged)
+		s.tokens.RefreshKeys()
+		clock.System{}.Every(ctx, watchInterval, func(now time.Time) {
+			s.reloadIfChanged(now)
+			s.tokens.RefreshKeys()
+		})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 )
 
 // The calls of this file and its neighbours are those of Confluent's Schema Registry, with its answers and error codes.
@@ -143,7 +144,11 @@ func (r *Request) fileOf(subject, version string) (*engine.Schema, int, error) {
 func (r *Request) referenced(ref reference) (*engine.Schema, error) {
 	version := strconv.Itoa(ref.Version)
 	if !strings.HasPrefix(ref.Subject, filesPrefix) {
-		v, err := findVersion(r.Engine.Subjects().Get(r.SubjectName(ref.Subject)), version, ref.Version > 0)
+		name, err := r.As(auth.Any).SubjectName(ref.Subject) // a reference changes nothing, and all schemas are shared
+		if err != nil {
+			return nil, err
+		}
+		v, err := findVersion(r.Engine.Subjects().Get(name), version, ref.Version > 0)
 		return r.Engine.SchemaByID(v.SchemaID), err
 	}
 	s, n, err := r.fileOf(ref.Subject, strconv.Itoa(ref.Version))

@@ -23,7 +23,7 @@ func (r *Request) subjectName() (string, error) {
 		return "", errBadSubject.With("A subject must be 1 to %d bytes of UTF-8 without control characters, "+
 			`and cannot begin with "@" or name a context`, engine.NameBytesMax)
 	}
-	return r.SubjectName(name), nil
+	return r.SubjectName(name)
 }
 
 func (r *Request) subject() (*engine.Subject, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -37,7 +36,7 @@ func ListRoutes(r *Request) (any, error) {
 	v := r.Server.Router.View()
 	a.Cluster, a.Hash = &v.Self, &v.Hash
 	for _, prefix := range slices.Sorted(maps.Keys(v.Owners)) {
-		if own := r.Prefix(); strings.HasPrefix(prefix, own) || strings.HasPrefix(own, prefix) { // not other tenants'
+		if r.CanAccessSome(prefix) { // not other tenants'
 			a.Routes = append(a.Routes, route{prefix, v.Owners[prefix]})
 		}
 	}

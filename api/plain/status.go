@@ -173,7 +173,8 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 // Timing returns percentiles by route and stage. reset=1 clears them; the histograms of Metrics only grow.
 func Timing(r *Request) (any, error) {
 	reset := r.flag("reset")
-	if err := cmp.Or(r.CheckRole(auth.Admin), r.CheckNoPrefix()); reset && err != nil {
+	admin := r.As(auth.Admin)
+	if err := cmp.Or(admin.CheckRole(), admin.CheckNoPrefix()); reset && err != nil {
 		return nil, err
 	}
 	var timings []*timing.Snapshot

@@ -55,14 +55,14 @@ func TestScopes(t *testing.T) {
 			continue
 		}
 		for _, n := range roleNames {
-			if got, want := scope.Allows(n.role), tt.roles&n.role != 0; got != want {
+			if got, want := scope.grants.AllowsSome(n.role), tt.roles&n.role != 0; got != want {
 				t.Errorf("%s: allows %s = %v", tt.text, n.name, got)
 			}
 		}
-		if !scope.AllowsName([]byte(tt.name)) {
+		if !scope.grants.AllowsName(Any, []byte(tt.name)) {
 			t.Errorf("%s does not reach %q", tt.text, tt.name)
 		}
-		if tt.hidden != "" && (scope.AllowsName([]byte(tt.hidden)) || !scope.Restricted()) {
+		if tt.hidden != "" && (scope.grants.AllowsName(Any, []byte(tt.hidden)) || scope.grants.AllowsPrefix(Any, "")) {
 			t.Errorf("%s reaches %q", tt.text, tt.hidden)
 		}
 		if scope.String() != tt.description {
@@ -78,8 +78,8 @@ func TestASecretAfterAPrefixMayEndInASlash(t *testing.T) {
 }
 
 func TestAllowsNeedsEveryRole(t *testing.T) {
-	scope := &Scope{roles: Read}
-	if scope.Allows(Read | Write) {
+	scope := &Scope{grants: Grants{{Roles: Read}}}
+	if scope.grants.AllowsSome(Read | Write) {
 		t.Error("read alone is enough for read and write")
 	}
 }
@@ -192,7 +192,7 @@ func TestNoTokensKnowNobody(t *testing.T) {
 
 func TestDev(t *testing.T) {
 	scope, err := Dev().Check([]byte("Bearer dev"))
-	if err != nil || !scope.Allows(Read|Write|Admin) || scope.Restricted() {
+	if err != nil || !scope.grants.AllowsSome(Read|Write|Admin) || !scope.grants.AllowsPrefix(Any, "") {
 		t.Errorf("dev: %v, %v", scope, err)
 	}
 }
@@ -243,13 +243,13 @@ func TestEntriesThatShareAKey(t *testing.T) {
 	tokens := mustParse(t, "a@read")
 	digest := tokens.hash([]byte("a"))
 	digest[31] ^= 1
-	if err := tokens.insert(&entry{digest: digest, position: 2}); err != nil {
+	if err := tokens.insert(&entry{digest: digest}); err != nil {
 		t.Fatal(err)
 	}
-	if scope := tokens.find([]byte("a")); scope == nil || !scope.Allows(Read) {
+	if scope := tokens.find([]byte("a")); scope == nil || !scope.grants.AllowsSome(Read) {
 		t.Errorf("found %v behind an entry with the same key", scope)
 	}
-	if err := tokens.insert(&entry{digest: digest, position: 3}); err == nil {
+	if err := tokens.insert(&entry{digest: digest}); err == nil {
 		t.Error("the same digest was added twice")
 	}
 }
@@ -310,7 +310,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 		}
 	}
 	scope, name := tokens.find([]byte("t2")), []byte("xyz")
-	if n := testing.AllocsPerRun(200, func() { _ = scope.AllowsName(name) }); n != 0 {
+	if n := testing.AllocsPerRun(200, func() { _ = scope.grants.AllowsName(Any, name) }); n != 0 {
 		t.Errorf("AllowsName allocates %v times", n)
 	}
 }
@@ -320,6 +320,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"t1@read:t2:t3", "a@read+write/orders", "a@b@admin", ":", "@", "a@/", "x@read/", "a@read+read",
+		"a@read=b,write/*;name=c;expires=2030-01-31",
 	} {
 		f.Add(text)
 	}
@@ -341,12 +342,14 @@ func FuzzParse(f *testing.F) {
 				t.Fatalf("%q is not found in %q", secret, text)
 			}
 			for _, n := range roleNames {
-				if scopeText != "" && scope.Allows(n.role) && !strings.Contains(scopeText, n.name) {
+				if scopeText != "" && scope.grants.AllowsSome(n.role) && !strings.Contains(scopeText, n.name) {
 					t.Fatalf("%q allows %s", token, n.name)
 				}
 			}
-			if strings.Contains(scopeText, "/") != scope.Restricted() {
-				t.Fatalf("%q: restricted %v", token, scope.Restricted())
+			grants, _, _ := strings.Cut(scopeText, ";")
+			want := !strings.ContainsAny(grants, "/=") || strings.Contains(grants, "/*")
+			if all := scope.grants.AllowsPrefix(Any, ""); all != want {
+				t.Fatalf("%q: all names: %v", token, all)
 			}
 		}
 	})

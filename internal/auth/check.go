@@ -3,6 +3,8 @@ package auth
 import (
 	"bytes"
 	"encoding/base64"
+
+	"ayder/internal/jwt"
 )
 
 // Check looks up the value of an Authorization field, "Bearer T" or "Basic base64(anyone:T)". It
@@ -15,12 +17,10 @@ import (
 // alphabet is not enforced, since an invalid token is simply unknown). Basic is RFC 7617, for log shippers that support
 // nothing else.
 func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
-	value := bytes.Trim(authorizationHeader, " \t")
-	if len(value) == 0 {
+	scheme, credentials := splitField(authorizationHeader)
+	if len(scheme) == 0 {
 		return nil, errMissing
 	}
-	scheme, credentials, _ := bytes.Cut(value, []byte(" "))
-	credentials = bytes.TrimLeft(credentials, " ")
 	var scope *Scope
 	switch {
 	case isScheme(scheme, "bearer"):
@@ -32,6 +32,38 @@ func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 		return nil, errUnknown
 	}
 	return scope, nil
+}
+
+func splitField(field []byte) (scheme, credentials []byte) {
+	scheme, credentials, _ = bytes.Cut(bytes.Trim(field, " \t"), []byte(" "))
+	return scheme, bytes.TrimLeft(credentials, " ")
+}
+
+// JWTIn returns the token of an Authorization field if IsJWT holds for it, and otherwise nil. With Bearer it is a part
+// of the field.
+func (t *Tokens) JWTIn(authorizationHeader []byte) []byte {
+	scheme, token := splitField(authorizationHeader)
+	if isScheme(scheme, "basic") {
+		if t.findBasic(token) != nil { // it does not allocate
+			return nil
+		}
+		both, err := base64.StdEncoding.AppendDecode(nil, token)
+		if err != nil {
+			return nil
+		}
+		_, token, _ = bytes.Cut(both, []byte(":"))
+	} else if !isScheme(scheme, "bearer") {
+		return nil
+	}
+	if !t.IsJWT(token) {
+		return nil
+	}
+	return token
+}
+
+// IsJWT reports whether a token is none of the set's secrets, and is to be verified as a JWT.
+func (t *Tokens) IsJWT(token []byte) bool {
+	return t.HasIssuers() && jwt.Resembles(token) && t.find(token) == nil
 }
 
 // Find looks up a token that comes without a scheme; nil if it is not one of the set's.

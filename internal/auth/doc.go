@@ -5,15 +5,18 @@
 //
 //	token list       = token *( ":" token )          one line per token in a file, "#" starts a comment line
 //	token            = secret [ "@" scope ]          no scope: everything
-//	scope            = role *( "+" role ) [ "/" prefix ] *( ";" limit )
-//	limit            = "rate=" N "/s"                requests per second; N may end in K or M
+//	scope            = grant *( "," grant ) *( ";" option )
+//	grant            = role *( "+" role ) [ "/" prefix | "=" name | "/*" ]
+//	role             = "read" | "write" | "admin"    no role implies another
+//	option           = "name=" label
+//	                 | "expires=" time               a date, which begins at 00:00 UTC, or RFC 3339
+//	                 | "rate=" N "/s"                requests per second; N may end in K or M
 //	                 | "burst=" N                    requests at once after a pause; by default one second's worth
 //	                 | "daily=" N                    requests per day; they come back evenly over 24 hours
 //	                 | "bytes=" N "/s"               bytes of request bodies per second, once decompressed;
 //	                                                 N may have a unit, as in 5MB or 1GiB
-//	role             = "read" | "write" | "admin"    no role implies another
 //
-// For example secret@read+write/orders.;rate=1000/s;burst=2000;bytes=10M/s. Limits are optional.
+// For example secret@read=orders,write/invoices.;name=billing;rate=1000/s.
 //
 // The list is the value of AYDER_BEARER_TOKENS, which also accepts the C program's format, t1@rate:burst:daily,t2.
 //
@@ -23,6 +26,17 @@
 // and KV namespaces, and the paths of streams; all but a name's bytes and "/" are percent-encoded in it. The server
 // refuses to start on anything it does not understand. What it understands, but was probably meant otherwise, is in
 // [Tokens.Warnings].
+//
+// # JWTs
+//
+// A file may also have these lines. No token has white space in it, so none can be mistaken for them.
+//
+//	issuer NAME URL audience=AUDIENCE [ keys-file=PATH | remote=NAME ]
+//	jwt ISSUER CLAIM=VALUE... SCOPE                  the first that matches counts; a grant's name may have {sub}
+//	ticket-secret SECRET
+//
+// [Holder.Verify] checks a JWT off the loops, and [Tokens.Remembered] finds it again. Its scope keeps its claims, so
+// [Tokens.Renew] can hold it against new rules and keys without a second check of the signature.
 //
 // # Secrets
 //

@@ -13,6 +13,7 @@ import (
 // Limit bounds what the bearer of a token may do. Its settings never change; it may be used by any goroutine.
 type Limit struct {
 	requests, bytes, daily rate
+	text                   string // as they are configured
 	state                  *buckets
 }
 
@@ -117,9 +118,9 @@ func (r *rate) charge(full *atomic.Int64, now int64, n uint64) {
 	}
 }
 
-// parseLimit reads what stands behind a token's scope: name=value joined by ";".
+// parseLimit reads a token's limits: name=value joined by ";".
 func parseLimit(text []byte) (*Limit, error) {
-	m := &Limit{state: &buckets{}}
+	m := &Limit{text: string(text), state: &buckets{}}
 	var requests, burst, size, daily uint64
 	for option := range bytes.SplitSeq(text, []byte(";")) {
 		name, value, _ := bytes.Cut(option, []byte("="))
@@ -137,7 +138,7 @@ func parseLimit(text []byte) (*Limit, error) {
 			to, parse = &size, parseBytes
 		default:
 			return nil, errors.New("unknown limit (not shown: it may be part of a secret); " +
-				"the limits are rate=N/s, burst=N, daily=N and bytes=N/s")
+				"the limits are rate=N/s, burst=N, daily=N and bytes=N/s, and a token may have name= and expires=")
 		}
 		number, ok := bytes.CutSuffix(value, []byte(unit))
 		n, valid := parse(number)

@@ -9,6 +9,19 @@ const (
 	// tokensMax is how many tokens one server knows.
 	tokensMax = 10_000
 
+	// grantsMax is how many grants a token has. Each check of a name goes through them.
+	grantsMax = 64
+
+	// labelBytesMax is the longest name of a token or an issuer, in bytes.
+	labelBytesMax = 64
+
+	// issuersMax and rulesMax bound the lines for JWTs.
+	issuersMax = 32
+	rulesMax   = 1000
+
+	// ticketSecretBytesMin is the shortest secret for the tickets of JWTs. Every holder of one can test guesses at it.
+	ticketSecretBytesMin = 24
+
 	// fileBytesMax is the longest token file, in bytes.
 	fileBytesMax = 64 << 20
 
@@ -32,4 +45,14 @@ const (
 
 	// roleBytesMax is the longest misspelt role that an error repeats, in bytes.
 	roleBytesMax = 16
+)
+
+// Limits of verifying JWTs. The sizes are smaller with less memory.
+const (
+	rememberedBytesMax = 64 << 20 // of verified JWTs
+	bucketsBytesMax    = 16 << 20 // of what subjects have used of their limits
+	queueBytesMax      = 32 << 20 // of JWTs that wait to be verified, and as much for those that wait for a key
+
+	verifyTimeout = 5 * time.Second       // it is longer than the wait between two fetches, and below the head timeout
+	refusalDelay  = 50 * time.Millisecond // so a connection can have 20 bad signatures checked in a second
 )

@@ -2,68 +2,55 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
-	"regexp"
+	"slices"
 	"strconv"
-	"strings"
-	"unicode"
-	"unicode/utf8"
+	"time"
 )
 
-// Role is a set of permissions, one bit each.
-//
-// Roles are bits so that a route can require several at once. They are independent, because a hierarchy (admin above
-// write above read) would give a single-purpose token rights that it does not need.
-type Role uint8
-
-// The roles. Each stands alone: an admin token that shall also read says admin+read.
-const (
-	Read  Role = 1 << iota // consume, read keys, see metrics
-	Write                  // produce, commit, change keys
-	Admin                  // create and delete topics, retention, membership, reset
-
-	allRoles = Read | Write | Admin
-)
-
-// roleNames is the one list of role names, in the order in which they are printed.
-var roleNames = []struct {
-	name string
-	role Role
-}{{"read", Read}, {"write", Write}, {"admin", Admin}}
-
-// String returns the roles' names joined by "+", "none" for the empty set.
-func (r Role) String() string {
-	var names []string
-	for _, n := range roleNames {
-		if r&n.role != 0 {
-			names = append(names, n.name)
-		}
-	}
-	if names == nil {
-		return "none"
-	}
-	return strings.Join(names, "+")
-}
-
-// Scope says what the bearer of a token may do. It never changes and may be read by any goroutine.
+// Scope says who the bearer of a token is, and what it may do. It never changes and may be read by any goroutine.
 type Scope struct {
-	roles  Role
-	prefix string
-	limit  *Limit
-	key    ticketKey
-	set    *Tokens // that it is one of
-	name   string
+	grants    Grants
+	limit     *Limit
+	expiresMs uint64 // 0: never
+	key       ticketKey
+	set       *Tokens // that it is one of
+	position  int     // in the list, or its line in the file
+	label     string  // from name=
+	name      string  // see Name
+
+	// Of a JWT.
+	rule    *rule
+	subject string
+	proof   *proof // nil if a ticket or another node has vouched for it
 }
 
-// Name tells the operator which token it is, such as "#3@write/team-": its place in the list or its line in the file
-// stands for the secret. A hash would let its readers test guesses. The name is empty if there is no scope.
+// Name tells the operator which token it is, such as "billing@write/team-". Without a name, its place in the list or
+// its line in the file stands for the secret, as in "#3@read". A hash would let its readers test guesses. A JWT has the
+// name of its rule, and its subject: "users(ann)@read/user.ann.". The name is empty if there is no scope.
 func (s *Scope) Name() string {
 	if s == nil {
 		return ""
 	}
 	return s.name
+}
+
+// place records where the scope is configured.
+func (s *Scope) place(t *Tokens, position int) {
+	s.set, s.position = t, position
+	s.name = s.shortName() + "@" + s.String()
+}
+
+func (s *Scope) shortName() string { return cmp.Or(s.label, "#"+strconv.Itoa(s.position)) }
+
+// whence says which line to edit.
+func (s *Scope) whence() string {
+	if s.label == "" {
+		return strconv.Itoa(s.position)
+	}
+	return fmt.Sprintf("%d (%s)", s.position, s.label)
 }
 
 // Limit is how much the bearer may do. It is nil if there is no limit, or no scope.
@@ -74,121 +61,137 @@ func (s *Scope) Limit() *Limit {
 	return s.limit
 }
 
-// Allows reports whether the scope contains every role of the set.
-func (s *Scope) Allows(role Role) bool { return s.roles&role == role }
+// IsJWT reports whether there is a scope, and it comes from a rule.
+func (s *Scope) IsJWT() bool { return s != nil && s.rule != nil }
 
-// AllowsName reports whether the scope reaches this name, or this path of a stream. It does not allocate.
-func (s *Scope) AllowsName(name []byte) bool {
-	return len(name) >= len(s.prefix) && string(name[:len(s.prefix)]) == s.prefix
+// ExpiresMs is when the token expires, in Unix milliseconds. It is 0 if it never does, or there is no scope.
+func (s *Scope) ExpiresMs() uint64 {
+	if s == nil {
+		return 0
+	}
+	return s.expiresMs
 }
 
-// AnyToken reports whether match holds for the scope of some token of the server, this one included.
-func (s *Scope) AnyToken(match func(*Scope) bool) bool {
-	for _, scope := range s.set.byTicketID {
-		if match(scope) {
+// Expired reports whether the token has expired at a time.
+func (s *Scope) Expired(now time.Time) bool {
+	return s.ExpiresMs() != 0 && now.UnixMilli() >= int64(s.expiresMs)
+}
+
+// Earlier returns the earlier of two expiries, where 0 is never.
+func Earlier(aMs, bMs uint64) uint64 { return min(cmp.Or(aMs, bMs), cmp.Or(bMs, aMs)) }
+
+// AllGrants returns what the bearer may do. A request without a scope needs no token, and may do everything.
+func (s *Scope) AllGrants() Grants {
+	if s == nil {
+		return Everything
+	}
+	return s.grants
+}
+
+// AnyToken reports whether match holds for the grants of some token of the server, this one included. JWTs count as for
+// AnySubject.
+func (s *Scope) AnyToken(names []string, match func(Grants) bool) bool {
+	if s == nil {
+		return false
+	}
+	for other := range s.set.scopes {
+		if !other.grants.haveSubject() && match(other.grants) {
 			return true
 		}
 	}
-	return false
+	return s.AnySubject(names, match)
 }
 
-// Narrow returns the prefix of the names that begin with prefix and that the scope reaches, if there are any.
-func (s *Scope) Narrow(prefix string) (string, bool) {
-	if strings.HasPrefix(s.prefix, prefix) {
-		return s.prefix, true
+// AnySubject reports whether match holds for the grants that some rule with {sub} gives. Of the subjects, it tries
+// those that have one of the names, and one that has none of them.
+func (s *Scope) AnySubject(names []string, match func(Grants) bool) bool {
+	return s != nil && slices.ContainsFunc(s.set.rules, func(r *rule) bool {
+		return r.scope.grants.haveSubject() && r.scope.grants.anySubject(names, match)
+	})
+}
+
+// String returns the grants. It contains nothing secret.
+func (s *Scope) String() string { return s.grants.String() }
+
+// Description is a scope as its bearer is shown it.
+type Description struct {
+	Name      string           `json:"name"`
+	Issuer    string           `json:"issuer,omitempty"`
+	Subject   string           `json:"subject,omitempty"`
+	ExpiresMs uint64           `json:"expires_ms,omitempty"`
+	Limits    string           `json:"limits,omitempty"`
+	Grants    []DescribedGrant `json:"grants"`
+}
+
+// DescribedGrant has either a prefix, which may be empty, or a name.
+type DescribedGrant struct {
+	Roles  string  `json:"roles"`
+	Prefix *string `json:"prefix,omitempty"`
+	Name   string  `json:"name,omitempty"`
+}
+
+// Describe returns what the bearer may know of its token.
+func (s *Scope) Describe() Description {
+	d := Description{Name: s.shortName(), Subject: s.subject, ExpiresMs: s.expiresMs}
+	if s.rule != nil {
+		d.Issuer = s.rule.issuer.url
 	}
-	return prefix, strings.HasPrefix(prefix, s.prefix)
-}
-
-// Restricted reports whether the scope reaches only names with a prefix, so that lists must be
-// filtered.
-func (s *Scope) Restricted() bool { return s.prefix != "" }
-
-// String returns the scope as it is configured: roles and prefix. It contains nothing secret.
-func (s *Scope) String() string {
-	if s.prefix == "" {
-		return s.roles.String()
+	if s.limit != nil {
+		d.Limits = s.limit.text
 	}
-	return s.roles.String() + "/" + s.prefix
-}
-
-// parseScope reads role[+role…][/prefix][;limit…].
-func parseScope(text []byte) (Scope, error) {
-	text, limits, limited := bytes.Cut(text, []byte(";"))
-	var limit *Limit
-	if limited {
-		var err error
-		if limit, err = parseLimit(limits); err != nil {
-			return Scope{}, err
+	for _, g := range s.grants {
+		described := DescribedGrant{Roles: g.Roles.String(), Prefix: &g.Name}
+		if g.Exact {
+			described.Prefix, described.Name = nil, g.Name
 		}
+		d.Grants = append(d.Grants, described)
 	}
-	roles, prefix, restricted := bytes.Cut(text, []byte("/"))
-	if restricted && len(prefix) == 0 {
-		return Scope{}, errors.New("the prefix after the slash is empty; without a slash every name is allowed")
-	}
-	decoded, err := parsePrefix(prefix)
-	if err != nil {
-		return Scope{}, err
-	}
-	scope := Scope{prefix: decoded, limit: limit}
-	for name := range bytes.SplitSeq(roles, []byte("+")) {
-		role, err := parseRole(name)
+	return d
+}
+
+// parseScope reads grants[;option…].
+func parseScope(text []byte) (s Scope, err error) {
+	parts := bytes.Split(text, []byte(";"))
+	var limits [][]byte
+	for _, option := range parts[1:] {
+		switch name, value, _ := bytes.Cut(option, []byte("=")); {
+		case string(name) == "name" && s.label == "":
+			s.label, err = parseLabel(string(value))
+		case string(name) == "expires" && s.expiresMs == 0:
+			s.expiresMs, err = parseExpiry(string(value))
+		case string(name) == "name", string(name) == "expires":
+			err = fmt.Errorf("the option %s occurs twice", name)
+		default:
+			limits = append(limits, option)
+		}
 		if err != nil {
 			return Scope{}, err
 		}
-		scope.roles |= role
 	}
-	return scope, nil
-}
-
-func parseRole(name []byte) (Role, error) {
-	for _, n := range roleNames {
-		if string(name) == n.name {
-			return n.role, nil
+	if limits != nil {
+		if s.limit, err = parseLimit(bytes.Join(limits, []byte(";"))); err != nil {
+			return Scope{}, err
 		}
 	}
-	return 0, fmt.Errorf("unknown role %s (the roles are read, write and admin)", printable(name))
+	s.grants, err = parseGrants(parts[0])
+	return s, err
 }
 
-// printable quotes a misspelt role if it can be nothing but that. What follows an "@" that was
-// meant as part of the secret comes here too, and must not be printed.
-func printable(role []byte) string {
-	if len(role) > roleBytesMax {
-		return "(not shown: it may be part of a secret)"
+func parseLabel(text string) (string, error) {
+	foreign := func(c byte) bool { return !isNameByte(c) }
+	if text == "" || len(text) > labelBytesMax || slices.ContainsFunc([]byte(text), foreign) {
+		return "", fmt.Errorf("a name must be 1 to %d characters of A-Z a-z 0-9 . _ -", labelBytesMax)
 	}
-	for _, c := range role {
-		if c < 'a' || c > 'z' {
-			return "(not shown: it may be part of a secret)"
+	return text, nil
+}
+
+// parseExpiry takes no time without a zone, which nodes might read differently. Nor does it take the part of a time
+// before its first colon, or the other parts would be tokens of a list.
+func parseExpiry(text string) (uint64, error) {
+	for _, layout := range []string{time.DateOnly, time.RFC3339, "2006-01-02T15:04Z07:00"} {
+		if at, err := time.Parse(layout, text); err == nil && at.UnixMilli() > 0 {
+			return uint64(at.UnixMilli()), nil
 		}
 	}
-	return strconv.Quote(string(role))
-}
-
-// noSegment matches what no stream's path begins with: an empty segment, or one of dots.
-var noSegment = regexp.MustCompile(`(^|/)\.{0,2}/`)
-
-// parsePrefix reads the beginning of a name or of a stream's path. Other bytes than a name's and the slash are
-// percent-encoded, as in the stream's URL, because many of them mean something in a list of tokens. A prefix that
-// could match nothing is surely not what was meant.
-func parsePrefix(text []byte) (string, error) {
-	for _, c := range text {
-		if !isNameByte(c) && c != '/' && c != '%' {
-			return "", fmt.Errorf("the prefix contains %q; percent-encode all but A-Z a-z 0-9 . _ - /", c)
-		}
-	}
-	switch prefix, err := url.PathUnescape(string(text)); {
-	case err != nil || !utf8.ValidString(prefix) || strings.ContainsFunc(prefix, unicode.IsControl):
-		return "", errors.New("the prefix is not percent-encoded UTF-8 without control characters")
-	case len(prefix) > prefixBytesMax:
-		return "", fmt.Errorf("the prefix is longer than %d bytes", prefixBytesMax)
-	case noSegment.MatchString(prefix):
-		return "", errors.New(`the prefix has a segment that is empty, "." or "..", which no stream's path has`)
-	default:
-		return prefix, nil
-	}
-}
-
-func isNameByte(c byte) bool {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' ||
-		c == '-'
+	return 0, errors.New("expires must be a date like 2030-01-31 or, in a file, a time like 2030-01-31T12:00:00Z")
 }

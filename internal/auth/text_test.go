@@ -19,15 +19,16 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 		windows, little, little[2:], inUTF16(binary.BigEndian, windows),
 		"# f\xfcr alle\rone@read\rtwo\r\x1a", "\uFEFFone@read\n\uFEFF# joined\ntwo",
 	} {
-		got, err := parseLines(strings.NewReader(file))
-		if err != nil || got.size() != 2 || got.find([]byte("one")).roles != Read || got.find([]byte("two")) == nil {
+		got, err := parseLines(nil, strings.NewReader(file))
+		if err != nil || got.size() != 2 || got.find([]byte("one")).String() != "read" ||
+			got.find([]byte("two")) == nil {
 			t.Errorf("%q: %v, %v", file, got, err)
 		}
 	}
 	for file, cause := range map[string]string{
 		"a\x00\x00\x00": "UTF-32", little[:len(little)-1]: "damaged", windows + "a b": "line 5",
 	} {
-		if _, err := parseLines(strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), cause) {
+		if _, err := parseLines(nil, strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: %v, want %q", file, err, cause)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"ayder/internal/textfile"
 )
@@ -29,20 +29,24 @@ type Tokens struct {
 	entries    map[uint64]*entry // by the first eight bytes of the digest
 	byTicketID map[string]*Scope
 
+	issuers      []*issuer
+	rules        []*rule
+	ticketSecret ticketKey // signs the tickets of JWTs; nil: there are none
+	memory       *memory   // of the Holder that it is in
+
 	checks tokenChecks
 }
 
 // entry is one token. Digests with the same prefix are chained, so a match never depends on the map key alone.
 type entry struct {
-	digest   [sha256.Size]byte
-	scope    Scope
-	position int // 1-based, to name the token in errors
-	next     *entry
+	digest [sha256.Size]byte
+	scope  Scope
+	next   *entry
 }
 
 // splitPrefix matches a prefix such as user:1/, whose second half would be a token that may do everything. A random
 // secret that ends in a slash is base64, and has capitals.
-var splitPrefix = regexp.MustCompile(`@[a-z+]+/[^:;@]*:[^:@A-Z]*/($|[:;"'\s])`)
+var splitPrefix = regexp.MustCompile(`@[a-z+]+[/=][^:;@]*:[^:@A-Z]*/($|[:;"'\s])`)
 
 // Parse reads the form of AYDER_BEARER_TOKENS, "t1@scope:t2:t3". An empty text is an empty set. Errors
 // name a faulty token by its position and an unknown role by its name.
@@ -58,6 +62,9 @@ func Parse(text string) (*Tokens, error) {
 	for token := range strings.SplitSeq(fromCList(text), ":") {
 		position++
 		if err := t.add([]byte(token), position); err != nil {
+			if directive(strings.Fields(token)) != "" {
+				err = errors.New("the lines for JWTs work only in a file; name one in AYDER_BEARER_TOKENS_FILE")
+			}
 			return nil, fmt.Errorf("token %d: %w", position, err)
 		}
 	}
@@ -66,14 +73,14 @@ func Parse(text string) (*Tokens, error) {
 
 // ParseFile reads one token per line; empty lines and lines that start with "#" are skipped, white
 // space around a token is dropped. A file without a token is an error: it would lock everybody out.
-// Errors name file and line.
+// Errors name file and line. It also reads the lines for JWTs, and the files of keys that they name.
 func ParseFile(files textfile.Files, path string) (*Tokens, error) {
 	f, err := files.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read tokens: %w", err)
 	}
 	defer f.Close()
-	t, err := parseLines(f)
+	t, err := parseLines(files, f)
 	if err != nil {
 		return nil, fmt.Errorf("read tokens: %s: %w", path, err)
 	}
@@ -92,7 +99,7 @@ func Dev() *Tokens {
 // plainLines also drops byte order marks, which any line may have where files were joined, and DOS's end-of-file mark.
 var plainLines = strings.NewReplacer("\r\n", "\n", "\r", "\n", textfile.BOM, "", "\x1a", "")
 
-func parseLines(r io.Reader) (*Tokens, error) {
+func parseLines(files textfile.Files, r io.Reader) (*Tokens, error) {
 	file, err := io.ReadAll(io.LimitReader(r, fileBytesMax+1))
 	if err != nil {
 		return nil, err
@@ -112,11 +119,11 @@ func parseLines(r io.Reader) (*Tokens, error) {
 		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
-		if err := t.add(line, number); err != nil {
+		if err := t.addLine(files, line, number); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
 	}
-	if t.size() == 0 {
+	if t.size() == 0 && len(t.rules) == 0 {
 		return nil, errors.New("the file holds no token")
 	}
 	return t, nil
@@ -132,34 +139,37 @@ var salt = sync.OnceValue(func() (s [saltBytes]byte) {
 	return s
 })
 
-// add parses "secret[@scope[;limits]]" and adds it.
+// add parses "secret[@scope]" and adds it.
 func (t *Tokens) add(text []byte, position int) error {
 	text = Unquote(text)
-	secret, scope := text, Scope{roles: allRoles}
+	secret, scope := text, Scope{grants: Everything}
 	if at := bytes.LastIndexByte(text, '@'); at >= 0 {
 		var err error
 		if scope, err = parseScope(text[at+1:]); err != nil {
 			return err
+		}
+		if scope.grants.haveSubject() {
+			return errNoSubject
 		}
 		secret = Unquote(text[:at])
 	}
 	if err := checkSecret(secret); err != nil {
 		return err
 	}
-	t.checks.check(text, secret, position)
+	scope.place(t, position)
+	t.checks.check(text, secret, &scope)
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
-	scope.key, scope.set = newTicketKey(secret), t
-	scope.name = fmt.Sprintf("#%d@%s", position, &scope)
-	return t.insert(&entry{digest: t.hash(secret), scope: scope, position: position})
+	scope.key = newTicketKey(secret)
+	return t.insert(&entry{digest: t.hash(secret), scope: scope})
 }
 
 func (t *Tokens) insert(e *entry) error {
 	key := binary.LittleEndian.Uint64(e.digest[:])
 	for other := t.entries[key]; other != nil; other = other.next {
 		if other.digest == e.digest {
-			return fmt.Errorf("it is a duplicate of token %d", other.position)
+			return fmt.Errorf("it is a duplicate of token %s", other.scope.whence())
 		}
 	}
 	e.next = t.entries[key]
@@ -224,26 +234,29 @@ func checkSecret(secret []byte) error {
 	return nil
 }
 
-// Holder holds a running server's tokens. Its methods are safe for concurrent use and never block.
-type Holder struct {
-	// current is replaced as a whole and what it points to never changes, so a reader sees one set
-	// or the other.
-	current atomic.Pointer[Tokens]
+// NewLine returns the line of a new token with a random secret. scope is what follows the "@".
+func NewLine(scope string, now time.Time) (string, error) {
+	switch s, err := parseScope([]byte(scope)); {
+	case err != nil:
+		return "", err
+	case s.grants.haveSubject():
+		return "", errNoSubject
+	case s.Expired(now):
+		return "", errors.New("the token would have expired already")
+	}
+	return rand.Text() + "@" + scope, nil
 }
 
-// NewHolder returns a holder of t.
-func NewHolder(t *Tokens) *Holder {
-	h := &Holder{}
-	h.current.Store(t)
-	return h
-}
-
-// Load returns the current set. As long as Load returns the same pointer, an earlier Check holds.
-func (h *Holder) Load() *Tokens { return h.current.Load() }
-
-// Swap replaces the set and returns the one it replaced. A token that is in both goes on with what it has used of its
-// limits. t must not be in use yet, and no other Swap may run.
-func (h *Holder) Swap(t *Tokens) *Tokens {
-	t.inherit(h.current.Load())
-	return h.current.Swap(t)
+// scopes yields those of the tokens and of the rules, in no order.
+func (t *Tokens) scopes(yield func(*Scope) bool) {
+	for _, scope := range t.byTicketID {
+		if !yield(scope) {
+			return
+		}
+	}
+	for _, r := range t.rules {
+		if !yield(&r.scope) {
+			return
+		}
+	}
 }

@@ -7,7 +7,7 @@ import (
 
 func TestSpaceAndQuotesAroundTokens(t *testing.T) {
 	for _, text := range []string{"a\n", ` "a" `, `'a@read'`, `"a"@read`} {
-		file, err := parseLines(strings.NewReader(text))
+		file, err := parseLines(nil, strings.NewReader(text))
 		if err != nil {
 			t.Fatal(err)
 		}

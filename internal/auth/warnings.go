@@ -2,13 +2,17 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
+	"time"
 )
 
 // Warning is something about a token that is allowed, but probably not meant. It holds nothing of the secret.
 type Warning struct {
 	Position  int    // of the first such token in the list, or its line in the file
+	Token     string // that number, and its name if it has one
 	Reason    string // with what to do
 	Guessable bool   // the token can be guessed, and that opens what was meant to be closed
 }
@@ -37,10 +41,10 @@ type tokenChecks struct {
 }
 
 // check looks at a token, of which text is the whole.
-func (c *tokenChecks) check(text, secret []byte, position int) {
+func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
 	warn := func(guessable bool, reason string) {
 		if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Reason == reason }) {
-			c.warnings = append(c.warnings, Warning{position, reason, guessable})
+			c.warnings = append(c.warnings, Warning{scope.position, scope.whence(), reason, guessable})
 		}
 	}
 	switch {
@@ -65,7 +69,7 @@ func (c *tokenChecks) check(text, secret []byte, position int) {
 	if !plainWord.Match(secret) {
 		c.secret = true
 	} else if c.word == 0 && len(secret) == len(text) {
-		c.word = position
+		c.word = scope.position
 	}
 }
 
@@ -82,5 +86,22 @@ func (t *Tokens) Warnings() []Warning {
 	reason := "a plain word is a token with all roles, because " + cause +
 		"; remove it, or add @read+write+admin if it is meant"
 	// Where all tokens are words, somebody is trying things out, and no secret is undermined.
-	return append(slices.Clip(c.warnings), Warning{c.word, reason, c.secret})
+	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, c.secret})
+}
+
+// Expiry is when a token or a rule expires.
+type Expiry struct {
+	Token string // as in a Warning
+	At    time.Time
+}
+
+// ExpiringBefore lists the tokens and rules that expire before a time, the earliest first.
+func (t *Tokens) ExpiringBefore(limit time.Time) (found []Expiry) {
+	for s := range t.scopes {
+		if s.Expired(limit) {
+			found = append(found, Expiry{s.whence(), time.UnixMilli(int64(s.expiresMs))})
+		}
+	}
+	slices.SortFunc(found, func(a, b Expiry) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Token, b.Token)) })
+	return found
 }

@@ -19,7 +19,7 @@ func warningsOf(t *testing.T, text string) []Warning {
 	if text = strings.ReplaceAll(text, "§", strong); !strings.Contains(text, "\n") {
 		return mustParse(t, text).Warnings()
 	}
-	tokens, err := parseLines(strings.NewReader(text))
+	tokens, err := parseLines(nil, strings.NewReader(text))
 	testkit.Must(t, err)
 	return tokens.Warnings()
 }
@@ -43,7 +43,7 @@ func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 	} {
 		for _, text := range texts {
 			got := fmt.Sprint(warningsOf(t, text))
-			if !regexp.MustCompile(`^\[\{`+want+`\}\]$`).MatchString(got) || strings.Count(got, "{") != 1 ||
+			if !regexp.MustCompile(`^\[\{\d `+want+`\}\]$`).MatchString(got) || strings.Count(got, "{") != 1 ||
 				strings.Contains(got, strong) || strings.Contains(got, "alice") {
 				t.Errorf("%q: %s, want %s", text, got, want)
 			}

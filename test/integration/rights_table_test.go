@@ -181,6 +181,7 @@ var httpRights = []expectation{
 	route("read", `GET /broker/schedules`, listing),
 	route("read", `GET /broker/runners`, listing),
 	route(someToken, `GET /broker/routes?check=1`),
+	route(someToken, `GET /broker/token`),
 
 	route("read+write+admin", `PUT /broker/links/{link} `+pausedLink, wholeServer),
 	route("read", `GET /broker/links/{link}`),

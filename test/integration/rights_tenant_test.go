@@ -22,11 +22,13 @@ type party struct {
 
 func (t *party) token() string { return fmt.Sprintf("t%d", t.number) }
 
+func (t *party) prefix() string { return fmt.Sprintf("t.%d.", t.number) }
+
 // name is what the tenant calls a thing. No name begins another, so that one can be told from the rest of a text.
 func (t *party) name(kind string) string {
 	name := fmt.Sprintf("%s-%s-%d.x", t.mark, kind, t.number)
 	if nameKinds[kind].guard == byPrefix {
-		return t.token() + "." + name
+		return t.prefix() + name
 	}
 	return name
 }
@@ -97,7 +99,7 @@ func init() {
 		"kafkaGeneration": {follows, madeWithKafkaGroup("kafkaGeneration")},
 		"receipt":         field(byID, "POST "+queueRoute+"/take?lease_ms=3600000", `"receipt":"(.*?)"`),
 		"newQueue":        step(func(t *party) { t.must("DELETE " + queueRoute) }),
-		"remote":          {byPrefix, func(t *party, _ string) string { return t.token() + ".remote" }},
+		"remote":          {byPrefix, func(t *party, _ string) string { return t.prefix() + "remote" }},
 		"endpoint":        step(func(t *party) { t.must("PUT " + queueRoute + pausedPush) }),
 
 		"ns":  {byPrefix, makeNamespace},
@@ -209,7 +211,7 @@ func makeStream(t *party, name string) string {
 
 // makeSubject makes a subject with a version and a level.
 func makeSubject(t *party, name string) string {
-	name = t.token() + "." + name
+	name = t.prefix() + name
 	t.must("POST /registry/subjects/%s/versions %s", name, someSchema)
 	t.must(`PUT /registry/config/%s {"compatibility":"FULL"}`, name)
 	return name

@@ -19,6 +19,7 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/jwttest"
 	"ayder/test/testkit/kafkawire"
 )
 
@@ -26,11 +27,12 @@ import (
 func TestRightsOfEveryCall(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	o := servertest.Options{Env: []string{tokensOfTheWalk()}, Args: remotesOfTheWalk(t)}
+	issuer := jwttest.New(t, "walk")
+	o := servertest.Options{Env: tokensOfTheWalk(t, issuer), Args: remotesOfTheWalk(t)}
 	kafka := listenForKafka(t, &o.Args)
 	s := servertest.Start(t, o)
 	at := ports{s.Addr, kafka}
-	w := &walk{leader: at, entry: at, leaderID: "n1", raftAddr: s.Addr, tenants: new(0)}
+	w := &walk{leader: at, entry: at, leaderID: "n1", raftAddr: s.Addr, tenants: new(0), issuer: issuer}
 	defer w.close()
 	testkit.Must(t, attempt(w.begin))
 	if err := attempt(w.checkEntries); err != nil {
@@ -48,7 +50,8 @@ func TestRightsOfEveryCall(t *testing.T) {
 func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c := servertest.NewCluster(t, 2, servertest.Options{Env: []string{tokensOfTheWalk()}, Args: remotesOfTheWalk(t)})
+	issuer := jwttest.New(t, "walk")
+	c := servertest.NewCluster(t, 2, servertest.Options{Env: tokensOfTheWalk(t, issuer), Args: remotesOfTheWalk(t)})
 	at := map[*cluster.Node]ports{}
 	for _, n := range c.Nodes {
 		at[n] = ports{n.Addr(), listenForKafka(t, &n.Options.Args)}
@@ -68,7 +71,7 @@ func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 					w.close()
 					term, w = st.Term, &walk{
 						leader: at[leader], entry: at[c.Others(leader)[0]],
-						leaderID: leader.ID, raftAddr: leader.RaftAddr(), tenants: w.tenants,
+						leaderID: leader.ID, raftAddr: leader.RaftAddr(), tenants: w.tenants, issuer: issuer,
 					}
 					w.begin()
 				}
@@ -91,25 +94,27 @@ const (
 	nobody      = ""
 )
 
+const tenantsMax = 3000
+
 var roleSets = []string{"read", "write", "admin", "read+write", "read+admin", "write+admin", "read+write+admin"}
 
-func tokensOfTheWalk() string {
+func tokensOfTheWalk(t *testing.T, issuer *jwttest.Issuer) []string {
 	tokens := []string{root, onlyStreams + "@read+write+admin/chat/1/"}
 	for _, roles := range roleSets {
 		tokens = append(tokens, roles+"@"+roles)
 	}
-	for n := range 2000 {
-		tokens = append(tokens, fmt.Sprintf("t%d@read+write+admin/t%[1]d.", n))
+	for n := range tenantsMax {
+		tokens = append(tokens, fmt.Sprintf("t%d@read+write+admin/t.%[1]d.", n))
 	}
-	return "AYDER_BEARER_TOKENS=" + strings.Join(tokens, ":")
+	return newTokenFile(t, strings.Join(tokens, "\n")+"\n"+issuer.Line("walk", true)+rulesOfTheWalk()).env()
 }
 
 // remotesOfTheWalk gives each tenant a remote. The endpoints are paused, so nothing is sent there.
 func remotesOfTheWalk(t *testing.T) []string {
 	var lines strings.Builder
 	addr := testkit.MustFreeAddr(t)
-	for n := range 2000 {
-		fmt.Fprintf(&lines, "t%d.remote http://%s\n", n, addr)
+	for n := range tenantsMax {
+		fmt.Fprintf(&lines, "t.%d.remote http://%s\n", n, addr)
 	}
 	return testkit.MustPushFlags(t, lines.String())
 }
@@ -125,6 +130,7 @@ type ports struct{ http, kafka string }
 type walk struct {
 	leader, entry      ports // entry is where the rows go
 	leaderID, raftAddr string
+	issuer             *jwttest.Issuer
 
 	own     *party // is replaced whenever a call has changed something
 	foreign *party // must never change
@@ -168,11 +174,15 @@ func (w *walk) rowOnce(e expectation) {
 	if !e.is(oldestOnly) {
 		w.roles(e)
 		w.prefixes(e)
+		w.grants(e)
 	}
 	if e.kafka != nil && !e.is(newestOnly) {
 		e.version = 1
 		w.roles(e)
 		w.prefixes(e)
+		if e.is(oldestOnly) {
+			w.grants(e)
+		}
 	}
 	w.checkForeign()
 }
@@ -211,19 +221,14 @@ func (w *walk) prefixes(e expectation) {
 		return
 	}
 	w.want(served, w.try(w.own.token(), e, nil))
-	all, guarded := map[string]string{}, false
+	all, guarded := w.foreignNames(e)
 	for _, kind := range e.kinds() {
-		g := nameKinds[kind].guard
-		if g != ownOnly {
-			all[kind] = w.foreign.get(kind)
-		}
-		if g != ownOnly && g != follows {
+		if g := nameKinds[kind].guard; g != ownOnly && g != follows {
 			w.foreignName(e, kind, all[kind])
 		}
 		if other := otherProtocol[kind]; other != "" {
 			w.foreignName(e, kind, w.foreign.get(other))
 		}
-		guarded = guarded || (g <= byID && !e.is(filtering))
 	}
 	for _, token := range []string{onlyStreams, ""} {
 		if got := w.try(cmp.Or(token, w.own.token()), e, all); guarded && got.outcome == served {
@@ -232,6 +237,19 @@ func (w *walk) prefixes(e expectation) {
 			w.want(denied, got)
 		}
 	}
+}
+
+// foreignNames returns the foreign tenant's names for a call, and whether one of them must get it refused.
+func (w *walk) foreignNames(e expectation) (all map[string]string, guarded bool) {
+	all = map[string]string{}
+	for _, kind := range e.kinds() {
+		g := nameKinds[kind].guard
+		if g != ownOnly {
+			all[kind] = w.foreign.get(kind)
+		}
+		guarded = guarded || (g <= byID && !e.is(filtering))
+	}
+	return all, guarded
 }
 
 // otherProtocol pairs the kinds that share their names.
@@ -689,10 +707,7 @@ func (w *walk) peer(at ports, token string) net.Conn {
 	}
 	check(conn.SetDeadline(time.Now().Add(testkit.HangGuard)))
 	if !has && token != nobody {
-		_, err := kafkawire.Ask[kmsg.Response](conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
-		check(err)
-		_, err = kafkawire.Ask[kmsg.Response](conn,
-			&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00\x00" + token)})
+		_, err := kafkaLogIn(conn, token)
 		check(err)
 	}
 	return conn

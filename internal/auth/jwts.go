@@ -1,0 +1,126 @@
+package auth
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"ayder/internal/jwt"
+)
+
+// What entries of memory take, roughly.
+const (
+	scopeBytes      = 512
+	grantBytes      = 48
+	bucketsBytes    = 192
+	claimBytesRatio = 4 // of decoded claims to the JWT
+)
+
+// memory is what a server remembers about JWTs. Only verified ones get into it, so bad ones push nothing out.
+type memory struct {
+	scopes  recent[[sha256.Size]byte, *Scope] // by the digest of the JWT
+	buckets recent[ruleSubject, *buckets]     // so a new JWT does not reset its subject's limits
+}
+
+type ruleSubject struct{ rule, subject string }
+
+// proof is what is kept of a verified JWT.
+type proof struct {
+	digest [sha256.Size]byte
+	bytes  int
+	claims *jwt.Claims
+}
+
+// Remembered returns the scope of a JWT that has been verified and has not expired, or nil. It does not block.
+func (t *Tokens) Remembered(token []byte, now time.Time) *Scope {
+	if len(token) > jwt.BytesMax {
+		return nil
+	}
+	if scope := t.recall(sha256.Sum256(token)); !scope.Expired(now) {
+		return scope
+	}
+	return nil
+}
+
+func (t *Tokens) recall(digest [sha256.Size]byte) *Scope {
+	if scope := t.memory.scopes.get(digest); scope != nil && scope.set == t {
+		return scope
+	}
+	return nil
+}
+
+// Renew returns what a verified JWT may do with this set's rules and keys. It does not block, and does not look at the
+// time.
+func (t *Tokens) Renew(s *Scope) (*Scope, error) {
+	if s.set == t {
+		return s, nil
+	}
+	if s.proof == nil || !t.HasIssuers() {
+		return nil, errUnknown
+	}
+	if scope := t.recall(s.proof.digest); scope != nil {
+		return scope, nil
+	}
+	return t.admit(s.proof)
+}
+
+// issuerOf finds the line for a JWT.
+func (t *Tokens) issuerOf(url string, audience []string) (*issuer, error) {
+	known := false
+	for _, i := range t.issuers {
+		if i.url == url && slices.Contains(audience, i.audience) {
+			return i, nil
+		}
+		known = known || i.url == url
+	}
+	if known {
+		return nil, fmt.Errorf("%w: it names %.100q", errAudience, audience[:min(len(audience), 3)])
+	}
+	return nil, fmt.Errorf("%w: it is %.200q", errIssuer, url)
+}
+
+// admit finds the rule for a verified JWT, and remembers the scope.
+func (t *Tokens) admit(p *proof) (*Scope, error) {
+	from, err := t.issuerOf(p.claims.Issuer, p.claims.Audience)
+	if err != nil {
+		return nil, err
+	}
+	if !from.keys.HaveSigned(p.claims) {
+		return nil, fmt.Errorf("%w: it has been withdrawn", jwt.ErrUnknownKey)
+	}
+	i := slices.IndexFunc(t.rules, func(r *rule) bool { return r.issuer == from && r.matches(p.claims) })
+	if i < 0 {
+		return nil, fmt.Errorf("%w: its subject is %q", errNoRule, p.claims.Subject)
+	}
+	expiresMs := min(p.claims.Expires.Unix(), lastSecond) * 1000
+	scope, err := t.scopeFor(t.rules[i], p.claims.Subject, uint64(expiresMs))
+	if err == nil {
+		scope.proof = p
+		t.memory.scopes.put(p.digest, scope, scope.size()+claimBytesRatio*p.bytes)
+	}
+	return scope, err
+}
+
+// lastSecond is the end of the year 9999. A later expiry could overflow.
+const lastSecond = 253402300799
+
+// scopeFor makes what a rule gives to a subject.
+func (t *Tokens) scopeFor(r *rule, subject string, expiresMs uint64) (*Scope, error) {
+	s := r.scope
+	s.rule, s.subject = r, subject
+	s.set, s.key = t, t.ticketSecret
+	s.grants, s.expiresMs = s.grants.with(escapeSubject(subject)), Earlier(s.expiresMs, expiresMs)
+	if slices.ContainsFunc(s.grants, func(g Grant) bool { return len(g.Name) > prefixBytesMax }) {
+		return nil, fmt.Errorf("%w: it makes a prefix longer than %d bytes", jwt.ErrSubject, prefixBytesMax)
+	}
+	s.name = fmt.Sprintf("%s(%s)@%s", s.shortName(), subject, s.grants)
+	if s.limit != nil {
+		s.limit = new(*s.limit)
+		s.limit.state = t.memory.buckets.getOrPut(ruleSubject{r.id, subject}, new(buckets), bucketsBytes+len(subject))
+	}
+	return &s, nil
+}
+
+// size counts the grants' names twice, since they are in the scope's name too.
+func (s *Scope) size() int { return scopeBytes + grantBytes*len(s.grants) + 2*len(s.name) }

@@ -1,0 +1,196 @@
+package auth
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"ayder/internal/jwt"
+	"ayder/internal/remote"
+	"ayder/internal/textfile"
+)
+
+// issuer is a line that says whose JWTs are accepted.
+type issuer struct {
+	name, url, audience string
+	keysFile            string
+	keys                *jwt.Keys
+}
+
+// rule gives a scope to the JWTs of an issuer that meet its conditions.
+type rule struct {
+	id         string // the same on every node, wherever its line stands and whatever it grants
+	issuer     *issuer
+	conditions []condition
+	scope      Scope // from which those of the JWTs are made
+}
+
+// condition is that a claim has a value, or with isPrefix begins with it.
+type condition struct {
+	claim, value string
+	isPrefix     bool
+}
+
+func (c condition) matches(value string) bool {
+	return value == c.value || (c.isPrefix && strings.HasPrefix(value, c.value))
+}
+
+func (r *rule) matches(claims *jwt.Claims) bool {
+	return !slices.ContainsFunc(r.conditions, func(c condition) bool { return !claims.Has(c.claim, c.matches) })
+}
+
+// HasIssuers reports whether JWTs are accepted.
+func (t *Tokens) HasIssuers() bool { return t != nil && len(t.issuers) > 0 }
+
+// KeyFiles lists the files that were read with the tokens.
+func (t *Tokens) KeyFiles() (paths []string) {
+	for _, i := range t.issuers {
+		if i.keysFile != "" {
+			paths = append(paths, i.keysFile)
+		}
+	}
+	return paths
+}
+
+// directive returns the first word of a line for JWTs, and "" for any other. In "jwt @read" it is a secret.
+func directive(words []string) string {
+	if len(words) > 1 && words[1][0] != '@' && slices.Contains([]string{"issuer", "jwt", "ticket-secret"}, words[0]) {
+		return words[0]
+	}
+	return ""
+}
+
+// addLine adds a line of a file.
+func (t *Tokens) addLine(files textfile.Files, line []byte, number int) error {
+	for _, words := range remote.Lines(string(Unquote(line))) {
+		switch directive(words) {
+		case "issuer":
+			return t.addIssuer(files, words[1:])
+		case "jwt":
+			return t.addRule(words[1:], number)
+		case "ticket-secret":
+			return t.setTicketSecret(words[1:])
+		}
+	}
+	return t.add(line, number)
+}
+
+func unquoted(word string) string { return string(Unquote([]byte(word))) }
+
+var errIssuerForm = errors.New("want issuer NAME URL audience=AUDIENCE, and then keys-file=PATH or remote=NAME if " +
+	"its keys are not to be discovered")
+
+func (t *Tokens) addIssuer(files textfile.Files, words []string) (err error) {
+	if len(words) < 3 {
+		return errIssuerForm
+	}
+	i, remoteName := &issuer{url: unquoted(words[1])}, ""
+	if i.name, err = parseLabel(words[0]); err != nil {
+		return errIssuerForm
+	}
+	options := map[string]*string{"audience": &i.audience, "keys-file": &i.keysFile, "remote": &remoteName}
+	for _, word := range words[2:] {
+		name, value, _ := strings.Cut(word, "=")
+		if to := options[name]; to == nil || *to != "" || unquoted(value) == "" {
+			return errIssuerForm
+		}
+		*options[name] = unquoted(value)
+	}
+	same := func(o *issuer) bool { return o.name == i.name || (o.url == i.url && o.audience == i.audience) }
+	switch {
+	case i.audience == "" || i.url == "" || (i.keysFile != "" && remoteName != ""):
+		return errIssuerForm
+	case slices.ContainsFunc(t.issuers, same):
+		return fmt.Errorf("the issuer %s has the name of an earlier one, or its URL and audience", i.name)
+	case len(t.issuers) == issuersMax:
+		return fmt.Errorf("more than %d issuers", issuersMax)
+	case i.keysFile != "":
+		i.keys, err = jwt.ReadKeys(files, i.keysFile)
+	case remoteName == "":
+		i.keys, err = jwt.NewKeys(jwt.Source{Issuer: i.url}), jwt.CheckDiscoverable(i.url)
+	default:
+		i.keys = jwt.NewKeys(jwt.Source{Issuer: i.url, Remote: remoteName})
+	}
+	t.issuers = append(t.issuers, i)
+	return err
+}
+
+var errRuleForm = errors.New("want jwt ISSUER CLAIM=VALUE GRANTS, with no space in the grants; " +
+	"sub=* matches everybody who can get a JWT from the issuer")
+
+func (t *Tokens) addRule(words []string, number int) (err error) {
+	at, last := slices.IndexFunc(t.issuers, func(i *issuer) bool { return i.name == words[0] }), len(words)-1
+	switch {
+	case len(words) < 3:
+		return errRuleForm
+	case at < 0:
+		return fmt.Errorf("no line before it has the issuer %.64q", words[0])
+	case len(t.rules) == rulesMax:
+		return fmt.Errorf("more than %d rules", rulesMax)
+	}
+	r := &rule{issuer: t.issuers[at]}
+	for _, word := range words[1:last] {
+		c, err := parseCondition(word)
+		if err != nil {
+			return err
+		}
+		r.conditions = append(r.conditions, c)
+	}
+	if r.scope, err = parseScope(Unquote([]byte(words[last]))); err != nil {
+		return err
+	}
+	r.scope.grants = r.scope.grants.subjectFirst()
+	r.scope.place(t, number)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", r.issuer.url, r.issuer.audience, words[1:last]))
+	r.id = string(sum[:ticketIDBytes])
+	if i := slices.IndexFunc(t.rules, r.isHiddenBy); i >= 0 {
+		return fmt.Errorf("it would never count, because line %s matches the same JWTs first",
+			t.rules[i].scope.whence())
+	}
+	if err := checkHeads(t.rules, r); err != nil {
+		return err
+	}
+	t.rules = append(t.rules, r)
+	return nil
+}
+
+// isHiddenBy reports whether every JWT that r matches also matches an earlier rule. Every JWT has a subject.
+func (r *rule) isHiddenBy(earlier *rule) bool {
+	implied := func(e condition) bool {
+		return e == condition{"sub", "", true} || slices.ContainsFunc(r.conditions, func(c condition) bool {
+			return c.claim == e.claim && e.matches(c.value) && (e.isPrefix || !c.isPrefix)
+		})
+	}
+	return r.issuer == earlier.issuer && !slices.ContainsFunc(earlier.conditions, func(e condition) bool {
+		return !implied(e)
+	})
+}
+
+func parseCondition(word string) (c condition, err error) {
+	claim, value, _ := strings.Cut(word, "=")
+	value = unquoted(value)
+	if claim == "" || value == "" || strings.ContainsAny(word[len(word)-1:], ",;") { // a space among the grants
+		return c, errRuleForm
+	}
+	c.claim = claim
+	value, c.isPrefix = strings.CutSuffix(value, "*")
+	if c.value, err = url.PathUnescape(value); err != nil || strings.ContainsAny(value, `*"'`) {
+		return c, fmt.Errorf("the value of %.64q may end in *; percent-encode spaces, quotes, %% and other *", claim)
+	}
+	return c, nil
+}
+
+func (t *Tokens) setTicketSecret(words []string) error {
+	secret := []byte(unquoted(words[0]))
+	switch {
+	case t.ticketSecret != nil:
+		return errors.New("ticket-secret occurs twice")
+	case len(words) > 1 || len(secret) < ticketSecretBytesMin || placeholder.Match(secret) || filePath.Match(secret):
+		return fmt.Errorf("ticket-secret must be followed by at least %d random characters", ticketSecretBytesMin)
+	}
+	t.ticketSecret = ticketKey(secret).sum([]byte("ayder ticket key for JWTs"))
+	return nil
+}

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"ayder/internal/health"
+)
+
+// tokenExpiryNotice is how long before a token expires it is a problem.
+const tokenExpiryNotice = 14 * 24 * time.Hour
+
+// tokenProblems are for operators alone: they would tell a tenant what to guess, and who else logs in.
+func (s *secrets) tokenProblems(l *health.List) {
+	tokens, now := s.tokens.Load(), s.clock.Now()
+	for _, i := range tokens.FailedIssuers() {
+		effect := "none of its JWTs works"
+		if i.HaveKeys {
+			effect = "only JWTs with a known key work"
+		}
+		l.Add(health.Problem{
+			Kind: health.Tokens, Subject: i.Name,
+			Reason: fmt.Sprintf("it cannot fetch the keys of the issuer %s, so %s: %v", i.Name, effect, i.Err),
+			Advice: "check the issuer, and its line in the file of tokens; the server tries again by itself",
+		})
+	}
+	for _, d := range tokens.Warnings() {
+		if d.Guessable {
+			l.Add(health.Problem{
+				Kind: health.Tokens, Reason: fmt.Sprintf("its token %s can be guessed: %s", d.Token, d.Reason),
+				Advice: "correct the tokens; the server loads their file by itself, but a variable needs a restart",
+			})
+		}
+	}
+	for _, e := range tokens.ExpiringBefore(now.Add(tokenExpiryNotice)) {
+		tense := "expires"
+		if !now.Before(e.At) {
+			tense = "has expired"
+		}
+		l.Add(health.Problem{
+			Kind:   health.Tokens,
+			Reason: fmt.Sprintf("its token %s %s on %s", e.Token, tense, e.At.UTC().Format(time.RFC1123)),
+			Advice: "give its clients a new token and remove this one, or change its expires=",
+		})
+	}
+}
