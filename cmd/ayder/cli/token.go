@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"ayder/internal/auth"
+	"ayder/internal/units"
+)
+
+var tokenCommands = []command{{
+	name: "token create", args: "NAME GRANT...", count: [2]int{2, -1}, build: createToken, notes: tokenNotes,
+	help: "Print a line with a random secret, for the server's file of tokens",
+}, {
+	name: "token show", count: [2]int{0, 0}, build: showToken,
+	help: "Show the name, the expiry and the grants of the token or JWT in use",
+}}
+
+const tokenNotes = `A grant is read, write or admin, or several joined by +. Then comes =NAME for one name, /PREFIX for
+the names that begin so, or /* for all:
+
+  ayder token create billing read=orders write/invoices. --expires 90d >>tokens
+
+The secret is the text before the @. No server is asked: add the line to the file of every node.
+`
+
+func createToken(f *pflag.FlagSet) func(*session, []string) error {
+	expires := f.String("expires", "", "when it expires: after a time like 90d, or on a date like 2030-01-31, in UTC")
+	limits := f.String("limits", "", "its rate limits, like 'rate=1000/s;bytes=10M/s'")
+	return func(s *session, args []string) error {
+		if strings.ContainsAny(args[0], "=/;") {
+			return usagef("the token's name comes before its grants, and has only A-Z a-z 0-9 . _ -")
+		}
+		scope := strings.Join(args[1:], ",") + ";name=" + args[0]
+		if ttl, is := units.ParseDuration(*expires); is {
+			*expires = time.Now().Add(ttl).UTC().Format(time.RFC3339)
+		}
+		if f.Changed("expires") {
+			scope += ";expires=" + *expires
+		}
+		if *limits != "" {
+			scope += ";" + *limits
+		}
+		line, err := auth.NewLine(scope, time.Now())
+		if err != nil {
+			return usageError{err}
+		}
+		_, err = fmt.Fprintln(s.Out, line)
+		return err
+	}
+}
+
+func showToken(*pflag.FlagSet) func(*session, []string) error {
+	return func(s *session, _ []string) error {
+		body, _, err := s.client.do(s.ctx, getCall("/broker/token", nil))
+		if err != nil {
+			return err
+		}
+		if !s.tables {
+			return s.printJSON(body)
+		}
+		var d auth.Description
+		if err := decode(body, &d); err != nil {
+			return err
+		}
+		var rows []string
+		for _, g := range d.Grants {
+			names := g.Name
+			if g.Prefix != nil {
+				names = *g.Prefix + "*"
+			}
+			rows = append(rows, printable(g.Roles)+"\t"+printable(names))
+		}
+		if err := s.showAnswer(body, view{"", "name subject issuer expires limits"}); err != nil {
+			return err
+		}
+		fmt.Fprintln(s.Out)
+		return s.table("ROLES\tNAMES", rows)
+	}
+}
