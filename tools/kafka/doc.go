@@ -14,6 +14,8 @@
 // The clients that know the newer protocol of groups have a second driver, which members_test.go describes. They are
 // Java, librdkafka and franz-go, and run while leaders are killed and cut off.
 //
+// oauth_test.go has Java, librdkafka and HTTP clients log in with the JWTs of a real OpenID provider.
+//
 // These were tried by hand, and have no test: Spark 4.1 Structured Streaming and Flink 2.2 as source and sink, Spring
 // Kafka 4.2 with a template and a listener, Quix Streams 3.28, FastStream 0.7, rsyslog, and the OpenTelemetry
 // Collector's exporter and receiver.

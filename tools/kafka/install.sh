@@ -14,6 +14,10 @@ node() {
 	mkdir "$1" && cp drivers/package.json "$1" && npm install --prefix "$1" --loglevel=error --ignore-scripts --no-audit --no-fund
 }
 
+issuer() {
+	mkdir "$1" && cp drivers/issuer/package.json "$1" && npm install --prefix "$1" --loglevel=error --ignore-scripts --no-audit --no-fund
+}
+
 # jars copies an artifact with its dependencies: DIRECTORY ARTIFACT VERSION [GROUP].
 jars() {
 	mvn -q -B -f drivers/pom.xml dependency:copy-dependencies -DoutputDirectory="$1" \
@@ -39,7 +43,7 @@ broker() {
 	mvn -q -B -f ../../bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$1"
 }
 
-for what in python node java4 java3 streams members connect debezium broker; do
+for what in python node issuer java4 java3 streams members connect debezium broker; do
 	[ -d "$to/$what" ] && continue
 	rm -rf "$to/$what.tmp"
 	if "$what" "$to/$what.tmp"; then
