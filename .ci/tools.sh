@@ -66,5 +66,5 @@ namespaces() { unshare --net true || lacking "a network namespace" root; }
 
 install_kafka() {
 	tools/kafka/install.sh
-	ls -d bin/kafka/{python,node,java4,java3,broker} >/dev/null || lacking "Kafka and its clients" "pip, npm and Maven"
+	ls -d bin/kafka/{python,node,issuer,java4,java3,broker} >/dev/null || lacking "Kafka and its clients" "pip, npm and Maven"
 }

@@ -7,7 +7,6 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/httpparse"
-	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/netpoll"
@@ -56,10 +55,8 @@ type conn struct {
 	longPoll *longPoll       // on any loop; it may have woken by now
 	idleWait bool            // see beginIdleWait
 
-	tokens        *auth.Tokens // what the last check was made against,
-	authorization []byte       // of this field,
-	scope         *auth.Scope  // and its outcome
-	preflight     string       // header lines of the OPTIONS answer being made
+	login     login
+	preflight string // header lines of the OPTIONS answer being made
 }
 
 // chunkedBody is a request with a chunked body. It keeps a copy of the head, because the connection's buffer holds only
@@ -130,6 +127,10 @@ func (c *conn) next(buf []byte) int {
 			return c.refuseOverLimit(req, len(buf))
 		}
 		req.KeepAlive, c.overLimit = false, true
+	}
+	if c.awaitsVerification(req) {
+		c.pause()
+		return 0
 	}
 	if req.Chunked {
 		return c.beginChunked(req, buf[:n], len(buf))
@@ -291,6 +292,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		c.closing = true
 	}
 	l.execute(x)
+	c.login.refusal = nil
 	if !c.exclusive { // else the request waits, and keeps its body
 		c.release()
 	}

@@ -64,7 +64,7 @@ type meta struct {
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
 	audit     *auditedCall      // nil unless its route is audited
-	token     *auth.Scope       // for the slow log, like the next two
+	token     *auth.Scope       // of its first run; for the slow log, like the next two
 	topicID   uint32
 	bodySize  uint32
 	age       readAge // of the follower, when it read

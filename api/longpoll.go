@@ -131,7 +131,7 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	lp.wait.read.at = at
 	lp.wait.take.unconfirmed = x.Access == broker.LeaderOnly && !x.Confirmed
 	if x.wait.until != 0 {
-		l.broker.SetTimer(&lp.timer, x.wait.until, func(int64) { lp.wake(true) })
+		l.broker.SetTimer(&lp.timer, l.gate.waitEnd(x), func(int64) { lp.wake(true) })
 	}
 	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)

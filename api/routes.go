@@ -244,6 +244,7 @@ func serverRoutes() []route {
 		offLoop("GET /ready", plain.Ready, anybody, anywhere, accepts(pIgnoreFullDisk)),
 		offLoop("GET /leader", plain.Leader, anybody, anywhere, noParams),
 		offLoop("GET /broker/routes", plain.ListRoutes, anybody, anywhere, accepts(pCheck), anyToken),
+		offLoop("GET /broker/token", plain.DescribeToken, anybody, anywhere, noParams, anyToken),
 		offLoop("GET /metrics", plain.Metrics, read, anywhere, accepts(pTotals)),
 		offLoop("GET /metrics_ha", plain.ClusterMetrics, read, anywhere, noParams),
 		offLoop("GET /ha/membership", plain.ListNodes, admin, anywhere, noParams, global),

@@ -133,6 +133,11 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	expiresMs, expires := uint64(0), "null"
 	if ttlMs > 0 {
 		expiresMs = uint64(l.server.broker.Options().Clock.Now().UnixMilli()) + ttlMs
+	}
+	expiresMs, err := x.Scope.TicketExpiry(expiresMs)
+	if err != nil {
+		return reply{}, problem.Forbidden.With("%v", err)
+	} else if expiresMs != 0 {
 		expires = strconv.FormatUint(expiresMs, 10)
 	}
 	// The URL is returned as it is signed, so that nodes of 0.2.0 accept it too.

@@ -68,10 +68,26 @@ servers:
 security:
   - bearer: []
   - basic: []
+tags:
+  - {name: messages, description: 'Produce, consume and commit'}
+  - {name: topics, description: 'Create, change and delete topics'}
+  - {name: groups, description: 'Consumer groups and their members'}
+  - {name: queues, description: 'Jobs, push and schedules'}
+  - {name: keys, description: 'The key-value store'}
+  - {name: queries, description: 'Queries, joins, pipelines and their schemas'}
+  - {name: registry, description: 'The schema registry'}
+  - {name: streams, description: 'Durable Streams'}
+  - {name: cloudevents, description: 'CloudEvents'}
+  - {name: feeds, description: 'FeedAPI and ZeroEventHub'}
+  - {name: links, description: 'Copy and move topics between sites and clusters'}
+  - {name: cluster, description: 'Nodes, leaders and routes'}
+  - {name: server, description: 'Health, metrics, backups and maintenance'}
+  - {name: pages, description: 'The manual and the console'}
 paths:
   /broker/topics/{topic}/produce:
     post:
       operationId: produce
+      tags: [messages]
       summary: Append the request body as one message
       description: |
         Request headers of the form `X-Ayder-H-Name` become message headers, each once. So do `traceparent` and `tracestate`, in
@@ -114,6 +130,7 @@ paths:
   /broker/topics/{topic}/produce-ndjson:
     post:
       operationId: produceLines
+      tags: [messages]
       summary: Append each line of the body as a message, atomically to one partition, or each to that of its key
       description: |
         `traceparent` and `tracestate` become headers of every message, unless an envelope has its own `headers`, or the copies
@@ -197,6 +214,7 @@ paths:
   /broker/topics/{topic}/writers:
     get:
       operationId: listWriters
+      tags: [messages]
       summary: List the positions of a topic's writers, by name and partition
       description: |
         In a cluster the leader answers, so the list has every move that was acknowledged. A token that may write to the topic
@@ -218,6 +236,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteWriter
+      tags: [messages]
       summary: Forget a writer's position; its messages stay
       x-role: write
       parameters:
@@ -231,6 +250,7 @@ paths:
   /broker/consume/{topic}/{group}:
     get:
       operationId: consumeTopic
+      tags: [messages]
       summary: Read all partitions with one cursor, as a page or a stream
       description: |
         Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
@@ -250,7 +270,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
         - {name: cursor, in: query, description: from the previous page; overrides `offset` and `from_ts_ms`, schema: {type: string}}
-        - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
+        - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {type: string, enum: [earliest, latest, '0', '-1']}}
         - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, format: int64, minimum: 0}}
         - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
@@ -278,6 +298,7 @@ paths:
   /broker/consume/{topic}/{group}/{partition}:
     get:
       operationId: consumePartition
+      tags: [messages]
       summary: Read a partition's durable messages, as a page or a stream
       description: |
         On a cluster's leader, reads are linearizable: they see every write acknowledged before the request arrived. A follower
@@ -309,7 +330,7 @@ paths:
         - name: offset
           in: query
           description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
-          schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+          schema: {type: string, pattern: '^(-1|[0-9]+|earliest|latest)$', examples: [earliest, latest, '42']}
         - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
         - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
@@ -342,6 +363,7 @@ paths:
   /broker/query:
     post:
       operationId: query
+      tags: [queries]
       summary: Filter, aggregate and project stored messages
       description: |
         Reads the messages that are visible when the request arrives, and evaluates them in the background. Without `partition` it
@@ -394,6 +416,7 @@ paths:
   /broker/search:
     post:
       operationId: search
+      tags: [queries]
       summary: Find whole messages, newest or oldest first
       description: |
         Merges the partitions by time; each keeps its own order. The response has every match between its `from_offsets` and
@@ -435,7 +458,7 @@ paths:
                 type: object
                 required: [ok, messages, count, topic_id, from_offsets, to_offsets, older, newer, scanned, truncated, limits]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   messages:
                     type: array
                     items:
@@ -451,7 +474,7 @@ paths:
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
                         size: {type: integer, format: int64, description: size of the whole value in bytes}
-                        cut: {type: boolean, const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
+                        cut: {type: boolean, x-const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
                         header_pairs: {type: array, items: {type: array, items: {type: string}}, description: as in a consumed message}
                         decode_error: {type: string, description: why it does not decode}
@@ -474,6 +497,7 @@ paths:
   /broker/join:
     post:
       operationId: joinTopics
+      tags: [queries]
       summary: Join the messages of two topics
       description: |
         Two messages join if their keys are equal and their times differ by at most `window.size_ms`. 1 equals 1.0, and null joins
@@ -506,6 +530,7 @@ paths:
   /broker/schemas:
     post:
       operationId: createSchema
+      tags: [queries]
       summary: Register a schema, which is replicated and never changes
       description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; none is ever removed, so tokens with a prefix can fill only three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
@@ -529,6 +554,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: listSchemas
+      tags: [queries]
       summary: List the schemas by id
       x-role: read
       parameters:
@@ -544,7 +570,7 @@ paths:
                 type: object
                 required: [ok, schemas, count]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   schemas:
                     type: array
                     items:
@@ -562,6 +588,7 @@ paths:
   /broker/schemas/{schema}:
     get:
       operationId: getSchema
+      tags: [queries]
       summary: Show a schema
       x-role: read
       parameters:
@@ -578,7 +605,7 @@ paths:
                 type: object
                 required: [ok, id, type]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   id: {type: integer, format: int64}
                   type: {enum: [avro, proto, json]}
                   message: {type: string}
@@ -590,6 +617,7 @@ paths:
   /registry/schemas/types:
     get:
       operationId: listRegistryTypes
+      tags: [registry]
       summary: Name the types of schemas that the registry takes
       x-role: read
       responses:
@@ -599,6 +627,7 @@ paths:
   /registry/schemas/ids/{schema}:
     get:
       operationId: getRegistrySchema
+      tags: [registry]
       summary: Show a schema by its id
       description: |
         A stored schema includes what it refers to. Avro comes back as one text. The other types come back with references to
@@ -614,6 +643,7 @@ paths:
   /registry/schemas/ids/{schema}/schema:
     get:
       operationId: getRegistrySchemaText
+      tags: [registry]
       summary: Show only a schema's text
       x-role: read
       parameters:
@@ -626,6 +656,7 @@ paths:
   /registry/schemas/ids/{schema}/subjects:
     get:
       operationId: listSchemaSubjects
+      tags: [registry]
       summary: Name the subjects that have a schema
       x-role: read
       parameters:
@@ -640,6 +671,7 @@ paths:
   /registry/schemas/ids/{schema}/versions:
     get:
       operationId: listSchemaVersions
+      tags: [registry]
       summary: List the subjects and versions that have a schema
       x-role: read
       parameters:
@@ -654,6 +686,7 @@ paths:
   /registry/subjects:
     get:
       operationId: listSubjects
+      tags: [registry]
       summary: Name the subjects
       description: |
         A token with a prefix sees only the subjects that begin with it.
@@ -671,6 +704,7 @@ paths:
   /registry/subjects/{subject}:
     post:
       operationId: findVersion
+      tags: [registry]
       summary: Find the version of a subject that is this schema
       description: The answer has the id that `registerVersion` would give, which may be stored for the purpose.
       x-role: read
@@ -686,6 +720,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
       operationId: deleteSubject
+      tags: [registry]
       summary: Delete a subject's versions
       description: |
         The subject loses its compatibility level with its last version. The schemas stay under their ids.
@@ -700,6 +735,7 @@ paths:
   /registry/subjects/{subject}/versions:
     get:
       operationId: listVersions
+      tags: [registry]
       summary: List a subject's versions
       x-role: read
       parameters:
@@ -714,6 +750,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     post:
       operationId: registerVersion
+      tags: [registry]
       summary: Add a schema to a subject, if it is compatible
       description: |
         Registering a schema that the subject already has adds no version, however it is spelled. Schemas keep their extensions,
@@ -736,6 +773,7 @@ paths:
   /registry/subjects/{subject}/versions/{version}:
     get:
       operationId: getVersion
+      tags: [registry]
       summary: Show a version
       x-role: read
       parameters:
@@ -749,6 +787,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
       operationId: deleteVersion
+      tags: [registry]
       summary: Delete a version
       x-role: admin
       parameters:
@@ -762,6 +801,7 @@ paths:
   /registry/subjects/{subject}/versions/{version}/schema:
     get:
       operationId: getVersionText
+      tags: [registry]
       summary: Show only a version's text
       x-role: read
       parameters:
@@ -776,6 +816,7 @@ paths:
   /registry/compatibility/subjects/{subject}/versions:
     post:
       operationId: checkCompatibility
+      tags: [registry]
       summary: Test a schema as a registration would
       description: |
         An Avro reader must follow the specification's rules of resolution. Of a decimal, only the scale must stay the same.
@@ -797,6 +838,7 @@ paths:
   /registry/compatibility/subjects/{subject}/versions/{version}:
     post:
       operationId: checkVersionCompatibility
+      tags: [registry]
       summary: Test a schema against one version
       x-role: read
       parameters:
@@ -811,6 +853,7 @@ paths:
   /registry/config:
     get:
       operationId: getRegistryConfig
+      tags: [registry]
       summary: Show the default compatibility level
       x-role: read
       responses:
@@ -819,6 +862,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     put:
       operationId: setRegistryConfig
+      tags: [registry]
       summary: Set the default compatibility level
       description: |
         A token with a prefix cannot change the default.
@@ -830,6 +874,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
       operationId: resetRegistryConfig
+      tags: [registry]
       summary: Reset the default compatibility level
       x-role: admin
       responses:
@@ -839,6 +884,7 @@ paths:
   /registry/config/{subject}:
     get:
       operationId: getSubjectConfig
+      tags: [registry]
       summary: Show a subject's compatibility level
       x-role: read
       parameters:
@@ -850,6 +896,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     put:
       operationId: setSubjectConfig
+      tags: [registry]
       summary: Set a subject's compatibility level
       x-role: admin
       parameters:
@@ -861,6 +908,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
       operationId: resetSubjectConfig
+      tags: [registry]
       summary: Remove a subject's compatibility level
       x-role: admin
       parameters:
@@ -872,6 +920,7 @@ paths:
   /broker/runners:
     get:
       operationId: listRunners
+      tags: [queues]
       summary: Show the status of every link, push and schedule, by kind and name
       description: |
         The leader's metrics, by `kind` and `name`, are `ayder_runner_paused`, `ayder_runner_failing`, `ayder_runner_successes_total`,
@@ -880,12 +929,13 @@ paths:
       parameters:
         - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {cluster: {$ref: '#/components/schemas/ItemCluster'}, kind: {type: string, description: '`link`, `push` or `schedule`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {cluster: {$ref: '#/components/schemas/ItemCluster'}, kind: {type: string, description: '`link`, `push` or `schedule`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules:
     get:
       operationId: listSchedules
+      tags: [queues]
       summary: List the schedules, by name
       x-role: read
       parameters:
@@ -893,12 +943,13 @@ paths:
         - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
+        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules/{schedule}:
     get:
       operationId: getSchedule
+      tags: [queues]
       summary: Show a schedule, with its status and its next tick
       x-role: read
       parameters:
@@ -909,6 +960,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     put:
       operationId: setSchedule
+      tags: [queues]
       summary: Create or replace a schedule
       description: |
         It produces one message at each tick, with the headers `ayder-schedule`, `ayder-schedule-tick` and `ayder-schedule-missed`.
@@ -937,6 +989,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteSchedule
+      tags: [queues]
       summary: Delete a schedule; its messages stay
       x-role: admin
       parameters:
@@ -948,6 +1001,7 @@ paths:
   /broker/schedules/{schedule}/run:
     post:
       operationId: runSchedule
+      tags: [queues]
       summary: Produce a schedule's message now, even if it is paused
       description: |
         The ticks stay as they are. The message has the header `ayder-schedule-manual`, and the present time as its tick.
@@ -957,12 +1011,13 @@ paths:
         - $ref: '#/components/parameters/schedule'
       requestBody: {required: false, content: {application/json: {schema: {type: object}}}}
       responses:
-        '200': {description: Produced, content: {application/json: {schema: {type: object, required: [ok, topic, partition, offset], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partition: {type: integer, format: int64}, offset: {type: integer, format: int64}}}}}}
+        '200': {description: Produced, content: {application/json: {schema: {type: object, required: [ok, topic, partition, offset], properties: {ok: {type: boolean, x-const: true}, topic: {type: string}, partition: {type: integer, format: int64}, offset: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/edges:
     get:
       operationId: listEdges
+      tags: [links]
       summary: List the links of other servers that call this one, by topic, name and direction
       description: |
         A server lists 16,000 edges, or up to 100,000 with much memory. Further ones are served all the same, and the list of problems says so.
@@ -979,35 +1034,38 @@ paths:
         - {name: search, in: query, description: only those whose `topic/name/direction` contains this, schema: {type: string}}
         - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, last_contact_ms, -last_contact_ms]}}
       responses:
-        '200': {description: The edges, content: {application/json: {schema: {type: object, required: [ok, edges, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, edges: {type: array, items: {$ref: '#/components/schemas/Edge'}}, count: {type: integer, format: int64}, total: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
+        '200': {description: The edges, content: {application/json: {schema: {type: object, required: [ok, edges, count, truncated], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, edges: {type: array, items: {$ref: '#/components/schemas/Edge'}}, count: {type: integer, format: int64}, total: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/edges:
     delete:
       operationId: forgetEdge
+      tags: [links]
       summary: Take an edge off the list until it calls again; its messages and positions stay
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
         - {name: name, in: query, required: true, schema: {type: string}}
       responses:
-        '200': {description: It is not listed, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, const: true}, deleted: {type: boolean, description: it was listed}}}}}}
+        '200': {description: It is not listed, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: boolean, description: it was listed}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/links:
     get:
       operationId: listLinks
+      tags: [links]
       summary: List the links, by name
       x-role: read
       parameters:
         - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The links, content: {application/json: {schema: {type: object, required: [ok, links, count], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, links: {type: array, items: {$ref: '#/components/schemas/Link'}}, count: {type: integer, format: int64}}}}}}
+        '200': {description: The links, content: {application/json: {schema: {type: object, required: [ok, links, count], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, links: {type: array, items: {$ref: '#/components/schemas/Link'}}, count: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/links/{link}:
     get:
       operationId: getLink
+      tags: [links]
       summary: Show a link, with its state, lag and losses
       description: |
         Only the destination stores progress. So from a restart or failover until the first contact, a push counts its whole topic as `lag`,
@@ -1026,6 +1084,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     put:
       operationId: setLink
+      tags: [links]
       summary: Create or replace a link, which copies a topic to or from another server
       description: |
         If its topics stay the same, it goes on where it was. Only a token without a prefix may change links.
@@ -1050,6 +1109,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteLink
+      tags: [links]
       summary: Delete a link; its messages and positions stay
       x-role: admin
       parameters:
@@ -1061,6 +1121,7 @@ paths:
   /broker/links/{link}/resume:
     post:
       operationId: resumeLink
+      tags: [links]
       summary: Have a link go on now
       description: |
         A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
@@ -1087,6 +1148,7 @@ paths:
   /broker/topics/{topic}/link-read:
     post:
       operationId: readForLink
+      tags: [links]
       summary: Read a page for another server's link
       description: |
         Links make this call; the section on links in FORMAT.md describes it.
@@ -1102,6 +1164,7 @@ paths:
   /broker/topics/{topic}/move:
     get:
       operationId: describeMove
+      tags: [links]
       summary: Show what a move of the topic needs, and how far one has come
       description: |
         `ayder topic move` makes this call. `move.to` is set once the topic is closed, and `move.arriving` while it is being
@@ -1112,11 +1175,12 @@ paths:
         - $ref: '#/components/parameters/topic'
         - {name: partition, in: query, description: Show the groups and writers of this partition, schema: {type: integer, format: int64, minimum: 0}}
       responses:
-        '200': {description: The topic as a move sees it, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}, source: {type: object, additionalProperties: true}, move: {type: object, additionalProperties: true}, settings: {type: object, additionalProperties: true}, ranges: {type: array, items: {type: object, additionalProperties: true}}, queues: {type: array, items: {type: object, additionalProperties: true}}, stays: {type: array, items: {type: string}}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}}}}}}
+        '200': {description: The topic as a move sees it, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}, source: {type: object, additionalProperties: true}, move: {type: object, additionalProperties: true}, settings: {type: object, additionalProperties: true}, ranges: {type: array, items: {type: object, additionalProperties: true}}, queues: {type: array, items: {type: object, additionalProperties: true}}, stays: {type: array, items: {type: string}}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     post:
       operationId: stepMove
+      tags: [links]
       summary: Take a step of a move
       description: |
         `ayder topic move` makes this call, and each step can be repeated. `from` is `SITE-TOPIC` of the old topic's `source`.
@@ -1143,12 +1207,13 @@ paths:
         - $ref: '#/components/parameters/topic'
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [step], properties: {step: {type: string, enum: [create, close, adopt, trim, queue, finish, discard, reopen]}, from: {type: string}, to: {type: string}, into: {type: string}, before_offset: {type: integer, format: int64}, queue: {type: string}, queue_settings: {type: object, additionalProperties: true}, settings: {type: object, additionalProperties: true}, partition: {type: integer, format: int64}, offsets: {type: array, items: {type: object, additionalProperties: true}}, writers: {type: array, items: {type: object, additionalProperties: true}}, source: {type: object, additionalProperties: true}, shifts: {type: array, items: {type: integer, format: int64}}}}}}}
       responses:
-        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}}}}
+        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/link-open:
     post:
       operationId: openForLink
+      tags: [links]
       summary: Find or make the positions of another server's link
       description: |
         Links make this call; the section on links in FORMAT.md describes it.
@@ -1157,12 +1222,13 @@ paths:
         - $ref: '#/components/parameters/topic'
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [link, history, partitions], properties: {compaction: {type: object, description: 'of the source, for a topic that has to be created'}, link: {type: string}, history: {type: string}, partitions: {type: integer, format: int64}}}}}}
       responses:
-        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {compacted: {type: boolean}, namesake: {type: boolean, description: 'a link of this name has copied from another site'}, ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
+        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {compacted: {type: boolean}, namesake: {type: boolean, description: 'a link of this name has copied from another site'}, ok: {type: boolean, x-const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/link-write:
     post:
       operationId: writeForLink
+      tags: [links]
       summary: Append a page of another server's link
       description: |
         Links make this call; the section on links in FORMAT.md describes it.
@@ -1171,12 +1237,13 @@ paths:
         - $ref: '#/components/parameters/topic'
       requestBody: {required: true, content: {application/octet-stream: {schema: {type: string}}}}
       responses:
-        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok, parts], properties: {ok: {type: boolean, const: true}, parts: {type: integer, format: int64}}}}}}
+        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok, parts], properties: {ok: {type: boolean, x-const: true}, parts: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
     post:
       operationId: createPipeline
+      tags: [queries]
       summary: Start a query or join that runs continuously and writes its rows to a topic
       description: |
         Each row is written exactly once, across crashes and failovers, because it is stored in one batch with the pipeline's
@@ -1234,6 +1301,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: listPipelines
+      tags: [queries]
       summary: List the pipelines whose topics the token can access
       x-role: read
       parameters:
@@ -1250,7 +1318,7 @@ paths:
                 type: object
                 required: [ok, pipelines, count]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   unreachable: {$ref: '#/components/schemas/Unreachable'}
                   pipelines: {type: array, items: {$ref: '#/components/schemas/Pipeline'}}
                   count: {type: integer, format: int64}
@@ -1260,6 +1328,7 @@ paths:
   /broker/pipelines/{pipeline}:
     get:
       operationId: getPipeline
+      tags: [queries]
       summary: Show a pipeline's definition and progress
       x-role: read
       parameters:
@@ -1278,7 +1347,7 @@ paths:
                   - type: object
                     required: [ok, state_bytes, positions, spec]
                     properties:
-                      ok: {type: boolean, const: true}
+                      ok: {type: boolean, x-const: true}
                       state_bytes: {type: integer, format: int64, description: size of its last saved state}
                       positions:
                         type: array
@@ -1300,6 +1369,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deletePipeline
+      tags: [queries]
       summary: Delete a pipeline; the rows it has written stay
       x-role: admin
       parameters:
@@ -1312,12 +1382,13 @@ paths:
               schema:
                 type: object
                 required: [ok, name, deleted]
-                properties: {ok: {type: boolean, const: true}, name: {type: string}, deleted: {type: boolean, const: true}}
+                properties: {ok: {type: boolean, x-const: true}, name: {type: string}, deleted: {type: boolean, x-const: true}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues:
     get:
       operationId: listQueues
+      tags: [queues]
       summary: List the queue groups, by topic and name
       x-role: read
       parameters:
@@ -1328,12 +1399,13 @@ paths:
         - $ref: '#/components/parameters/min_batch_id'
         - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
+        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}:
     get:
       operationId: getQueue
+      tags: [queues]
       summary: Show a queue group's backlog and settings
       description: |
         The figures need no worker. For `oldest_ms`, the server reads for up to 3 seconds, and the next request reads on. It counts from a
@@ -1347,11 +1419,12 @@ paths:
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
-        '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {type: boolean, const: true}, role: {const: follower}}}]}}}}
+        '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}, role: {const: follower}}}]}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
       operationId: setQueue
+      tags: [queues]
       summary: Create a queue group, or change the settings in the body
       description: |
         With `ordered`, a message waits until all earlier ones with its key and partition are acknowledged or dead. A key that is in
@@ -1375,6 +1448,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteQueue
+      tags: [queues]
       summary: Delete a queue group; its topic and dead letters stay
       description: |
         The next take creates the group again, at the oldest message. Deleting a topic also deletes its queue groups.
@@ -1389,6 +1463,7 @@ paths:
   /broker/queues/{topic}/{group}/take:
     post:
       operationId: takeJobs
+      tags: [queues]
       summary: Lease messages of a queue group
       description: |
         A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
@@ -1427,6 +1502,7 @@ paths:
   /broker/queues/{topic}/{group}/ack:
     post:
       operationId: ackJobs
+      tags: [queues]
       summary: Acknowledge messages
       description: |
         A receipt counts, even after its lease, until the job is handed out again, cancelled or given up. So on the last attempt it ends
@@ -1445,6 +1521,7 @@ paths:
   /broker/queues/{topic}/{group}/nack:
     post:
       operationId: nackJobs
+      tags: [queues]
       summary: Return messages for another attempt, or make them dead letters after the last one
       x-role: read
       parameters:
@@ -1462,6 +1539,7 @@ paths:
   /broker/queues/{topic}/{group}/release:
     post:
       operationId: releaseJobs
+      tags: [queues]
       summary: Give messages back without using an attempt
       x-role: read
       parameters:
@@ -1478,6 +1556,7 @@ paths:
   /broker/queues/{topic}/{group}/extend:
     post:
       operationId: extendLeases
+      tags: [queues]
       summary: Extend leases
       description: |
         A lease that has ended can be extended while its receipt counts, if there is room under `max_in_flight`.
@@ -1496,6 +1575,7 @@ paths:
   /broker/queues/{topic}/{group}/reject:
     post:
       operationId: rejectJobs
+      tags: [queues]
       summary: Move messages to the dead-letter topic
       description: |
         A dead letter keeps key, value, headers and time. It gets the headers `ayder-dead-topic`, `-partition`, `-offset`, `-group`, `-attempts`, `-id`
@@ -1515,6 +1595,7 @@ paths:
   /broker/queues/{topic}/{group}/redrive:
     post:
       operationId: redriveJobs
+      tags: [queues]
       summary: Return dead letters to their queue group
       description: |
         The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
@@ -1533,6 +1614,7 @@ paths:
   /broker/queues/{topic}/{group}/pause:
     post:
       operationId: pauseQueue
+      tags: [queues]
       summary: Stop handing out jobs; leases and verdicts go on
       x-role: admin
       parameters:
@@ -1546,6 +1628,7 @@ paths:
   /broker/queues/{topic}/{group}/resume:
     post:
       operationId: resumeQueue
+      tags: [queues]
       summary: Hand out jobs again
       x-role: admin
       parameters:
@@ -1559,6 +1642,7 @@ paths:
   /broker/queues/{topic}/{group}/purge:
     post:
       operationId: purgeQueue
+      tags: [queues]
       summary: Cancel all waiting, delayed and leased jobs; dead letters stay
       x-role: admin
       parameters:
@@ -1572,6 +1656,7 @@ paths:
   /broker/queues/{topic}/{group}/cancel:
     post:
       operationId: cancelJob
+      tags: [queues]
       summary: Cancel one job, or discard one dead letter
       description: |
         The message stays in its topic. One that is finished or does not exist gets 404 `unknown_job`.
@@ -1591,6 +1676,7 @@ paths:
   /broker/queues/{topic}/{group}/jobs:
     get:
       operationId: listJobs
+      tags: [queues]
       summary: List leased and delayed jobs, or dead letters, by partition and offset
       description: A page searches at most 16 MiB of messages, so it may be short or empty although more follow.
       x-role: read
@@ -1610,6 +1696,7 @@ paths:
   /broker/queues/{topic}/{group}/push:
     put:
       operationId: setPush
+      tags: [queues]
       summary: Have the server post a queue group's jobs to a URL, or change how
       description: |
         Settings that are left out stay as they are, but `remote` or `url` replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
@@ -1667,6 +1754,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: getPush
+      tags: [queues]
       summary: Show a push endpoint's status, secret and settings
       description: |
         An endpoint is `failing` after five failures in a row, after a timeout during which nothing succeeded, during a `Retry-After`, and
@@ -1683,6 +1771,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deletePush
+      tags: [queues]
       summary: Delete a push endpoint, and keep its queue group
       description: |
         Deleting the group or its topic also deletes the endpoint.
@@ -1697,6 +1786,7 @@ paths:
   /broker/commit:
     post:
       operationId: commit
+      tags: [messages]
       summary: Durably commit a group's offset, the next one to read
       description: An offset at or below the committed one changes nothing. One of another history gets 409 `diverged`, or `fenced` with `member`. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message; a higher one gets 416. `committed_offset` is then null until the group has processed a message.
       x-role: read
@@ -1726,6 +1816,7 @@ paths:
   /broker/atomic:
     post:
       operationId: atomic
+      tags: [messages]
       summary: Produce, put, delete, check, commit and acknowledge in one commit, all or none
       description: |
         All conditions hold at one point of the log. If one fails, nothing is written, and the error is that of the operation's own
@@ -1764,6 +1855,7 @@ paths:
   /broker/groups:
     get:
       operationId: listGroups
+      tags: [groups]
       summary: List the groups that have commits or members
       description: A token with a prefix sees only what concerns its topics.
       x-role: read
@@ -1786,6 +1878,7 @@ paths:
   /broker/groups/{group}:
     get:
       operationId: getGroup
+      tags: [groups]
       summary: Show a group's offsets, lag, losses and members
       x-role: read
       parameters:
@@ -1800,6 +1893,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteGroup
+      tags: [groups]
       summary: Delete a group's committed offsets
       description: |
         Returns 409 `group_active` while the group has HTTP or Kafka members. Responds once all deletions are durable; if it fails
@@ -1808,12 +1902,13 @@ paths:
       parameters:
         - $ref: '#/components/parameters/group'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, const: true}, deleted: {type: boolean, description: there was something}}}}}}
+        '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: boolean, description: there was something}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/commit:
     post:
       operationId: commitOffsets
+      tags: [groups]
       summary: Durably commit a group's offsets in several partitions
       description: Each offset is the next one to read, whatever `AYDER_COMMIT_IS` says. One at or below the committed one changes nothing. Nothing is committed if a partition is unknown, the member does not own one, or an offset is of another history. After another error some offsets may be committed, and it is safe to repeat the request.
       x-role: read
@@ -1850,6 +1945,7 @@ paths:
   /broker/groups/{group}/reset:
     post:
       operationId: resetGroup
+      tags: [groups]
       summary: Set a group's committed offsets, forward or backward
       description: |
         Returns 409 `group_active` while members read the topic. Without `partition`, every partition is set as close to the offset
@@ -1883,7 +1979,7 @@ paths:
                 type: object
                 required: [ok, group, topic, partitions]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   group: {type: string}
                   topic: {type: string}
                   partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer, format: int64}, committed_offset: {type: [integer, 'null'], format: int64}, lag: {type: integer, format: int64, description: in a dry run}}}}
@@ -1892,6 +1988,7 @@ paths:
   /broker/groups/{group}/join:
     post:
       operationId: joinGroup
+      tags: [groups]
       summary: Join a group as a member
       description: |
         The server divides the topics' partitions evenly among the members, and moves few of them when members come and go.
@@ -1943,6 +2040,7 @@ paths:
   /broker/groups/{group}/heartbeat:
     post:
       operationId: heartbeat
+      tags: [groups]
       summary: Keep a member's session alive, and acknowledge a generation
       description: A member that does not poll must send one about every `heartbeat_ms`. 409 `unknown_member` means it has been removed, and may join again.
       x-role: read
@@ -1966,6 +2064,7 @@ paths:
   /broker/groups/{group}/leave:
     post:
       operationId: leaveGroup
+      tags: [groups]
       summary: Leave a group; stop handling its partitions first
       x-role: read
       parameters:
@@ -1987,6 +2086,7 @@ paths:
   /broker/groups/{group}/poll:
     get:
       operationId: pollGroup
+      tags: [groups]
       summary: Read messages from a member's partitions
       description: |
         Also counts as a heartbeat. Each partition is read from the group's committed offset, so uncommitted messages come again.
@@ -2017,6 +2117,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     post:
       operationId: pollGroupFrom
+      tags: [groups]
       summary: Read on from offsets that the member has not committed
       description: |
         Like the GET, but each named partition is read from that offset, unless the committed one is higher. Nothing is committed.
@@ -2063,6 +2164,7 @@ paths:
   /broker/topics:
     post:
       operationId: createTopic
+      tags: [topics]
       summary: Create a topic
       x-role: admin
       requestBody:
@@ -2088,6 +2190,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: listTopics
+      tags: [topics]
       summary: List the topics that the token can access
       x-role: read
       parameters:
@@ -2109,7 +2212,7 @@ paths:
                 type: object
                 required: [ok, topics, count, truncated]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   unreachable: {$ref: '#/components/schemas/Unreachable'}
                   topics:
                     type: array
@@ -2132,6 +2235,7 @@ paths:
   /broker/topics/{topic}:
     get:
       operationId: getTopic
+      tags: [topics]
       summary: Show a topic's settings and each partition's offsets
       x-role: read
       parameters:
@@ -2151,7 +2255,7 @@ paths:
                   - type: object
                     required: [ok, partition_list]
                     properties:
-                      ok: {type: boolean, const: true}
+                      ok: {type: boolean, x-const: true}
                       partition_list:
                         type: array
                         items:
@@ -2182,6 +2286,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteTopic
+      tags: [topics]
       summary: Durably delete a topic, with its messages and committed offsets
       description: |
         The name can be reused at once, and a new topic starts at offset 0. A concurrent write that lands after the deletion gets
@@ -2197,12 +2302,13 @@ paths:
               schema:
                 type: object
                 required: [ok, topic, deleted]
-                properties: {ok: {type: boolean, const: true}, topic: {$ref: '#/components/schemas/Name'}, deleted: {type: boolean, const: true}}
+                properties: {ok: {type: boolean, x-const: true}, topic: {$ref: '#/components/schemas/Name'}, deleted: {type: boolean, x-const: true}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/partitions:
     post:
       operationId: addPartitions
+      tags: [topics]
       summary: Durably add partitions to a topic
       description: |
         Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
@@ -2232,6 +2338,7 @@ paths:
   /broker/topics/{topic}/compaction:
     post:
       operationId: setCompaction
+      tags: [topics]
       summary: Turn a topic's compaction on or off, or change it
       description: |
         A compacted topic keeps the newest message of each key, and refuses messages without one. Omitted fields keep their values.
@@ -2265,12 +2372,13 @@ paths:
               schema:
                 type: object
                 required: [ok, topic, compact]
-                properties: {ok: {type: boolean, const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}, warning: {$ref: '#/components/schemas/UnitWarning'}}
+                properties: {ok: {type: boolean, x-const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}, warning: {$ref: '#/components/schemas/UnitWarning'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
     post:
       operationId: deleteBefore
+      tags: [topics]
       summary: Durably delete a partition's messages below an offset
       description: |
         The offset becomes the partition's floor, and reads below it get 410 with the valid range. A floor never moves back, so an
@@ -2298,7 +2406,7 @@ paths:
                 type: object
                 required: [ok, deleted_count, freed_bytes]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   deleted_count: {type: integer, format: int64, description: messages that this call deleted}
                   freed_bytes: {type: integer, format: int64, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -2306,6 +2414,7 @@ paths:
   /broker/retention:
     post:
       operationId: setRetention
+      tags: [topics]
       summary: Limit the age and size of stored messages
       description: |
         Sets the limits for a partition, a topic, or with the topic `*` all current and future topics. For each limit, the most
@@ -2341,7 +2450,7 @@ paths:
                 type: object
                 required: [ok, topic, ttl_ms, max_bytes]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   topic: {type: string}
                   partition: {type: integer, format: int64}
                   ttl_ms: {type: integer, format: int64}
@@ -2355,6 +2464,7 @@ paths:
   /kv/{ns}/{key}:
     post:
       operationId: setKey
+      tags: [keys]
       summary: Set a key to the request body, of at most 1 MiB
       description: |
         Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice, unless a
@@ -2382,6 +2492,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     put:
       operationId: putKey
+      tags: [keys]
       summary: The same as POST
       x-role: write
       parameters:
@@ -2402,6 +2513,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: getKey
+      tags: [keys]
       summary: Read a key's value
       description: |
         Linearizable on a cluster's leader. A follower returns what it has, and says `"role":"follower"`.
@@ -2421,6 +2533,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteKey
+      tags: [keys]
       summary: Delete a key
       x-role: write
       parameters:
@@ -2440,6 +2553,7 @@ paths:
   /kv/{ns}/{key}/meta:
     get:
       operationId: getKeyMetadata
+      tags: [keys]
       summary: Read a key's metadata
       x-role: read
       parameters:
@@ -2455,6 +2569,7 @@ paths:
   /kv/{ns}:
     get:
       operationId: listKeys
+      tags: [keys]
       summary: List a namespace's keys in byte order, or watch it
       description: |
         With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `history`, `expiry_ms` and
@@ -2482,6 +2597,7 @@ paths:
   /v1/stream/{stream}:
     put:
       operationId: createStream
+      tags: [streams]
       summary: Create a durable stream, or a fork of one
       description: |
         This call and the next three implement the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol,
@@ -2505,6 +2621,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     post:
       operationId: appendToStream
+      tags: [streams]
       summary: Append to a durable stream, close it, or both
       description: |
         `Content-Type` must match the stream's. In an `application/json` stream, an array appends each of its elements. With the
@@ -2527,6 +2644,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: readStream
+      tags: [streams]
       summary: Read a durable stream, wait for more, or follow it
       description: |
         A page ends after 1,000 appends, or with the append that takes it to 1 MiB. `Stream-Up-To-Date` means it reaches the tail,
@@ -2553,6 +2671,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteStream
+      tags: [streams]
       summary: Delete a durable stream; its path returns 410 while it has forks
       description: |
         The disk space comes back in the background. Appends that a fork inherits stay until the last such fork is deleted.
@@ -2566,6 +2685,7 @@ paths:
   /broker/streams:
     get:
       operationId: listStreams
+      tags: [streams]
       summary: List the durable streams that the token can access, by path
       description: This call and the next are Ayder's additions to the protocol. They need a token in dev mode too.
       x-role: read
@@ -2582,7 +2702,7 @@ paths:
               schema:
                 type: object
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   unreachable: {$ref: '#/components/schemas/Unreachable'}
                   streams:
                     type: array
@@ -2593,6 +2713,7 @@ paths:
   /broker/streams/{stream}:
     get:
       operationId: inspectStream
+      tags: [streams]
       summary: Show a durable stream and a page of its appends, without renewing its expiry
       x-role: read
       parameters:
@@ -2607,7 +2728,7 @@ paths:
               schema:
                 type: object
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   stream: {$ref: '#/components/schemas/StreamSummary'}
                   page:
                     type: array
@@ -2625,6 +2746,7 @@ paths:
   /cloudevents/{topic}:
     post:
       operationId: produceCloudEvents
+      tags: [cloudevents]
       summary: Store CloudEvents, in structured, binary or batched mode
       description: |
         CloudEvents 1.0.2 over HTTP. `Content-Type` selects the mode: `application/cloudevents+json`,
@@ -2672,6 +2794,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: consumeCloudEvents
+      tags: [cloudevents]
       summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
         Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number
@@ -2690,7 +2813,7 @@ paths:
         - name: offset
           in: query
           description: 'inclusive. Default: the floor'
-          schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+          schema: {type: string, pattern: '^(-1|[0-9]+|earliest|latest)$', examples: [earliest, latest, '42']}
         - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
         - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
@@ -2714,6 +2837,7 @@ paths:
   /feed/{topic}:
     get:
       operationId: readFeed
+      tags: [feeds]
       summary: Read a topic as a FeedAPI feed, or discover it
       description: |
         Implements [FeedAPI](https://github.com/vippsas/feedapi-spec) version 2, and version 1 (ZeroEventHub) with `n` and
@@ -2738,9 +2862,9 @@ paths:
         - {name: token, in: query, description: from the discovery, schema: {type: string}}
         - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0}}
         - {name: cursor, in: query, description: '`_first`, `_last` (new events only), or a cursor from an earlier response', schema: {type: string}}
-        - {name: pageSizeHint, in: query, description: 'events per page: at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, format: int64, minimum: 0, default: 1000}}
-        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, format: int64, minimum: 0}, {enum: ['y']}]}}
-        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - {name: pageSizeHint, in: query, description: 'events per page: 1,000 by default, at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, format: int64, minimum: 0}}
+        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {type: string, pattern: '^([0-9]+|y)$', examples: ['y', '30000']}}
+        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000}}
         - {name: headers, in: query, description: 'names of message headers, separated by commas, or `_all`', schema: {type: string}}
         - {name: event-types, in: query, description: "only these types, separated by `;`, case-insensitive. A message's type is its `ce_type` header, or else `ayder.message`", schema: {type: string, maxLength: 4096}}
         - {name: skip-event-types, in: query, description: 'all but these types; not with `event-types`', schema: {type: string, maxLength: 4096}}
@@ -2761,6 +2885,7 @@ paths:
   /feed/{topic}/events:
     get:
       operationId: readFeedEvents
+      tags: [feeds]
       summary: Read a feed's events, at the path that some clients expect
       description: As `/feed/{topic}` with parameters.
       x-role: read
@@ -2776,6 +2901,7 @@ paths:
   /broker/tickets:
     post:
       operationId: createTicket
+      tags: [messages]
       summary: Sign a URL for a client that cannot send a token
       x-role: any
       description: |
@@ -2811,13 +2937,14 @@ paths:
                 type: object
                 required: [ok, url, expires_ms]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   url: {type: string}
                   expires_ms: {type: [integer, 'null'], format: int64}
         default: {$ref: '#/components/responses/Error'}
   /health:
     get:
       operationId: checkHealth
+      tags: [server]
       summary: Check that the process is up
       security: []
       responses:
@@ -2825,6 +2952,7 @@ paths:
   /ready:
     get:
       operationId: checkReady
+      tags: [server]
       summary: Check that writes are accepted
       security: []
       parameters:
@@ -2835,15 +2963,17 @@ paths:
   /leader:
     get:
       operationId: checkLeader
+      tags: [cluster]
       summary: Check that this node is the leader
       description: For the health check of a load balancer that sends everything to the leader. A single node leads itself. A leader that is cut off answers 503 before its successor begins.
       security: []
       responses:
-        '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: true}}}}}}
-        '503': {description: 'It is not the leader, cannot be certain of it, or is a cluster node at its limit of connections', content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: false}, reason: {type: string}}}}}}
+        '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, x-const: true}}}}}}
+        '503': {description: 'It is not the leader, cannot be certain of it, or is a cluster node at its limit of connections', content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, x-const: false}, reason: {type: string}}}}}}
   /broker/routes:
     get:
       operationId: listRoutes
+      tags: [cluster]
       summary: Show which cluster has which names
       description: |
         Any token may ask. One with a prefix sees only the routes that concern its names.
@@ -2869,9 +2999,20 @@ paths:
       responses:
         '200': {description: The routes of this node, content: {application/json: {schema: {$ref: '#/components/schemas/Routes'}}}}
         default: {$ref: '#/components/responses/Error'}
+  /broker/token:
+    get:
+      operationId: describeToken
+      tags: [server]
+      summary: Show what the caller's token or JWT may do
+      description: Any token may ask. The node that is asked answers from its own file of tokens.
+      x-role: any
+      responses:
+        '200': {description: The caller's token, content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}}
+        default: {$ref: '#/components/responses/Error'}
   /metrics:
     get:
       operationId: getMetrics
+      tags: [server]
       summary: Metrics in Prometheus text format
       description: '`ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the first 500. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
       x-role: read
@@ -2883,6 +3024,7 @@ paths:
   /metrics_ha:
     get:
       operationId: getClusterStatus
+      tags: [cluster]
       summary: The cluster as this node sees it
       description: |
         Prometheus text, or JSON with `Accept: application/json`. `ramforge_ha_role` is 0 for a leader, 1 for a follower, 2 for a
@@ -2897,6 +3039,7 @@ paths:
   /ha/membership:
     get:
       operationId: listNodes
+      tags: [cluster]
       summary: The nodes of the cluster
       description: After a move to new addresses, it shows the leader's old one until another node leads, which is harmless.
       x-role: admin
@@ -2906,6 +3049,7 @@ paths:
   /ha/membership/add:
     post:
       operationId: addNode
+      tags: [cluster]
       summary: Add a node that receives the log but does not vote yet
       description: The leader responds once the change is committed. A single node returns 409 `not_clustered`.
       x-role: admin
@@ -2917,6 +3061,7 @@ paths:
   /ha/membership/promote:
     post:
       operationId: promoteNode
+      tags: [cluster]
       summary: Give a node a vote
       description: Only `node_id` is needed. Returns 409 `node_conflict` while the node is too far behind.
       x-role: admin
@@ -2928,6 +3073,7 @@ paths:
   /ha/membership/remove:
     post:
       operationId: removeNode
+      tags: [cluster]
       summary: Remove a node
       description: Only `node_id` is needed. Refused if the reachable nodes would no longer be a majority; start or remove the others first. A cluster of one is still a cluster, so restore a backup to get a single server.
       x-role: admin
@@ -2939,6 +3085,7 @@ paths:
   /ha/transfer:
     post:
       operationId: transferLeadership
+      tags: [cluster]
       summary: Make another node the leader
       description: Writes in flight finish first. Waiting takes and long polls continue at the new leader. Those that began at the end, takes with `ack`, and those sent to a leader that is stopping return early, without messages.
       x-role: admin
@@ -2952,12 +3099,13 @@ paths:
               properties:
                 node_id: {type: string, minLength: 1, maxLength: 128, description: 'Default: the best of the other nodes'}
       responses:
-        '200': {description: Transferred, content: {application/json: {schema: {type: object, properties: {ok: {type: boolean, const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
+        '200': {description: Transferred, content: {application/json: {schema: {type: object, properties: {ok: {type: boolean, x-const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /admin/timing:
     get:
       operationId: getTiming
+      tags: [server]
       summary: Percentiles per route and stage, in microseconds
       x-role: read
       parameters:
@@ -2968,6 +3116,7 @@ paths:
   /admin/slow:
     get:
       operationId: getSlowLog
+      tags: [server]
       summary: The last slow requests, and their causes
       description: |
         Each node reports its own. `/docs/latency` explains the causes and the stages. The server's log has a line for each cause
@@ -2983,6 +3132,7 @@ paths:
   /admin/history:
     get:
       operationId: getHistory
+      tags: [server]
       summary: The node's times and slow requests over the last day
       description: |
         Each node keeps its own in memory, so a restart empties it. It has the last two minutes in steps of five seconds, and the
@@ -2999,6 +3149,7 @@ paths:
   /admin/problems:
     get:
       operationId: listProblems
+      tags: [server]
       summary: List what is wrong on every node
       description: |
         The node asks the others as when it forwards a request, with the same token. With `AYDER_HA_FORWARD=0` it adds a notice
@@ -3057,6 +3208,7 @@ paths:
   /admin/host:
     get:
       operationId: checkHost
+      tags: [server]
       summary: What on this node's host hurts latency or durability
       description: |
         It only reads. The token must have no prefix. `sync`, `cpu_quota` and `steal` judge the time of `since`, and its last minute
@@ -3089,6 +3241,7 @@ paths:
   /admin/sealed/status:
     get:
       operationId: getLogStatus
+      tags: [server]
       summary: How far the log is durable
       description: Each node reports its own log.
       x-role: read
@@ -3101,12 +3254,13 @@ paths:
                 type: object
                 required: [ok, last_synced_batch_id]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   last_synced_batch_id: {type: integer, format: int64, description: all batches up to this one are committed and on this node's disk}
         default: {$ref: '#/components/responses/Error'}
   /admin/compact:
     post:
       operationId: startReclaim
+      tags: [server]
       summary: Start reclaiming the disk space of deleted data
       description: Affects only this node, which also does it automatically every few seconds.
       x-role: admin
@@ -3120,13 +3274,14 @@ paths:
                 type: object
                 required: [ok, result, async]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   result: {const: compaction_started}
-                  async: {type: boolean, const: true}
+                  async: {type: boolean, x-const: true}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/gc:
     post:
       operationId: reclaim
+      tags: [server]
       summary: Reclaim the disk space of deleted data, and wait for it
       description: Affects only this node. The limits are accepted but ignored; use retention to delete messages.
       x-role: admin
@@ -3140,14 +3295,15 @@ paths:
                 type: object
                 required: [ok, sealed_bytes_after, finished, limits_applied]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   sealed_bytes_after: {type: integer, format: int64, description: 'size of the log on disk, spare segments included'}
                   finished: {type: boolean, description: false if it is still running after 10 s}
-                  limits_applied: {type: boolean, const: false}
+                  limits_applied: {type: boolean, x-const: false}
         default: {$ref: '#/components/responses/Error'}
   /admin/erase:
     post:
       operationId: erase
+      tags: [server]
       summary: Remove deleted data from this node's files, and wait for it
       description: |
         Returns when nothing that was deleted before the call is left in this node's files, except what `kept` names. It is not
@@ -3169,7 +3325,7 @@ paths:
                 type: object
                 required: [ok, complete, segments, kept]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   complete: {type: boolean, description: false if anything was kept}
                   segments: {type: integer, format: int64, description: how many were removed or rewritten}
                   kept:
@@ -3189,6 +3345,7 @@ paths:
   /admin/sealed/release:
     post:
       operationId: releaseSealed
+      tags: [server]
       summary: Does nothing
       description: The C program's tests release held syncs with it. Here no sync is ever held.
       x-role: admin
@@ -3202,12 +3359,13 @@ paths:
                 type: object
                 required: [ok, released]
                 properties:
-                  ok: {type: boolean, const: true}
+                  ok: {type: boolean, x-const: true}
                   released: {const: 0}
         default: {$ref: '#/components/responses/Error'}
   /admin/backup:
     get:
       operationId: listBackupFiles
+      tags: [server]
       summary: The files of the log that make up a backup
       description: |
         Lists a consistent set of checkpoints and segments, up to what is durable and, in a cluster, committed. Each node lists
@@ -3221,6 +3379,7 @@ paths:
   /admin/backup/{piece}:
     get:
       operationId: readBackupFile
+      tags: [server]
       summary: Read part of a listed file
       description: |
         Returns up to `max_bytes` from `offset`, and never more than is committed. 410 `file_gone` means that the file was
@@ -3237,6 +3396,7 @@ paths:
   /debug/pprof:
     get:
       operationId: listProfiles
+      tags: [server]
       summary: A page of links to Go's profiles of this node
       description: Needs a token without a prefix.
       x-role: admin
@@ -3246,6 +3406,7 @@ paths:
   /debug/pprof/{profile}:
     get:
       operationId: getProfile
+      tags: [server]
       summary: A profile of this node, for `go tool pprof` or `go tool trace`
       description: |
         A recording ends early if the client leaves or the server stops, and a trace also when it reaches the size that
@@ -3265,6 +3426,7 @@ paths:
   /openapi.json:
     get:
       operationId: getSpecification
+      tags: [pages]
       summary: This document
       security: []
       responses:
@@ -3273,6 +3435,7 @@ paths:
   /docs:
     get:
       operationId: getGuide
+      tags: [pages]
       summary: The guide, beginning with the quick start
       description: Documents are compressed if `Accept-Encoding` allows gzip.
       security: []
@@ -3282,6 +3445,7 @@ paths:
   /docs/{page}:
     get:
       operationId: getGuidePage
+      tags: [pages]
       summary: 'A page: `concepts`, `api`, `operations`, … and `reference`, which is this document'
       security: []
       parameters:
@@ -3293,6 +3457,7 @@ paths:
   /docs/errors:
     get:
       operationId: getErrorGuide
+      tags: [pages]
       summary: What every error code means
       security: []
       responses:
@@ -3301,6 +3466,7 @@ paths:
   /:
     get:
       operationId: getRoot
+      tags: [pages]
       summary: Redirects to the console
       security: []
       responses:
@@ -3309,6 +3475,7 @@ paths:
   /console:
     get:
       operationId: getConsole
+      tags: [pages]
       summary: The web console
       description: A static page that loads its data through this API, with the user's token. Has an `ETag`, and is compressed if the client accepts gzip.
         If more than 50 messages arrive between refreshes, its live view skips to the newest. It spells out characters that change the direction of text,
@@ -3320,6 +3487,7 @@ paths:
   /console/{file}:
     get:
       operationId: getConsoleFile
+      tags: [pages]
       summary: The console's scripts and styles
       security: []
       parameters:
@@ -3330,7 +3498,7 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
 components:
   securitySchemes:
-    bearer: {type: http, scheme: bearer}
+    bearer: {type: http, scheme: bearer, description: a token's secret or a JWT}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
     stream_ms:
@@ -3436,11 +3604,30 @@ components:
       type: array
       description: 'with `clusters=all`: the clusters whose items are missing'
       items: {type: object, required: [cluster, reason], properties: {cluster: {type: string}, reason: {type: string}}}
+    Token:
+      type: object
+      required: [ok, name, grants]
+      properties:
+        ok: {type: boolean}
+        name: {type: string, description: "of the token or of the JWT's rule; without one, `#` and the number of its line"}
+        issuer: {type: string, description: of a JWT}
+        subject: {type: string, description: of a JWT}
+        expires_ms: {type: integer, format: int64, description: absent if it never expires}
+        limits: {type: string, description: as they are configured}
+        grants:
+          type: array
+          items:
+            type: object
+            required: [roles]
+            properties:
+              roles: {type: string, description: joined by `+`}
+              prefix: {type: string, description: of the names that it is for; empty for all}
+              name: {type: string, description: the one name that it is for}
     Routes:
       type: object
       required: [ok, cluster, hash, routes, clusters]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         cluster: {type: [string, 'null'], description: "this node's; null without `--routes-file`"}
         hash: {type: [string, 'null'], description: equal on nodes that have the same routes}
         routes:
@@ -3545,7 +3732,7 @@ components:
     LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots. Percent-encode it in a path'}
-    OK: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}
+    OK: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}}}
     Readiness: {type: object, required: [ready], properties: {ready: {type: boolean}, reason: {type: string}}}
     Timing:
       type: object
@@ -3685,7 +3872,7 @@ components:
       type: object
       description: microseconds
       properties: {count: {type: integer, format: int64}, p50_us: {type: number}, p90_us: {type: number}, p99_us: {type: number}, p99_9_us: {type: number}, p99_99_us: {type: number}, p99_999_us: {type: number}, max_us: {type: number}}
-    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partitions: {type: integer, format: int64}, warning: {$ref: '#/components/schemas/UnitWarning'}}}
+    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {type: boolean, x-const: true}, topic: {type: string}, partitions: {type: integer, format: int64}, warning: {$ref: '#/components/schemas/UnitWarning'}}}
     UnitWarning: {type: string, description: 'a number was applied, but seems meant in a larger unit, like `"ttl_ms":86400`. One with a unit, like `"1d"`, gets no warning'}
     BackupList:
       type: object
@@ -3711,7 +3898,7 @@ components:
     PipelineMade:
       type: object
       required: [ok, name, id]
-      properties: {ok: {type: boolean, const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
+      properties: {ok: {type: boolean, x-const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
     Pipeline:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
@@ -3885,7 +4072,7 @@ components:
       type: object
       required: [ok, rows, next_offsets, resume_offsets, stats, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         rows:
           type: array
           description: sorted by time, then by the messages' positions
@@ -3939,12 +4126,12 @@ components:
       properties:
         left: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
         right: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
-    SchemaID: {type: object, required: [ok, id], properties: {ok: {type: boolean, const: true}, id: {type: integer, format: int64}}}
+    SchemaID: {type: object, required: [ok, id], properties: {ok: {type: boolean, x-const: true}, id: {type: integer, format: int64}}}
     QueryResult:
       type: object
       required: [ok, rows, aggregates, source, stats, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         rows: {type: array, items: {}, description: 'messages that match, projected'}
         aggregates:
           type: array
@@ -4005,11 +4192,11 @@ components:
       type: object
       required: [ok]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         deleted: {type: boolean, description: of a DELETE}
         cas: {type: integer, format: int64}
         history: {$ref: '#/components/schemas/KeyHistory'}
-        sealed: {type: boolean, const: true}
+        sealed: {type: boolean, x-const: true}
         durable: {type: boolean}
         mode: {const: sealed}
         synced: {type: boolean}
@@ -4064,7 +4251,7 @@ components:
       type: object
       required: [ok, group, member, session_ms, heartbeat_ms, generation, assigned, revoked]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         group: {type: string}
         member: {type: string}
         session_ms: {type: integer, format: int64}
@@ -4130,7 +4317,7 @@ components:
       type: object
       required: [ok, groups, count, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         groups:
           type: array
           items:
@@ -4156,7 +4343,7 @@ components:
       type: object
       required: [ok, group, state, members, partitions, lag, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         group: {type: string}
         state: {$ref: '#/components/schemas/GroupState'}
         generation: {type: integer, format: int64}
@@ -4227,7 +4414,7 @@ components:
       type: object
       required: [ok, offset, partition, batch_id, sealed, durable, mode, synced]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         offset: {type: integer, format: int64}
         partition: {type: integer, format: int64}
         batch_id: {type: integer, format: int64, description: 'log index of the group commit; 0 if the response came before it, for a duplicate, and in rocket topics'}
@@ -4247,7 +4434,7 @@ components:
       type: object
       required: [ok, writers, count, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         writers:
           type: array
           items:
@@ -4264,13 +4451,13 @@ components:
       type: object
       required: [ok, deleted]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         deleted: {type: boolean, description: 'false: it had none'}
     ProducedMany:
       type: object
       required: [ok, first_offset, count, partition, batch_id, sealed, durable, mode, synced]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         first_offset: {type: integer, format: int64, description: "the first line's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer, format: int64}
         offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if the lines are in several partitions or some are repeats"}
@@ -4295,7 +4482,7 @@ components:
       required: [ok]
       description: like Produced for one event, and like ProducedMany for a batch; an empty batch has only ok and count
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         offset: {type: integer, format: int64}
         first_offset: {type: integer, format: int64, description: "the first event's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer, format: int64}
@@ -4336,14 +4523,14 @@ components:
       properties:
         token: {type: string}
         partitions: {type: array, items: {type: object, required: [id], properties: {id: {type: string}}}}
-        stream: {type: boolean, const: true}
+        stream: {type: boolean, x-const: true}
         exactlyOnce: {type: boolean}
     Push:
       type: object
       additionalProperties: false
       required: [ok, state, successes, failures, concurrency, timeout_ms, rate, paused]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         state: {type: string, enum: [running, paused, failing]}
         reason: {type: string, description: 'why it is not running, or why the last request failed'}
         last_success_ms: {type: integer, format: int64}
@@ -4360,7 +4547,7 @@ components:
         timeout_ms: {type: integer, format: int64}
         rate: {type: number}
         paused: {type: boolean}
-    Counted: {type: object, required: [ok, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}}}
+    Counted: {type: object, required: [ok, count], properties: {ok: {type: boolean, x-const: true}, count: {type: integer, format: int64}}}
     Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
     Failure: {type: object, additionalProperties: false, properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}, reason: {type: string, description: the first 256 bytes are kept}}}
     JobPlace:
@@ -4373,7 +4560,7 @@ components:
       type: object
       required: [ok, jobs, count, truncated]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         jobs:
           type: array
           items:
@@ -4395,7 +4582,7 @@ components:
       type: object
       required: [ok, messages, count]
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         messages:
           type: array
           items:
@@ -4410,7 +4597,7 @@ components:
         count: {type: integer, format: int64}
         lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
         limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
-        created: {type: boolean, const: true, description: this take has created the group}
+        created: {type: boolean, x-const: true, description: this take has created the group}
         warning: {type: string, description: the topic does not exist yet}
     QueueSettings:
       type: object
@@ -4426,7 +4613,7 @@ components:
     QueueSet:
       type: object
       required: [ok, topic, group, settings]
-      properties: {ok: {type: boolean, const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`lease_ms` seems to be in seconds, or `start` had no effect'}}
+      properties: {ok: {type: boolean, x-const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`lease_ms` seems to be in seconds, or `start` had no effect'}}
     Queue:
       type: object
       required: [topic, group, waiting, in_flight, delayed, dead_letters, dead_pending, totals, settings]
@@ -4459,7 +4646,7 @@ components:
         offset: {type: integer, format: int64}
         partition: {type: integer, format: int64}
         value: {type: [string, 'null'], description: null in a tombstone}
-        'null': {type: boolean, const: true, description: only if the value is null}
+        'null': {type: boolean, x-const: true, description: only if the value is null}
         value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
@@ -4527,7 +4714,7 @@ components:
       type: object
       required: [ok, error, message, docs]
       properties:
-        ok: {type: boolean, const: false}
+        ok: {type: boolean, x-const: false}
         error:
           enum:
             - bad_parameter # 400
@@ -4687,11 +4874,11 @@ components:
         current: {type: integer, format: int64, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
         leader: {type: string, description: 'with 307: host:port'}
         leader_url: {type: string, description: 'with 307: the same with its scheme'}
-        committed: {type: boolean, const: true, description: 'with 504 for `sync-all`: a majority has the write'}
+        committed: {type: boolean, x-const: true, description: 'with 504 for `sync-all`: a majority has the write'}
         stale: {type: array, items: {type: string}, description: 'with `stale_receipt`: the receipts that came too late'}
         count: {type: integer, format: int64, description: 'with `stale_receipt`: how many others took effect'}
-        uncertain: {type: boolean, const: true, description: 'with any code: a part of the batch may have been stored'}
-        rejoin: {type: boolean, const: true, description: 'with `unknown_member`: join again'}
+        uncertain: {type: boolean, x-const: true, description: 'with any code: a part of the batch may have been stored'}
+        rejoin: {type: boolean, x-const: true, description: 'with `unknown_member`: join again'}
         acked_nodes: {type: integer, format: int64, description: 'with 504 for `sync-all`: how many voters have the write'}
     Operation:
       type: object
@@ -4776,8 +4963,8 @@ components:
       type: object
       required: [ok, durable, batch_id]
       properties:
-        ok: {type: boolean, const: true}
-        durable: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
+        durable: {type: boolean, x-const: true}
         batch_id: {type: integer, format: int64, description: 'of a duplicate, that of the first attempt; 0 if there was nothing to write'}
         history: {$ref: '#/components/schemas/KeyHistory'}
         duplicate: {type: boolean, description: with an idempotency key}
@@ -4804,14 +4991,14 @@ components:
     MemberChanged:
       type: object
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         node_id: {type: string}
         voter: {type: boolean}
-        removed: {type: boolean, const: true}
+        removed: {type: boolean, x-const: true}
     Membership:
       type: object
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         node_id: {type: string, description: the responding node}
         leader: {type: string, description: empty if there is none}
         term: {type: integer, format: int64}
@@ -4836,7 +5023,7 @@ components:
     ClusterStatus:
       type: object
       properties:
-        ok: {type: boolean, const: true}
+        ok: {type: boolean, x-const: true}
         node_id: {type: string}
         cluster_id: {type: string, description: absent until the node has founded or joined a cluster}
         role: {enum: [leader, follower, candidate, learner]}

@@ -94,6 +94,7 @@ func table() []section {
 		}},
 		{"Run", []*page{
 			guide("operations", "Operations"),
+			guide("authentication", "Authentication"),
 			guide("audit", "Audit log"),
 			guide("machines", "Choosing a machine"),
 			guide("cluster", "Running a cluster"),

@@ -191,7 +191,8 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 		c.disconnect("its token was removed")
 		c.finish()
 	} else if !c.net.Closed() {
-		f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
+		f.request.SetToken(c.scope, fetchRole)
+		f.request.Engine = c.loop.server.broker.Engine()
 		return false
 	}
 	f.timings.Started = c.loop.net.Now()
@@ -205,7 +206,7 @@ func (f *fetch) byID() bool { return f.header.version >= fetchByIDVersionMin }
 // find looks the partition up once, and checks the token's rights every time.
 func (f *fetch) find(r *read) (err error) {
 	if r.partition == nil && f.byID() {
-		if err := f.request.CheckRole(fetchRole); err != nil {
+		if err := f.request.CheckRole(); err != nil {
 			return err
 		}
 		t := topicWithID(&f.request, f.request.Engine, r.id)
@@ -216,7 +217,7 @@ func (f *fetch) find(r *read) (err error) {
 		r.partition, err = broker.PartitionOf(t, uint32(r.index))
 		return err
 	}
-	if err = checkTopic(&f.request, r.name, fetchRole); err == nil && r.partition == nil {
+	if err = checkTopic(&f.request, r.name); err == nil && r.partition == nil {
 		r.partition, err = f.conn.loop.server.broker.Partition([]byte(r.name), uint32(r.index))
 	}
 	return err

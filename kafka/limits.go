@@ -6,7 +6,8 @@ import "time"
 const (
 	produceBytesMax   = 100 << 20 // a Produce request, and its batches once decompressed; Kafka's default
 	requestBytesMax   = 1 << 20   // any other request
-	anonymousBytesMax = 4 << 10   // a request before authentication
+	anonymousBytesMax = 4 << 10   // a request before authentication,
+	loginBytesMax     = 32 << 10  // unless it may have a JWT
 	unlistedBytesMax  = 16 << 10  // a larger request that is not served is not read either
 	smallRequestBytes = 64 << 10  // a larger request takes its memory from broker.Uploads
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded

@@ -36,6 +36,7 @@ Client:
   kv          get, put, list and watch keys
   atomic      acknowledge, produce and set keys, all or none
   stream      list, write and follow Durable Streams
+  token       make a token, or show what one may do
   ticket      sign a URL for a browser or a webhook
   query       filter and aggregate messages
   join        join two streams

@@ -407,6 +407,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.slowLog(s)
 	d.refusals()
 	d.routes()
+	d.token()
 	d.complete()
 }
 

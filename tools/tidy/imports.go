@@ -192,6 +192,8 @@ var modules = map[string][]string{
 		"api", "internal/fileformat", "broker/internal/schema", "kafka/recordbatch", "link",
 		"aof/internal/cold", "tools/damagetest", "backup/archive",
 	},
+	"github.com/go-jose/go-jose/v4": {"internal/jwt", "test/testkit/jwttest"},
+
 	"github.com/minio/minio-go/v7": {"backup/objstore"},
 	"golang.org/x/crypto":          {"backup/archive"},
 	"golang.org/x/text":            {"internal/fileformat"},

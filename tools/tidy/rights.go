@@ -8,8 +8,8 @@ import (
 // rightsFile is the one file that decides what a token may do.
 const rightsFile = "broker/rights.go"
 
-// scopeQuestions are the methods of auth.Scope that tell its roles and its prefix.
-var scopeQuestions = []string{"Allows", "AllowsName", "Narrow", "Restricted"}
+// scopeQuestions are the methods of auth.Scope that give its grants, and those of auth.Grants that judge by them.
+var scopeQuestions = []string{"AllGrants", "AnyToken", "AnySubject", "AllowsName", "AllowsPrefix", "AllowsSome"}
 
 // checkRights finds code that asks a token's scope itself. It goes by the methods' names, which no other type has.
 func checkRights(t *tree) []fault {

@@ -49,7 +49,7 @@ func commands() []command {
 		searchCommands, streamCommands, ticketCommands, atomicCommands, benchCommands,
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
 		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
-		linkCommands, routeCommands,
+		linkCommands, routeCommands, tokenCommands,
 	} {
 		all = append(all, part...)
 	}
