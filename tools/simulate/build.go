@@ -48,7 +48,7 @@ func build(o *options, scratch string) (*binary, error) {
 		return nil, err
 	}
 	cmd := exec.Command("go", "test", "-c", "-trimpath", "-vet=off", "-tags", "sim,"+o.tags, "-overlay", list,
-		"-o", b.path, "./"+o.pkg)
+		"-p", fmt.Sprint(o.cores), "-o", b.path, "./"+o.pkg)
 	cmd.Dir, cmd.Env = b.root, append(os.Environ(), "CGO_ENABLED=0")
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("the build fails: %w\n%s", err, said)

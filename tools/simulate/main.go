@@ -72,11 +72,11 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	tests := f.String("run", "", "only the tests that match this `pattern`; Random leaves out the directed ones")
 	seeds := f.String("seeds", "1-10", "a `seed`, a range such as 1-100, or new: ten from a random one on")
 	f.DurationVar(&o.total, "total", 0, "go on from the first seed until so much time has been simulated")
-	f.IntVar(&o.cores, "cores", runtime.GOMAXPROCS(0), "runs at a time")
+	f.IntVar(&o.cores, "cores", runtime.GOMAXPROCS(0), "runs, or compilers, at a time")
 	f.BoolVar(&o.twice, "twice", false, "run each seed twice, and compare all that is sent and logged")
 	f.BoolVar(&o.dump, "dump", false, "log the beginning of all that is sent")
 	f.BoolVar(&o.table, "table", false, "print how often each workload was active during each fault")
-	f.BoolVar(&o.planted, "planted", false, "search for each planted fault, or for that of -plant")
+	f.BoolVar(&o.planted, "planted", false, "search for each planted fault, or for those of -plant, with commas")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}

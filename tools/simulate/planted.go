@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 const (
 	plantedDir = "test/simulation/testdata/planted"
 	searchMax  = 5 * time.Minute // of CPU time, for each planted fault
+	plantedRow = "%-21s %9v %5v %6v  %.200s\n"
 )
 
 // plant puts a fault into the module's source, as the build sees it.
@@ -58,50 +60,64 @@ func parseEdits(text string) (edits []edit) {
 	return edits
 }
 
-// searchPlanted makes random runs with each planted fault until one fails. Any change of the code changes what a seed
-// does, so a quarter of the faults may be missed.
+// searchPlanted makes random runs with each planted fault until one fails, and prints a table. Any change of the code
+// changes what a seed does, so a quarter of the faults may be missed.
 func searchPlanted(ctx context.Context, o *options, scratch string, out io.Writer) error {
 	root, err := proc.ModuleRoot()
 	if err != nil {
 		return err
 	}
-	paths, err := filepath.Glob(filepath.Join(root, plantedDir, "*.txt"))
+	names, err := plantNames(root, o.plant)
 	if err != nil {
 		return err
 	}
-	if o.plant != "" {
-		paths = []string{o.plant}
-	}
-	plain := *o
-	plain.plant = ""
-	sound, err := build(&plain, scratch)
+	sound, err := build(o.withPlant(""), scratch)
 	if err != nil {
 		return err
 	}
-	missed := 0
-	for _, path := range paths {
-		with := *o
-		if o.plant == "" {
-			with.plant = strings.TrimSuffix(filepath.Base(path), ".txt")
-			with.given = append([]string{"-plant", with.plant}, o.given...)
-		}
-		b, err := build(&with, scratch)
+	fmt.Fprintf(out, plantedRow, "fault", "seed", "runs", "CPU s", "finding")
+	var missed []string
+	for _, name := range names {
+		b, err := build(o.withPlant(name), scratch)
 		if err != nil {
-			return fmt.Errorf("%s: %w", with.plant, err)
+			return fmt.Errorf("%s: %w", name, err)
 		}
 		found, err := b.search(ctx, sound, out)
 		if err != nil {
 			return err
 		}
 		if !found {
-			missed++
+			missed = append(missed, name)
 		}
 	}
-	fmt.Fprintf(out, "found %d of %d planted faults\n", len(paths)-missed, len(paths))
-	if missed > len(paths)/4 {
-		return fmt.Errorf("%d planted faults were not found", missed)
+	fmt.Fprintf(out, "found %d of %d planted faults; the logs are in %s\n", len(names)-len(missed), len(names), logDir)
+	if len(missed) > len(names)/4 {
+		return fmt.Errorf("more than a quarter were missed: %s", strings.Join(missed, ", "))
 	}
 	return nil
+}
+
+// plantNames returns those of a list with commas, or all if it is empty. A wrong one is refused before any search.
+func plantNames(root, list string) (all []string, err error) {
+	paths, err := filepath.Glob(filepath.Join(root, plantedDir, "*.txt"))
+	for _, path := range paths {
+		all = append(all, strings.TrimSuffix(filepath.Base(path), ".txt"))
+	}
+	if err != nil || list == "" {
+		return all, err
+	}
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(all, name) {
+			return nil, fmt.Errorf("-plant has %q, which is none of %s", name, strings.Join(all, ","))
+		}
+	}
+	return names, nil
+}
+
+func (o options) withPlant(name string) *options {
+	o.plant = name
+	return &o
 }
 
 // search counts a failure only if the same seed passes with the binary that lacks the fault. Otherwise it has found
@@ -122,12 +138,13 @@ func (b *binary) search(ctx context.Context, sound *binary, out io.Writer) (foun
 		return false, err
 	}
 	if first == nil {
-		fmt.Fprintf(out, "MISSED %s: %v\n", b.plant, &sum)
+		fmt.Fprintf(out, plantedRow, b.plant, "-", sum.runs, int(sum.cpu.Seconds()), "MISSED")
 		return false, nil
 	}
 	if _, err := sound.once(ctx, &result{test: first.test, seed: first.seed}); err != nil {
 		return false, fmt.Errorf("seed %d fails without %s too: %w", first.seed, b.plant, err)
 	}
-	fmt.Fprintf(out, "found  %s: %v\n       %.300v\n       %s\n", b.plant, &sum, first.err, b.repeat(first))
+	finding, _, _ := strings.Cut(strings.TrimPrefix(first.err.Error(), "FINDING "), "\n")
+	fmt.Fprintf(out, plantedRow, b.plant, first.seed, sum.runs, int(sum.cpu.Seconds()), finding)
 	return true, nil
 }

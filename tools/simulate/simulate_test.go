@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -136,6 +137,37 @@ func TestAFailureCountsForAPlantedFaultOnlyIfItsSeedPassesWithout(t *testing.T) 
 	}
 	if found, err := planted.search(t.Context(), planted, &out); found || !strings.Contains(fmt.Sprint(err), "seed 3") {
 		t.Errorf("%v, %v", found, err)
+	}
+}
+
+func TestTheTableOfPlantedFaultsHasFindingsAndMisses(t *testing.T) {
+	var out strings.Builder
+	for name, script := range map[string]string{
+		"early": "echo 'FINDING it is lost'; [ $AYDER_TEST_SEED != 3 ]", "hidden": "true",
+	} {
+		b := scripted(t, "-cores 1 -seeds 2-4 -plant "+name, script)
+		_, err := b.search(t.Context(), scripted(t, "", "true"), &out)
+		testkit.Must(t, err)
+	}
+	for _, row := range []string{`early +3 +2 +\d+ +it is lost`, `hidden +- +3 +\d+ +MISSED`} {
+		if !regexp.MustCompile("(?m)^" + row + "$").MatchString(out.String()) {
+			t.Errorf("no row is like %s:\n%s", row, &out)
+		}
+	}
+}
+
+func TestAListOfPlantedFaultsIsCheckedAtOnce(t *testing.T) {
+	root := t.TempDir()
+	testkit.Must(t, os.MkdirAll(filepath.Join(root, plantedDir), 0o755))
+	for _, name := range []string{"a", "b", "c"} {
+		testkit.Must(t, os.WriteFile(filepath.Join(root, plantedDir, name+".txt"), nil, 0o644))
+	}
+	for list, want := range map[string]string{
+		"": "[a b c] <nil>", "c,a": "[c a] <nil>", "a,d": `[] -plant has "d", which is none of a,b,c`,
+	} {
+		if names, err := plantNames(root, list); fmt.Sprint(names, err) != want {
+			t.Errorf("%q: %v, %v", list, names, err)
+		}
 	}
 }
 
