@@ -20,7 +20,7 @@ import (
 	"ayder/test/testkit/bitrot"
 )
 
-// Damage is made so that every frame has a good copy: on any majority, or in a single server's backup. So nothing may
+// Damage is made so that every frame has a good copy: on another node, or in a single server's backup. So nothing may
 // be lost. No fault hits a log's last write, which no node can tell from a write that a crash has torn.
 
 // files lists the paths in the node's data directory that have one of the suffixes, in order.
@@ -81,7 +81,11 @@ func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
 	} else {
 		n.comeBack()
 	}
-	s.await(n.name+" gets whole", func() error {
+	n.awaitWhole(mended)
+}
+
+func (n *node) awaitWhole(mended func() bool) {
+	n.w.await(n.name+" gets whole", func() error {
 		var list health.List
 		if err := firstError(n.ready, func() error { return n.get("/admin/problems?local=1", &list) }); err != nil {
 			return err
@@ -91,7 +95,7 @@ func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
 		}
 		return nil
 	})
-	s.settle()
+	n.site.settle()
 }
 
 // repair is ayder repair --from.
@@ -108,25 +112,50 @@ func repair(files aof.FS) error {
 func damageLog(n *node, _ time.Duration) {
 	n.harm(func(upTo uint64) func() bool {
 		var rot bitrot.Rot
-		flipAt := func(n *node, part bitrot.Part) (mended func() bool) {
-			flip, err := rot.Flip(n.disk, dataDir, part, upTo, rand.New(rand.NewPCG(rand.Uint64(), 0)))
-			n.w.must("the flip", err)
-			n.w.note("%s: a bit flips: %v", n.name, flip)
-			return func() bool { return flip == nil || flip.Mended(n.snapshot()) }
-		}
 		part, others := pick(bitrot.Old, bitrot.Tail), n.site.others(n)
-		mended := flipAt(n, part)
+		mended := n.flip(&rot, part, upTo)
 		if part == bitrot.Tail || len(others) == 0 || oneIn(2) {
 			return mended
 		}
 		other := pick(others...)
 		other.takeDown()
 		other.disk = other.snapshot()
-		alsoMended := flipAt(other, part)
+		alsoMended := other.flip(&rot, part, upTo)
 		other.useDisk(other.disk)
 		other.release()
 		return func() bool { return mended() && alsoMended() }
 	})
+}
+
+// flip damages the log of a node that is down, and returns a test of whether that is mended.
+func (n *node) flip(rot *bitrot.Rot, part bitrot.Part, upTo uint64) (mended func() bool) {
+	flip, err := rot.Flip(n.disk, dataDir, part, upTo, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	n.w.must("the flip", err)
+	n.w.note("%s: a bit flips: %v", n.name, flip)
+	return func() bool { return flip == nil || flip.Mended(n.snapshot()) }
+}
+
+// leaveLastCopy has a bare majority take writes, and damages the end of one of their logs. That node then comes back
+// first, with those that have missed the writes. They must wait for a node that has them.
+func leaveLastCopy(n *node, d time.Duration) {
+	s := n.site
+	s.appliedOnAll()
+	behind := shuffled(s.others(n))[:(len(s.founders)-1)/2]
+	for _, m := range behind {
+		m.takeDown()
+	}
+	time.Sleep(d / 4)
+	s.awaitProgressOf("produce")
+	s.takeDownAll()
+	n.disk = n.snapshot()
+	mended := n.flip(&bitrot.Rot{}, bitrot.Tail, math.MaxUint64)
+	n.useDisk(n.disk)
+	for _, m := range append(behind, n) {
+		m.release()
+	}
+	time.Sleep(2 * lateBy)
+	s.startAll()
+	n.awaitWhole(mended)
 }
 
 // loseFile does what somebody does who needs room.

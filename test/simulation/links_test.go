@@ -94,7 +94,7 @@ func linkPush(w *world) {
 	centre.createTopic("orders", 1+rand.N(5))
 	w.main.do("PUT", "/broker/links/out", `{"remote":"centre","push":"orders"}`)
 	centre.watchGrowth("link-push", "orders")
-	w.atEnd("the link to the centre", func() error { return w.orders.checkCopy(centre) })
+	w.atEnd("the link to the centre", func() error { return w.orders.checkCopy(centre, "out") })
 	if lossy := w.lossyTopics(); len(lossy) > 0 && lossy[0].name == "retention.keep" {
 		w.main.do("PUT", "/broker/links/"+lossyGroup, fmt.Sprintf(`{"remote":"centre","push":%q}`, lossy[0].name))
 		w.atEnd("the link of a lossy topic", func() error { return checkLossyCopy(w, lossy[0]) })
@@ -106,7 +106,58 @@ func linkPull(w *world) {
 	w.centre.run("commander", commands.produce("commander"))
 	w.main.do("PUT", "/broker/links/in", `{"remote":"centre","pull":"commands"}`)
 	w.main.watchGrowth("link-pull", "commands")
-	w.atEnd("the link from the centre", func() error { return commands.checkCopy(w.main) })
+	w.atEnd("the link from the centre", func() error { return commands.checkCopy(w.main, "in") })
+}
+
+// edge is a writer whose link is on only now and then. For a while it deletes the messages of some partitions before
+// they are sent. Each time the link is on, all that the writer still has must arrive.
+func edge(w *world) {
+	const partitions, backlog = 6, 60
+	var deleting []int
+	forks := -1
+	w.farSite()
+	w.main.newWriter("edge", func(w *writer) { w.create("samples", partitions, keepsAll, "") }, func(w *writer) {
+		samples := make([]change, 1+rand.N(partitions))
+		if forks != w.forks || oneIn(30) { // It has been away.
+			forks, deleting, samples = w.forks, rand.Perm(partitions)[:partitions/2], make([]change, backlog)
+		}
+		for i := range samples {
+			samples[i] = w.append("samples", rand.N(partitions), w.upTo(20))
+		}
+		w.atomic(samples...)
+		for _, i := range deleting {
+			w.raiseFloor("samples", i, len(w.now.partition("samples", i).messages))
+		}
+		w.sendAll("samples")
+		w.pause(time.Second)
+	})
+}
+
+// sendAll turns a topic's link on, waits for the messages, and pauses it again.
+func (w *writer) sendAll(topic string) {
+	path := "/broker/links/" + w.name
+	settings := func(paused bool) string {
+		return fmt.Sprintf(`{"remote":"centre","push":%q,"paused":%v}`, w.named(topic), paused)
+	}
+	w.await("the link of "+w.name, func() error {
+		if err := call(w.client, "PUT", path, settings(false), nil); err != nil { // an earlier pause may arrive late
+			return err
+		}
+		time.Sleep(time.Second/4 + 4*w.distance)
+		counts, err := w.centre.view().count(w.named(topic))
+		if err != nil {
+			return err
+		}
+		for i, p := range w.now.topics[topic].partitions {
+			for offset, m := range p.messages {
+				if n := counts[m]; (n == 0 && offset >= p.floor) || (n > 1 && !w.had(forkFaults...)) {
+					return fmt.Errorf("%v, at offset %d of partition %d, has arrived %d times", m, offset, i, n)
+				}
+			}
+		}
+		return nil
+	})
+	w.site.do("PUT", path, settings(true))
 }
 
 var divergedLink = regexp.MustCompile(`the link (\S+) is failing: the source does not continue what was copied`)
@@ -121,13 +172,13 @@ func (s *site) resumeIfDiverged(p health.Problem) {
 	if len(s.main.forks)+len(s.centre.forks) == 0 {
 		s.found("a link has diverged without a fork: %s", p.Reason)
 	}
-	s.linkResumed = true
+	s.resumed[name[1]] = true
 	s.note("the resume: %v", call(s.admin(), "POST", "/broker/links/"+name[1]+"/resume", `{"offset":0}`, nil))
 }
 
 // checkCopy demands each message once and in the order of its partition. One that a fork of the source has taken back
 // may be written there again, and then arrives twice.
-func (l *ledger) checkCopy(to *site) error {
+func (l *ledger) checkCopy(to *site, link string) error {
 	copied, err := to.view().topic(l.topic)
 	if err != nil {
 		return err
@@ -140,7 +191,7 @@ func (l *ledger) checkCopy(to *site) error {
 		}
 	}
 	certain := func(m *message) bool {
-		return !l.linkResumed && (l.keeps(l.attempts[m].receipt) || !l.forkedSince(m.sent))
+		return !l.resumed[link] && (l.keeps(l.attempts[m].receipt) || !l.forkedSince(m.sent))
 	}
 	if err := l.delivered(counts, certain); err != nil {
 		return err
@@ -161,7 +212,7 @@ func checkLossyCopy(w *world, t followed) error {
 	missing := 0
 	for _, p := range t.partitions() {
 		for _, m := range p.messages {
-			if (counts[m] > 1 && !w.linkResumed) || (counts[m] == 0 && !m.mayBeGone(time.Now())) {
+			if (counts[m] > 1 && !w.resumed[lossyGroup]) || (counts[m] == 0 && !m.mayBeGone(time.Now())) {
 				return fmt.Errorf("%v has arrived %d times", m, counts[m])
 			}
 			missing += 1 - counts[m]

@@ -42,9 +42,7 @@ func (n *node) stopAndHold() {
 func loseMinority(n *node, _ time.Duration) {
 	s := n.site
 	s.calmly(func() {
-		others := slices.DeleteFunc(slices.Clone(s.members), func(m *node) bool { return m == n })
-		rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-		gone := append([]*node{n}, others[:(len(s.founders)-1)/2-1]...)
+		gone := append([]*node{n}, shuffled(s.others(n))[:(len(s.founders)-1)/2-1]...)
 		for _, m := range s.members {
 			if slices.Contains(gone, m) {
 				s.note("%s is gone", m.name)
@@ -82,46 +80,77 @@ func (s *site) others(n *node) []*node {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *node) bool { return m == n })
 }
 
-// stayAway keeps a node down until the others have reclaimed what it needs next, which may be the replacement of a
-// further node. What it has missed often shows only when it leads.
+// stayAway keeps a node down until the others have reclaimed what it needs next. What it has missed often shows only
+// when it leads.
 func stayAway(n *node, d time.Duration) {
-	s := n.site
-	replaces := n != s.extra && oneIn(2)
-	if replaces && !slices.Contains(s.members, s.extra) {
-		changeMembers(n, d)
-	}
-	n.takeDown()
-	if replaces {
-		changeMembers(n, d)
-		changeMembers(n, d)
-	}
-	s.fillSegments(5)
-	time.Sleep(d)
-	if replaces { // or that one would introduce itself
-		s.extra.takeDown()
-		defer s.extra.release()
-	}
+	n.fallBehind(func() { time.Sleep(d / 4) })
 	n.comeBack()
 	if oneIn(2) {
 		n.cutPowerSoon() // while it fetches the leader's files
 	}
-	if replaces || oneIn(2) {
-		s.await(n.name+" is ready", n.ready)
-		n.takeLead()
+	n.w.await(n.name+" is ready", n.ready)
+	if n != n.site.extra && oneIn(2) {
+		n.demandLead(pick(n.site.others(n)...))
 	}
 }
 
-const ballastBytes, ballastPerSegment = 900 << 10, 4
-
-// writeBallast adds a large message to a topic that keeps little.
-func (s *site) writeBallast() error {
-	return call(s.admin(), "POST", "/broker/topics/ballast/produce", string(make([]byte, ballastBytes)), nil)
+// missChange keeps a node down while another is replaced, and until the log no longer says so. It must then lead that
+// one, which has had no chance to introduce itself.
+func missChange(victim *node, d time.Duration) {
+	s := victim.site
+	n := pick(s.founders...) // which can lead
+	other := pick(s.others(n)...)
+	if len(s.founders) < 5 { // Without two of three, no majority would be left.
+		if !slices.Contains(s.members, s.extra) {
+			changeMembers(n, d)
+			time.Sleep(5 * time.Second) // in which the nodes meet
+		}
+		other = s.extra
+	}
+	n.fallBehind(func() {
+		s.remove(other)
+		replaceNode(other, d)
+	})
+	other.takeDown()
+	n.release()
+	s.await(n.name+" is ready", n.ready)
+	other.release()
+	n.demandLead(other)
 }
 
-func (s *site) fillSegments(count int) {
-	for range count * ballastPerSegment {
-		s.await("the ballast", s.writeBallast)
-	}
+// fallBehind takes a node down, calls meanwhile, and has the others reclaim a part of the log that follows the node's.
+// That is the very next part, or one after segments that stay whole.
+func (n *node) fallBehind(meanwhile func()) {
+	s, kept := n.site, pick(0, 1)
+	s.fill(keptBallast, kept)
+	n.takeDown()
+	s.fill(keptBallast, kept)
+	meanwhile()
+	s.fillSegments(4) // of which a node spares the newest for its followers
+	s.reclaim()
+}
+
+// demandLead makes the node the leader, and demands that another takes a write from it. It need not lead for long,
+// which it cannot if its timeouts are longer than the others'.
+func (n *node) demandLead(follower *node) {
+	s := n.site
+	s.await(n.name+" leads "+follower.name, func() error {
+		if !n.leads() {
+			n.takeLead()
+		}
+		if !within(lateBy, n.leads) {
+			return errors.New("it does not lead")
+		}
+		before := s.highestIndex()
+		if err := call(n.direct(), "POST", "/broker/topics/liveness/produce?partition=0", "x", nil); err != nil {
+			return err
+		}
+		follows := func() bool { return n.leads() && follower.serving() && follower.server.Broker().Applied() > before }
+		if !within(time.Second, follows) {
+			return fmt.Errorf("that has applied nothing of it after index %d", before)
+		}
+		return nil
+	})
 }
 
 // cutPowerSoon does so at one of the node's next synced writes, and perhaps again after its start.
@@ -193,6 +222,8 @@ func (s *site) remove(n *node) {
 
 func (s *site) add(n *node, votes bool) {
 	n.release()
+	time.Sleep(rand.N(time.Second))
+	s.note("before %s is added, it says: %v", n.name, n.ready())
 	priority := 10 - (n.port-s.port)/10
 	s.await("add "+n.name, func() error {
 		return s.changeAtLeader("add", fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q,"http_addr":%q,"priority":%d}`,

@@ -11,7 +11,7 @@ import (
 // the code show only when requests overlap, so now and then all programs hurry at once.
 type pace struct {
 	factor     float64       // by which their pauses are multiplied
-	rushOneIn  int           // of the faults of machines come during a rush; 0: none
+	rushOneIn  int           // of the faults of machines come in a rush, and as many just before one; 0: none
 	rushBegins chan struct{} // is closed then, and replaced
 	rushEnds   time.Time
 }
@@ -34,13 +34,15 @@ func (w *world) rest(d time.Duration) {
 	time.Sleep(min(d, rand.N(w.writeTime())))
 }
 
-// mayRush sometimes begins a rush, and then returns in the middle of it.
-func (w *world) mayRush() {
-	if p := &w.pace; p.rushOneIn > 0 && oneIn(p.rushOneIn) {
-		close(p.rushBegins)
-		p.rushBegins, p.rushEnds = make(chan struct{}), time.Now().Add(6*w.writeTime())
-		time.Sleep(w.writeTime() + rand.N(3*w.writeTime()))
+// mayRush sometimes begins a rush, and reports whether it has.
+func (w *world) mayRush() bool {
+	p := &w.pace
+	if p.rushOneIn == 0 || !oneIn(p.rushOneIn) {
+		return false
 	}
+	close(p.rushBegins)
+	p.rushBegins, p.rushEnds = make(chan struct{}), time.Now().Add(6*w.writeTime())
+	return true
 }
 
 // writeTime is about what a write takes.

@@ -16,7 +16,7 @@ import (
 // Faults that can cause the same.
 var (
 	clockFaults  = []string{"clock", "year-ahead"}
-	damageFaults = []string{"damage", "lost-file", "sidecar"}
+	damageFaults = []string{"damage", "last-copy", "lost-file", "sidecar"}
 	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "wrong-copy"}
 )
 

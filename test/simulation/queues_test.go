@@ -171,6 +171,49 @@ func checkFinished(orders *ledger) error {
 	return nil
 }
 
+// errands are queues without a backlog. Each has a worker that gives itself one job at a time, holds it for a while,
+// and acknowledges it with the next take. So faults meet jobs that are held, and takes that find nothing.
+func errands(w *world) {
+	s := w.main
+	for i := range 4 {
+		topic := fmt.Sprint("errands", i)
+		s.createTopic(topic, 1)
+		s.do("PUT", "/broker/queues/"+topic+"/q", `{"lease_ms":5000,"max_attempts":0,"backoff_ms":1}`)
+		s.restartAtFork(s.run(topic, func(c *client.Client) error { return runErrands(w, c, topic) }))
+	}
+}
+
+func runErrands(w *world, c *client.Client, topic string) error {
+	finished := map[int]bool{} // by offset
+	for held, ack := 0, ""; w.writing; {
+		var taken struct {
+			Messages []struct {
+				Offset  int
+				Receipt string
+			}
+		}
+		err := call(c, "POST", "/broker/queues/"+topic+"/q/take"+ack, "", &taken)
+		if ack != "" && err == nil {
+			finished[held] = true
+			w.did("errands")
+		}
+		ack = ""
+		if len(taken.Messages) > 0 {
+			held, ack = taken.Messages[0].Offset, "?ack="+taken.Messages[0].Receipt
+			if finished[held] {
+				w.found("job %d of %s has come again after it was acknowledged", held, topic)
+			}
+			w.pause(time.Second)
+		} else if err == nil {
+			_, err = c.Produce(ctx, topic, client.Message{Value: []byte("x")})
+		}
+		if err != nil && !errors.Is(err, client.ErrStaleReceipt) {
+			return err
+		}
+	}
+	return nil
+}
+
 // push has a receiver that sometimes fails, hangs, redirects or answers without end. It must accept each job, and get
 // none before it has accepted the last of the same key.
 func push(w *world) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -22,14 +23,18 @@ import (
 const (
 	faultMax    = 40 * time.Second // longer than the libraries retry
 	activeSince = 15 * time.Second // a workload that has made progress so recently is active
+
+	// unnoticedFor is about how long a leader takes requests after it has been cut off.
+	unnoticedFor = 250 * time.Millisecond
 )
 
-// TestRandom lets the seed choose a world, some workloads and some faults. A few faults find more than all at once,
-// because most keep others from having an effect.
+// TestRandom lets the seed choose a world, some workloads and some faults, mostly those of its theme. A few faults find
+// more than all at once, because most keep others from having an effect.
 func TestRandom(t *testing.T) {
 	// These choices have a generator of their own, so that a change of the code leaves them as they are.
 	random := rand.New(rand.NewPCG(sim.Seed, 0))
-	s := randomSetup(random)
+	th := themeOf(t, sim.Seed)
+	s := randomSetup(random, th)
 	nodes, err := strconv.Atoi(setting("SIM_NODES", "0"))
 	testkit.Must(t, err)
 	if nodes > 0 {
@@ -38,10 +43,10 @@ func TestRandom(t *testing.T) {
 	length, err := time.ParseDuration(setting("SIM_FOR", "2m"))
 	testkit.Must(t, err)
 
-	// Much of a run's cost is the cluster's own, and a fault of the code shows only to the workload that it concerns.
-	tenths := 3 + random.IntN(5)
-	names, _ := choose(t, random, "SIM_WORK", tenths, workloadNames(), func(name string) string { return name })
-	kinds, named := choose(t, random, "SIM_FAULTS", 3, faults, func(f fault) string { return f.name })
+	names, _ := choose(t, "SIM_WORK", workloadNames(), func(name string) string { return name },
+		chooser(random, th.work, 85, 6, 30+random.IntN(40)))
+	kinds, named := choose(t, "SIM_FAULTS", faults, func(f fault) string { return f.name },
+		chooser(random, th.faults, 75, 3, 30))
 	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
 		if nodes > 0 && !f.suits(nodes) && slices.Contains(strings.Split(setting("SIM_FAULTS", ""), ","), f.name) {
 			t.Fatalf("USAGE the fault %s cannot be made with -nodes %d", f.name, nodes)
@@ -54,20 +59,22 @@ func TestRandom(t *testing.T) {
 	s.backups = slices.Contains(names, "backup")
 
 	w := newWorld(t, s)
+	w.note("the theme is %s", th.name)
 	w.pace.factor = scaled(random.Float64(), time.Second/2, 4*time.Second).Seconds()
-	w.pace.rushOneIn = random.IntN(4)
+	w.pace.rushOneIn = 1 + random.IntN(4)
 	w.expected = kinds
 	w.start(names...)
+	w.main.onFork = append(w.main.onFork, w.delayPrograms)
 	w.disturb(kinds, length)
 	w.finish()
 }
 
-func randomSetup(random *rand.Rand) setup {
+func randomSetup(random *rand.Rand, th theme) setup {
 	from := func(values ...int) int { return values[random.IntN(len(values))] }
 	roundTrip := scaled(random.Float64(), 50*time.Microsecond, 20*time.Millisecond)
 	latency := scaled(random.Float64(), 50*time.Microsecond, 10*time.Millisecond)
 	return setup{
-		nodes: from(1, 1, 1, 3, 3, 3, 3, 3, 3, 5), varied: true,
+		nodes: from(th.nodes...), varied: true,
 		roundTrip: roundTrip, jitter: roundTrip / time.Duration(from(1, 4, 20)),
 		distance: scaled(random.Float64(), time.Millisecond, 150*time.Millisecond), bandwidth: from(0, 125e6, 12e6),
 		disk: aoftest.Speed{
@@ -78,18 +85,17 @@ func randomSetup(random *rand.Rand) setup {
 	}
 }
 
-// choose returns those that a variable names, or else about so many tenths.
+// choose returns those that a variable names, or else those that byChance wants.
 func choose[T any](
-	t *testing.T, r *rand.Rand, variable string, tenths int, all []T, nameOf func(T) string,
+	t *testing.T, variable string, all []T, nameOf func(T) string, byChance func(name string) bool,
 ) (_ []T, named bool) {
 	var chosen []T
 	var names []string
 	list := setting(variable, "")
 	wanted := strings.Split(list, ",")
 	for _, one := range all {
-		byChance := r.IntN(10) < tenths && list == ""
 		names = append(names, nameOf(one))
-		if byChance || list == "all" || slices.Contains(wanted, nameOf(one)) {
+		if (byChance(nameOf(one)) && list == "") || list == "all" || slices.Contains(wanted, nameOf(one)) {
 			chosen = append(chosen, one)
 		}
 	}
@@ -128,25 +134,79 @@ func (w *world) start(names ...string) {
 // disturb makes faults for a time. Those of machines overlap. Beside them, an operator does one thing after another.
 func (w *world) disturb(kinds []fault, length time.Duration) {
 	end := time.Now().Add(length)
-	var tracks sync.WaitGroup
-	for _, byOperator := range []bool{false, true} {
-		own := slices.DeleteFunc(slices.Clone(kinds), func(f fault) bool {
-			return (f.traits&operated != 0) != byOperator
-		})
-		pauseMin, pauseMax := 30*time.Millisecond, between(5*time.Second, time.Minute)
-		if byOperator {
-			pauseMin, pauseMax = 2*time.Second, 30*time.Second
+	var ofMachines, ofOperator []fault
+	for _, f := range kinds {
+		if f.traits&operated == 0 {
+			ofMachines = append(ofMachines, f)
+		} else {
+			ofOperator = append(ofOperator, f)
 		}
-		tracks.Go(func() {
-			for time.Now().Before(end) {
-				time.Sleep(min(between(pauseMin, pauseMax), time.Until(end)))
-				if len(own) > 0 && !w.truce && time.Now().Before(end) {
-					w.inject(pick(own...), w.victim(), between(20*time.Millisecond, faultMax))
+	}
+	var tracks sync.WaitGroup
+	tracks.Go(func() { w.disturbMachines(inRounds(ofMachines), end) })
+	tracks.Go(func() {
+		pauseMax := between(5*time.Second, 30*time.Second)
+		for f := range inRounds(ofOperator) {
+			if !sleepBefore(end, between(time.Second, pauseMax)) {
+				return
+			}
+			w.inject(f, w.victim(), between(time.Second/2, faultMax))
+		}
+	})
+	time.Sleep(length)
+	tracks.Wait()
+}
+
+// disturbMachines often has a fault hit a node that still suffers from the last, or has just recovered.
+func (w *world) disturbMachines(all iter.Seq[fault], end time.Time) {
+	pauseMax := between(5*time.Second, time.Minute)
+	var last *node
+	var d time.Duration
+	for f := range all {
+		follows, pause := last != nil && oneIn(3), between(30*time.Millisecond, pauseMax)
+		if follows {
+			pause = rand.N(min(d+d/2, pauseMax))
+		}
+		if !sleepBefore(end, pause) {
+			return
+		}
+		if !follows {
+			last = w.victim()
+		}
+		if d = between(20*time.Millisecond, faultMax); !w.truce {
+			w.inject(f, last, d)
+		}
+	}
+}
+
+// inRounds yields all faults in a random order, again and again. So even a short run has each of them.
+func inRounds(kinds []fault) iter.Seq[fault] {
+	return func(yield func(fault) bool) {
+		for len(kinds) > 0 {
+			for _, f := range shuffled(kinds) {
+				if !yield(f) {
+					return
 				}
 			}
-		})
+		}
 	}
-	tracks.Wait()
+}
+
+// sleepBefore sleeps for d, and reports whether the end is still to come. It does not sleep beyond that.
+func sleepBefore(end time.Time, d time.Duration) bool {
+	time.Sleep(min(d, time.Until(end)))
+	return time.Now().Before(end)
+}
+
+// delayPrograms lets some come back from a fork so late that the new history has passed their positions.
+func (w *world) delayPrograms() {
+	for _, p := range w.programs {
+		if !p.steady && oneIn(3) {
+			d := between(5*time.Second, faultMax)
+			w.troubleFor(d)
+			p.process.Freeze(d)
+		}
+	}
 }
 
 // victim is the leader about half of the time.
@@ -166,13 +226,12 @@ func (w *world) inject(f fault, n *node, d time.Duration) {
 		n = pick(w.main.members...)
 	}
 	if f.traits&operated == 0 {
-		w.mayRush()
-		n.awaitWrite(time.Second) // most faults matter only in the middle of a commit
-		time.Sleep(rand.N(1 + w.roundTrip + 2*w.disk.Latency))
+		n = w.awaitMoment(n)
 		if w.truce || n.held || !slices.Contains(n.site.members, n) {
 			return
 		}
 		w.troubleFor(d)
+		time.AfterFunc(rand.N(unnoticedFor), func() { w.mayRush() })
 	}
 	w.note("FAULT %s %s for %v", f.name, n.name, d)
 	w.made[f.name]++
@@ -182,6 +241,24 @@ func (w *world) inject(f fault, n *node, d time.Duration) {
 		}
 	}
 	f.do(n, d)
+}
+
+// awaitMoment returns when a fault is likely to matter, and the node that it should hit. That is in the middle of a
+// commit, or when a server has just logged something, such as an election, an install or a start.
+func (w *world) awaitMoment(n *node) *node {
+	if oneIn(4) {
+		select {
+		case n = <-w.logged:
+		case <-time.After(3 * time.Second):
+		}
+	} else {
+		if w.mayRush() {
+			time.Sleep(w.writeTime() + rand.N(3*w.writeTime()))
+		}
+		n.awaitWrite(time.Second)
+	}
+	time.Sleep(rand.N(1 + w.roundTrip + 2*w.disk.Latency))
+	return n
 }
 
 // troubleFor notes that a fault lasts so long from now.
@@ -228,12 +305,14 @@ func (w *world) finish() {
 	}
 }
 
-func (w *world) awaitProgress() {
+func (w *world) awaitProgress() { w.awaitProgressOf(workloadNames()...) }
+
+func (w *world) awaitProgressOf(names ...string) {
 	since := time.Now()
 	w.await("progress", func() (err error) {
-		for _, load := range workloads {
-			if at, started := w.lastDid[load.name]; started && at.Before(since) {
-				err = errors.Join(err, fmt.Errorf("%s has made none", load.name))
+		for _, name := range names {
+			if at, started := w.lastDid[name]; started && at.Before(since) {
+				err = errors.Join(err, fmt.Errorf("%s has made none", name))
 			}
 		}
 		return err

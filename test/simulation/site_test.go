@@ -31,6 +31,7 @@ type site struct {
 	extra    *node // that joins and leaves; nil until it first does
 
 	index   uint64           // the highest that any node has applied since the last fork
+	checked uint64           // up to which checkDisks has nothing to do; the maximum while the site starts
 	settled uint64           // the index by which all was set up; no fork goes back further
 	forks   []fork           // oldest first
 	onFork  []func()         // called while all nodes are down
@@ -53,7 +54,7 @@ type receipt struct {
 }
 
 func (w *world) newSite(prefix string, port, nodes int) *site {
-	s := &site{world: w, prefix: prefix, port: port, settled: math.MaxUint64}
+	s := &site{world: w, prefix: prefix, port: port, checked: math.MaxUint64, settled: math.MaxUint64}
 	for i := range nodes {
 		s.founders = append(s.founders, s.newNode(i))
 	}
@@ -63,7 +64,7 @@ func (w *world) newSite(prefix string, port, nodes int) *site {
 	}
 	s.foundCluster()
 	if !w.routed { // It would serve nothing until the other site is there.
-		s.do("POST", "/broker/topics", `{"name":"ballast","partitions":1,"max_bytes":1000000}`)
+		s.createBallastTopics()
 	}
 	return s
 }
@@ -80,6 +81,7 @@ func (s *site) startAll() {
 		n.release()
 	}
 	s.awaitReady()
+	s.checked = s.highestIndex()
 }
 
 func (s *site) awaitReady() {
@@ -92,10 +94,8 @@ func (s *site) single() bool { return len(s.founders) == 1 }
 
 // leader returns nil if no running node believes that it leads.
 func (s *site) leader() *node {
-	for _, n := range s.members {
-		if n.serving() && (s.single() || n.server.Broker().Status().Leader == n.name) {
-			return n
-		}
+	if i := slices.IndexFunc(s.members, (*node).leads); i >= 0 {
+		return s.members[i]
 	}
 	return nil
 }
@@ -131,7 +131,27 @@ func (s *site) highestIndex() uint64 {
 			s.index = max(s.index, n.server.Broker().Applied())
 		}
 	}
+	if s.index > s.checked && !s.single() {
+		s.checked = s.index
+		s.checkDisks()
+	}
 	return s.index
+}
+
+// checkDisks demands that what any node has applied is on a majority of disks. A breach would lose a write only if the
+// right machines failed within a moment. A node that is down cannot be asked, and counts as having all.
+func (s *site) checkDisks() {
+	var have []string
+	for _, n := range s.members {
+		if !n.serving() {
+			have = append(have, n.name)
+		} else if status := n.server.Broker().Status(); max(status.DurableIndex, status.Lost) >= s.index {
+			have = append(have, n.name)
+		}
+	}
+	if len(have) <= len(s.founders)/2 {
+		s.found("index %d is applied, and only the disks of %v may have it", s.index, have)
+	}
 }
 
 // begin returns the receipt of a write that is about to be sent.
@@ -157,7 +177,7 @@ func (s *site) forkedSince(t time.Time) bool {
 func (s *site) fork(index uint64, again bool) {
 	s.note("the history of %s goes back from index %d to %d; over an earlier fork: %v", s.prefix, s.index, index, again)
 	s.forks = append(s.forks, fork{time.Now(), index, again})
-	s.index = index
+	s.index, s.checked = index, math.MaxUint64
 	for _, f := range s.onFork {
 		f()
 	}

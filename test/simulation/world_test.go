@@ -10,6 +10,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +67,7 @@ type world struct {
 	made     map[string]int // faults, by name
 	calmAt   time.Time      // when the last fault of a machine ends
 	truce    bool           // no new one may begin
+	logged   chan *node     // gets a node of the main site when its server logs, if somebody waits
 
 	// The load, and its model.
 	writing   bool
@@ -77,7 +79,7 @@ type world struct {
 	checks    []check
 	lastDid   map[string]time.Time // by workload
 
-	linkResumed bool // from the earliest offset, so its messages may arrive twice
+	resumed map[string]bool // links, from the earliest offset, so their messages may arrive twice
 
 	met map[string]map[string]int // how often a fault has come while a workload was active
 }
@@ -93,6 +95,7 @@ func newWorld(t *testing.T, s setup) *world {
 	w := &world{
 		T: t, setup: s, began: time.Now(), writing: true, pace: pace{factor: 1, rushBegins: make(chan struct{})},
 		made: map[string]int{}, lastDid: map[string]time.Time{}, clients: map[clientKey]*client.Client{},
+		logged: make(chan *node), resumed: map[string]bool{},
 	}
 	t.Cleanup(w.summarize)
 	w.note("the world is %+v", s)
@@ -148,6 +151,16 @@ func (w *world) await(what string, step func() error) {
 			w.found("%s: %v", what, err)
 		}
 	}
+}
+
+// within reports whether a condition comes true in a time.
+func within(d time.Duration, condition func() bool) bool {
+	for end := time.Now().Add(d); !condition(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
 }
 
 // atEnd adds a check.
@@ -215,6 +228,12 @@ func firstError(steps ...func() error) (err error) {
 }
 
 func pick[T any](from ...T) T { return from[rand.N(len(from))] }
+
+func shuffled[T any](all []T) []T {
+	all = slices.Clone(all)
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
 
 func oneIn(n int) bool { return rand.N(n) == 0 }
 

@@ -225,7 +225,11 @@ func (w *writer) commit() change {
 // deleteBefore takes a third of a partition, or nearly all, which overtakes its readers.
 func (w *writer) deleteBefore(topic string, i int) {
 	p := w.now.partition(topic, i)
-	floor := pick(p.floor+(len(p.messages)-p.floor)/3, len(p.messages)-1)
+	w.raiseFloor(topic, i, pick(p.floor+(len(p.messages)-p.floor)/3, len(p.messages)-1))
+}
+
+func (w *writer) raiseFloor(topic string, i, floor int) {
+	p := w.now.partition(topic, i)
 	if floor <= p.floor {
 		return
 	}

@@ -1,0 +1,51 @@
+//go:build sim
+
+package simulation
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Ballast is large messages that nobody reads. They fill segments, which the other messages of a run never would.
+const (
+	ballastBytes, ballastPerSegment = 900 << 10, 4
+
+	deletedBallast = "ballast"      // is a topic that keeps one message
+	keptBallast    = "kept-ballast" // is one that keeps three segments
+)
+
+func (s *site) createBallastTopics() {
+	const settings = `{"name":%q,"partitions":1,"max_bytes":%d}`
+	s.do("POST", "/broker/topics", fmt.Sprintf(settings, deletedBallast, 1_000_000))
+	s.do("POST", "/broker/topics", fmt.Sprintf(settings, keptBallast, 3*ballastPerSegment*ballastBytes))
+}
+
+func (s *site) writeBallast() error { return s.writeBallastTo(deletedBallast) }
+
+func (s *site) writeBallastTo(topic string) error {
+	return call(s.admin(), "POST", "/broker/topics/"+topic+"/produce", string(make([]byte, ballastBytes)), nil)
+}
+
+func (s *site) fillSegments(count int) { s.fill(deletedBallast, count) }
+
+func (s *site) fill(topic string, segments int) {
+	for range segments * ballastPerSegment {
+		s.await("the ballast", func() error { return s.writeBallastTo(topic) })
+	}
+}
+
+// reclaim asks the nodes that run to free what they can, and waits for any answer.
+func (s *site) reclaim() {
+	time.Sleep(time.Second) // in which retention acts
+	var answers sync.WaitGroup
+	for _, n := range s.members {
+		if n.serving() {
+			answers.Go(func() {
+				s.note("%s has reclaimed: %v", n.name, call(n.direct(), "POST", "/admin/sealed/gc", "{}", nil))
+			})
+		}
+	}
+	answers.Wait()
+}
