@@ -119,7 +119,9 @@ func edge(w *world) {
 	w.main.newWriter("edge", func(w *writer) { w.create("samples", partitions, keepsAll, "") }, func(w *writer) {
 		samples := make([]change, 1+rand.N(partitions))
 		if forks != w.forks || oneIn(30) { // It has been away.
-			forks, deleting, samples = w.forks, rand.Perm(partitions)[:partitions/2], make([]change, backlog)
+			forks = w.forks
+			deleting = rand.Perm(partitions)[:partitions/2]
+			samples = make([]change, backlog)
 		}
 		for i := range samples {
 			samples[i] = w.append("samples", rand.N(partitions), w.upTo(20))

@@ -173,7 +173,8 @@ func (w *world) disturbMachines(all iter.Seq[fault], end time.Time) {
 		if !follows {
 			last = w.victim()
 		}
-		if d = between(20*time.Millisecond, faultMax); !w.truce {
+		d = between(20*time.Millisecond, faultMax)
+		if !w.truce {
 			w.inject(f, last, d)
 		}
 	}

@@ -21,27 +21,32 @@ type theme struct {
 var themes = []theme{
 	{name: "anything", nodes: []int{1, 1, 1, 3, 3, 3, 3, 3, 3, 5}},
 	{
-		"commits", []int{1, 1, 3},
+		"commits",
+		[]int{1, 1, 3},
 		"background bursts kafka-producer claims linearizable atomic",
 		"kill power freeze blackout leader-late one-witness slow-disk full-disk eio",
 	},
 	{
-		"elections", []int{3, 5},
+		"elections",
+		[]int{3, 5},
 		"bursts claims linearizable errands",
 		"power freeze busy transfer isolate cut split one-witness full-disk",
 	},
 	{
-		"forks", []int{1, 1, 3},
+		"forks",
+		[]int{1, 1, 3},
 		"keys edge members readers events kafka-readers backup",
 		"restore restore-if-empty restore-copy copy-back wrong-copy reset client-freeze",
 	},
 	{
-		"catching up", []int{3, 3, 3, 5},
+		"catching up",
+		[]int{3, 3, 3, 5},
 		"compaction",
 		"absence missed-change wipe damage last-copy transfer checkpoint",
 	},
 	{
-		"old data", []int{1, 1, 1, 3},
+		"old data",
+		[]int{1, 1, 1, 3},
 		"retention compaction rereads members events",
 		"checkpoint erase reset slow-disk client-kill client-freeze",
 	},
@@ -67,7 +72,8 @@ func themeOf(t *testing.T, seed uint64) theme {
 // others, and of all if the list is empty.
 func chooser(r *rand.Rand, list string, listed, others, unthemed int) func(name string) bool {
 	return func(name string) bool {
-		switch throw := r.IntN(100); {
+		throw := r.IntN(100)
+		switch {
 		case list == "":
 			return throw < unthemed
 		case slices.Contains(strings.Fields(list), name):
