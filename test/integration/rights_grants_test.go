@@ -80,7 +80,9 @@ func connectWith(t *testing.T, addr, token string) bearer {
 	return c
 }
 
-func (c bearer) use(token string) { c.Header = "Host: localhost\r\nAuthorization: Bearer " + token + "\r\n" }
+func (c bearer) use(token string) {
+	c.Header = "Host: localhost\r\nAuthorization: Bearer " + token + "\r\n"
+}
 
 // expect makes a request, which is a method, a target and perhaps a body, and returns the response's body.
 func (c bearer) expect(status int, request string) string {
