@@ -126,7 +126,7 @@ func (s *eventStream) endIfBehind() {
 		return
 	}
 	l := s.conn.loop
-	x := &exchange{conn: s.conn, head: s.head, owned: true}
+	x := &exchange{conn: s.conn, head: []byte(s.head), owned: true}
 	x.Stream = s.of
 	l.decode(x)
 	if l.resolve(x) == nil {

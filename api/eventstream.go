@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"time"
 
 	"ayder/api/wire"
@@ -37,7 +36,7 @@ type filteringSource interface {
 type eventStream struct {
 	timer      broker.Timer // for heartbeats, and to see whether the client reads
 	conn       *conn
-	head       []byte // of its request, to be checked again when tokens change
+	head       string // of its request, to be checked again when tokens change
 	endsMs     uint64 // when its credential ends it, by the wall clock; 0: never
 	source     streamSource
 	awaited    *sharedChunk // that it has joined, and has yet to be given
@@ -77,7 +76,7 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 		source.gone(l)
 	default:
 		l.openStream(&eventStream{
-			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, of: x.Stream, consistent: x.Consistent,
+			conn: c, head: string(x.head), source: source, sse: sse, of: x.Stream, consistent: x.Consistent,
 			endsMs: x.endsMs,
 		}, x, &r)
 	}

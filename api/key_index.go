@@ -170,7 +170,8 @@ func (s *keyScan) stepOffLoop(end uint64) {
 	var missing bool
 	ix, next := s.index, s.next
 	s.busy = true
-	ix.loop.broker.OffloadAnyway(func(r broker.Reader) (err error) {
+	cost := ix.loop.server.broker.ReadCost(s.stream, next, end, scanStepMessages)
+	ix.loop.broker.OffloadAnyway(cost, func(r broker.Reader) (err error) {
 		size := 0
 		next, missing, err = page.Visit(r, s.stream, next, end, true, new(record.Record),
 			func(offset uint64, m *record.Record) bool {

@@ -57,7 +57,7 @@ func (w *write) noteOutcome() {
 	}
 	c.warn(kind, "Produce to "+w.topic+": "+w.err.Error())
 	exists := s.broker.Engine().Topic([]byte(w.topic)) != nil
-	if exists || checkTopic(&w.request, w.topic, produceRole) == nil { // a tenant adds no names of others to the list
+	if exists || checkTopic(&w.request, w.topic) == nil { // a tenant adds no names of others to the list
 		_, at := s.broker.Options().Clock.Read()
 		s.options.RefusedWrites.Refuse(w.topic, exists, w.err.Error(), at)
 	}

@@ -35,7 +35,7 @@ var themes = []theme{
 	{
 		"forks",
 		[]int{1, 1, 3},
-		"keys edge members readers events kafka-readers backup",
+		"keys edge members readers events keyed-events kafka-readers backup",
 		"restore restore-if-empty restore-copy copy-back wrong-copy reset client-freeze",
 	},
 	{
@@ -47,7 +47,7 @@ var themes = []theme{
 	{
 		"old data",
 		[]int{1, 1, 1, 3},
-		"retention compaction rereads members events",
+		"retention compaction rereads members events keyed-events",
 		"checkpoint erase reset slow-disk client-kill client-freeze",
 	},
 }
