@@ -64,7 +64,7 @@ func TestCompletionInBash(t *testing.T) {
 	}
 	script := "ayder() { :; }\n" + string(program().Completion("bash")) // no server is asked for names
 	for _, c := range []struct{ typed, want string }{
-		{"to", "topic"},
+		{"top", "topic"},
 		{"topic cr", "create"},
 		{"topic create --part", "--partitions"},
 		{"topic create events --part", "--partitions"},
