@@ -136,6 +136,9 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		pg.Reached = start
 	}
 	pg.First = x.wait.read.resumeAt(p, pg.First, a.start == startLatest)
+	if x.flags&missedNothing != 0 && x.wait.read.at.stream == source.Stream {
+		pg.Reached = max(pg.Reached, pg.First)
+	}
 	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.wait.read.at == cursor{}
 
 	switch mayCatchUp := x.Follower && (streams || l.longPolls.mayWait(x)); {
@@ -177,7 +180,8 @@ func (a *args) repeated() (query []byte) {
 func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 	if l.longPolls.mayWait(x) { // a gap is no reason to end a long poll
 		if first := l.engine.SkipGaps(pg.Stream, pg.First); first >= pg.End {
-			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
+			l.passPage(x, pg, first)
+			return l.longPolls.begin(x, x.wait.read.at), nil
 		}
 	}
 	r := &partitionRead{Page: pg, memory: &x.conn.memory}
@@ -185,6 +189,16 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 		r.known = bytes.Clone(x.req.IfNoneMatch)
 	}
 	return l.finishOnConnLoop(x, r)
+}
+
+// passPage makes the next run of x begin at an offset. If pg has no loss to report before that, then neither has that
+// run, even if retention has by then removed the messages that the filter has left out.
+func (l *loop) passPage(x *exchange, pg *page.Page, next uint64) {
+	x.wait.read.at = cursor{pg.Stream, next}
+	x.flags &^= missedNothing
+	if len(l.skipped(pg, next)) == 0 {
+		x.flags |= missedNothing
+	}
 }
 
 // partitionRead is the pageRead of one partition.
@@ -226,7 +240,7 @@ func (pg *partitionRead) whyMissing(b *broker.Broker) error {
 }
 
 func (pg *partitionRead) pass(x *exchange) bool {
-	x.wait.read.at = cursor{pg.Stream, pg.Next}
+	x.conn.loop.passPage(x, pg.Page, pg.Next)
 	return true
 }
 

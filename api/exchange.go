@@ -88,6 +88,7 @@ const (
 	wantsHistory  // in Ayder-Batch-Id
 	routedByOlder // see proxy.RoutedByOlder
 	midStream     // its response has begun, and can only get another page or end (page_stream.go)
+	missedNothing // up to the offset at which it waits in a partition (see passPage)
 )
 
 // given returns h, unless the client could not send it back the way that the request has come.

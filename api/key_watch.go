@@ -201,10 +201,11 @@ func (lp *longPoll) stopWatchingKeys() {
 	case read.merge == nil:
 		read.at.offset, _ = w.unread(read.at.stream.Partition, read.at.offset)
 	default:
-		for i := range read.merge.positions {
+		read.merge.pass(lp.loop, func(i int) uint64 {
 			p := &read.merge.positions[i]
-			p.first, _ = w.unread(p.stream.Partition, p.first)
-		}
+			first, _ := w.unread(p.stream.Partition, p.first)
+			return first
+		})
 	}
 	w.stop()
 	delete(lp.loop.keyWatches.byPoll, lp)

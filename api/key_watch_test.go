@@ -178,6 +178,54 @@ func TestRetentionTakesNothingFromASleepingStream(t *testing.T) {
 	})
 }
 
+func TestAFilteredLongPollIsToldOnlyOfWhatItHasMissed(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		deleteBefore := func(offset int) {
+			f.expect(200, "POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, offset))
+		}
+		f.putOthers(0, 2)
+		for group, offset := range map[string]int{"behind": 1, "g": 2} {
+			f.must("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":%q,"partition":0,"offset":%d}`, group, offset))
+		}
+		deleteBefore(2)
+		polls := map[string]*bufio.Reader{}
+		for _, path := range []string{"g/0?offset=2&", "g/0?", "g?", "behind/0?", "behind?"} {
+			for _, filter := range []string{"key=ann", "header=for:ann"} {
+				c, r := f.dial()
+				fmt.Fprint(c, get("/broker/consume/t/"+path+filter+"&wait_ms=30000"))
+				polls[path+filter] = r
+			}
+		}
+		f.awaitWaiting(len(polls))
+		f.putOthers(0, 3)
+		f.awaitScans()
+		waitFor(t, "those without keys have passed the messages", func() bool {
+			passed := 0
+			f.onLoops(func(l *loop) {
+				for lp := range l.longPolls.waiting {
+					read := &lp.wait.read
+					if read.at.offset == 5 || (read.merge != nil && read.merge.positions[0].first == 5) {
+						passed++
+					}
+				}
+			})
+			return passed >= len(polls)/2
+		})
+		deleteBefore(5)
+		f.expect(200, "POST", "/broker/topics/t/produce?key=ann", "a", "X-Ayder-H-For", "ann")
+		for query, r := range polls {
+			_, body := answer(t, r, "GET")
+			told, missed := strings.Contains(body, `"deleted"`), strings.HasPrefix(query, "behind")
+			if told != missed || !strings.Contains(body, `"value":"a"`) {
+				t.Errorf("%s: %s", query, body)
+			}
+		}
+	})
+}
+
 func TestHeartbeatMovesTheIDOfASleepingStream(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(1)

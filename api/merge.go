@@ -247,6 +247,18 @@ func (m *merge) skipped(l *loop, below func(i int) uint64) (resets []problem.Res
 	return resets
 }
 
+// pass is passPage for each of the positions.
+func (m *merge) pass(l *loop, next func(i int) uint64) {
+	missed := len(m.skipped(l, next)) > 0
+	for i := range m.positions {
+		p := &m.positions[i]
+		p.first = next(i)
+		if !missed {
+			p.from = p.first
+		}
+	}
+}
+
 // topicRead is the pageRead of several partitions of a topic.
 type topicRead struct {
 	page.Merge
@@ -265,10 +277,8 @@ func (mp *topicRead) whyMissing(b *broker.Broker) error {
 	return b.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 }
 
-func (mp *topicRead) pass(*exchange) bool {
-	for i, p := range mp.Parts {
-		mp.of.positions[i].first = p.Next
-	}
+func (mp *topicRead) pass(x *exchange) bool {
+	mp.of.pass(x.conn.loop, func(i int) uint64 { return mp.Parts[i].Next })
 	return true
 }
 
