@@ -116,6 +116,7 @@ func (c *conn) next(buf []byte) int {
 	}
 	n, err := l.parser.Resume(buf, &c.progress, &l.server.parsing)
 	if err != nil {
+		c.noteUnread(&l.parser.Request, err)
 		return c.refuse(err, l.parser.Request.Method == httpparse.HEAD, len(buf))
 	}
 	if n == 0 {
@@ -136,7 +137,7 @@ func (c *conn) next(buf []byte) int {
 		return c.beginChunked(req, buf[:n], len(buf))
 	}
 	if req.ContentLength > l.server.options.HTTP.BodyMax && req.ContentLength > l.server.bodyMax(req) {
-		c.noteRefusedBody(buf[:n], httpparse.ErrBodyTooLarge)
+		c.noteUnread(req, httpparse.ErrBodyTooLarge)
 		return c.refuse(httpparse.ErrBodyTooLarge, req.Method == httpparse.HEAD, len(buf))
 	}
 	size := n + int(max(req.ContentLength, 0))
@@ -233,7 +234,9 @@ func (c *conn) nextChunk(buf []byte) int {
 	}
 	if err != nil {
 		c.chunked = nil
-		c.noteRefusedBody(ch.head, err)
+		x := &exchange{head: ch.head}
+		c.loop.decode(x)
+		c.noteUnread(x.req, err)
 		return c.refuse(err, ch.isHead, len(buf))
 	}
 	if !done {

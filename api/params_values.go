@@ -211,6 +211,9 @@ func (a *args) putKeepHeaders(list []byte) bool {
 			return false
 		}
 	}
+	if bytes.IndexByte(list, '*') >= 0 {
+		a.ensureSender().warning = "keep_headers has no wildcard, so list each header by its name"
+	}
 	a.headers = list
 	return true
 }

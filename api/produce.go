@@ -33,7 +33,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if x.args.null && len(x.body) > 0 {
 		return reply{}, wire.ErrBadParameter.With("with null=1 the message has no value, so the body must be empty")
 	}
-	p, to, err := l.appenderFor(x, 1, len(x.body)+len(x.head))
+	p, to, err := l.appenderFor(x, 1, len(x.body)+len(x.head)+x.keys.storedBytes())
 	if err != nil {
 		return reply{}, err
 	}

@@ -19,7 +19,16 @@ type foundKeys struct {
 	key, idem               []byte // of the whole request; nil: none
 	withoutKey, withoutIdem int    // messages
 	lineBytes               int    // that the lines' own keys take in the log
+	largest                 int    // the size of the largest message that has a key from the body, with that key
 	warning                 string
+}
+
+// storedBytes is what the keys of the whole request add to a message. f may be nil.
+func (f *foundKeys) storedBytes() int {
+	if f == nil {
+		return 0
+	}
+	return len(f.key) + idemCountBytes + len(f.idem)
 }
 
 const (
@@ -43,6 +52,11 @@ func (l *loop) takeKeys(x *exchange) (reply, error) {
 			return reply{}, err
 		}
 	}
+	// Links and moves rely on MessageBytesMax, which allows for a key in the head.
+	if limits := &l.server.options.HTTP; int64(x.keys.largest+len(x.head)) > limits.BodyMax+int64(limits.HeadMax) {
+		return reply{}, problem.TooLarge.With("a message and its key from %s have %d bytes, and --body-bytes is %d",
+			s.key, x.keys.largest, limits.BodyMax)
+	}
 	a := &x.args
 	if x.keys.key != nil {
 		a.key = x.keys.key
@@ -56,7 +70,7 @@ func (l *loop) takeKeys(x *exchange) (reply, error) {
 		a.set.add(pRoute)
 	}
 	if x.keys.warning != "" {
-		l.warnOfProduce(x, "missing_key", x.keys.warning)
+		l.warnOfProduce(x, x.keys.warning)
 	}
 	return reply{}, nil
 }
@@ -89,12 +103,13 @@ func (f *foundKeys) complete(s *senderArgs, x *exchange) error {
 	default:
 		if s.key.isInBody() {
 			f.key = bytes.Clone(f.asKey(s.key.findInBody(x.body), 1))
+			f.largest = len(x.body) + len(f.key)
 		}
 		if s.idem.isInBody() {
 			f.idem = bytes.Clone(f.asIdem(s.idem.findInBody(x.body), 1))
 		}
 	}
-	f.warning = f.describeMissing(s, max(1, x.lines.Count))
+	f.warning = joinWarnings(f.describeMissing(s, max(1, x.lines.Count)), s.warning)
 	x.keys = f
 	return nil
 }
@@ -108,6 +123,7 @@ func (f *foundKeys) readLines(s *senderArgs, lines *ndjson.Lines, body []byte) {
 			m.Key = f.asKey(s.key.findInBody(m.Value), 1)
 			m.HasKey = m.Key != nil
 			f.lineBytes += len(m.Key)
+			f.largest = max(f.largest, len(m.Value)+len(m.Headers)+len(m.Key))
 		}
 		if s.idem.isInBody() {
 			m.Idem = f.asIdem(s.idem.findInBody(m.Value), 1)

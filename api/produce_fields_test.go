@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -162,17 +163,56 @@ func TestAMessageWithoutItsFieldIsStoredWithAWarning(t *testing.T) {
 		{"produce" + both, tooLong, "key_from=json:user finds no key of 1 to 65536 bytes in 1 of 1"},
 		{"produce" + both + "&key=default", "b", "stored too. Also, key_from=json:user"},
 		{"produce-ndjson" + both + "&format=raw", "c\nc\n" + `{"id":2,"user":"u"}`, "finds nothing in 2 of 3 messages"},
+		{"produce?keep_headers=x-a,x-*", "d", "keep_headers has no wildcard"},
 	} {
 		m := f.expect(200, "POST", "/broker/topics/t/"+c[0], c[1])
 		if !strings.Contains(fmt.Sprint(m["warning"]), c[2]) {
 			t.Errorf("%s: %v", c[0], m)
 		}
 	}
-	want := []string{"=a", "=c", "=c", "=" + tooLong, "default=b", `u={"id":2,"user":"u"}`}
+	want := []string{"=a", "=c", "=c", "=d", "=" + tooLong, "default=b", `u={"id":2,"user":"u"}`}
 	if got := f.keyedValues(4); !slices.Equal(got, want) {
 		t.Errorf("%.40q", got)
 	}
 	log.await(t, "/broker/topics/t/produce: idempotency_key_from=header:x-id finds nothing")
+}
+
+// A repeat waits until its node is sure that it leads, and by then the request's bytes are gone.
+func TestALineWhoseFirstAttemptIsForgottenMeanwhileKeepsItsDefaults(t *testing.T) {
+	f := newLeader(t, "auto", 1, stopClock)
+	const path = "/broker/topics/t/produce-ndjson?idempotency_key_from=json:0&key=default"
+	f.must("POST", path, "[1]")
+	f.cluster.set(func(c *fakeCluster) { c.leased, c.hold = false, true })
+	c, r := f.dial()
+	fmt.Fprint(c, post(path, "[1]"))
+	waitFor(t, "a barrier", func() bool { return f.cluster.barriers() == 1 })
+	f.clock().passed.Add(int64(48 * time.Hour))
+	f.cluster.set(func(c *fakeCluster) { c.leased, c.hold = true, false })
+	f.expect(200, "GET", "/health", "", "Padding", strings.Repeat("x", 1000))
+	f.cluster.pass(nil)
+	expect(t, r, `200 "first_offset":1`)
+	if got := f.keyedValues(1); !slices.Equal(got, []string{"default=[1]", "default=[1]"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+// Such a key is stored twice. A link could not copy a message beyond MessageBytesMax, and the log takes no more than it
+// has reserved.
+func TestAKeyFromTheBodyCountsTowardsTheLimits(t *testing.T) {
+	body := `["` + strings.Repeat("k", wire.KeyBytesMax) + `"]`
+	for _, limit := range []func(*settings){
+		func(o *settings) { o.HTTP.BodyMax = int64(len(body)) },
+		func(o *settings) { o.FrameBytesMax = 5 * len(body) / 2 },
+	} {
+		f := newFixture(t, "auto", limit)
+		f.create(1)
+		for _, call := range []string{"produce", "produce-ndjson"} {
+			f.must("POST", "/broker/topics/t/"+call+"?key_from=json:1", body)
+			if status, m := f.call("POST", "/broker/topics/t/"+call+"?key_from=json:0", body); status != 413 {
+				t.Errorf("%s: %d %v", call, status, m)
+			}
+		}
+	}
 }
 
 func TestKeysFromFieldsInTopicsWithRules(t *testing.T) {

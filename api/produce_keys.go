@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"ayder/api/ndjson"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -18,6 +19,7 @@ type routedLines struct {
 	defaults *record.Record
 	bytes    int
 	nowMs    uint64 // when its first message was appended; the clock would be half of the work for each
+	current  record.Record
 }
 
 func (r *routedLines) store() (reply, error) {
@@ -123,12 +125,14 @@ func (r *routedLines) storedTogether(t *engine.Topic) (partition uint32, ok bool
 	return n, int(t.Partition(n).CountForIdempotencyKey(a.idem, b.NowMs())) == r.x.lines.Count
 }
 
+// message leaves the envelope as it is. The defaults last for one run, and a duplicate may be looked up in another.
 func (r *routedLines) message(i int, to broker.Appender) *record.Record {
 	if r.nowMs == 0 {
 		r.nowMs = to.NowMs()
 	}
 	r.x.args.setTimes(r.defaults, to)
-	return r.x.lines.Envelope(i, r.defaults, r.nowMs, !r.x.args.has(pTime))
+	r.current = r.x.lines.Envelopes[i]
+	return ndjson.Complete(&r.current, r.defaults, r.nowMs, !r.x.args.has(pTime))
 }
 
 // partitionOfLines places a batch whose lines have one key. Version 0.2.0 placed it by its idempotency key, so that is

@@ -19,6 +19,7 @@ type senderArgs struct {
 	echo, echoIf requestField // see handshake.go
 	echoIfValue  string
 	ignored      []string // see ignored_params.go
+	warning      string   // of a mistake that earlier releases have accepted
 }
 
 // requestField names a part of a request, as in header:x-event or json:data.id. The zero value names nothing.

@@ -41,8 +41,8 @@ func (l *loop) logLimited(c *conn, message, kind, reason string) {
 }
 
 // warnOfProduce logs a warning of a produce's response, which its sender may show to nobody.
-func (l *loop) warnOfProduce(x *exchange, kind, warning string) {
-	l.logLimited(x.conn, "a produce has a warning", kind, x.route.nameFor(x.args.topic)+": "+warning)
+func (l *loop) warnOfProduce(x *exchange, warning string) {
+	l.logLimited(x.conn, "a produce has a warning", "warning", x.route.nameFor(x.args.topic)+": "+warning)
 }
 
 // produces reports whether r appends messages to the topic in its path.
@@ -108,9 +108,9 @@ func (l *loop) noteRefusedProduce(x *exchange, err error) {
 	l.server.RefusedWrites().Refuse(string(topic), exists, e.Error(), at)
 }
 
-// noteRefusedBody is noteRefusedProduce for a request whose body is not read to its end.
-func (c *conn) noteRefusedBody(head []byte, err error) {
-	x := &exchange{conn: c, head: head}
-	c.loop.decode(x)
-	c.loop.noteRefusedProduce(x, err)
+// noteUnread is noteRefusedProduce for a request that is not read to its end. Its head may be incomplete.
+func (c *conn) noteUnread(req *httpparse.Request, err error) {
+	if len(req.Path) > 0 {
+		c.loop.noteRefusedProduce(&exchange{conn: c, req: req}, err)
+	}
 }

@@ -72,7 +72,7 @@ func TestARefusedProduceIsLoggedWithItsReason(t *testing.T) {
 
 func TestMostlyRefusedWritesAreANotice(t *testing.T) {
 	f := newFixture(t, "auto", stopClock, fourLoops, func(o *settings) { o.HTTP.BodyMax = 1000 })
-	for _, topic := range []string{"stuck", "fine", "locked", "large", "chunked", "racing"} {
+	for _, topic := range []string{"stuck", "fine", "locked", "large", "huge", "chunked", "racing"} {
 		f.expect(201, "POST", "/broker/topics", `{"partitions":1,"name":"`+topic+`"}`)
 	}
 	notices := func(token string) map[string]string {
@@ -108,6 +108,7 @@ func TestMostlyRefusedWritesAreANotice(t *testing.T) {
 		f.expect(403, "POST", "/broker/topics/foreign/produce", "", "Authorization", "Bearer writer")
 		for topic, rest := range map[string]string{
 			"large": "Content-Length: 1001\r\n\r\n", "chunked": "Transfer-Encoding: chunked\r\n\r\n1000\r\n",
+			"huge": "Content-Length: 1000000\r\n\r\n", // which the parser refuses
 		} {
 			c, r := f.dial()
 			fmt.Fprintf(c, "POST /broker/topics/%s/produce HTTP/1.1\r\nHost: x\r\n%s", topic, rest)
@@ -118,7 +119,7 @@ func TestMostlyRefusedWritesAreANotice(t *testing.T) {
 	want := map[string]string{
 		"stuck": "6 of 9 writes to the topic stuck were refused in the last 1m0s, the last one with bad_ndjson",
 
-		"allowed.missing": "3 of 3", "locked": "3 of 3", "large": "3 of 3", "chunked": "3 of 3",
+		"allowed.missing": "3 of 3", "locked": "3 of 3", "large": "3 of 3", "huge": "3 of 3", "chunked": "3 of 3",
 	}
 	for topic, reason := range want {
 		if !strings.HasPrefix(got[topic], reason) || len(got) != len(want) {
