@@ -22,7 +22,8 @@ func TestOverviewShowsEveryKindOfProblem(t *testing.T) {
 	}
 	p.view("#/topics")
 	p.run(`const real = fetch; window.fetch = async (url, o) => !String(url).includes("/admin/problems") ? real(url, o) :
-		window.broken ? Promise.reject() : Response.json({ healthy: false, omitted: 0, ...` + string(text) + ` })`)
+		window.broken ? Promise.reject() :
+		Response.json({ healthy: false, omitted: 0, ...` + string(text) + `, ...window.changes })`)
 	p.view("#/")
 	p.sees("why no_leader")
 	p.run(`document.querySelector(".problems summary").click()`)
@@ -31,6 +32,11 @@ func TestOverviewShowsEveryKindOfProblem(t *testing.T) {
 		p.sees("Mend " + string(k.Kind))
 	}
 	p.until(`document.querySelector("main section").matches(".problems")`)
+	p.run(`window.changes = { healthy: true,
+		problems: [{ kind: "writes_refused", severity: "notice", reason: "why", advice: "mend" }] }`)
+	p.view("#/topics")
+	p.view("#/")
+	p.sees("1 notice")
 	p.run(`window.broken = true`)
 	p.view("#/cluster")
 	p.sees("Problems are unknown")

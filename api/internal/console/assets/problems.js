@@ -33,7 +33,8 @@ export function problemsPanel(signal) {
       const { healthy, problems, omitted: others } = await get('/admin/problems', { signal });
       const wrong = problems.filter((p) => p.severity !== 'notice').length + others;
       if (!healthy) update(colours[problems[0].severity], plural(wrong, 'problem'), problems, others);
-      else update('good', problems.length ? 'No problem was found' : 'Nothing is wrong', problems);
+      else if (problems.length) update('plain', plural(problems.length + others, 'notice'), problems, others);
+      else update('good', 'Nothing is wrong');
     } catch (e) {
       update('warn', `Problems are unknown. ${e.message}`); // an earlier "nothing is wrong" must not stay
     }
