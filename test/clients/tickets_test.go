@@ -1,8 +1,10 @@
 package clients
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -117,6 +119,32 @@ func TestFollowingWithTickets(t *testing.T) {
 		p.finish()
 		p.warned("getTicket has failed, and is called again: Error: the backend is down", 1)
 	})
+}
+
+func TestTheGuidesPageFollowsWithTickets(t *testing.T) {
+	begin(t)
+	s := restorable{t: t, topic: "news"}
+	s.Server, _ = serve(t)
+	s.produceKeyed("ann", "for Ann")
+	var ticket struct{ URL string }
+	terms := `{"url":"/broker/consume/news/page?key=ann&limit=1","ttl_ms":0}`
+	testkit.Must(t, json.Unmarshal(s.Connect(t).MustDo(t, "POST", "/broker/tickets", terms).Body, &ticket))
+	var asked atomic.Int32
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		switch asked.Add(1) {
+		case 1:
+			w.WriteHeader(http.StatusBadGateway)
+		case 2:
+			fmt.Fprint(w, ticket.URL)
+		default:
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer backend.Close()
+	places := strings.NewReplacer(`"/ticket"`, `"`+backend.URL+`"`, "https://ayder.example.com", "http://"+s.Addr)
+	p := start(t, nil, "node", "--input-type=module", "-e", places.Replace(blocks("docs/guide/browsers.md", "js")[0]))
+	p.await("for Ann", 1)
+	p.finish()
 }
 
 // balancers return the command that runs a file of deploy/balancer, which is in dir with the files for HTTP/2.

@@ -468,7 +468,9 @@ export class Transport {
   ): AsyncGenerator<{ name?: string; data: T; cursor: string }> {
     // A follower that is cut off would keep the stream open and empty.
     const path = pathOf(segments, { ...query, consistency: "leader" });
-    const attempts = this.#attemptsOf({ method: "GET", path, waitMs: heartbeatMs, signal });
+    // A ticket stands in for the token, so a getToken that fails must not hold the stream up.
+    const tokens = tickets ? new Tokens({}, 0, () => {}) : this.#tokens;
+    const attempts = this.#attemptsOf({ method: "GET", path, waitMs: heartbeatMs, signal }, tokens);
     let cursor = first;
     let resetting = false;
     for (;;) {
@@ -498,8 +500,8 @@ export class Transport {
     }
   }
 
-  #attemptsOf(call: Call): Attempts {
-    return new Attempts(this.#routes, this.#tokens, this.#options, call);
+  #attemptsOf(call: Call, tokens = this.#tokens): Attempts {
+    return new Attempts(this.#routes, tokens, this.#options, call);
   }
 
   /** It throws if a header is invalid, which an attempt would take for a failure of the network. */

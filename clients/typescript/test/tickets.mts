@@ -34,4 +34,10 @@ if (mode === "latest") {
   const forged = (await sign("key=ann")).replace("ann", "bob");
   await assert.rejects(show({ getTicket: () => forged }), { status: 401 });
   await assert.rejects(show({ getTicket: () => forged, key: "ann" }), TypeError);
+
+  const asked = new AbortController();
+  const getToken = () => Promise.reject(asked.abort());
+  const withToken = new Client(process.env.PUBLIC_SERVER ?? "", { ...patience, retryForMs: 0, getToken });
+  const records = withToken.follow("t", { getTicket: () => forged, signal: asked.signal });
+  await assert.rejects(records.next(), { status: 401 }, "a stream with tickets has asked for a token");
 }
