@@ -87,6 +87,9 @@ func (t *Tokens) admit(p *proof) (*Scope, error) {
 		return nil, err
 	}
 	if !from.keys.HaveSigned(p.claims) {
+		if known, _ := from.keys.Err(); !known { // a reload has named another place for them
+			return nil, jwt.ErrUnavailable
+		}
 		return nil, fmt.Errorf("%w: it has been withdrawn", jwt.ErrUnknownKey)
 	}
 	i := slices.IndexFunc(t.rules, func(r *rule) bool { return r.issuer == from && r.matches(p.claims) })

@@ -142,6 +142,7 @@ func TestMistakesInTheLinesForJWTs(t *testing.T) {
 		"jwt i sub=* read/u.{sub}.,read=u.vip.{sub}":            "overlap",
 		"jwt i sub=* read/u.{sub}.\njwt k sub=* write/u.{sub}/": "overlap",
 		"ticket-secret short":                                   "random characters",
+		"ticket-secret \n":                                      "line 3: ticket-secret must be followed",
 		"jwt @read\njwt i a=b read/u.{sub}.,write=u.{sub}":      "<nil>", // the first is the secret jwt
 	} {
 		_, err := parseLines(textfile.OS, strings.NewReader(issuers+text))
@@ -202,6 +203,10 @@ func TestAReloadJudgesVerifiedJWTsAgain(t *testing.T) {
 		if _, err := renew(text); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
+	}
+	// Clients must not give up while the keys come from a new place, and have yet to be fetched.
+	if _, err := renew(issuer.Line("i", false) + "jwt i sub=* read"); !IsTemporary(err) {
+		t.Errorf("before the first fetch: %v", err)
 	}
 }
 

@@ -183,13 +183,25 @@ func parseCondition(word string) (c condition, err error) {
 	return c, nil
 }
 
+var errTicketSecretForm = fmt.Errorf("ticket-secret must be followed by at least %d random characters",
+	ticketSecretBytesMin)
+
+// checkBareDirective refuses the line that an empty variable leaves of a ticket-secret. It would be a token that
+// anybody knows, and that may do everything. A file without issuers keeps that meaning.
+func (t *Tokens) checkBareDirective() error {
+	if s := t.find([]byte("ticket-secret")); s != nil && t.HasIssuers() {
+		return fmt.Errorf("line %d: %w", s.position, errTicketSecretForm)
+	}
+	return nil
+}
+
 func (t *Tokens) setTicketSecret(words []string) error {
 	secret := []byte(unquoted(words[0]))
 	switch {
 	case t.ticketSecret != nil:
 		return errors.New("ticket-secret occurs twice")
 	case len(words) > 1 || len(secret) < ticketSecretBytesMin || placeholder.Match(secret) || filePath.Match(secret):
-		return fmt.Errorf("ticket-secret must be followed by at least %d random characters", ticketSecretBytesMin)
+		return errTicketSecretForm
 	}
 	t.ticketSecret = ticketKey(secret).sum([]byte("ayder ticket key for JWTs"))
 	return nil

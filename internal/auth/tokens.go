@@ -126,6 +126,9 @@ func parseLines(files textfile.Files, r io.Reader) (*Tokens, error) {
 	if t.size() == 0 && len(t.rules) == 0 {
 		return nil, errors.New("the file holds no token")
 	}
+	if err := t.checkBareDirective(); err != nil {
+		return nil, err
+	}
 	return t, nil
 }
 

@@ -76,7 +76,8 @@ func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
 // Warnings lists what the operator should look at.
 func (t *Tokens) Warnings() []Warning {
 	c := &t.checks
-	if c.word == 0 || t.size() == 1 || (c.inFile && !c.secret) {
+	closed := c.secret || len(t.rules) > 0 // something is meant to keep strangers out
+	if c.word == 0 || (!closed && (c.inFile || t.size() == 1)) {
 		return c.warnings
 	}
 	cause := "a colon separates tokens, not a name from a password"
@@ -86,7 +87,7 @@ func (t *Tokens) Warnings() []Warning {
 	reason := "a plain word is a token with all roles, because " + cause +
 		"; remove it, or add @read+write+admin if it is meant"
 	// Where all tokens are words, somebody is trying things out, and no secret is undermined.
-	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, c.secret})
+	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, closed})
 }
 
 // Expiry is when a token or a rule expires.

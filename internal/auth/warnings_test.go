@@ -29,6 +29,7 @@ func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 		"1 a plain word .* true": {
 			"alice:§@read", "Alice:§", "ADMIN:§", "svc_orders-2:§@write", "alice:hunter2!x@read",
 			"Tokens\n§\n", "[tokens]\n§@read\n", "---\n§\n", "//readers\n§@read\n",
+			"Services\nissuer i https://i.test audience=a\njwt i sub=a read\n",
 		},
 		"2 a plain word .* true": {
 			"§:read", "§@read:write", "§:read+write", "§@read:orders.", "§@write:rate=100/s", "§@read:bob:§2@write",
