@@ -90,8 +90,6 @@ func (c *conn) next(buf []byte) (used int) {
 	}
 	size := int(binary.BigEndian.Uint32(buf))
 	switch {
-	case !c.checkToken():
-		return c.disconnect("its token was removed")
 	case size > produceBytesMax || (!c.authenticated() && size > c.anonymousBytesMax()):
 		return c.disconnect(
 			"a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
@@ -106,14 +104,19 @@ func (c *conn) next(buf []byte) (used int) {
 	switch a := findAPI(h); {
 	case a == nil:
 		return c.refuseUnlisted(h, buf, size)
+	case !c.checkToken():
+		c.auditUnread(a, saslAuthenticationFailed)
+		return c.disconnect("its token was removed")
 	case !c.authenticated() && !isLogin(h.key):
 		c.auditUnread(a, saslAuthenticationFailed)
 		c.loop.broker.Counters().AuthFailures.Add(1)
 		return c.disconnect("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
 	case !isLogin(h.key) && c.lifeLeft() <= 0:
+		c.auditUnread(a, saslAuthenticationFailed)
 		c.loop.broker.Counters().AuthFailures.Add(1)
 		return c.disconnect("its token has expired")
 	case h.key != kmsg.Produce && size > requestBytesMax:
+		c.auditUnread(a, invalidRequest)
 		return c.disconnect("%s of %d bytes", h.key.Name(), size)
 	case h.key != kmsg.Produce && len(c.pending) > 0:
 		c.leaveUnread()

@@ -231,3 +231,34 @@ func TestJWTsThroughFollowersAndRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedCallsWithJWTsAreAudited(t *testing.T) {
+	t.Parallel()
+	issuer, end := jwttest.New(t, "i"), time.Now().Add(time.Hour)
+	const bobsRule = "jwt i sub=bob admin\n"
+	file := newTokenFile(t, issuer.Line("i", true)+"jwt i sub=ann read;name=users\n"+bobsRule)
+	o := servertest.Options{Env: file.env()}
+	kafka := listenForKafka(t, &o.Args)
+	s := servertest.Start(t, o)
+	ann := issuer.Sign("ann", jwttest.Claims{"exp": end.Unix()})
+	newAuditedClient(t, s.Addr, ann).leaves(s.Log, "DELETE /broker/topics/t",
+		"outcome=refused token=users(ann)@read @ … topic=t error=forbidden")
+
+	peers := map[string]net.Conn{}
+	for name, token := range map[string]string{"users(ann)@read": ann, "none": issuer.Sign("bob", nil)} {
+		peers[name] = testkit.Connect(t, kafka).Conn
+		if r, err := kafkaLogIn(peers[name], token); err != nil || r.ErrorCode != 0 {
+			t.Fatalf("%+v, %v", r, err)
+		}
+	}
+	s.SetClock(end)
+	file.replace(bobsRule, "")
+	s.Reload()
+	for name, peer := range peers {
+		_, err := kafkawire.Ask[kmsg.Response](peer, &kmsg.DeleteTopicsRequest{TopicNames: []string{"t"}})
+		lines := auditLines(s.Log(), "outcome=refused token="+name+" client="+peer.LocalAddr().String(), "DeleteTopics")
+		if err == nil || len(lines) != 1 {
+			t.Errorf("%s: %v, %q", name, err, lines)
+		}
+	}
+}
