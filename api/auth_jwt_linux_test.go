@@ -2,15 +2,10 @@ package api
 
 import (
 	"math"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"ayder/internal/auth"
-	"ayder/internal/textfile"
 	"ayder/test/testkit"
-	"ayder/test/testkit/jwttest"
 )
 
 func TestProduceWithAJWTAllocatesNothing(t *testing.T) {
@@ -18,12 +13,9 @@ func TestProduceWithAJWTAllocatesNothing(t *testing.T) {
 	if !ownProcess(t) {
 		return
 	}
-	issuer, path := jwttest.New(t, "i"), filepath.Join(t.TempDir(), "tokens")
-	lines := "dev\n" + issuer.Line("i", true) + "jwt i sub=* read=news,write/user.{sub}.;rate=1M/s;burst=1M"
-	testkit.Must(t, os.WriteFile(path, []byte(lines), 0o600))
-	tokens, err := auth.ParseFile(textfile.OS, path)
-	testkit.Must(t, err)
-	f := newFixture(t, readsOn(t), diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	// The plain token cannot write the topic, so what is measured has come with a JWT.
+	issuer, tokens := acceptingJWTs(t, "dev@admin/*,write=t\n", "read=news,write/user.{sub}.;rate=1M/s;burst=1M")
+	f := newFixture(t, readsOn(t), diskLog(t), tokens)
 	f.call("POST", "/broker/topics", `{"name":"user.ann.t","partitions":1}`)
 	f.warmUp()
 	c := f.rawClient(64)
