@@ -126,10 +126,9 @@ func (s *eventStream) endIfBehind() {
 		return
 	}
 	l := s.conn.loop
-	x := &exchange{conn: s.conn, head: []byte(s.head), owned: true}
+	x, err := s.conn.resolveAgain([]byte(s.head))
 	x.Stream = s.of
-	l.decode(x)
-	if l.resolve(x) == nil {
+	if err == nil {
 		_ = l.decodeQuery(x) // it was valid before
 	}
 	switch {

@@ -261,6 +261,7 @@ func (c *conn) reserveChunks() error {
 		x := &exchange{conn: c, head: c.chunked.head}
 		l.decode(x)
 		if err := l.resolve(x); err != nil {
+			l.endAudit(x.audit, wire.From(err))
 			return err
 		}
 		c.upload = l.claimUpload(x)

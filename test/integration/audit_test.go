@@ -170,6 +170,19 @@ func TestAuditLinesSayWhoDidWhat(t *testing.T) {
 	}
 }
 
+func TestACallThatIsRefusedAmongItsChunksIsAudited(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := newAuditedClient(t, s.Addr, "wrong")
+	const size = 65 << 10
+	head := "POST /broker/retention HTTP/1.1\r\n" + c.Header + "Transfer-Encoding: chunked\r\n\r\n"
+	testkit.Must(t, c.Send(fmt.Appendf(nil, "%s%x\r\n%s", head, size, strings.Repeat(" ", size))))
+	testkit.Eventually(t, "it is refused", func() bool { return strings.Contains(s.Log(), "turned away") })
+	if len(auditLines(s.Log(), c.address, "error=unauthorized")) != 1 {
+		t.Error(s.Log())
+	}
+}
+
 func TestACallThatHasFailedMayHaveTakenEffect(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
