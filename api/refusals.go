@@ -92,6 +92,9 @@ func (l *loop) noteRefusedProduce(x *exchange, err error) {
 	if e.Status < 400 || problem.WriterExpects(e.Code) {
 		return
 	}
+	if e.Code == wire.ErrEmptyNDJSON.Code && len(x.body) == 0 && x.args.has(pRoute) {
+		return // This is how ayder produce asks whether a server knows route=key.
+	}
 	if topic == nil {
 		l.logLimited(x.conn, turnedAway, e.Code, routeNames[r.id]+": "+e.Error())
 		return

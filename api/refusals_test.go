@@ -44,6 +44,7 @@ func TestARefusedProduceIsLoggedWithItsReason(t *testing.T) {
 	f.expect(412, "POST", "/broker/topics/t/produce?key=k&expected_offset=7", "")
 	f.expect(409, "POST", "/broker/topics/t/produce-ndjson?key=k&partition=0&writer=w&from=a&to=b", "1")
 	f.expect(400, "GET", "/broker/consume/t/g/0?limit=no", "")
+	f.expect(400, "POST", "/broker/topics/t/produce-ndjson?route=key&envelope=1", "")
 	hook := f.hook("produce")
 	for _, c := range [][4]string{
 		{"/broker/topics/t/produce-ndjson", "Traceback", "bad_ndjson"},
@@ -63,7 +64,9 @@ func TestARefusedProduceIsLoggedWithItsReason(t *testing.T) {
 			t.Errorf("%d lines with %s", n, c[2])
 		}
 	}
-	for _, unwanted := range []string{"unexpected_offset", "position_mismatch", "bad_parameter", "ticket="} {
+	for _, unwanted := range []string{
+		"unexpected_offset", "position_mismatch", "bad_parameter", "empty_ndjson", "ticket=",
+	} {
 		if log.count(unwanted) > 0 {
 			t.Errorf("%s is in the log", unwanted)
 		}
