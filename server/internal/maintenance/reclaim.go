@@ -234,25 +234,26 @@ func (r *reclaimer) fullDiskPass() error {
 		r.m.Node.CheckpointBoth()
 	}
 	e := r.m.Engine
-	freed, err := r.reclaimAll(e.NeededFrom)
-	if err == nil && !freed && len(e.Pipelines()) > 0 && r.m.Log.Full() {
+	helps, err := r.reclaimAll(e.NeededFrom)
+	if err == nil && !helps && len(e.Pipelines()) > 0 && r.m.Log.Full() {
 		// As a last resort: a pipeline releases deleted messages only with its next step, which needs space.
-		freed, err = r.reclaimAll(e.FloorOf)
+		helps, err = r.reclaimAll(e.FloorOf)
 	}
-	if err != nil || freed {
+	if err != nil || helps {
 		return err
 	}
 	return r.m.Log.RollIntoReserve(r.liveness(e.FloorOf))
 }
 
-// reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
-func (r *reclaimer) reclaimAll(first floorFunc) (freed bool, err error) {
+// reclaimAll frees everything that is not live, and makes the checkpoints that this requires. It helps if it has freed
+// something, or if the next time slice may.
+func (r *reclaimer) reclaimAll(first floorFunc) (helps bool, err error) {
 	o := aof.ReclaimOptions{SampleBytes: reclaimSampleBytes}
 	done, err := r.reclaim(r.liveness(first), o)
 	if done.Waiting > 0 && r.m.Node.CheckpointBoth() {
 		done, err = r.reclaim(r.liveness(first), o)
 	}
-	return done.Dropped+done.Rewritten > 0, err
+	return done.Dropped+done.Rewritten > 0 || r.unfinished, err
 }
 
 // reclaim adds compression and the time slices to the options of a pass. One that somebody waits for compresses only
@@ -391,7 +392,7 @@ func (r *reclaimer) checkpoint(frees int64) bool {
 
 func (r *reclaimer) endPass(err error) {
 	for _, l := range r.lists {
-		l.waits.Store(r.waitsFrom > 0 && r.waitsFrom <= l.index)
+		l.waits.Store(r.unfinished || (r.waitsFrom > 0 && r.waitsFrom <= l.index))
 		l.used.Store(true)
 	}
 	r.m.warnOnce(&r.lastError, "cannot reclaim disk space", err)

@@ -113,3 +113,43 @@ func TestAPassThatIsWaitedForGoesOnAfterItsTimeSlice(t *testing.T) {
 		t.Errorf("%d of %d bytes are freed", freed, before)
 	}
 }
+
+// A restart forgets the list, so the scan must not count while rewrites for it are left.
+func TestAListWaitsUntilItsLastTimeSlice(t *testing.T) {
+	const segments = 6
+	x := newIdleLog(t)
+	x.r.m.rewriteFor = time.Nanosecond
+	for range segments {
+		x.fill(0, liveStream, deadStream)
+	}
+	x.cover(segments)
+	list := x.r.m.cleaner.lists.Load().of[deadStream]
+	x.r.requested = true
+	if x.r.passIfDue(x.now); !x.r.unfinished || !list.waits.Load() {
+		t.Errorf("after one slice the pass is unfinished: %v, and the list waits: %v", x.r.unfinished, list.waits.Load())
+	}
+	x.r.m.Reclaim()
+	if x.r.tick(x.now); list.waits.Load() {
+		t.Error("it still waits after the last")
+	}
+}
+
+// The last resorts of a full disk cost pipelines their input, so they must wait until all segments are sampled.
+func TestAFullDiskIsNotHopelessWhileSamplesAreLeft(t *testing.T) {
+	x, other := newIdleLog(t), record.Stream{Topic: 3}
+	x.r.m.rewriteFor = time.Nanosecond
+	x.fill(0, liveStream)
+	x.fill(0, other)
+	x.fill(0, deadStream)
+	testkit.Eventually(t, "two segments are sealed", func() bool { return len(x.log.Verifiable()) == 2 })
+	x.r.m.Node = noCheckpoints{x.node}
+	floors := map[record.Stream]uint64{liveStream: 2, other: 6}
+	helps, err := x.r.reclaimAll(func(s record.Stream) (uint64, bool) { return floors[s], true })
+	if err != nil || !x.r.unfinished || !helps {
+		t.Errorf("the pass is unfinished: %v, and may help: %v, %v", x.r.unfinished, helps, err)
+	}
+}
+
+type noCheckpoints struct{ *idleNode }
+
+func (noCheckpoints) CheckpointBoth() bool { return false }
