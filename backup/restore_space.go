@@ -14,7 +14,7 @@ import (
 // than the volume that it came from. A restore compresses as many segments as it must, and finds out before it begins
 // whether that will do.
 
-var errTooLarge = errors.New("the restore does not fit")
+var errTooLarge = errors.New("the restore is not expected to fit")
 
 // sizes returns that of all segments together, that of the largest, and that of the checkpoint.
 func (w *plan) sizes() (segments, largest, checkpoint int64) {
@@ -47,8 +47,9 @@ func (d *destination) checkSpace() error {
 	last := w.segments[len(w.segments)-1]
 	sealed, largest, others := w.sizes()
 	sealed -= last.Size
-	if w.fetched { // a file is there twice for a while
-		others = 2*others + largest
+	shared := int64(0) // of the room for a fetched segment, what the last one may take afterwards
+	if w.fetched {     // a file is there twice for a while
+		others, shared = 2*others+largest, largest-last.Size
 	}
 	room := d.freeBytes() + d.leftoverBytes()
 	if sealed+others+max(largest, aof.SegmentBytesDefault) <= room {
@@ -65,7 +66,8 @@ func (d *destination) checkSpace() error {
 	}
 	figures := fmt.Sprintf("it needs about %d MiB with compression, and %s has room for %d MiB",
 		needed>>20+1, d.dir, room>>20)
-	if least := int64(best*float64(sealed-sealed/sampleErrorDivisor)) + others; least > room && !d.target.Force {
+	least := int64(best*float64(sealed-sealed/sampleErrorDivisor)) + others - shared
+	if least > room && !d.target.Force {
 		return fmt.Errorf("%w: %s; use a larger volume, or try all the same with ayder restore --force",
 			errTooLarge, figures)
 	}

@@ -49,6 +49,7 @@ func (a *Archive) TakeOver(ctx context.Context, s Successor) (*backup.Restored, 
 			claimed = err == nil
 			return err
 		}}
+		t.Force = true // A refusal would come again at every start, and it rests on an estimate.
 		t.Warn = func(text string) { s.Logger.Warn(text, "from", a.name) }
 		r, err := backup.RestoreFrom(ctx, src, nil, s.FS, s.Dir, t, src.sum, s.Progress)
 		if err != nil && claimed {

@@ -2,11 +2,13 @@ package archive_test
 
 import (
 	"crypto/rand"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/backup"
 	"ayder/backup/objstore"
@@ -111,7 +113,7 @@ func TestARestoreThatCannotFitSaysSoBeforeItBegins(t *testing.T) {
 	r, disk := withSegments(t, 3, (*rig).writeNoise), diskOf(10<<20)
 	a := r.archive(r.store)
 	_, err := a.Restore(t.Context(), disk, servertest.Dir, backup.Target{}, noProgress)
-	mustSay(t, err, "the restore does not fit: it needs about 16 MiB")
+	mustSay(t, err, "to fit: it needs about 16 MiB")
 	if slices.ContainsFunc(disk.Paths(), func(path string) bool { return !strings.HasSuffix(path, "LOCK") }) {
 		t.Errorf("it has made %v", disk.Paths())
 	}
@@ -121,9 +123,26 @@ func TestARestoreThatCannotFitSaysSoBeforeItBegins(t *testing.T) {
 	if mustSay(t, err, "no space left"); !strings.HasPrefix(said, "the restore may not fit") {
 		t.Errorf("it says %q", said)
 	}
-	disk.SetVolume(17 << 20) // What the attempt has left counts as room.
+	disk.SetVolume(14 << 20) // What the attempt has left counts as room, and the estimate errs on the large side.
 	got, err := a.Restore(t.Context(), disk, servertest.Dir, backup.Target{}, noProgress)
 	if err != nil || got.Index != r.index() {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// understatedDisk holds more than it says, as one does that compresses, or that is still freeing deleted files.
+type understatedDisk struct{ aof.FS }
+
+func (understatedDisk) Space(string) (free, size uint64) { return 1 << 20, 1 << 30 }
+
+func TestNoEstimateKeepsAServerFromRestoringAtItsStart(t *testing.T) {
+	t.Parallel()
+	r := withSegments(t, 1, nil)
+	var said strings.Builder
+	s := successor(servertest.Dir)
+	s.FS, s.Logger = understatedDisk{aoftest.NewMemFS(1)}, slog.New(slog.NewTextHandler(&said, nil))
+	got, err := r.archive(r.store).TakeOver(t.Context(), s)
+	if err != nil || got.Index != r.index() || !strings.Contains(said.String(), "the restore may not fit") {
+		t.Errorf("%+v, %v: %s", got, err, &said)
 	}
 }
