@@ -4,6 +4,7 @@ package simulation
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 )
@@ -16,6 +17,16 @@ const (
 	keptBallast    = "kept-ballast" // is one that keeps three segments
 )
 
+// ballast has each topic's message. What is kept compresses well. What is deleted does not, so a restore cannot make
+// room for a backup's surplus by compressing it.
+var ballast = map[string]string{keptBallast: string(make([]byte, ballastBytes)), deletedBallast: fixedNoise()}
+
+func fixedNoise() string {
+	b := make([]byte, ballastBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // it never fails
+	return string(b)
+}
+
 func (s *site) createBallastTopics() {
 	const settings = `{"name":%q,"partitions":1,"max_bytes":%d}`
 	s.do("POST", "/broker/topics", fmt.Sprintf(settings, deletedBallast, 1_000_000))
@@ -25,7 +36,7 @@ func (s *site) createBallastTopics() {
 func (s *site) writeBallast() error { return s.writeBallastTo(deletedBallast) }
 
 func (s *site) writeBallastTo(topic string) error {
-	return call(s.admin(), "POST", "/broker/topics/"+topic+"/produce", string(make([]byte, ballastBytes)), nil)
+	return call(s.admin(), "POST", "/broker/topics/"+topic+"/produce", ballast[topic], nil)
 }
 
 func (s *site) fillSegments(count int) { s.fill(deletedBallast, count) }
