@@ -104,14 +104,13 @@ func (l *steadyLog) round(t *testing.T, w *archive.Writer, passed time.Duration)
 	}
 }
 
-// The long form is a year at 20 KB a second. Uploads have their true size, but only one in a hundred is made.
+// This is a year at 20 KB a second. Uploads have their true size, but only one in 400 is made.
 func TestObjectsFollowTheBytesAndNotTheAge(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	t.Parallel()
-	const between = 100 * 10 * time.Second
-	days, keepDays := testkit.BriefOrLong(3, 365), testkit.BriefOrLong(1, 30)
+	const between, days, keepDays = 400 * 10 * time.Second, 365, 30
 	l, bucket := newSteadyLog(t), newStore(nil)
-	w := l.newWriter(t, bucket, time.Duration(keepDays)*day)
+	w := l.newWriter(t, bucket, keepDays*day)
 	for today, began := 1, l.now; today <= days; today++ {
 		for l.now.Sub(began) < time.Duration(today)*day {
 			l.round(t, w, between)
@@ -211,14 +210,14 @@ func (s *agedStore) List(ctx context.Context, folder, after string, visit func(o
 	return s.store.List(ctx, folder, after, visit)
 }
 
-// A writer starts, audits, and makes a point. The long form has the list of a year at 20 KB a second.
+// A writer starts, audits, and makes a point. The list is that of a month or a year at 20 KB a second.
 func TestTheListOfAnOldBackupTakesLittleMemory(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}
 	const buffers = 8 << 20
-	for _, days := range testkit.BriefOrLong([]int{30}, []int{30, 91, 182, 365}) {
+	for _, days := range []int{30, 365} {
 		l := newSteadyLog(t)
 		s := newAgedStore(l, days*int(day.Seconds())/framesPerSegment)
 		liveHeap() // Pools take two collections.

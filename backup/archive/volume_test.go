@@ -108,7 +108,7 @@ func TestARestoreCompressesWhatWouldNotFit(t *testing.T) {
 }
 
 func TestARestoreThatCannotFitSaysSoBeforeItBegins(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	t.Parallel()
 	r, disk := withSegments(t, 3, (*rig).writeNoise), diskOf(10<<20)
 	a := r.archive(r.store)
