@@ -56,7 +56,8 @@ func (d *destination) checkSpace() error {
 		return nil
 	}
 	_, _, lastBytes, err := repair.SampleCompression(&last.Piece, w.read, 0)
-	if others += lastBytes; err != nil || sealed+others <= room {
+	others += lastBytes
+	if err != nil || sealed+others <= room {
 		return nil
 	}
 	best, average, known := w.sampleCompression(sealed)

@@ -108,7 +108,8 @@ func (l *steadyLog) round(t *testing.T, w *archive.Writer, passed time.Duration)
 func TestObjectsFollowTheBytesAndNotTheAge(t *testing.T) {
 	testkit.LongOnly(t)
 	t.Parallel()
-	const between, days, keepDays = 400 * 10 * time.Second, 365, 30
+	const between = 400 * 10 * time.Second
+	const days, keepDays = 365, 30
 	l, bucket := newSteadyLog(t), newStore(nil)
 	w := l.newWriter(t, bucket, keepDays*day)
 	for today, began := 1, l.now; today <= days; today++ {

@@ -31,7 +31,8 @@ func TestEveryStateRestoresWhileBlobsAreJoined(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	r := withSmallBlobs(t)
-	index, earlier, points := r.index(), r.written[2].index, len(r.store.namesIn("points"))
+	index, earlier := r.index(), r.written[2].index
+	points := len(r.store.namesIn("points"))
 	uploads, allowed := map[string]int{}, false
 	r.store.refuse = func(name string, _ []byte) error {
 		if strings.HasPrefix(name, "blobs/00000000000000000000") { // A start tests the store.

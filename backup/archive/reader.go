@@ -163,8 +163,9 @@ func (s *Source) spansIn(p *aof.Piece) []span {
 	if !has || s.Files[i].ID != p.ID {
 		return nil
 	}
-	if f, pos := &s.Files[i], int64(0); f != s.spansOf {
+	if f := &s.Files[i]; f != s.spansOf {
 		s.spans, s.spansOf = slices.Grow(s.spans[:0], len(f.Chunks)), f
+		pos := int64(0)
 		for j := range f.Chunks {
 			s.spans = append(s.spans, span{pos, s.firstChunks[i] + j, &f.Chunks[j]})
 			pos += f.Chunks[j].size()

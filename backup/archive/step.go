@@ -117,7 +117,8 @@ func (s *state) apply(seq uint64, summed *summedStep) error {
 		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
 		s.base = next.marker()
-		s.sums, s.chunkCount, s.segmentBytes, s.checkpointBytes = nil, 0, 0, 0
+		s.sums, s.chunkCount = nil, 0
+		s.segmentBytes, s.checkpointBytes = 0, 0
 		for i := range next.Files {
 			s.count(&next.Files[i])
 		}
@@ -365,7 +366,8 @@ func (r *readAhead) at(i int) ([]byte, error) {
 func (r *readAhead) end(i int) int {
 	end := min(r.count, i+2*transfersMax)
 	for next, bytes := i, int64(0); next < end && r.size != nil; next++ {
-		if bytes += r.size(next); bytes > readAheadBytes && next > i+1 {
+		bytes += r.size(next)
+		if bytes > readAheadBytes && next > i+1 {
 			return next
 		}
 	}

@@ -120,7 +120,8 @@ func TestARestoreThatCannotFitSaysSoBeforeItBegins(t *testing.T) {
 	said := ""
 	forced := backup.Target{Force: true, Warn: func(text string) { said += text }}
 	_, err = a.Restore(t.Context(), disk, servertest.Dir, forced, noProgress)
-	if mustSay(t, err, "no space left"); !strings.HasPrefix(said, "the restore may not fit") {
+	mustSay(t, err, "no space left")
+	if !strings.HasPrefix(said, "the restore may not fit") {
 		t.Errorf("it says %q", said)
 	}
 	disk.SetVolume(14 << 20) // What the attempt has left counts as room, and the estimate errs on the large side.

@@ -125,11 +125,13 @@ func TestAListWaitsUntilItsLastTimeSlice(t *testing.T) {
 	x.cover(segments)
 	list := x.r.m.cleaner.lists.Load().of[deadStream]
 	x.r.requested = true
-	if x.r.passIfDue(x.now); !x.r.unfinished || !list.waits.Load() {
-		t.Errorf("after one slice the pass is unfinished: %v, and the list waits: %v", x.r.unfinished, list.waits.Load())
+	x.r.passIfDue(x.now)
+	if !x.r.unfinished || !list.waits.Load() {
+		t.Errorf("the pass is unfinished: %v, and the list waits: %v", x.r.unfinished, list.waits.Load())
 	}
 	x.r.m.Reclaim()
-	if x.r.tick(x.now); list.waits.Load() {
+	x.r.tick(x.now)
+	if list.waits.Load() {
 		t.Error("it still waits after the last")
 	}
 }
