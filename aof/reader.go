@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ayder/aof/internal/cold"
-	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
@@ -41,7 +40,8 @@ type Reader struct {
 	frame record.Frame // the one at at, verified; it aliases the window
 	at    int64        // where frame is, 0 if none
 
-	blocks cold.Reader // of a cold segment
+	blocks     cold.Reader // of a cold segment
+	readsAhead bool        // the system may, in file
 
 	release *time.Timer // see releaseLater
 }
@@ -275,8 +275,8 @@ func (r *Reader) open(s *segment) error {
 	r.seg = s
 	r.file = f
 	r.at = 0
+	r.readsAhead = true
 	if !r.unplanned {
-		disk.NoReadAhead(f)
 		f = plannedFile{f, r, s.Path()}
 	}
 	r.w.Seed = s.Seed

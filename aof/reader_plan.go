@@ -42,6 +42,7 @@ type plannedFile struct {
 // ReadAt waits for what is planned of p. If the system's cache still lacks some of it, it goes to the disk by itself.
 func (f plannedFile) ReadAt(p []byte, off int64) (int, error) {
 	fetcher, c := f.reader.log.fetcher, f.reader.scan
+	f.reader.setReadAhead(f.File, c == nil)
 	if c != nil {
 		fetcher.Await(f.path, pacing.Range{From: off, To: off + int64(len(p))})
 	}
@@ -60,15 +61,29 @@ func (f plannedFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
+// setReadAhead leaves reading ahead to the system where there is no scan. Single records may well follow each other in
+// the file, as the appends of a Durable Stream do. Under r.mu.
+func (r *Reader) setReadAhead(f File, on bool) {
+	if r.readsAhead != on {
+		disk.SetReadAhead(f, on)
+		r.readsAhead = on
+	}
+}
+
 // readPlan collects the places of a file that are to be fetched.
 type readPlan struct {
 	ranges []pacing.Range
+	from   int64 // what lies before it is in the last plan
 	left   int64 // of the cost that it may have
 	gapMax int64 // bytes between two places that cost less than another read
 }
 
 // add takes the next place, and reports whether there is room for more.
 func (p *readPlan) add(place pacing.Range) bool {
+	if place.To <= p.from {
+		return true
+	}
+	place.From = max(place.From, p.from)
 	if last := &p.ranges[len(p.ranges)-1]; last.To > 0 && place.From >= last.From && place.From-last.To <= p.gapMax {
 		p.left -= max(place.To-last.To, 0)
 		last.To = max(last.To, place.To)
@@ -77,6 +92,16 @@ func (p *readPlan) add(place pacing.Range) bool {
 		p.ranges = append(p.ranges, place)
 	}
 	return p.left > 0
+}
+
+// fillHugePage extends a long last range to the end of its huge page, and reports whether there is such a range.
+func (p *readPlan) fillHugePage(fileBytes int64) bool {
+	last := &p.ranges[len(p.ranges)-1]
+	if last.To-last.From < disk.HugePageBytes {
+		return false
+	}
+	last.To = min(pacing.HugePageEnd(last.To-1), fileBytes)
+	return true
 }
 
 // planAhead is called before the section or the block with offset is read from a file.
@@ -97,7 +122,7 @@ func (r *Reader) planAhead(sp span, offset, end uint64) {
 	// A gap is worth more if other scans will find their sections in it.
 	sharing := l.scans.beginPlan(c, wants, l.o.plansCostMax(), l.firstOfSegmentBefore(sp.seg))
 	p := readPlan{
-		ranges: []pacing.Range{{From: c.plannedTo, To: c.plannedTo}}, left: c.planCost,
+		ranges: []pacing.Range{{From: c.plannedTo, To: c.plannedTo}}, from: c.plannedTo, left: c.planCost,
 		gapMax: min(sharing*pacing.ReadCostBytes, planGapMax),
 	}
 	if sp.seg.Cold() {
@@ -105,12 +130,14 @@ func (r *Reader) planAhead(sp span, offset, end uint64) {
 	} else {
 		r.planSections(&p, sp, end)
 	}
+	// Asking the cache may begin to read a small page, so with huge pages that is left to the span's last plan.
+	huge := p.left <= 0 && p.fillHugePage(sp.seg.FileBytes())
 	c.missed, c.plannedTo = false, p.ranges[len(p.ranges)-1].To
 	if p.ranges[0].From == p.ranges[0].To {
 		p.ranges = p.ranges[1:]
 	}
 	long := continued && c.planCost >= planCostLong
-	if long && len(p.ranges) > 0 && r.isCached(sp.seg, c.plannedTo-1) {
+	if long && !huge && len(p.ranges) > 0 && r.isCached(sp.seg, c.plannedTo-1) {
 		l.scans.stopPlanning(c)
 		return
 	}

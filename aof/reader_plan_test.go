@@ -232,6 +232,71 @@ func TestAReplayKeepsItsSpeedWhereCommitsAreNotDelayed(t *testing.T) {
 	})
 }
 
+// Those cost the kernel half the time of small pages.
+func TestAReplayInOrderFetchesHugePages(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	inReplayRig(t, 1, 32, func(r *replayRig) {
+		r.use(deepDisk)
+		before := r.fs.Traffic()
+		r.replay(1, 1, fromStart, r.cold)
+		got := r.fs.Traffic().Sub(before)
+		t.Log(got.ColdReads, got.ColdReadBytes)
+		if got.ColdReadBytes < int64(got.ColdReads)*600<<10 {
+			t.Fail()
+		}
+	})
+}
+
+// advisedFS notes whether the system may read ahead at each read of a segment.
+type advisedFS struct {
+	aof.FS
+	reads []bool
+}
+
+type advisedFile struct {
+	aof.File
+	fs    *advisedFS
+	ahead bool
+}
+
+func (a *advisedFS) Open(path string, mode aof.Mode) (aof.File, error) {
+	f, err := a.FS.Open(path, mode)
+	if err != nil || mode != aof.ReadOnly || filepath.Ext(path) != ".aof" {
+		return f, err
+	}
+	return &advisedFile{f, a, true}, nil
+}
+
+func (f *advisedFile) SetReadAhead(on bool) { f.ahead = on }
+
+func (f *advisedFile) ReadAt(p []byte, off int64) (int, error) {
+	f.fs.reads = append(f.fs.reads, f.ahead)
+	return f.File.ReadAt(p, off)
+}
+
+// A Durable Stream is read append by append, which nothing plans.
+func TestTheSystemReadsAheadOfSingleRecordsOnly(t *testing.T) {
+	t.Parallel()
+	fsys := &advisedFS{}
+	r := newRig(t, func(o *aof.Options) {
+		fsys.FS, o.FS = o.FS, fsys
+		o.SegmentBytes, o.TailBytes = 256<<10, 1
+	})
+	for r.log.Segments() < 3 {
+		r.events(one)
+	}
+	reader := r.log.NewReader()
+	defer reader.Close()
+	for i, count := range []uint64{1, 5, 1, 5} {
+		fsys.reads = nil
+		offset := 10 * uint64(i)
+		_, err := reader.Read(one, offset, offset+count, true, func(record.Section) bool { return true })
+		testkit.Must(t, err)
+		mustEqual(t, slices.Compact(fsys.reads), []bool{count == 1})
+	}
+}
+
 func TestAProducerThatComesLateGetsItsShare(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

@@ -165,6 +165,9 @@ type Prefetcher interface {
 	Prefetch(path string, from, to int64)
 }
 
+// HugePageBytes is the size and alignment of the parts that cost a Prefetcher the least CPU time.
+const HugePageBytes = 2 << 20
+
 // cachedReader is a File that can be read without waiting for the disk.
 type cachedReader interface {
 	ReadCached(p []byte, off int64) (cached, known bool)
@@ -225,14 +228,18 @@ func DropCacheBefore(f File, pos int64) {
 }
 
 // aheadReader is a File of which the system reads more than it is asked for.
-type aheadReader interface{ NoReadAhead() }
+type aheadReader interface{ SetReadAhead(on bool) }
 
-// NoReadAhead has the system read only what is asked for through f, where that is possible.
-func NoReadAhead(f File) {
+// SetReadAhead says whether the system may read more than is asked for through f, where that can be said. At first it
+// may.
+func SetReadAhead(f File, on bool) {
 	if r, ok := as[aheadReader](f); ok {
-		r.NoReadAhead()
+		r.SetReadAhead(on)
 	}
 }
+
+// NoReadAhead has the system read only what is asked for through f.
+func NoReadAhead(f File) { SetReadAhead(f, false) }
 
 // preallocator is a File that can allocate its full size up front, so a full disk is detected before megabytes are
 // written.

@@ -29,8 +29,14 @@ func (f *osFile) DropCache(before int64) {
 	_ = unix.Fadvise(int(f.Fd()), 0, before, unix.FADV_DONTNEED)
 }
 
-// NoReadAhead implements aheadReader.
-func (f *osFile) NoReadAhead() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) }
+// SetReadAhead implements aheadReader.
+func (f *osFile) SetReadAhead(on bool) {
+	advice := unix.FADV_RANDOM
+	if on {
+		advice = unix.FADV_NORMAL
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, advice)
+}
 
 // WriteBack implements backWriter. File systems that lack the call leave everything to Sync.
 func (f *osFile) WriteBack() error {
@@ -88,6 +94,9 @@ func (osFS) Prefetch(path string, from, to int64) {
 		return
 	}
 	defer f.Close()
+	if from%HugePageBytes == 0 && to-from == HugePageBytes && prefetchHugePage(int(f.Fd()), from) == nil {
+		return
+	}
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return
@@ -96,6 +105,27 @@ func (osFS) Prefetch(path string, from, to int64) {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)
 	_ = unix.Fadvise(int(f.Fd()), from, to-from, unix.FADV_WILLNEED)
 	_, _ = unix.Sendfile(int(null.Fd()), int(f.Fd()), &from, int(to-from))
+}
+
+// prefetchHugePage has the cache take a part as one page, where the kernel and the file system can do that. Advice
+// alone fills it in small pages, which cost twice as much to fill and to read. Nothing touches the mapping, so an
+// unreadable sector is an error and no signal.
+func prefetchHugePage(fd int, from int64) error {
+	m, err := unix.Mmap(fd, from, HugePageBytes, unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return err
+	}
+	defer unix.Munmap(m)
+	err = cmp.Or(unix.Madvise(m, unix.MADV_RANDOM), unix.Madvise(m, unix.MADV_HUGEPAGE))
+	if err == nil {
+		err = unix.Madvise(m[:1], unix.MADV_POPULATE_READ)
+	}
+	if err != nil {
+		return err
+	}
+	// If that has read only a small page, the rest must not follow page by page.
+	_ = unix.Fadvise(fd, from, HugePageBytes, unix.FADV_WILLNEED)
+	return unix.Madvise(m, unix.MADV_POPULATE_READ)
 }
 
 // AwaitWrites waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before

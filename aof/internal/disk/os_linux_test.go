@@ -110,6 +110,27 @@ func TestALockOnAnOverlayNoticesAMount(t *testing.T) {
 	}
 }
 
+func TestAHugePageIsPrefetchedWhole(t *testing.T) {
+	path, data := filepath.Join(t.TempDir(), "file"), bytes.Repeat([]byte("0123456789abcdef"), HugePageBytes*5/32)
+	testkit.Must(t, WriteSynced(OS(), path, data))
+	f, err := OS().Open(path, ReadOnly)
+	testkit.Must(t, err)
+	defer f.Close()
+	if _, known := ReadCached(f, make([]byte, 1), 0); !known {
+		t.Skip("the file system cannot tell what is cached")
+	}
+	for _, from := range []int64{HugePageBytes, 2 * HugePageBytes} { // the file ends within the second
+		want := data[from:min(from+HugePageBytes, int64(len(data)))]
+		testkit.Eventually(t, "the part is cached", func() bool {
+			DropCache(f)
+			osFS{}.Prefetch(path, from, from+HugePageBytes)
+			p := make([]byte, len(want))
+			cached, _ := ReadCached(f, p, from)
+			return cached && bytes.Equal(p, want)
+		})
+	}
+}
+
 func TestWhatWasPrefetchedIsReadFromTheCache(t *testing.T) {
 	path, data := filepath.Join(t.TempDir(), "file"), bytes.Repeat([]byte("0123456789abcdef"), 4*BlockBytes)
 	testkit.Must(t, WriteSynced(OS(), path, data))

@@ -38,7 +38,7 @@ type Range struct{ From, To int64 }
 // Cost is the disk's time for reading the range at once, as a number of bytes.
 func (r Range) Cost() int64 { return max(r.To-r.From, ReadCostBytes) }
 
-// part is whole blocks, at most partBytes. Neighbours are read together where the window is large.
+// part is whole blocks of one huge page, at most partBytes. Neighbours are read together where the window is large.
 type part struct {
 	Range
 	path        string
@@ -80,7 +80,7 @@ func (f *Fetcher) Add(q *Queue, path string, ranges ...Range) {
 func (f *Fetcher) add(q *Queue, path string, r Range) {
 	list := f.pending[path]
 	for i := firstEndingAfter(list, r.From); r.From < r.To && f.parts < partsMax; i++ {
-		to := min(r.To, r.From+partBytes)
+		to := min(r.To, r.From+partBytes, HugePageEnd(r.From))
 		if i < len(list) {
 			to = min(to, list[i].From)
 		}
@@ -93,6 +93,9 @@ func (f *Fetcher) add(q *Queue, path string, r Range) {
 		r.From = list[i].To
 	}
 }
+
+// HugePageEnd returns the end of the huge page that has a position.
+func HugePageEnd(pos int64) int64 { return pos - pos%disk.HugePageBytes + disk.HugePageBytes }
 
 func firstEndingAfter(list []*part, pos int64) int {
 	return sort.Search(len(list), func(i int) bool { return list[i].To > pos })
@@ -127,7 +130,7 @@ func (f *Fetcher) begin() {
 		if first == nil {
 			return
 		}
-		r := f.join(first, most)
+		r := f.join(first, most, window == windowMax)
 		f.reads++
 		f.cost += r.Cost()
 		f.atDisk++
@@ -157,11 +160,21 @@ func takeTurn(queues *[]*Queue) *part {
 	return nil
 }
 
-// join marks a part as begun, and those that follow it without a gap, up to so many bytes in all.
-func (f *Fetcher) join(first *part, most int64) Range {
-	list, r := f.pending[first.path], Range{first.From, first.From}
-	for _, p := range list[firstEndingAfter(list, r.From):] {
-		if p.begun || p.From != r.To || p.To-r.From > most {
+// join marks a part as begun, and those that follow it in its huge page without a gap, up to so many bytes in all. With
+// whole, it takes more if that fills the huge page.
+func (f *Fetcher) join(first *part, most int64, whole bool) Range {
+	list := f.pending[first.path]
+	list = list[firstEndingAfter(list, first.From):]
+	to, n := first.From, 0
+	for n < len(list) && !list[n].begun && list[n].From == to && to < HugePageEnd(first.From) {
+		to, n = list[n].To, n+1
+	}
+	if whole && to-first.From == disk.HugePageBytes {
+		most = disk.HugePageBytes
+	}
+	r := Range{first.From, first.From}
+	for _, p := range list[:n] {
+		if p.To-r.From > most {
 			break
 		}
 		p.begun, r.To = true, p.To

@@ -14,7 +14,7 @@ const (
 	ReadCostBytes = 32 << 10
 
 	partBytes     = 64 << 10  // the largest read while the window is small
-	readBytesMax  = 512 << 10 // and while it is large
+	readBytesMax  = 512 << 10 // and while it is large, except for huge pages while it is fully open
 	readsInWindow = 4         // at least, so that the disk has work while one is replaced
 	readsMax      = 32        // under way, each on a thread
 	partsMax      = 8192      // that are queued or under way; beyond that, readers read for themselves
