@@ -91,7 +91,7 @@ func (l *loop) checkCut(
 			return false
 		})
 	}
-	return reply{later: true}, l.broker.Offload(read, func(err error) {
+	return reply{later: true}, l.broker.OffloadRead(broker.ShortRead, read, func(err error) {
 		switch {
 		case err == nil && fits:
 			k.durable.cutOf = p.Stream.ID

@@ -149,6 +149,7 @@ func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 func (w *kvWatcher) sendChunk(l *loop, end uint64) {
 	p := &kvChunk{w: w, memory: w.stream.conn.memory.beginChunk(), next: w.next, end: end}
 	read := func(r broker.Reader, _ bool) error { return p.readState(r) }
+	cost := broker.LongRead
 	if w.state == nil {
 		p.out = l.body[:0]
 		err := p.read(l.broker.Reader(), false)
@@ -157,9 +158,9 @@ func (w *kvWatcher) sendChunk(l *loop, end uint64) {
 			w.take(l, p, err, w.stream.write)
 			return
 		}
-		read = p.read
+		read, cost = p.read, l.server.broker.ReadCost(engine.KVStream(w.bucket), p.next, end, end)
 	}
-	w.stream.offload(renderJob{&p.out, streamChunkBytes, broker.LongRead, read}, func(err error) {
+	w.stream.offload(renderJob{&p.out, streamChunkBytes, cost, read}, func(err error) {
 		w.take(l, p, err, w.stream.writePooled)
 	})
 }

@@ -126,7 +126,8 @@ func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, er
 		}
 		l.rerunUnless(k, err)
 	}
-	return reply{later: true}, l.broker.Offload(func(broker.Reader) error { return work(k) }, done)
+	job := func(broker.Reader) error { return work(k) }
+	return reply{later: true}, l.broker.OffloadRead(broker.ShortRead, job, done)
 }
 
 // at runs f on a loop: now, if that is this one.

@@ -172,7 +172,7 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 		return nil, err
 	}
 	if err == nil && len(jobs) == 1 && jobs[0].Large {
-		err = w.call.Offload(func(r Reader) error {
+		err = w.call.OffloadRead(ShortRead, func(r Reader) error {
 			return jobs[0].Load(r, func(d *Delivery) { jobs[0].Delivery = d.clone() })
 		})
 	}

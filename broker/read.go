@@ -15,7 +15,7 @@ import (
 // Reader finds stored messages, those of rocket topics too.
 type Reader = eval.Reader
 
-// ErrCold says that a read would have to wait for the disk. See Loop.Offload.
+// ErrCold says that a read would have to wait for the disk. See Loop.OffloadRead.
 var ErrCold = aof.ErrCold
 
 // Reader is the loop's own. It must not be asked to block.
@@ -23,7 +23,8 @@ func (l *Loop) Reader() Reader { return l.reader }
 
 // ReadCost is an estimate of a job's work in the log's files, as a number of bytes.
 //
-// Short reads have workers of their own, so that they never wait for the pages of a replay.
+// Short reads have workers of their own, so that they never wait for the pages of a replay. The work on a request's
+// body counts as short too, or producers would wait for those pages.
 type ReadCost int64
 
 // The costs of jobs that need no estimate.
@@ -59,13 +60,8 @@ func (b *Broker) readersFor(cost ReadCost) *eval.Pool {
 	return b.readers
 }
 
-// Offload runs job on a goroutine that may wait for the disk, and then calls done on this loop with its result.
+// OffloadRead runs job on a goroutine that may wait for the disk, and then calls done on this loop with its result.
 // It does neither if too many jobs are waiting.
-func (l *Loop) Offload(job func(Reader) error, done func(error)) error {
-	return l.OffloadRead(LongRead, job, done)
-}
-
-// OffloadRead is Offload for a job that may be short.
 func (l *Loop) OffloadRead(cost ReadCost, job func(Reader) error, done func(error)) error {
 	if !l.broker.readersFor(cost).Add(l.offloaded(job, done)) {
 		return problem.Overloaded

@@ -255,7 +255,7 @@ func (c *Call) ReadStream(
 	if err != nil {
 		return nil, err
 	}
-	err = c.Offload(func(r Reader) error {
+	err = c.OffloadRead(p.ReadCost(c.broker), func(r Reader) error {
 		return p.Read(r, true, func(m *record.Record, cut uint64) bool { return visit(p, m, cut) })
 	})
 	if err != nil {

@@ -159,7 +159,7 @@ func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epo
 	var first uint64 // the job may outlive a call that is cancelled
 	if err == nil {
 		// A consumer may have read records that compaction has removed since. It must not take that for a truncation.
-		err = c.Offload(func(r broker.Reader) error {
+		err = c.OffloadRead(broker.ShortRead, func(r broker.Reader) error {
 			stored := c.storedRange(r, p)
 			found, frameMs, damage := stored.FirstMessageFrom(fork)
 			switch {

@@ -341,7 +341,7 @@ func (c *call) findEpochs(topics map[*engine.Partition]string, all commits) erro
 	if len(log) == 0 || len(all) == 0 {
 		return nil
 	}
-	return c.Offload(func(r broker.Reader) error {
+	return c.OffloadRead(broker.ShortRead, func(r broker.Reader) error {
 		for p, topic := range topics {
 			index := int32(p.Stream().Partition)
 			if at, has := all[topic][index]; has {

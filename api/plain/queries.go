@@ -16,7 +16,7 @@ const textBytesSmall = 4 << 10 // a larger body waits for its turn to be parsed
 // parseText runs parse on a body of up to wire.TextBytesMax, which may need a lot of memory.
 func (r *Request) parseText(parse func() error) error {
 	if len(r.Body) > textBytesSmall {
-		return r.Offload(func(broker.Reader) error { return parse() })
+		return r.OffloadRead(broker.ShortRead, func(broker.Reader) error { return parse() })
 	}
 	return parse()
 }
