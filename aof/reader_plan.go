@@ -202,9 +202,10 @@ func (r *Reader) isCached(s *segment, pos int64) bool {
 	return cached
 }
 
-// fetchNextSidecar queues the index that the scan needs after a span.
+// fetchNextSidecar queues the index that the scan needs after a span. It leaves out a segment that is in a summary,
+// because finding that takes reads of stream tables, which the scan would then make again.
 func (r *Reader) fetchNextSidecar(sp span, end uint64) {
-	if st, next, _ := r.log.locate(sp.run.Stream, sp.run.Next, end, true); st != nil {
+	if st, next, _ := r.log.locate(sp.run.Stream, sp.run.Next, end, false); st != nil {
 		r.fetchSidecar(next.seg)
 	}
 }

@@ -393,6 +393,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
 				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
+				"key_from": "json:a", "idempotency_key_from": "json:a", "echo": "query:a", "echo_if": "json:a=b",
 			}[name]
 			if good == "" {
 				good = "1"

@@ -9,6 +9,7 @@ import (
 	"os"
 	"sort"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -311,9 +312,14 @@ func (s *session) env(name, initial string) string {
 	return initial
 }
 
+// noticing is needed because the library's goroutines give notices too.
+var noticing sync.Mutex
+
 // notice tells the user something that is no error.
 func (s *session) notice(format string, args ...any) {
 	if !s.quiet {
+		noticing.Lock()
+		defer noticing.Unlock()
 		fmt.Fprintf(s.Err, format+"\n", args...)
 	}
 }

@@ -68,15 +68,8 @@ type client struct {
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.
 func newClient(servers, token, caFile string, retry time.Duration, notice func(string, ...any)) (*client, error) {
-	var noticing sync.Mutex
-	tell := func(format string) func(error) {
-		return func(err error) {
-			noticing.Lock()
-			defer noticing.Unlock()
-			notice(format, withHint(err))
-		}
-	}
-	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: oncePerPath(tell("%v"))}
+	tell := func(format string) func(error) { return func(err error) { notice(format, withHint(err)) } }
+	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: withoutRepeats(tell("%v"))}
 	c := &client{retry: retry, options: options}
 	var err error
 	if c.servers, err = ayder.ParseServers(servers); err != nil {
@@ -99,15 +92,17 @@ func (c *client) useTokenFile(path string) {
 	}
 }
 
-// oncePerPath leaves out repeated warnings of a dropped path. A command may have several clients of one server, and
-// each of them warns.
-func oncePerPath(warn func(error)) func(error) {
+// withoutRepeats leaves out repeated warnings of a dropped path, since a command may have several clients of one
+// server. It also leaves out that a producer has stopped, which the command reports as its error.
+func withoutRepeats(warn func(error)) func(error) {
 	var told sync.Map
 	return func(err error) {
 		if text := err.Error(); strings.HasPrefix(text, "ignoring the path") {
 			if _, again := told.LoadOrStore(text, true); again {
 				return
 			}
+		} else if strings.HasPrefix(text, "the producer of ") && strings.Contains(text, " has stopped: ") {
+			return
 		}
 		warn(err)
 	}
