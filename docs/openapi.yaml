@@ -229,7 +229,7 @@ paths:
         - {name: prefix, in: query, description: only names that begin with this, schema: {type: string}}
         - {name: partition, in: query, description: 'Default: all', schema: {type: integer, format: int64, minimum: 0}}
         - {name: limit, in: query, description: a page exceeds it only to include all partitions of its last name, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
-        - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+        - $ref: '#/components/parameters/list_after'
       responses:
         '200': {description: The positions, content: {application/json: {schema: {$ref: '#/components/schemas/WriterList'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -268,18 +268,18 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
+        - $ref: '#/components/parameters/group'
         - {name: cursor, in: query, description: from the previous page; overrides `offset` and `from_ts_ms`, schema: {type: string}}
         - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {type: string, enum: [earliest, latest, '0', '-1']}}
         - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, format: int64, minimum: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
+        - $ref: '#/components/parameters/page_limit'
+        - $ref: '#/components/parameters/max_bytes'
+        - $ref: '#/components/parameters/encoding'
         - $ref: '#/components/parameters/filter_key'
         - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
-        - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
@@ -325,29 +325,29 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
+        - $ref: '#/components/parameters/group'
         - {name: partition, in: path, required: true, schema: {type: integer, format: int64, minimum: 0}}
         - name: offset
           in: query
           description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
           schema: {type: string, pattern: '^(-1|[0-9]+|earliest|latest)$', examples: [earliest, latest, '42']}
-        - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
+        - $ref: '#/components/parameters/offset_history'
         - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
-        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
+        - $ref: '#/components/parameters/encoding'
         - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/filter_key'
         - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
-        - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/stream_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
-        - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
+        - $ref: '#/components/parameters/last_event_id'
       responses:
         '200':
           description: A page or a stream
@@ -939,8 +939,8 @@ paths:
       summary: List the schedules, by name
       x-role: read
       parameters:
-        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
-        - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+        - $ref: '#/components/parameters/list_limit'
+        - $ref: '#/components/parameters/list_after'
         - $ref: '#/components/parameters/clusters'
       responses:
         '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, x-const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
@@ -995,7 +995,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/schedule'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {$ref: '#/components/responses/Deleted'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules/{schedule}/run:
@@ -1029,7 +1029,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/clusters'
-        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
+        - $ref: '#/components/parameters/list_limit'
         - {name: after, in: query, description: the last `topic/name/direction` of the previous page, schema: {type: string}}
         - {name: search, in: query, description: only those whose `topic/name/direction` contains this, schema: {type: string}}
         - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, last_contact_ms, -last_contact_ms]}}
@@ -1115,7 +1115,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/link'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {$ref: '#/components/responses/Deleted'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/links/{link}/resume:
@@ -1332,7 +1332,7 @@ paths:
       summary: Show a pipeline's definition and progress
       x-role: read
       parameters:
-        - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - $ref: '#/components/parameters/pipeline'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -1373,7 +1373,7 @@ paths:
       summary: Delete a pipeline; the rows it has written stay
       x-role: admin
       parameters:
-        - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - $ref: '#/components/parameters/pipeline'
       responses:
         '200':
           description: Deleted
@@ -1392,7 +1392,7 @@ paths:
       summary: List the queue groups, by topic and name
       x-role: read
       parameters:
-        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
+        - $ref: '#/components/parameters/list_limit'
         - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
@@ -1457,7 +1457,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {$ref: '#/components/responses/Deleted'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/take:
@@ -1489,10 +1489,10 @@ paths:
         - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, format: int64, minimum: 1, default: 1}}
         - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale, the response is 409 and nothing is taken', schema: {type: string}}
         - {name: linger_ms, in: query, description: 'with `ack` and `wait_ms`: while no message is at hand, the acknowledgement waits up to this long for another write, and shares its sync. It is durable before any 200', schema: {type: integer, format: int64, minimum: 0, maximum: 1000, default: 0}}
-        - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/lease_ms'
         - {name: max_bytes, in: query, description: 'maximum size of keys, values and headers; the first message may exceed it', schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: encoding, in: query, description: keys and values in base64 even if they are text, schema: {enum: [b64]}}
+        - $ref: '#/components/parameters/encoding'
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         '200': {description: 'The leased messages, if any', content: {application/json: {schema: {$ref: '#/components/schemas/Taken'}}}}
@@ -1514,8 +1514,8 @@ paths:
         - $ref: '#/components/parameters/receipt'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
-        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {$ref: '#/components/responses/Done'}
+        '409': {$ref: '#/components/responses/StaleReceipts'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/nack:
@@ -1532,8 +1532,8 @@ paths:
         - $ref: '#/components/parameters/reason'
       requestBody: {description: 'instead of the parameters of the same meaning', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}}
       responses:
-        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {$ref: '#/components/responses/Done'}
+        '409': {$ref: '#/components/responses/StaleReceipts'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/release:
@@ -1549,8 +1549,8 @@ paths:
         - {name: delay_ms, in: query, description: delay before the next delivery, schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000, default: 0}}
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
-        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {$ref: '#/components/responses/Done'}
+        '409': {$ref: '#/components/responses/StaleReceipts'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/extend:
@@ -1568,8 +1568,8 @@ paths:
         - $ref: '#/components/parameters/lease_ms'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
-        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {$ref: '#/components/responses/Done'}
+        '409': {$ref: '#/components/responses/StaleReceipts'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/reject:
@@ -1588,8 +1588,8 @@ paths:
         - $ref: '#/components/parameters/reason'
       requestBody: {description: 'instead of the parameters of the same meaning', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}}
       responses:
-        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {$ref: '#/components/responses/Done'}
+        '409': {$ref: '#/components/responses/StaleReceipts'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/redrive:
@@ -1780,7 +1780,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {$ref: '#/components/responses/Deleted'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/commit:
@@ -1865,8 +1865,8 @@ paths:
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
-        - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
+        - $ref: '#/components/parameters/page_limit'
+        - $ref: '#/components/parameters/after_name'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -2097,13 +2097,13 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
-        - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/member'
+        - $ref: '#/components/parameters/poll_generation'
         - $ref: '#/components/parameters/after_page'
-        - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page', schema: {type: integer, format: int64, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/poll_limit'
+        - $ref: '#/components/parameters/max_bytes'
+        - $ref: '#/components/parameters/encoding'
+        - $ref: '#/components/parameters/poll_wait_ms'
         - $ref: '#/components/parameters/stream_ms'
       responses:
         '200':
@@ -2125,13 +2125,13 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
-        - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/member'
+        - $ref: '#/components/parameters/poll_generation'
         - $ref: '#/components/parameters/after_page'
-        - {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page', schema: {type: integer, format: int64, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/poll_limit'
+        - $ref: '#/components/parameters/max_bytes'
+        - $ref: '#/components/parameters/encoding'
+        - $ref: '#/components/parameters/poll_wait_ms'
         - {name: stream_ms, in: query, description: 'checked as in the GET, but the response is always one page', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       requestBody:
         required: true
@@ -2198,7 +2198,7 @@ paths:
         - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, partitions, -partitions, messages, -messages, bytes, -bytes]}}
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
-        - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
+        - $ref: '#/components/parameters/after_name'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -2477,14 +2477,14 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/cas'
         - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+        - $ref: '#/components/parameters/key_ttl_ms'
       requestBody: {required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
@@ -2498,14 +2498,14 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/cas'
         - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+        - $ref: '#/components/parameters/key_ttl_ms'
       requestBody: {required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
@@ -2539,7 +2539,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+        - $ref: '#/components/parameters/cas'
         - $ref: '#/components/parameters/key_history'
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
@@ -2584,7 +2584,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/page_limit'
         - {name: after, in: query, description: "list only keys after this one: the previous page's `next_after`", schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
@@ -2692,7 +2692,7 @@ paths:
       parameters:
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
         - {name: after, in: query, description: the previous page's `next_after`, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/page_limit'
         - $ref: '#/components/parameters/clusters'
       responses:
         '200':
@@ -2719,7 +2719,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/stream'
         - {name: offset, in: query, description: the number of the first append, schema: {type: integer, format: int64, minimum: 0, default: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/page_limit'
       responses:
         '200':
           description: Each append has `messages` if the stream is JSON, else `value`, or `value_b64` if it is not UTF-8
@@ -2814,15 +2814,15 @@ paths:
           in: query
           description: 'inclusive. Default: the floor'
           schema: {type: string, pattern: '^(-1|[0-9]+|earliest|latest)$', examples: [earliest, latest, '42']}
-        - {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
+        - $ref: '#/components/parameters/offset_history'
         - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, format: int64, minimum: 0}}
-        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
-        - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
+        - $ref: '#/components/parameters/last_event_id'
       responses:
         '200':
           description: A batch or a stream
@@ -3401,7 +3401,7 @@ paths:
       description: Needs a token without a prefix.
       x-role: admin
       responses:
-        '200': {description: A page, content: {text/html: {}}}
+        '200': {$ref: '#/components/responses/WebPage'}
         default: {$ref: '#/components/responses/Error'}
   /debug/pprof/{profile}:
     get:
@@ -3431,7 +3431,7 @@ paths:
       security: []
       responses:
         '200': {description: OpenAPI 3.1, content: {application/json: {schema: {type: object, additionalProperties: true}}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '304': {$ref: '#/components/responses/NotModified'}
   /docs:
     get:
       operationId: getGuide
@@ -3440,8 +3440,8 @@ paths:
       description: Documents are compressed if `Accept-Encoding` allows gzip.
       security: []
       responses:
-        '200': {description: A page, content: {text/html: {}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '200': {$ref: '#/components/responses/WebPage'}
+        '304': {$ref: '#/components/responses/NotModified'}
   /docs/{page}:
     get:
       operationId: getGuidePage
@@ -3451,8 +3451,8 @@ paths:
       parameters:
         - {name: page, in: path, required: true, schema: {type: string}}
       responses:
-        '200': {description: A page, content: {text/html: {}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '200': {$ref: '#/components/responses/WebPage'}
+        '304': {$ref: '#/components/responses/NotModified'}
         default: {$ref: '#/components/responses/Error'}
   /docs/errors:
     get:
@@ -3461,8 +3461,8 @@ paths:
       summary: What every error code means
       security: []
       responses:
-        '200': {description: A page, content: {text/html: {}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '200': {$ref: '#/components/responses/WebPage'}
+        '304': {$ref: '#/components/responses/NotModified'}
   /:
     get:
       operationId: getRoot
@@ -3482,8 +3482,8 @@ paths:
         except in fields that you edit, copies and downloads.
       security: []
       responses:
-        '200': {description: A page, content: {text/html: {}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '200': {$ref: '#/components/responses/WebPage'}
+        '304': {$ref: '#/components/responses/NotModified'}
   /console/{file}:
     get:
       operationId: getConsoleFile
@@ -3494,7 +3494,7 @@ paths:
         - {name: file, in: path, required: true, schema: {type: string}}
       responses:
         '200': {description: The file, content: {text/javascript: {}, text/css: {}, image/svg+xml: {}, text/html: {}}}
-        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
+        '304': {$ref: '#/components/responses/NotModified'}
         '404': {$ref: '#/components/responses/Error'}
 components:
   securitySchemes:
@@ -3583,11 +3583,32 @@ components:
     after_call: {name: after, in: query, description: "the idempotency key of a produce to the same topic, in another session, that must be stored first. It needs `Ayder-Session`. A request that has overtaken that call is held until the timeout, and then gets 503 `out_of_order`, which stores nothing. A duplicate is answered as one, whatever it names", schema: {type: string}}
     min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: string}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
+    page_limit: {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+    list_limit: {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
+    list_after: {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+    after_name: {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
+    encoding: {name: encoding, in: query, description: 'keys and values in base64, even if they are text', schema: {enum: [b64]}}
+    cas: {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
+    key_ttl_ms: {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+    offset_history: {name: history, in: query, description: 'that came with `offset`. If the offset no longer means the same, the answer is 409 `diverged`', schema: {$ref: '#/components/schemas/History'}}
+    last_event_id: {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
+    wait_ms: {name: wait_ms, in: query, description: how long to wait for a message if there is none, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+    max_bytes: {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
+    member: {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
+    poll_generation: {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
+    poll_limit: {name: limit, in: query, description: 'at most 1000 per page, or 16384 per binary page', schema: {type: integer, format: int64, minimum: 1, default: 100}}
+    poll_wait_ms: {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
+    pipeline: {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
   responses:
     Redirect:
       description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections; with the header `Ayder-Redirect: 0`, which is for load balancers, it then answers 503 instead. A client that remembers the leader writes fastest'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+    Done: {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+    StaleReceipts: {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+    Deleted: {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+    WebPage: {description: A page, content: {text/html: {}}}
+    NotModified: {description: Unchanged since the `ETag` in `If-None-Match`}
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
     RegistryText: {description: "The schema's text", content: {application/vnd.schemaregistry.v1+json: {schema: {}}}}
     RegistryNames: {description: "Names", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: string}}}}}
