@@ -4738,150 +4738,150 @@ components:
         ok: {type: boolean, x-const: false}
         error:
           enum:
-            - bad_parameter # 400
-            - bad_namespace # 400
-            - unknown_key # 404
-            - cas_mismatch # 409
-            - position_mismatch # 409
-            - unknown_parameter # 400
-            - repeated_parameter # 400
-            - bad_path # 400
-            - bad_json # 400
-            - unknown_field # 400
-            - bad_query # 400
-            - bad_schema # 400
-            - unknown_schema # 404
-            - schema_limit # 409
-            - not_registered # 404
-            - incompatible_schema # 409
-            - registry_refusal # 422
-            - bad_pipeline # 400
-            - unknown_pipeline # 404
-            - unknown_schedule # 404
-            - schedule_busy # 409
-            - unknown_link # 404
-            - pipeline_exists # 409
-            - pipeline_limit # 409
-            - limit_reached # 409
-            - link_conflict # 409
-            - topic_closed # 409
-            - move_conflict # 409
-            - output_too_large # 422
-            - bad_ndjson # 400
-            - empty_ndjson # 400
-            - missing_topic # 400
-            - bad_topic # 400
-            - bad_partitions # 400
-            - bad_compaction # 400
-            - bad_definition # 400
-            - bad_page # 400
-            - link_cycle # 400
-            - key_required # 400
-            - compaction_conflict # 409
-            - bad_group # 400
-            - bad_key # 400
-            - bad_message_header # 400
-            - bad_member # 400
-            - bad_member_id # 400
-            - unknown_group # 404
-            - unknown_member # 409
-            - fenced # 409
-            - page_unknown # 409
-            - uncertain # 409
-            - diverged # 409
-            - group_active # 409
-            - unauthorized # 401
-            - forbidden # 403
-            - not_found # 404
-            - unknown_topic # 404
-            - unknown_partition # 404
-            - unknown_node # 404
-            - method_not_allowed # 405
-            - request_abandoned # 408
-            - request_timeout # 408
-            - redirect_to_leader # 307
-            - topic_exists # 409
-            - stale_token # 409
-            - stale_receipt # 409
-            - bad_receipt # 400
-            - unknown_queue # 404
-            - unknown_push # 404
-            - unknown_job # 404
-            - fewer_partitions # 409
-            - not_clustered # 409
-            - node_conflict # 409
-            - offset_gone # 410
-            - cursor_gone # 410
-            - bad_cursor # 400
-            - file_gone # 410
-            - bad_stream # 400
-            - bad_stream_header # 400
-            - bad_stream_body # 400
-            - bad_stream_offset # 400
-            - bad_epoch # 400
-            - stale_epoch # 403
-            - unknown_stream # 404
-            - stream_conflict # 409
-            - stream_closed # 409
-            - sequence_gap # 409
-            - stream_gone # 410
-            - bad_cloudevent # 400
-            - unsupported_media_type # 415
-            - unexpected_offset # 412
-            - body_too_large # 413
-            - offset_out_of_range # 416
-            - unknown_batch # 416
-            - unsupported_encoding # 415
-            - precondition_failed # 412
-            - rate_limited # 429
-            - bad_gzip # 400
-            - needs_sealed # 400
-            - named_twice # 400
-            - too_many_operations # 400
-            - needs_tls # 400
-            - storage_failed # 500
-            - storage_damaged # 500
-            - internal # 500
-            - overloaded # 503
-            - starting # 503
-            - no_leader # 503
-            - node_removed # 503
-            - leader_without_tls # 503
-            - stream_ended # 503
-            - leadership_lost # 503
-            - change_failed # 503
-            - erase_unfinished # 503
-            - not_upgraded # 503
-            - out_of_order # 503
-            - redirect_to_cluster # 307
-            - two_clusters # 400
-            - unknown_cluster # 400
-            - routes_differ # 503
-            - cluster_unreachable # 503
-            - commit_timeout # 504
-            - disk_full # 507
-            - memory_full # 507
-            - bad_request_line # 400
-            - bad_method # 400
-            - method_too_long # 501
-            - bad_target # 400
-            - uri_too_long # 414
-            - unsupported_version # 505
-            - bad_line_end # 400
-            - bad_header # 400
-            - repeated_header # 400
-            - headers_too_large # 431
-            - too_many_headers # 431
-            - bad_host # 400
-            - bad_content_length # 400
-            - unsupported_transfer_encoding # 501
-            - bad_transfer_encoding # 400
-            - bad_framing # 400
-            - expectation_failed # 417
-            - bad_chunk # 400
-            - bad_trailer # 400
-            - trailers_too_large # 431
-            - bad_escape # 400
+            - bad_parameter
+            - bad_namespace
+            - unknown_key
+            - cas_mismatch
+            - position_mismatch
+            - unknown_parameter
+            - repeated_parameter
+            - bad_path
+            - bad_json
+            - unknown_field
+            - bad_query
+            - bad_schema
+            - unknown_schema
+            - schema_limit
+            - not_registered
+            - incompatible_schema
+            - registry_refusal
+            - bad_pipeline
+            - unknown_pipeline
+            - unknown_schedule
+            - schedule_busy
+            - unknown_link
+            - pipeline_exists
+            - pipeline_limit
+            - limit_reached
+            - link_conflict
+            - topic_closed
+            - move_conflict
+            - output_too_large
+            - bad_ndjson
+            - empty_ndjson
+            - missing_topic
+            - bad_topic
+            - bad_partitions
+            - bad_compaction
+            - bad_definition
+            - bad_page
+            - link_cycle
+            - key_required
+            - compaction_conflict
+            - bad_group
+            - bad_key
+            - bad_message_header
+            - bad_member
+            - bad_member_id
+            - unknown_group
+            - unknown_member
+            - fenced
+            - page_unknown
+            - uncertain
+            - diverged
+            - group_active
+            - unauthorized
+            - forbidden
+            - not_found
+            - unknown_topic
+            - unknown_partition
+            - unknown_node
+            - method_not_allowed
+            - request_abandoned
+            - request_timeout
+            - redirect_to_leader
+            - topic_exists
+            - stale_token
+            - stale_receipt
+            - bad_receipt
+            - unknown_queue
+            - unknown_push
+            - unknown_job
+            - fewer_partitions
+            - not_clustered
+            - node_conflict
+            - offset_gone
+            - cursor_gone
+            - bad_cursor
+            - file_gone
+            - bad_stream
+            - bad_stream_header
+            - bad_stream_body
+            - bad_stream_offset
+            - bad_epoch
+            - stale_epoch
+            - unknown_stream
+            - stream_conflict
+            - stream_closed
+            - sequence_gap
+            - stream_gone
+            - bad_cloudevent
+            - unsupported_media_type
+            - unexpected_offset
+            - body_too_large
+            - offset_out_of_range
+            - unknown_batch
+            - unsupported_encoding
+            - precondition_failed
+            - rate_limited
+            - bad_gzip
+            - needs_sealed
+            - named_twice
+            - too_many_operations
+            - needs_tls
+            - storage_failed
+            - storage_damaged
+            - internal
+            - overloaded
+            - starting
+            - no_leader
+            - node_removed
+            - leader_without_tls
+            - stream_ended
+            - leadership_lost
+            - change_failed
+            - erase_unfinished
+            - not_upgraded
+            - out_of_order
+            - redirect_to_cluster
+            - two_clusters
+            - unknown_cluster
+            - routes_differ
+            - cluster_unreachable
+            - commit_timeout
+            - disk_full
+            - memory_full
+            - bad_request_line
+            - bad_method
+            - method_too_long
+            - bad_target
+            - uri_too_long
+            - unsupported_version
+            - bad_line_end
+            - bad_header
+            - repeated_header
+            - headers_too_large
+            - too_many_headers
+            - bad_host
+            - bad_content_length
+            - unsupported_transfer_encoding
+            - bad_transfer_encoding
+            - bad_framing
+            - expectation_failed
+            - bad_chunk
+            - bad_trailer
+            - trailers_too_large
+            - bad_escape
         message: {type: string}
         docs: {type: string}
         error_code: {type: integer, format: int64, description: "below `/registry`: the number that Confluent's clients know"}
