@@ -3014,7 +3014,7 @@ paths:
       operationId: getMetrics
       tags: [server]
       summary: Metrics in Prometheus text format
-      description: '`ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the first 500. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
+      description: '`ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the 500 that are furthest behind. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
       x-role: read
       parameters:
         - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups, pipelines and problems', schema: {type: boolean, default: false}}
@@ -3195,7 +3195,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
-                            hand_over, group_loss, writes_refused, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            link, hand_over, group_loss, writes_refused, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3864,7 +3864,7 @@ components:
         topic: {type: string}
         request_bytes: {type: integer, format: int64}
         response_bytes: {type: integer, format: int64}
-        token: {type: string, description: 'its place in the list or its line in the file, and its scope, as in `#3@write/team-`. Only for an `admin` without a prefix'}
+        token: {type: string, description: 'its name, or its place in the list or the file, and its scope, as in `#3@write/team-`. Only for an `admin` without a prefix'}
         follower: {type: string, description: the id of the node that the leader waited for}
         filled_by:
           type: object
@@ -4450,7 +4450,7 @@ components:
         produce_us: {type: integer, format: int64}
         sync_wait_us: {type: integer, format: int64}
         server_us: {type: integer, format: int64}
-        warning: {type: string, description: '`deliver_at_ms` seems to be in seconds'}
+        warning: {type: string, description: 'a field for a key is missing, or `deliver_at_ms` seems to be in seconds'}
     WriterList:
       type: object
       required: [ok, writers, count, truncated]
