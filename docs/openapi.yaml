@@ -27,30 +27,26 @@ info:
 
     The response to a write, or to a read that only the leader serves, has the header `Ayder-Batch-Id`: a log index that covers
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
-    `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node. A restore gives indexes out again. With the
-    request header `Ayder-Batch-History: on`, the index is followed by a dot and its history, and is refused once that is lost.
+    `Ayder-Min-Batch-Id`. With the request header `Ayder-Batch-History: on`, the index is followed by a dot and its history, and
+    is refused once a restore has undone that.
 
-    A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that node last had all that was committed, or
-    `unknown` if it has not since its start, or for nine hours. From 5 s on, a follower lets nobody wait for messages. It ends its streams with the
-    error `no_leader`, and forwards long polls and new streams to the leader. Without one it answers 503 `no_leader`; an
-    `EventSource` gets a stream with that error instead, so that it keeps reconnecting.
+    On a cluster's leader, reads are linearizable. A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that
+    node last had all that was committed, or `unknown` if it has not since its start, or for nine hours.
+    `/docs/reference-clusters` says what a node does when it is behind.
 
-    With `--routes-file`, a request goes to the cluster of the names in its path or body, and the response of another cluster has
-    the header `Ayder-Cluster`. As a request header, that chooses the cluster for a call that names no topic, namespace or
-    stream. `Ayder-Topic` does so by the name of a topic. `/docs/scale-out` has the rules.
+    With several clusters (`/docs/scale-out`), the response of another cluster has the header `Ayder-Cluster`. As a request
+    header, that chooses the cluster for a call that names no topic, namespace or stream. `Ayder-Topic` does so by the name of a
+    topic.
 
-    A follower forwards writes, group members' calls and reads of rocket topics to the leader. If the leader is lost meanwhile, a write
-    or a waiting take gets 503 `leadership_lost`, and is never retried. A read is repeated at the next leader, except a long poll from
-    `latest` or `now`, which gets 503 `no_leader`; poll from an offset to miss nothing. Without a leader, a request waits for up to
-    three times the sum of `--raft-heartbeat-ms` and `--raft-election-ms`, or its `timeout_ms`. A write that gets `no_leader`,
-    `overloaded` or 307 was not stored. A node that started empty answers reads with 503 until it has caught up.
+    A follower forwards writes, group members' calls and reads of rocket topics to the leader. If the leader is lost meanwhile, a
+    write or a waiting take gets 503 `leadership_lost`, and is never retried. A read is repeated at the next leader, except a long
+    poll from `latest` or `now`, which gets 503 `no_leader`; poll from an offset to miss nothing. Without a leader, a request
+    waits for up to three times the sum of `--raft-heartbeat-ms` and `--raft-election-ms`, or its `timeout_ms`. A write that gets
+    `no_leader`, `overloaded` or 307 was not stored.
 
-    With full memory, these get 507 `memory_full`, whose message names what holds the most: creating keys, topics, partitions, queue groups, schemas, pipelines or topic configs;
-    writing to durable streams; producing with a delay or an idempotency key; and a group's first commit or reset in a partition that
-    has 16 other groups. So does a rocket topic, if dropping old messages makes no room. Joining a group then gets 409 `limit_reached`
-    once all groups together have 1,024 members. A large response may wait for memory, and gets 503 after 10 seconds; a list, a
-    description, a query or a forwarded read after a minute. Full memory also makes the server forget deleted keys, with the effects
-    of an erase on `cas` and watches.
+    With full memory, the writes that `/docs/reference-memory` lists get 507 `memory_full`. So does a rocket topic, if dropping
+    old messages makes no room. A large response may wait for memory, and gets 503 after 10 seconds; a list, a description, a
+    query or a forwarded read after a minute.
 
     On a full disk, these get 507 `disk_full`: producing to sealed topics, writing keys, and creating topics, partitions, schemas or
     pipelines. Deletions, commits, group membership, changes to queue groups, and taking and settling a few jobs at a time go on,
@@ -97,8 +93,7 @@ paths:
         A rocket topic keeps the message in the leader's memory and responds at once, with `batch_id` 0 and `sealed`, `durable`
         and `synced` false. It refuses `idempotency_key`, and any `concern` but `async`, with 400 `needs_sealed`. A restart or a
         change of leader loses its messages, also those that a leader acknowledges before it notices that it was replaced, and
-        consumers get 410. Their offsets are never reused: the next ones start at a
-        multiple of 2^32.
+        consumers get 410. The next offsets start at a multiple of 2^32.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -142,13 +137,12 @@ paths:
         A batch gets 400 if a partition knows its `idempotency_key` for another number of lines. In a compacted topic, keys that
         belong in several partitions get 409 `compaction_conflict` without `route`.
 
-        A bad line gets 400 with its number, and nothing is stored. The format is never guessed. Bodies may be compressed with
-        zstd up to level 19. With `format=json`, a value that spans lines is stored on one line; `lines` keeps empty lines.
+        A bad line gets 400 with its number, and nothing is stored. Bodies may be compressed with zstd up to level 19. With
+        `format=json`, a value that spans lines is stored on one line; `lines` keeps empty lines.
 
-        A CSV file's first row names the columns and decides between commas, semicolons, tabs and `|`, unless a line like `sep=;`
-        comes before it. A first column without a name is called `_row`. Empty rows and spaces outside quotes are skipped. A row
-        with too few cells, or with a value in a column without a name, is refused. Numbers such as `-3.50` and `1e6` keep their
-        digits. `True` and `TRUE` are booleans too, while `007` and `1,234.5` are strings.
+        `/docs/files` says how CSV is read. A first line like `sep=;` names the separator, and a first column without a name is
+        called `_row`. Empty rows are skipped. A row with too few cells, or with a value in a column without a name, is refused.
+        Numbers keep their digits. `True` and `TRUE` are booleans too, while `1,234.5` is a string.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -184,19 +178,19 @@ paths:
           schema: {type: string, enum: [ndjson, json, lines, csv, raw], default: ndjson}
         - name: text_columns
           in: query
-          description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all. In others, numbers, true and false are stored as such, and an empty cell is null'
+          description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all'
           schema: {type: string}
         - name: columns
           in: query
-          description: 'with `format=csv`: the names of the columns of a table without a header, separated by commas. A name with a comma goes in quotes. A first row that looks like a header or a title is refused unless `skip_lines` is given'
+          description: 'with `format=csv`: the names of the columns of a table without a header, separated by commas. A name with a comma goes in quotes'
           schema: {type: string}
         - name: skip_lines
           in: query
-          description: 'with `format=csv`: how many lines come before the table, empty ones included. Without it, lines above a header that is certain are skipped with a `warning`, if the body would otherwise be refused'
+          description: 'with `format=csv`: how many lines come before the table, empty ones included. Without it, the header is found as `/docs/reference-imports` says'
           schema: {type: integer, format: int64, minimum: 0}
         - name: charset
           in: query
-          description: 'with `format=csv`, `json` or `lines`, and without `envelope`: the body''s encoding, such as `windows-1252` or `shift_jis`. A byte order mark overrules it. Without it, the `charset` of `Content-Type` applies to a body that is neither valid UTF-8 nor UTF-16'
+          description: 'with `format=csv`, `json` or `lines`, and without `envelope`: the body''s encoding, such as `windows-1252` or `shift_jis`. See `/docs/reference-imports`'
           schema: {type: string}
         - name: dates
           in: query
@@ -254,17 +248,16 @@ paths:
       summary: Read all partitions with one cursor, as a page or a stream
       description: |
         Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
-        older messages. This call does not join the group or commit. In a cluster it is as consistent as a read of one
-        partition.
+        older messages. This call does not join the group or commit.
 
         A cursor is valid on every node, after restarts, and after partitions are added. 410 `cursor_gone` means that it belongs
         to another topic, or that a partition no longer has its position, because of retention or a restore. In the second case,
         `earliest_cursor` continues where `resets` say, and keeps its position in the other partitions.
 
         `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
-        `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second. It merges up to 64
-        partitions by time; if more have unread messages, they take turns. A cursor takes a few bytes per partition, so with
-        hundreds of partitions and small messages, pages are much cheaper than events.
+        `id` is the cursor after it; NDJSON lines have none. It merges up to 64 partitions by time; if more have unread messages,
+        they take turns. A cursor takes a few bytes per partition, so with hundreds of partitions and small messages, pages are
+        much cheaper than events.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -301,9 +294,6 @@ paths:
       tags: [messages]
       summary: Read a partition's durable messages, as a page or a stream
       description: |
-        On a cluster's leader, reads are linearizable: they see every write acknowledged before the request arrived. A follower
-        returns the committed messages it has, and says `"role":"follower"`. It forwards reads of rocket topics to the leader.
-
         `Accept: text/event-stream` selects server-sent events, where `id` is the offset and `data` the message. `Accept:
         application/x-ndjson` selects one message per line. A stream runs until the client disconnects, `limit` messages have been
         sent, the server stops, the token no longer allows it, or, with `consistency=leader`, this node stops leading. If it
@@ -366,27 +356,23 @@ paths:
       tags: [queries]
       summary: Filter, aggregate and project stored messages
       description: |
-        Reads the messages that are visible when the request arrives, and evaluates them in the background. Without `partition` it
-        reads all partitions in turn, in the same order for the same request. It starts at `offset`, or else at the group's
-        committed offset, or else at the floor. It is linearizable on a cluster's leader; a follower reads what it has and says
-        `"role":"follower"`.
+        Reads the messages that are visible when the request arrives. Without `partition` it reads all partitions in turn, in the
+        same order for the same request. It starts at `offset`, or else at the group's committed offset, or else at the floor.
+        `/docs/queries` explains filters, times and the limits at which a query stops.
 
-        A query stops at `limit` messages, at `emit_rows` rows if it has no measures, at 64 MiB of groups, at 16 MiB of output, or
-        when its time is up. `truncated` then says that messages were left unread, `truncated_by` says why, and `next_offset` says
-        where to continue. For a whole topic, pass `next_offsets` as `source.offsets`. A row or aggregates too large for any
-        response get 422 `output_too_large`. A query can name 10,000 fields, including `field_aliases`.
+        Check `truncated`, and continue from `next_offset`, or for a whole topic pass `next_offsets` as `source.offsets`. A row or
+        aggregates too large for any response get 422 `output_too_large`. A query can name 10,000 fields, including
+        `field_aliases`.
 
         Messages that do not decode are counted in `skipped`. So is a message whose requested parts would expand, as JSON, to more
         than 1 MiB plus 1024 times its size; the second term is capped at 16 MiB or eight times its size, whichever is larger. So
         is a message in Avro's JSON encoding whose missing fields could default to over 8,388,608 values.
 
-        A field is a path such as `user.name` or `items[0].sku`; `log.level` also finds a member with a dot in its name. A missing
-        field matches only `exists: false`. Values of different types are unequal and unordered, and `null` works only with `eq`,
-        `ne`, `in` and `contains`. Two strings that are times compare as times. `ts_field`, `time_fields`, and Avro and Protobuf
-        timestamps also compare with Unix milliseconds. A time is RFC 3339, or a form such as `2024-03-10`, `2024-03-10 08:00:00`
-        or `2024-03-10T08:00+0100`; without a zone it is UTC. A zone may also be `+01`, ` +0100`, ` UTC` or
-        `+01:00[Europe/Paris]`, and `t` and `z` may be lower case. Times count to the nanosecond, and a leap second is the last
-        nanosecond of its minute.
+        A missing field matches only `exists: false`. Values of different types are unequal and unordered, and `null` works only
+        with `eq`, `ne`, `in` and `contains`. Two strings that are times compare as times. `ts_field`, `time_fields`, and Avro and
+        Protobuf timestamps also compare with Unix milliseconds. A time may leave out its seconds. Its zone may also be `+01`,
+        `+0100`, ` +0100`, ` UTC` or `+01:00[Europe/Paris]`, and `t` and `z` may be lower case. Times count to the nanosecond, and
+        a leap second is the last nanosecond of its minute.
 
         Groups compare by value, so 1 and 1.0 are one group, as are arrays or objects that differ only in spacing, escapes or
         member order, down to 32 levels. A missing field groups as `null`.
@@ -394,10 +380,9 @@ paths:
         [start, end), aligned to 1970. Messages less than `gap_ms` apart share a session, which ends `gap_ms` after its last
         message. With windows, a match that has no usable time is `skipped`.
 
-        Numbers keep all their digits. Sums of integers and decimals are exact up to 38 digits before the point and 18 after it,
-        and 64-bit floats beyond that. A measure other than `count` is `null` if it had no usable value. A number of over 1,000
-        characters, or with an exponent beyond about 9,999, is rounded to a 64-bit float, or to `null` if it is too large. Sums of
-        floats are floats.
+        Sums beyond the exact range in `/docs/reference-queries`, and sums of floats, are 64-bit floats. A measure other than
+        `count` is `null` if it had no usable value. A number of over 1,000 characters, or with an exponent beyond about 9,999, is
+        rounded to a 64-bit float, or to `null` if it is too large.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -501,13 +486,12 @@ paths:
       summary: Join the messages of two topics
       description: |
         Two messages join if their keys are equal and their times differ by at most `window.size_ms`. 1 equals 1.0, and null joins
-        nothing. Times come from the log or from `ts_field`. The side that is behind is read next, so the window bounds the
-        memory. No message is dropped: if one is further out of order than `allowed_lateness_ms`, the join starts over and keeps
-        more in memory. With `dedupe_once`, each message appears in at most one row of a response, with its nearest match.
+        nothing. Times come from the log or from `ts_field`. No message is dropped, but one that is further out of order than
+        `allowed_lateness_ms` costs time and memory. With `dedupe_once`, each message appears in at most one row of a response,
+        with its nearest match.
 
         Reading starts and stops as in `/broker/query`, and partitions are merged by event time. A response is the join of the
-        messages before `next_offsets`. Continuing from `resume_offsets` misses no pair within the allowed lateness, and `resume`
-        says whether rows will repeat. Inner, left and right joins without `dedupe_once` end a page between two messages of the
+        messages before `next_offsets`. Inner, left and right joins without `dedupe_once` end a page between two messages of the
         left side (the right side in a right join), so a page may have fewer than `max_rows` rows.
 
         Pages are `overlapping` for full joins, with `dedupe_once` (which starts over), with a `limit` on both sides, and after a
@@ -532,7 +516,7 @@ paths:
       operationId: createSchema
       tags: [queries]
       summary: Register a schema, which is replicated and never changes
-      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; none is ever removed, so tokens with a prefix can fill only three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
+      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. None is ever removed, and `/docs/reference-schemas` has the limits. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
       requestBody:
         required: true
@@ -753,9 +737,8 @@ paths:
       tags: [registry]
       summary: Add a schema to a subject, if it is compatible
       description: |
-        Registering a schema that the subject already has adds no version, however it is spelled. Schemas keep their extensions,
-        whatever `format` says. If a Protobuf schema has a map before a nested message, clients number that message in different
-        ways, and the answer has an id for the sender's way, which may not be the version's own.
+        Registering a schema that the subject already has adds no version, however it is spelled. `/docs/reference-schemas` has
+        the rules, and says when the answer's id is not the version's own. Schemas keep their extensions, whatever `format` says.
 
         Avro may have any names and extra attributes, and a default that does not fit its field counts as none. Protobuf comes back as a
         descriptor if it was sent as one, and needs no reference for `google/protobuf/*`, `google/type/*` and `confluent/*`. A JSON
@@ -922,9 +905,6 @@ paths:
       operationId: listRunners
       tags: [queues]
       summary: Show the status of every link, push and schedule, by kind and name
-      description: |
-        The leader's metrics, by `kind` and `name`, are `ayder_runner_paused`, `ayder_runner_failing`, `ayder_runner_successes_total`,
-        `ayder_runner_failures_total` and `ayder_runner_last_success_timestamp_seconds`. Schedules also have `ayder_schedule_skipped_ticks_total`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/clusters'
@@ -963,21 +943,18 @@ paths:
       tags: [queues]
       summary: Create or replace a schedule
       description: |
-        It produces one message at each tick, with the headers `ayder-schedule`, `ayder-schedule-tick` and `ayder-schedule-missed`.
-        If its times and its partition stay the same, it goes on where it was. Otherwise, or if the clock was set far back, it begins
-        with the next tick.
+        `/docs/schedules` explains the expressions and ticks. Each message has the headers `ayder-schedule`, `ayder-schedule-tick`
+        and `ayder-schedule-missed`. If the schedule's times or partition change, or the clock was set far back, it begins with
+        the next tick.
 
-        The topic must be sealed, and a missing one is created as by a produce. A token's prefix must fit both the name and the topic. The
-        partition stays when the topic grows; a tick that falls during a change of partition may go to both. An expression that no date
-        matches gets 400 `bad_definition`, and so do the forms of EventBridge, Quartz, Jenkins and systemd, with advice.
+        The topic must be sealed, and a missing one is created as by a produce. The partition stays when the topic grows; a tick
+        that falls during a change of partition may go to both. An expression that no date matches gets 400 `bad_definition`, and
+        so do the forms of EventBridge, Quartz, Jenkins and systemd, with advice.
 
-        `ayder-schedule-missed` counts the ticks just before that got no message, up to 100,000. Ticks are missed without a leader, on a full
-        disk, when the clock is set forward, and when a restore or repair takes their messages away and no checkpoint remembers them.
-        Those that `skip_if_busy` skips count too. The schedule is `failing` if that group does not exist at a skipped tick, and while its
-        topic is deleted. It notices a new topic or a clock that was set forward within 30 seconds.
-
-        Without a zone database on the machine, the program uses its own. It makes up for changes that it knows and an older database
-        lacks, or lists a problem.
+        `ayder-schedule-missed` counts the ticks just before that got no message, up to 100,000. Ticks are missed without a
+        leader, on a full disk, when the clock is set forward, and when a restore or repair takes their messages away and no
+        checkpoint remembers them. Those that `skip_if_busy` skips count too. The schedule is `failing` if that group does not
+        exist at a skipped tick, and while its topic is deleted.
       x-role: write+admin
       parameters:
         - $ref: '#/components/parameters/schedule'
@@ -1073,8 +1050,7 @@ paths:
         source topic is made anew, the link copies it from its start, and its last known lag counts as lost. `lost` misses part of a gap
         after a resume, and of what retention deletes between a restore and the next contact; the link warns of the latter.
 
-        A waiting link tries again at least every 30 seconds, and a blocked one every five minutes. The edge's leader has
-        `ayder_link_lag_messages`, `ayder_link_lost_messages`, `ayder_link_warning` and `ayder_link_last_contact_timestamp_seconds`.
+        A waiting link tries again at least every 30 seconds, and a blocked one every five minutes.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/link'
@@ -1128,15 +1104,13 @@ paths:
         Either applies only to the partitions that have stopped the link. The time is that of storing, not a message's `ts_ms`.
         A paused link that has copied nothing begins there in all partitions, and loses nothing. Both of its ends must answer.
 
-        A resume dismisses the link's warnings about restores, such as that messages may arrive twice. A link that had diverged gets that one anew.
-
         After a skip to the very end, a restore of the source may go unnoticed until the next message is copied. New messages at the skipped
         offsets are then left out too.
 
-        A restored or wiped destination is sent what it lacks within a minute. With a restored or cloned source, the link goes on from
-        where the histories part, and the destination keeps what only the lost one had. It diverges if the backup is older than the source's
-        last five or so starts or failovers that stored messages, if a virtual machine was set back with its memory, or while the centre of
-        a pull is wiped.
+        `/docs/reference-links` has the warnings that a resume dismisses. After a restore of its source, a link diverges if the
+        backup is older than the source's last five or so starts or failovers that stored messages. It also does if a virtual
+        machine was set back with its memory, or while the centre of a pull is wiped. Otherwise it goes on, and the destination
+        keeps what the source has lost.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -1151,7 +1125,7 @@ paths:
       tags: [links]
       summary: Read a page for another server's link
       description: |
-        Links make this call; the section on links in FORMAT.md describes it.
+        Links make this call, which `/docs/format` describes.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1216,7 +1190,7 @@ paths:
       tags: [links]
       summary: Find or make the positions of another server's link
       description: |
-        Links make this call; the section on links in FORMAT.md describes it.
+        Links make this call, which `/docs/format` describes.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1231,7 +1205,7 @@ paths:
       tags: [links]
       summary: Append a page of another server's link
       description: |
-        Links make this call; the section on links in FORMAT.md describes it.
+        Links make this call, which `/docs/format` describes.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1246,31 +1220,24 @@ paths:
       tags: [queries]
       summary: Start a query or join that runs continuously and writes its rows to a topic
       description: |
-        Each row is written exactly once, across crashes and failovers, because it is stored in one batch with the pipeline's
-        position. Rows are messages in one partition of `into`, which is created if necessary. A row's key is the group's `key`,
-        the join key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
+        Rows are messages in one partition of `into`, which is created if necessary. A row's key is the group's `key`, the join
+        key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
         millisecond, or else the message's time. In a group's key, a string that looks like another type is quoted: `id="7"`.
 
-        A window's rows are written when the watermark passes its end. The watermark is the event time of the slowest partition
-        that is not idle, minus `allowed_lateness_ms`. Messages that arrive later are dropped, and those that do not decode are
-        skipped. Stored messages that are in order within their partition are never late. Nor are messages that the server has
-        timestamped, even if its clock is set back by up to a minute.
-
-        A time is an outlier if it would make at least 8 of the partition's next 15 stored messages late, or if it is over an hour
-        ahead of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted after
-        16 rising ones in a row (2 if the source has had no others), unless they jump more than a year ahead. Until then no window
-        closes, and a join holds back its other side. After 16 outliers with no timely message between them, a pipeline with 64 KiB
-        of state or more accepts the next one, and older messages become late.
+        `/docs/queries` explains windows, the watermark and late messages. Stored messages that are in order within their
+        partition are never late. A time is an outlier if it would make most of the next messages late, or is over an hour ahead
+        of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted if they
+        keep rising, unless they jump more than a year ahead. Until then no window closes, and a join holds back its other side.
+        If outliers are the rule, they are accepted in the end, and older messages become late.
 
         Messages that are deleted after being read stay counted. Those needed after a restart stay on disk until the pipeline next
         reads a message.
 
-        A token with a prefix must reach all of the pipeline's topics. It cannot choose a name that lies outside its own prefix and
-        in that of another `admin` token.
+        A token with a prefix cannot choose a name that lies outside its own prefix and in that of another `admin` token.
 
         Reading starts as in `/broker/query`, and merges partitions by event time. `limit`, `emit_rows` and `max_rows` do not
         apply, and a query with measures needs a window. Topics must be sealed. If one is deleted the pipeline fails, even if
-        another takes its name. The token also needs the read and write roles.
+        another takes its name.
 
         A pipeline fails if its state exceeds 4 MiB when it is periodically saved, or its open windows exceed 256 MiB in between.
         It also fails if a row, or all the rows that one message produces in a join, exceed 8 MiB.
@@ -1408,9 +1375,8 @@ paths:
       tags: [queues]
       summary: Show a queue group's backlog and settings
       description: |
-        The figures need no worker. For `oldest_ms`, the server reads for up to 3 seconds, and the next request reads on. It counts from a
-        message's `ts_ms` or from when it became due; of messages without a delay, the first counts as the oldest. In a shared dead-letter
-        topic, `waiting`, `dead_letters` and `expired` may be estimates once other messages lie between the group's letters in over 64 places.
+        `oldest_ms` counts from a message's `ts_ms` or from when it became due; of messages without a delay, the first counts as
+        the oldest. In a shared dead-letter topic, `waiting`, `dead_letters` and `expired` may be estimates.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1427,10 +1393,10 @@ paths:
       tags: [queues]
       summary: Create a queue group, or change the settings in the body
       description: |
-        With `ordered`, a message waits until all earlier ones with its key and partition are acknowledged or dead. A key that is in
-        several partitions, as after a topic has grown, still runs one job at a time, in the order in which the group reaches them. A
-        delayed job lets those of other partitions go ahead, if they are among the key's next 64. `ordered` cannot be switched on
-        while there is no memory for the keys of the group's jobs.
+        With `ordered`, a message waits until all earlier ones with its key and partition are acknowledged or dead. A key that is
+        in several partitions, as after a topic has grown, still runs one job at a time, in the order in which the group reaches
+        them. A delayed job may let those of other partitions go ahead. `ordered` cannot be switched on while there is no memory
+        for the keys of the group's jobs.
 
         The dead-letter topic is created even with `--auto-create=false`, and groups may share one. A default one belongs to the group's
         topic for as long as it exists: a token reaches `shop.billing.dead` only if it reaches `shop`, so the prefix `shop.` does not. One
@@ -1467,21 +1433,17 @@ paths:
       summary: Lease messages of a queue group
       description: |
         A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
-        `write` role. The response comes once the leases are durable. A message that is not settled before its lease ends is
-        delivered again. With `wait_ms`, a take also waits for a topic that does not exist yet.
+        `write` role. With `wait_ms`, a take also waits for a topic that does not exist yet.
 
         A take may return fewer messages than are waiting, and one of over 256 KiB comes alone. It returns none only if none is available,
         or if the leader changes while a take with `ack` waits. It waits for a majority, whatever the write concern. After an error other
         than 409, its `ack` may have worked. A response that is lost, or arrives after the lease, uses an attempt.
 
         At a limit the group hands out no new messages, but still those that it knows and that are due. `limited` names the limit.
-        `max_in_flight` counts those that are leased or in `dead_pending`. `max_blocked` means that 100,000 wait for their key, and
-        `max_delayed` that 2,000,000 wait for their time or key. `memory_full` means that 1,024 are leased or waiting while the server's
-        memory is full. A `paused` group holds back due jobs too.
-
-        `job_memory` means that the group has too much of the memory for jobs, which is a fifth of the heap (`ayder_job_memory_bytes` of
-        `ayder_job_memory_limit_bytes`). A group stops while a quarter of its own size is still free. Groups with fewer than 1,024 jobs have
-        a reserve; if that runs out too, each stops at 16.
+        `max_in_flight` counts those that are leased or in `dead_pending`. `max_blocked` means that 100,000 wait for their key,
+        and `max_delayed` that 2,000,000 wait for their time or key. `memory_full` means that 1,024 are leased or waiting while
+        the server's memory is full. `job_memory` means that the group has too much of the memory for jobs, which is a fifth of
+        the heap. A `paused` group holds back due jobs too.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1598,10 +1560,8 @@ paths:
       tags: [queues]
       summary: Return dead letters to their queue group
       description: |
-        The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
-
-        They arrive with their original `partition` and `offset`, the headers of a dead letter, and `attempt` 1. Only letters that the group
-        itself has written are returned, whatever the headers of other messages say.
+        They arrive with their original `partition` and `offset`, the headers of a dead letter, and `attempt` 1. Only letters that
+        the group itself has written are returned, and other groups do not see them again.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1699,28 +1659,29 @@ paths:
       tags: [queues]
       summary: Have the server post a queue group's jobs to a URL, or change how
       description: |
-        Settings that are left out stay as they are, but `remote` or `url` replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
+        `/docs/push` explains the requests and their outcomes. Settings that are left out stay as they are, but `remote` or `url`
+        replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs
+        `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
 
-        Requests use HTTP/1.1, and a job's lease is 5 seconds longer than `timeout_ms`. The key is percent-encoded. A key or header
-        of over 4 KiB is left out, and so is a header that HTTP cannot carry. With `pass_headers`, a CloudEvent arrives in binary mode, and
-        a message's own type goes before `content_type`; a plain produce stores one from `X-Ayder-H-Content-Type`. Two messages share a
-        `webhook-id` only if server, group, partition, offset, `ts_ms`, key, headers and value are the same. A restored copy is the same server.
+        Requests use HTTP/1.1, and a job's lease is 5 seconds longer than `timeout_ms`. A key or header of over 4 KiB is left out,
+        and so is a header that HTTP cannot carry. With `pass_headers`, a CloudEvent arrives in binary mode, and a message's own
+        type goes before `content_type`; a plain produce stores one from `X-Ayder-H-Content-Type`. Two messages share a
+        `webhook-id` only if server, group, partition, offset, `ts_ms`, key, headers and value are the same.
 
         Only a response's status counts, and becomes the `reason`. A 410 uses no attempt, and is listed as a problem until the
         group is resumed or the endpoint paused. If a kept connection closes, the request is repeated within the same attempt. A remote's
         next URL is used after no response, or a proxy's 502 to 504.
 
-        While the circuit breaker is open, the last failure sets the pace. After no connection, 429 or 503, one job goes at a time, with pauses
-        from a second to a minute, and uses no attempt. After a timeout, one job goes at a time. After anything else, jobs go at full
-        speed; 5,000 failures slow retries to one a second, and 5,000 different jobs slow all jobs to that. In these two cases a failed job
-        comes again within five minutes, and uses an attempt only if another has succeeded since it last failed. About one failure a minute
-        uses one anyway, unless it is a 502, a 504 or a broken connection. During a backlog, retries that keep failing get one request
-        in 33. A restart, a failover or a change closes the breaker, and forgets `Retry-After` and the rate used.
+        While the circuit breaker is open, the last failure sets the pace. After no connection, 429 or 503, one job goes at a
+        time, with pauses from a second to a minute, and uses no attempt. After other failures a job comes again within five
+        minutes, and uses an attempt only if another has succeeded since it last failed. About one failure a minute uses one
+        anyway, unless it is a 502, a 504 or a broken connection. Thousands of failures slow the endpoint to one job a second. A
+        restart, a failover or a change closes the breaker, and forgets `Retry-After` and the rate used.
 
-        Open requests get 5 more seconds when the endpoint is changed, paused or deleted, or the server stops. Their jobs then wait for
-        the rest of `timeout_ms`, or after a crash for their leases. A purge or cancel ends no request. An endpoint gets at most half of
-        the node's open requests and bytes that the others leave, and one message counts as at most two fifths of the node's bytes.
-        With 128 MiB of memory, a node has 64 requests and 4 MiB.
+        Open requests get 5 more seconds when the endpoint is changed, paused or deleted, or the server stops. Their jobs then
+        wait for the rest of `timeout_ms`, or after a crash for their leases. A purge or cancel ends no request. An endpoint gets
+        at most half of the node's open requests and bytes that the others leave. With 128 MiB of memory, a node has 64 requests
+        and 4 MiB.
 
         A `url` has no user name, and never goes through a proxy. After resolving its name, the server refuses loopback, private,
         link-local, shared, multicast and reserved addresses, and IPv6 addresses that embed an IPv4 one. To reach those, list a remote.
@@ -1740,8 +1701,8 @@ paths:
                 path: {type: string, description: below the remote's URL; it may have a query}
                 url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
                 content_type: {type: string, description: 'by default JSON or binary, as each value is'}
-                pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-; 503 `not_upgraded` until every node knows it'}
-                unchanged_headers: {type: array, maxItems: 32, items: {type: string}, description: 'the headers of a message to send without the prefix X-Ayder-H-, whatever their case; an empty list ends that. Refused are push''s own, those that frame a request or belong to its connection, Authorization, Cookie, Forwarded, X-Forwarded-* and X-Real-IP. A remote''s `header-file` goes first. 503 `not_upgraded` until every node knows it'}
+                pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-'}
+                unchanged_headers: {type: array, maxItems: 32, items: {type: string}, description: 'the headers of a message to send without the prefix X-Ayder-H-, whatever their case; an empty list ends that. Refused are push''s own, those that frame a request or belong to its connection, Authorization, Cookie, Forwarded, X-Forwarded-* and X-Real-IP. A remote''s `header-file` goes first'}
                 concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
                 timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
                 rate: {type: number, minimum: 0, maximum: 1000000, description: 'requests a second, from 0.001; 0 means no limit. A twentieth of a second''s worth may go at once'}
@@ -1757,10 +1718,9 @@ paths:
       tags: [queues]
       summary: Show a push endpoint's status, secret and settings
       description: |
-        An endpoint is `failing` after five failures in a row, after a timeout during which nothing succeeded, during a `Retry-After`, and
-        while the leader lacks its remote or its signing key. A node's metrics are `ayder_push_requests_total`, `ayder_push_request_seconds_total`,
-        `ayder_push_open_requests` and `ayder_push_breaker_trips_total`. The first counts `delivered`, `unavailable` (no or a broken
-        connection, 429, 502 to 504) and `failed`.
+        An endpoint is `failing` after five failures in a row, after a timeout during which nothing succeeded, during a
+        `Retry-After`, and while the leader lacks its remote or its signing key. `ayder_push_requests_total` counts `delivered`,
+        `unavailable` (no or a broken connection, 429, 502 to 504) and `failed`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1819,9 +1779,9 @@ paths:
       tags: [messages]
       summary: Produce, put, delete, check, commit and acknowledge in one commit, all or none
       description: |
-        All conditions hold at one point of the log. If one fails, nothing is written, and the error is that of the operation's own
-        call, with its `index`. `produce`, `put` and `delete` need the write role, and the others the read role. A key, receipt or
-        writer may be named once, and a rocket topic not at all.
+        All conditions hold at one point of the log. If one fails, the error is that of the operation's own call, with its
+        `index`. `produce`, `put` and `delete` need the write role, and the others the read role. A key, receipt or writer may be
+        named once, and a rocket topic not at all.
 
         The conditions are tested just before the request, but `expected_offset` counts the request's earlier messages. A
         `produce` creates its topic first, and the topic stays if a condition then fails. In a cluster, the leader answers once a
@@ -1830,8 +1790,8 @@ paths:
         A crash, a failover or a restore keeps or loses a request whole. A repair that gives up a damaged request loses its
         messages and values, but keeps the acks, commits and deletions that a checkpoint has.
 
-        Each prefix of tokens has its own idempotency keys, as many and for as long as a partition. Requests that need only the
-        read role have theirs apart. A refused request does not use its key up.
+        Requests that need only the read role share no idempotency keys with those that write. A refused request does not use its
+        key up.
       x-role: any
       parameters:
         - {name: idempotency_key, in: query, description: as in the body, schema: {type: string, minLength: 1, maxLength: 512}}
@@ -1991,14 +1951,10 @@ paths:
       tags: [groups]
       summary: Join a group as a member
       description: |
-        The server divides the topics' partitions evenly among the members, and moves few of them when members come and go.
-        Every response has the member's `assigned` partitions and the current `generation`.
-
-        A partition that is being taken away is listed in `revoked`. Once the member has stopped handling it, the member passes
-        that response's generation in a heartbeat or poll. Only then does another member get the partition.
-
-        A member that polls can omit the generation. Its next poll then acknowledges the previous response, and so does a commit
-        for a partition it keeps. Pass the generation if you poll while you are still handling messages.
+        `/docs/api` shows how members share the partitions. Once a member has stopped handling those in `revoked`, it passes that
+        response's `generation` in a heartbeat or poll. Only then does another member get them. If it omits the generation, its
+        next poll acknowledges the previous response, and so does a commit for a partition it keeps. So pass the generation if you
+        poll while you are still handling messages.
 
         A member must assume it has been removed once its last successful request was sent more than `session_ms` ago. The server
         removes it a little later. Joining again with the same `member` is safe, but only one process may use an id at a time.
@@ -2092,8 +2048,8 @@ paths:
         Also counts as a heartbeat. Each partition is read from the group's committed offset, so uncommitted messages come again.
         The page is shared among the partitions that have messages.
 
-        `stream_ms` needs `after`, and is capped at a third of the session. With `Accept: application/x-ndjson` each page is a
-        line of JSON. Only the request is a heartbeat, and a new generation ends the response.
+        `stream_ms` needs `after`. With `Accept: application/x-ndjson` each page is a line of JSON. A new generation ends the
+        response.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -2311,9 +2267,8 @@ paths:
       tags: [topics]
       summary: Durably add partitions to a topic
       description: |
-        Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
-        partition. The current count changes nothing, and a lower one gets 409 `fewer_partitions`. A compacted topic that has
-        messages gets 409 `compaction_conflict`, though Kafka's call allows it.
+        A key may hash to a different partition afterwards. The current count changes nothing, and a lower one gets 409
+        `fewer_partitions`. A compacted topic that has messages gets 409 `compaction_conflict`, though Kafka's call allows it.
 
         A retry with an `idempotency_key` is also looked up where its key used to hash. Unless it names the `partition`, it can
         still be stored twice if both attempts are in flight while partitions are added, or if the node has restarted and the
@@ -2341,9 +2296,8 @@ paths:
       tags: [topics]
       summary: Turn a topic's compaction on or off, or change it
       description: |
-        A compacted topic keeps the newest message of each key, and refuses messages without one. Omitted fields keep their values.
-        Turning it off resets them, and brings no message back. A topic that has queue groups, takes dead letters or is a
-        pipeline's input gets 409 `compaction_conflict`.
+        `/docs/api` explains compacted topics. Omitted fields keep their values. Turning it off resets them, and brings no message
+        back. A topic that has queue groups, takes dead letters or is a pipeline's input gets 409 `compaction_conflict`.
 
         Turning it on moves nothing, so a key that is in several partitions keeps a message in each. Each node removes messages
         on its own, so nodes may have different holes between offsets.
@@ -2381,9 +2335,8 @@ paths:
       tags: [topics]
       summary: Durably delete a partition's messages below an offset
       description: |
-        The offset becomes the partition's floor, and reads below it get 410 with the valid range. A floor never moves back, so an
-        offset at or below it deletes nothing. One past the end gets 416. A group whose committed offset is below the floor
-        continues from the floor.
+        The offset becomes the partition's floor, and reads below it get 410. A floor never moves back, so an offset at or below
+        it deletes nothing. One past the end gets 416. A group whose committed offset is below the floor continues from the floor.
       x-role: admin
       requestBody:
         required: true
@@ -2467,10 +2420,9 @@ paths:
       tags: [keys]
       summary: Set a key to the request body, of at most 1 MiB
       description: |
-        Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice, unless a
-        restore takes changes back: `history` guards against that. The key is
-        the rest of the path, percent-decoded: 1 to 1024 bytes, which may include `/`. A trailing `/meta` is a different call, so
-        write `%2Fmeta` for a key that ends that way. Values are written whole, and `Content-Range` gets 400.
+        Every change increments the key's cas, including deletion and expiry. The key is the rest of the path, percent-decoded: 1
+        to 1024 bytes, which may include `/`. A trailing `/meta` is a different call, so write `%2Fmeta` for a key that ends that
+        way. Values are written whole, and `Content-Range` gets 400.
 
         The segment that holds the oldest keys or streams with an expiry may keep its disk space for up to two days.
       x-role: write
@@ -2515,8 +2467,6 @@ paths:
       operationId: getKey
       tags: [keys]
       summary: Read a key's value
-      description: |
-        Linearizable on a cluster's leader. A follower returns what it has, and says `"role":"follower"`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'
@@ -2648,8 +2598,8 @@ paths:
       summary: Read a durable stream, wait for more, or follow it
       description: |
         A page ends after 1,000 appends, or with the append that takes it to 1 MiB. `Stream-Up-To-Date` means it reaches the tail,
-        and `Stream-Closed` that nothing will follow. `HEAD` returns the tail and the expiry without renewing it. The leader
-        serves all reads. Offsets from a deleted stream get 410, even if a new stream has the same path.
+        and `Stream-Closed` that nothing will follow. `HEAD` returns the tail and the expiry without renewing it. Offsets from a
+        deleted stream get 410, even if a new stream has the same path.
 
         A long poll waits up to `--stream-poll-timeout`. Server-sent events end after a minute, and the client reconnects; a ticket,
         which reads its stream from any offset, is then checked again. If an append ends inside a character or a CRLF, events hold
@@ -2759,10 +2709,9 @@ paths:
         400 `bad_cloudevent`, which names the attribute and its index in the batch, and nothing is stored.
 
         An event is routed by `partition`, or else `key`, or else its `partitionkey` attribute, or else its `source` and `id`.
-        Source and id are also its idempotency key: a repeat within the partition's window (by default an hour, if the keys fit `--idempotency-bytes`)
-        returns the original offset, whichever batch it is in. `dedupe=0` turns that off, `idempotency_key` replaces it with one
-        key for the whole request, and rocket topics do not deduplicate. In those three cases, a batch's keyless events stay
-        together.
+        Source and id are also its idempotency key: a repeat within the window returns the original offset, whichever batch it is
+        in. `dedupe=0` turns that off, `idempotency_key` replaces it with one key for the whole request, and rocket topics do not
+        deduplicate. In those three cases, a batch's keyless events stay together.
 
         A batch is atomic. Without `partition` or `key` it may span partitions, and the response says where each event went. With
         `timeout_ms`, `concern=async` or a rocket topic such a batch can fail partway, and the error says that some events may be
@@ -2797,11 +2746,9 @@ paths:
       tags: [cloudevents]
       summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
-        Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number
-        distinguishes the topic from deleted ones with its name; a message that was stored after a restore also gets a
-        hash of its content), the source `/broker/topics/{topic}`, the type `ayder.message`,
-        and its key as `partitionkey`. Data is JSON if the media type says so, a string if it is text, and `data_base64`
-        otherwise.
+        Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (with a hash of its
+        content if it was stored after a restore), the source `/broker/topics/{topic}`, the type `ayder.message`, and its key as
+        `partitionkey`. Data is JSON if the media type says so, a string if it is text, and `data_base64` otherwise.
 
         The `Ayder-Next-Offset` header says where to continue, and `Link` has the next request. It repeats `limit`, `max_bytes`,
         `wait_ms` and `consistency`, and `from_ts_ms` until a message is found, but no credentials. `Accept: text/event-stream`
@@ -2905,13 +2852,11 @@ paths:
       summary: Sign a URL for a client that cannot send a token
       x-role: any
       description: |
-        The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in requests with
-        this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
-        expiry, unless the ticket has `end_streams`. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
-        itself, and its use counts against that token's limits. The server never logs URLs.
-
-        To page and to resume, the holder of a ticket for `/broker/consume` or `/cloudevents` may append `cursor`, `offset`,
-        `history` and `from_ts_ms`, where the call takes them. They override signed ones, which must stay in the URL.
+        The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in
+        requests with this method, path and query, on any node, until it expires or the token is removed. Tickets work for `GET`
+        reads and for writes of messages and keys. Any token can request one, for what it may do itself, and its use counts
+        against that token's limits. The server never logs URLs. `/docs/browsers` says what the holder of one for
+        `/broker/consume` or `/cloudevents` may append to page and to resume.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
         to post messages get an empty 200, and store nothing.
@@ -2982,12 +2927,10 @@ paths:
         cluster. Metrics, backups and other calls about one node stay there. A Kafka client cannot create another cluster's topics. A
         `batch_id` counts within its cluster; to read a forwarded write with `concern=async` at once, send it as `Ayder-Min-Batch-Id`.
 
-        A forwarded request goes to the other cluster's leader, one request of a connection at a time, with the client's token rather than the
-        remote's. Use `https://` in the remotes if clients use TLS. Each cluster has a share of a node's up to 4,096 outgoing connections, and
-        at most a quarter of its memory for large bodies; beyond that, requests wait or get 503 `overloaded`. They wait through an election,
-        and give up on a node that hangs after five seconds. A write that may have arrived gets `leadership_lost` and is not sent again, so
-        retry with an idempotency key. Idle clusters send each other nothing. The metrics are `ayder_routed_requests_total`,
-        `ayder_routed_failures_total` and `ayder_routes_settled`.
+        A forwarded request goes to the other cluster's leader, one request of a connection at a time, with the client's token
+        rather than the remote's. Use `https://` in the remotes if clients use TLS. Each cluster has a share of a node's up to
+        4,096 outgoing connections, and at most a quarter of its memory for large bodies; beyond that, requests wait or get 503
+        `overloaded`. They wait through an election, and give up on a node that hangs after five seconds.
 
         Routes are also reloaded on SIGHUP. While two nodes' routes differ, what one forwards to the other gets 503 `routes_differ`. A node keeps
         its routes if the new ones give away a topic, namespace, stream, pipeline, schedule or link that it has. Groups are not checked, so
@@ -3014,7 +2957,7 @@ paths:
       operationId: getMetrics
       tags: [server]
       summary: Metrics in Prometheus text format
-      description: '`ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the 500 that are furthest behind. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
+      description: 'Each metric has a help text. `ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the 500 that are furthest behind. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
       x-role: read
       parameters:
         - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups, pipelines and problems', schema: {type: boolean, default: false}}
@@ -3027,11 +2970,8 @@ paths:
       tags: [cluster]
       summary: The cluster as this node sees it
       description: |
-        Prometheus text, or JSON with `Accept: application/json`. `ramforge_ha_role` is 0 for a leader, 1 for a follower, 2 for a
-        candidate and 3 for a learner. `ramforge_ha_term` is the term, and `ramforge_ha_fresh_quorum` is 1 while a majority is in
-        contact. Also reports the leader, the commit and applied indexes, the write concern, and each node's match index, lag,
-        last contact, connection, vote and priority. Values that only the leader knows are 0 on other nodes. A single node is its
-        own leader.
+        Prometheus text, or JSON with `Accept: application/json`. Values that only the leader knows are 0 on other nodes. A single
+        node is its own leader.
       x-role: read
       responses:
         '200': {description: The status, content: {text/plain: {}, application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}}
@@ -3135,9 +3075,8 @@ paths:
       tags: [server]
       summary: The node's times and slow requests over the last day
       description: |
-        Each node keeps its own in memory, so a restart empties it. It has the last two minutes in steps of five seconds, and the
-        rest by the minute. The response begins with the step that `since` falls in, and ends now; `covers_ms` says how long that is.
-        `/docs/reference-monitoring` has the details.
+        Each node keeps its own in memory, so a restart empties it. The response begins with the step that `since` falls in, and
+        ends now. `/docs/reference-monitoring` has the details.
       x-role: read
       parameters:
         - {name: since, in: query, description: 'how far back, in milliseconds or with a unit, like `20s` or `24h`', schema: {type: string, default: 1h}}
@@ -3152,24 +3091,14 @@ paths:
       tags: [server]
       summary: List what is wrong on every node
       description: |
-        The node asks the others as when it forwards a request, with the same token. With `AYDER_HA_FORWARD=0` it adds a notice
-        instead. A token with a prefix sees only its own runners and pipelines, and not the tokens or why a backup fails.
+        `/docs/problems` explains the kinds. The node asks the others with the same token, or with `AYDER_HA_FORWARD=0` adds a
+        notice instead. A token with a prefix sees only its own runners and pipelines, and not the tokens or why a backup fails.
 
-        A node is `unreachable` after three seconds. It is `stalled` if a commit has taken five seconds, or its disk or a loop does
-        not answer in two. It is `lagging` over 10,000 entries behind. A `backup` is late after two intervals and a minute.
+        A node is `unreachable` after three seconds, and `lagging` over 10,000 entries behind. It is `stalled` if a commit has
+        taken five seconds, or its disk or a loop does not answer in two. A `backup` is late after two intervals and a minute.
         `disk_low` means less than a tenth and less than 16 GiB free. A `certificate` is listed with less than 30 days and less
-        than a third of its life left. `tokens` means a placeholder, a path, or a word with all roles beside real secrets.
-        `runner` includes a push that a 410 has paused, and a schedule that is sure to tick at the wrong times.
-        `writes_refused` counts a node's produces over HTTP and Kafka, for up to 256 topics, without failed conditions and elections.
-        It ends when most succeed, or two minutes after the last refusal. A topic that does not exist counts only if the token may write to it.
-        `repeated_commit` needs `AYDER_COMMIT_IS=last`, and ten atomic requests in a row with `Ayder-Compat: off` that produce or put,
-        and commit only offsets that the group already has. It ends when such a request moves the offset, or three minutes after
-        the last one. A group that then commits the partition's end is not reported there again.
-        `slow` means that most writes, reads, disk writes or commits of about a minute took longer than `--slow-problem-after`, and
-        not by their clients' doing. Its `subject` is the main cause. It ends within a minute.
-        `group_loss` lasts an hour from when a group was overtaken, committed past a loss, or lost jobs. It is only `group_unread`
-        where the group has neither a commit nor a member. `group_at_risk` goes by a group's `at_risk`. `restored` lasts a day.
-        `hand_over` means that a member has kept a revoked partition for a minute. Its `subject` is the group, a slash and the member.
+        than a third of its life left. `writes_refused` covers up to 256 topics, and leaves out failed conditions and elections.
+        The `subject` of `slow` is the main cause, and that of `hand_over` is the group, a slash and the member.
       x-role: read
       parameters:
         - {name: local, in: query, description: 'list only what this node knows without asking the others, as `ayder_problems` does without notices. The leader knows of followers that are silent, behind or have a wrong clock; `routes` is a scrape or two late', schema: {type: boolean, default: false}}
@@ -3211,9 +3140,9 @@ paths:
       tags: [server]
       summary: What on this node's host hurts latency or durability
       description: |
-        It only reads. The token must have no prefix. `sync`, `cpu_quota` and `steal` judge the time of `since`, and its last minute
-        by itself. `sync` needs 100 commits, or five to say that it hurts; a follower times its disk. `steal` hurts from 1% of the
-        busy time. A check that could not look is `unknown`. Outside Linux, only `sync` and `open_files` are known.
+        `/docs/problems` explains the checks. The token must have no prefix. `sync`, `cpu_quota` and `steal` judge the time of
+        `since`, and its last minute by itself. A check that could not look is `unknown`. Outside Linux, only `sync` and
+        `open_files` are known.
       x-role: read
       parameters:
         - {name: since, in: query, description: 'how far back, as for `/admin/history`', schema: {type: string, default: 1h}}
@@ -3369,9 +3298,8 @@ paths:
       summary: The files of the log that make up a backup
       description: |
         Lists a consistent set of checkpoints and segments, up to what is durable and, in a cluster, committed. Each node lists
-        its own. `ayder backup` copies and verifies them, and `ayder restore` turns them into a data directory. Messages of rocket
-        topics are not included. Needs a token without a prefix. A server with `--backup-to` uploads the same files by itself:
-        it has caught up when `ayder_backup_index` in `/metrics` reaches this list's `index`.
+        its own. `ayder backup` copies and verifies them. Needs a token without a prefix. A server with `--backup-to` uploads the
+        same files by itself: it has caught up when `ayder_backup_index` in `/metrics` reaches this list's `index`.
       x-role: admin
       responses:
         '200': {description: The list, content: {application/json: {schema: {$ref: '#/components/schemas/BackupList'}}}}
@@ -3505,21 +3433,17 @@ components:
       name: stream_ms
       in: query
       description: |
-        For how long after its first page the response goes on. Each further page is the answer to the request that the client
-        would have sent next, and counts as a request against the token's limits. `limit` and `max_bytes` count for all pages together.
-        `Accept` must prefer `application/vnd.ayder.page`, and the response then has the type `application/vnd.ayder.pages`.
-
-        The response ends after a page that is `truncated` or uses up a limit, and with a page that may be empty when its time is
-        over. If the first page is also the last, or is empty, it is an ordinary response. Whatever would refuse a further page
-        only ends the response, and the client's next request gets that error. It also ends if 128 KiB are waiting in its socket.
+        For how long after its first page the response goes on, with the pages that the client would have asked for next. `Accept`
+        must prefer `application/vnd.ayder.page`, and the response then has the type `application/vnd.ayder.pages`. If the first
+        page is also the last, or is empty, it is an ordinary response. The response may end after any page, and the last may be
+        empty. `/docs/reference-consuming` has the rules.
       schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}
     after_page:
       name: after
       in: query
       description: |
-        `start` begins a series of polls. The `page` of its last response goes on after that page, whatever has been committed, and takes no `offsets`.
-        If a response is lost, send the same value again. 409 `page_unknown` says that the series has ended, with its generation, its leader,
-        a whole session without a poll, or the loss of several pages of a stream: begin another, with `offsets` for what you have read but not committed.
+        `start` begins a series of polls, which `/docs/reference-consuming` explains. The `page` of its last response goes on
+        after that page, and takes no `offsets`. After 409 `page_unknown`, begin another.
       schema: {type: string, minLength: 1}
     clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
@@ -3543,7 +3467,7 @@ components:
     registry_defaultToGlobal: {name: defaultToGlobal, in: query, description: "show the default if the subject has no setting", schema: {type: boolean}}
     stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
     stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream permanently', schema: {type: string}}
-    delay_ms: {name: delay_ms, in: query, description: 'how long queue groups hold the message back; other readers see it at once. Its ttl counts from when it is due, even if it is cancelled, and later messages of its partition stay as long', schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
+    delay_ms: {name: delay_ms, in: query, description: 'how long queue groups hold the message back; other readers see it at once. It extends retention, even if the job is cancelled: see `/broker/retention`', schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
     deliver_at_ms: {name: deliver_at_ms, in: query, description: 'like `delay_ms`, but as a time in Unix milliseconds', schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
     receipt: {name: receipt, in: query, description: 'a single receipt, instead of a body', schema: {type: string}}
     lease_ms: {name: lease_ms, in: query, description: "how long the lease lasts from now. Default: the group's setting", schema: {type: integer, format: int64, minimum: 1, maximum: 43200000}}
@@ -3560,7 +3484,7 @@ components:
     key_history: {name: history, in: query, description: 'the `history` that came with the version in `cas`, `If-Match` or a read''s `If-None-Match`. If a restore has taken it back, or it is of another server, the key counts as changed', schema: {type: string, maxLength: 64}}
     if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or for `*` must exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
-    idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Each partition knows only its own keys. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
+    idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
     timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; after that the response is 200 with `synced:false` and `batch_id:0`, and the write continues. 0 responds at once. Without it, a slow commit gets 504. A write that the log cannot take in this time gets 503, and is not stored', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept, and `*` is no wildcard. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
     key_from: {name: key_from, in: query, description: 'takes the key from `header:NAME`, `form:NAME` or `json:PATH`, whatever the `Content-Type`. A path has up to 16 names or indexes between dots, and leads to a string, a number or a boolean. If that is missing, empty or over 64 KiB, the message gets `key` or none, and the response a `warning`; a compacted topic refuses it without `key`. In a batch, a header counts for all lines, and `json:` for each of up to 100000, which are placed as with `route=key` unless `partition` is given. An envelope keeps its own key. Not the headers that `keep_headers` refuses', schema: {type: string}}
@@ -3578,10 +3502,10 @@ components:
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit, a member, a lag or a loss", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
-    max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. Above 5 s, it also lets a long poll or a stream stay at a follower that is so far behind', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
-    session: {name: Ayder-Session, in: header, description: "says that the idempotency key is `SESSION.NUMBER`, perhaps followed by a dot and any text. The server then remembers only the session's last call. SESSION is random and has 12 to 64 bytes, and NUMBER rises with each call. Send `first` until an attempt may have been stored, and then `retry_ms=` with the milliseconds since that one was sent. 409 `uncertain` stores nothing: the session has gone on to another call, or may have been forgotten since the first attempt", schema: {type: string, pattern: '^(first|retry_ms=[0-9]+)$'}}
+    max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. See `/docs/reference-clusters`', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
+    session: {name: Ayder-Session, in: header, description: "says that the idempotency key is `SESSION.NUMBER`, perhaps followed by a dot and any text. Send `first` until an attempt may have been stored, and then `retry_ms=` with the milliseconds since that one was sent. `/docs/reference-deduplication` has the rules", schema: {type: string, pattern: '^(first|retry_ms=[0-9]+)$'}}
     after_call: {name: after, in: query, description: "the idempotency key of a produce to the same topic, in another session, that must be stored first. It needs `Ayder-Session`. A request that has overtaken that call is held until the timeout, and then gets 503 `out_of_order`, which stores nothing. A duplicate is answered as one, whatever it names", schema: {type: string}}
-    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A follower waits about 100 ms for the write, and then asks the leader. A `concern=async` write can still be lost in a failover", schema: {type: string}}
+    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, or has lost the history that follows it after a dot; 504 if it is not committed in time. A `concern=async` write can still be lost in a failover", schema: {type: string}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
     page_limit: {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
     list_limit: {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
@@ -3601,7 +3525,7 @@ components:
     pipeline: {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
   responses:
     Redirect:
-      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections; with the header `Ayder-Redirect: 0`, which is for load balancers, it then answers 503 instead. A client that remembers the leader writes fastest'
+      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query. A follower also redirects, and logs why, if it cannot trust the leader or is out of connections; with the header `Ayder-Redirect: 0`, which is for load balancers, it then answers 503 instead'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     Done: {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
@@ -3853,7 +3777,7 @@ components:
     SlowCause: {type: string, enum: [unknown, paused, cpu, gc, busy_loop, overload, disk, follower, election, leader, client, work]}
     SlowEntry:
       type: object
-      description: The requests of one route that one stall held up. All else is of the slowest. Names and sizes that the token cannot access are absent.
+      description: The requests of one route that one stall held up. All else is of the slowest. `/docs/reference-monitoring` says what a token sees.
       required: [at_ms, route, total_us, count, stages, cause]
       properties:
         at_ms: {type: integer, format: int64, description: when it arrived}
@@ -3999,7 +3923,7 @@ components:
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
       additionalProperties: false
       properties:
-        field: {type: string, description: 'names joined by dots; `items.0` is `items[0]`. A nested member wins over one with a dot in its name, which `log\.level` finds alone. Escape such dots in a path of over six parts (except in its last name), and in a request with over a hundred deep paths: only about 4,096 spellings are tried per source'}
+        field: {type: string, description: 'names joined by dots; `items.0` is `items[0]`. A nested member wins over one with a dot in its name, which `log\.level` finds alone. Escape such dots in a path of over six parts (except in its last name), and in a request with over a hundred deep paths'}
         part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string. `contains` also looks behind the escapes of JSON'}
         header: {type: string, description: 'the first header of that name, in any case, as a string'}
         ignore_case: {type: boolean, description: compares strings in any case}
@@ -4112,9 +4036,8 @@ components:
         resume:
           enum: [exact, overlapping, stalled]
           description: |
-            What continuing from `resume_offsets` gives after a truncated response. `exact`: the following rows, each once.
-            `overlapping`: some messages are joined again, and may get another partner or none. `stalled`: the same response.
-            Pages can miss the pairs of a message that is out of order by more than `allowed_lateness_ms`.
+            What continuing from `resume_offsets` gives after a truncated response; see `/docs/queries`. With `overlapping`, a
+            message that is joined again may get another partner or none.
         stats:
           type: object
           required: [left_scanned, right_scanned, rows, watermark_ms, outer_left, outer_right, late_left, late_right, dedupe_once]
@@ -4329,11 +4252,11 @@ components:
     GroupLost:
       type: integer
       format: int64
-      description: Messages that retention, a deletion or a repair took before the group had committed them. It stays until the group is deleted. Rocket topics are not counted.
+      description: Messages that retention, a deletion or a repair took before the group had committed them. See `/docs/reference-consuming`.
     GroupAtRisk:
       type: integer
       format: int64
-      description: Unread messages that have used up four fifths of the age or size that retention allows. It is 0 in a partition where the group is below the earliest offset.
+      description: Unread messages that have used up four fifths of the age or size that retention allows.
     Groups:
       type: object
       required: [ok, groups, count, truncated]
@@ -4614,7 +4537,7 @@ components:
                 properties:
                   id: {type: string, description: 'the key by which to drop repeats. It is the same in every attempt and after a redrive, and no other message has it, even after a restore'}
                   attempt: {type: integer, format: int64, description: 'how many times it has been delivered and not released, including this time'}
-                  receipt: {type: string, description: 'identifies this delivery; opaque and URL-safe. It is stale if a restore has taken its lease back'}
+                  receipt: {type: string, description: 'identifies this delivery; opaque and URL-safe'}
         count: {type: integer, format: int64}
         lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
         limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
@@ -4629,7 +4552,7 @@ components:
         max_attempts: {type: integer, format: int64, minimum: 0, default: 5, description: '0: no limit'}
         max_in_flight: {type: integer, format: int64, minimum: 1, maximum: 1000000, default: 10000}
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
-        dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter. A token reaches a default one only if it reaches TOPIC'}
+        dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter'}
         paused: {type: boolean, default: false, description: hand out nothing}
     QueueSet:
       type: object
