@@ -7,12 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"net"
 	"os"
 	"strconv"
-	"time"
-	"unsafe"
+	_ "unsafe" // for go:linkname
 
 	"ayder/test/testkit/simnet"
 )
@@ -32,8 +30,7 @@ var (
 
 	// With SIM_DUMP, each write is logged with its checksum and so many of its bytes.
 	dumpBytes, errNoDump = strconv.Atoi(os.Getenv("SIM_DUMP"))
-	// dumpLine keeps that from allocating, which would move the garbage collections, and so change the run.
-	dumpLine [8 << 10]byte
+	dump                 = simnet.Dump{To: os.Stdout, Bytes: dumpBytes}
 )
 
 // connect is in the overlay of package net.
@@ -124,13 +121,7 @@ func (c *conn) SetReadBuffer(int) error { return nil }
 
 func (c *conn) Write(p []byte) (int, error) {
 	if errNoDump == nil {
-		line := time.Now().AppendFormat(dumpLine[:0], "15:04:05.000000000 ")
-		line = append(line, Current().Machine...)
-		for _, n := range []int{c.local, c.remote, len(p), int(crc32.ChecksumIEEE(p))} {
-			line = strconv.AppendInt(append(line, ' '), int64(n), 10)
-		}
-		line = strconv.AppendQuote(append(line, ' '), unsafe.String(unsafe.SliceData(p), min(len(p), dumpBytes)))
-		if _, err := os.Stdout.Write(append(line, '\n')); err != nil {
+		if err := dump.Log(Current().Machine, c.local, c.remote, p); err != nil {
 			panic(err)
 		}
 	}
