@@ -39,6 +39,7 @@ func (c *Call) SetOffsets(
 	}
 	refused := map[*engine.Partition]error{}
 	err := c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		delete(refused, p) // The step may run again.
 		if err := may(); err != nil {
 			refused[p] = err
 			return nil, 0, nil
