@@ -8,6 +8,9 @@ import (
 	"unsafe"
 )
 
+// checksumTable is made in every run, with a dump or without. That of ChecksumIEEE would be allocated on first use.
+var checksumTable = crc32.MakeTable(crc32.Castagnoli)
+
 // Dump logs writes to connections, one at a time. It allocates nothing, because that would move the garbage collections
 // of a simulated run, and so change the run.
 type Dump struct {
@@ -21,7 +24,7 @@ type Dump struct {
 func (d *Dump) Log(machine string, local, remote int, p []byte) error {
 	line := time.Now().UTC().AppendFormat(d.line[:0], "15:04:05.000000000 ")
 	line = append(line, machine...)
-	for _, n := range []int{local, remote, len(p), int(crc32.ChecksumIEEE(p))} {
+	for _, n := range []int{local, remote, len(p), int(crc32.Checksum(p, checksumTable))} {
 		line = strconv.AppendInt(append(line, ' '), int64(n), 10)
 	}
 	line = strconv.AppendQuote(append(line, ' '), unsafe.String(unsafe.SliceData(p), min(len(p), d.Bytes)))
