@@ -142,6 +142,8 @@ func mayTakeEffect(e *wire.Error) bool {
 	case problem.LeadershipLost.Code, problem.CommitTimeout.Code, problem.ChangeFailed.Code,
 		problem.EraseUnfinished.Code:
 		return true
+	case fmt.Sprint(e.Status): // The answer is a proxy's, which may have passed the call on before it gave up.
+		return e.Status >= 500
 	}
 	return e.Status == 500
 }
@@ -170,9 +172,5 @@ func (l *loop) auditAnswer(a *auditedCall, answer *proxy.Answer) {
 	}
 	var refusal struct{ Error string }
 	_ = json.Unmarshal(answer.Body, &refusal) // A proxy's page has no code.
-	e := &wire.Error{Status: answer.Status, Code: cmp.Or(refusal.Error, fmt.Sprint(answer.Status))}
-	if refusal.Error == "" && answer.Status > 500 { // The proxy may have passed the call on before it gave up.
-		e.Status = 500
-	}
-	l.endAudit(a, e)
+	l.endAudit(a, &wire.Error{Status: answer.Status, Code: cmp.Or(refusal.Error, fmt.Sprint(answer.Status))})
 }
