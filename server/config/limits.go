@@ -25,7 +25,7 @@ const (
 	// loopsMax is how many loops a server can have: each may have a writer of the log and a shard.
 	loopsMax = min(netpoll.LoopsMax, aof.WritersMaxLimit, engine.ShardsMax)
 
-	// loopsPerShard is how many loops one owner keeps up with (docs/decisions/0019-many-loops.md).
+	// loopsPerShard is how many loops one owner keeps up with (docs/decisions/0023-fewer-shards-than-loops.md).
 	loopsPerShard = 8
 
 	// headBytesMin is the lowest limit for a request's head.

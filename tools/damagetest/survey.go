@@ -149,7 +149,7 @@ func (s *survey) gapAfter(index uint64) uint64 {
 }
 
 // inUnprovenTail reports whether w is in an end of the log that looks as if it had never been acknowledged
-// (docs/FORMAT.md, "What cannot be told").
+// (docs/FORMAT.md, "What cannot be detected").
 func (s *survey) inUnprovenTail(w write) bool {
 	return w.index > s.proven && w.index >= s.gapAfter(s.proven)
 }
