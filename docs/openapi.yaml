@@ -2855,7 +2855,7 @@ paths:
         The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in
         requests with this method, path and query, on any node, until it expires or the token is removed. Tickets work for `GET`
         reads and for writes of messages and keys. Any token can request one, for what it may do itself, and its use counts
-        against that token's limits. The server never logs URLs. `/docs/browsers` says what the holder of one for
+        against that token's limits. `/docs/browsers` says what the holder of one for
         `/broker/consume` or `/cloudevents` may append to page and to resume.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
@@ -2957,7 +2957,7 @@ paths:
       operationId: getMetrics
       tags: [server]
       summary: Metrics in Prometheus text format
-      description: 'Each metric has a help text. `ayder_group_members` covers the first 2,000 groups by name, and the series of queue groups the 500 that are furthest behind. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
+      description: 'Each metric has a help text. `ayder_group_members` covers the first 2,000 groups by name. The `code` of `ayder_kafka_requests_total` is the first error code in the response.'
       x-role: read
       parameters:
         - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups, pipelines and problems', schema: {type: boolean, default: false}}
