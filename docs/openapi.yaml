@@ -30,7 +30,8 @@ info:
     `Ayder-Min-Batch-Id`. With the request header `Ayder-Batch-History: on`, the index is followed by a dot and its history, and
     is refused once a restore has undone that.
 
-    On a cluster's leader, reads are linearizable. A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that
+    On a cluster's leader, queries and reads of messages and keys are linearizable: they see every write that was acknowledged
+    before the request arrived. A read that a follower serves has the header `Ayder-Age-Ms`: how long ago that
     node last had all that was committed, or `unknown` if it has not since its start, or for nine hours.
     `/docs/reference-clusters` says what a node does when it is behind.
 
@@ -255,8 +256,9 @@ paths:
         `earliest_cursor` continues where `resets` say, and keeps its position in the other partitions.
 
         `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
-        `id` is the cursor after it; NDJSON lines have none. It merges up to 64 partitions by time; if more have unread messages,
-        they take turns. A cursor takes a few bytes per partition, so with hundreds of partitions and small messages, pages are
+        `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second.
+        It merges up to 64 partitions by time; if more have unread messages, they take turns.
+        A cursor takes a few bytes per partition, so with hundreds of partitions and small messages, pages are
         much cheaper than events.
       x-role: read
       parameters:
@@ -1110,7 +1112,7 @@ paths:
         `/docs/reference-links` has the warnings that a resume dismisses. After a restore of its source, a link diverges if the
         backup is older than the source's last five or so starts or failovers that stored messages. It also does if a virtual
         machine was set back with its memory, or while the centre of a pull is wiped. Otherwise it goes on, and the destination
-        keeps what the source has lost.
+        keeps what the source has lost. A restored or wiped destination is sent what it lacks within a minute.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/link'
@@ -1226,9 +1228,10 @@ paths:
 
         `/docs/queries` explains windows, the watermark and late messages. Stored messages that are in order within their
         partition are never late. A time is an outlier if it would make most of the next messages late, or is over an hour ahead
-        of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted if they
-        keep rising, unless they jump more than a year ahead. Until then no window closes, and a join holds back its other side.
-        If outliers are the rule, they are accepted in the end, and older messages become late.
+        of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted after
+        16 rising ones in a row (2 if the source has had no others), unless they jump more than a year ahead. Until then no window
+        closes, and a join holds back its other side. After 16 outliers with no timely message between them, a pipeline with
+        64 KiB of state or more accepts the next one, and older messages become late.
 
         Messages that are deleted after being read stay counted. Those needed after a restart stay on disk until the pipeline next
         reads a message.
@@ -1673,9 +1676,10 @@ paths:
         next URL is used after no response, or a proxy's 502 to 504.
 
         While the circuit breaker is open, the last failure sets the pace. After no connection, 429 or 503, one job goes at a
-        time, with pauses from a second to a minute, and uses no attempt. After other failures a job comes again within five
-        minutes, and uses an attempt only if another has succeeded since it last failed. About one failure a minute uses one
-        anyway, unless it is a 502, a 504 or a broken connection. Thousands of failures slow the endpoint to one job a second. A
+        time, with pauses from a second to a minute, and uses no attempt. After a timeout, one job goes at a time too. After any other
+        failure, jobs go at full speed, until 5,000 failures slow retries to one a second, and 5,000 different jobs slow all to that.
+        After a timeout or such a failure, the job comes again within five minutes, and uses an attempt only if another has succeeded since it
+        last failed. About one failure a minute uses one anyway, unless it is a 502, a 504 or a broken connection. A
         restart, a failover or a change closes the breaker, and forgets `Retry-After` and the rate used.
 
         Open requests get 5 more seconds when the endpoint is changed, paused or deleted, or the server stops. Their jobs then
@@ -2746,8 +2750,9 @@ paths:
       tags: [cloudevents]
       summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
-        Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (with a hash of its
-        content if it was stored after a restore), the source `/broker/topics/{topic}`, the type `ayder.message`, and its key as
+        Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number tells the
+        topic from deleted ones of its name, and a message from after a restore also gets a hash of its content),
+        the source `/broker/topics/{topic}`, the type `ayder.message`, and its key as
         `partitionkey`. Data is JSON if the media type says so, a string if it is text, and `data_base64` otherwise.
 
         The `Ayder-Next-Offset` header says where to continue, and `Link` has the next request. It repeats `limit`, `max_bytes`,
@@ -2802,7 +2807,7 @@ paths:
         `earliest_cursor` continues. A cursor from another partition gets 400 `bad_cursor`. Following the cursors delivers every stored
         message once. `exactlyOnce` is false for rocket topics, whose messages may vanish before they are read.
 
-        Linearizable on a cluster's leader. A follower returns what it has, which excludes rocket topics.
+        A follower returns what it has, which excludes rocket topics.
       x-role: read
       parameters: &feed_parameters
         - $ref: '#/components/parameters/topic'
@@ -3141,8 +3146,8 @@ paths:
       summary: What on this node's host hurts latency or durability
       description: |
         `/docs/problems` explains the checks. The token must have no prefix. `sync`, `cpu_quota` and `steal` judge the time of
-        `since`, and its last minute by itself. A check that could not look is `unknown`. Outside Linux, only `sync` and
-        `open_files` are known.
+        `since`, and its last minute by itself. `sync` needs 100 commits, or five to say that it hurts. A check that could not look
+        is `unknown`. Outside Linux, only `sync` and `open_files` are known.
       x-role: read
       parameters:
         - {name: since, in: query, description: 'how far back, as for `/admin/history`', schema: {type: string, default: 1h}}
