@@ -97,7 +97,8 @@ func linkPush(w *world) {
 	w.atEnd("the link to the centre", func() error { return w.orders.checkCopy(centre, "out") })
 	if lossy := w.lossyTopics(); len(lossy) > 0 && lossy[0].name == "retention.keep" {
 		w.main.do("PUT", "/broker/links/"+lossyGroup, fmt.Sprintf(`{"remote":"centre","push":%q}`, lossy[0].name))
-		w.atEnd("the link of a lossy topic", func() error { return checkLossyCopy(w, lossy[0]) })
+		made := time.Now()
+		w.atEnd("the link of a lossy topic", func() error { return checkLossyCopy(w, lossy[0], made) })
 	}
 }
 
@@ -210,23 +211,27 @@ func (l *ledger) checkCopy(to *site, link string) error {
 	})
 }
 
-// checkLossyCopy demands that the link counts exactly the messages that have not arrived.
-func checkLossyCopy(w *world, t followed) error {
+// checkLossyCopy demands that the link counts exactly the messages that have not arrived. It need not count those whose
+// deletion had begun when it was made, because it begins at the earliest message.
+func checkLossyCopy(w *world, t followed, made time.Time) error {
 	var link struct{ Lost int }
 	counts, err := w.centre.view().count(t.name)
 	if err = errors.Join(err, call(w.main.admin(), "GET", "/broker/links/"+lossyGroup, "", &link)); err != nil {
 		return err
 	}
-	missing := 0
+	missing, goneBefore := 0, 0
 	for _, p := range t.partitions() {
 		for _, m := range p.messages {
 			if (counts[m] > 1 && !w.resumed[lossyGroup]) || (counts[m] == 0 && !m.mayBeGone(time.Now())) {
 				return fmt.Errorf("%v has arrived %d times", m, counts[m])
 			}
 			missing += 1 - counts[m]
+			if counts[m] == 0 && m.mayBeGone(made) {
+				goneBefore++
+			}
 		}
 	}
-	if missing != link.Lost && !w.had(forkFaults...) {
+	if (link.Lost < missing-goneBefore || link.Lost > missing) && !w.had(forkFaults...) {
 		return fmt.Errorf("%d messages are missing, and the link counts %d as lost", missing, link.Lost)
 	}
 	return nil
