@@ -130,7 +130,9 @@ func TestPageWarnsOfDoubtfulDeliveries(t *testing.T) {
 	}
 	checkText(t, pageOf(t, r), false, warnings...)
 	facts := r.Parts["pauses"].Facts
+	checkText(t, deliveryTables(r.figures())[0].zonesHeadline(), false, coldJVM)
 	facts["zones compiler percent"] = []float64{1, 20, 1}
+	checkText(t, deliveryTables(r.figures())[0].zonesHeadline(), true, coldJVM)
 	delete(facts, "delivery scans")
 	for _, turn := range r.figures().results("delivery", nats, deliveryLoad) {
 		turn.RequestsPerS /= 2

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -46,6 +47,9 @@ func (t deliveryTable) zonesHeadline() string {
 	}
 	if len(others) > 0 {
 		text += " It is " + inWords(others) + "."
+	}
+	if slices.ContainsFunc(t.Notes, func(note string) bool { return strings.HasSuffix(note, coldJVM) }) {
+		text += " " + coldJVM
 	}
 	return text
 }
