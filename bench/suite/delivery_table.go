@@ -35,6 +35,8 @@ type deliveryTable struct {
 	Delays delays
 	Rows   []deliveryRow
 	Notes  []string // what a reader has to know about the rows
+
+	coldTurns int // in which Kafka's JVM was not warm
 }
 
 type deliveryRow struct {
@@ -163,6 +165,7 @@ func (d delivery) systems(l *lab) []deliveryRow {
 
 func (d delivery) table(l *lab) deliveryTable {
 	t := deliveryTable{delivery: d, Delays: d.delays(l)}
+	t.coldTurns = countAbove(l.facts[d.part+" compiler percent"], warmPercent)
 	var paused []string
 	for _, row := range d.systems(l) {
 		row.turns = l.results(d.part, row.server, d.load)
@@ -171,7 +174,7 @@ func (d delivery) table(l *lab) deliveryTable {
 			continue
 		}
 		t.Rows = append(t.Rows, row)
-		t.Notes = append(t.Notes, d.notes(l, row)...)
+		t.Notes = append(t.Notes, t.notes(l, row)...)
 		if turns := countAbove(row.values(stolenPercent), pausedPercentMax); turns > 0 {
 			paused = append(paused, fmt.Sprint(row.Name, " ", turns, " of ", len(row.turns)))
 		}
@@ -183,15 +186,15 @@ func (d delivery) table(l *lab) deliveryTable {
 	return t
 }
 
-func (d delivery) notes(l *lab, row deliveryRow) (notes []string) {
-	if causes := d.causesText(l, row.server, d.load); causes != "" {
+func (t deliveryTable) notes(l *lab, row deliveryRow) (notes []string) {
+	if causes := t.causesText(l, row.server, t.load); causes != "" {
 		notes = append(notes, "Slow requests of "+row.Name+": "+causes+".")
 	}
-	if idle := idleTasks(l, d.part); row.Name == busyRow && len(idle) > 0 {
+	if idle := idleTasks(l, t.part); row.Name == busyRow && len(idle) > 0 {
 		notes = append(notes, "Ayder's "+inWords(idle)+" **found no work**.")
 	}
-	if cold := countAbove(l.facts[d.part+" compiler percent"], warmPercent); cold > 0 && row.server == kafka+d.suffix {
-		notes = append(notes, fmt.Sprintf("In %d of its turns, %s", cold, coldJVM))
+	if t.coldTurns > 0 && row.server == kafka+t.suffix {
+		notes = append(notes, fmt.Sprintf("In %d of its turns, %s", t.coldTurns, coldJVM))
 	}
 	if row.fellBehind() {
 		notes = append(notes, "The rate was **not kept** by "+row.Name+".")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -48,7 +47,7 @@ func (t deliveryTable) zonesHeadline() string {
 	if len(others) > 0 {
 		text += " It is " + inWords(others) + "."
 	}
-	if slices.ContainsFunc(t.Notes, func(note string) bool { return strings.HasSuffix(note, coldJVM) }) {
+	if t.coldTurns > 0 {
 		text += " " + coldJVM
 	}
 	return text
