@@ -80,6 +80,11 @@ var goEdits = []edit{
 	{"runtime/mgc.go", "func (t gcTrigger) test() bool {", "$ if t.kind != gcTriggerCycle { return false }"},
 	{"runtime/synctest.go", "waitReasonSynctestRun, traceBlockSynctest, 0)", "$; simCollect()"},
 
+	// Where hundreds of goroutines wake at once, their order depends on the count of turns, and on all that is queued.
+	// So the collector's goroutines are not counted, and the scavenger, which wakes by real time, sleeps on.
+	{"runtime/proc.go", "mp.p.ptr().schedtick++", "if gp.bubble != nil { $ }"},
+	{"runtime/mgcscavenge.go", "func (s *scavengerState) wake() {", "$ if simRunning { return }"},
+
 	// One thread is enough, and each hand-over to another would wait for the kernel's scheduler.
 	{"runtime/proc.go", "func LockOSThread() {", "$ if simRunning { return }"},
 
