@@ -237,7 +237,8 @@ func (r *replicaRun) step() error {
 	case n < 82:
 		return r.background()
 	case n < 87:
-		r.committed = max(r.committed, min(r.acked, r.committed+r.rng.Uint64N(20)))
+		// With early, acked is ahead of the disk, and a checkpoint would wait for a write that only a later step makes.
+		r.committed = max(r.committed, min(r.acked, r.log.Durable(), r.committed+r.rng.Uint64N(20)))
 	case n < 92:
 		return r.truncate()
 	case n < 95:
