@@ -6,21 +6,36 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
+// The scheduler looks at its global queue first once in so many turns.
+const globalQueueTurns = 61
+
 // The moments of collections differ between two runs of a seed, so a collection must change nothing in a run.
 func TestACollectionLeavesTheOrderOfGoroutinesAlone(t *testing.T) {
-	const period = 61 // the scheduler looks at its global queue once in so many turns
 	first := wakeMany()
 	runtime.GC() // this sleeps as well
-	for range period - 1 {
+	for range globalQueueTurns - 1 {
 		wakeMany()
 		time.Sleep(1)
 	}
 	if again := wakeMany(); !slices.Equal(first, again) {
 		t.Errorf("the order was\n%v\nand is now\n%v", first, again)
+	}
+}
+
+func TestACollectionLeavesNoCleanupQueued(t *testing.T) {
+	for turn := range globalQueueTurns {
+		ran := new(atomic.Bool)
+		runtime.AddCleanup(new(*int), func(ran *atomic.Bool) { ran.Store(true) }, ran)
+		runtime.GC()
+		if !ran.Load() {
+			t.Errorf("turn %d: the cleanup has not run", turn)
+		}
+		runtime.Gosched() // one more turn
 	}
 }
 
