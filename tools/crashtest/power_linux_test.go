@@ -52,7 +52,7 @@ func TestAMissingSyncIsCaught(t *testing.T) {
 
 // withoutSync builds a server that opens its segments without O_DSYNC.
 func withoutSync(t *testing.T) string {
-	overlay := proc.Plant(t, "aof/internal/disk/os_linux.go", "unix.O_DSYNC", "0")
+	overlay := proc.Plant(t, "aof/internal/disk/direct_linux.go", "unix.O_DSYNC", "0")
 	t.Setenv("AYDER_BUILD_FLAGS", os.Getenv("AYDER_BUILD_FLAGS")+" -overlay "+overlay)
 	bin, err := proc.Build(t.TempDir())
 	testkit.Must(t, err)
