@@ -20,7 +20,7 @@ func TestACollectionLeavesTheOrderOfGoroutinesAlone(t *testing.T) {
 	runtime.GC() // this sleeps as well
 	for range globalQueueTurns - 1 {
 		wakeMany()
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 	}
 	if again := wakeMany(); !slices.Equal(first, again) {
 		t.Errorf("the order was\n%v\nand is now\n%v", first, again)
@@ -49,7 +49,7 @@ func wakeMany() (order []int) {
 			order = append(order, i)
 		})
 	}
-	time.Sleep(1)
+	time.Sleep(time.Nanosecond)
 	close(wake)
 	all.Wait()
 	return order
