@@ -192,16 +192,17 @@ func (n numbered) describe(name string) (committed int, members []string) {
 	return committed, members
 }
 
-// destination is where an example takes the numbers. At one number it fails once, and at a later one it hangs once.
+// destination is where an example takes the numbers. At one number it fails, and at a later one it hangs once.
 type destination struct {
 	failAt, hangAt int
 	failed, hung   atomic.Bool
+	keepsFailing   atomic.Bool // until the first run has ended
 }
 
 // admits is for a request with the numbers up to last. One that hangs lasts until its program is killed.
 func (d *destination) admits(w http.ResponseWriter, r *http.Request, last int) bool {
 	switch {
-	case last >= d.failAt && !d.failed.Swap(true):
+	case last >= d.failAt && (!d.failed.Swap(true) || d.keepsFailing.Load()):
 		http.Error(w, `{"error":"disk_full"}`, http.StatusInsufficientStorage)
 	case last >= d.hangAt && !d.hung.Swap(true):
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -260,6 +261,7 @@ func poolOf(n numbered, d *destination) exampleRun {
 
 func relayOf(n numbered, d *destination) exampleRun {
 	d.failAt, d.hangAt = 500, 1000
+	d.keepsFailing.Store(true) // A producer tries a refused batch again if an earlier one was under way.
 	n.create("copy")
 	front := reverseproxy.Start(n.T, n.server, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if committed, _ := n.describe("relay"); !strings.Contains(r.URL.Path, "/produce") || d.admits(w, r, committed) {
@@ -286,6 +288,7 @@ func (e exampleRun) check(n numbered, d *destination, group string, argv []strin
 	if *p.result.Load() == nil || !d.failed.Load() {
 		n.Fatalf("it has ended with %v: %s", *p.result.Load(), &p.log)
 	}
+	d.keepsFailing.Store(false)
 
 	p = run()
 	testkit.Eventually(n.T, "a request hangs", d.hung.Load)
