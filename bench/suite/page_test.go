@@ -115,13 +115,14 @@ func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 		Facts: result.Facts{backlogFacts + " " + uring: {1000}},
 		Runs: []sample{
 			reads("Go, ayder", 100), reads("Go, nats.go", 50), reads("Go, franz-go", 200),
-			reads("Node, ayder", 30), reads("Node, kafkajs", 10),
+			reads("Node, ayder", 30), reads("Node, kafkajs", 10), reads("Node, nats.js", 30.1),
 		},
 	}}}
 	checkText(t, pageOf(t, r), true, "- Consuming a backlog is faster with franz-go in Go than with")
 	checkText(t, r.figures().report(), true,
 		"| Go, nats.go | 50 | – | – | 2.00 |", "| Go, franz-go | 200 | – | – | 0.50 |",
-		"| Node, nats.js | – | – | – | – |", "| Node, kafkajs | 10 | – | – | 3.00 |")
+		"| Python, nats.py | – | – | – | – |", "| Node, nats.js | 30 | – | – | 1.00 |",
+		"| Node, kafkajs | 10 | – | – | 3.00 |")
 }
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"strings"
 )
 
@@ -85,6 +86,9 @@ func ratesTable(l *lab) string {
 	}
 	if len(rows) == 0 {
 		return ""
+	}
+	if least := threeZones.delays(l).Least(); least > 0 {
+		rows = slices.Insert(rows, 0, []string{leastRow, "", number(least), number(least), ""})
 	}
 	var b strings.Builder
 	table(&b, []string{"three zones", "messages a second", "consumer p50, ms", "producer p50, ms", "IOPS"}, rows)
