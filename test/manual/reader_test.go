@@ -3,7 +3,6 @@ package manual
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -220,11 +219,9 @@ func (r *pageReader) alone(f func()) {
 	r.t.Logf("in the network that is there: %v", err)
 	sharedNetwork.Lock()
 	defer sharedNetwork.Unlock()
-	l, err := net.Listen("tcp", readmeAddr)
-	if err != nil {
+	if err := testkit.TryListen(readmeAddr); err != nil {
 		r.t.Skip("the port is taken: ", err)
 	}
-	testkit.Must(r.t, l.Close())
 	f()
 }
 

@@ -64,13 +64,25 @@ func FreePorts(n int) (first int, err error) {
 
 func allFree(first, n int) bool {
 	for port := first; port < first+n; port++ {
-		l, err := net.Listen("tcp", net.JoinHostPort(Loopback, strconv.Itoa(port)))
-		if err != nil {
+		if TryListen(net.JoinHostPort(Loopback, strconv.Itoa(port))) != nil {
 			return false
 		}
-		_ = l.Close()
 	}
 	return true
+}
+
+// TryListen returns the reason why a server cannot listen at addr, and otherwise leaves the address free.
+func TryListen(addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return err
+	}
+	// A process that another goroutine is starting has a copy of the socket until its exec, so closing alone may leave
+	// the port taken. On Linux a shutdown ends the listening of all copies. Other systems refuse it.
+	if raw, err := l.(*net.TCPListener).SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) })
+	}
+	return l.Close()
 }
 
 // nextBlock takes a block that nobody has.

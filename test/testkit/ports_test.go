@@ -2,8 +2,11 @@ package testkit
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -35,5 +38,28 @@ func TestFreePorts(t *testing.T) {
 			t.Fatalf("the block of port %d is not locked: %v", port, err)
 		}
 		f.Close()
+	}
+}
+
+func TestATriedPortIsFreeWhileProcessesStart(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux shuts a listener down")
+	}
+	addr, err := FreeAddr()
+	Must(t, err)
+	var starters sync.WaitGroup
+	defer starters.Wait()
+	for range 4 {
+		starters.Go(func() {
+			for range 25 {
+				if err := exec.Command("true").Run(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 2000 {
+		Must(t, TryListen(addr))
 	}
 }

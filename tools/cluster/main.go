@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"ayder/internal/authority"
+	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
 	"ayder/tools/internal/program"
 )
@@ -116,12 +116,8 @@ func (o *options) certs() string { return filepath.Join(o.dir, "certs") }
 func (o *options) prepare(nodes []*cluster.Node) error {
 	for _, m := range nodes {
 		for _, addr := range []string{m.RaftAddr(), m.Addr()} {
-			l, err := net.Listen("tcp", addr)
-			if err != nil {
+			if err := testkit.TryListen(addr); err != nil {
 				return fmt.Errorf("%s needs %s: %w; -ports gives others", m.ID, addr, err)
-			}
-			if err := l.Close(); err != nil {
-				return err
 			}
 		}
 	}
