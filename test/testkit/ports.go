@@ -79,8 +79,10 @@ func TryListen(addr string) error {
 	}
 	// A process that another goroutine is starting has a copy of the socket until its exec, so closing alone may leave
 	// the port taken. On Linux a shutdown ends the listening of all copies. Other systems refuse it.
-	if raw, err := l.(*net.TCPListener).SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) })
+	if socket, ok := l.(syscall.Conn); ok { // a simulated listener has none
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) })
+		}
 	}
 	return l.Close()
 }

@@ -1,0 +1,22 @@
+//go:build sim
+
+package simulation
+
+import (
+	"net"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+// The tests that -package brings into the simulation find their ports in this way, and the seeds do not.
+func TestAFreePortIsFoundInTheSimulatedNetwork(t *testing.T) {
+	addr, err := testkit.FreeAddr()
+	testkit.Must(t, err)
+	l, err := net.Listen("tcp", addr)
+	testkit.Must(t, err)
+	defer l.Close()
+	if testkit.TryListen(addr) == nil {
+		t.Errorf("%s is taken, and was found free", addr)
+	}
+}
