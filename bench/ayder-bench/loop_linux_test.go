@@ -295,10 +295,7 @@ func closingServer(t *testing.T, engine string) {
 func TestServerThatIsNotThere(t *testing.T) { eachEngine(t, serverThatIsNotThere) }
 
 func serverThatIsNotThere(t *testing.T, engine string) {
-	addr, err := testkit.FreeAddr()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testkit.MustFreeAddr(t)
 	bench(t, engine, 2, "-addr", addr, "-workload", "health", "-n", "1")
 	bench(t, engine, 2, "-addr", addr, "-n", "1")
 	bench(t, engine, 2, "-addr", "127.0.0.1:notaport", "-workload", "health", "-n", "1")

@@ -50,7 +50,7 @@ func (r record) render(w io.Writer) error {
 		"percent":   func(p peer, load string) string { return p.percentText(l, load) },
 		"faster":    func(nodes string) string { return fasterPeers(l, nodes) },
 		"libraries": func(load string) string { return fasterLibraries(l, load) },
-		"slower":    func(ours, theirs float64) bool { return ratio(theirs, ours) >= 1.005 },
+		"slower":    slower,
 		"fact":      l.median,
 		"most":      l.most,
 		"times":     func(name string) int { return len(l.facts[name]) },
@@ -163,3 +163,6 @@ func (r record) problems() (list []string) {
 	}
 	return list
 }
+
+// slower compares two rates. It takes for a tie what the tables round to a ratio of 1.00.
+func slower(ours, theirs float64) bool { return ratio(theirs, ours) >= 1.005 }

@@ -180,7 +180,7 @@ func fasterLibraries(l *lab, load string) string {
 		name := words[1] + " in " + words[0]
 		if c.server == uring {
 			ours = rate
-		} else if ratio(rate, ours) > 1.005 && !slices.Contains(names, name) { // the table rounds
+		} else if slower(ours, rate) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

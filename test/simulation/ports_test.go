@@ -11,8 +11,7 @@ import (
 
 // The tests that -package brings into the simulation find their ports in this way, and the seeds do not.
 func TestAFreePortIsFoundInTheSimulatedNetwork(t *testing.T) {
-	addr, err := testkit.FreeAddr()
-	testkit.Must(t, err)
+	addr := testkit.MustFreeAddr(t)
 	l, err := net.Listen("tcp", addr)
 	testkit.Must(t, err)
 	defer l.Close()

@@ -45,8 +45,7 @@ func TestATriedPortIsFreeWhileProcessesStart(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux shuts a listener down")
 	}
-	addr, err := FreeAddr()
-	Must(t, err)
+	addr := MustFreeAddr(t)
 	var starters sync.WaitGroup
 	defer starters.Wait()
 	for range 4 {
