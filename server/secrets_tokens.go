@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"ayder/internal/auth"
 	"ayder/internal/health"
 )
 
@@ -25,9 +26,9 @@ func (s *secrets) tokenProblems(l *health.List) {
 		})
 	}
 	for _, d := range tokens.Warnings() {
-		if d.Guessable {
+		if d.Harm != auth.Harmless {
 			l.Add(health.Problem{
-				Kind: health.Tokens, Reason: fmt.Sprintf("its token %s can be guessed: %s", d.Token, d.Reason),
+				Kind: health.Tokens, Reason: fmt.Sprintf("its token %s %s: %s", d.Token, d.Harm, d.Reason),
 				Advice: "correct the tokens; the server loads their file by itself, but a variable needs a restart",
 			})
 		}

@@ -144,6 +144,9 @@ func (t *Tokens) addRule(words []string, number int) (err error) {
 	}
 	r.scope.grants = r.scope.grants.subjectFirst()
 	r.scope.place(t, number)
+	for _, word := range words[1:last] {
+		t.checks.checkCondition(word, &r.scope)
+	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", r.issuer.url, r.issuer.audience, words[1:last]))
 	r.id = string(sum[:ticketIDBytes])
 	if i := slices.IndexFunc(t.rules, r.isHiddenBy); i >= 0 {

@@ -112,18 +112,24 @@ func parseLines(files textfile.Files, r io.Reader) (*Tokens, error) {
 		return nil, err
 	}
 	t, number := newTokens(), 0
+	margin := len(text) // the indentation of the last line that was no fragment
 	t.checks.inFile = true
 	for line := range bytes.Lines([]byte(plainLines.Replace(string(text)))) {
 		number++
+		indent, skipped := len(line)-len(bytes.TrimLeft(line, " \t")), t.checks.skipped
 		line = bytes.TrimSpace(line)
 		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
+		t.checks.indented = indent > margin
 		if err := t.addLine(files, line, number); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
+		if t.checks.skipped == skipped {
+			margin = indent
+		}
 	}
-	if t.size() == 0 && len(t.rules) == 0 {
+	if t.size() == 0 && len(t.rules) == 0 && t.checks.skipped == 0 {
 		return nil, errors.New("the file holds no token")
 	}
 	if err := t.checkBareDirective(); err != nil {
@@ -160,6 +166,9 @@ func (t *Tokens) add(text []byte, position int) error {
 		return err
 	}
 	scope.place(t, position)
+	if len(secret) == len(text) && t.checks.skipFragment(text, &scope) {
+		return nil
+	}
 	t.checks.check(text, secret, &scope)
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)

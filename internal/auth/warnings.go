@@ -11,11 +11,21 @@ import (
 
 // Warning is something about a token that is allowed, but probably not meant. It holds nothing of the secret.
 type Warning struct {
-	Position  int    // of the first such token in the list, or its line in the file
-	Token     string // that number, and its name if it has one
-	Reason    string // with what to do
-	Guessable bool   // the token can be guessed, and that opens what was meant to be closed
+	Position int    // of the first such token in the list, or its line in the file
+	Token    string // that number, and its name if it has one
+	Reason   string // with what to do
+	Harm     Harm
 }
+
+// Harm is what makes a warning a problem of the server. It ends a sentence about the token.
+type Harm string
+
+// The kinds of harm.
+const (
+	Harmless    Harm = ""
+	Guessable   Harm = "can be guessed" // and that opens what was meant to be closed
+	Ineffective Harm = "does not work as written"
+)
 
 var (
 	// placeholder is what a shell or a template should have replaced, or has made of a value that was missing.
@@ -30,6 +40,8 @@ var (
 	// misjoinedRoles are joined by something other than a plus, so that one is read as a secret's end or as a prefix.
 	misjoinedRoles = regexp.MustCompile(`@(read|write|admin)([@/](read|write|admin))+($|[/;+])`)
 	assignment     = regexp.MustCompile(`^(AYDER|RF)_\w+=`)
+	// joinedLines is the secret that results if NewLine's text is appended to a token without a line break.
+	joinedLines = regexp.MustCompile(`@` + rolePattern + `.*[A-Z2-7]{26}$`)
 )
 
 // tokenChecks gathers the warnings about a set while its tokens are added.
@@ -38,33 +50,39 @@ type tokenChecks struct {
 	warnings []Warning // one for each reason, however many tokens there are
 	word     int       // the position of the first plain word that has all roles by default
 	secret   bool      // some token is no plain word
+	skipped  int       // fragments
+	indented bool      // the present line is, further than the last that was no fragment
+}
+
+func (c *tokenChecks) warn(scope *Scope, harm Harm, reason string) {
+	if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Reason == reason }) {
+		c.warnings = append(c.warnings, Warning{scope.position, scope.whence(), reason, harm})
+	}
 }
 
 // check looks at a token, of which text is the whole.
 func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
-	warn := func(guessable bool, reason string) {
-		if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Reason == reason }) {
-			c.warnings = append(c.warnings, Warning{scope.position, scope.whence(), reason, guessable})
-		}
-	}
+	warn := func(harm Harm, reason string) { c.warn(scope, harm, reason) }
 	switch {
 	case placeholder.Match(secret):
-		warn(true, "a token looks like a placeholder, and is taken as it stands; put the secret in its place")
+		warn(Guessable, "a token looks like a placeholder, and is taken as it stands; put the secret in its place")
 		return
 	case filePath.Match(secret):
-		warn(true, "a token looks like a path, and is taken as it stands; name a file in AYDER_BEARER_TOKENS_FILE")
+		warn(Guessable, "a token looks like a path, and is taken as it stands; name a file in AYDER_BEARER_TOKENS_FILE")
 		return
+	case joinedLines.Match(secret):
+		warn(Ineffective, "two tokens are joined, and count as one; the second begins 26 characters before the last @")
 	case assignment.Match(secret):
-		warn(false, "a token begins with the name of a variable, which counts as part of it; remove the name")
+		warn(Harmless, "a token begins with the name of a variable, which counts as part of it; remove the name")
 	case misjoinedRoles.Match(text):
-		warn(false, "a role is read as a prefix or as part of a secret; join roles with +, as in @read+write")
+		warn(Harmless, "a role is read as a prefix or as part of a secret; join roles with +, as in @read+write")
 	case bytes.ContainsAny(secret, ",;:"):
 		// It stays one, because the pieces of a generated password would be short tokens that may do everything.
 		separator := "colons"
 		if c.inFile {
 			separator = "line breaks"
 		}
-		warn(false, "a token looks like a list but counts as one token; separate tokens with "+separator)
+		warn(Harmless, "a token looks like a list but counts as one token; separate tokens with "+separator)
 	}
 	if !plainWord.Match(secret) {
 		c.secret = true
@@ -86,8 +104,11 @@ func (t *Tokens) Warnings() []Warning {
 	}
 	reason := "a plain word is a token with all roles, because " + cause +
 		"; remove it, or add @read+write+admin if it is meant"
-	// Where all tokens are words, somebody is trying things out, and no secret is undermined.
-	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, closed})
+	harm := Harmless // Where all tokens are words, somebody is trying things out, and no secret is undermined.
+	if closed {
+		harm = Guessable
+	}
+	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, harm})
 }
 
 // Expiry is when a token or a rule expires.

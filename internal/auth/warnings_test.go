@@ -26,21 +26,25 @@ func warningsOf(t *testing.T, text string) []Warning {
 
 func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 	for want, texts := range map[string][]string{
-		"1 a plain word .* true": {
+		"1 a plain word .* can be guessed": {
 			"alice:§@read", "Alice:§", "ADMIN:§", "svc_orders-2:§@write", "alice:hunter2!x@read",
 			"Tokens\n§\n", "[tokens]\n§@read\n", "---\n§\n", "//readers\n§@read\n",
 			"Services\nissuer i https://i.test audience=a\njwt i sub=a read\n",
 		},
-		"2 a plain word .* true": {
-			"§:read", "§@read:write", "§:read+write", "§@read:orders.", "§@write:rate=100/s", "§@read:bob:§2@write",
+		"2 a plain word .* can be guessed": {
+			"§:read", "§@read:write", "§@read:orders.", "§@read:bob:§2@write",
 		},
-		"1 a plain word .* false": {"alice:secret@read", "admin:password"},
-		"1 .* placeholder.* true": {"${TOKEN}", "$(TOKEN)@read", "$TOKEN", "{{token}}", "<token>", "false", "None\n"},
-		"1 .* path.* true":        {"/run/secrets/tokens", "./tokens.txt"},
-		"1 .* variable.* false":   {"AYDER_BEARER_TOKENS=§\n"},
-		"1 a role .* false":       {"§@read/write", "§@read@write"},
-		"1 .* with colons false":  {"§,§2"},
-		"1 .* line breaks false":  {"alice:§@read\nbob:§@write\n"},
+		"2 an option.* as written":   {"§:read+write", "§@write:rate=100/s", "§@read:expires=2030-01-31"},
+		"1 two tokens .* as written": {"§@read" + rand.Text() + "@write\n"},
+		"1 a plain word .* ":         {"alice:secret@read", "admin:password"},
+		"1 .* placeholder.* can be guessed": {
+			"${TOKEN}", "$(TOKEN)@read", "$TOKEN", "{{token}}", "<token>", "false", "None\n",
+		},
+		"1 .* path.* can be guessed": {"/run/secrets/tokens", "./tokens.txt"},
+		"1 .* variable.* ":           {"AYDER_BEARER_TOKENS=§\n"},
+		"1 a role .* ":               {"§@read/write", "§@read@write"},
+		"1 .* with colons ":          {"§,§2"},
+		"1 .* line breaks ":          {"alice:§@read\nbob:§@write\n"},
 	} {
 		for _, text := range texts {
 			got := fmt.Sprint(warningsOf(t, text))

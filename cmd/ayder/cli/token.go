@@ -2,6 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"io"
+	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -48,9 +51,36 @@ func createToken(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return usageError{err}
 		}
+		if needsLineBreak(s.Out) {
+			line = "\n" + line
+		}
 		_, err = fmt.Fprintln(s.Out, line)
 		return err
 	}
+}
+
+// awaitsToken matches the end of a file that a token can follow: a line break, or a setting that a script has begun.
+var awaitsToken = regexp.MustCompile(`(\n|(^|\s)[A-Z_]+=["']?|(^|\n)[^#\n]*: ?)$`)
+
+// needsLineBreak reports whether out is a file whose last line would swallow a token. If the file cannot be read, it
+// says yes, because an empty line does no harm.
+func needsLineBreak(out io.Writer) bool {
+	file, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return false
+	}
+	readable, err := os.Open(fmt.Sprint("/dev/fd/", file.Fd())) // The shell has opened it only for writing.
+	if err != nil {
+		return true
+	}
+	defer readable.Close()
+	end := make([]byte, min(info.Size(), 256))
+	_, err = readable.ReadAt(end, info.Size()-int64(len(end)))
+	return err != nil || !awaitsToken.Match(end)
 }
 
 func showToken(*pflag.FlagSet) func(*session, []string) error {

@@ -1,0 +1,51 @@
+package auth
+
+import (
+	"regexp"
+	"strings"
+)
+
+// A fragment is an option, a grant or a URL that stands where a token should, usually because a long line was wrapped.
+// As a token it would be easy to guess and have all roles. It is skipped and reported, because refusing the file would
+// keep a server from starting after an upgrade.
+
+const rolePattern = `(read|write|admin)`
+
+var (
+	// fragment matches no base64, which has an equals sign only at its end.
+	fragment = regexp.MustCompile(`^[;,+-]*(` + strings.Join([]string{
+		`(?i:name|expires|rate|burst|daily|bytes|audience|keys[-_]file|remote|sub|` + rolePattern + `)=`,
+		`[\w-]+=\d{4}-\d\d-\d\d`, // a misspelt expiry
+		rolePattern + `(\+` + rolePattern + `)*[/=;,]`,
+		rolePattern + `(\+` + rolePattern + `)+$`,
+		`(?i:https?|spiffe)://`,
+	}, "|") + `)`)
+
+	// indentedFragment is a role, a rule's condition or a misspelt option. Only its indentation tells it from a secret.
+	indentedFragment = regexp.MustCompile(`^[;,+]?(` + rolePattern + `|[a-z][a-z_.:-]+=[A-Z]?[^=A-Z]+)$`)
+
+	// flagClaim is a condition such as admin=true, which only happens to read as a grant.
+	flagClaim = regexp.MustCompile(`=(?i:true|false|yes|no|0|1)$`)
+)
+
+// skipFragment reports whether a token without grants is a fragment, and if so warns of it.
+func (c *tokenChecks) skipFragment(text []byte, scope *Scope) bool {
+	if !fragment.Match(text) && !(c.indented && indentedFragment.Match(text)) {
+		return false
+	}
+	c.skipped++
+	c.warn(scope, Ineffective, "an option, a grant or a URL stands alone, and is ignored; join it to the token, "+
+		"issuer or rule before it, or add @read+write+admin if it is a secret")
+	return true
+}
+
+// checkCondition warns of a rule's condition that reads as a grant or an option. It stays a condition: an issuer may
+// have such a claim, and without the condition the rule would admit more JWTs.
+func (c *tokenChecks) checkCondition(word string, scope *Scope) {
+	_, asGrant := parseScope([]byte(word))
+	option, asOption := parseScope([]byte("read;" + word))
+	if (asGrant == nil || (asOption == nil && option.label == "")) && !flagClaim.MatchString(word) {
+		c.warn(scope, Ineffective, "a grant or an option of a rule is read as a condition; join grants with commas "+
+			"and options with semicolons, or put the value in quotes if it is a claim's")
+	}
+}

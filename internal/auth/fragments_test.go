@@ -1,0 +1,60 @@
+package auth
+
+import (
+	"strings"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
+	for _, line := range []string{
+		"expires=2030-01-31", ";expires=2030-01-31T12:00:00Z", "Expires=never", "expiry=2030-01-31", "name=billing",
+		"rate=1000/s;burst=2000", `"daily=5M"`, "keys-file=/etc/ayder/keys.json", "remote=k8s", "audience=ayder",
+		"write=shop.eu.invoices", ",read/shop.", "read+write+admin", "read+write/user.{sub}.", "read;name=a",
+		"https://login.example.com", "sub=billing", "  groups=operators", "\tadmin", "  name=a\n  scope=logs",
+	} {
+		tokens, err := parseLines(nil, strings.NewReader(strong+"@read\n"+line+"\n"))
+		testkit.Must(t, err)
+		if w := tokens.Warnings(); len(w) != 1 || w[0].Position != 2 || w[0].Harm != Ineffective {
+			t.Errorf("%q: %v", line, w)
+		}
+		if tokens.size() != 1 || tokens.Find([]byte(strong)) == nil {
+			t.Errorf("%q: %v", line, tokens)
+		}
+	}
+}
+
+func TestAFileOfOnlyAFragmentLoadsAndAdmitsNobody(t *testing.T) {
+	tokens, err := parseLines(nil, strings.NewReader("name=a\n"))
+	if err != nil || tokens.size() != 0 {
+		t.Errorf("%v, %v", tokens, err)
+	}
+}
+
+func TestSecretsThatResembleFragmentsWork(t *testing.T) {
+	for _, file := range []string{
+		"a\n  c2VjcmV0cw==", "a\n  abcdefghijk=", "a\n  key=" + strong, "a\ncorrect=horse-battery", "a\nadmin",
+		"  a\n  admin", "  admin", "a\nreader/" + strong, "a\nname=" + strong + "@read+write+admin",
+	} {
+		tokens, err := parseLines(nil, strings.NewReader(file))
+		testkit.Must(t, err)
+		for line := range strings.FieldsSeq(file) {
+			if secret, _, _ := strings.Cut(line, "@"); tokens.Find([]byte(secret)) == nil {
+				t.Errorf("%q: %s does not work", file, secret)
+			}
+		}
+	}
+}
+
+func TestAGrantAmongARulesConditionsIsReported(t *testing.T) {
+	for word, want := range map[string]int{
+		"read=orders": 1, "read+write=a,read/b.": 1, "expires=2030-01-31": 1, "rate=10/s": 1,
+		"admin=true": 0, `read="orders"`: 0, "name=ann": 0, "scope=read": 0,
+	} {
+		got := warningsOf(t, "issuer i https://i.test audience=a\njwt i sub=a "+word+" write=invoices\n")
+		if len(got) != want || (want == 1 && got[0].Harm != Ineffective) {
+			t.Errorf("%s: %v", word, got)
+		}
+	}
+}
