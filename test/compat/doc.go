@@ -40,8 +40,16 @@
 //	inherited  a continuous backup whose point names chunks of its parent, and a restored directory before its start
 //	filling    a cluster's founder, with filling in its raft.state
 //
+// The main set of 0.6.0 has tokens with several grants, rules for JWTs, tickets, and the ids of jobs and CloudEvents
+// from before and after a restore. Its further sets are:
+//
+//	ordered  batches with after, and idempotency keys of single lines and of atomic writes; the log's time is in 2126
+//	hole     the only node of a cluster, which has lost one of its overlapping writes and kept a later one
+//	joined   a continuous backup whose newest point has joined small blobs, which an earlier index still needs
+//	epochs   over 100 log epochs, so that only reused_from_ms tells of the restore
+//
 // No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore. Nor has
-// one a restored.to from a repair's cut, a negative lost: writer, forgotten sessions, or over 50 log epochs.
+// one a restored.to from a repair's cut, a negative lost: writer, or forgotten sessions.
 //
 // A plain go test compiles the exports and opens the newest release's main set. The other tests are slow. Those that
 // build a release have OldRelease in their names, and those that need Python or Node have Libraries.

@@ -51,7 +51,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 // promisedHeader matches the headers of a push that are the same whenever it is sent.
-var promisedHeader = regexp.MustCompile(`^(ayder-|x-ayder-|webhook-id|content-type)`)
+var promisedHeader = regexp.MustCompile(`^(ayder-|x-ayder-|x-sender-|webhook-id|content-type)`)
 
 // pushedTo lists what has come to a target, ordered by body.
 func (r *receiver) pushedTo(target string, secret []byte) []any {

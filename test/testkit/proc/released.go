@@ -40,8 +40,9 @@ var (
 	V03 = &Release{Version: "0.3.0", Commit: "6448af8ea3612495a11a80c85a7c48e033de8d8f"}
 	V04 = &Release{Version: "0.4.0", Commit: "1b35b5eed3977cc5bde93656f8f91a353f5eff9e"}
 	V05 = &Release{Version: "0.5.0", Commit: "ac75432a631109294bd3c966455622ba94a87969"}
+	V06 = &Release{Version: "0.6.0", Commit: "04de8e4ea491669fa88b61417376856773a2de82"}
 
-	Releases = []*Release{V01, V02, V03, V04, V05}
+	Releases = []*Release{V01, V02, V03, V04, V05, V06}
 )
 
 // Source is a directory with the release's tree, from the repository's history. Tests share it, and must not change it.
