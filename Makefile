@@ -21,7 +21,7 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 
 # The race detector is for code that shares memory. The packages that are left out only compute, or mostly wait for
 # other programs.
-NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/(query/differential|schema))
+NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/schema)
 RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
 # The packages that have files with the build tag sim.
@@ -33,7 +33,7 @@ ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./netpoll/internal/mailbox ./internal/timing ./test/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint lint-rest cross fuzz bench cluster simulate soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
+.PHONY: help build test race lint lint-rest cross fuzz bench cluster simulate soak release sqlite kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -69,10 +69,11 @@ lint-rest: ## vet what other tags and systems compile, and the nested modules
 	$(GO) -C tools/kafka vet ./...
 	$(GO) -C bench/kafka vet ./...
 	$(GO) -C bench/goclients vet ./...
+	$(GO) -C broker/internal/query/differential vet ./...
 
-cross: ## see that the server compiles for ARM64 and for macOS
-	GOOS=linux GOARCH=arm64 $(GO) build -o /dev/null ./cmd/ayder
-	GOOS=darwin GOARCH=arm64 $(GO) build -o /dev/null ./cmd/ayder
+cross: ## type-check the server for ARM64 and for macOS
+	$(GO) run ./tools/typecheck linux/arm64 ./cmd/ayder
+	$(GO) run ./tools/typecheck darwin/arm64 ./cmd/ayder
 
 fuzz: ## run every fuzz target for FUZZTIME (10s) each
 	@grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . | sort | while IFS=: read -r file fn; do \
@@ -94,6 +95,9 @@ soak: ## use a server in every way at once, for an hour, and check every answer
 
 release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
+
+sqlite: ## compare queries and joins with SQLite's
+	$(GO) test -C broker/internal/query/differential -vet=off -timeout $(TEST_MAX) $(TESTFLAGS) .
 
 kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh
 	$(GO) test -C tools/kafka -count=1 -timeout $(TEST_MAX) -parallel 16 .

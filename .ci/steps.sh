@@ -7,6 +7,7 @@ regular slow 280
 regular race 280
 regular simulation 130
 regular compat 40
+regular sqlite 20
 regular build 40
 regular lint 50
 
@@ -65,13 +66,16 @@ readonly raced_files=(
 	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
 )
 
+# Releases use giouring. The tag invariants recompiles most of the tree anyway, so the two share one build.
+readonly checked_build=(-tags 'invariants,giouring' -ldflags=-checklinkname=0)
+
 # fill_caches does ahead of time what the steps race, build and lint would have to compile and to analyze. .ci/run gives
 # it the time in which tests wait, and ends it before the step lint. Nothing depends on its result, and it may be ended
 # at any moment, so it must write nothing into the tree.
 fill_caches() {
 	go list -export -deps -test -race -tags invariants ./{aof,api,broker,engine,kafka,raftlog,test/integration}
 	CGO_ENABLED=0 go list -export -deps -tags giouring ./cmd/ayder
-	make --keep-going cross lint
+	make --keep-going lint
 }
 
 # client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
@@ -88,19 +92,19 @@ step_lint() {
 	return $status
 }
 
-# What is released has giouring, which the other steps do without.
 step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring && make cross; }
 
 # This is README's command, without the checks of vet, which the step lint has. Results come from go's cache where
 # nothing that a test has read has changed.
 step_test() { AYDER_TEST_LOOPS=1 go_test test -vet=off ./...; }
 
-# The slow tests run once, where they find most: with invariants and four loops.
+# The slow tests run once, where they find most: with invariants, giouring and four loops. The servers that they start
+# are built the same way.
 step_slow() {
 	local tests
 	tests=$(slow_share chosen) || return
 	echo "this step has $(wc -l <<<"$tests") slow tests; the step slow-rest has $(slow_share resting | wc -l)"
-	AYDER_TEST_LOOPS=4 slow_tests slow "$tests" -tags invariants
+	AYDER_TEST_LOOPS=4 AYDER_BUILD_FLAGS="${checked_build[*]}" slow_tests slow "$tests" "${checked_build[@]}"
 }
 
 step_race() {
@@ -116,6 +120,8 @@ step_simulation() { make simulate; }
 step_modules() { make lint-rest; }
 
 step_compat() { all_tests -skip "$own_step_tests" ./test/compat; }
+
+step_sqlite() { make sqlite; }
 
 step_manual() {
 	need install_kubernetes
@@ -198,7 +204,7 @@ step_planted-faults() {
 step_slow-rest() {
 	local tests
 	tests=$(slow_share resting) || return
-	AYDER_TEST_LOOPS=4 slow_tests slow-rest "$tests" -count=1 -tags invariants
+	AYDER_TEST_LOOPS=4 slow_tests slow-rest "$tests" -count=1 "${checked_build[@]}"
 }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
@@ -210,7 +216,7 @@ step_slow-plain() {
 
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
-	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants \
+	AYDER_TEST_LOOPS=4 go_test invariants -vet=off "${checked_build[@]}" \
 		./api ./broker/internal/schema ./internal/fileformat ./test/integration
 }
 
@@ -229,7 +235,7 @@ step_race-rest() {
 
 step_long() {
 	need debian pg_ctlcluster:postgresql # for Debezium
-	AYDER_TEST_LONG=1 all_tests ./... && AYDER_TEST_LONG=1 make kafka
+	AYDER_TEST_LONG=1 all_tests ./... && AYDER_TEST_LONG=1 make sqlite kafka
 }
 
 # Races take time to show, so the soak test runs in its long form.

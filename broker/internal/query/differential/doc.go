@@ -1,4 +1,4 @@
 // Package differential holds tests that run the same queries through package query and SQLite, over random messages.
 //
-// It is a separate package because SQLite takes minutes to compile; package query's own tests do not wait for that.
+// It is a separate module, so that go test ./... does not wait for SQLite to compile. Run it with make sqlite.
 package differential
