@@ -68,7 +68,14 @@ type client struct {
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.
 func newClient(servers, token, caFile string, retry time.Duration, notice func(string, ...any)) (*client, error) {
-	tell := func(format string) func(error) { return func(err error) { notice(format, withHint(err)) } }
+	tell := func(format string) func(error) {
+		return func(err error) {
+			if servers == serverDefault { // With an address that is set, a retry is more likely a failover.
+				err = withHint(err)
+			}
+			notice(format, err)
+		}
+	}
 	options := ayder.Options{Token: token, OnRetry: tell("trying again: %v"), OnWarning: withoutRepeats(tell("%v"))}
 	c := &client{retry: retry, options: options}
 	var err error

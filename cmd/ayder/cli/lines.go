@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"ayder/internal/fileformat"
@@ -19,8 +20,8 @@ type lineSource struct {
 	ctx    context.Context // ends by stop; an interrupt ends the input, and what was read is still handed out
 	stop   context.CancelFunc
 	lines  chan []byte
-	failed error // set before lines is closed
-	kept   []byte
+	failed error    // set before lines is closed
+	kept   [][]byte // come before those in lines
 
 	queuedBytes atomic.Int64  // in lines
 	drained     chan struct{} // signals that those have fallen
@@ -105,7 +106,7 @@ func (s *lineSource) batch(most int, full bool) (lines [][]byte) {
 		}
 		size += len(line)
 		if size > batchBytes && len(lines) > 0 {
-			s.kept = line
+			s.unread(line)
 			break
 		}
 		lines = append(lines, line)
@@ -115,13 +116,31 @@ func (s *lineSource) batch(most int, full bool) (lines [][]byte) {
 
 // next is the next line; without wait only if it is there.
 func (s *lineSource) next(wait bool) ([]byte, bool) {
-	if line := s.kept; line != nil {
-		s.kept = nil
+	if len(s.kept) > 0 {
+		line := s.kept[0]
+		s.kept = s.kept[1:]
 		return line, true
 	}
 	if !wait && len(s.lines) == 0 {
 		return nil, false
 	}
+	return s.receive(s.ctx)
+}
+
+// unread has lines come again, before all others.
+func (s *lineSource) unread(lines ...[]byte) { s.kept = slices.Concat(lines, s.kept) }
+
+// await waits for the next line until ctx ends, and reports whether there is one.
+func (s *lineSource) await(ctx context.Context) bool {
+	if len(s.kept) == 0 {
+		if line, ok := s.receive(ctx); ok {
+			s.unread(line)
+		}
+	}
+	return len(s.kept) > 0
+}
+
+func (s *lineSource) receive(ctx context.Context) ([]byte, bool) {
 	select {
 	case line, ok := <-s.lines:
 		s.queuedBytes.Add(-int64(len(line)))
@@ -129,7 +148,7 @@ func (s *lineSource) next(wait bool) ([]byte, bool) {
 			s.drained <- struct{}{}
 		}
 		return line, ok
-	case <-s.ctx.Done():
+	case <-ctx.Done():
 		return nil, false
 	}
 }

@@ -286,11 +286,9 @@ func (p *producer) lines(files []string) error {
 	if p.resume {
 		return p.resumed(source)
 	}
-	if p.streams && source.await() {
-		if routes, err := p.serverRoutes(); err != nil {
-			return fmt.Errorf("from line 1 of the input: %w", err)
-		} else if routes {
-			return p.stream(source)
+	if p.streams {
+		if err := p.stream(source); err != errNoRouting {
+			return err
 		}
 	}
 	if p.separator != "" {

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -23,6 +21,11 @@ const talliesAhead = 4096
 // tally counts lines that the Producer has accepted, and the bytes of their values.
 type tally struct{ lines, bytes int }
 
+func (t *tally) add(more tally) { *t = tally{t.lines + more.lines, t.bytes + more.bytes} }
+
+// inputBytes includes the line breaks.
+func (t *tally) inputBytes() int64 { return int64(t.bytes + t.lines) }
+
 // mayStream reports whether the library's Producer can do this run. It has no say in the keys, sizes, parameters or
 // responses of its requests, and takes no JSON for the server to check.
 func (p *producer) mayStream(f *pflag.FlagSet) bool {
@@ -30,113 +33,130 @@ func (p *producer) mayStream(f *pflag.FlagSet) bool {
 	return !ownRequests && !p.json && !p.full && !p.s.json && p.s.client.cluster == ""
 }
 
-// await waits for the next line, and reports whether there is one.
-func (s *lineSource) await() bool {
-	line, ok := s.next(true)
-	if ok {
-		s.kept = append([]byte{}, line...) // An empty line must not be nil.
-	}
-	return ok
-}
-
-// serverRoutes reports whether the server chooses partitions as the Producer needs: by each line's key, and the same
-// for a retry. Those before 0.3.0 do not know the parameter. Later ones refuse the request because it has no lines.
-func (p *producer) serverRoutes() (bool, error) {
-	q := p.linesCall(nil, url.Values{"route": {"key"}})
-	q.repeat, q.asks = true, true
-	_, err := p.s.doUninterrupted(q)
-	if refused := refusal(err); refused.Status == http.StatusBadRequest {
-		return refused.Code != "unknown_parameter", nil
-	}
-	return true, err
-}
+// errNoRouting says that the server is older than 0.3.0, and has stored nothing. The source has all its lines again.
+var errNoRouting = errors.New("the server cannot split a batch by key")
 
 // stream sends the lines through the library's Producer, which has several batches under way. It has no handler for
 // failures, so no line is stored after one that has failed.
 func (p *producer) stream(source *lineSource) error {
-	out, err := p.newProducer()
+	api, err := p.quietLibrary()
 	if err != nil {
 		return err
 	}
-	ctx := context.WithoutCancel(p.s.ctx) // What was read before an interrupt is stored.
-	sent := make(chan tally, talliesAhead)
-	var confirming sync.WaitGroup
-	confirming.Go(func() { p.confirm(ctx, out, sent, source.stop) })
-	lines, err := p.sendLines(ctx, out, source, sent)
-	close(sent)
-	confirming.Wait()
-	stopped, failed := errors.AsType[*ayder.StoppedError](out.Close(ctx))
-	if !failed {
-		return p.stoppedAfter(lines, err)
+	var total tally
+	for n := 0; source.await(source.ctx); n++ {
+		t, err := p.planTurn(n, total)
+		if err != nil {
+			return p.failedAfter(total.lines, err)
+		}
+		sent, err := p.sendTurn(api, t, source, total.lines)
+		total.add(sent)
+		stopped, failed := errors.AsType[*ayder.StoppedError](err)
+		switch code := refusal(err).Code; {
+		case err == nil:
+		case !failed:
+			return p.stoppedAfter(total.lines, err)
+		case code == "unknown_parameter" && total.lines == 0:
+			p.takeBack(stopped, source)
+			return errNoRouting
+		case code == "unknown_partition" && p.hasShrunk():
+			p.takeBack(stopped, source)
+		default:
+			if err = withHint(stopped.Cause); errors.Is(stopped, errUncertain) && !errors.Is(err, errUncertain) {
+				err = fmt.Errorf("%w; %w", err, errUncertain)
+			}
+			return p.failedAfter(total.lines, err)
+		}
 	}
-	lines, err = int(stopped.Stored), withHint(stopped.Cause)
-	if errors.Is(stopped, errUncertain) && !errors.Is(err, errUncertain) {
-		err = fmt.Errorf("%w; %w", err, errUncertain)
-	}
-	p.progress.add(lines-int(p.progress.messages), 0)
+	return p.stoppedAfter(total.lines, source.err())
+}
+
+func (p *producer) failedAfter(lines int, err error) error {
 	return p.stoppedAfter(lines, fmt.Errorf("from line %d of the input: %w", lines+1, err))
 }
 
-func (p *producer) newProducer() (*ayder.Producer, error) {
+// hasShrunk reports whether the topic was recreated with fewer partitions since they were counted.
+func (p *producer) hasShrunk() bool {
+	before := p.partitions
+	p.counted = time.Time{}
+	return before > 0 && p.countPartitions() == nil && p.partitions < before
+}
+
+// takeBack returns the lines that a Producer has not stored to their source.
+func (p *producer) takeBack(stopped *ayder.StoppedError, source *lineSource) {
+	var lines [][]byte
+	for f := range stopped.Failures() {
+		line := f.Message.Value
+		if p.separator != "" {
+			line = slices.Concat(f.Message.Key, []byte(p.separator), line)
+		}
+		lines = append(lines, line)
+	}
+	source.unread(lines...)
+}
+
+// quietLibrary leaves out the Producer's warnings, because the command reports retries and its end itself.
+func (p *producer) quietLibrary() (*ayder.Client, error) {
 	c := p.s.client
 	warn := c.options.OnWarning
 	c.options.OnWarning = func(err error) {
-		if !strings.HasPrefix(err.Error(), "the producer of") { // The command reports retries and its end itself.
+		if !strings.HasPrefix(err.Error(), "the producer of") {
 			warn(err)
 		}
 	}
-	api, err := c.library()
-	if err != nil {
-		return nil, err
-	}
-	var o ayder.ProducerOptions
-	if n, err := strconv.Atoi(p.query.Get("partition")); err == nil {
-		o.Partition = &n
-	}
-	return api.NewProducer(context.WithoutCancel(p.s.ctx), p.topic, o), nil
+	return c.library()
 }
 
-// sendLines returns how many lines out has accepted. It tells sent of them as it goes.
-func (p *producer) sendLines(
-	ctx context.Context, out *ayder.Producer, source *lineSource, sent chan<- tally,
-) (total int, err error) {
-	var m ayder.Message
-	if p.query.Has("key") {
-		m.Key = []byte(p.query.Get("key"))
-	}
-	for err == nil {
+// sendTurn returns what it has stored. before is how many lines the earlier turns have had.
+func (p *producer) sendTurn(api *ayder.Client, t turn, source *lineSource, before int) (total tally, err error) {
+	ctx := context.WithoutCancel(p.s.ctx) // What was read before an interrupt is stored.
+	out := api.NewProducer(ctx, p.topic, ayder.ProducerOptions{Partition: t.partition})
+	reading, stop := context.WithTimeout(source.ctx, t.lasts)
+	defer stop()
+	sent := make(chan tally, talliesAhead)
+	var confirming sync.WaitGroup
+	confirming.Go(func() { p.confirm(ctx, out, sent, stop) })
+	for err == nil && !t.isFull(total) && reading.Err() == nil && source.await(reading) {
 		lines := source.batch(batchLines, false)
-		if len(lines) == 0 {
-			return total, source.err()
-		}
-		var t tally
-		for _, line := range lines {
-			ok := true
-			m.Value = line
-			if p.separator != "" {
-				m.Key, m.Value, ok = bytes.Cut(line, []byte(p.separator))
-			}
-			if !ok {
-				err = p.errNoSeparator(total + t.lines + 1)
+		var accepted tally
+		for ; len(lines) > 0 && !t.isFull(total); lines = lines[1:] {
+			var one tally
+			if one, err = p.sendLine(ctx, out, lines[0], before+total.lines+1); err != nil {
 				break
 			}
-			if err = out.Send(ctx, m); err != nil {
-				break
-			}
-			t = tally{t.lines + 1, t.bytes + len(m.Value)}
+			accepted.add(one)
+			total.add(one)
 		}
-		total += t.lines
-		sent <- t
+		source.unread(lines...)
+		sent <- accepted
+	}
+	close(sent)
+	confirming.Wait()
+	if stopped, failed := errors.AsType[*ayder.StoppedError](out.Close(ctx)); failed {
+		total.lines, err = int(stopped.Stored), stopped
+		p.progress.add(before+total.lines-int(p.progress.messages), 0)
 	}
 	return total, err
 }
 
-// confirm counts what is stored. A failure stops the input, which may be silent for long.
+func (p *producer) sendLine(ctx context.Context, out *ayder.Producer, line []byte, number int) (tally, error) {
+	m := ayder.Message{Value: line}
+	if p.query.Has("key") {
+		m.Key = []byte(p.query.Get("key"))
+	} else if p.separator != "" {
+		var ok bool
+		if m.Key, m.Value, ok = bytes.Cut(line, []byte(p.separator)); !ok {
+			return tally{}, p.errNoSeparator(number)
+		}
+	}
+	return tally{1, len(m.Value)}, out.Send(ctx, m)
+}
+
+// confirm counts what is stored. A failure ends the wait for input, which may be silent for long.
 func (p *producer) confirm(ctx context.Context, out *ayder.Producer, sent <-chan tally, stop func()) {
 	for t := range sent {
 		for range len(sent) {
-			more := <-sent
-			t = tally{t.lines + more.lines, t.bytes + more.bytes}
+			t.add(<-sent)
 		}
 		if out.Flush(ctx) != nil {
 			stop()

@@ -5,9 +5,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	ayder "ayder/client"
+	"ayder/test/testkit"
 )
 
 // The input stays open: the failure alone has to end the run.
@@ -55,6 +60,81 @@ func TestKeyedLinesReachAServerThatDoesNotRoute(t *testing.T) {
 			Streams{In: strings.NewReader("k:1\nk:2\n"), Err: &said})
 		if code != 0 || stored.Load() != 2 {
 			t.Errorf("%s: exit status %d, %d stored: %s", flag, code, stored.Load(), &said)
+		}
+	}
+}
+
+// countingTopic is a server that counts its requests, and the lines of each partition.
+type countingTopic struct {
+	partitions, requests atomic.Int32
+	lines                [8]atomic.Int32
+	shrinksTo            int32 // partitions, after the first request; 0: it does not
+}
+
+func (c *countingTopic) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.requests.Add(1)
+	body, _ := io.ReadAll(r.Body)
+	n, _ := strconv.Atoi(r.URL.Query().Get("partition"))
+	partitions := c.partitions.Load()
+	if c.shrinksTo > 0 {
+		c.partitions.Store(c.shrinksTo)
+	}
+	if n >= int(partitions) {
+		text := fmt.Sprintf(`{"error":"unknown_partition","message":"it has %d partitions"}`, partitions)
+		http.Error(w, text, http.StatusNotFound)
+		return
+	}
+	c.lines[n].Add(int32(strings.Count(string(body), "\n")))
+	fmt.Fprint(w, "{}")
+}
+
+func (c *countingTopic) produce(t *testing.T, lines int, flags ...string) {
+	c.partitions.Store(int32(len(c.lines)))
+	file := t.TempDir() + "/lines"
+	testkit.Must(t, os.WriteFile(file, []byte(strings.Repeat("k:v\n", lines)), 0o600))
+	var said strings.Builder
+	args := append([]string{"produce", "t", file, "--server", serve(t, c.ServeHTTP)}, flags...)
+	if code := Run(t.Context(), args, noEnv, Streams{Err: &said}); code != 0 {
+		t.Fatalf("exit status %d: %s", code, &said)
+	}
+}
+
+func TestAFileWithoutKeysIsSpreadEvenly(t *testing.T) {
+	var c countingTopic
+	c.produce(t, 12_000)
+	for i := range c.lines {
+		if got := c.lines[i].Load(); got != 1500 {
+			t.Errorf("partition %d has %d lines", i, got)
+		}
+	}
+}
+
+func TestLinesGoOnInATopicThatHasShrunk(t *testing.T) {
+	c := countingTopic{shrinksTo: 1}
+	c.produce(t, 3000)
+	if got := c.lines[0].Load(); got != 3000 {
+		t.Errorf("%d lines are stored", got)
+	}
+}
+
+func TestALineWithAKeyOrAPartitionTakesOneRequest(t *testing.T) {
+	for _, flag := range []string{"--partition=0", "--key=k", "--key-separator=:"} {
+		var c countingTopic
+		c.produce(t, 1, flag)
+		if c.requests.Load() != 1 {
+			t.Errorf("%s: %d requests", flag, c.requests.Load())
+		}
+	}
+}
+
+func TestARetryAdvisesAnAddressOnlyIfNoneIsSet(t *testing.T) {
+	for servers, want := range map[string]bool{serverDefault: true, "a,b": false} {
+		var said string
+		c, err := newClient(servers, "", "", 0, func(format string, a ...any) { said = fmt.Sprintf(format, a...) })
+		testkit.Must(t, err)
+		c.options.OnRetry(ayder.ErrUnreachable)
+		if strings.Contains(said, "--server") != want {
+			t.Errorf("%s: %s", servers, said)
 		}
 	}
 }
