@@ -270,7 +270,7 @@ func (c *conn) run(request []byte, u *upload) {
 		c.authenticate(h, req)
 	case *kmsg.FetchRequest:
 		req.MaxWaitMillis = int32(min(int64(req.MaxWaitMillis), max(c.lifeLeft().Milliseconds(), 0)))
-		c.beginFetch(h, req)
+		c.beginFetch(h, req, client)
 	default:
 		if findAPI(h).changesState() && c.abandoned(h) {
 			c.disconnect(abandonedReason, h.key.Name())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"net"
 	"slices"
 	"time"
 
@@ -34,6 +35,7 @@ type fetch struct {
 	request  broker.Request
 	session  *fetchSession // nil: none
 	reads    []read        // in a session, each run selects them anew
+	reader   readerID      // zero unless there was a restore lately
 	minBytes int
 	maxBytes int
 	until    int64
@@ -103,13 +105,17 @@ type topicPartition struct {
 	index int32
 }
 
-func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
+func (c *conn) beginFetch(h header, req *kmsg.FetchRequest, client []byte) {
 	b := c.loop.server.broker
 	f := &fetch{
 		conn: c, header: h, timings: h.timings(), request: broker.Request{Access: broker.Coordinated},
 		minBytes: int(req.MinBytes), memory: b.ClaimMemory(c.scope),
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
+	}
+	if b.RestoreWithin(broker.RestoreRemembered) != nil {
+		host, _, _ := net.SplitHostPort(c.net.RemoteAddr())
+		f.reader = newReaderID(host, string(client))
 	}
 	if f.rack = req.Rack; f.rack != "" { // even a follower of another rack must name the leader
 		f.request.Access = broker.LocalOrConfirmed
@@ -230,6 +236,9 @@ func (f *fetch) open(r *read) (err error) {
 	}
 	r.stats = r.partition.Stats()
 	f.session.track(r)
+	if f.reader != 0 {
+		l.server.readers.noteFetch(f.reader, r.partition, r.offset)
+	}
 	switch wrongEpoch := f.checkEpoch(r); {
 	case r.partition.DeletedAt() != 0 && f.byID():
 		return errUnknownTopicID

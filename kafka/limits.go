@@ -84,6 +84,9 @@ const (
 	offsetResetsMax     = 1 << 16
 )
 
+// readerStartsMax is how many pairs of a client and a partition are remembered after a restore, in about 4 MB.
+const readerStartsMax = 1 << 16
+
 // The pace of consumers. A change reaches a member with its next heartbeat, which costs no write.
 const (
 	heartbeatInterval     = time.Second

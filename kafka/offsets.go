@@ -45,6 +45,7 @@ func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsRe
 					found, err = c.offsetAt(p, asked.Timestamp)
 					r.Offset, r.Timestamp = found.offset, found.timeMs
 					r.LeaderEpoch = found.epoch
+					c.noteListed(p, found)
 				}
 				r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
 				done[search{p, asked.Timestamp}] = r

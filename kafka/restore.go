@@ -88,6 +88,10 @@ func (c *call) checkProgress(
 		return err
 	}
 	if !isMember {
+		end, err := c.ForkOffset(p, restore.Start())
+		if err != nil || c.server.readers.readsRestoredLog(newReaderID(c.host, c.client), p, end) {
+			return err
+		}
 		return c.CheckProgress(broker.Progress{Group: []byte(req.Group), Partition: p, Offset: uint64(asked.Offset)})
 	}
 	co.expel(req.Group, who)
@@ -137,6 +141,13 @@ func (c *call) noteOffsetResets(group string, topics map[*engine.Partition]strin
 		if _, has := committed[topic][int32(p.Stream().Partition)]; !has && !p.Rocket() {
 			c.server.resets.add(offsetReset{c.host, c.client, p}, time.Now())
 		}
+	}
+}
+
+// noteListed records, after a restore, an offset at which the client may begin to read.
+func (c *call) noteListed(p *engine.Partition, found listedOffset) {
+	if found.offset >= 0 && c.server.broker.RestoreWithin(broker.RestoreRemembered) != nil {
+		c.server.readers.noteListed(newReaderID(c.host, c.client), p, uint64(found.offset))
 	}
 }
 

@@ -126,7 +126,6 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 	want(t, "epochs rise", 0 < first && first < lost && lost < now, true)
 	want(t, "a fetch in a lost epoch", p.fetchInEpoch(lost, 4).ErrorCode, fencedLeaderEpoch)
 	want(t, "a fetch in a later one", p.fetchInEpoch(now+1, 4).ErrorCode, unknownLeaderEpoch)
-	want(t, "batches", batchesOf(t, p.fetchInEpoch(now, 0).RecordBatches), fmt.Sprint([]int32{0, first, 2, now}))
 	p.wantEpochEnd("an epoch that was cut", first, first, 2)
 	p.wantEpochEnd("an epoch that was lost", lost, first, 2)
 	p.wantEpochEnd("an epoch of another restore", now+7, first, 2)
@@ -138,6 +137,8 @@ func TestLeaderEpochsShowWhereARestoreLeftTheLog(t *testing.T) {
 	want(t, "a commit of lost records", p.commit("g", "t", 4), illegalGeneration)
 	want(t, "the group's offset", p.commitAndEpoch("g"), fmt.Sprint(2, first))
 	want(t, "the same commit, after someone has asked for that", p.commit("g", "t", 4), illegalGeneration)
+	want(t, "batches", batchesOf(t, p.fetchInEpoch(now, 0).RecordBatches), fmt.Sprint([]int32{0, first, 2, now}))
+	want(t, "the same commit, after it has read them anew", p.commit("g", "t", 4), 0)
 
 	ask[*kmsg.DeleteRecordsResponse](p, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
 		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}},
@@ -163,6 +164,44 @@ func TestAGroupWithoutMembersIsRefusedOnlyAtItsFirstCommitBeyondARestore(t *test
 	want(t, "the other group's first beyond the restore", p.commit("other", "t", 3), illegalGeneration)
 	s.Pass(time.Minute)
 	want(t, "the same, when it has read nothing for long", p.commit("other", "t", 3), 0)
+}
+
+func TestAConsumerThatBeginsInTheRestoredLogCommitsAtOnce(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	p.wantOffset("a write", values("a"), 0)
+	s.backUp(t)().wantOffset("a write after the restore", values("b", "c"), 1)
+	const listsEnd, anotherReads = -1, -2 // any other step is the offset of a fetch
+	for name, tt := range map[string]struct {
+		steps []int64
+		code  int16
+	}{
+		"from the restored end":     {[]int64{1, 3}, 0},
+		"from the latest offset":    {[]int64{listsEnd, 3}, 0},
+		"from a lost offset":        {[]int64{listsEnd, 2, 3}, illegalGeneration},
+		"reset from beyond the end": {[]int64{9, listsEnd, 3}, illegalGeneration},
+		"without a fetch":           {[]int64{listsEnd}, illegalGeneration},
+		"beside a new client":       {[]int64{anotherReads, 2}, illegalGeneration},
+	} {
+		p = s.restart(t)
+		for _, step := range tt.steps {
+			switch step {
+			case listsEnd:
+				p.offsetAndEpoch(-1)
+			case anotherReads:
+				req := fetching("t", 0, 0, 0)
+				req.Version = 11
+				_, err := p.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("new")).AppendRequest(nil, req, 7))
+				testkit.Must(t, err)
+				receive[*kmsg.FetchResponse](p, req)
+			default:
+				p.fetchInEpoch(-1, step)
+			}
+		}
+		want(t, name, dial(t, s.kafka).commit(name, "t", 3), tt.code)
+	}
 }
 
 func TestTheEpochsOfADeletedTopicEndAtTheStartOfItsSuccessor(t *testing.T) {

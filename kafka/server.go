@@ -50,6 +50,7 @@ type Server struct {
 	started  sync.WaitGroup // of the loops
 	groups   coordinator
 	resets   offsetResets
+	readers  readerStarts
 	epochs   epochCache
 	lanes    map[laneKey]*broker.Lane // of the requests that only read
 	checkers chan struct{}            // a slot for each goroutine that checks a large Produce
