@@ -21,7 +21,9 @@ func TestAHandOverThatHangsIsAProblem(t *testing.T) {
 	f.advance(2 * time.Second)
 	f.awaitProblems("hand_over", 1.0)
 	f.answersWith("GET /admin/problems", 200, "the member stuck of the group g has not handed over t/")
-	if _, text, _ := f.raw("GET", "/metrics", ""); !strings.Contains(string(text), `kind="hand_over"`) {
+	f.answersWith("GET /admin/problems", 200, `"kind":"hand_over","severity":"notice"`)
+	const series = `kind="hand_over",severity="warning"} 1`
+	if _, text, _ := f.raw("GET", "/metrics", ""); !strings.Contains(string(text), series) {
 		t.Error("ayder_problems lacks it")
 	}
 	f.server.options.Tokens.Swap(mustTokens(t, "dev:tenant@read/other."))

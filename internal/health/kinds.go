@@ -9,7 +9,7 @@ type Severity string
 const (
 	Critical Severity = "critical" // data is at risk, or requests fail
 	Warning  Severity = "warning"  // some work is not done, or will not be
-	Notice   Severity = "notice"   // worth knowing, but it changes no exit status and is not in the metric
+	Notice   Severity = "notice"   // worth knowing, but it changes no exit status; see also MetricSeverity
 )
 
 // Kind is a class of problems. Its value is part of the API, and a label of the metric.
@@ -101,8 +101,8 @@ var Kinds = []KindInfo{
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
-	{Link, Notice, ScopeOther, false}, // it goes on, and its warning may be about the past
-	{HandOver, Warning, ScopeOther, false},
+	{Link, Notice, ScopeOther, false},     // it goes on, and its warning may be about the past
+	{HandOver, Notice, ScopeOther, false}, // a member may take as long as it likes for a record
 	{GroupLoss, Warning, ScopeOther, false},
 	// Anybody who reaches the port can cause this one.
 	{WritesRefused, Notice, ScopeOther, false},
@@ -113,6 +113,15 @@ var Kinds = []KindInfo{
 	{Move, Notice, ScopeOther, false},        // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},
 	{Unchecked, Notice, ScopeOther, false},
+}
+
+// MetricSeverity is the kind's label in the metric, which leaves out Notice. HandOver was released as a warning, and
+// keeps its series for the alerts that use it.
+func (k KindInfo) MetricSeverity() Severity {
+	if k.Kind == HandOver {
+		return Warning
+	}
+	return k.Severity
 }
 
 // rank is the kind's place in Kinds. One that only a later version knows comes first.

@@ -9,8 +9,8 @@ import (
 // collectProblems has a series for every kind, so that an alert sees a problem end.
 func collectProblems(s *Sample, out *series) {
 	for _, k := range health.Kinds {
-		if s.Problems != nil && k.Severity != health.Notice {
-			out.add(prometheus.GaugeValue, float64(s.Problems.Counts[k.Kind]), string(k.Kind), string(k.Severity))
+		if severity := k.MetricSeverity(); s.Problems != nil && severity != health.Notice {
+			out.add(prometheus.GaugeValue, float64(s.Problems.Counts[k.Kind]), string(k.Kind), string(severity))
 		}
 	}
 }

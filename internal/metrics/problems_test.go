@@ -22,8 +22,8 @@ func TestEveryKindOfProblemHasASeries(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, k := range health.Kinds {
-		series := fmt.Sprintf("ayder_problems{kind=%q,severity=%q} %d\n", k.Kind, k.Severity, i)
-		if has := strings.Contains(string(text), series); has != (k.Severity != health.Notice) {
+		series := fmt.Sprintf("ayder_problems{kind=%q,severity=%q} %d\n", k.Kind, k.MetricSeverity(), i)
+		if has := strings.Contains(string(text), series); has != (k.MetricSeverity() != health.Notice) {
 			t.Errorf("%s is there: %v", series, has)
 		}
 	}
