@@ -34,11 +34,13 @@ func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64, bodyBy
 	w.recorder.Record(route, timing.Queue, queue)
 	w.recorder.Record(route, timing.Server, server)
 	w.recorder.Record(route, timing.Total, total)
-	slowLog := w.loop.broker.Slow()
-	slowLog.Count(m.kind(), at, total)
-	if slowLog.IsSlow(at-m.arrived) && bodyBytes < budget.SmallBytes { // see awaitingSend for the others
-		r := w.slowRequest(m, durable, at, bodyBytes)
-		slowLog.Record(&r)
+	if !m.isWebPage() {
+		slowLog := w.loop.broker.Slow()
+		slowLog.Count(m.kind(), at, total)
+		if slowLog.IsSlow(at-m.arrived) && bodyBytes < budget.SmallBytes { // see awaitingSend for the others
+			r := w.slowRequest(m, durable, at, bodyBytes)
+			slowLog.Record(&r)
+		}
 	}
 	if !w.loop.server.options.ServerTiming {
 		return dst
@@ -46,6 +48,10 @@ func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64, bodyBy
 	dst = timing.AppendServerTiming(dst, recv, queue, commit, server, unread)
 	return append(dst, '\r', '\n')
 }
+
+// isWebPage is true for the files of the console and the manual, which the slow log leaves out. Their first load
+// renders and compresses them, which says nothing about the latency of messages.
+func (m *meta) isWebPage() bool { return int(m.route) != routeOther && routes[m.route].is(webPage) }
 
 // kind is how the history counts the request.
 func (m *meta) kind() slow.Kind {
@@ -71,6 +77,9 @@ func (w *responder) noteRefusal(c *conn, m *meta, err error, code, message strin
 // clientLeft counts a request that gets no response, because its connection has ended. Those are often the slowest.
 func (w *responder) clientLeft(m *meta, durable int64) {
 	w.loop.endAudit(m.audit, errClientLeft)
+	if m.isWebPage() {
+		return
+	}
 	at, slowLog := now(), w.loop.broker.Slow()
 	slowLog.Count(m.kind(), at, at-m.arrived)
 	if slowLog.IsSlow(at - m.arrived) {
@@ -103,7 +112,7 @@ func (m *meta) sentBytes(r *reply) int {
 // awaitingSend returns the request of a large response that is being queued, which the slow log gets only when that is
 // sent. It is valid until the next call, and nil for a small response, which the kernel takes at once.
 func (w *responder) awaitingSend(m *meta, durable int64, bodyBytes int) *slow.Request {
-	if bodyBytes < budget.SmallBytes {
+	if bodyBytes < budget.SmallBytes || m.isWebPage() {
 		return nil
 	}
 	w.sending = w.slowRequest(m, durable, now(), bodyBytes)

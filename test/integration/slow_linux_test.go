@@ -434,3 +434,15 @@ func TestBackupIsNamedWhileItWrites(t *testing.T) {
 		t.Errorf("housekeeping is %q", e.Housekeeping)
 	}
 }
+
+func TestTheConsolesFilesAreNoSlowRequests(t *testing.T) {
+	t.Parallel()
+	c := servertest.Start(t, servertest.Options{Args: []string{"--slow-after=1ms"}}).Connect(t)
+	for _, path := range []string{"/console", "/console/app.js", "/openapi.json"} {
+		c.MustDo(t, "GET", path, "")
+	}
+	seen := string(c.MustDo(t, "GET", "/admin/slow", "").Body)
+	if strings.Contains(seen, "GET /console") || strings.Contains(seen, "GET /openapi") {
+		t.Error(seen)
+	}
+}
