@@ -8,6 +8,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
@@ -158,6 +159,9 @@ func (t *stepTask) Try(l *Loop) error {
 	cmd, err := t.step(l)
 	if err == nil {
 		err = l.ConfirmLeadership(&t.call.Request, cmd.batch)
+	}
+	if invariant.Enabled && err == nil && cmd.batch == nil {
+		cmd, err = t.step(l) // Real reruns are too rare for tests to find a step that is not safe to repeat.
 	}
 	if err == nil {
 		t.conclude(l, cmd, nil)

@@ -7,7 +7,7 @@
 //
 // A [Loop] is for the hot requests. Its methods run on that loop's thread and never block:
 //
-//	append            Reserve, Appender.Append, Park
+//	append            Appender, Appender.Append, Park
 //	read              OpenPartition, Reader, Offload, Render
 //	wait              Subscribe, SetTimer
 //	commit an offset  Members.Fence, CommitOffset, Park

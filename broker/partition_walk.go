@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ayder/engine"
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 )
 
@@ -115,6 +116,13 @@ func (c *Call) writeEach(all iter.Seq[*engine.Partition], put putFunc) error {
 					return cmd, err
 				}
 				cmd.batch, steps = cmp.Or(b, cmd.batch), steps+more
+				if invariant.Enabled && n < len(left)/2 {
+					// A put that has to wait makes those before it run again, which tests seldom see.
+					if b, _, err = put(l, left[n]); err != nil && err != ErrStall {
+						return cmd, err
+					}
+					cmd.batch = cmp.Or(b, cmd.batch)
+				}
 			}
 			return cmd, nil
 		})

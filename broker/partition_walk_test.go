@@ -2,9 +2,11 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"ayder/engine"
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/test/testkit"
 )
@@ -53,7 +55,11 @@ func TestWritesCountTheirSteps(t *testing.T) {
 		return nil, walkSteps, nil
 	}))
 	f.on(Catalogue, func(*Loop) {})
-	if order != "put turn put turn put turn " {
+	want := "put turn put turn put turn "
+	if invariant.Enabled { // Each step runs twice, and so does each put but the last.
+		want = strings.Repeat("put put put put turn turn turn turn ", 2) + "put put turn turn "
+	}
+	if order != want {
 		t.Fatal(order)
 	}
 }

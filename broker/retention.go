@@ -230,10 +230,11 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			return command{}, errPartitionChanged
 		}
 		if p.Rocket() {
-			before := p.Bytes()
-			messages = l.shard.Rockets().DropBefore(p, to.Offset)
-			bytes = before - p.Bytes()
-			return command{}, nil
+			return command{applied: func() {
+				before := p.Bytes()
+				messages = l.shard.Rockets().DropBefore(p, to.Offset)
+				bytes = before - p.Bytes()
+			}}, nil
 		}
 		size := commandBytes
 		// What a move trims was deleted in the old topic, perhaps before the groups came.
