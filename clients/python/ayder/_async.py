@@ -1,14 +1,13 @@
 """The client for asyncio."""
 
 from collections.abc import AsyncGenerator, Callable, Coroutine
-from functools import partial
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
-from ._consumer import BaseConsumer, Consuming
+from ._consumer import BaseConsumer, Consuming, Iterators
 from ._errors import Failure
 from ._io import Asyncio
-from ._loops import Iterators, Loop
+from ._loops import Loop
 from ._producer import Sender
 from ._streams import Stream
 from ._values import Record
@@ -26,7 +25,12 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
         await source.close()
 
 
-async def _run_loop(consuming: Consuming, loop: Loop) -> AsyncGenerator[Any, None]:
+async def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> AsyncGenerator[Any, None]:
+    outer = outer or consuming.loop_around(loop)
+    while outer and outer.iterator():
+        if (item := await anext(outer.iterator(), None)) is None:
+            return
+        yield item
     with loop:
         while items := await consuming.next(loop):
             for item in items:
@@ -38,7 +42,7 @@ class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._iterators: Iterators[AsyncGenerator[T, None]] = Iterators(partial(_run_loop, consuming))
+        self._iterators: Iterators[AsyncGenerator[T, None]] = Iterators(consuming, _run_loop)
 
     async def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.

@@ -4,16 +4,15 @@ import atexit
 import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
-from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
 from ._calls import Calls, named_like
-from ._consumer import BaseConsumer, Consuming
+from ._consumer import BaseConsumer, Consuming, Iterators
 from ._errors import Failure
 from ._io import Threads, WrongHandlerError, run
-from ._loops import Iterators, Loop
+from ._loops import Loop
 from ._producer import AsyncSubmission, Sender, flush_at_exit
 from ._streams import Stream
 from ._transport import Transport, time_of
@@ -51,7 +50,12 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
         run(source.close())
 
 
-def _run_loop(consuming: Consuming, loop: Loop) -> Generator[Any, None, None]:
+def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator[Any, None, None]:
+    outer = outer or consuming.loop_around(loop)
+    while outer and outer.iterator():
+        if (item := next(outer.iterator(), None)) is None:
+            return
+        yield item
     with loop:
         while items := run(consuming.next(loop)):
             yield from items
@@ -60,16 +64,17 @@ def _run_loop(consuming: Consuming, loop: Loop) -> Generator[Any, None, None]:
 class Consumer(BaseConsumer, Generator[T, None, None]):
     """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
-    Each `for`, islice() or iter() is a new loop, which begins with the record or batch at which the last one has ended.
-    In the body of a `for` over the consumer, next() advances that loop. Other calls of next() are one loop together,
-    and a later loop goes on after what they have returned.
+    A record or batch is done when the program asks for more: in the same loop, in that loop's body, after next(), or
+    after an islice(consumer, n) that is used up. If a loop ends otherwise it may have failed, so the next one begins
+    with its last record or batch, unless the program has committed that. The first such repeat logs a warning.
+    For chunks that come again whole after a failure, use `batches`.
 
-    The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
+    The member leaves when the consumer is closed or dropped, and a second after a loop has failed or broken off.
     """
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._iterators: Iterators[Generator[T, None, None]] = Iterators(partial(_run_loop, consuming))
+        self._iterators: Iterators[Generator[T, None, None]] = Iterators(consuming, _run_loop)
 
     def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.

@@ -1,10 +1,12 @@
 """What a program calls to consume: its loops, done, fail and commit."""
 
 import logging
-from collections.abc import Iterable
-from contextlib import suppress
+import sys
+from collections.abc import Callable, Iterable
+from typing import Generic, TypeVar, cast
+from weakref import ref
 
-from ._errors import AyderError, ServerError, log
+from ._errors import AyderError, log
 from ._io import Threads, run
 from ._loops import Loop
 from ._member import Items, Member
@@ -12,6 +14,8 @@ from ._membership import Group
 from ._pages import Place
 from ._transport import Transport
 from ._values import Record
+
+G = TypeVar("G")  # It is a generator, plain or asynchronous.
 
 STUCK_LOOPS = 3  # It warns when so many loops in a row have ended at the same record.
 
@@ -25,10 +29,12 @@ class Consuming:
     def __init__(self, transport: Transport, group: Group) -> None:
         self._transport, self._group = transport, group
         self._member: Member | None = None  # It is that of the latest loop.
-        self._loop: Loop | None = None  # It is the latest.
+        self.loop: Loop | None = None  # The member serves it.
         self._closed = False  # Any thread sets it.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
+        self._warned_of_repeat = False
+        self._commits_slices: bool | None = None  # Whether the program commits each islice itself, once that is known.
 
     def __del__(self) -> None:
         """No loop can follow, and no record can become done."""
@@ -42,6 +48,7 @@ class Consuming:
         self._transport.check_process()
         if loop.ended.is_set:
             raise AyderError("a later loop has taken this consumer over: share one iterator, from iter() or aiter()")
+        loop.advanced = loop.begun
         if not (member := self._member if loop.begun else await self._begin(loop)):
             return None
         items = None
@@ -52,31 +59,57 @@ class Consuming:
                 await member.close()
         return items
 
+    def loop_around(self, loop: Loop) -> Loop | None:
+        """Returns the running loop that a new one is nested in. The new one then only advances that."""
+        return self.loop if self.loop and loop.is_nested_in(self.loop) else None
+
     async def _begin(self, loop: Loop) -> Member | None:
         loop.begun = True
-        sliced = self._loop is not None and self._loop.used_up and self._group.auto_commit and self._group.auto_done
-        self._loop = loop
-        if last := self._member:
-            if sliced:  # As with next(), asking again finishes its record.
-                with suppress(ServerError):
-                    await last.commit()
-            taken_over = last.take_over(loop)
-            self._note_end(last.unfinished())
-            if sliced or self._stuck_loops > 1:
-                loop.watch_slice()
+        if (last := self._member) and (before := self.loop):
+            if not (self._closed or before.of_next or (before.used_up_at and self._commits_slices is False)):
+                await last.fetch_commits()
+                if self.loop is not before:  # Another loop has begun meanwhile.
+                    return await self._begin(loop)
+            taken_over = last.take_over(loop, self._has_finished(before, last.unfinished()))
+            self._note_end(last.unfinished(), has_failed=before.broken)
             if taken_over:
+                self.loop = loop
                 return last
             await last.close()
-            if self._member is not last:  # Another loop has begun meanwhile.
+            if self._member is not last:
                 return await self._begin(loop)
         if self._closed or self._transport.closing.is_set or (last and last.at_end):
             return None
-        self._member = member = Member(self._transport, self._group, loop)
+        member = Member(self._transport, self._group, loop, last.ends() if last else {})
+        self._member, self.loop = member, loop
         return None if self._closed else member  # Another thread may have closed the last one just now.
 
-    def _note_end(self, unfinished: list[Record]) -> None:
-        """A loop that fails at its first record looks the same as one that wants only one, so neither gets on."""
-        at = ((unfinished[0].topic, unfinished[0].partition), unfinished[0].offset) if unfinished else None
+    def _has_finished(self, loop: Loop, unfinished: list[Record]) -> bool:
+        """Tells whether beginning another loop finishes this one's last record or batch.
+
+        Work on a used-up slice may still have failed. Two kinds of program get all of it again, and may rely on that:
+        one that commits each slice, and one that takes slices of one. The latter goes on once it is stuck.
+        """
+        if loop.ended.is_set or not self._group.auto_done:
+            return False
+        if not loop.used_up_at:
+            return loop.of_next
+        if self._commits_slices is None and (loop.advanced or not unfinished):
+            self._commits_slices = not unfinished
+        if self._group.auto_commit and self._stuck_loops > 1 and unfinished and self._stuck_at == _start(unfinished):
+            self._commits_slices = False
+        return not unfinished or self._commits_slices is False
+
+    def _note_end(self, unfinished: list[Record], has_failed: bool) -> None:
+        """A loop that fails at a record looks the same as one that wants no more, so the program is told of repeats."""
+        at = _start(unfinished) if unfinished else None
+        if at and not (has_failed or self._warned_of_repeat or self._closed):
+            self._warned_of_repeat = True
+            message = (
+                "group %s repeats the record or batch at which the last loop ended, because it may have failed. If "
+                "nothing failed, call commit() before the next loop, or read with batches(), next() or anext()"
+            )
+            log(logging.WARNING, message, self._group.name)
         self._stuck_at, self._stuck_loops = at, self._stuck_loops + 1 if at and at == self._stuck_at else 1
         if at and self._stuck_loops == STUCK_LOOPS and not self._closed:
             message = (
@@ -110,6 +143,37 @@ class Consuming:
         self._closed = True
         if self._member:
             await self._member.close()
+
+
+def _start(records: list[Record]) -> tuple[Place, int]:
+    return (records[0].topic, records[0].partition), records[0].offset
+
+
+class Iterators(Generic[G]):
+    """Makes a consumer's iterators, and keeps only that of next() alive."""
+
+    def __init__(self, consuming: Consuming, run_loop: Callable[[Consuming, Loop, Loop | None], G]) -> None:
+        self._consuming, self._run_loop = consuming, run_loop
+        self._begin_own()
+
+    def new(self) -> G:
+        """Is for __iter__ or __aiter__."""
+        loop = Loop(sys._getframe(1).f_back, self._consuming.loop)
+        items = self._run_loop(self._consuming, loop, self._consuming.loop_around(loop))
+        loop.iterator = ref(items)
+        return items
+
+    def for_next(self) -> G:
+        """Returns that of the `for` whose body calls. All other calls of next() are one loop together."""
+        if (loop := self._consuming.loop) and loop.is_around_caller():
+            return cast(G, loop.iterator())
+        if self._own_loop.ended.is_set:
+            self._begin_own()
+        return self.own
+
+    def _begin_own(self) -> None:
+        self._own_loop = Loop()
+        self.own = self._run_loop(self._consuming, self._own_loop, None)
 
 
 class BaseConsumer:

@@ -51,7 +51,7 @@ class Member:
     They may also commit and leave, which needs only the parts that are for any thread.
     """
 
-    def __init__(self, transport: Transport, group: Group, loop: Loop) -> None:
+    def __init__(self, transport: Transport, group: Group, loop: Loop, ends: dict[Place, int]) -> None:
         self._transport, self._io, self._group = transport, transport.io, group
 
         # These parts are for any thread.
@@ -75,7 +75,7 @@ class Member:
         self._interrupt = Signal()  # This ends any wait of the loop. Others set it after their notice.
         most = COMMITTED_PAGE_MESSAGES if group.commit_each_page else BINARY_PAGE_MESSAGES
         self._feed = Feed(transport, Pace(group.session, group.size, most))
-        self._ends = Ends(self._membership)
+        self._ends = Ends(self._membership, ends)
         self._no_series = Fallback()
         self._each_page, self._wait = group.commit_each_page, group.wait  # An old server changes these.
         self._started = self._joined = False
@@ -226,6 +226,10 @@ class Member:
         if self._each_page:
             await self._flush()
         if self._feed.idle:
+            if self._group.until_end and await self._ends.find():
+                self.at_end = True
+                self._end()
+                return False
             await self._begin_feed()
         try:
             page = await self._feed.take(self._due_at if self._open else math.inf)
@@ -247,7 +251,6 @@ class Member:
         generation, wait = self._generation, min(POLL_SECONDS, self._group.session / 3)
         ahead = 0 if self._each_page else wait  # A stream would make a page, and so a commit, of each message.
         if self._group.until_end:
-            await self._ends.find()
             wait, ahead = self._ends.wait, 0
         if self._feed.token:
             first = self._poll(self._feed.token, generation, wait)
@@ -316,7 +319,8 @@ class Member:
         elif self._group.auto_done and not self._group.batches:
             await self._membership.confirm()
             loop.at = -math.inf
-            if page.taken:  # A page's first record does not wait for the committer to be woken.
+            # A page's first record does not wait for the committer to be woken, and a loop's second must be asked for.
+            if page.taken and loop.advanced:
                 loop.at = monotonic() + STEP_SECONDS
                 self._committer.soon(busy_until=loop.at)
             if self._interrupt.is_set:  # Others set this first and the deadline second, so this does the reverse.
@@ -380,7 +384,7 @@ class Member:
         self._revoked = set()
         if repeats:  # The program may have used `op.commit`, which a series shows only with the next message.
             with suppress(AyderError):  # Those messages then count as not committed.
-                for place, _, committed in await self._membership.describe():
+                for place, _, committed, _ in await self._membership.describe():
                     if committed >= repeats.get(place, math.inf):
                         del repeats[place]
         moved = {"error": "fenced", "message": "the partition has gone to another member"}
@@ -432,19 +436,39 @@ class Member:
         """Returns the record or batch at which its loop is, unless that is done or committed."""
         if not self._progress.owes_current():
             return []
-        return self._current or ([self._page.last] if self._page and self._page.last else [])
+        current = self._current or ([self._page.last] if self._page and self._page.last else [])
+        return self._progress.uncommitted(current)
 
-    def take_over(self, loop: Loop) -> bool:
+    async def fetch_commits(self) -> None:
+        """Asks whether the program has committed what is unfinished, as it can with an atomic write of any client."""
+        if self._turn.locked() or not self.unfinished():
+            return
+        how = {"stop": self._transport.closing, "deadline": monotonic() + CLEANUP_SECONDS, "budget": None}
+        try:
+            for partition in await self._membership.describe(**how):
+                self._progress.note_commit(partition.place, partition.handled)
+        except AyderError:
+            self._interrupt_loop()  # A loop that would repeat then gets a new member, which reads the group's offsets.
+
+    def ends(self) -> dict[Place, int]:
+        """Returns where the next member stops with until_end. It has to reach all that this one leaves uncommitted."""
+        return self._ends.extended_to(self._progress.beyond_commit("yielded"))
+
+    def take_over(self, loop: Loop, finished: bool) -> bool:
         """Ends its loop, and tells whether the new one can go on from there. Otherwise that needs a new member."""
         with self._lock:
             if self._turn.locked() and not self._stop.is_set:
                 raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
-            if self._loop.of_next and self._group.auto_done and not self._loop.ended.is_set:
+            if finished:
                 self._accept()
             self._loop.end()
+            if self._loop.broken or self._stop.is_set or self._failure is not None:
+                return False
             # A loop that fails again and again must not hold up a hand-over.
-            busy = self._revoked or self._group_changed() or self._progress.awaited()
-            if busy or self._loop.broken or self._stop.is_set or self._interrupt.is_set:
+            busy = self._revoked or self._group_changed() or self._progress.awaited() or self._interrupt.is_set
+            # If the work on a slice has failed, the member should have left by now.
+            overdue = monotonic() - (self._loop.used_up_at or math.inf) > GRACE_SECONDS and self.unfinished()
+            if not finished and (busy or overdue):
                 return False
             self._progress.follow(None)
             self._loop, self._current = loop, self.unfinished()

@@ -58,7 +58,14 @@ class GroupPartition(NamedTuple):
 
     place: Place
     end: int
-    committed: int
+    committed: int  # Deleted messages count as committed.
+    handled: int  # Here they do not.
+
+
+def _partition_of(row: Any) -> GroupPartition:
+    committed = row["next_offset"] - row["lag"]  # Unlike the committed offset, these two mean the same on every server.
+    handled = committed if committed > row.get("earliest_offset", 0) else row.get("committed_offset") or 0
+    return GroupPartition(place_of(row), row["next_offset"], committed, handled)
 
 
 class Membership:
@@ -129,14 +136,13 @@ class Membership:
         """Is for a member that is about to poll, and learns of them that way."""
         self._generation = 0
 
-    async def describe(self) -> list[GroupPartition]:
+    async def describe(self, **how: Any) -> list[GroupPartition]:
         """Returns the group's partitions in the member's topics."""
-        group = await self._transport.do(replace(self.call(""), query={"whole_topics": 1, "consistency": "leader"}))
+        call = replace(self.call(""), query={"whole_topics": 1, "consistency": "leader"}, **how)
+        group = await self._transport.do(call)
         if group["truncated"]:
             raise AyderError(f"the group {self._group.name} has too many partitions for until_end")
-        own = (p for p in group["partitions"] if p["topic"] in self._group.topics)
-        # Unlike the committed offset, these two mean the same on every server.
-        return [GroupPartition(place_of(p), p["next_offset"], p["next_offset"] - p["lag"]) for p in own]
+        return [_partition_of(p) for p in group["partitions"] if p["topic"] in self._group.topics]
 
     async def _heartbeat(self, **how: Any) -> None:
         """It names no generation, so it gives up no partition that the program may be handling."""

@@ -108,6 +108,10 @@ class Progress:
             self._count()
             return any(at.yielded.offset > max(at.done.offset, at.committed) for at in self._open.values())
 
+    def uncommitted(self, records: Iterable[Record]) -> list[Record]:
+        with self._lock:
+            return [r for r in records if r.offset >= self._in((r.topic, r.partition)).committed]
+
     def awaited(self, among: set[Place] | None = None) -> list[Place]:
         """Lists the partitions that have a record to wait for."""
         with self._lock:

@@ -1,0 +1,310 @@
+"""What each way to iterate over a consumer gets, with and without a failure."""
+
+import asyncio
+import gc
+import os
+import time
+import unittest
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from itertools import chain, islice, takewhile
+from typing import Any
+from unittest.mock import patch
+
+import ayder
+
+SERVER = os.environ["AYDER_SERVER"]
+VALUES = "abcdef"
+PASSES = 9
+MANUAL = {"auto_commit": False}
+
+
+class Program:
+    """An idiom is one pass of a program, which catches a failure and begins the next pass."""
+
+    def __init__(self, client: ayder.Client, fails_at: str) -> None:
+        self.client, self.fails_at, self.group = client, fails_at, os.urandom(8).hex()
+        self.handled = ""
+        self.kept: list[object] = []
+
+    def handle(self, record: ayder.Record) -> ayder.Record:
+        if record.text == self.fails_at:
+            self.fails_at = ""
+            raise ConnectionError
+        self.handled += record.text
+        return record
+
+    def each(self, records: Iterable[ayder.Record]) -> None:
+        for record in records:
+            self.handle(record)
+
+    def commit(self, records: list[ayder.Record]) -> None:
+        if records:
+            self.client.atomic([ayder.op.commit(self.group, records[-1])])
+
+
+def enumerated(p: Program, c: Any) -> None:
+    for _, record in enumerate(c):
+        p.handle(record)
+
+
+def kept_enumerate(p: Program, c: Any) -> None:
+    for _ in range(2):
+        p.kept.append(numbered := enumerate(c))
+        with suppress(ConnectionError):
+            for _, record in numbered:
+                p.handle(record)
+
+
+def slice_of_kept_iterator(p: Program, c: Any) -> None:
+    records = iter(c)
+    p.kept.append(head := islice(records, 2))
+    p.each(head)
+    with suppress(ConnectionError):
+        p.each(records)
+
+
+def sliced(p: Program, c: Any) -> None:
+    for record in islice(c, 2):
+        p.handle(record)
+
+
+def aged_slice(p: Program, c: Any) -> None:
+    records = islice(c, 2)
+    gc.collect(1)
+    with suppress(ConnectionError):
+        p.each(records)
+
+
+def own_commit(p: Program, c: Any) -> None:
+    p.each(list(islice(c, 2)))
+    c.commit()
+
+
+def own_commit_of_one(p: Program, c: Any) -> None:
+    p.each(list(islice(c, 1)))
+    c.commit()
+
+
+def commit_and_break(p: Program, c: Any) -> None:
+    for record in c:
+        p.commit([p.handle(record)])
+        break
+
+
+def nested_slice(p: Program, c: Any) -> None:
+    for _ in range(2):
+        with suppress(ConnectionError):
+            for first in c:
+                p.kept.append(rest := islice(c, 2))
+                p.each(chain([first], rest))
+
+
+def nested_for(p: Program, c: Any) -> None:
+    for first in c:
+        p.handle(first)
+        for second in c:
+            p.handle(second)
+            break
+
+
+def lazy_chunks(p: Program, c: Any) -> None:
+    for chunk in (chain([first], islice(c, 2)) for first in c):
+        p.each(chunk)
+
+
+def wrapped_line(p: Program, c: Any) -> None:
+    for _, first in islice(
+        enumerate(c),
+        100,
+    ):
+        p.handle(first)
+        p.handle(next(c))
+
+
+def zipped(p: Program, c: Any) -> None:
+    for pair in zip(c, c, strict=False):
+        p.each(pair)
+
+
+def recursive_retry(p: Program, c: Any) -> None:
+    for record in c:
+        try:
+            p.handle(record)
+        except ConnectionError:
+            recursive_retry(p, c)
+            break
+
+
+# A row has the options, what is handled if nothing fails, and what is handled if "d" fails once.
+IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, str]] = {
+    "for": (Program.each, {}, VALUES, VALUES),
+    "enumerate": (enumerated, {}, VALUES, VALUES),
+    "kept enumerate": (kept_enumerate, {}, VALUES, VALUES),
+    "map": (lambda p, c: list(map(p.handle, c)), {}, VALUES, VALUES),
+    "for over islice": (sliced, {}, VALUES, VALUES),
+    "map over islice": (lambda p, c: list(map(p.handle, islice(c, 2))), {}, VALUES, VALUES),
+    "islice that has aged": (aged_slice, {}, VALUES, VALUES),
+    "islice of a kept iterator": (slice_of_kept_iterator, {}, VALUES, VALUES),
+    "commit()": (own_commit, MANUAL, VALUES, VALUES),
+    "commit() of one": (own_commit_of_one, MANUAL, VALUES, VALUES),
+    "atomic commit": (lambda p, c: p.commit([p.handle(r) for r in list(islice(c, 2))]), MANUAL, VALUES, VALUES),
+    "atomic commit and break": (commit_and_break, MANUAL, VALUES, VALUES),
+    "nested islice": (nested_slice, {}, VALUES, VALUES),
+    "nested for": (nested_for, {}, VALUES, VALUES),
+    "lazy chunks": (lazy_chunks, {}, VALUES, VALUES),
+    "wrapped line": (wrapped_line, {}, VALUES, VALUES),
+    "zip": (zipped, {}, VALUES, "abcde"),  # zip drops the odd one.
+    "recursive retry": (recursive_retry, {}, VALUES, VALUES),
+    # These fail outside any loop, where no iterator sees it.
+    "next": (lambda p, c: p.handle(next(c)), {}, VALUES, "abcef"),
+    "list of islice": (lambda p, c: p.each(list(islice(c, 2))), {}, VALUES, "abcef"),
+    # These end just as they would after a failure.
+    "list of one": (lambda p, c: p.each(list(islice(c, 1))), {}, "aaabcdef", "aaabcef"),
+    "islice over map": (lambda p, c: list(islice(map(p.handle, c), 4)), {}, "abcddef", VALUES),
+    "takewhile": (lambda p, c: p.each(takewhile(lambda r: r.text != "e", c)), {}, "abcd", "abcd"),
+    "next of iter": (lambda p, c: p.handle(next(iter(c))), {}, "a" * PASSES, "a" * PASSES),
+}
+
+
+async def async_for(p: Program, c: Any) -> None:
+    async for record in c:
+        p.handle(record)
+
+
+async def take(records: AsyncIterable[ayder.Record], count: int) -> AsyncIterator[ayder.Record]:
+    async for record in records:
+        yield record
+        if not (count := count - 1):
+            break
+
+
+async def async_nested(p: Program, c: Any) -> None:
+    async for first in c:
+        p.handle(first)
+        await async_for(p, take(c, 1))
+
+
+async def async_pairs(p: Program, c: Any) -> None:
+    async for first in c:
+        p.handle(first)
+        p.handle(await anext(c))
+
+
+async def async_atomic(p: Program, c: Any) -> None:
+    p.commit([p.handle(record) async for record in take(c, 2)])
+
+
+ASYNC_IDIOMS: dict[str, tuple[Callable[[Program, Any], Awaitable[None]], dict[str, Any], str, str]] = {
+    "async for": (async_for, {}, VALUES, VALUES),
+    "async nested": (async_nested, {}, VALUES, VALUES),
+    "anext in the body": (async_pairs, {}, VALUES, VALUES),
+    "async atomic commit": (async_atomic, MANUAL, VALUES, VALUES),
+    "async break": (lambda p, c: async_for(p, take(c, 4)), {}, "abcddef", VALUES),
+}
+
+
+class LoopsTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.client = self.enterContext(ayder.Client(SERVER, token="dev", timeout=120))
+        self.topic = os.urandom(8).hex()
+        self.fill()
+        self.enterContext(patch.multiple("ayder._member", GRACE_SECONDS=600, CLEANUP_SECONDS=120))
+
+    def fill(self, values: Iterable[str] = VALUES) -> None:
+        self.client.produce_batch(self.topic, list(values), partition=0)
+
+    def consume(self, group: str, **options: Any) -> ayder.Consumer[ayder.Record]:
+        return self.client.consume(self.topic, group, session=300, until_end=True, **options)
+
+    def run_idiom(self, name: str, fails_at: str) -> str:
+        p = Program(self.client, fails_at)
+        if name in ASYNC_IDIOMS:
+            asyncio.run(self.run_async(p, name))
+            return p.handled
+        idiom, options, *_ = IDIOMS[name]
+        with self.consume(p.group, **options) as records:
+            for _ in range(PASSES):
+                with suppress(ConnectionError, StopIteration):
+                    idiom(p, records)
+        return p.handled
+
+    async def run_async(self, p: Program, name: str) -> None:
+        idiom, options, *_ = ASYNC_IDIOMS[name]
+        async with (
+            ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+            client.consume(self.topic, p.group, session=300, until_end=True, **options) as records,
+        ):
+            for _ in range(PASSES):
+                with suppress(ConnectionError, StopAsyncIteration):
+                    await idiom(p, records)
+
+    @contextmanager
+    def warns_once(self) -> Iterator[None]:
+        with self.assertLogs("ayder", "WARNING") as logs:
+            yield
+        self.assertEqual(sum("call commit()" in line for line in logs.output), 1)
+
+    def test_without_a_failure_each_record_comes_once_or_there_is_a_warning(self) -> None:
+        for name, (_, _, want, _) in (IDIOMS | ASYNC_IDIOMS).items():
+            with self.subTest(name), self.assertNoLogs("ayder", "WARNING") if want == VALUES else self.warns_once():
+                self.assertEqual(self.run_idiom(name, ""), want)
+
+    def test_a_record_that_fails_in_a_loop_comes_again(self) -> None:
+        with self.assertLogs("ayder", "WARNING"):
+            for name, (_, _, _, want) in (IDIOMS | ASYNC_IDIOMS).items():
+                with self.subTest(name):
+                    self.assertEqual(self.run_idiom(name, "d"), want)
+
+    def test_slow_chunks_keep_their_place(self) -> None:
+        with patch("ayder._member.GRACE_SECONDS", 0), self.consume(self.topic, **MANUAL) as records:
+            for want in ("ab", "cd", "ef", ""):
+                self.assertEqual("".join(r.text for r in islice(records, 2)), want)
+                time.sleep(0.05)  # A member that leaves would have begun to.
+
+    def test_a_slow_chunk_that_lacks_its_commit_comes_again_whole(self) -> None:
+        p = Program(self.client, "c")
+        with patch("ayder._member.GRACE_SECONDS", 0), self.warns_once(), self.consume(p.group, **MANUAL) as records:
+            for _ in range(PASSES):
+                with suppress(ConnectionError):
+                    own_commit(p, records)
+        self.assertEqual(p.handled, VALUES)
+
+    def test_the_end_stays_when_the_member_leaves_between_loops(self) -> None:
+        p = Program(self.client, "")
+        with patch("ayder._member.GRACE_SECONDS", 0), self.consume(p.group, **MANUAL) as records:
+            for _ in range(PASSES):
+                commit_and_break(p, records)
+                self.fill()
+                while self.client.request("GET", f"/broker/groups/{p.group}")["members"]:
+                    time.sleep(0.01)
+        self.assertEqual(p.handled, VALUES)
+
+    def test_a_failed_batch_comes_again_without_what_is_committed(self) -> None:
+        with self.warns_once(), self.client.batches(self.topic, self.topic, 3, session=300) as batches:
+            self.client.atomic([ayder.op.commit(self.topic, next(iter(batches))[0])])
+            self.assertEqual([r.text for r in next(batches)], ["b", "c"])
+
+    def test_a_failed_record_comes_again_although_it_is_deleted(self) -> None:
+        with self.warns_once(), self.consume(self.topic) as records:
+            first = next(iter(records))
+            self.client.request(
+                "POST", "/broker/delete-before", {"topic": self.topic, "partition": 0, "before_offset": 3}
+            )
+            self.assertEqual(next(records), first)
+
+    def test_threads_take_chunks_and_seldom_walk_the_heap(self) -> None:
+        def read(group: str) -> list[int]:
+            with self.consume(self.topic + group) as records:
+                return [r.offset for chunk in iter(lambda: list(islice(records, 2)), []) for r in chunk]
+
+        def get_referrers(source: object) -> list[object]:
+            walks.append(None)
+            return walk(source)
+
+        walk, walks = gc.get_referrers, list[None]()
+        self.fill(VALUES * 99)
+        with patch("gc.get_referrers", get_referrers), ThreadPoolExecutor() as threads:
+            self.assertEqual(list(threads.map(read, "abc")), [[*range(600)]] * 3)
+        self.assertLess(len(walks), 90)
