@@ -4,6 +4,7 @@ import type { Appender } from "./append.js";
 import { type Failure, PendingOutcome, type Submission } from "./batch.js";
 import { type CallOptions, type Limits, limitsOf, within } from "./deadline.js";
 import { AyderError, toError, UnavailableError, UncertainError } from "./errors.js";
+import { KeepAlive } from "./keepalive.js";
 import { type Line, lineOf } from "./lines.js";
 import { Turns } from "./turns.js";
 import { asyncDispose, type Data, type Message, positive, wrongType } from "./values.js";
@@ -54,8 +55,9 @@ type SendOptions = Omit<Message, "value"> & CallOptions;
  * a call fails, so that no later message is stored. Its methods then throw a StoppedError. If no flush is waiting at
  * that moment, `onWarning` is told.
  *
- * Node runs until all is sent, also through an outage, and an idle producer does not keep it running. `process.exit()`
- * does not wait, and causes a warning. Nor does a page that is closed.
+ * Node runs until all is sent, and an idle producer does not keep it running. It waits out an outage, but only for
+ * `retryForMs` once a call has given up waiting, as at its deadline. `process.exit()` does not wait, nor does a page that
+ * is closed. An exit with unsent messages causes a warning.
  */
 export interface Producer extends AsyncDisposable {
   /**
@@ -167,6 +169,7 @@ export class BatchingProducer implements TopicProducer {
   readonly #waitingBytesMax: number;
   #waitingBytes = 0;
   readonly #turns = new Turns();
+  readonly #keepAlive = new KeepAlive();
   #turning?: Promise<void>;
   #closedAt?: number;
   #stopped?: StoppedError;
@@ -196,7 +199,7 @@ export class BatchingProducer implements TopicProducer {
   }
 
   async submit(value: Data | null, options: SendOptions = {}): Promise<Submission> {
-    const outcome = new PendingOutcome();
+    const outcome = new PendingOutcome(this.#keepAlive);
     await this.#accept(value, options, outcome);
     return outcome;
   }
@@ -270,7 +273,7 @@ export class BatchingProducer implements TopicProducer {
   }
 
   #wait<T>(waiters: Set<T & Waiter>, call: T, signal?: AbortSignal, onEnd?: () => void): Promise<boolean> {
-    return new Promise((resolve, reject) => {
+    const wait = new Promise<boolean>((resolve, reject) => {
       let forget = () => {};
       const ending =
         <V>(end: (value: V) => void) =>
@@ -292,6 +295,7 @@ export class BatchingProducer implements TopicProducer {
         this.#endWaits(); // Other calls may have waited only for this one.
       });
     });
+    return this.#keepAlive.during(wait);
   }
 
   /** Once the producer has stopped, a flush waits until all messages are handed back, which needs no server. */
@@ -314,6 +318,7 @@ export class BatchingProducer implements TopicProducer {
     for (const flush of this.#flushes) if (!this.#isPending(flush)) flush.resolve(hasStopped);
     if (window.hasPendingBefore(Infinity)) return;
     busy?.delete(this);
+    this.#keepAlive.idle();
     this.#forgetSignal?.();
     this.#forgetSignal = undefined;
   }
@@ -323,6 +328,7 @@ export class BatchingProducer implements TopicProducer {
     const window = this.#window;
     const isLate = (began = Infinity) =>
       performance.now() - Math.max(since, began) >= window.appender.transport.retryForMs;
+    this.#keepAlive.failing(isLate(this.#closedAt ?? since));
     const sends = [...this.#sends].filter(({ began }) => isLate(began));
     const flushes = [...this.#flushes].filter(({ began }) => isLate(began));
     if (isLate(this.#closedAt) || (!window.options.onFailure && sends.length + flushes.length > 0)) {

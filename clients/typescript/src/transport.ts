@@ -121,7 +121,10 @@ export interface Call extends Limits {
   doubt?: Doubt;
   /** It gets one attempt, whose failure says nothing about the server. */
   single?: boolean;
-  /** Is told of each failed attempt that is worth another. With it, the time for retries has no end. */
+  /**
+   * Is told of each failed attempt that is worth another. With it, the time for retries has no end, so the pauses
+   * between them leave it to the caller to keep Node running.
+   */
   onFailure?: (error: UnavailableError) => void;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
@@ -300,7 +303,7 @@ class Attempts {
       this.#announce(error);
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
-      await sleep(pauseMs, this.call.signal);
+      await sleep(pauseMs, this.call.signal, !this.call.onFailure);
       if (!(this.call.write && isTooOld(this.#doubt))) return;
     }
     if (this.#doubt.since && this.call.write) {
