@@ -98,6 +98,13 @@ func blocks(page, language string) (code []string) {
 	return code
 }
 
+// Neither packer follows a link or reads above its directory, so each library has a copy.
+func TestInstalledLibrariesHaveTheLicence(t *testing.T) {
+	begin(t)
+	testkit.Must(t, shell(`cmp "$AYDER_SRC/LICENSE" node_modules/ayder/LICENSE
+		cmp "$AYDER_SRC/LICENSE" venv/lib/python*/site-packages/ayder-*.dist-info/licenses/LICENSE`))
+}
+
 func TestDocumentedPrograms(t *testing.T) {
 	begin(t)
 	for _, tt := range []struct{ page, language, prints string }{
