@@ -150,7 +150,8 @@ func TestPythonUnderMultiprocessing(t *testing.T) {
 func TestPythonInWholeProgramsAndOnTheWire(t *testing.T) {
 	begin(t)
 	_, env := serve(t)
-	start(t, env, python, "-W", "error", "-m", "unittest", "-v", "test_loops", "test_process", "test_produce", "test_wire").finish()
+	start(t, env, python, "-W", "error", "-m", "unittest", "-v",
+		"test_loops", "test_process", "test_produce", "test_wire").finish()
 }
 
 // The project is installed by the README's first way. These are the others.

@@ -13,6 +13,7 @@ from ._pages import Deadline
 from ._slices import is_alive, slice_of
 
 DROPS_AT_ONCE = sys.implementation.name == "cpython"  # Elsewhere the iterator of a failed loop stays alive for a while.
+LOOP_STARTS = {opmap["GET_ITER"], opmap["GET_AITER"]}
 STATEMENT_ENDS = {code for name, code in opmap.items() if name.startswith(("STORE_", "POP_TOP"))}
 
 
@@ -73,5 +74,6 @@ class Loop(Deadline):
 
 def _is_in_statement(frame: FrameType, code: CodeType, start: int) -> bool:
     if frame.f_code is not code:  # A comprehension may have a frame of its own.
-        return frame.f_code.co_varnames[:1] == (".0",) and frame.f_code in code.co_consts
+        use = next((op for op in code.co_code[start::2] if op in LOOP_STARTS or op in STATEMENT_ENDS), None)
+        return use in LOOP_STARTS and frame.f_code.co_varnames[:1] == (".0",) and frame.f_code in code.co_consts
     return start <= frame.f_lasti and STATEMENT_ENDS.isdisjoint(code.co_code[start : frame.f_lasti : 2])
