@@ -16,6 +16,7 @@ extra manual 100
 extra damage 60
 extra new-seeds 170
 extra releases 100
+extra old-tests 250
 extra s3 50
 extra routed 150
 extra console 70
@@ -136,6 +137,11 @@ step_releases() {
 	client_tools || return
 	need whole_history
 	tests_named 'OldRelease|LibrariesRunPrograms'
+}
+
+step_old-tests() {
+	need whole_history || return 0
+	client_tools go run ./tools/oldtests
 }
 
 step_s3() {
