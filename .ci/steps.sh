@@ -16,7 +16,7 @@ extra manual 100
 extra damage 60
 extra new-seeds 170
 extra releases 100
-extra old-tests 250
+extra old-tests 300
 extra s3 50
 extra routed 150
 extra console 70

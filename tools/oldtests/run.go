@@ -15,6 +15,7 @@ var testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
 
 // test runs a suite, and checks that each of its skips is still needed.
 func (t *tree) test(s suite, pattern string) error {
+	pattern, subtests, _ := strings.Cut(pattern, "/")
 	names, err := t.testsOf(s, pattern)
 	if err != nil || len(names) == 0 {
 		return err
@@ -32,7 +33,7 @@ func (t *tree) test(s suite, pattern string) error {
 	}
 	fmt.Printf("%s: %d tests of %.7s\n", s.dir, len(names), t.commit)
 	t.ran += len(names)
-	cmd := t.goTest(s.dir, "20m", names...)
+	cmd := t.goTest(s.dir, "20m", "^("+strings.Join(names, "|")+")$/"+subtests)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		failures = append(failures, fmt.Errorf("%s: %w: fix the code, or see tools/oldtests/skips.txt", s.dir, err))
@@ -71,19 +72,18 @@ func (t *tree) checkFails(k skip) (err error) {
 		}
 		defer func() { err = errors.Join(err, t.take(t.code, k.file)) }()
 	}
-	if t.goTest(filepath.Dir(k.file), "2m", k.test).Run() == nil {
+	if t.goTest(filepath.Dir(k.file), "2m", "^"+k.test+"$").Run() == nil {
 		return fmt.Errorf("skips.txt is stale: %s %s no longer fails", k.file, k.test)
 	}
 	return nil
 }
 
-func (t *tree) goTest(dir, timeout string, names ...string) *exec.Cmd {
+func (t *tree) goTest(dir, timeout, pattern string) *exec.Cmd {
 	var skipped []string
 	for _, k := range t.skips {
 		skipped = append(skipped, k.test)
 	}
-	cmd := exec.Command("go", "test", "-vet=off", "-count=1", "-timeout", timeout,
-		"-run", "^("+strings.Join(names, "|")+")$", "./"+dir)
+	cmd := exec.Command("go", "test", "-vet=off", "-count=1", "-timeout", timeout, "-run", pattern, "./"+dir)
 	cmd.Dir = t.dir
 	cmd.Env = append(cmd.Environ(),
 		"AYDER_TEST_ALL=1", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=false",

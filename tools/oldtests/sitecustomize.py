@@ -1,24 +1,40 @@
 """Python loads this at its start. It has unittest expect a failure of each test that skips.txt lists."""
 
+import builtins
 import os
 import signal
 import sys
 
-HANG_SECONDS = 5  # A listed test may wait for ever for the old behaviour.
+# A test may wait for ever for the old behaviour. It then fails by name, and the others still run.
+LISTED_SECONDS, UNLISTED_SECONDS = 5, 60
 
 if "unittest" in sys.orig_argv:
     import unittest
+    from types import SimpleNamespace
+    from typing import Any
 
-    run_unlisted = unittest.TestCase.run
+    import_strictly = builtins.__import__
+
+    def import_leniently(name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:
+        """A private name that is gone becomes None, so that it fails the tests that use it and not their whole file."""
+        if not (fromlist and name.startswith("ayder._") and (globals or {}).get("__name__", "").startswith("test_")):
+            return import_strictly(name, globals, locals, fromlist, level)
+        try:
+            module = import_strictly(name, globals, locals, fromlist, level)
+        except ModuleNotFoundError:
+            module = None
+        return SimpleNamespace(**{member: getattr(module, member, None) for member in fromlist})
+
+    builtins.__import__ = import_leniently
+    run_plainly = unittest.TestCase.run
 
     def run(self: unittest.TestCase, result: unittest.TestResult | None = None) -> unittest.TestResult | None:
-        if self._testMethodName not in os.environ["OLDTESTS_SKIPS"].split("\n"):
-            return run_unlisted(self, result)
-        unittest.expectedFailure(getattr(type(self), self._testMethodName))
+        if listed := self._testMethodName in os.environ["OLDTESTS_SKIPS"].split("\n"):
+            unittest.expectedFailure(getattr(type(self), self._testMethodName))
         signal.signal(signal.SIGALRM, lambda *_: self.fail("it hangs"))
-        signal.alarm(HANG_SECONDS)
+        signal.alarm(LISTED_SECONDS if listed else UNLISTED_SECONDS)
         try:
-            return run_unlisted(self, result)
+            return run_plainly(self, result)
         finally:
             signal.alarm(0)
 
