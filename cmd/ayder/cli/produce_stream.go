@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -61,6 +63,13 @@ func (p *producer) stream(source *lineSource) error {
 			return errNoRouting
 		case code == "unknown_partition" && p.hasShrunk():
 			p.takeBack(stopped, source)
+		case tooLarge(err) && !errors.Is(err, errUncertain):
+			p.takeBack(stopped, source)
+			line, _ := source.next(false)
+			if err := p.sendBare(line, t); err != nil {
+				return p.failedAfter(total.lines, err)
+			}
+			total.add(tally{1, len(line)})
 		default:
 			if err = withHint(stopped.Cause); errors.Is(stopped, errUncertain) && !errors.Is(err, errUncertain) {
 				err = fmt.Errorf("%w; %w", err, errUncertain)
@@ -93,6 +102,20 @@ func (p *producer) takeBack(stopped *ayder.StoppedError, source *lineSource) {
 		lines = append(lines, line)
 	}
 	source.unread(lines...)
+}
+
+// sendBare sends a line without an envelope, which servers before 0.3.0 count towards the size of a message.
+func (p *producer) sendBare(line []byte, t turn) error {
+	where := url.Values{}
+	if t.partition != nil {
+		where.Set("partition", strconv.Itoa(*t.partition))
+	}
+	if p.separator != "" {
+		var key []byte
+		key, line, _ = bytes.Cut(line, []byte(p.separator))
+		where.Set("key", string(key))
+	}
+	return p.one(line, "", where)
 }
 
 // quietLibrary leaves out the Producer's warnings, because the command reports retries and its end itself.

@@ -23,7 +23,7 @@ func TestAStreamOfLinesEndsAtTheFirstThatIsRefused(t *testing.T) {
 		switch {
 		case r.URL.Query().Has("after"):
 			http.Error(w, `{"error":"out_of_order"}`, http.StatusServiceUnavailable)
-		case strings.Contains(string(body), base64.StdEncoding.EncodeToString([]byte("bad"))):
+		case string(body) == "bad", strings.Contains(string(body), base64.StdEncoding.EncodeToString([]byte("bad"))):
 			http.Error(w, `{"error":"body_too_large"}`, http.StatusRequestEntityTooLarge)
 		default:
 			stored.Add(int32(strings.Count(string(body), "\n")))
