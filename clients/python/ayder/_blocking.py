@@ -52,9 +52,11 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
 
 def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator[Any, None, None]:
     outer = outer or consuming.loop_around(loop)
+    again = run(consuming.left_by_inner(outer)) if outer else []
     while outer and outer.iterator():
-        if (item := next(outer.iterator(), None)) is None:
+        if (item := again.pop() if again else next(outer.iterator(), None)) is None:
             return
+        outer.lend(item, loop)
         yield item
     with loop:
         while items := run(consuming.next(loop)):
@@ -64,12 +66,12 @@ def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator
 class Consumer(BaseConsumer, Generator[T, None, None]):
     """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
-    A record or batch is done when the program asks for more: in the same loop, in that loop's body, after next(), or
-    after an islice(consumer, n) that is used up. If a loop ends otherwise it may have failed, so the next one begins
-    with its last record or batch, unless the program has committed that. The first such repeat logs a warning.
-    For chunks that come again whole after a failure, use `batches`.
+    A record or batch is done when the program asks for more: in the same loop, in that loop's body, or after next().
+    Each other `for`, islice() or iter() is a new loop. The last one may have failed, so the new one begins with its
+    last record or batch, unless the program has committed that. The first such repeat logs a warning. Read chunks with
+    `batches`: they come once, and again whole after a failure. The reference lists two exceptions for islice.
 
-    The member leaves when the consumer is closed or dropped, and a second after a loop has failed or broken off.
+    The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
     """
 
     def __init__(self, consuming: Consuming) -> None:

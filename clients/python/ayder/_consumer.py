@@ -3,10 +3,11 @@
 import logging
 import sys
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar, cast
+from contextlib import suppress
+from typing import Any, Generic, TypeVar, cast
 from weakref import ref
 
-from ._errors import AyderError, log
+from ._errors import AyderError, ServerError, log
 from ._io import Threads, run
 from ._loops import Loop
 from ._member import Items, Member
@@ -18,6 +19,19 @@ from ._values import Record
 G = TypeVar("G")  # It is a generator, plain or asynchronous.
 
 STUCK_LOOPS = 3  # It warns when so many loops in a row have ended at the same record.
+
+REPEATS = (
+    "group %s repeats the record or batch at which the last loop ended, because it may have failed. If nothing "
+    "failed, call commit() before the next loop, or read with batches(), next() or anext()"
+)
+SKIPS = (
+    "group %s continues after an islice that is not committed, or it might never make progress. If the work on such "
+    "a chunk fails, the chunk is skipped. Read with batches(), which repeats a failed batch"
+)
+LEFT = (
+    "group %s: the member left between two loops, so another member may have repeated what was not yet committed. "
+    "Read with batches(), which keeps the member in its group"
+)
 
 
 class Consuming:
@@ -33,8 +47,10 @@ class Consuming:
         self._closed = False  # Any thread sets it.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
-        self._warned_of_repeat = False
-        self._commits_slices: bool | None = None  # Whether the program commits each islice itself, once that is known.
+        self._warned = set[str]()
+        self._commits = False  # The program is known to commit before its end.
+        self._atomic_commits_before = transport.atomic_commits
+        self._was_slow = False  # A loop has begun after the grace period.
 
     def __del__(self) -> None:
         """No loop can follow, and no record can become done."""
@@ -63,53 +79,85 @@ class Consuming:
         """Returns the running loop that a new one is nested in. The new one then only advances that."""
         return self.loop if self.loop and loop.is_nested_in(self.loop) else None
 
+    async def left_by_inner(self, outer: Loop) -> list[Any]:
+        """Returns the unfinished record or batch at which an earlier loop in the same body has ended, if any."""
+        if not (outer.inner and (member := self._member)):
+            return []
+        inner, record = outer.inner
+        if inner.iterator() or not any(r is record for r in member.unfinished()):
+            return []
+        await member.fetch_commits()
+        if not (records := member.unfinished()):
+            return []
+        self._warn_once(REPEATS)
+        return [records] if self._group.batches else records
+
     async def _begin(self, loop: Loop) -> Member | None:
         loop.begun = True
         if (last := self._member) and (before := self.loop):
-            if not (self._closed or before.of_next or (before.used_up_at and self._commits_slices is False)):
+            is_slow = last.is_past_grace()
+            if before.used_up and self._group.auto_commit:  # It was stuck. As with next(), asking again finishes it.
+                self._warn_once(SKIPS)
+                with suppress(ServerError):
+                    await last.commit()
+            elif not (self._closed or before.of_next):
                 await last.fetch_commits()
-                if self.loop is not before:  # Another loop has begun meanwhile.
-                    return await self._begin(loop)
-            taken_over = last.take_over(loop, self._has_finished(before, last.unfinished()))
-            self._note_end(last.unfinished(), has_failed=before.broken)
+            if self.loop is not before:  # Another loop has begun meanwhile.
+                return await self._begin(loop)
+            taken_over = self._take_over(last, before, loop, is_slow)
+            self._watch_slice(loop, before, is_slow)
             if taken_over:
                 self.loop = loop
                 return last
             await last.close()
             if self._member is not last:
                 return await self._begin(loop)
+        else:
+            self._watch_slice(loop, None, is_slow=False)
         if self._closed or self._transport.closing.is_set or (last and last.at_end):
             return None
         member = Member(self._transport, self._group, loop, last.ends() if last else {})
         self._member, self.loop = member, loop
         return None if self._closed else member  # Another thread may have closed the last one just now.
 
-    def _has_finished(self, loop: Loop, unfinished: list[Record]) -> bool:
-        """Tells whether beginning another loop finishes this one's last record or batch.
+    def _take_over(self, member: Member, before: Loop, loop: Loop, is_slow: bool) -> bool:
+        """Work on a used-up slice may have failed, so it is finished only if it is committed.
 
-        Work on a used-up slice may still have failed. Two kinds of program get all of it again, and may rely on that:
-        one that commits each slice, and one that takes slices of one. The latter goes on once it is stuck.
+        The exception is a slow slice of a program that has never tried to commit. That may commit only at its end, and
+        would start again from the group's offsets for ever.
         """
-        if loop.ended.is_set or not self._group.auto_done:
-            return False
-        if not loop.used_up_at:
-            return loop.of_next
-        if self._commits_slices is None and (loop.advanced or not unfinished):
-            self._commits_slices = not unfinished
-        if self._group.auto_commit and self._stuck_loops > 1 and unfinished and self._stuck_at == _start(unfinished):
-            self._commits_slices = False
-        return not unfinished or self._commits_slices is False
+        unfinished, is_manual = member.unfinished(), not self._group.auto_commit
+        self._commits |= not unfinished or self._transport.atomic_commits != self._atomic_commits_before
+        skips = is_manual and is_slow and before.used_up and before.advanced and not self._commits
+        after_next = before.of_next and self._group.auto_done and not before.ended.is_set
+        taken_over = member.take_over(loop, finished=skips or after_next or (before.used_up and not unfinished))
+        if skips and taken_over:
+            self._warn_once(SKIPS)
+        elif is_manual and member.left_unfinished and not unfinished:
+            self._warn_once(LEFT)
+        self._note_end(member.unfinished(), has_failed=before.broken)
+        return taken_over
+
+    def _watch_slice(self, loop: Loop, before: Loop | None, is_slow: bool) -> None:
+        """It is costly, so it is only for loops that are stuck or, with manual commits, that may be slow."""
+        self._was_slow |= is_slow
+        if self._group.auto_commit:
+            needed = self._stuck_loops > 1 or bool(before and before.used_up)
+        else:
+            needed = not before or is_slow or (self._was_slow and not self._commits)
+        if needed and self._group.auto_done and isinstance(self._transport.io, Threads):
+            loop.watch_slice()
+
+    def _warn_once(self, message: str) -> None:
+        if not (self._closed or message in self._warned):
+            self._warned.add(message)
+            log(logging.WARNING, message, self._group.name)
 
     def _note_end(self, unfinished: list[Record], has_failed: bool) -> None:
         """A loop that fails at a record looks the same as one that wants no more, so the program is told of repeats."""
-        at = _start(unfinished) if unfinished else None
-        if at and not (has_failed or self._warned_of_repeat or self._closed):
-            self._warned_of_repeat = True
-            message = (
-                "group %s repeats the record or batch at which the last loop ended, because it may have failed. If "
-                "nothing failed, call commit() before the next loop, or read with batches(), next() or anext()"
-            )
-            log(logging.WARNING, message, self._group.name)
+        at = ((unfinished[0].topic, unfinished[0].partition), unfinished[0].offset) if unfinished else None
+        if at and not has_failed:
+            self._warn_once(REPEATS)
         self._stuck_at, self._stuck_loops = at, self._stuck_loops + 1 if at and at == self._stuck_at else 1
         if at and self._stuck_loops == STUCK_LOOPS and not self._closed:
             message = (
@@ -136,6 +184,7 @@ class Consuming:
 
     async def commit(self) -> None:
         self._transport.check_process()
+        self._commits = True
         if self._member:
             await self._member.commit()
 
@@ -143,10 +192,6 @@ class Consuming:
         self._closed = True
         if self._member:
             await self._member.close()
-
-
-def _start(records: list[Record]) -> tuple[Place, int]:
-    return (records[0].topic, records[0].partition), records[0].offset
 
 
 class Iterators(Generic[G]):

@@ -1,16 +1,18 @@
 """One iterator of a consumer: how it has ended, and whether its body is still running."""
 
+import gc
 import math
 import sys
 from collections.abc import Callable
+from itertools import chain, islice
 from opcode import opmap
+from operator import countOf
 from time import monotonic
-from types import CodeType, FrameType
+from types import AsyncGeneratorType, CodeType, FrameType
 from typing import Any
 
 from ._io import Signal
 from ._pages import Deadline
-from ._slices import is_alive, slice_of
 
 DROPS_AT_ONCE = sys.implementation.name == "cpython"  # Elsewhere the iterator of a failed loop stays alive for a while.
 LOOP_STARTS = {opmap["GET_ITER"], opmap["GET_AITER"]}
@@ -30,7 +32,8 @@ class Loop(Deadline):
         self.begun = False
         self.advanced = False  # It has asked for a second record or batch.
         self.broken = False  # An error such as Ctrl-C has arisen in it, perhaps halfway through a record of its page.
-        self.used_up_at: float | None = None  # A used-up islice lasts until the next loop, so the member stays.
+        self.used_up = False  # It belongs to an islice that was asked for more than it has. See `watch_slice`.
+        self.inner: tuple[Loop, object] | None = None  # The latest loop in its body, and the last record that one got.
         self.ended, self.ended_at = Signal(), -math.inf
         self.iterator: Callable[[], Any] = lambda: None  # It is weak, because a loop ends when its iterator is dropped.
         self._made_at: tuple[CodeType, int] | None = (made_in.f_code, made_in.f_lasti) if made_in else None
@@ -40,20 +43,31 @@ class Loop(Deadline):
         self._is_retry = bool(
             last and last.iterator() and (last._made_at == self._made_at or last._handling != self._handling)
         )
+        self._first_owners = 0  # With fewer, its `for` has let go, and only a call such as closing() has kept it.
         self._slice: int | None = None
 
     def __enter__(self) -> None:
-        if self._made_at and (asking := sys._getframe(1).f_back):
-            self._slice = slice_of(self.iterator) if DROPS_AT_ONCE else None
-            if _is_in_statement(asking, *self._made_at):
-                self._frame = id(asking), asking.f_code
+        if self._made_at and (asking := sys._getframe(1).f_back) and _is_in_statement(asking, *self._made_at):
+            self._frame = id(asking), asking.f_code
+            self._first_owners = self._owners() - isinstance(self.iterator(), AsyncGeneratorType)  # An await holds one.
 
     def __exit__(self, kind: object, *_: object) -> None:
         self.broken = kind not in (None, GeneratorExit)
-        if kind is GeneratorExit and self._slice and is_alive(self._slice):
-            self.used_up_at = monotonic()
-        else:
-            self.end()
+        if kind is GeneratorExit and self._slice:
+            # This is one call into C, so no other thread runs while the list holds its half-built objects.
+            self.used_up = countOf(map(id, chain.from_iterable(map(gc.get_objects, [None]))), self._slice) > 0
+        self.end()
+
+    def watch_slice(self) -> None:
+        """An islice drops its iterator when it is used up, and is then still alive. After a failure both go together.
+
+        Telling these apart takes two walks of the heap, so it is only for loops that might otherwise make no progress.
+        """
+        if self._owners() == 1:
+            self._slice = next((id(o) for o in gc.get_referrers(self.iterator()) if type(o) is islice), None)
+
+    def lend(self, item: object, inner: "Loop") -> None:
+        self.inner = inner, item[-1] if isinstance(item, list) else item
 
     def end(self) -> None:
         """It never waits, so a finalizer may call it."""
@@ -69,7 +83,11 @@ class Loop(Deadline):
         return bool(frame)
 
     def is_nested_in(self, outer: "Loop") -> bool:
-        return DROPS_AT_ONCE and not self._is_retry and outer.is_around_caller()
+        is_held = DROPS_AT_ONCE and outer._owners() >= outer._first_owners
+        return is_held and not self._is_retry and outer.is_around_caller()
+
+    def _owners(self) -> int:
+        return sys.getrefcount(self.iterator()) - 1 if DROPS_AT_ONCE else 0
 
 
 def _is_in_statement(frame: FrameType, code: CodeType, start: int) -> bool:

@@ -39,6 +39,7 @@ PARTITIONS_LOST = (
 )
 STEP_SECONDS = 0.01  # A loop yields records for this long without asking its member.
 GRACE_SECONDS = 1.0  # A member whose loop has ended stays this long, for the next loop to take it over.
+SLICE_SECONDS = 300.0  # It stays this long after a used-up islice that the program has yet to commit.
 COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, because a crash repeats it.
 
 Items = Iterable[Any]  # They are records or batches, of which the loop's body gets one after another.
@@ -89,6 +90,7 @@ class Member:
         self._revoked = set[Place]()  # The next poll hands these over.
         self._at_own_ends = False  # It is, once the page is yielded.
         self.at_end = False
+        self.left_unfinished = False  # It has left between loops, perhaps while the program worked on its records.
 
     # The loop
 
@@ -454,6 +456,9 @@ class Member:
         """Returns where the next member stops with until_end. It has to reach all that this one leaves uncommitted."""
         return self._ends.extended_to(self._progress.beyond_commit("yielded"))
 
+    def is_past_grace(self) -> bool:
+        return self._loop.ended.is_set and monotonic() - self._loop.ended_at > GRACE_SECONDS
+
     def take_over(self, loop: Loop, finished: bool) -> bool:
         """Ends its loop, and tells whether the new one can go on from there. Otherwise that needs a new member."""
         with self._lock:
@@ -461,14 +466,13 @@ class Member:
                 raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
             if finished:
                 self._accept()
+            is_late = self.is_past_grace()
             self._loop.end()
             if self._loop.broken or self._stop.is_set or self._failure is not None:
                 return False
             # A loop that fails again and again must not hold up a hand-over.
             busy = self._revoked or self._group_changed() or self._progress.awaited() or self._interrupt.is_set
-            # If the work on a slice has failed, the member should have left by now.
-            overdue = monotonic() - (self._loop.used_up_at or math.inf) > GRACE_SECONDS and self.unfinished()
-            if not finished and (busy or overdue):
+            if not finished and (busy or is_late):
                 return False
             self._progress.follow(None)
             self._loop, self._current = loop, self.unfinished()
@@ -482,11 +486,20 @@ class Member:
                 loop = self._loop
                 await self._io.wait(loop.ended, self._left, self._unwanted)
                 await self._io.wait(self._left, self._unwanted, seconds=loop.ended_at + GRACE_SECONDS - monotonic())
+                while self._loop is loop and self._stays_for_slice():
+                    await self._io.wait(self._left, self._unwanted, seconds=0.25)
                 with self._lock:
                     if self._loop is loop or self._left.is_set or self._unwanted.is_set:
+                        self.left_unfinished = not self._stop.is_set and bool(self.unfinished())
                         self._end()
                         break
         await self.close(waits=not self._unwanted.is_set)
+
+    def _stays_for_slice(self) -> bool:
+        """Leaving would repeat all that is not committed. But the work may have failed, so the stay has a limit."""
+        if self._group.auto_commit or not self._loop.used_up or self._left.is_set or self._unwanted.is_set:
+            return False
+        return monotonic() - self._loop.ended_at < (self._group.hand_over if self._group_changed() else SLICE_SECONDS)
 
     # What any thread may ask for
 

@@ -446,11 +446,22 @@ class ClientTest(unittest.TestCase):
             chunks = []
             with patch("ayder._member.GRACE_SECONDS", grace):
                 records = self.client.consume(topic, topic, session=300, until_end=True)
-                while chunk := "".join(r.text for _, r in islice(enumerate(records), 3)):
+                while chunk := "".join(r.text for r in islice(records, 3)):
                     chunks.append(chunk)
                     wait_until(lambda: grace or not self.members(topic))  # noqa: B023
             self.assertEqual((chunks, self.requests(f"/{topic}/join")), (["abc", "cde", "ef"], joins))
             self.assertEqual((self.committed(topic), self.members(topic)), (6, []))
+
+    def test_slices_of_one_get_on(self) -> None:
+        for topic, grace in (("single", 600), ("resingle", 0)):
+            self.fill(topic, *"abc")
+            chunks: list[str] = []
+            with patch("ayder._member.GRACE_SECONDS", grace):
+                records = self.client.consume(topic, topic, session=300, until_end=True)
+                while len(chunks) < 9 and (chunk := list(islice(records, 1))):
+                    chunks.append(chunk[0].text)
+                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
+            self.assertEqual(("".join(chunks), self.committed(topic)), ("aaabc", 3))
 
     def test_loops_that_get_nowhere_commit_nothing_and_warn(self) -> None:
         self.fill("stuck", "a", "b")

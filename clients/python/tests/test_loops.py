@@ -6,8 +6,7 @@ import os
 import time
 import unittest
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from itertools import chain, islice, takewhile
 from typing import Any
 from unittest.mock import patch
@@ -70,20 +69,16 @@ def sliced(p: Program, c: Any) -> None:
         p.handle(record)
 
 
-def aged_slice(p: Program, c: Any) -> None:
-    records = islice(c, 2)
-    gc.collect(1)
-    with suppress(ConnectionError):
-        p.each(records)
+def registered_iterator(p: Program, c: Any) -> None:
+    with ExitStack() as stack:
+        with suppress(ConnectionError):
+            for record in stack.enter_context(closing(iter(c))):
+                p.handle(record)
+        p.each(c)
 
 
-def own_commit(p: Program, c: Any) -> None:
-    p.each(list(islice(c, 2)))
-    c.commit()
-
-
-def own_commit_of_one(p: Program, c: Any) -> None:
-    p.each(list(islice(c, 1)))
+def own_commit(p: Program, c: Any, size: int = 2) -> None:
+    p.each(list(islice(c, size)))
     c.commit()
 
 
@@ -107,6 +102,15 @@ def nested_for(p: Program, c: Any) -> None:
         for second in c:
             p.handle(second)
             break
+
+
+def nested_retry(p: Program, c: Any) -> None:
+    for first in c:
+        p.handle(first)
+        for _ in range(2):
+            with suppress(ConnectionError):
+                p.each(c)
+        break
 
 
 def lazy_chunks(p: Program, c: Any) -> None:
@@ -143,24 +147,26 @@ IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, s
     "enumerate": (enumerated, {}, VALUES, VALUES),
     "kept enumerate": (kept_enumerate, {}, VALUES, VALUES),
     "map": (lambda p, c: list(map(p.handle, c)), {}, VALUES, VALUES),
-    "for over islice": (sliced, {}, VALUES, VALUES),
-    "map over islice": (lambda p, c: list(map(p.handle, islice(c, 2))), {}, VALUES, VALUES),
-    "islice that has aged": (aged_slice, {}, VALUES, VALUES),
+    "registered iterator": (registered_iterator, {}, VALUES, VALUES),
     "islice of a kept iterator": (slice_of_kept_iterator, {}, VALUES, VALUES),
     "commit()": (own_commit, MANUAL, VALUES, VALUES),
-    "commit() of one": (own_commit_of_one, MANUAL, VALUES, VALUES),
+    "commit() of four": (lambda p, c: own_commit(p, c, 4), MANUAL, VALUES, VALUES),
+    "commit() of one": (lambda p, c: own_commit(p, c, 1), MANUAL, VALUES, VALUES),
     "atomic commit": (lambda p, c: p.commit([p.handle(r) for r in list(islice(c, 2))]), MANUAL, VALUES, VALUES),
     "atomic commit and break": (commit_and_break, MANUAL, VALUES, VALUES),
     "nested islice": (nested_slice, {}, VALUES, VALUES),
     "nested for": (nested_for, {}, VALUES, VALUES),
+    "nested retry": (nested_retry, {}, VALUES, VALUES),
     "lazy chunks": (lazy_chunks, {}, VALUES, VALUES),
     "wrapped line": (wrapped_line, {}, VALUES, VALUES),
     "zip": (zipped, {}, VALUES, "abcde"),  # zip drops the odd one.
     "recursive retry": (recursive_retry, {}, VALUES, VALUES),
-    # These fail outside any loop, where no iterator sees it.
+    # This fails outside any loop, where no iterator sees it.
     "next": (lambda p, c: p.handle(next(c)), {}, VALUES, "abcef"),
-    "list of islice": (lambda p, c: p.each(list(islice(c, 2))), {}, VALUES, "abcef"),
     # These end just as they would after a failure.
+    "for over islice": (sliced, {}, "abbccddeeff", "abbccdeeff"),
+    "list of islice": (lambda p, c: p.each(list(islice(c, 4))), {}, "abcddef", VALUES),
+    "uncommitted list of islice": (lambda p, c: p.each(list(islice(c, 4))), MANUAL, "abcddef", VALUES),
     "list of one": (lambda p, c: p.each(list(islice(c, 1))), {}, "aaabcdef", "aaabcef"),
     "islice over map": (lambda p, c: list(islice(map(p.handle, c), 4)), {}, "abcddef", VALUES),
     "takewhile": (lambda p, c: p.each(takewhile(lambda r: r.text != "e", c)), {}, "abcd", "abcd"),
@@ -186,6 +192,15 @@ async def async_nested(p: Program, c: Any) -> None:
         await async_for(p, take(c, 1))
 
 
+async def async_nested_retry(p: Program, c: Any) -> None:
+    async for first in c:
+        p.handle(first)
+        for _ in range(2):
+            with suppress(ConnectionError):
+                await async_for(p, c)
+        break
+
+
 async def async_pairs(p: Program, c: Any) -> None:
     async for first in c:
         p.handle(first)
@@ -199,6 +214,7 @@ async def async_atomic(p: Program, c: Any) -> None:
 ASYNC_IDIOMS: dict[str, tuple[Callable[[Program, Any], Awaitable[None]], dict[str, Any], str, str]] = {
     "async for": (async_for, {}, VALUES, VALUES),
     "async nested": (async_nested, {}, VALUES, VALUES),
+    "async nested retry": (async_nested_retry, {}, VALUES, VALUES),
     "anext in the body": (async_pairs, {}, VALUES, VALUES),
     "async atomic commit": (async_atomic, MANUAL, VALUES, VALUES),
     "async break": (lambda p, c: async_for(p, take(c, 4)), {}, "abcddef", VALUES),
@@ -241,10 +257,10 @@ class LoopsTest(unittest.TestCase):
                     await idiom(p, records)
 
     @contextmanager
-    def warns_once(self) -> Iterator[None]:
+    def warns_once(self, text: str = "call commit()") -> Iterator[None]:
         with self.assertLogs("ayder", "WARNING") as logs:
             yield
-        self.assertEqual(sum("call commit()" in line for line in logs.output), 1)
+        self.assertEqual(sum(text in line for line in logs.output), 1)
 
     def test_without_a_failure_each_record_comes_once_or_there_is_a_warning(self) -> None:
         for name, (_, _, want, _) in (IDIOMS | ASYNC_IDIOMS).items():
@@ -257,11 +273,47 @@ class LoopsTest(unittest.TestCase):
                 with self.subTest(name):
                     self.assertEqual(self.run_idiom(name, "d"), want)
 
-    def test_slow_chunks_keep_their_place(self) -> None:
-        with patch("ayder._member.GRACE_SECONDS", 0), self.consume(self.topic, **MANUAL) as records:
+    def all_chunks_are_slow(self) -> None:
+        self.enterContext(patch("ayder._member.GRACE_SECONDS", -1))
+
+    def await_leave(self, group: str) -> None:
+        while self.client.request("GET", f"/broker/groups/{group}")["members"]:
+            time.sleep(0.01)
+
+    def test_a_slow_export_keeps_its_place_and_warns(self) -> None:
+        self.all_chunks_are_slow()
+        with self.warns_once("chunk is skipped"), self.consume(self.topic, **MANUAL) as records:
             for want in ("ab", "cd", "ef", ""):
                 self.assertEqual("".join(r.text for r in islice(records, 2)), want)
                 time.sleep(0.05)  # A member that leaves would have begun to.
+
+    def test_a_slow_first_chunk_comes_again_unless_it_may_be_an_exports(self) -> None:
+        def refused_commit(p: Program, c: Any) -> None:
+            self.client.atomic([ayder.op.commit(p.group, list(islice(c, 2))[-1]), {"unknown": {}}])
+
+        cases: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str]] = {
+            "refused commit": (refused_commit, MANUAL, "a"),
+            "failure in the loop": (sliced, MANUAL, "a"),
+            "slice of one": (lambda _, c: list(islice(c, 1)), MANUAL, "a"),
+            "automatic commits": (lambda _, c: list(islice(c, 2)), {}, "b"),
+        }
+        self.all_chunks_are_slow()
+        for name, (idiom, options, want) in cases.items():
+            p = Program(self.client, "b")
+            with self.subTest(name), self.warns_once(), self.consume(p.group, **options) as records:
+                with suppress(ConnectionError, ayder.ServerError):
+                    idiom(p, records)
+                self.assertEqual(next(records).text, want)
+
+    def test_an_abandoned_chunk_frees_its_partitions(self) -> None:
+        self.all_chunks_are_slow()
+        with patch("ayder._member.SLICE_SECONDS", 0), self.consume(self.topic, **MANUAL) as records:
+            first, _ = islice(records, 2)
+            self.client.atomic([ayder.op.commit(self.topic, first)])
+            self.await_leave(self.topic)
+            records.commit()
+            with self.warns_once("another member may have repeated"):
+                self.assertEqual(next(records).text, "c")
 
     def test_a_slow_chunk_that_lacks_its_commit_comes_again_whole(self) -> None:
         p = Program(self.client, "c")
@@ -273,12 +325,12 @@ class LoopsTest(unittest.TestCase):
 
     def test_the_end_stays_when_the_member_leaves_between_loops(self) -> None:
         p = Program(self.client, "")
-        with patch("ayder._member.GRACE_SECONDS", 0), self.consume(p.group, **MANUAL) as records:
+        self.all_chunks_are_slow()
+        with self.warns_once("left between two loops"), self.consume(p.group, **MANUAL) as records:
             for _ in range(PASSES):
                 commit_and_break(p, records)
                 self.fill()
-                while self.client.request("GET", f"/broker/groups/{p.group}")["members"]:
-                    time.sleep(0.01)
+                self.await_leave(p.group)
         self.assertEqual(p.handled, VALUES)
 
     def test_a_failed_batch_comes_again_without_what_is_committed(self) -> None:
@@ -294,17 +346,16 @@ class LoopsTest(unittest.TestCase):
             )
             self.assertEqual(next(records), first)
 
-    def test_threads_take_chunks_and_seldom_walk_the_heap(self) -> None:
-        def read(group: str) -> list[int]:
-            with self.consume(self.topic + group) as records:
-                return [r.offset for chunk in iter(lambda: list(islice(records, 2)), []) for r in chunk]
-
+    def test_fast_chunks_walk_the_heap_at_most_once(self) -> None:
         def get_referrers(source: object) -> list[object]:
             walks.append(None)
             return walk(source)
 
         walk, walks = gc.get_referrers, list[None]()
-        self.fill(VALUES * 99)
-        with patch("gc.get_referrers", get_referrers), ThreadPoolExecutor() as threads:
-            self.assertEqual(list(threads.map(read, "abc")), [[*range(600)]] * 3)
-        self.assertLess(len(walks), 90)
+        for options, want in (({}, 0), (MANUAL, 1)):
+            p = Program(self.client, "")
+            walks.clear()
+            with patch("gc.get_referrers", get_referrers), self.consume(p.group, **options) as c:
+                for _ in range(PASSES):
+                    own_commit(p, c)
+            self.assertEqual((p.handled, len(walks)), (VALUES, want))
