@@ -11,18 +11,26 @@ import (
 
 const rolePattern = `(read|write|admin)`
 
+// grantRoles are the roles that begin a grant, in any case.
+const grantRoles = `(?i:` + rolePattern + `(\+` + rolePattern + `)*)`
+
 var (
 	// fragment matches no base64, which has an equals sign only at its end.
 	fragment = regexp.MustCompile(`^[;,+-]*(` + strings.Join([]string{
 		`(?i:name|expires|rate|burst|daily|bytes|audience|keys[-_]file|remote|sub|` + rolePattern + `)=`,
-		`[\w-]+=\d{4}-\d\d-\d\d`, // a misspelt expiry
-		rolePattern + `(\+` + rolePattern + `)*[/=;,]`,
-		rolePattern + `(\+` + rolePattern + `)+$`,
-		`(?i:https?|spiffe)://`,
+		`[\w-]+[=:]\d{4}-\d\d-\d\d`,                                    // a misspelt expiry
+		`[\w-]+=\.{0,2}(/[a-z0-9._-]+){2,}$`,                           // a misspelt keys-file
+		`(;[a-z]+|aud|prefix)?=[a-z0-9]{1,15}([._/-][a-z0-9]{0,15})*$`, // an invented option, or a grant's topic
+		grantRoles + `([/=]|[+;,]$|[;,]([a-z]+=[^=]|` + grantRoles + `\b))`,
+		`([;,+]|` + grantRoles + `\+)` + grantRoles + `$`,
+		`([\w-]+=)?(?i:[a-z]+)://`,
 	}, "|") + `)`)
 
 	// indentedFragment is a role, a rule's condition or a misspelt option. Only its indentation tells it from a secret.
 	indentedFragment = regexp.MustCompile(`^[;,+]?(` + rolePattern + `|[a-z][a-z_.:-]+=[A-Z]?[^=A-Z]+)$`)
+
+	// hexSecret is too random for an indentedFragment, although it has no capitals.
+	hexSecret = regexp.MustCompile(`=[0-9a-f]{16,}$`)
 
 	// flagClaim is a condition such as admin=true, which only happens to read as a grant.
 	flagClaim = regexp.MustCompile(`=(?i:true|false|yes|no|0|1)$`)
@@ -30,7 +38,7 @@ var (
 
 // skipFragment reports whether a token without grants is a fragment, and if so warns of it.
 func (c *tokenChecks) skipFragment(text []byte, scope *Scope) bool {
-	if !fragment.Match(text) && !(c.indented && indentedFragment.Match(text)) {
+	if !fragment.Match(text) && !(c.indented && indentedFragment.Match(text) && !hexSecret.Match(text)) {
 		return false
 	}
 	c.skipped++

@@ -13,6 +13,9 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"rate=1000/s;burst=2000", `"daily=5M"`, "keys-file=/etc/ayder/keys.json", "remote=k8s", "audience=ayder",
 		"write=shop.eu.invoices", ",read/shop.", "read+write+admin", "read+write/user.{sub}.", "read;name=a",
 		"https://login.example.com", "sub=billing", "  groups=operators", "\tadmin", "  name=a\n  scope=logs",
+		"+write", ",admin", "read+", "Read+Write", "=shop.orders", "api://ayder", "file:///etc/ayder/keys.json",
+		"issuer=https://login.example.com", "keyfile=/etc/ayder/keys.json", "expires:2030-01-31", ";ttl=90d",
+		"aud=ayder", "prefix=shop.", "read,write=orders", "read;",
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(strong+"@read\n"+line+"\n"))
 		testkit.Must(t, err)
@@ -36,6 +39,8 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 	for _, file := range []string{
 		"a\n  c2VjcmV0cw==", "a\n  abcdefghijk=", "a\n  key=" + strong, "a\ncorrect=horse-battery", "a\nadmin",
 		"  a\n  admin", "  admin", "a\nreader/" + strong, "a\nname=" + strong + "@read+write+admin",
+		"a\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
+		"+abcdefghij=", "=" + strong, "key=/" + strong,
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(file))
 		testkit.Must(t, err)
