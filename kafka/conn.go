@@ -35,6 +35,7 @@ type conn struct {
 	cancel   func()     // while busy with a call
 
 	session *fetchSession // nil: none
+	reader  *readerConn   // nil unless it has fetched after a restore
 
 	// For a consumer with a rack.
 	followerPick uint64      // chooses among the followers; 0: none yet
@@ -376,6 +377,9 @@ func (c *conn) closed() {
 		c.fetch.memory.Release()
 	}
 	c.session.end()
+	if c.reader != nil {
+		c.reader.closed.Store(true)
+	}
 	if c.cancel != nil {
 		c.cancel()
 	}

@@ -116,6 +116,9 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest, client []byte) {
 	if b.RestoreWithin(broker.RestoreRemembered) != nil {
 		host, _, _ := net.SplitHostPort(c.net.RemoteAddr())
 		f.reader = newReaderID(host, string(client))
+		if c.reader == nil {
+			c.reader = new(readerConn)
+		}
 	}
 	if f.rack = req.Rack; f.rack != "" { // even a follower of another rack must name the leader
 		f.request.Access = broker.LocalOrConfirmed
@@ -237,7 +240,7 @@ func (f *fetch) open(r *read) (err error) {
 	r.stats = r.partition.Stats()
 	f.session.track(r)
 	if f.reader != 0 {
-		l.server.readers.noteFetch(f.reader, r.partition, r.offset)
+		l.server.readers.noteFetch(f.reader, f.conn.reader, r.partition, r.offset)
 	}
 	switch wrongEpoch := f.checkEpoch(r); {
 	case r.partition.DeletedAt() != 0 && f.byID():

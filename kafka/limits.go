@@ -84,8 +84,11 @@ const (
 	offsetResetsMax     = 1 << 16
 )
 
-// readerStartsMax is how many pairs of a client and a partition are remembered after a restore, in about 4 MB.
-const readerStartsMax = 1 << 16
+// What is remembered of consumers after a restore, in about 15 MB at most.
+const (
+	readerStartsMax = 1 << 16 // pairs of a client and a partition, plus their connections
+	givenOffsetsMax = 4       // for each pair; some clients ask for both ends and a commit before they begin
+)
 
 // The pace of consumers. A change reaches a member with its next heartbeat, which costs no write.
 const (

@@ -45,7 +45,7 @@ func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsRe
 					found, err = c.offsetAt(p, asked.Timestamp)
 					r.Offset, r.Timestamp = found.offset, found.timeMs
 					r.LeaderEpoch = found.epoch
-					c.noteListed(p, found)
+					c.noteGiven(p, found.offset)
 				}
 				r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
 				done[search{p, asked.Timestamp}] = r
@@ -325,6 +325,7 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup, version int16) (com
 	})
 	if err == nil && asked.Topics != nil { // No consumer asks for all of its group's partitions.
 		c.noteOffsetResets(asked.Group, topics, all)
+		c.noteGivenCommits(topics, all)
 		if version >= epochsFrom {
 			err = c.findEpochs(topics, all)
 		}

@@ -144,10 +144,18 @@ func (c *call) noteOffsetResets(group string, topics map[*engine.Partition]strin
 	}
 }
 
-// noteListed records, after a restore, an offset at which the client may begin to read.
-func (c *call) noteListed(p *engine.Partition, found listedOffset) {
-	if found.offset >= 0 && c.server.broker.RestoreWithin(broker.RestoreRemembered) != nil {
-		c.server.readers.noteListed(newReaderID(c.host, c.client), p, uint64(found.offset))
+// noteGiven records, after a restore, an offset at which the client may begin to read.
+func (c *call) noteGiven(p *engine.Partition, offset int64) {
+	if offset >= 0 && c.server.broker.RestoreWithin(broker.RestoreRemembered) != nil {
+		c.server.readers.noteGiven(newReaderID(c.host, c.client), p, uint64(offset))
+	}
+}
+
+func (c *call) noteGivenCommits(topics map[*engine.Partition]string, committed commits) {
+	for p, topic := range topics {
+		if at, has := committed[topic][int32(p.Stream().Partition)]; has {
+			c.noteGiven(p, int64(at.Offset))
+		}
 	}
 }
 

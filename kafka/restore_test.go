@@ -173,23 +173,40 @@ func TestAConsumerThatBeginsInTheRestoredLogCommitsAtOnce(t *testing.T) {
 	want(t, "creation", p.create("t", 1), 0)
 	p.wantOffset("a write", values("a"), 0)
 	s.backUp(t)().wantOffset("a write after the restore", values("b", "c"), 1)
-	const listsEnd, anotherReads = -1, -2 // any other step is the offset of a fetch
+	const ( // Any other step is the offset of a fetch.
+		listsEnd = -1 - iota
+		listsStart
+		anotherReads
+		connects // with the same client id
+		resumes  // asks for the offset of a group that has committed in the restored log
+	)
 	for name, tt := range map[string]struct {
 		steps []int64
 		code  int16
 	}{
-		"from the restored end":     {[]int64{1, 3}, 0},
-		"from the latest offset":    {[]int64{listsEnd, 3}, 0},
-		"from a lost offset":        {[]int64{listsEnd, 2, 3}, illegalGeneration},
-		"reset from beyond the end": {[]int64{9, listsEnd, 3}, illegalGeneration},
-		"without a fetch":           {[]int64{listsEnd}, illegalGeneration},
-		"beside a new client":       {[]int64{anotherReads, 2}, illegalGeneration},
+		"from the restored end":      {[]int64{1, 3}, 0},
+		"from the latest offset":     {[]int64{listsEnd, 3}, 0},
+		"from a lost offset":         {[]int64{listsEnd, 2, 3}, illegalGeneration},
+		"reset from beyond the end":  {[]int64{9, listsEnd, 3}, illegalGeneration},
+		"without a fetch":            {[]int64{listsEnd}, illegalGeneration},
+		"after asking for both ends": {[]int64{listsEnd, listsStart, 3}, 0},
+		"after one with its id":      {[]int64{0, connects, 2}, illegalGeneration},
+		"before one with its id":     {[]int64{2, connects, 0}, illegalGeneration},
+		"beside one that resumes":    {[]int64{0, resumes, connects, 3}, 0},
+		"beside a new client":        {[]int64{anotherReads, 2}, illegalGeneration},
 	} {
 		p = s.restart(t)
 		for _, step := range tt.steps {
 			switch step {
 			case listsEnd:
 				p.offsetAndEpoch(-1)
+			case listsStart:
+				p.offsetAndEpoch(-2)
+			case connects:
+				p = dial(t, s.kafka)
+			case resumes:
+				want(t, "its commit", p.commit("resumed", "t", 3), 0)
+				p.commitAndEpoch("resumed")
 			case anotherReads:
 				req := fetching("t", 0, 0, 0)
 				req.Version = 11
@@ -200,8 +217,21 @@ func TestAConsumerThatBeginsInTheRestoredLogCommitsAtOnce(t *testing.T) {
 				p.fetchInEpoch(-1, step)
 			}
 		}
-		want(t, name, dial(t, s.kafka).commit(name, "t", 3), tt.code)
+		if code := dial(t, s.kafka).commit(name, "t", 3); code != tt.code {
+			t.Errorf("%s: %d, want %d", name, code, tt.code)
+		}
 	}
+
+	stale, restarted := s.restart(t), dial(t, s.kafka)
+	stale.fetchInEpoch(-1, 2)
+	testkit.Must(t, stale.Close())
+	restarted.offsetAndEpoch(-1)
+	restarted.fetchInEpoch(-1, 3)
+	groups := 0 // Each try has its own, because a group's refusals end by themselves.
+	testkit.Eventually(t, "a commit once the stale client has left", func() bool {
+		groups++
+		return restarted.commit(fmt.Sprint("g", groups), "t", 3) == 0
+	})
 }
 
 func TestTheEpochsOfADeletedTopicEndAtTheStartOfItsSuccessor(t *testing.T) {
