@@ -8,7 +8,7 @@ const (
 	tokenDefault   = "dev"
 	requestTimeout = 30 * time.Second       // what a server may take for a query or a change of the cluster
 	heartbeatEvery = 15 * time.Second       // of a server's stream of events
-	pipeTurnMax    = 100 * time.Millisecond // produce sends a pipe's lines to one partition
+	firstLinesWait = 10 * time.Millisecond  // produce waits to see whether a pipe has more than a batch
 	recountEvery   = time.Minute            // produce asks whether the topic has grown
 	growthEvery    = 2 * time.Second        // and so does consume --follow
 	topicEvery     = 500 * time.Millisecond // consume --follow asks whether the topic exists yet
@@ -20,7 +20,9 @@ const (
 	batchLines     = 1000                   // lines of one request, unless asked otherwise
 	batchBytes     = 1 << 20                // bytes of one request's lines, unless one line is larger
 	batchesAhead   = 4                      // batches read while one is being sent
-	turnBytesMax   = 32 << 20               // of lines without keys that go to one partition in a row
+	spreadBytesMax = 512 << 10              // of a batch that is spread; a Producer's default
+	spreadConnsMax = 16                     // idle connections for those batches
+	spreadConnIdle = 30 * time.Second       // until one is closed
 	resumeLinesMax = 100_000                // of a batch of --resume
 	heldLineBytes  = 64                     // that --resume takes for a line besides its text
 	heldBytesMax   = 2 * lineBytesMax       // more than any batch, and so than an earlier run can have left out

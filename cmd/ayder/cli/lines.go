@@ -132,6 +132,9 @@ func (s *lineSource) unread(lines ...[]byte) { s.kept = slices.Concat(lines, s.k
 
 // await waits for the next line until ctx ends, and reports whether there is one.
 func (s *lineSource) await(ctx context.Context) bool {
+	if len(s.lines) > 0 { // A line that is there counts even if ctx has ended.
+		ctx = s.ctx
+	}
 	if len(s.kept) == 0 {
 		if line, ok := s.receive(ctx); ok {
 			s.unread(line)

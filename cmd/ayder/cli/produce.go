@@ -71,6 +71,7 @@ type producer struct {
 
 	partitions uint64    // of the topic; 0: the server has not said
 	counted    time.Time // when it was asked
+	spreader   spreader
 }
 
 func produce(f *pflag.FlagSet) func(*session, []string) error {
@@ -382,6 +383,7 @@ func (p *producer) sendPiece(lines [][]byte, most *int, id string, where url.Val
 		r.Path, r.Body = path, lines[0]
 		r.Query = maps.Clone(r.Query)
 		r.Query.Del("envelope")
+		r.Query.Del("route")
 		return true
 	}
 	return p.request(q, id)

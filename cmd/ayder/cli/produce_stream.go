@@ -46,12 +46,21 @@ func (p *producer) stream(source *lineSource) error {
 		return err
 	}
 	var total tally
-	for n := 0; source.await(source.ctx); n++ {
-		t, err := p.planTurn(n, total)
+	for source.await(source.ctx) {
+		var next [][]byte
+		if p.spreads() {
+			if next, err = p.sendUntilBacklog(source, &total); err != nil {
+				return p.failedAfter(total.lines, err)
+			} else if len(next) == 0 {
+				break
+			}
+			source.unread(next...)
+		}
+		t, err := p.planTurn(api, total, next)
 		if err != nil {
 			return p.failedAfter(total.lines, err)
 		}
-		sent, err := p.sendTurn(api, t, source, total.lines)
+		sent, err := p.sendTurn(t, source, total.lines)
 		total.add(sent)
 		stopped, failed := errors.AsType[*ayder.StoppedError](err)
 		switch code := refusal(err).Code; {
@@ -78,6 +87,28 @@ func (p *producer) stream(source *lineSource) error {
 		}
 	}
 	return p.stoppedAfter(total.lines, source.err())
+}
+
+// sendUntilBacklog lets the server place lines without keys for as long as one request at a time keeps up, because
+// counting the partitions takes a request that is refused. It returns the batch that it has not sent, if any.
+func (p *producer) sendUntilBacklog(source *lineSource, total *tally) ([][]byte, error) {
+	for source.await(source.ctx) {
+		lines, more := p.nextBatch(source, total.lines == 0)
+		if more || time.Since(p.counted) < recountEvery {
+			return lines, nil
+		}
+		// A server that does not know route may put a retry in another partition.
+		done, err := p.sendPieces(lines, 0, url.Values{"route": {"key"}})
+		for _, line := range lines[:done] {
+			total.add(tally{1, len(line)})
+		}
+		if refusal(err).Code == "unknown_parameter" {
+			return lines[done:], nil
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 func (p *producer) failedAfter(lines int, err error) error {
@@ -107,8 +138,8 @@ func (p *producer) takeBack(stopped *ayder.StoppedError, source *lineSource) {
 // sendBare sends a line without an envelope, which servers before 0.3.0 count towards the size of a message.
 func (p *producer) sendBare(line []byte, t turn) error {
 	where := url.Values{}
-	if t.partition != nil {
-		where.Set("partition", strconv.Itoa(*t.partition))
+	if t.options.Partition != nil {
+		where.Set("partition", strconv.Itoa(*t.options.Partition))
 	}
 	if p.separator != "" {
 		var key []byte
@@ -131,9 +162,9 @@ func (p *producer) quietLibrary() (*ayder.Client, error) {
 }
 
 // sendTurn returns what it has stored. before is how many lines the earlier turns have had.
-func (p *producer) sendTurn(api *ayder.Client, t turn, source *lineSource, before int) (total tally, err error) {
+func (p *producer) sendTurn(t turn, source *lineSource, before int) (total tally, err error) {
 	ctx := context.WithoutCancel(p.s.ctx) // What was read before an interrupt is stored.
-	out := api.NewProducer(ctx, p.topic, ayder.ProducerOptions{Partition: t.partition})
+	out := t.api.NewProducer(ctx, p.topic, t.options)
 	reading, stop := context.WithTimeout(source.ctx, t.lasts)
 	defer stop()
 	sent := make(chan tally, talliesAhead)

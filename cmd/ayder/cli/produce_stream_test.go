@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -8,8 +9,10 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	ayder "ayder/client"
 	"ayder/test/testkit"
@@ -68,7 +71,8 @@ func TestKeyedLinesReachAServerThatDoesNotRoute(t *testing.T) {
 type countingTopic struct {
 	partitions, requests atomic.Int32
 	lines                [8]atomic.Int32
-	shrinksTo            int32 // partitions, after the first request; 0: it does not
+	onBatch              func(r *http.Request) // runs before its lines are counted; may be nil
+	shrinksTo            int32                 // partitions, after the first request; 0: it does not
 }
 
 func (c *countingTopic) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -83,6 +87,9 @@ func (c *countingTopic) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		text := fmt.Sprintf(`{"error":"unknown_partition","message":"it has %d partitions"}`, partitions)
 		http.Error(w, text, http.StatusNotFound)
 		return
+	}
+	if c.onBatch != nil {
+		c.onBatch(r)
 	}
 	c.lines[n].Add(int32(strings.Count(string(body), "\n")))
 	fmt.Fprint(w, "{}")
@@ -103,10 +110,41 @@ func TestAFileWithoutKeysIsSpreadEvenly(t *testing.T) {
 	var c countingTopic
 	c.produce(t, 12_000)
 	for i := range c.lines {
-		if got := c.lines[i].Load(); got != 1500 {
+		if got := c.lines[i].Load(); got < 1500-batchLines || got > 1500+batchLines {
 			t.Errorf("partition %d has %d lines", i, got)
 		}
 	}
+}
+
+func TestBatchesForAllPartitionsAreUnderWayAtOnce(t *testing.T) {
+	var c countingTopic
+	var seen sync.Map
+	var reached atomic.Int32
+	waiting, release := context.WithTimeout(t.Context(), 20*time.Second)
+	defer release()
+	c.onBatch = func(r *http.Request) {
+		if _, again := seen.LoadOrStore(r.URL.Query().Get("partition"), true); !again && reached.Add(1) == 8 {
+			release()
+		}
+		<-waiting.Done()
+	}
+	c.produce(t, 12_000)
+	if waiting.Err() != context.Canceled {
+		t.Error("a partition had to wait for the response of another")
+	}
+}
+
+func TestARetryOfASpreadBatchKeepsItsPartition(t *testing.T) {
+	var partitions sync.Map
+	c := countingTopic{onBatch: func(r *http.Request) {
+		key, now := r.URL.Query().Get("idempotency_key"), r.URL.Query().Get("partition")
+		if first, again := partitions.LoadOrStore(key, now); !again {
+			panic(http.ErrAbortHandler)
+		} else if first != now {
+			t.Errorf("%s went to partitions %s and %s", key, first, now)
+		}
+	}}
+	c.produce(t, 3000)
 }
 
 func TestLinesGoOnInATopicThatHasShrunk(t *testing.T) {
@@ -117,8 +155,8 @@ func TestLinesGoOnInATopicThatHasShrunk(t *testing.T) {
 	}
 }
 
-func TestALineWithAKeyOrAPartitionTakesOneRequest(t *testing.T) {
-	for _, flag := range []string{"--partition=0", "--key=k", "--key-separator=:"} {
+func TestALineTakesOneRequest(t *testing.T) {
+	for _, flag := range []string{"--text", "--partition=0", "--key=k", "--key-separator=:"} {
 		var c countingTopic
 		c.produce(t, 1, flag)
 		if c.requests.Load() != 1 {

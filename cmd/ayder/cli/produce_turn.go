@@ -1,46 +1,87 @@
 package cli
 
 import (
+	"context"
+	"encoding/base64"
 	"math"
 	"strconv"
 	"time"
+
+	ayder "ayder/client"
 )
 
-// turn is a part of the input that one Producer sends. Lines without keys go to each partition in turn, because the
-// server would place the Producer's few large batches at random. Any other input is a single turn.
+// turn is a part of the input that one Producer sends. Input with keys or a partition is a single turn. Other input
+// gets a new one when its batches can grow, or the partitions are counted again.
 //
-// A turn begins when the last is stored, so that no line is stored after one that has failed. That costs a round trip,
-// so turns are as long as an even spread allows.
+// A turn begins when the last is stored, so that no line is stored after one that has failed. That costs a round trip.
 type turn struct {
-	partition *int          // nil: the server chooses
-	bytes     int64         // of input, after which it ends if it has batchLines lines
-	lasts     time.Duration // at most
+	api     *ayder.Client
+	options ayder.ProducerOptions
+	bytes   int64         // of input, after which it ends
+	lasts   time.Duration // at most
 }
 
-func (t turn) isFull(sent tally) bool {
-	return sent.lines >= batchLines && sent.inputBytes() >= t.bytes
+func (t turn) isFull(sent tally) bool { return sent.inputBytes() >= t.bytes }
+
+// spreads reports whether a line may go to any partition.
+func (p *producer) spreads() bool {
+	return !p.query.Has("partition") && !p.query.Has("key") && p.separator == ""
 }
 
-// planTurn plans the n-th turn, which follows the lines of sent.
-func (p *producer) planTurn(n int, sent tally) (turn, error) {
-	t := turn{bytes: math.MaxInt64, lasts: math.MaxInt64}
-	if given, err := strconv.Atoi(p.query.Get("partition")); err == nil {
-		t.partition = &given
+// nextBatch takes the lines that are ready, and reports whether more are. Only a pipe's first lines wait for others.
+func (p *producer) nextBatch(source *lineSource, first bool) (lines [][]byte, more bool) {
+	var wait time.Duration
+	if p.progress.size > 0 {
+		wait = math.MaxInt64
+	} else if first {
+		wait = firstLinesWait
 	}
-	if t.partition != nil || p.query.Has("key") || p.separator != "" {
+	ctx, cancel := context.WithTimeout(source.ctx, wait)
+	defer cancel()
+	for size := 0; source.await(ctx); {
+		line, _ := source.next(false)
+		size += len(line)
+		if len(lines) == batchLines || (size > batchBytes && len(lines) > 0) {
+			source.unread(line)
+			return lines, true
+		}
+		lines = append(lines, line)
+	}
+	return lines, false
+}
+
+// planTurn plans the turn that follows the lines of sent. If lines are spread, it begins with those of next.
+func (p *producer) planTurn(api *ayder.Client, sent tally, next [][]byte) (t turn, err error) {
+	t = turn{api: api, bytes: math.MaxInt64, lasts: math.MaxInt64}
+	if given, err := strconv.Atoi(p.query.Get("partition")); err == nil {
+		t.options.Partition = &given
+	}
+	if !p.spreads() {
 		return t, nil
 	}
 	if err := p.countPartitions(); err != nil || p.partitions == 0 {
 		return t, err
 	}
-	t.partition, t.lasts = new(int(p.partitionInTurn(n))), recountEvery
-	switch partitions := int64(p.partitions); {
-	case partitions == 1:
-	case p.progress.size > 0:
-		rounds := p.progress.size/(partitions*turnBytesMax) + 1
-		t.bytes = p.progress.size / (partitions * rounds)
-	default: // The input may end at any time, so a turn adds only a quarter to what a partition has.
-		t.bytes, t.lasts = min(sent.inputBytes()/partitions/4, turnBytesMax), pipeTurnMax
+	t.options.Partition, t.lasts = new(int(p.partitionInTurn(0))), recountEvery
+	if p.partitions == 1 {
+		return t, nil
 	}
-	return t, nil
+	t.sizeBatches(next, max(p.progress.size, sent.inputBytes()), int64(p.partitions))
+	t.api, err = p.spreader.library(p.s.client, int(p.partitions))
+	return t, err
+}
+
+// sizeBatches gives each partition two batches of an input that has at least so many bytes, because partitions can
+// differ by one batch. To save requests, a batch has room for batchLines lines like those of sample.
+func (t *turn) sizeBatches(sample [][]byte, inputBytes, partitions int64) {
+	var plain, encoded int64
+	for _, line := range sample {
+		plain += int64(len(line) + 1)
+		encoded += int64(len(`{"value_b64":""}`) + base64.StdEncoding.EncodedLen(len(line)) + 1)
+	}
+	share := max(min(inputBytes/partitions/2, spreadBytesMax), plain*batchLines/int64(len(sample)))
+	t.options.BatchBytes = int(min(share*encoded/plain, spreadBytesMax))
+	if t.options.BatchBytes < spreadBytesMax {
+		t.bytes = 8 * partitions * share // The next turn's batches are four times as large.
+	}
 }

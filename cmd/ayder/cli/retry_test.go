@@ -46,7 +46,7 @@ func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestWhatStoresNothingIsNotUncertain(t *testing.T) {
 	server := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	for _, command := range []string{"query -", "produce t", "produce t --json"} { // produce only gets to ask
+	for _, command := range []string{"query -", "produce t --batch=9", "produce t --json"} { // produce only gets to ask
 		var said strings.Builder
 		code := Run(t.Context(), append(strings.Fields(command), "--retry=0s", "--server", server), noEnv,
 			Streams{In: strings.NewReader("{}"), Err: &said})
