@@ -8,25 +8,22 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/slow"
 	"ayder/internal/uring"
 )
 
-// allocator is the log's file goroutine. It renames segments that came into use, keeps image memory within its limit,
-// and prepares spares in advance, handing them over in Log.ready. An idle log keeps its spares, because making one
+// allocator is the goroutine that prepares spares in advance, and hands them over in Log.ready. Writers stop if it is
+// late, so it does nothing else on the disk, and is never throttled. An idle log keeps its spares, because making one
 // again could cost a segment of zeros for every pause.
 type allocator struct {
 	worker
 	l *Log
 
 	// Under Log.mu, because placing a frame changes some of them.
-	unnamed  []*segment // in use under a spare's name
-	sequence uint64     // of the last spare
-	failing  bool       // the last step could not do its work
-	dropped  bool       // DropSpares was called, and no frame has come since
-
-	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
-	zerosPending      bool  // some were left out, and are due when largeCommitExcess is 0
+	sequence uint64 // of the last spare
+	failing  bool   // the last step could not do its work
+	dropped  bool   // DropSpares was called, and no frame has come since
 }
 
 // step does all that is due, and returns when to retry what could not be done.
@@ -35,12 +32,8 @@ func (a *allocator) step() time.Duration {
 	if l.Err() != nil {
 		return 0
 	}
-	if err := a.nameSegments(); err != nil {
-		return a.failed("name a segment", err)
-	}
-	a.releaseImages()
-	a.evictImages()
-	a.useHugePages()
+	defer l.recycleImages()
+	l.useHugePages()
 	alone := l.reserve.crowded()
 	if alone {
 		l.reserve.writing.Lock()
@@ -51,6 +44,9 @@ func (a *allocator) step() time.Duration {
 	freeing := l.budget.Freeing() > 0 // asked first, because a failed attempt removes a file too
 	err := l.reserve.fill()
 	for a.spareWanted() {
+		if err == nil && l.indexer.holdsTooManyImages() {
+			return 0 // it kicks the allocator after each segment
+		}
 		if !alone && l.reserve.crowded() { // the last spare was taken at once, or a large write has begun
 			return time.Nanosecond
 		}
@@ -63,14 +59,15 @@ func (a *allocator) step() time.Duration {
 			return time.Nanosecond
 		}
 		if err != nil {
-			return a.failed("prepare a segment", err)
+			return a.failed(err)
 		}
 	}
 	a.succeeded()
 	if err != nil {
 		return allocatorRetry
 	}
-	return a.zeroAhead()
+	l.zeroer.kick()
+	return 0
 }
 
 // succeeded notes that all spares are there.
@@ -93,13 +90,13 @@ func (a *allocator) succeeded() {
 // failed stops the log if the disk has failed, since a disk that cannot write zeros will not keep data. If space,
 // descriptors or memory are short, it returns the delay until the next attempt. On a full disk Admit refuses before the
 // capacity runs out (shortage.go).
-func (a *allocator) failed(op string, err error) time.Duration {
+func (a *allocator) failed(err error) time.Duration {
 	l := a.l
 	switch {
 	case errors.Is(err, ErrClosed):
 		return 0
 	case disk.Failed(err):
-		l.fail(op, err)
+		l.fail("prepare a segment", err)
 		return 0
 	}
 	l.mu.Lock()
@@ -112,49 +109,9 @@ func (a *allocator) failed(op string, err error) time.Duration {
 		l.space.wakeRefused() // those that wait get another answer now
 	}
 	if first {
-		l.o.Logger.Warn("cannot "+op+"; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
+		l.o.Logger.Warn("cannot prepare a segment; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
 	}
 	return allocatorRetry
-}
-
-// spareTaken notes that a spare has become the active segment: it needs a name and a successor. Under Log.mu.
-func (a *allocator) spareTaken(s *segment) {
-	a.unnamed = append(a.unnamed, s)
-	a.kick()
-}
-
-// nameSegments renames segments in use to their first index.
-func (a *allocator) nameSegments() error {
-	a.l.maintenance.Lock()
-	defer a.l.maintenance.Unlock()
-	return a.nameAll()
-}
-
-// nameAll is nameSegments with maintenance held.
-func (a *allocator) nameAll() error {
-	l := a.l
-	for {
-		l.mu.Lock()
-		if len(a.unnamed) == 0 {
-			l.mu.Unlock()
-			return nil
-		}
-		s := a.unnamed[0]
-		l.mu.Unlock()
-		path := format.SegmentPath(l.dir, s.First)
-		if err := l.fs.Rename(s.Path(), path); err != nil {
-			return err
-		}
-		s.SetPath(path) // at once: the next attempt, if the sync fails, goes by it
-		if err := l.fs.SyncDir(l.dir); err != nil {
-			return err
-		}
-		l.mu.Lock()
-		s.Named = true
-		a.unnamed = append(a.unnamed[:0], a.unnamed[1:]...)
-		l.mu.Unlock()
-		l.indexer.kick()
-	}
 }
 
 // spareWanted reports whether fewer spares are ready than Admit needs besides the active segment, and at least one.
@@ -184,7 +141,7 @@ func (a *allocator) addSpare() error {
 		return err
 	}
 	a.addReady(s)
-	a.evictImages()
+	a.l.reuseImage()
 	a.l.space.wakeRefused()
 	return nil
 }
@@ -193,7 +150,7 @@ func (a *allocator) addSpare() error {
 func (a *allocator) addFirstSpare() error {
 	err := a.addSpare()
 	if NoSpace(err) {
-		a.failed("prepare a segment", err)
+		a.failed(err)
 		return nil
 	}
 	return err
@@ -235,7 +192,7 @@ func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l := a.l
 	job := l.budget.Begin(slow.NewSegment)
 	defer job.End()
-	job.Quota = max(job.Quota, 3*size/2/max(l.space.headroom(), BlockBytes)+1) // done when a third of that is left
+	job.Quota = pacing.AtOnce
 	img, err := l.pool.fresh(size)
 	if err != nil {
 		return nil, err
@@ -280,15 +237,15 @@ func (a *allocator) openSpare(path string, h format.SegmentHeader, img *image) (
 	return s, nil
 }
 
-// writeSpare allocates the file, writes its header block, and syncs. It goes on with zeros for as long as they pay, or
-// to the end if the file system cannot allocate ahead, and returns how far it has written.
+// writeSpare allocates the file, writes its header block, and syncs. It goes on with zeros until the first write
+// since Open comes, or to the end if the file system cannot allocate ahead, and returns how far it has written.
 func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (written int64, err error) {
 	f, err := fsys.Open(path, CreateBlocks)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	chunk, err := uring.Anon(int(min(zeroChunkBytes, h.Size)))
+	chunk, err := uring.Anon(int(min(spareChunkBytes, h.Size)))
 	if err != nil {
 		return 0, err
 	}
@@ -303,7 +260,7 @@ func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (w
 	h.Put(chunk)
 	for written < h.Size {
 		part := chunk[:min(int64(len(chunk)), h.Size-written)]
-		if allocated == h.Size && !a.zerosWorthwhile() {
+		if allocated == h.Size && a.writesHaveBegun() {
 			if written > 0 {
 				break
 			}
@@ -317,72 +274,15 @@ func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (w
 		}
 		written += int64(len(part))
 		clear(chunk[:BlockBytes])
-		a.releaseImages()
 	}
 	defer disk.DropCache(f)
 	return written, f.Sync()
 }
 
-// evictImages gives up the oldest images while they and those kept for reuse are over the bound, and unmaps what nobody
-// needs. Only segments with a sidecar may lose their image: their index entries are on disk.
-func (a *allocator) evictImages() {
-	l := a.l
-	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
-	for _, s := range a.imagesToDrop() {
-		l.index.dropHeapEntries(s)
-		l.mu.Lock()
-		s.Marks = nil // the sidecar has the marks
-		l.mu.Unlock()
-		s.dropImage()
-	}
-	if !l.o.LowMemory {
-		a.reuseImage()
-	}
-	l.pool.trim(l.o.imagesKept())
-}
-
-// reuseImage gives the next spare memory that has been used before, which saves the writers its page faults. The other
-// spares keep their new mappings, which take no memory, so that it does not matter how many there are.
-func (a *allocator) reuseImage() {
-	l := a.l
-	var untouched []byte
-	l.mu.Lock()
-	if len(l.ready) > 0 {
-		untouched = l.ready[0].img.Load().reuse()
-	}
-	l.mu.Unlock()
-	l.pool.unmap(untouched)
-}
-
-// useHugePages makes the first use of the active image cheaper while commits are large. A small one should not have to
-// wait for megabytes to be cleared.
-func (a *allocator) useHugePages() {
-	a.l.mu.Lock()
-	s, large := a.l.active, a.largeCommitExcess > 0
-	a.l.mu.Unlock()
-	if s == nil || !large {
-		return
-	}
-	if img := s.acquireImage(); img != nil {
-		disk.UseHugePages(img.mem)
-		img.release()
-	}
-}
-
-func (a *allocator) imagesToDrop() (drop []*segment) {
+// writesHaveBegun reports whether anybody has appended since Open, or has tried to.
+func (a *allocator) writesHaveBegun() bool {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	total := l.o.reusedImageBytes()
-	for i := len(l.segs) - 1; i >= 0; i-- {
-		if l.segs[i].img.Load() == nil {
-			continue
-		}
-		total += l.segs[i].Size
-		if total > l.o.TailBytes && l.segs[i].indexed {
-			drop = append(drop, l.segs[i])
-		}
-	}
-	return drop
+	return l.growth() > 0 || l.stats.Refused.Load() > 0 || l.space.awaitedBytes > 0
 }

@@ -10,6 +10,8 @@ func (a *allocator) dropSpares() error {
 	l := a.l
 	l.reserve.mu.Lock()
 	defer l.reserve.mu.Unlock()
+	l.maintenance.Lock() // zeros may be on their way into one
+	defer l.maintenance.Unlock()
 	l.mu.Lock()
 	gone := l.ready
 	l.ready, a.dropped = nil, true

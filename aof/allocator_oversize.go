@@ -24,6 +24,12 @@ func (a *allocator) oversizedBytes() int64 {
 // cannot be sealed, that is removed.
 func (a *allocator) nextSpareBytes() (int64, error) {
 	l := a.l
+	l.mu.Lock()
+	ordinary := a.oversizedBytes() == 0
+	l.mu.Unlock()
+	if ordinary {
+		return l.o.SegmentBytes, nil
+	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	l.mu.Lock()
@@ -34,7 +40,7 @@ func (a *allocator) nextSpareBytes() (int64, error) {
 		l.segs = slices.Clone(l.segs[:len(l.segs)-1])
 		l.active = nil
 		l.pos = 0
-		a.unnamed = slices.DeleteFunc(a.unnamed, func(u *segment) bool { return u == s })
+		l.indexer.unnamed = slices.DeleteFunc(l.indexer.unnamed, func(u *segment) bool { return u == s })
 		l.space.recount()
 	}
 	l.mu.Unlock()

@@ -6,22 +6,33 @@ import (
 	"ayder/internal/slow"
 )
 
-// All background use of the disk shares one budget (package pacing). Log.fs already paces whatever is created, written
-// or removed through it. Background work reads through a job of its own.
+// All background use of the disk shares one budget (package pacing). Work is throttled by reading and writing
+// through a job. Log.fs never rests, so it may be used under any lock; what it removes is freed later, in steps.
+//
+// docs/decisions/0031-one-budget-for-housekeeping.md lists all that a write can wait for. The locks among that are of
+// the type invariant.CriticalLock, and the invariants build panics if a job could rest while it holds one.
 
 func (l *Log) newBudget() *pacing.Budget {
 	return pacing.New(pacing.Options{
 		FS: l.o.FS, Slow: l.o.Slow, Writing: l.writing, Urgent: l.urgent, ShortOfSpace: l.freesAtOnce,
-		Growth:    func() int64 { return int64(l.stats.AppendedBytes.Load() + l.stats.PaddingBytes.Load()) },
+		Growth:    l.growth,
 		OnFailure: func(err error) { l.fail("free the space of a removed file", err) },
 	})
 }
 
+// growth is how many bytes of segments have been used since Open.
+func (l *Log) growth() int64 {
+	return int64(l.stats.AppendedBytes.Load() + l.stats.PaddingBytes.Load())
+}
+
 // urgent reports whether a task must not rest, because writers are refused, or soon would be, until it is done.
 func (l *Log) urgent(task slow.Task) bool {
+	if l.space.lacking.Load() > 0 { // any task may be using the reserve, which keeps spares from being made
+		return true
+	}
 	switch task {
-	case slow.NewSegment, slow.Index: // the allocator waits for the indexer's lock
-		return !l.space.hasCapacity() || l.ShortOfSpace()
+	case slow.Index:
+		return l.indexer.late() || l.ShortOfSpace()
 	case slow.Delete:
 		return l.reclaimer.erasing.Load() > 0 // which waits for all that was removed before
 	case slow.Compression:

@@ -32,6 +32,7 @@ func (l *Log) drop(limit uint64) error {
 	if err := l.noteCommitted(); err != nil {
 		return err
 	}
+	defer l.closeReaders()
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	gone := l.segmentsBefore(limit)
@@ -93,5 +94,10 @@ func (l *Log) unlinkOldest(gone []*segment) {
 		s.dropImage()
 	}
 	l.frames.close()
+}
+
+// closeReaders follows the removal of segments. It waits for reads of files, which may be throttled.
+func (l *Log) closeReaders() {
+	l.budget.CheckMayWait(slow.Delete)
 	l.files.closeReaders()
 }

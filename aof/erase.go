@@ -115,9 +115,9 @@ func (r *reclaimer) addSmallSpare(live Liveness) error {
 func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err error) {
 	l.reclaimer.erasing.Add(1)
 	defer l.reclaimer.erasing.Add(-1)
-	if err = l.allocator.nameSegments(); err == nil {
-		for l.indexer.indexNext() != nil { // the indexer may not have come to it
-			l.allocator.kick()
+	if err = l.indexer.nameSegments(); err == nil {
+		for l.indexer.finishNext() { // the indexer may not have come to it
+			l.indexer.announcer.kick()
 		}
 	}
 	var done Reclaimed

@@ -45,8 +45,14 @@ func (l *Log) Held() (runs, sidecars int) {
 
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
-	l.allocator.step()
 	l.StepIndexer()
+	l.StepAllocator()
+	l.zeroer.step()
+}
+
+// StepAllocator runs a step of the allocator alone.
+func (l *Log) StepAllocator() {
+	l.allocator.step()
 }
 
 // Zeroing reports whether zeros are being written ahead of the log's end.
@@ -177,3 +183,6 @@ func (l *Log) Urgent(task slow.Task) bool { return l.urgent(task) }
 
 // DropsAtOnce is how many segments are removed before Reclaim looks again.
 const DropsAtOnce = dropsAtOnce
+
+// IndexNext is the part of the indexer's step that makes one sidecar.
+func (l *Log) IndexNext() { l.indexer.indexNext() }

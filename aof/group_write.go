@@ -40,7 +40,7 @@ type writeQueue struct {
 
 	oldestBegan atomic.Int64 // when writes[0] was issued, as the time since epoch; it is read without the lock
 
-	zeroing     *segment // zeros are being written into it (allocator_zeros.go),
+	zeroing     *segment // zeros are being written into it (zeros.go),
 	zeroingFrom int64    // from here on
 }
 
@@ -140,7 +140,7 @@ func (l *Log) markWriteDone(number uint64) (writers uint64) {
 	q := &l.queue
 	w := q.at(number)
 	w.done = true
-	l.allocator.noteCommitSize(w.to - w.from)
+	l.zeroer.noteCommitSize(w.to - w.from)
 	for len(q.writes) > 0 && q.writes[0].done {
 		writers |= q.writes[0].writers
 		// This comes before durable, because a loop that sees its last batch durable may flush once more and end.

@@ -2,6 +2,7 @@ package aof
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"ayder/aof/internal/disk"
@@ -9,13 +10,16 @@ import (
 	"ayder/internal/slow"
 )
 
-// indexer finishes full segments. When a segment's last frame is durable, it writes the sidecar and closes the file.
-// A second goroutine then calls OnSealed. That may last for several segments, which keep their images until they have
-// their sidecars.
+// indexer does what follows a roll. It renames the new segment. When the full one is durable, it writes the sidecar,
+// closes the file, and gives up old images. A second goroutine then calls OnSealed. That may last for several segments,
+// which keep their images until they have their sidecars.
 type indexer struct {
 	worker
 	announcer worker
 	l         *Log
+	indexing  sync.Mutex // one sidecar at a time; taken before Log.maintenance
+	failing   bool       // the last step could not rename a segment
+	unnamed   []*segment // in use under a spare's name; under Log.mu
 	sealed    []*segment // full segments that have no sidecar yet, oldest first; under Log.mu
 	done      []uint64   // the last indexes of those that have one, for OnSealed; under Log.mu
 }
@@ -27,9 +31,6 @@ func (x *indexer) add(s *segment) { x.sealed = append(x.sealed, s) }
 func (x *indexer) kickIfDurable() {
 	if len(x.sealed) > 0 && x.l.durable.Load() >= x.sealed[0].Last {
 		x.kick()
-		if x.l.o.LowMemory {
-			x.l.allocator.kick() // see releaseImages
-		}
 	}
 }
 
@@ -38,13 +39,91 @@ func (x *indexer) forgetRemoved() {
 	x.sealed = slices.DeleteFunc(x.sealed, func(s *segment) bool { return s.removed.Load() })
 }
 
-// step finishes every segment that is ready for it.
+// nameLater queues a spare that has become the active segment. Under Log.mu.
+func (x *indexer) nameLater(s *segment) {
+	x.unnamed = append(x.unnamed, s)
+	x.kick()
+}
+
+// late reports whether indexing must stop resting, long before holdsTooManyImages.
+func (x *indexer) late() bool {
+	l := x.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(x.sealed) > 1 || l.pos > l.o.SegmentBytes/indexLateDivisor
+}
+
+// holdsTooManyImages reports whether the segments that wait for their sidecars fill the memory for images. No spare is
+// made then, so that writers slow down to what the indexer manages at full speed.
+func (x *indexer) holdsTooManyImages() bool {
+	l := x.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	most := int(max(unindexedMin, l.o.TailBytes/l.o.SegmentBytes))
+	return len(x.sealed) >= most && x.sealed[0].Last <= l.durable.Load()
+}
+
+// step names and finishes every segment that is ready for it.
 func (x *indexer) step() time.Duration {
-	for x.finishNext() {
+	for x.l.Err() == nil {
+		if err := x.nameSegments(); err != nil {
+			return x.namingFailed(err)
+		}
+		x.failing = false
+		x.l.evictImages()
+		if !x.finishNext() {
+			break
+		}
 		x.announcer.kick()
 	}
-	x.announcer.kick() // others finish segments too, and then kick the indexer
 	return 0
+}
+
+// namingFailed stops the log if the disk has failed, and otherwise returns the delay until the next attempt.
+func (x *indexer) namingFailed(err error) time.Duration {
+	l := x.l
+	if disk.Failed(err) {
+		l.fail("name a segment", err)
+		return 0
+	}
+	if !x.failing {
+		l.o.Logger.Warn("cannot name a segment; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
+	}
+	x.failing = true
+	return allocatorRetry
+}
+
+// nameSegments renames segments in use to their first index.
+func (x *indexer) nameSegments() error {
+	x.l.maintenance.Lock()
+	defer x.l.maintenance.Unlock()
+	return x.nameAll()
+}
+
+// nameAll is nameSegments with maintenance held.
+func (x *indexer) nameAll() error {
+	l := x.l
+	for {
+		l.mu.Lock()
+		if len(x.unnamed) == 0 {
+			l.mu.Unlock()
+			return nil
+		}
+		s := x.unnamed[0]
+		l.mu.Unlock()
+		path := format.SegmentPath(l.dir, s.First)
+		if err := l.fs.Rename(s.Path(), path); err != nil {
+			return err
+		}
+		s.SetPath(path) // at once: the next attempt, if the sync fails, goes by it
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return err
+		}
+		l.mu.Lock()
+		s.Named = true
+		x.unnamed = append(x.unnamed[:0], x.unnamed[1:]...)
+		l.mu.Unlock()
+	}
 }
 
 // announce calls OnSealed for the segments that have been finished.
@@ -66,35 +145,37 @@ func (x *indexer) announce() time.Duration {
 
 // finishNext does all but call OnSealed for the oldest full segment, and reports whether one was ready for it.
 func (x *indexer) finishNext() bool {
-	if x.indexNext() == nil {
+	if !x.indexNext() {
 		return false
 	}
-	if x.l.o.LowMemory {
-		x.l.allocator.evictImages() // the allocator may be busy with a spare for long
-	}
+	x.l.evictImages()
 	x.l.allocator.kick()
 	return true
 }
 
-// indexNext makes the sidecar of the oldest full segment and closes its file; nil if there is none that is ready for
-// it.
-func (x *indexer) indexNext() *segment {
+// indexNext makes the sidecar of the oldest full segment and closes its file, and reports whether one was ready for it.
+func (x *indexer) indexNext() bool {
 	l := x.l
+	x.indexing.Lock()
+	defer x.indexing.Unlock()
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	s := x.nextSealed()
 	if s == nil {
-		return nil
+		return false
 	}
 	defer l.o.Slow.Begin(slow.Index).End()
-	if err := x.writeSidecar(s); err != nil {
-		// The sidecar is derived: until the next Open makes it again it lives in memory.
+	err := x.writeSidecar(s)
+	if s.removed.Load() {
+		return true
+	}
+	if err != nil { // The sidecar is derived: until the next Open makes it again it lives in memory.
 		l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	}
 	if err := x.retire(s); err != nil {
 		l.o.Logger.Warn("cannot close sealed segment", "segment", s.Path(), "err", err)
 	}
-	return s
+	return true
 }
 
 // nextSealed returns the oldest full segment if it is durable and renamed, or else nil. It must be renamed because with
@@ -113,23 +194,54 @@ func (x *indexer) nextSealed() *segment {
 }
 
 // writeSidecar makes the segment's sidecar and leaves it in s.side: mapped, or in memory if it could not be written.
-func (x *indexer) writeSidecar(s *segment) error {
+// The caller holds Log.maintenance, which is released for all that is throttled. If a truncation removes the segment
+// meanwhile, it gets no sidecar.
+func (x *indexer) writeSidecar(s *segment) (err error) {
 	l := x.l
+	job := l.budget.Job(slow.Index)
 	if img := s.acquireImage(); img != nil {
-		s.SumImage(img.mem, l.Pauser(slow.Index))
+		s.SumImage(img.mem, func(bytes int64) bool { return x.unlocked(s, func() { job.Pause(bytes) }) })
 		img.release()
+	}
+	if s.removed.Load() {
+		return format.ErrGone
 	}
 	c := format.EncodeSidecar(s.Segment)
 	path := format.SidecarPath(l.dir, s.First)
-	err := disk.WriteAtomically(l.fs, path, c.Data)
-	if err == nil {
-		var mapped *format.Sidecar
-		if mapped, err = format.ReadSidecar(l.fs, path); err == nil {
-			c = mapped
-		}
+	tmp := path + disk.TmpSuffix
+	if !x.unlocked(s, func() { err = disk.WriteSynced(job, tmp, c.Data) }) {
+		_ = l.fs.Remove(tmp) // or else the next start does
+		return format.ErrGone
 	}
-	l.files.keepSidecar(s, c)
+	var mapped *format.Sidecar
+	if err == nil {
+		mapped, err = x.installSidecar(tmp, path)
+	}
+	if err != nil {
+		_ = l.fs.Remove(tmp) // it may be what fills the disk
+		mapped = c
+	}
+	l.files.keepSidecar(s, mapped)
 	return err
+}
+
+// unlocked runs work without Log.maintenance, and reports whether s is still part of the log.
+func (x *indexer) unlocked(s *segment, work func()) bool {
+	x.l.maintenance.Unlock()
+	work()
+	x.l.maintenance.Lock()
+	return !s.removed.Load()
+}
+
+func (x *indexer) installSidecar(tmp, path string) (*format.Sidecar, error) {
+	l := x.l
+	if err := l.fs.Rename(tmp, path); err != nil {
+		return nil, err
+	}
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return nil, err
+	}
+	return format.ReadSidecar(l.fs, path)
 }
 
 // retire takes a segment that has its sidecar off the list of those that need one.

@@ -39,6 +39,9 @@ const (
 // Limits of background work.
 const (
 	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
+	spareChunkBytes    = 1 << 20              // the same while the spare is being made
+	unindexedMin       = 2                    // full segments without a sidecar, from which on there may be no new spare
+	indexLateDivisor   = 4                    // indexing no longer rests once 1/n of the next segment is full
 	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited
 	shortSegments      = 4                    // space is short when so many no longer fit
 	scarceSegments     = 2                    // and then small gains are worth a rewrite

@@ -13,6 +13,7 @@ import (
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
 	"ayder/internal/congestion"
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 )
 
@@ -64,18 +65,19 @@ type Log struct {
 	wholeFrom      uint64  // see Contents.WholeFrom; 0: nothing was ever removed
 	spliceBoundary uint64  // the index after the segments that the last Splice has kept
 
-	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
+	// maintenance is held for any operation on a segment other than appending and reading: renaming, installing its
 	// sidecar, dropping its image, truncating. It is taken before mu and before lookupMu.
-	maintenance sync.Mutex
+	maintenance invariant.CriticalLock
 	unremoved   []*segment // have left the log, but their files are still there; under maintenance
 	// lookupMu is held by readers during a lookup by index, and by operations that remove frames.
-	lookupMu sync.RWMutex
+	lookupMu invariant.CriticalLock
 
 	space       space
 	files       segmentFiles
 	frames      frameReader
 	scans       scans
 	allocator   allocator
+	zeroer      zeroer
 	prefaulter  prefaulter
 	reserve     reserveFile
 	indexer     indexer
@@ -252,6 +254,7 @@ func (l *Log) Close() error {
 	l.dirChecker.end()
 	l.EndReclaim()
 	l.allocator.stopAndWait()
+	l.zeroer.stopAndWait()
 	l.prefaulter.stopAndWait()
 	l.indexer.stopAndWait()
 	l.indexer.announcer.stopAndWait()
@@ -274,7 +277,7 @@ func (l *Log) Close() error {
 	l.ready = nil
 	l.active = nil
 	l.indexer.sealed = nil
-	l.allocator.unnamed = nil
+	l.indexer.unnamed = nil
 	l.mu.Unlock()
 	l.frames.close()
 	for _, s := range all {

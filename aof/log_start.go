@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 	"ayder/internal/slow"
 )
@@ -132,6 +133,7 @@ func (l *Log) prependEmptySegment(first uint64) error {
 		return err
 	}
 	w := newRewriter(l, slow.Rewrite, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", first)})
+	w.job.Quota = pacing.AtOnce
 	side, err := w.writeFiles(func() error {
 		w.out.Extent.Last = l.Begin() - 1
 		return nil

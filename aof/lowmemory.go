@@ -1,15 +1,11 @@
 package aof
 
-import (
-	"time"
-
-	"ayder/aof/internal/disk"
-)
+import "time"
 
 // With Options.LowMemory, the log holds little more than what has been written to the active segment:
 //
 //   - Images are not reused. A spare's image is then a new mapping, which takes no memory until it is written to.
-//   - A full segment loses its image as soon as it is durable, however long spares and checkpoints take.
+//   - A full segment loses its image as soon as it has its sidecar, however long spares and checkpoints take.
 //   - Readers do not hold on to the memory of a large frame.
 //   - Open seals a segment that was made for a larger machine, instead of loading it (recovery.tooLargeForMemory).
 
@@ -25,21 +21,6 @@ func (o *Options) imagesKept() int {
 
 // reusedImageBytes is the memory that is kept for coming segments: the next spare's image, and one in the pool.
 func (o *Options) reusedImageBytes() int64 { return 2 * int64(o.imagesKept()) * o.SegmentBytes }
-
-// releaseImages is called in every step, and while a spare is being made. It frees the images of the segments that have
-// been filled meanwhile, because the indexer may be waiting for their names.
-func (a *allocator) releaseImages() {
-	l := a.l
-	if !l.o.LowMemory || a.stop == nil {
-		return
-	}
-	if err := a.nameSegments(); disk.Failed(err) { // the next step meets any other error again
-		l.fail("name a segment", err)
-	}
-	for l.indexer.finishNext() {
-		l.indexer.kick()
-	}
-}
 
 // releaseLater has a reader that has just read n bytes at once give them up soon. Under r.mu.
 func (r *Reader) releaseLater(n int) {

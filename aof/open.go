@@ -34,6 +34,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.files = segmentFiles{fs: l.fs, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
 	l.files.sidecarsMax = o.sidecarsMax
 	l.allocator = allocator{worker: newWorker(), l: l}
+	l.zeroer = zeroer{worker: newWorker(), l: l}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
@@ -53,6 +54,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	if !o.manual {
 		l.dirChecker.start()
 		l.allocator.start(l.allocator.step)
+		l.zeroer.start(l.zeroer.step)
 		l.prefaulter.start(l.prefaulter.step)
 		l.indexer.start(l.indexer.step)
 		l.indexer.announcer.start(l.indexer.announce)

@@ -88,7 +88,8 @@ func (l *Log) roll() (unused int64) {
 	l.active = s
 	l.segs = append(l.segs, s)
 	l.stats.Rolls.Add(1)
-	l.allocator.spareTaken(s)
+	l.indexer.nameLater(s)
+	l.allocator.kick()
 	l.prefaulter.noteRoll()
 	return unused
 }

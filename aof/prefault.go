@@ -8,8 +8,7 @@ import (
 )
 
 // prefaulter gives the active image its pages a little ahead of the writers. The first use of a page takes several
-// microseconds, and far longer on a virtual machine. It has its own goroutine, because the allocator may be busy with a
-// spare for seconds.
+// microseconds, and far longer on a virtual machine. It has its own goroutine, because the others wait for the disk.
 type prefaulter struct {
 	worker
 	l     *Log

@@ -472,6 +472,8 @@ func (r *recovery) seal(s *segment) {
 	if s.indexed {
 		return
 	}
+	r.l.maintenance.Lock()
+	defer r.l.maintenance.Unlock()
 	if err := r.l.indexer.writeSidecar(s); err != nil {
 		r.l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	} else {

@@ -491,7 +491,7 @@ func TestNoSidecarBeforeTheName(t *testing.T) {
 	for r.log.Stats().Rolls.Load() < 2 {
 		r.put(5000)
 	}
-	r.log.StepIndexer()
+	r.log.IndexNext()
 	for _, p := range r.fs.Paths() {
 		if strings.HasSuffix(p, ".idx") {
 			t.Errorf("%s belongs to a segment without a name", p)

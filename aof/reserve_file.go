@@ -8,6 +8,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/invariant"
 	"ayder/internal/uring"
 )
 
@@ -20,7 +21,7 @@ type reserveFile struct {
 	l *Log
 	// mu is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
 	// checkpoints.mu, before Log.maintenance.
-	mu sync.Mutex
+	mu invariant.CriticalLock
 
 	// writing is shared by the calls of beforeSpares, and held alone by an allocator that must wait for them. Taken
 	// after checkpoints.mu, before mu.

@@ -382,6 +382,7 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	if err := l.noteCommitted(); err != nil {
 		return err
 	}
+	defer l.closeReaders()
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	if err := l.expandSharedSummaries(w.in); err != nil {
@@ -390,7 +391,6 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	if err := w.swapIn(side); err != nil {
 		return err
 	}
-	l.files.closeReaders()
 	err := l.fs.SyncDir(l.dir)
 	if disk.Failed(err) {
 		return err

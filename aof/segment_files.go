@@ -12,6 +12,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
+	"ayder/internal/invariant"
 )
 
 // segmentFiles opens, reads and removes the files of segments and their sidecars.
@@ -22,7 +23,7 @@ type segmentFiles struct {
 
 	// renameMu is held while a segment's file is opened by name, and while another file takes over that name. It is
 	// taken before a segment's loading, and after Log.lookupMu.
-	renameMu sync.RWMutex
+	renameMu invariant.CriticalLock
 
 	stripes stripeCache
 

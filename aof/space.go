@@ -2,6 +2,7 @@ package aof
 
 import (
 	"sync/atomic"
+	"time"
 
 	"ayder/aof/internal/disk"
 )
@@ -24,6 +25,8 @@ type space struct {
 	refused      uint64 // writers that wait for capacity, one bit each
 	full         bool   // the allocator's last attempt failed for want of space
 	awaitedBytes int64  // bytes of the frame for which the Thread waits; 0: it does not
+
+	starvedAt time.Time // since when writers have had no capacity; zero: they have
 }
 
 // largestFrameBytes is the capacity that the largest frame takes.
@@ -43,27 +46,18 @@ func (s *space) capacity(active *segment, spares []*segment) (bytes int64) {
 	return bytes + last
 }
 
-// headroom is how many bytes can be appended before Admit refuses, if no spare is added.
-func (s *space) headroom() int64 {
-	l := s.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	largest := s.largestFrameBytes()
-	bytes := (s.frames.Load() - s.framesNeeded.Load()) * largest
-	if l.active != nil {
-		bytes += l.active.freeFrom(l.pos) % largest
-	}
-	return bytes
-}
-
-// wakeRefused tells the writers that Admit turned away to ask again.
+// wakeRefused tells the writers that Admit or CanAppend turned away to ask again.
 func (s *space) wakeRefused() {
 	l := s.l
 	l.mu.Lock()
 	refused := s.refused
 	s.refused = 0
+	thread := l.thread
 	l.mu.Unlock()
 	l.wakeWriters(refused)
+	if thread != nil && thread.o.OnCapacity != nil {
+		thread.o.OnCapacity()
+	}
 }
 
 // recount recomputes how many largest frames fit. Frames are placed first-come into one segment after the other, and
@@ -84,6 +78,18 @@ func (s *space) recount() {
 		s.readyForWrites.Store(true)
 	}
 	s.shortage.Store(uint32(s.computeShortage()))
+	s.noteStarved(n < s.framesNeeded.Load() && !s.full)
+}
+
+// noteStarved tells the slow log for how long writers had to wait for a spare. Under Log.mu.
+func (s *space) noteStarved(starved bool) {
+	switch was := !s.starvedAt.IsZero(); {
+	case starved && !was:
+		s.starvedAt = time.Now()
+	case was && !starved:
+		s.l.o.Slow.SegmentWasLate(time.Since(s.starvedAt).Nanoseconds())
+		s.starvedAt = time.Time{}
+	}
 }
 
 // hasCapacity reports whether batches of any kind may be opened.

@@ -16,6 +16,8 @@ type ThreadOptions struct {
 	// overlap and overtake each other. It must be short, and must not wait for anything that waits for the thread
 	// (Close, Truncate).
 	OnDurable func(index uint64)
+	// OnCapacity is called when CanAppend may have another answer. Any goroutine; must not block.
+	OnCapacity func()
 	// OnFail is called once when the log has stopped, as the last action of the thread's goroutines, so it may
 	// call Close.
 	OnFail func(err error)

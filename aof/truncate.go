@@ -72,6 +72,7 @@ func (l *Log) Truncate(last uint64) error {
 	}
 	c.finish()
 	l.allocator.kick()
+	l.indexer.kick()
 	l.space.wakeRefused()
 	l.o.Logger.Info("log truncated",
 		"dir", l.dir, "last", last, "segments_removed", len(c.removed), "frames_zeroed", len(c.tail))
@@ -102,7 +103,7 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	if after := l.checkpoints.newest.Load(); last < after {
 		return nil, fmt.Errorf("a checkpoint was made at index %d", after)
 	}
-	if err := l.allocator.nameAll(); err != nil {
+	if err := l.indexer.nameAll(); err != nil {
 		return nil, err
 	}
 	c := &truncation{l: l, last: last}

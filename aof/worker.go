@@ -2,8 +2,7 @@ package aof
 
 import "time"
 
-// worker is a goroutine that runs a step whenever it is kicked, and again after the delay that the step returns. All
-// slow background work (spares, renames, sidecars) is a step of the allocator or the indexer.
+// worker is a goroutine that runs a step whenever it is kicked, and again after the delay that the step returns.
 type worker struct {
 	kicks chan struct{}
 	stop  chan struct{}

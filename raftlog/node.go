@@ -144,7 +144,9 @@ func (n *Node) prepare() error {
 	if n.stable, fresh, err = openStable(o.FS, o.Dir, o.NodeID); err != nil {
 		return err
 	}
-	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.onDurable, OnFail: n.fatal, Ring: o.Ring})
+	n.thread = o.Log.NewThread(aof.ThreadOptions{
+		OnDurable: n.onDurable, OnCapacity: n.proposers.wakeRefused, OnFail: n.fatal, Ring: o.Ring,
+	})
 	o.Window.SetDisk(o.Log.Window())
 	n.store = &store{
 		log: o.Log, thread: n.thread, proposals: n.proposals,
@@ -303,6 +305,7 @@ func (n *Node) onDurable(uint64) {
 	}
 	n.transport.Matches().NoteLocal()
 	n.proposers.progress(true)
+	n.proposers.wakeRefused() // the backlog has shrunk
 }
 
 // fatal ends what cannot go on.

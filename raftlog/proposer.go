@@ -69,6 +69,9 @@ func (p *Proposer) Admit() error {
 	if short {
 		return aof.ErrNoSpace
 	}
+	if n.hasCapacity() { // it has come just now, and found nobody to wake
+		return nil
+	}
 	return aof.ErrBusy
 }
 
@@ -256,7 +259,7 @@ func (ps *proposerList) progress(durable bool) {
 // wakeRefused wakes the loops that had no capacity.
 func (ps *proposerList) wakeRefused() {
 	for _, p := range ps.all() {
-		if p.refused.Swap(false) {
+		if p.refused.Load() && p.refused.Swap(false) {
 			p.wake()
 		}
 	}

@@ -183,6 +183,9 @@ func (f *memFile) Sync() error {
 	if err := f.send(); err != nil {
 		return err
 	}
+	if err := f.m.awaitJournal(); err != nil {
+		return err
+	}
 	if f.m.syncFails() {
 		f.n.dirty = nil // after a failure the kernel forgets, too
 		return &fs.PathError{Op: "sync", Path: f.path, Err: syscall.EIO}
@@ -249,7 +252,12 @@ func (w *Pending) await() error {
 		return err
 	}
 	defer w.f.m.mu.Unlock()
-	return w.f.m.await(int64(len(w.shot)))
+	bytes, unwritten := int64(len(w.shot)), w.f.n.unwritten
+	err := w.f.m.await(bytes)
+	if err == nil && (unwritten[w.off/pageBytes] || unwritten[(w.off+bytes-1)/pageBytes]) {
+		err = w.f.m.awaitJournal()
+	}
+	return err
 }
 
 // Finish completes the write: durable, short, or failed. The memory must not have changed meanwhile, because

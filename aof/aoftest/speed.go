@@ -19,6 +19,9 @@ type Speed struct {
 	Depth               int           // how many operations the disk works on at once
 	OperationsPerSecond int           // an idle disk saves up none
 	BytesPerSecond      int64
+	// Journal has two small operations follow each sync of a file, and each durable write to blocks that are merely
+	// allocated, as the journal of ext4 does.
+	Journal bool
 }
 
 // SetSpeed applies to the operations that arrive from now on. A new MemFS takes no time.
@@ -82,6 +85,17 @@ func (m *MemFS) await(bytes int64) error {
 		return ErrCrashed
 	}
 	return nil
+}
+
+// awaitJournal takes the time of a change of metadata: its blocks, and then its commit record.
+func (m *MemFS) awaitJournal() error {
+	if !m.speed.Journal {
+		return nil
+	}
+	if err := m.await(2 * pageBytes); err != nil {
+		return err
+	}
+	return m.await(pageBytes)
 }
 
 // queue is what a disk has yet to do. An operation's end is computed when it arrives, and no goroutine holds a place

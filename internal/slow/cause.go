@@ -49,7 +49,7 @@ var causes = [CauseCount]struct{ name, meaning, advice string }{
 		"Send less at a time, or add --loops, --shards or memory.",
 	},
 	Disk: {
-		"disk", "A synced write to this node's disk took long.",
+		"disk", "This node's disk took long to sync a write, or to create the next segment.",
 		"See which housekeeping was at work, what else uses the disk, and whether a host steals time.",
 	},
 	Follower: {

@@ -41,6 +41,15 @@ func (l *Log) Wrote(tookNs int64) {
 	}
 }
 
+// SegmentWasLate notes that the log has taken no writes until now, because the disk had not finished its next segment.
+// A nil log notes nothing.
+func (l *Log) SegmentWasLate(ns int64) {
+	if l != nil {
+		now := l.o.Now()
+		l.note(event{span: span{now - ns, now}, cause: Disk})
+	}
+}
+
 func (l *Log) note(e event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -43,6 +43,7 @@ type setup struct {
 	jitter    time.Duration // by which bytes may take longer, each way
 	bandwidth int           // bytes a second into each machine; 0: no limit
 	disk      aoftest.Speed
+	volume    int64 // of each node; 0: volumeBytes
 
 	// varied has the loops' turns take time, and gives each start of a server its own number of loops and shards.
 	varied bool

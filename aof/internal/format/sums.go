@@ -50,8 +50,9 @@ func (s *Segment) AddSums(f *record.Frame) {
 }
 
 // SumImage takes the sums of a sealed segment from its image, so that appending need not. It leaves none if the image
-// is not what was written. pause is called between short stretches of the work, with their bytes.
-func (s *Segment) SumImage(mem []byte, pause func(bytes int64)) {
+// is not what was written. pause is called between short stretches of the work, with their bytes, and ends it by
+// returning false.
+func (s *Segment) SumImage(mem []byte, pause func(bytes int64) bool) {
 	s.DropSums()
 	if len(s.Runs()) < 2 {
 		return
@@ -71,7 +72,10 @@ func (s *Segment) SumImage(mem []byte, pause func(bytes int64)) {
 		}
 		s.AddSums(&f.Frame)
 		if w.Pos-pausedAt >= ScanAheadBytes {
-			pause(w.Pos - pausedAt)
+			if !pause(w.Pos - pausedAt) {
+				s.DropSums()
+				return
+			}
 			pausedAt = w.Pos
 		}
 	}

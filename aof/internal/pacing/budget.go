@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/aof/internal/disk"
+	"ayder/internal/invariant"
 	"ayder/internal/slow"
 )
 
@@ -166,6 +167,9 @@ func (b *Budget) schedule(length time.Duration) (at time.Duration) {
 
 // rest sleeps until a time, while there are producers. It reports whether the job was too urgent for that.
 func (b *Budget) rest(j *Job, bytes int64, until time.Duration) (urgent bool) {
+	if j.Quota != AtOnce {
+		b.CheckMayWait(j.task)
+	}
 	for left := until - b.now(); left >= restMin && !b.idle(); left = until - b.now() {
 		if b.behind(j, bytes) || b.o.Urgent(j.task) {
 			return true
@@ -173,6 +177,14 @@ func (b *Budget) rest(j *Job, bytes int64, until time.Duration) (urgent bool) {
 		b.sleep(min(left, restPoll))
 	}
 	return false
+}
+
+// CheckMayWait precedes a rest of a task, or a wait for it. In the invariants build it panics if that could hold up a
+// write, whether or not any rest is due.
+func (b *Budget) CheckMayWait(task slow.Task) {
+	if invariant.HoldsCriticalLock() && !b.o.Urgent(task) {
+		panic("bug: throttled work (" + task.String() + ") under a lock that writes may need")
+	}
 }
 
 // behind reports whether a job's quota covers so many bytes more than it has done, or is as far ahead as it can be.

@@ -204,7 +204,7 @@ func (r *rig) largestPiece(t *testing.T, size int) (most int64) {
 		r.NoteCommit(d/2, r.commitBytes)
 	})
 	want := testkit.Counted(1, size)
-	testkit.Must(t, disk.WriteSynced(r.FS(), "d/f", want))
+	testkit.Must(t, disk.WriteSynced(r.Job(slow.Index), "d/f", want))
 	note()
 	if got, err := disk.ReadFile(r.Job(slow.Scrub), "d/f"); err != nil || string(got) != string(want) {
 		t.Errorf("%d of %d bytes are read back: %v", len(got), size, err)

@@ -10,8 +10,8 @@ import (
 // AtOnce is the Quota of a job that never rests. Its pieces are as small as any.
 const AtOnce = -1
 
-// FS is a file system on which files are created, written and removed within the budget. Files that are opened to read
-// or for commits are not paced, because a request may wait for them. Any goroutine may use it.
+// FS is a file system for work that a request may wait for, so it never rests. New files are written in pieces, and
+// removed ones are freed later, within the budget. Any goroutine may use it.
 type FS struct {
 	disk.FS
 	budget *Budget
@@ -25,7 +25,9 @@ func (s FS) Open(path string, mode disk.Mode) (disk.File, error) {
 	if mode == disk.ReadOnly || mode == disk.WriteThrough {
 		return s.FS.Open(path, mode)
 	}
-	return s.budget.Job(slow.Index).Open(path, mode)
+	j := s.budget.Job(slow.Index)
+	j.Quota = AtOnce
+	return j.Open(path, mode)
 }
 
 // Remove implements disk.FS. The space comes back later.

@@ -53,8 +53,7 @@ const RewriteQuota = 3
 // quotas are the bytes that a task may read, write or free without resting, for each byte by which the log grows. They
 // keep it ahead of any producer. The other tasks can wait.
 var quotas = [slow.TaskCount]int64{
-	slow.NewSegment: 2,
-	slow.Index:      16, // the next spare waits for it
+	slow.Index:      16, // a full segment keeps its image until then
 	slow.Checkpoint: 1,  // it is encoded and written halfway to the next one
 	slow.Delete:     2,
 	slow.Rewrite:    RewriteQuota,

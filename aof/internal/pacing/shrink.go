@@ -201,6 +201,7 @@ func (b *Budget) Freeing() int64 { return b.shrinker.bytes.Load() }
 
 // AwaitFreed waits until the files that have been removed so far are gone, but for those that somebody still reads.
 func (b *Budget) AwaitFreed() {
+	b.CheckMayWait(slow.Delete)
 	s := &b.shrinker
 	s.recheckReaders()
 	s.mu.Lock()

@@ -51,12 +51,14 @@ func TestZerosFollowTheSizeOfCommits(t *testing.T) {
 	becomeSmall(r)
 	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 2) // the rest of the active segment, and the spare
 	mustEqual(t, zerosDuring(r, func() { r.fill(7, 1000) }), 2)
+	before := r.fs.Traffic().WrittenBytes
 	r.reopen()
-	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 0)
+	mustEqual(t, r.fs.Traffic().WrittenBytes-before < zerosSegment/2, true)
 
 	r.fill(10, largeFrame)
+	before = r.fs.Traffic().WrittenBytes
 	r.reopen()
-	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }) > 0, true)
+	mustEqual(t, r.fs.Traffic().WrittenBytes-before > zerosSegment, true)
 	r.read(one, r.next[one])
 }
 

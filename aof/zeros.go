@@ -1,0 +1,130 @@
+package aof
+
+import (
+	"cmp"
+	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/internal/slow"
+)
+
+// zeroer is the goroutine that fills the spares, and the active segment ahead of the log's end, with zeros.
+//
+// The first write to a block that is merely allocated also changes the file's metadata, which doubles the latency of a
+// small commit. Zeros written ahead avoid that, but double the bytes. So they are written only while commits are small,
+// and only with the disk time that the budget has left: they have no quota, and a spare is usable without them.
+//
+// A commit that catches up with a write of zeros waits for that one write (writeQueue.begin).
+type zeroer struct {
+	worker
+	l *Log
+
+	// Under Log.mu.
+	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
+	pending           bool  // some zeros were left out, and are due when largeCommitExcess is 0
+
+	grown int64 // bytes appended to the log during the last write of zeros; the goroutine's own
+}
+
+// noteCommitSize notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back
+// as would pay for a segment of them. Under Log.mu.
+func (z *zeroer) noteCommitSize(bytes int64) {
+	z.largeCommitExcess = min(max(z.largeCommitExcess+bytes-z.l.o.largeCommitBytes, 0), z.l.o.SegmentBytes)
+	if z.largeCommitExcess == 0 && z.pending {
+		z.pending = false
+		z.kick()
+	}
+}
+
+// step writes zeros for as long as any are due.
+func (z *zeroer) step() (again time.Duration) {
+	if !z.due() {
+		return 0
+	}
+	zeros, free, err := disk.AnonBlocks(zeroChunkBytes / BlockBytes)
+	if err != nil {
+		return allocatorRetry
+	}
+	defer free()
+	job := z.l.budget.Begin(slow.NewSegment)
+	defer job.End()
+	for err == nil && z.due() {
+		// The blocks are chosen only after the rest, because commits to them have to wait.
+		err = job.Piece(zeroChunkBytes, func() error { return z.write(zeros) })
+	}
+	return 0
+}
+
+func (z *zeroer) due() bool {
+	l := z.l
+	l.maintenance.Lock()
+	l.mu.Lock()
+	s, _, _ := z.next()
+	l.mu.Unlock()
+	l.maintenance.Unlock()
+	// With copy-on-write, zeros could find the disk full.
+	return s != nil && !z.stopping() && !l.lacks(l.o.SegmentBytes)
+}
+
+// write writes the next chunk, and stops the log if that fails: it may have taken the error of a commit's sync.
+func (z *zeroer) write(zeros []byte) error {
+	l := z.l
+	l.maintenance.Lock() // keeps the file open
+	defer l.maintenance.Unlock()
+	l.mu.Lock()
+	s, from, to := z.next()
+	l.queue.zeroing, l.queue.zeroingFrom = s, from
+	l.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	defer z.endWrite()
+	before := l.growth()
+	err := disk.WriteBlocks(s.file, zeros[:to-from], from)
+	if err != nil {
+		l.fail("write zeros to "+s.Path(), err)
+	}
+	s.unwritten, z.grown = to, l.growth()-before
+	return err
+}
+
+// next chooses the next blocks to zero, so far ahead of the log's end that no commit should reach them during the
+// write. Under Log.maintenance and Log.mu.
+func (z *zeroer) next() (s *segment, from, to int64) {
+	l := z.l
+	lead := l.o.largeCommitBytes + 2*z.grown
+	for _, s := range append([]*segment{l.active}, l.ready...) {
+		if s == nil || l.failure.Load() != nil {
+			continue
+		}
+		from := cmp.Or(s.unwritten, s.Size)
+		if s == l.active {
+			from = max(from, disk.BlockUp(l.pos+lead))
+		}
+		if from >= s.Size {
+			continue
+		}
+		if z.pending = z.largeCommitExcess > 0; z.pending {
+			break
+		}
+		return s, from, min(from+zeroChunkBytes, s.Size)
+	}
+	return nil, 0, 0
+}
+
+// endWrite starts the commit that has waited for the zeros, if there is one.
+func (z *zeroer) endWrite() {
+	l, q := z.l, &z.l.queue
+	l.mu.Lock()
+	var writers uint64
+	if q.begun < len(q.writes) && q.behindZeros(&q.writes[q.begun]) {
+		writers = q.writes[q.begun].writers
+	}
+	q.zeroing = nil
+	l.awaitedWriters.Or(writers)
+	if l.thread != nil && l.failure.Load() == nil {
+		l.thread.begin()
+	}
+	l.mu.Unlock()
+	l.wakeWriters(writers)
+}
