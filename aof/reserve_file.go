@@ -111,6 +111,12 @@ func (r *reserveFile) resize(size int64) error {
 // growFile extends a file from end to size, by writing if the file system cannot preallocate, and returns the size
 // reached.
 func growFile(f File, end, size int64) (int64, error) {
+	// The next spare waits for this, and ext4 commits its journal for each call on a write-through file.
+	if end < size && disk.Preallocate(f, end, size-end) == nil {
+		if has, err := f.Size(); err == nil && has >= size {
+			return size, nil
+		}
+	}
 	zeros, err := uring.Anon(zeroChunkBytes)
 	if err != nil {
 		return end, err

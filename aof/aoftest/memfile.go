@@ -151,6 +151,11 @@ func (f *memFile) Reserve(off, size int64) error {
 		return err
 	}
 	defer f.m.mu.Unlock()
+	if f.mode == aof.WriteThrough {
+		if err := f.m.awaitJournal(); err != nil {
+			return err
+		}
+	}
 	err := f.mayGrow(off + size)
 	if err == nil {
 		f.n.allocate(off + size)

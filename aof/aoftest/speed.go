@@ -19,8 +19,8 @@ type Speed struct {
 	Depth               int           // how many operations the disk works on at once
 	OperationsPerSecond int           // an idle disk saves up none
 	BytesPerSecond      int64
-	// Journal has two small operations follow each sync of a file, and each durable write to blocks that are merely
-	// allocated, as the journal of ext4 does.
+	// Journal has two small operations follow each sync of a file, each durable write to blocks that are merely
+	// allocated, and each allocation in a write-through file, as the journal of ext4 does.
 	Journal bool
 }
 
