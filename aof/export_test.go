@@ -186,3 +186,10 @@ const DropsAtOnce = dropsAtOnce
 
 // IndexNext is the part of the indexer's step that makes one sidecar.
 func (l *Log) IndexNext() { l.indexer.indexNext() }
+
+// UnderMaintenance runs f under that lock.
+func (l *Log) UnderMaintenance(f func()) {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	f()
+}

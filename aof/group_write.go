@@ -99,7 +99,7 @@ func (q *writeQueue) begin() (_ groupWrite, ok bool) {
 	if q.begun > 0 && !disk.MayOverlap(w.seg.file) {
 		return groupWrite{}, false
 	}
-	w.timing = q.window.Begin(time.Now(), q.begun)
+	w.timing = q.window.Begin(time.Now(), q.begun, int(w.to-w.from))
 	q.begun++
 	q.noteOldest()
 	return *w, true

@@ -105,7 +105,11 @@ func (o *Options) newWindow(least int) *congestion.Window {
 	if o.manual {
 		least = o.InFlightMax
 	}
-	return congestion.New(least, o.InFlightMax)
+	w := congestion.New(least, o.InFlightMax)
+	if o.LowMemory {
+		w.SaveMemory()
+	}
+	return w
 }
 
 // validate names the first setting that cannot work.

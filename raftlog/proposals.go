@@ -81,7 +81,7 @@ func (x *proposal) join(owner *Proposer, b *record.Batch) {
 func (p *proposals) add(x *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x.timing = p.window.Begin(time.Now(), len(p.byID))
+	x.timing = p.window.Begin(time.Now(), len(p.byID), x.bytes)
 	p.byID[x.id] = x
 }
 

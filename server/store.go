@@ -106,6 +106,9 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	if c.HA != nil {
 		recovery := raftlog.NewRecovery(index, replay)
 		st.cluster = &cluster{o: o, recovery: recovery, window: raftlog.NewWindow(c.CommitsInFlightMax())}
+		if c.Budget().Small() {
+			st.cluster.window.SaveMemory()
+		}
 		replay = recovery.Frame
 		logOptions.Committed = recovery.Committed
 		logOptions.OnDamage = recovery.Damaged

@@ -28,8 +28,12 @@ const (
 
 	// spacingMin limits the window on a quick disk. Closer commits would save less time than they take of the CPU.
 	spacingMin = 250 * time.Microsecond
-	// bytesMax is how much may be in flight beyond the least size. Large commits fill a disk or a line without it.
-	bytesMax = 1 << 20
+	// Beyond the least size, only as many bytes may be in flight as the last round has committed in queueTimeMax, within
+	// these bounds. That fills a fast disk with a high latency, and builds no long queue on a slow one.
+	queueTimeMax       = 40 * time.Millisecond
+	bytesMin, bytesMax = 1 << 20, 8 << 20
+	// fullCommitBytes is the size from which commits cannot gather much more, so that fewer of them carry fewer bytes.
+	fullCommitBytes = 512 << 10
 )
 
 // Load is what is in flight.
@@ -48,6 +52,8 @@ func (l *Load) Add(bytes, writers int) {
 // Window is safe for concurrent use. Size and Admits take no lock.
 type Window struct {
 	least, most int
+	bytesMax    int64
+	bytes       atomic.Int64 // see queueTimeMax
 	size        atomic.Int32
 	draining    atomic.Bool  // until a commit begins with none ahead
 	useful      atomic.Int32 // the size at which commits are spacingMin apart; 0 until one was timed
@@ -73,14 +79,19 @@ type round struct {
 	used       int // the most that were in flight
 	overlapped int
 	took       time.Duration // by those together
+	bytes      int           // likewise
 }
 
 // New returns a window that begins at its least size. If most is lower, that is its only size.
 func New(least, most int) *Window {
-	w := &Window{least: min(least, most), most: most, lone: make([]time.Duration, 0, loneSamples)}
+	w := &Window{least: min(least, most), most: most, bytesMax: bytesMax, lone: make([]time.Duration, 0, loneSamples)}
 	w.size.Store(int32(w.least))
+	w.bytes.Store(bytesMin)
 	return w
 }
+
+// SaveMemory keeps large commits from overlapping beyond the least size. Call it before the window is used.
+func (w *Window) SaveMemory() { w.bytesMax = bytesMin }
 
 // SetDisk names the window of a write that is part of each commit. While that finds its disk without depth, this one
 // keeps its least size: more commits would be no slower there, up to a point, but each wears the disk.
@@ -110,7 +121,7 @@ func (w *Window) HasRoom(ahead Load) bool {
 	case w.draining.Load():
 		return false
 	}
-	return ahead.Commits < w.least || (ahead.Commits < w.Size() && ahead.Bytes < bytesMax)
+	return ahead.Commits < w.least || (ahead.Commits < w.Size() && int64(ahead.Bytes) < w.bytes.Load())
 }
 
 // Admits reports whether a commit for so many writers should follow those in flight now. The window divides all
@@ -121,16 +132,16 @@ func (w *Window) Admits(ahead Load, writers int) bool {
 
 // Commit is one that is in flight.
 type Commit struct {
-	Began time.Time
-	ahead int
+	Began        time.Time
+	ahead, bytes int
 }
 
-// Begin notes that a commit follows so many others.
-func (w *Window) Begin(now time.Time, ahead int) Commit {
+// Begin notes that a commit of that size follows so many others.
+func (w *Window) Begin(now time.Time, ahead, bytes int) Commit {
 	if ahead == 0 && w.draining.Load() {
 		w.draining.Store(false)
 	}
-	return Commit{now, ahead}
+	return Commit{now, ahead, bytes}
 }
 
 // End takes a commit that has succeeded, and returns how long it took.
@@ -148,6 +159,7 @@ func (w *Window) End(c Commit, now time.Time) time.Duration {
 	case !c.Began.Before(w.resizedAt): // An earlier one says nothing of this size.
 		r.overlapped++
 		r.took += took
+		r.bytes += c.bytes
 	}
 	if len(w.lone) > 0 && now.Sub(r.began) >= roundMin && (r.overlapped >= roundSamplesMin || w.Size() == 1) {
 		w.decide(now)
@@ -163,12 +175,18 @@ func (w *Window) decide(now time.Time) {
 	mean := r.took / time.Duration(max(r.overlapped, 1))
 	slower := mean*100 > lone*slowerPercent
 	w.sinceGrowth++
+	bytes := float64(r.bytes) * queueTimeMax.Seconds() / now.Sub(r.began).Seconds()
+	w.bytes.Store(min(max(int64(bytes), bytesMin), w.bytesMax))
 	switch {
 	case slower && w.wasSlower:
 		served := float64(min(size, r.used)) * float64(lone) / float64(mean) // at once, while the others waited
 		w.noteFailure(now, int(served))
-		w.noDepth.Store(math.Round(served) < 2)
+		full := r.bytes >= r.overlapped*fullCommitBytes
+		w.noDepth.Store(!full && math.Round(served) < 2)
 		size = int(served * usedShare)
+		if full { // The disk must not idle while producers wait for its bandwidth.
+			size = max(int(math.Ceil(served)), 2)
+		}
 	case !slower && 2*r.used > size && (2*size < w.failedSize || !now.Before(w.retryAt)):
 		size *= 2
 	}

@@ -74,7 +74,7 @@ func run(w *Window, d *disk, rate int, from, to time.Duration) outcome {
 			ahead.Add(0, len(f.writes))
 		}
 		if len(open) > 0 && w.Admits(ahead, len(open)) {
-			inFlight = append(inFlight, flight{w.Begin(zero.Add(now), ahead.Commits), d.write(now, random), open})
+			inFlight = append(inFlight, flight{w.Begin(zero.Add(now), ahead.Commits, 0), d.write(now, random), open})
 			open = nil
 		}
 	}
@@ -151,8 +151,8 @@ func TestWhatIsAdmitted(t *testing.T) {
 		"its share":             {Load{3, 0, 30}, 10, true},
 		"less":                  {Load{3, 0, 30}, 9, false},
 		"a full window":         {Load{4, 0, 4}, 100, false},
-		"a second large commit": {Load{1, bytesMax, 1}, 1, true},
-		"a third":               {Load{2, bytesMax, 2}, 1, false},
+		"a second large commit": {Load{1, bytesMin, 1}, 1, true},
+		"a third":               {Load{2, bytesMin, 2}, 1, false},
 	} {
 		if got := w.Admits(c.ahead, c.writers); got != c.want {
 			t.Errorf("%s: %v", why, got)

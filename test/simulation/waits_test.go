@@ -144,10 +144,8 @@ type openLoad struct {
 
 func newOpenLoad(t *testing.T, s setup, write func(*client.Client) error) *openLoad {
 	s.flags = append(s.flags, "--segment-bytes=64MiB") // so that no new segment competes for the disk
+	s.volume = 64 * volumeBytes                        // The usual size has room for only two such segments.
 	l := &openLoad{world: newWorld(t, s), write: write}
-	for _, n := range l.main.members {
-		n.disk.SetVolume(64 * volumeBytes) // The usual size has room for only two such segments.
-	}
 	l.main.createTopic("t", 4)
 	time.Sleep(time.Minute)
 	return l

@@ -172,9 +172,12 @@ func (s *shrinker) shrink(f *unlinkedFile) error {
 	defer j.End()
 	// After a power cut, the name must not come back for a file that has been cut short.
 	err := j.SyncDir(f.dir)
+	// On a saturated disk each sync waits behind several commits, so a step must free more than those have added.
+	growth, grown := s.budget.o.Growth, int64(0)
 	for err == nil && f.size > 0 && s.mayFreeInSteps() {
-		step := min(ShrinkFactor*s.budget.pieceBytes(), f.size)
+		step := min(ShrinkFactor*max(s.budget.pieceBytes(), disk.BlockUp(grown)), f.size)
 		err = j.Piece(step, func() error {
+			defer func(before int64) { grown = growth() - before }(growth())
 			if err := f.Truncate(f.size - step); err != nil {
 				return err
 			}

@@ -41,6 +41,7 @@
 //	reclaimer.mu        one Reclaim; one segment of Erase. Held from choosing a segment to replacing it
 //	checkpoints.mu      while a checkpoint is written or verified, or asked what it covers
 //	reserve.mu          while a write uses the reserved space, or keeps spares from taking the last free space
+//	indexer.indexing    while a sidecar is made
 //	Log.maintenance     while a new file is put in place, or a segment is removed or truncated
 //	marker.mu           while a marker is renamed; nothing is taken under it
 //	Log.lookupMu        against lookups by index, and a splice's choice of segments
