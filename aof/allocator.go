@@ -21,9 +21,10 @@ type allocator struct {
 	l *Log
 
 	// Under Log.mu, because placing a frame changes some of them.
-	sequence uint64 // of the last spare
-	failing  bool   // the last step could not do its work
-	dropped  bool   // DropSpares was called, and no frame has come since
+	sequence    uint64 // of the last spare
+	failing     bool   // the last step could not do its work
+	dropped     bool   // DropSpares was called, and no frame has come since
+	writesWhole bool   // see withdrawSpare
 }
 
 // step does all that is due, and returns when to retry what could not be done.
@@ -33,10 +34,15 @@ func (a *allocator) step() time.Duration {
 		return 0
 	}
 	defer l.recycleImages()
+	if err := l.indexer.namingErr.Load(); err != nil {
+		return a.failed("name a segment", *err)
+	}
 	l.useHugePages()
 	alone := l.reserve.crowded()
 	if alone {
+		l.reserve.awaited.Store(true)
 		l.reserve.writing.Lock()
+		l.reserve.awaited.Store(false)
 		defer l.reserve.writing.Unlock()
 	}
 	l.reserve.mu.Lock()
@@ -59,7 +65,7 @@ func (a *allocator) step() time.Duration {
 			return time.Nanosecond
 		}
 		if err != nil {
-			return a.failed(err)
+			return a.failed("prepare a segment", err)
 		}
 	}
 	a.succeeded()
@@ -90,13 +96,13 @@ func (a *allocator) succeeded() {
 // failed stops the log if the disk has failed, since a disk that cannot write zeros will not keep data. If space,
 // descriptors or memory are short, it returns the delay until the next attempt. On a full disk Admit refuses before the
 // capacity runs out (shortage.go).
-func (a *allocator) failed(err error) time.Duration {
+func (a *allocator) failed(op string, err error) time.Duration {
 	l := a.l
 	switch {
 	case errors.Is(err, ErrClosed):
 		return 0
 	case disk.Failed(err):
-		l.fail("prepare a segment", err)
+		l.fail(op, err)
 		return 0
 	}
 	l.mu.Lock()
@@ -109,7 +115,7 @@ func (a *allocator) failed(err error) time.Duration {
 		l.space.wakeRefused() // those that wait get another answer now
 	}
 	if first {
-		l.o.Logger.Warn("cannot prepare a segment; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
+		l.o.Logger.Warn("cannot "+op+"; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
 	}
 	return allocatorRetry
 }
@@ -150,7 +156,7 @@ func (a *allocator) addSpare() error {
 func (a *allocator) addFirstSpare() error {
 	err := a.addSpare()
 	if NoSpace(err) {
-		a.failed(err)
+		a.failed("prepare a segment", err)
 		return nil
 	}
 	return err
@@ -260,7 +266,7 @@ func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (w
 	h.Put(chunk)
 	for written < h.Size {
 		part := chunk[:min(int64(len(chunk)), h.Size-written)]
-		if allocated == h.Size && a.writesHaveBegun() {
+		if allocated == h.Size && a.leavesZerosForLater() {
 			if written > 0 {
 				break
 			}
@@ -279,10 +285,10 @@ func (a *allocator) writeSpare(fsys FS, path string, h *format.SegmentHeader) (w
 	return written, f.Sync()
 }
 
-// writesHaveBegun reports whether anybody has appended since Open, or has tried to.
-func (a *allocator) writesHaveBegun() bool {
+// leavesZerosForLater is true once anybody has appended since Open, or has tried to.
+func (a *allocator) leavesZerosForLater() bool {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.growth() > 0 || l.stats.Refused.Load() > 0 || l.space.awaitedBytes > 0
+	return !a.writesWhole && (l.growth() > 0 || l.stats.Refused.Load() > 0 || l.space.awaitedBytes > 0)
 }

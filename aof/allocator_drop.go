@@ -1,5 +1,7 @@
 package aof
 
+import "slices"
+
 // DropSpares releases the spares of a Thread's log until the next Append, to make space for files that will replace the
 // log. The disk counts as full in the meantime. It must not run concurrently with Append.
 func (l *Log) DropSpares() error {
@@ -45,4 +47,25 @@ func (a *allocator) removeSpares(gone []*segment) error {
 func (a *allocator) restoreSpares() {
 	a.dropped = false
 	a.kick()
+}
+
+// withdrawSpare is for a segment whose zeros have found no space. So allocating reserves nothing on this file system,
+// and later spares are written whole before they count. This one is removed, unless admitted batches may need it. It
+// returns false if s is in use already. Under Log.maintenance.
+func (a *allocator) withdrawSpare(s *segment) bool {
+	l := a.l
+	l.mu.Lock()
+	a.writesWhole = true
+	others := slices.DeleteFunc(slices.Clone(l.ready), func(o *segment) bool { return o == s })
+	spare := len(others) < len(l.ready)
+	var gone []*segment
+	if spare && l.space.capacity(l.active, others) >= max(l.space.claimed, l.space.largestFrameBytes()) {
+		l.ready, gone = others, []*segment{s}
+		l.space.setFull(true)
+	}
+	l.mu.Unlock()
+	if err := a.removeSpares(gone); err != nil {
+		a.failed("remove a spare", err)
+	}
+	return spare
 }

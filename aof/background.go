@@ -27,7 +27,7 @@ func (l *Log) growth() int64 {
 
 // urgent reports whether a task must not rest, because writers are refused, or soon would be, until it is done.
 func (l *Log) urgent(task slow.Task) bool {
-	if l.space.lacking.Load() > 0 { // any task may be using the reserve, which keeps spares from being made
+	if l.space.lacking.Load() > 0 || l.reserve.awaited.Load() { // the next spare waits for space that a task is using
 		return true
 	}
 	switch task {

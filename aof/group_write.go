@@ -44,9 +44,9 @@ type writeQueue struct {
 	zeroingFrom int64    // from here on
 }
 
-// behindZeros reports whether w must wait, or zeros could land on its frames.
+// behindZeros reports whether w must wait, or zeros could land on its frames or take the error of its sync.
 func (q *writeQueue) behindZeros(w *groupWrite) bool {
-	return w.seg == q.zeroing && w.to > q.zeroingFrom
+	return w.seg == q.zeroing && (w.to > q.zeroingFrom || !disk.MayOverlap(w.seg.file))
 }
 
 func (q *writeQueue) at(number uint64) *groupWrite { return &q.writes[number-q.first] }

@@ -3,6 +3,7 @@ package aof
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof/internal/disk"
@@ -18,10 +19,12 @@ type indexer struct {
 	announcer worker
 	l         *Log
 	indexing  sync.Mutex // one sidecar at a time; taken before Log.maintenance
-	failing   bool       // the last step could not rename a segment
 	unnamed   []*segment // in use under a spare's name; under Log.mu
 	sealed    []*segment // full segments that have no sidecar yet, oldest first; under Log.mu
 	done      []uint64   // the last indexes of those that have one, for OnSealed; under Log.mu
+
+	// namingErr is why the last rename has failed. The allocator reports it, since it decides whether the disk is full.
+	namingErr atomic.Pointer[error]
 }
 
 // add queues a segment that was just sealed. Under Log.mu.
@@ -64,32 +67,32 @@ func (x *indexer) holdsTooManyImages() bool {
 }
 
 // step names and finishes every segment that is ready for it.
-func (x *indexer) step() time.Duration {
+func (x *indexer) step() (again time.Duration) {
 	for x.l.Err() == nil {
-		if err := x.nameSegments(); err != nil {
-			return x.namingFailed(err)
-		}
-		x.failing = false
+		again = x.tryNaming()
 		x.l.evictImages()
 		if !x.finishNext() {
 			break
 		}
 		x.announcer.kick()
 	}
-	return 0
+	return again
 }
 
-// namingFailed stops the log if the disk has failed, and otherwise returns the delay until the next attempt.
-func (x *indexer) namingFailed(err error) time.Duration {
-	l := x.l
-	if disk.Failed(err) {
-		l.fail("name a segment", err)
+// tryNaming returns the delay until the next attempt, or 0 if all segments have their names.
+func (x *indexer) tryNaming() time.Duration {
+	err := x.nameSegments()
+	if err == nil {
+		if x.namingErr.Swap(nil) != nil {
+			x.l.allocator.kick()
+		}
 		return 0
 	}
-	if !x.failing {
-		l.o.Logger.Warn("cannot name a segment; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
+	if disk.Failed(err) { // at once, because a failed sync is never retried
+		x.l.fail("name a segment", err)
 	}
-	x.failing = true
+	x.namingErr.Store(&err)
+	x.l.allocator.kick()
 	return allocatorRetry
 }
 

@@ -40,7 +40,8 @@ const (
 const (
 	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
 	spareChunkBytes    = 1 << 20              // the same while the spare is being made
-	unindexedMin       = 2                    // full segments without a sidecar, from which on there may be no new spare
+	unindexedMin       = 2                    // full segments without a sidecar that may hold up the next spare
+	zerosFreeDivisor   = 16                   // no zeros are written with less than 1/n of a segment free
 	indexLateDivisor   = 4                    // indexing no longer rests once 1/n of the next segment is full
 	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited
 	shortSegments      = 4                    // space is short when so many no longer fit

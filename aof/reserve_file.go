@@ -27,6 +27,7 @@ type reserveFile struct {
 	// after checkpoints.mu, before mu.
 	writing  sync.RWMutex
 	promised atomic.Int64 // bytes that those calls may take
+	awaited  atomic.Bool  // the allocator waits for them, so they must not rest, even if space has come back
 }
 
 const (

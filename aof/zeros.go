@@ -63,10 +63,11 @@ func (z *zeroer) due() bool {
 	l.mu.Unlock()
 	l.maintenance.Unlock()
 	// With copy-on-write, zeros could find the disk full.
-	return s != nil && !z.stopping() && !l.lacks(l.o.SegmentBytes)
+	return s != nil && !z.stopping() && !l.lacks(l.o.SegmentBytes/zerosFreeDivisor)
 }
 
-// write writes the next chunk, and stops the log if that fails: it may have taken the error of a commit's sync.
+// write writes the next chunk. Unless a spare has merely found no space, a failure stops the log: the write may have
+// taken the error of a commit's sync.
 func (z *zeroer) write(zeros []byte) error {
 	l := z.l
 	l.maintenance.Lock() // keeps the file open
@@ -81,6 +82,12 @@ func (z *zeroer) write(zeros []byte) error {
 	defer z.endWrite()
 	before := l.growth()
 	err := disk.WriteBlocks(s.file, zeros[:to-from], from)
+	if NoSpace(err) && l.allocator.withdrawSpare(s) {
+		return err
+	}
+	if to == s.Size {
+		disk.DropCache(s.file)
+	}
 	if err != nil {
 		l.fail("write zeros to "+s.Path(), err)
 	}
@@ -94,7 +101,7 @@ func (z *zeroer) next() (s *segment, from, to int64) {
 	l := z.l
 	lead := l.o.largeCommitBytes + 2*z.grown
 	for _, s := range append([]*segment{l.active}, l.ready...) {
-		if s == nil || l.failure.Load() != nil {
+		if s == nil || l.failure.Load() != nil || (s == l.active && !disk.MayOverlap(s.file)) {
 			continue
 		}
 		from := cmp.Or(s.unwritten, s.Size)

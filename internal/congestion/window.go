@@ -28,8 +28,8 @@ const (
 
 	// spacingMin limits the window on a quick disk. Closer commits would save less time than they take of the CPU.
 	spacingMin = 250 * time.Microsecond
-	// Beyond the least size, only as many bytes may be in flight as the last round has committed in queueTimeMax, within
-	// these bounds. That fills a fast disk with a high latency, and builds no long queue on a slow one.
+	// Beyond the least size, only as many bytes may be in flight as the last round has committed in queueTimeMax,
+	// within these bounds. That fills a fast disk with a high latency, and builds no long queue on a slow one.
 	queueTimeMax       = 40 * time.Millisecond
 	bytesMin, bytesMax = 1 << 20, 8 << 20
 	// fullCommitBytes is the size from which commits cannot gather much more, so that fewer of them carry fewer bytes.

@@ -52,7 +52,8 @@ func countHeld(change int) int {
 	defer held.Unlock()
 	id := goroutineID(held.stack[:runtime.Stack(held.stack[:], false)])
 	n := held.byGoroutine[id] + change
-	if held.byGoroutine[id] = n; n == 0 {
+	held.byGoroutine[id] = n
+	if n == 0 {
 		delete(held.byGoroutine, id)
 	}
 	return n

@@ -180,16 +180,25 @@ func TestSustainedOverloadIsEven(t *testing.T) {
 	}
 }
 
-func TestSustainedOverloadLetsRetentionAndTheBackupKeepUp(t *testing.T) {
+func TestSustainedOverloadLetsRetentionKeepUp(t *testing.T) {
+	l := newSustainedLoad(t, setup{nodes: 1, flags: append(smallMachine, "--memory-limit=8GiB")})
+	disk := l.main.leader().disk
+	l.idleOn(cloudDisk(4*ms, 60))
+	l.run(120, burstBytes)
+	used := disk.UsedBytes()
+	l.run(120, 2*burstBytes)
+	if grown := disk.UsedBytes() - used; grown > burstBytes/2 {
+		t.Errorf("the disk use has grown by %d bytes, to %d", grown, used+grown)
+	}
+}
+
+func TestSustainedOverloadLetsTheBackupKeepUp(t *testing.T) {
 	l := newSustainedLoad(t, setup{nodes: 1, backups: true, flags: smallMachine})
 	n := l.main.leader()
 	l.idleOn(cloudDisk(ms, 20))
+	l.run(120, burstBytes/2)
+	index := l.main.highestIndex()
 	l.run(120, burstBytes)
-	used, index := n.disk.UsedBytes(), l.main.highestIndex()
-	l.run(120, burstBytes)
-	if grown := n.disk.UsedBytes() - used; grown > burstBytes/5 {
-		t.Errorf("the disk use has grown by %d bytes, to %d", grown, used+grown)
-	}
 	if backedUp, err := n.notePromise(); err != nil || backedUp < index {
 		t.Errorf("the backup has reached index %d, and not %d: %v", backedUp, index, err)
 	}
@@ -205,7 +214,7 @@ func TestTheSlowLogNamesALateSegment(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
-	l.run(10, 10<<20)
+	l.run(10, 26<<20)
 	time.Sleep(time.Second)
 	var report slow.Report
 	l.must("the slow log", n.get("/admin/slow", &report))
