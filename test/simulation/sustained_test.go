@@ -184,7 +184,7 @@ func TestSustainedOverloadLetsRetentionKeepUp(t *testing.T) {
 	l := newSustainedLoad(t, setup{nodes: 1, flags: append(smallMachine, "--memory-limit=8GiB")})
 	disk := l.main.leader().disk
 	l.idleOn(cloudDisk(4*ms, 60))
-	l.run(120, burstBytes)
+	l.run(120, 3*burstBytes/2)
 	used := disk.UsedBytes()
 	l.run(120, 2*burstBytes)
 	if grown := disk.UsedBytes() - used; grown > burstBytes/2 {

@@ -24,6 +24,7 @@ type shrinker struct {
 	budget *Budget
 	bytes  atomic.Int64  // of all files
 	kick   chan struct{} // ends a wait for readers
+	grown  int64         // bytes that the log has gained during the last step; the goroutine's own
 
 	mu      sync.Mutex
 	changed sync.Cond
@@ -98,6 +99,7 @@ func (s *shrinker) wake() {
 }
 
 func (s *shrinker) run() {
+	s.grown = 0
 	for {
 		switch f, more := s.next(); {
 		case f != nil:
@@ -173,11 +175,11 @@ func (s *shrinker) shrink(f *unlinkedFile) error {
 	// After a power cut, the name must not come back for a file that has been cut short.
 	err := j.SyncDir(f.dir)
 	// On a saturated disk each sync waits behind several commits, so a step must free more than those have added.
-	growth, grown := s.budget.o.Growth, int64(0)
+	growth := s.budget.o.Growth
 	for err == nil && f.size > 0 && s.mayFreeInSteps() {
-		step := min(ShrinkFactor*max(s.budget.pieceBytes(), disk.BlockUp(grown)), f.size)
+		step := min(ShrinkFactor*max(s.budget.pieceBytes(), disk.BlockUp(s.grown)), f.size)
 		err = j.Piece(step, func() error {
-			defer func(before int64) { grown = growth() - before }(growth())
+			defer func(before int64) { s.grown = growth() - before }(growth())
 			if err := f.Truncate(f.size - step); err != nil {
 				return err
 			}
