@@ -16,6 +16,8 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"+write", ",admin", "read+", "Read+Write", "=shop.orders", "api://ayder", "file:///etc/ayder/keys.json",
 		"issuer=https://login.example.com", "keyfile=/etc/ayder/keys.json", "expires:2030-01-31", ";ttl=90d",
 		"aud=ayder", "prefix=shop.", "read,write=orders", "read;",
+		"read;Expires=2030-01-31", "read;expires:2030-01-31", "read;expires_at=2030-01-31", "read+write;expires=",
+		"read;expires", "read;rate-limit=100/s", "expiry=2030-01-31T12:00:00+01:00;name=a",
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(strong+"@read\n"+line+"\n"))
 		testkit.Must(t, err)
@@ -41,6 +43,7 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		"  a\n  admin", "  admin", "a\nreader/" + strong, "a\nname=" + strong + "@read+write+admin",
 		"a\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
 		"+abcdefghij=", "=" + strong, "key=/" + strong,
+		"ci:2026-11-01:" + strong, "prod=2026-11-01-" + strong,
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(file))
 		testkit.Must(t, err)
