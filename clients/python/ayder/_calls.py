@@ -387,7 +387,6 @@ class Calls:
         call = Call("POST", "/broker/atomic", body=body, write=True, deadline=time_of(deadline))
         for fields in ops[0].values() if ops else ():
             call.name = str(fields.get("topic") or fields.get("namespace", ""))
-        self._transport.atomic_commits += any("commit" in op for op in ops)
         done = await self._transport.do_once(call, idempotency_key)
         for ack in filter(None, (op.get("ack") for op in ops)):
             if tell := self._transport.on_ack.get((ack.get("topic", ""), ack.get("group", ""), ack.get("receipt", ""))):

@@ -48,9 +48,6 @@ class Consuming:
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
         self._warned = set[str]()
-        self._commits = False  # The program is known to commit before its end.
-        self._atomic_commits_before = transport.atomic_commits
-        self._was_slow = False  # A loop has begun after the grace period.
 
     def __del__(self) -> None:
         """No loop can follow, and no record can become done."""
@@ -104,7 +101,7 @@ class Consuming:
                 await last.fetch_commits()
             if self.loop is not before:  # Another loop has begun meanwhile.
                 return await self._begin(loop)
-            taken_over = self._take_over(last, before, loop, is_slow)
+            taken_over = self._take_over(last, before, loop)
             self._watch_slice(loop, before, is_slow)
             if taken_over:
                 self.loop = loop
@@ -120,31 +117,22 @@ class Consuming:
         self._member, self.loop = member, loop
         return None if self._closed else member  # Another thread may have closed the last one just now.
 
-    def _take_over(self, member: Member, before: Loop, loop: Loop, is_slow: bool) -> bool:
-        """Work on a used-up slice may have failed, so it is finished only if it is committed.
-
-        The exception is a slow slice of a program that has never tried to commit. That may commit only at its end, and
-        would start again from the group's offsets for ever.
-        """
+    def _take_over(self, member: Member, before: Loop, loop: Loop) -> bool:
+        """Work on a used-up slice may have failed, so it is finished only if it is committed."""
         unfinished, is_manual = member.unfinished(), not self._group.auto_commit
-        self._commits |= not unfinished or self._transport.atomic_commits != self._atomic_commits_before
-        skips = is_manual and is_slow and before.used_up and before.advanced and not self._commits
         after_next = before.of_next and self._group.auto_done and not before.ended.is_set
-        taken_over = member.take_over(loop, finished=skips or after_next or (before.used_up and not unfinished))
-        if skips and taken_over:
-            self._warn_once(SKIPS)
-        elif is_manual and member.left_unfinished and not unfinished:
+        taken_over = member.take_over(loop, finished=after_next or (before.used_up and not unfinished))
+        if is_manual and member.left_unfinished and not unfinished:
             self._warn_once(LEFT)
         self._note_end(member.unfinished(), has_failed=before.broken)
         return taken_over
 
     def _watch_slice(self, loop: Loop, before: Loop | None, is_slow: bool) -> None:
         """It is costly, so it is only for loops that are stuck or, with manual commits, that may be slow."""
-        self._was_slow |= is_slow
         if self._group.auto_commit:
             needed = self._stuck_loops > 1 or bool(before and before.used_up)
         else:
-            needed = not before or is_slow or (self._was_slow and not self._commits)
+            needed = not before or is_slow
         if needed and self._group.auto_done and isinstance(self._transport.io, Threads):
             loop.watch_slice()
 
@@ -184,7 +172,6 @@ class Consuming:
 
     async def commit(self) -> None:
         self._transport.check_process()
-        self._commits = True
         if self._member:
             await self._member.commit()
 

@@ -132,7 +132,6 @@ class Transport:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
         self.loops: set[Loop] = set()
-        self.atomic_commits = 0  # So many were attempted. A consumer learns from it that the program means to commit.
         # An atomic write tells this to a running job, which it names by topic, group and receipt.
         self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
         self.failed_producers = deque[Callable[[], None]](maxlen=FAILED_PRODUCERS_MAX)  # Each raises an untold error.

@@ -280,14 +280,15 @@ class LoopsTest(unittest.TestCase):
         while self.client.request("GET", f"/broker/groups/{group}")["members"]:
             time.sleep(0.01)
 
-    def test_a_slow_export_keeps_its_place_and_warns(self) -> None:
+    def test_a_slow_export_keeps_its_place_with_one_iterator(self) -> None:
         self.all_chunks_are_slow()
-        with self.warns_once("chunk is skipped"), self.consume(self.topic, **MANUAL) as records:
+        with self.consume(self.topic, **MANUAL) as consumer:
+            records = iter(consumer)
             for want in ("ab", "cd", "ef", ""):
                 self.assertEqual("".join(r.text for r in islice(records, 2)), want)
                 time.sleep(0.05)  # A member that leaves would have begun to.
 
-    def test_a_slow_first_chunk_comes_again_unless_it_may_be_an_exports(self) -> None:
+    def test_a_slow_first_chunk_comes_again(self) -> None:
         def refused_commit(p: Program, c: Any) -> None:
             self.client.atomic([ayder.op.commit(p.group, list(islice(c, 2))[-1]), {"unknown": {}}])
 
@@ -295,6 +296,7 @@ class LoopsTest(unittest.TestCase):
             "refused commit": (refused_commit, MANUAL, "a"),
             "failure in the loop": (sliced, MANUAL, "a"),
             "slice of one": (lambda _, c: list(islice(c, 1)), MANUAL, "a"),
+            "uncommitted slice": (lambda _, c: list(islice(c, 2)), MANUAL, "a"),
             "automatic commits": (lambda _, c: list(islice(c, 2)), {}, "b"),
         }
         self.all_chunks_are_slow()
@@ -304,6 +306,17 @@ class LoopsTest(unittest.TestCase):
                 with suppress(ConnectionError, ayder.ServerError):
                     idiom(p, records)
                 self.assertEqual(next(records).text, want)
+
+    def test_an_outage_before_the_first_commit_loses_nothing(self) -> None:
+        self.all_chunks_are_slow()  # As with a pause of a second before each retry.
+        p = Program(self.client, "")
+        with self.consume(p.group, **MANUAL) as records:
+            for attempt in range(PASSES):
+                chunk = list(islice(records, 2))
+                if attempt >= 2:  # The database is back.
+                    p.each(chunk)
+                    records.commit()
+        self.assertEqual(p.handled, VALUES)
 
     def test_an_abandoned_chunk_frees_its_partitions(self) -> None:
         self.all_chunks_are_slow()
