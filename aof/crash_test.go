@@ -354,7 +354,8 @@ func (r *crashRun) background() (err error) {
 		for _, l := range r.loops {
 			l.w.Flush()
 		}
-		if r.dark = r.rng.IntN(3) == 0; r.dark {
+		// Zeros follow nearly every roll, and a run that reclaims must last for several segments.
+		if r.dark = r.power == nil && r.rng.IntN(3) == 0; r.dark {
 			r.fs.Crash()
 		}
 	})

@@ -193,3 +193,6 @@ func (l *Log) UnderMaintenance(f func()) {
 	defer l.maintenance.Unlock()
 	f()
 }
+
+// Prepared reports whether all spares are there, with their zeros.
+func (l *Log) Prepared() bool { return !l.allocator.spareWanted() && !l.zeroer.due() }

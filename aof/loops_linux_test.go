@@ -100,7 +100,7 @@ func TestRingCommitAllocatesNothing(t *testing.T) {
 		}
 	}
 	rec, next := &record.Record{Value: make([]byte, 64)}, uint64(0)
-	got := testing.AllocsPerRun(300, func() {
+	commit := func() {
 		b.Reset(1 << 20)
 		b.AppendRecord(one, next, rec)
 		next++
@@ -111,8 +111,10 @@ func TestRingCommitAllocatesNothing(t *testing.T) {
 			}
 			ring.Dispatch()
 		}
-	})
-	if got != 0 {
+	}
+	commit() // takes a spare, and the count would include the making of the next
+	testkit.Eventually(t, "the spares and their zeros", l.Prepared)
+	if got := testing.AllocsPerRun(300, commit); got != 0 {
 		t.Errorf("%v allocations per commit", got)
 	}
 	mustCloseLog(t, l)

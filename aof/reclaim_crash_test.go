@@ -62,7 +62,7 @@ func TestReclaimCrashNotices(t *testing.T) {
 		first uint64 // where the search begins; if it takes long, put the seed that it logs here
 	}{
 		"a file that gets its name before it is durable":    {func(r *crashRun) { r.tune = skipRewriteSync }, 0},
-		"segments removed before the one that has the rest": {func(r *crashRun) { r.tune = removeFirst }, 924},
+		"segments removed before the one that has the rest": {func(r *crashRun) { r.tune = removeFirst }, 32},
 		"segments rewritten that a restart needs":           {func(r *crashRun) { r.rewriteAll = true }, 0},
 	} {
 		noticed := false

@@ -23,7 +23,7 @@ type zeroer struct {
 	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
 	pending           bool  // some zeros were left out, and are due when largeCommitExcess is 0
 
-	grown int64 // bytes appended to the log during the last write of zeros; the goroutine's own
+	grown int64 // bytes appended to the log during the last write of zeros; under Log.maintenance
 }
 
 // noteCommitSize notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back
