@@ -57,8 +57,8 @@ readonly slow_files=(
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
 readonly costly_to_race=(aof api backup/archive broker/internal/query engine kafka test/integration)
 readonly raced_files=(
-	aof/{allocator_zeros,background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
-	aof/{thread_ring_linux,truncate}_test.go
+	aof/{background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
+	aof/{thread_ring_linux,throttled,truncate,zeros}_test.go
 	api/{affinity,atomic_round,barrier,call,eventstream,forward_{cluster,loop},longpoll,loops,members,merge}_test.go
 	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
 	backup/archive/{archive,upload}_test.go
