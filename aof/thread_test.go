@@ -291,7 +291,8 @@ func TestThreadCloseEndsWaiting(t *testing.T) {
 func TestThreadManyWait(t *testing.T) {
 	const frames, waiters = 400, 8
 	last := uint64(0)
-	x := newThreaded(t, func(_ *aof.Options, o *aof.ThreadOptions) {
+	x := newThreaded(t, func(log *aof.Options, o *aof.ThreadOptions) {
+		log.InFlightMax = 1 // on a slow machine the window would grow, and the calls overlap
 		o.OnDurable = func(index uint64) {
 			if index <= last {
 				t.Errorf("durable %d behind %d", index, last)
