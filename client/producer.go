@@ -34,8 +34,7 @@ type ProducerOptions struct {
 // hour fails with [ErrUncertain].
 //
 // Without [ProducerOptions.OnFailure], the producer stops when a message or such a call fails, so that no later message
-// is stored. Its calls then return a [*StoppedError]. If only its context has ended and no message is in doubt, Send
-// and Flush return the context's error as it is, and Close hands the messages back.
+// is stored. Its calls then return a [*StoppedError].
 type Producer struct {
 	window window
 	closed bool // under the window's lock
@@ -61,9 +60,7 @@ func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOption
 }
 
 // Send copies m into a batch. It waits only while the producer is full. If it returns an error, m is not sent.
-func (p *Producer) Send(ctx context.Context, m Message) error {
-	return p.plainIfCancelled(p.accept(ctx, &m, nil))
-}
+func (p *Producer) Send(ctx context.Context, m Message) error { return p.accept(ctx, &m, nil) }
 
 // Submit is like Send, and lets the caller wait for the message's outcome.
 func (p *Producer) Submit(ctx context.Context, m Message) (*Submission, error) {
@@ -105,16 +102,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 	if err := p.flush(ctx); err != nil {
 		return fmt.Errorf("%w; %w", err, ErrUncertain)
 	}
-	return p.plainIfCancelled(p.stopped(ctx))
-}
-
-// plainIfCancelled unwraps the error of the producer's context, because programs compare that by ==.
-func (p *Producer) plainIfCancelled(err error) error {
-	w := &p.window
-	if e, is := err.(*StoppedError); is && e.Cause == w.ctx.Err() && !e.uncertain && w.options.OnFailure == nil {
-		return e.Cause
-	}
-	return err
+	return p.stopped(ctx)
 }
 
 // Close takes no more messages, and flushes. If that fails, it stops the producer and hands back what is left.

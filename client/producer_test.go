@@ -319,29 +319,6 @@ func TestWhatAnOutageHasKeptIsHandedBack(t *testing.T) {
 	}
 }
 
-func TestAProducerReturnsItsContextsErrorAsItIs(t *testing.T) {
-	var l orderedLog
-	l.run(t, Options{}, func(t *testing.T, c *Client) {
-		cancelled, cancel := context.WithCancel(t.Context())
-		cancel()
-		expired, cancel := context.WithTimeout(t.Context(), 0)
-		defer cancel()
-		for _, ctx := range []context.Context{cancelled, expired} {
-			p := c.NewProducer(ctx, "t", ProducerOptions{})
-			mustSucceed(t, p.Send(t.Context(), Message{}))
-			for _, err := range []error{p.Flush(t.Context()), p.Send(t.Context(), Message{})} {
-				if err != ctx.Err() {
-					t.Errorf("got %v, want %v", err, ctx.Err())
-				}
-			}
-			stopped, _ := errors.AsType[*StoppedError](p.Close(t.Context()))
-			if stopped == nil || len(slices.Collect(stopped.Failures())) != 1 {
-				t.Errorf("Close has not handed the message back: %v", stopped)
-			}
-		}
-	})
-}
-
 func TestAProducerFallsBackToOneBatch(t *testing.T) {
 	for _, tt := range []struct {
 		status          int

@@ -26,13 +26,12 @@ export function abortable<T>(promise: Promise<T>, signal?: AbortSignal): Promise
 }
 
 /** Returns false if the signal has cut the time short. */
-export function sleep(ms: number, signal?: AbortSignal, keepsNodeAlive = true): Promise<boolean> {
+export function sleep(ms: number, signal?: AbortSignal): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => {
       forget();
       resolve(true);
     }, ms);
-    if (!keepsNodeAlive) (timer as { unref?(): void }).unref?.();
     const forget = onAbort(signal, () => {
       clearTimeout(timer);
       resolve(false);

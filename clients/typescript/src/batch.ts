@@ -2,7 +2,6 @@ import { abortable } from "./abort.js";
 import { placeIn, type Stored } from "./append.js";
 import { type CallOptions, limitsOf, within } from "./deadline.js";
 import { AyderError, UncertainError } from "./errors.js";
-import type { KeepAlive } from "./keepalive.js";
 import { type EncodedMessage, type Line, messageOf, toLine } from "./lines.js";
 import type { Session } from "./sessions.js";
 import type { Doubt } from "./transport.js";
@@ -50,11 +49,6 @@ export class PendingOutcome implements Submission {
   #outcome?: [number, bigint] | Failure;
   #ended?: Promise<void>;
   #end?: () => void;
-  readonly #keepAlive: KeepAlive;
-
-  constructor(keepAlive: KeepAlive) {
-    this.#keepAlive = keepAlive;
-  }
 
   settle(outcome: [number, bigint] | Failure): void {
     this.#outcome = outcome;
@@ -67,7 +61,7 @@ export class PendingOutcome implements Submission {
         this.#end = resolve;
       });
       const ended = this.#ended;
-      await this.#keepAlive.during(within(limitsOf(options), (signal) => abortable(ended, signal), notConfirmed));
+      await within(limitsOf(options), (signal) => abortable(ended, signal), notConfirmed);
     }
     if (this.#outcome instanceof Failure) throw this.#outcome;
     return toProduced(...this.#outcome, false);

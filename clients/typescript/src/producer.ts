@@ -4,7 +4,6 @@ import type { Appender } from "./append.js";
 import { type Failure, PendingOutcome, type Submission } from "./batch.js";
 import { type CallOptions, type Limits, limitsOf, within } from "./deadline.js";
 import { AyderError, toError, UnavailableError, UncertainError } from "./errors.js";
-import { KeepAlive } from "./keepalive.js";
 import { type Line, lineOf } from "./lines.js";
 import { Turns } from "./turns.js";
 import { asyncDispose, type Data, type Message, positive, wrongType } from "./values.js";
@@ -55,9 +54,8 @@ type SendOptions = Omit<Message, "value"> & CallOptions;
  * a call fails, so that no later message is stored. Its methods then throw a StoppedError. If no flush is waiting at
  * that moment, `onWarning` is told.
  *
- * Node runs until all is sent, and an idle producer does not keep it running. It waits out an outage, but only for
- * `retryForMs` once a call has given up waiting, as at its deadline. `process.exit()` does not wait, nor does a page that
- * is closed. An exit with unsent messages causes a warning.
+ * Node runs until all is sent, also through an outage, and an idle producer does not keep it running. `process.exit()`
+ * does not wait, and causes a warning. Nor does a page that is closed.
  */
 export interface Producer extends AsyncDisposable {
   /**
@@ -169,7 +167,6 @@ export class BatchingProducer implements TopicProducer {
   readonly #waitingBytesMax: number;
   #waitingBytes = 0;
   readonly #turns = new Turns();
-  readonly #keepAlive = new KeepAlive();
   #turning?: Promise<void>;
   #closedAt?: number;
   #stopped?: StoppedError;
@@ -199,7 +196,7 @@ export class BatchingProducer implements TopicProducer {
   }
 
   async submit(value: Data | null, options: SendOptions = {}): Promise<Submission> {
-    const outcome = new PendingOutcome(this.#keepAlive);
+    const outcome = new PendingOutcome();
     await this.#accept(value, options, outcome);
     return outcome;
   }
@@ -273,7 +270,7 @@ export class BatchingProducer implements TopicProducer {
   }
 
   #wait<T>(waiters: Set<T & Waiter>, call: T, signal?: AbortSignal, onEnd?: () => void): Promise<boolean> {
-    const wait = new Promise<boolean>((resolve, reject) => {
+    return new Promise((resolve, reject) => {
       let forget = () => {};
       const ending =
         <V>(end: (value: V) => void) =>
@@ -295,7 +292,6 @@ export class BatchingProducer implements TopicProducer {
         this.#endWaits(); // Other calls may have waited only for this one.
       });
     });
-    return this.#keepAlive.during(wait);
   }
 
   /** Once the producer has stopped, a flush waits until all messages are handed back, which needs no server. */
@@ -318,7 +314,6 @@ export class BatchingProducer implements TopicProducer {
     for (const flush of this.#flushes) if (!this.#isPending(flush)) flush.resolve(hasStopped);
     if (window.hasPendingBefore(Infinity)) return;
     busy?.delete(this);
-    this.#keepAlive.idle();
     this.#forgetSignal?.();
     this.#forgetSignal = undefined;
   }
@@ -328,7 +323,6 @@ export class BatchingProducer implements TopicProducer {
     const window = this.#window;
     const isLate = (began = Infinity) =>
       performance.now() - Math.max(since, began) >= window.appender.transport.retryForMs;
-    this.#keepAlive.failing(isLate(this.#closedAt ?? since));
     const sends = [...this.#sends].filter(({ began }) => isLate(began));
     const flushes = [...this.#flushes].filter(({ began }) => isLate(began));
     if (isLate(this.#closedAt) || (!window.options.onFailure && sends.length + flushes.length > 0)) {

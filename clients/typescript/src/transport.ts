@@ -123,8 +123,6 @@ export interface Call extends Limits {
   single?: boolean;
   /** Is told of each failed attempt that is worth another. With it, the time for retries has no end. */
   onFailure?: (error: UnavailableError) => void;
-  /** The pauses between its attempts do not keep Node running. */
-  unref?: boolean;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -302,7 +300,7 @@ class Attempts {
       this.#announce(error);
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
-      await sleep(pauseMs, this.call.signal, !this.call.unref);
+      await sleep(pauseMs, this.call.signal);
       if (!(this.call.write && isTooOld(this.#doubt))) return;
     }
     if (this.#doubt.since && this.call.write) {

@@ -236,8 +236,7 @@ export class Window {
     const { topic, partition } = this.options;
     const { doubt, session } = batch;
     if (isTooOld(doubt)) throw new UncertainError("the batch may or may not be stored, and is too old for a retry");
-    const onFailure = (error: Error) => this.#attemptFailed(batch, error);
-    const retries = after ? { single: true } : { onFailure, unref: true };
+    const retries = after ? { single: true } : { onFailure: (error: Error) => this.#attemptFailed(batch, error) };
     const append = { partition, key: session?.key, session: Boolean(session), after, doubt, signal, ...retries };
     return this.appender.append(topic, batch.body(), append);
   }

@@ -596,21 +596,3 @@ test("a program that ends without a flush has sent all, or says what is lost", a
   assert.match(ended, /^ayder: a producer has stopped, and 1 of the messages for unflushed may be lost: .*\n$/);
   assert.match(exited, /exits without a flush, and 1 of the messages for exited may be lost/);
 });
-
-test("an outage keeps a program running, unless it has given up waiting", async () => {
-  const run = async (code: string) => {
-    const program = `import { Client } from "ayder";
-      let failures = 0;
-      const flaky = (...args) => (failures < 3 ? Promise.reject(new TypeError("down")) : fetch(...args));
-      const options = { ...${JSON.stringify(options)}, retryForMs: 0, fetch: flaky, onRetry: () => failures++ };
-      const producer = new Client(process.env.AYDER_SERVER, options).producer("outlasted", { onFailure() {} });
-      const sent = await producer.submit("a");
-      const giveUp = () => producer.flush({ deadlineMs: 1 }).catch(() => {}); ${code}`;
-    const cwd = new URL(".", import.meta.url);
-    const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { cwd });
-    return /exits without a flush, and 1 of/.test(stderr);
-  };
-  const programs = ["failures = -Infinity; await giveUp();", "", "await giveUp(); await sent.wait();"];
-  assert.deepEqual(await Promise.all(programs.map(run)), [true, false, false]);
-  assert.equal(await countOf("outlasted"), 2);
-});
