@@ -42,6 +42,11 @@ func (c *tokenChecks) skipFragment(text []byte, scope *Scope) bool {
 	if !fragment.Match(text) && !(c.indented && indentedFragment.Match(text) && !hexSecret.Match(text)) {
 		return false
 	}
+	if !c.indented && isLabelledSecret(text) {
+		c.warn(scope, Harmless, "a token begins like a grant or an option, but its value looks random, so all of it "+
+			"is a secret with all roles; add @read+write+admin if that is meant")
+		return false
+	}
 	c.skipped++
 	c.warn(scope, Ineffective, "an option, a grant or a URL stands alone, and is ignored; join it to the token, "+
 		"issuer or rule before it, or add @read+write+admin if it is a secret")

@@ -7,6 +7,8 @@ import (
 	"ayder/test/testkit"
 )
 
+const uuid = "6e74172b-be56-4843-9ff4-e66a39bb12e3"
+
 func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 	for _, line := range []string{
 		"expires=2030-01-31", ";expires=2030-01-31T12:00:00Z", "Expires=never", "expiry=2030-01-31", "name=billing",
@@ -18,6 +20,11 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"aud=ayder", "prefix=shop.", "read,write=orders", "read;",
 		"read;Expires=2030-01-31", "read;expires:2030-01-31", "read;expires_at=2030-01-31", "read+write;expires=",
 		"read;expires", "read;rate-limit=100/s", "expiry=2030-01-31T12:00:00+01:00;name=a",
+		"admin=CustomerOrderEventsV2", "read=ProdEuWest1K8sLogsV2", "write=orderprocessingdlq",
+		"read=ORDERS_EU_WEST_1_DLQ_V2", "read=k8s-eu-w1-db-cdc-v2-dlq", "name=billing-service-prod-eu1",
+		"read=user." + uuid, "write=tenant-" + uuid, "read=" + uuid + "-inbox", "read/" + uuid, "  admin=" + strong,
+		"read=" + strong + ",write=b", "read=" + strong + ";name=a", "expires=2030-01-31T12:00:00+01:00",
+		"audience=" + strong, "sub=" + uuid, "https://login.example.com/" + uuid, "rate=1000/s;burst=2000;daily=5M",
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(strong+"@read\n"+line+"\n"))
 		testkit.Must(t, err)
@@ -50,6 +57,20 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		for line := range strings.FieldsSeq(file) {
 			if secret, _, _ := strings.Cut(line, "@"); tokens.Find([]byte(secret)) == nil {
 				t.Errorf("%q: %s does not work", file, secret)
+			}
+		}
+	}
+}
+
+func TestARandomSecretMayHaveALabel(t *testing.T) {
+	for _, label := range []string{"admin=", "ADMIN=", "read=", "read+write=", "name=", "daily="} {
+		for _, value := range []string{
+			strong, uuid, "9f86d081884c7d65", "n4bQgYhMfWWaL+qgxVrQFaO/TxsC4Is0V1sFbDCwCgg=", "x7Kq-2Vd_9mPzR4tYw8LbN",
+			"T6DNBAMIJR6WLGRP5KQMKWWQCW", "k2x9vq7mzt4hw8rj3npd", "p#9Lx!2vQ&7z^Rm4",
+		} {
+			tokens := mustLines(t, strong+"@read\n"+label+value)
+			if w := tokens.Warnings(); tokens.Find([]byte(label+value)) == nil || len(w) != 1 || w[0].Harm != Harmless {
+				t.Errorf("%s%s: %v", label, value, w)
 			}
 		}
 	}
