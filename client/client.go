@@ -24,7 +24,8 @@ type Options struct {
 	Token string
 	// TokenFunc, in place of Token, returns a token that may change; see [TokenFile]. It is called before the first
 	// request, when its last result is a minute old, and when a server refuses that. The refused request is sent once
-	// more if the token is another by then. White space around it is ignored.
+	// more if the token is another by then. Otherwise a single call fails, but producers, readers and workers wait for
+	// the next token as in an outage, if any has worked before. White space around a token is ignored.
 	//
 	// It runs on a goroutine of its own, and has Timeout to return. While it is slow or fails, the last token stays in
 	// use. Without one, requests wait and are retried as if the server were down, and then fail with [ErrNoToken].
@@ -196,6 +197,11 @@ func (q *Request) writes() bool {
 }
 
 func (q *Request) repeatable() bool { return q.Idempotent || !q.writes() }
+
+func (q *Request) keyed() bool { return q.AutoKey || q.Query.Has(keyParameter) }
+
+// ofTask reports whether q belongs to a producer, reader or worker, which its failure would end.
+func (q *Request) ofTask() bool { return q.onFailure != nil || q.Budget != nil || q.Wait > 0 }
 
 // Response is a successful response.
 type Response struct {

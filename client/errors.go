@@ -104,28 +104,3 @@ func isUnauthorized(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Status == http.StatusUnauthorized
 }
-
-// classify reports whether another attempt could succeed, and whether this one may have taken effect.
-func classify(err error) (temporary, uncertain bool) {
-	if e, ok := errors.AsType[netError](err); ok {
-		return true, e.sent
-	}
-	e, ok := errors.AsType[*Error](err)
-	if !ok {
-		cut := errors.Is(err, io.ErrUnexpectedEOF)
-		return cut, cut
-	}
-	var says struct{ Uncertain bool } // A batch for several partitions can be refused halfway with any code.
-	partly := json.Unmarshal(e.Body, &says) == nil && says.Uncertain
-	switch e.Status {
-	case http.StatusTemporaryRedirect, http.StatusTooManyRequests:
-		return true, partly
-	case http.StatusServiceUnavailable: // Some proxies say this after they have passed the request on.
-		return true, partly || e.Code == "leadership_lost" || e.Code == ""
-	case http.StatusBadGateway, http.StatusGatewayTimeout:
-		return true, true
-	case http.StatusInternalServerError:
-		return false, true
-	}
-	return false, partly
-}

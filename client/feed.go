@@ -192,5 +192,5 @@ func (a *arrivals) note(p *page) {
 // isOutage reports whether a request has ended with err only because its time for retries was over.
 func isOutage(err error) bool {
 	temporary, _ := classify(err)
-	return temporary
+	return temporary || failedOnTheWay(err)
 }

@@ -115,6 +115,7 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 		return err
 	}
 	defer resp.Body.Close()
+	r.tokens.noteAccepted()
 	r.lag.Store(int64(max(0, time.Since(start)-q.Wait)))
 	if q.pageSize != nil {
 		return q.pageSize.measure(resp, read)
@@ -171,7 +172,8 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	} else if r.failedAt.IsZero() {
 		r.failedAt = time.Now()
 	}
-	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) && !errors.Is(err, ErrNoToken) {
+	ofToken := errors.Is(err, Code("rate_limited")) || errors.Is(err, ErrNoToken) || isUnauthorized(err)
+	if (temporary || uncertain) && !ofToken {
 		r.failOver(s)
 		if r.cluster != nil {
 			r.cluster.failed(ctx)
@@ -201,7 +203,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 
 // noteDoubt is classify, and remembers the first attempt of a write that may have taken effect.
 func (r *retrier) noteDoubt(err error) (temporary, uncertain bool) {
-	temporary, uncertain = classify(err)
+	temporary, uncertain = r.classify(r.request, err)
 	if q := r.request; uncertain && q.writes() && q.uncertainAt.IsZero() {
 		q.uncertainAt = r.sentAt
 	}
@@ -237,8 +239,7 @@ func (r *retrier) nextPause() time.Duration {
 
 // keyExpired reports whether the server may soon forget the idempotency key, so that a retry could store a duplicate.
 func (q *Request) keyExpired() bool {
-	keyed := q.AutoKey || q.Query.Has(keyParameter)
-	return keyed && !q.uncertainAt.IsZero() && age(q.uncertainAt) > keyLifetime
+	return q.keyed() && !q.uncertainAt.IsZero() && age(q.uncertainAt) > keyLifetime
 }
 
 func (r *retrier) failure(ctx context.Context) error {

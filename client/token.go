@@ -48,6 +48,8 @@ type tokens struct {
 
 	last atomic.Pointer[token] // replaced whole under mu, so that a request reads it without a lock
 
+	accepted atomic.Bool // a request has succeeded; never reset
+
 	mu      sync.Mutex
 	pending *tokenQuestion
 }
@@ -155,6 +157,15 @@ func (t *tokens) call() (string, error) {
 		return "", fmt.Errorf("the token function has not returned within %v", t.timeout)
 	}
 }
+
+func (t *tokens) noteAccepted() {
+	if t.ask != nil && !t.accepted.Load() {
+		t.accepted.Store(true)
+	}
+}
+
+// mayBeLate reports whether a refused token may yet be renewed. If none has ever worked, the setup is likely wrong.
+func (t *tokens) mayBeLate() bool { return t.accepted.Load() }
 
 // reject notes that a server has refused a token. A question from before that could bring the same one again.
 func (t *tokens) reject(text string) {

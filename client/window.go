@@ -218,7 +218,8 @@ func (w *window) resolve(b *batch) {
 		b.session = keySession{} // It is not used again.
 	}
 	certain := b.uncertainAt.IsZero() || rocket
-	if certain {
+	// A gateway may have passed on what it refuses. Later batches that will be sent again must then keep their keys.
+	if certain && (w.options.OnFailure == nil || !isGatewayError(b.err) || isTooLarge(b.err)) {
 		w.forgetAttempts()
 	}
 	w.outage = outage{}

@@ -31,7 +31,7 @@ func (w *window) request(b *batch, after string) *Request {
 	if after != "" {
 		q.Query.Set(afterParameter, after)
 	} else {
-		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, q.uncertainAt.IsZero(), err) }) }
+		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, &q, err) }) }
 	}
 	return &q
 }
@@ -39,16 +39,16 @@ func (w *window) request(b *batch, after string) *Request {
 // namesBatch reports whether q is a produce that names the one before it. The client makes only one attempt with it.
 func (q *Request) namesBatch() bool { return q.produces && q.Query.Has(afterParameter) }
 
-// attemptFailed is told of each failed attempt of the oldest batch, and whether that is certainly not stored so far.
-func (w *window) attemptFailed(b *batch, certain bool, err error) {
-	now := time.Now()
+// attemptFailed is told of each failed attempt of the oldest batch.
+func (w *window) attemptFailed(b *batch, q *Request, err error) {
+	now, certain := time.Now(), q.uncertainAt.IsZero()
 	w.callBackAfter(b)
 	for _, later := range w.batches[1:] {
 		if certain && !later.uncertainAt.IsZero() { // Its attempts can be stored only after b, so not before now.
 			later.uncertainAt = now
 		}
 	}
-	if temporary, _ := classify(err); !temporary {
+	if temporary, _ := w.client.classify(q, err); !temporary {
 		return
 	}
 	if w.outage.err == nil {
@@ -76,7 +76,7 @@ func (w *window) store(ctx context.Context, q *Request) (a ack, err error) {
 		if a.Sealed && !q.AutoKey { // The rocket topic has been recreated.
 			w.client.rockets.Delete(w.topic)
 		}
-		temporary, uncertain := classify(err)
+		temporary, uncertain := w.client.classify(q, err)
 		if !temporary || (uncertain && !q.repeatable()) || q.namesBatch() || ctx.Err() != nil {
 			return a, err
 		}
