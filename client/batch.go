@@ -30,6 +30,7 @@ type batch struct {
 	sealed   bool          // it takes no more lines
 
 	state    batchState
+	leftAt   time.Time
 	callBack context.CancelFunc // ends its attempts, while it is under way
 	ack      ack                // if it is stored
 	err      error              // if it has failed

@@ -57,7 +57,8 @@ type Options struct {
 type Client struct {
 	options   Options
 	transport http.RoundTripper
-	servers   []*server // a ring
+	pipelined *http.Transport // for batches that name another, with a short idle time; nil with Options.Transport
+	servers   []*server       // a ring
 
 	root     *Client                // the one that New has returned
 	tokens   *tokens                // the root's
@@ -102,7 +103,7 @@ func newClient(urls []*url.URL, o Options) *Client {
 	c := &Client{options: o, transport: o.Transport, tokens: newTokens(o)}
 	c.root = c
 	for _, u := range urls {
-		s := &server{URL: u, client: c, idle: make(chan *directConn, idleConnsMax), probing: make(chan struct{}, 1)}
+		s := &server{URL: u, client: c, probing: make(chan struct{}, 1)}
 		c.servers = append(c.servers, s)
 	}
 	for i, s := range c.servers {
@@ -110,13 +111,17 @@ func newClient(urls []*url.URL, o Options) *Client {
 	}
 	c.current.Store(c.servers[0])
 	if c.transport == nil {
-		c.transport = &http.Transport{
-			DialContext: (&net.Dialer{Timeout: timeoutDefault}).DialContext, TLSClientConfig: o.TLS,
-			MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTime,
-			TLSHandshakeTimeout: lastTimeout, // A handshake outlives the request that began it.
-		}
+		c.transport, c.pipelined = newTransport(o.TLS, idleConnTime), newTransport(o.TLS, spareConnTime)
 	}
 	return c
+}
+
+func newTransport(config *tls.Config, idle time.Duration) *http.Transport {
+	return &http.Transport{
+		DialContext: (&net.Dialer{Timeout: timeoutDefault}).DialContext, TLSClientConfig: config,
+		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idle,
+		TLSHandshakeTimeout: lastTimeout, // A handshake outlives the request that began it.
+	}
 }
 
 // ParseServers reads a list of servers as New does, for programs that also address each of them alone.
@@ -149,7 +154,10 @@ func (c *Client) Close() {
 
 func (c *Client) closeIdle() {
 	for _, s := range c.servers {
-		s.closeIdle()
+		s.idle.close()
+	}
+	if c.pipelined != nil {
+		c.pipelined.CloseIdleConnections()
 	}
 	if t, ok := c.transport.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()

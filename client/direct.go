@@ -54,7 +54,7 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 		stop()
 		conn.Close()
 		if ctx.Err() == nil { // Its other connections are probably dead too.
-			s.closeIdle()
+			s.idle.close()
 		}
 		return nil, attemptError(ctx, s.Host, err, true)
 	}
@@ -126,7 +126,7 @@ func (b *directBody) Close() error {
 
 // connect returns an idle connection to s, or a new one.
 func (c *Client) connect(ctx context.Context, s *server) (*directConn, error) {
-	if conn := s.takeIdle(); conn != nil {
+	if conn := s.idle.take(); conn != nil {
 		return conn, nil
 	}
 	dialer := &net.Dialer{Timeout: timeoutDefault}
@@ -143,31 +143,4 @@ func (c *Client) connect(ctx context.Context, s *server) (*directConn, error) {
 	return &directConn{Conn: conn, server: s, in: bufio.NewReader(conn)}, nil
 }
 
-func (conn *directConn) release() {
-	conn.usedAt = time.Now()
-	select {
-	case conn.server.idle <- conn:
-	default:
-		conn.Close()
-	}
-}
-
-func (s *server) takeIdle() *directConn {
-	for {
-		select {
-		case conn := <-s.idle:
-			if idle := time.Since(conn.usedAt); idle < justUsed || (idle < idleConnTime && stillOpen(conn.Conn)) {
-				return conn
-			}
-			conn.Close()
-		default:
-			return nil
-		}
-	}
-}
-
-func (s *server) closeIdle() {
-	for conn := s.takeIdle(); conn != nil; conn = s.takeIdle() {
-		conn.Close()
-	}
-}
+func (conn *directConn) release() { conn.server.idle.put(conn) }

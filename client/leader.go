@@ -13,7 +13,7 @@ import (
 type server struct {
 	*url.URL
 	client     *Client // whose ring it is in
-	idle       chan *directConn
+	idle       connPool
 	next       *server
 	alive      atomic.Bool // it has responded since it last failed
 	rechecking atomic.Bool

@@ -26,6 +26,7 @@ const (
 	redirectsMax     = 5
 	idleConnsMax     = 256                    // per server
 	idleConnTime     = 60 * time.Second       // half of the server's default --idle-timeout
+	spareConnTime    = 5 * time.Second        // the idle time of all but the last one used
 	justUsed         = 100 * time.Microsecond // a connection that was idle for less is taken unchecked
 	errorBytesMax    = 1 << 20                // read of a refusal
 	routesBytesMax   = 16 << 20

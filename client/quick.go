@@ -19,7 +19,7 @@ func (c *Client) produceQuickly(topic string, m *Message, options []ProduceOptio
 	if _, rocket := c.rockets.Load(topic); rocket || !fresh || len(m.Value) > directBytesMax {
 		return Position{}, nil, false
 	}
-	conn := s.takeIdle()
+	conn := s.idle.take()
 	if conn == nil {
 		return Position{}, nil, false
 	}

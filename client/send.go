@@ -95,7 +95,11 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	if state := q.sessionState(); state != "" {
 		req.Header[sessionHeader] = []string{state}
 	}
-	resp, err := c.transport.RoundTrip(req)
+	transport := c.transport
+	if c.pipelined != nil && q.namesBatch() {
+		transport = c.pipelined
+	}
+	resp, err := transport.RoundTrip(req)
 	_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
 	sent := connected.Load() || (!traced && !isDial(err))
 	if sent {

@@ -13,6 +13,9 @@ const (
 	inFlightDefault = 16
 	turnMin         = time.Millisecond // between batches that are not full, so that a near server gets large ones
 	outageWarnAfter = 5 * time.Second  // longer than a failover
+
+	inFlightFirst = 3 // batches that are not full, until a round trip is known
+	inFlightLate  = 2 // and while the oldest is late
 )
 
 // window has a producer's batches in their order, and decides which may leave when (docs/decisions/0043).
@@ -42,7 +45,7 @@ type window struct {
 	lastBytes   int        // of the batch that has left last
 	leftAt      time.Time  // and when it did
 	roundTrip   time.Duration
-	fastest     time.Duration // of the round trips since a batch has left as the oldest
+	fastest     time.Duration // of the recent round trips; zero until one is known
 	slowed      int           // by so many, the limit is lower for a batch that is not full
 	turn        *time.Timer
 
@@ -90,7 +93,11 @@ func (w *window) full(batches, failed []*batch) bool {
 func (w *window) advance() {
 	for len(w.batches) > 0 {
 		if b := w.batches[0]; b.state == batchStored {
-			w.limit = min(w.limit+1, w.options.InFlight)
+			if w.isSlow(b) {
+				w.limit = max(w.limit/2, 1)
+			} else {
+				w.limit = min(w.limit+1, w.options.InFlight)
+			}
 			if w.stored == b.first {
 				w.stored += uint64(b.count)
 			}
@@ -117,7 +124,7 @@ func (w *window) sendAllowed() {
 		}
 		if b.state == batchWaiting {
 			mayFill := before != nil && !b.sealed && b == w.batches[len(w.batches)-1]
-			if mayFill && i >= w.options.InFlight-w.slowed {
+			if (before != nil && w.isSlow(w.batches[0])) || (mayFill && i >= w.unfilledLimit()) {
 				return
 			}
 			turn := w.leftAt.Add(max(turnMin, w.roundTrip/time.Duration(w.options.InFlight)))
@@ -128,6 +135,30 @@ func (w *window) sendAllowed() {
 			w.send(b, before)
 		}
 		before = b
+	}
+}
+
+// unfilledLimit is the limit for a batch that is not full. Sending it early only helps while the server keeps up.
+func (w *window) unfilledLimit() int {
+	limit := w.options.InFlight - w.slowed
+	switch {
+	case w.fastest == 0:
+		return min(limit, inFlightFirst)
+	case time.Since(w.batches[0].leftAt) > 2*w.fastest:
+		return min(limit, inFlightLate)
+	}
+	return limit
+}
+
+// slowAfter is longer than distance explains, so the server or the link is the bottleneck.
+func (w *window) slowAfter() time.Duration { return max(timeoutDefault, w.client.options.Timeout) / 10 }
+
+func (w *window) isSlow(b *batch) bool { return time.Since(b.leftAt) > w.slowAfter() }
+
+// stalled frees the connections and the bandwidth of the later batches, which the oldest may be waiting for.
+func (w *window) stalled() {
+	if w.underWay > inFlightFirst {
+		w.callBackAfter(w.batches[0])
 	}
 }
 
@@ -144,8 +175,10 @@ func (w *window) send(b, before *batch) {
 	b.state, b.callBack = batchUnderWay, cancel
 	w.underWay++
 	w.leftAt = time.Now()
+	b.leftAt = w.leftAt
 	go func() {
 		defer cancel()
+		defer time.AfterFunc(2*w.slowAfter(), func() { w.locked(w.stalled) }).Stop()
 		var q *Request
 		w.locked(func() { q = w.request(b, after) }) // Only here, so that a burst of messages stays together.
 		began := time.Now()
@@ -186,8 +219,10 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 // the server, as when each takes a commit of its own. Then fewer and larger ones are stored sooner.
 func (w *window) noteRoundTrip(took time.Duration, leftAsOldest bool) {
 	w.roundTrip = took
-	if leftAsOldest || took < w.fastest {
+	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
+	} else if leftAsOldest { // It rises slowly, or a slow server would pass for a distant one.
+		w.fastest = min(took, w.fastest*9/8)
 	}
 	if took > 2*w.fastest {
 		w.slowed = min(w.slowed+1, w.options.InFlight-1)

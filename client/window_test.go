@@ -1,0 +1,85 @@
+package client
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pausedLog answers nothing between two times after its first request.
+func pausedLog(from, to time.Duration) *orderedLog {
+	var began atomic.Pointer[time.Time]
+	return &orderedLog{fault: func(r *http.Request) (*http.Response, error) {
+		began.CompareAndSwap(nil, new(time.Now()))
+		if now := time.Since(*began.Load()); now >= from && !sleep(r.Context(), to-now) {
+			return nil, r.Context().Err()
+		}
+		return nil, nil
+	}}
+}
+
+func TestATrickleAccumulatesWhileTheServerPauses(t *testing.T) {
+	for from, want := range map[time.Duration]int{0: 3, time.Second: 2} {
+		l := pausedLog(from, 5*time.Second)
+		l.run(t, Options{}, func(t *testing.T, c *Client) {
+			p := c.NewProducer(t.Context(), "t", ProducerOptions{})
+			for _, v := range numbered(40) {
+				submitAll(t, p, []string{v})
+				time.Sleep(200 * time.Millisecond)
+			}
+			mustSucceed(t, p.Close(t.Context()))
+			l.want(t, numbered(40))
+			if l.underWayMax != want {
+				t.Errorf("a pause after %v: %d requests at once", from, l.underWayMax)
+			}
+		})
+	}
+}
+
+func TestAFullPipelineIsCalledBackInAStallAndRecovers(t *testing.T) {
+	l := pausedLog(0, 5*time.Second)
+	l.run(t, Options{}, func(t *testing.T, c *Client) {
+		p := c.NewProducer(t.Context(), "t", ProducerOptions{BatchBytes: 100})
+		time.AfterFunc(3*time.Second, func() {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if l.underWayMax != inFlightDefault || l.underWay != 1 {
+				t.Errorf("%d of %d requests are left", l.underWay, l.underWayMax)
+			}
+			l.underWayMax = 0
+		})
+		submitAll(t, p, numbered(600))
+		mustSucceed(t, p.Close(t.Context()))
+		l.want(t, numbered(600))
+		if l.underWayMax != inFlightDefault {
+			t.Errorf("%d requests at once after the stall", l.underWayMax)
+		}
+	})
+}
+
+func TestSpareConnectionsCloseWhileOneIsInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pool connPool
+		defer pool.close()
+		var closed atomic.Int32
+		for range 4 {
+			near, far := net.Pipe()
+			pool.put(&directConn{Conn: near})
+			go func() {
+				_, _ = io.ReadAll(far)
+				closed.Add(1)
+			}()
+		}
+		for range 8 {
+			pool.put(pool.pop())
+			time.Sleep(spareConnTime / 6)
+		}
+		if closed.Load() != 3 {
+			t.Errorf("%d of 4 are closed", closed.Load())
+		}
+	})
+}
