@@ -69,6 +69,7 @@ type Client struct {
 
 	jobs     sync.Map // the *jobState of each running job, by its jobID
 	sessions idleSessions
+	quota    quota
 
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]

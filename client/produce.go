@@ -143,6 +143,7 @@ func (c *Client) produce(ctx context.Context, topic string, q Request, options [
 type ack struct {
 	Position
 	Sealed      bool
+	Durable     bool
 	Duplicate   bool
 	Count       int
 	FirstOffset uint64   `json:"first_offset"`

@@ -36,6 +36,7 @@ type window struct {
 	accepted  uint64        // messages
 	stored    uint64        // messages, before the first that has failed or not ended
 	uncertain bool          // a message that has failed may be stored
+	confirmed bool          // the server has made a batch durable
 	underWay  int           // batches
 	stopCause error         // once it is set, no batch leaves
 
@@ -132,6 +133,9 @@ func (w *window) sendAllowed() {
 				w.turn = time.AfterFunc(wait, func() { w.locked(w.sendAllowed) })
 				return
 			}
+			if mayFill && w.client.savesRequests(w.topic, w.confirmed) {
+				return
+			}
 			w.send(b, before)
 		}
 		before = b
@@ -197,7 +201,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	b.state = batchWaiting
 	switch {
 	case err == nil:
-		b.state = batchStored
+		b.state, w.confirmed = batchStored, w.confirmed || b.ack.Durable
 		if q.namesBatch() || w.outage.err == nil {
 			w.noteRoundTrip(took, !q.namesBatch())
 		}
@@ -205,6 +209,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 		w.stop(err)
 	case calledBack:
 	case q.namesBatch():
+		w.client.quota.noteRefusal(err)
 		if refusesNaming(err) {
 			w.aloneUntil = time.Now().Add(upgradeEvery)
 		}
