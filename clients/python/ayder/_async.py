@@ -27,12 +27,14 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
 
 async def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> AsyncGenerator[Any, None]:
     outer = outer or consuming.loop_around(loop)
-    again = await consuming.left_by_inner(outer) if outer else []
+    again = await consuming.left_by_inner(outer, loop) if outer else []
     while outer and outer.iterator():
         if (item := again.pop() if again else await anext(outer.iterator(), None)) is None:
             return
-        outer.lend(item, loop)
+        outer.lend(loop)
         yield item
+        if outer.inner is loop:
+            outer.inner = None
     with loop:
         while items := await consuming.next(loop):
             for item in items:

@@ -52,12 +52,14 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
 
 def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator[Any, None, None]:
     outer = outer or consuming.loop_around(loop)
-    again = run(consuming.left_by_inner(outer)) if outer else []
+    again = run(consuming.left_by_inner(outer, loop)) if outer else []
     while outer and outer.iterator():
         if (item := again.pop() if again else next(outer.iterator(), None)) is None:
             return
-        outer.lend(item, loop)
+        outer.lend(loop)
         yield item
+        if outer.inner is loop:
+            outer.inner = None
     with loop:
         while items := run(consuming.next(loop)):
             yield from items

@@ -61,6 +61,8 @@ class Consuming:
         self._transport.check_process()
         if loop.ended.is_set:
             raise AyderError("a later loop has taken this consumer over: share one iterator, from iter() or aiter()")
+        if loop.inner and (again := await self.left_by_inner(loop, None)):
+            return again
         loop.advanced = loop.begun
         if not (member := self._member if loop.begun else await self._begin(loop)):
             return None
@@ -76,12 +78,13 @@ class Consuming:
         """Returns the running loop that a new one is nested in. The new one then only advances that."""
         return self.loop if self.loop and loop.is_nested_in(self.loop) else None
 
-    async def left_by_inner(self, outer: Loop) -> list[Any]:
-        """Returns the unfinished record or batch at which an earlier loop in the same body has ended, if any."""
-        if not (outer.inner and (member := self._member)):
+    async def left_by_inner(self, outer: Loop, new: Loop | None) -> list[Any]:
+        """Returns the unfinished record or batch at which a loop in the body has ended, if that may have failed."""
+        inner, outer.inner = outer.inner, None
+        if not (inner and (member := self._member)) or member.is_ending():
             return []
-        inner, record = outer.inner
-        if inner.iterator() or not any(r is record for r in member.unfinished()):
+        is_retry = new and (new.retries_inner or not inner.iterator())
+        if not (is_retry or (self._group.auto_done and inner.may_have_been_caught())):
             return []
         await member.fetch_commits()
         if not (records := member.unfinished()):
@@ -197,7 +200,7 @@ class Iterators(Generic[G]):
 
     def for_next(self) -> G:
         """Returns that of the `for` whose body calls. All other calls of next() are one loop together."""
-        if (loop := self._consuming.loop) and loop.is_around_caller():
+        if (loop := self._consuming.loop) and loop.calling_frame():
             return cast(G, loop.iterator())
         if self._own_loop.ended.is_set:
             self._begin_own()

@@ -162,7 +162,7 @@ class Member:
 
     def _accept(self) -> None:
         """Drops what is not read if another member or another partition may be waiting."""
-        if not self._in_body or self._stop.is_set or self._failure is not None:
+        if not self._in_body or self.is_ending():
             return
         self._progress.accept()
         self._current, self._in_body = [], False
@@ -456,6 +456,9 @@ class Member:
         """Returns where the next member stops with until_end. It has to reach all that this one leaves uncommitted."""
         return self._ends.extended_to(self._progress.beyond_commit("yielded"))
 
+    def is_ending(self) -> bool:
+        return self._stop.is_set or self._failure is not None
+
     def is_past_grace(self) -> bool:
         return self._loop.ended.is_set and monotonic() - self._loop.ended_at > GRACE_SECONDS
 
@@ -468,7 +471,7 @@ class Member:
                 self._accept()
             is_late = self.is_past_grace()
             self._loop.end()
-            if self._loop.broken or self._stop.is_set or self._failure is not None:
+            if self._loop.broken or self.is_ending():
                 return False
             # A loop that fails again and again must not hold up a hand-over.
             busy = self._revoked or self._group_changed() or self._progress.awaited() or self._interrupt.is_set

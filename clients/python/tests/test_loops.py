@@ -38,6 +38,10 @@ class Program:
         for record in records:
             self.handle(record)
 
+    def keep(self, wrapper: Iterable[Any]) -> Iterable[Any]:
+        self.kept.append(wrapper)
+        return wrapper
+
     def commit(self, records: list[ayder.Record]) -> None:
         if records:
             self.client.atomic([ayder.op.commit(self.group, records[-1])])
@@ -54,6 +58,13 @@ def kept_enumerate(p: Program, c: Any) -> None:
         with suppress(ConnectionError):
             for _, record in numbered:
                 p.handle(record)
+
+
+def enumerate_kept_by_its_for(p: Program, c: Any) -> None:
+    with suppress(ConnectionError):
+        for _, record in p.keep(enumerate(c)):
+            p.handle(record)
+    p.each(c)
 
 
 def slice_of_kept_iterator(p: Program, c: Any) -> None:
@@ -113,6 +124,35 @@ def nested_retry(p: Program, c: Any) -> None:
         break
 
 
+def nested_retry_of_kept_wrapper(p: Program, c: Any) -> None:
+    for first in c:
+        p.handle(first)
+        for _ in range(2):
+            with suppress(ConnectionError):
+                p.each(p.keep(islice(c, None)))
+
+
+def nested_in_enumerate(p: Program, c: Any) -> None:
+    for _, first in enumerate(c):
+        chunk = [first, *islice(c, 1)]
+        with ExitStack():
+            p.each(chunk)
+
+
+def nested_catch(p: Program, c: Any, size: int | None = None) -> None:
+    for first in c:
+        p.handle(first)
+        with suppress(ConnectionError):
+            p.each(p.keep(islice(c, size)))
+
+
+def nested_catch_and_commit(p: Program, c: Any) -> None:
+    for first in c:
+        p.handle(first)
+        with suppress(ConnectionError):
+            p.commit([p.handle(record) for record in islice(c, 1)])
+
+
 def lazy_chunks(p: Program, c: Any) -> None:
     for chunk in (chain([first], islice(c, 2)) for first in c):
         p.each(chunk)
@@ -146,6 +186,7 @@ IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, s
     "for": (Program.each, {}, VALUES, VALUES),
     "enumerate": (enumerated, {}, VALUES, VALUES),
     "kept enumerate": (kept_enumerate, {}, VALUES, VALUES),
+    "enumerate kept by its for": (enumerate_kept_by_its_for, {}, VALUES, VALUES),
     "map": (lambda p, c: list(map(p.handle, c)), {}, VALUES, VALUES),
     "registered iterator": (registered_iterator, {}, VALUES, VALUES),
     "islice of a kept iterator": (slice_of_kept_iterator, {}, VALUES, VALUES),
@@ -157,6 +198,10 @@ IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, s
     "nested islice": (nested_slice, {}, VALUES, VALUES),
     "nested for": (nested_for, {}, VALUES, VALUES),
     "nested retry": (nested_retry, {}, VALUES, VALUES),
+    "nested retry of a kept wrapper": (nested_retry_of_kept_wrapper, {}, VALUES, VALUES),
+    "nested in enumerate": (nested_in_enumerate, {}, VALUES, VALUES),
+    "nested catch": (nested_catch, {}, VALUES, VALUES),
+    "nested catch and commit": (nested_catch_and_commit, MANUAL, VALUES, VALUES),
     "lazy chunks": (lazy_chunks, {}, VALUES, VALUES),
     "wrapped line": (wrapped_line, {}, VALUES, VALUES),
     "zip": (zipped, {}, VALUES, "abcde"),  # zip drops the odd one.
@@ -165,6 +210,7 @@ IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, s
     "next": (lambda p, c: p.handle(next(c)), {}, VALUES, "abcef"),
     # These end just as they would after a failure.
     "for over islice": (sliced, {}, "abbccddeeff", "abbccdeeff"),
+    "nested islice in a with": (lambda p, c: nested_catch(p, c, 3), {}, "abcddef", VALUES),
     "list of islice": (lambda p, c: p.each(list(islice(c, 4))), {}, "abcddef", VALUES),
     "uncommitted list of islice": (lambda p, c: p.each(list(islice(c, 4))), MANUAL, "abcddef", VALUES),
     "list of one": (lambda p, c: p.each(list(islice(c, 1))), {}, "aaabcdef", "aaabcef"),
@@ -201,6 +247,13 @@ async def async_nested_retry(p: Program, c: Any) -> None:
         break
 
 
+async def async_nested_catch(p: Program, c: Any) -> None:
+    async for first in c:
+        p.handle(first)
+        with suppress(ConnectionError):
+            await async_for(p, c)
+
+
 async def async_pairs(p: Program, c: Any) -> None:
     async for first in c:
         p.handle(first)
@@ -215,6 +268,7 @@ ASYNC_IDIOMS: dict[str, tuple[Callable[[Program, Any], Awaitable[None]], dict[st
     "async for": (async_for, {}, VALUES, VALUES),
     "async nested": (async_nested, {}, VALUES, VALUES),
     "async nested retry": (async_nested_retry, {}, VALUES, VALUES),
+    "async nested catch": (async_nested_catch, {}, VALUES, VALUES),
     "anext in the body": (async_pairs, {}, VALUES, VALUES),
     "async atomic commit": (async_atomic, MANUAL, VALUES, VALUES),
     "async break": (lambda p, c: async_for(p, take(c, 4)), {}, "abcddef", VALUES),
