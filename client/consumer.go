@@ -25,6 +25,9 @@ type Group struct {
 	// UntilEnd ends the loop once the group has handled what was there when the loop began, also in the partitions of
 	// other members. It may yield later messages too.
 	UntilEnd bool
+	// IdleTimeout has [Client.Batches] yield an empty list when the loop has waited this long for a first message.
+	// Unlike a deadline of the context, it keeps the member in its group.
+	IdleTimeout time.Duration
 	// ManualCommit leaves all commits to [Consumer.Commit], or to [CommitOp].
 	ManualCommit bool
 	// CommitEachPage commits after each page of up to 1,000 messages, and waits for that, instead of committing in the
@@ -72,7 +75,7 @@ func (c *Client) Consume(ctx context.Context, g Group) iter.Seq2[Record, error] 
 
 // Batches is like [Client.Consume] for lists of 1 to size messages. A list is yielded when it is full, or wait after
 // its first message has come. It is committed when the loop asks for the next. If the body breaks, returns or panics,
-// all of it is delivered again. The body may keep the list.
+// all of it is delivered again. The body may keep the list. Only [Group.IdleTimeout] yields empty ones.
 func (c *Client) Batches(ctx context.Context, g Group, size int, wait time.Duration) iter.Seq2[[]Record, error] {
 	return func(yield func([]Record, error) bool) { c.hiddenConsumer(g).Batches(ctx, size, wait)(yield) }
 }
@@ -112,6 +115,8 @@ func (c *Consumer) loop(ctx context.Context, y yielding) error {
 	switch {
 	case y.size < 1:
 		return errors.New("the size of a batch must be at least 1")
+	case c.group.IdleTimeout > 0 && y.yieldBatch == nil:
+		return errors.New("with IdleTimeout, loop over Batches, because a timeout yields an empty batch")
 	case c.group.ManualDone && c.hidden:
 		return errors.New("with ManualDone, loop over a Consumer from NewConsumer, because only that has Done")
 	case c.group.ManualDone && c.group.CommitEachPage:

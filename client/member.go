@@ -37,8 +37,10 @@ type member struct {
 	lost       error           // why it has to join again, if the caller's commit has shown that
 	forgotten  bool            // messages were yielded that the caller's next commit can no longer cover
 
-	open  []Record // the batch that is filling
-	dueAt time.Time
+	open     []Record // the batch that is filling
+	dueAt    time.Time
+	idleAt   time.Time // when an empty batch is due; the first wait for a page after each batch sets it
+	hadBatch bool      // the caller has had one with messages
 }
 
 // yielding is how messages get to the caller: one by one, or in batches.
@@ -134,14 +136,17 @@ func (m *member) rejoin(ctx context.Context, cause error) error {
 
 // Reading
 
-// step handles the next page, or yields the open batch when it is due.
+// step handles the next page, or yields a batch when it is due.
 func (m *member) step(ctx context.Context) error {
 	if m.feed.idle() {
 		if err := m.beginFeed(ctx); err != nil {
 			return err
 		}
 	}
-	var dueAt time.Time
+	if m.IdleTimeout > 0 && m.idleAt.IsZero() {
+		m.idleAt = time.Now().Add(m.IdleTimeout)
+	}
+	dueAt := m.idleAt
 	if len(m.open) > 0 {
 		dueAt = m.dueAt
 	}
@@ -153,6 +158,11 @@ func (m *member) step(ctx context.Context) error {
 		return m.handlePage(ctx, p)
 	case err != nil:
 		return m.handleRefusal(ctx, err)
+	case len(m.open) == 0 && m.IdleTimeout > 0 && !time.Now().Before(m.idleAt):
+		m.idleAt = time.Time{}
+		if !m.yieldBatch(nil) {
+			return errStopped
+		}
 	}
 	return m.yieldDueBatch(ctx)
 }
@@ -389,6 +399,7 @@ func (m *member) yield(ctx context.Context, r *Record) error {
 	if m.yieldBatch != nil {
 		batch := m.open
 		m.open = nil // The caller may keep the batch.
+		m.idleAt, m.hadBatch = time.Time{}, true
 		more = m.yieldBatch(batch)
 	} else {
 		more = m.yieldRecord(*r)
@@ -495,6 +506,9 @@ func (m *member) finish(ctx context.Context, err error) error {
 	m.feed.drop()
 	_ = m.awaitRecords(context.WithoutCancel(ctx), m.progress.held()) // Its errors are looked at below.
 	cancelled := err != nil && errors.Is(err, ctx.Err())
+	if cancelled && errors.Is(err, context.DeadlineExceeded) && len(m.open) > 0 && !m.hadBatch {
+		m.warn("the context's deadline came before the first batch was due; to wait with a timeout, use IdleTimeout")
+	}
 	if err == errStopped {
 		err = nil
 	} else if err != nil && !cancelled { // The time for retries may be used up, so the commit gets what a stop would.

@@ -117,6 +117,42 @@ func (w *warnings) want(t *testing.T, parts ...string) {
 	}
 }
 
+func TestAnIdleTimeoutYieldsEmptyBatchesAndKeepsTheMember(t *testing.T) {
+	b := &backlog{count: 3}
+	simulate(t, "a", Options{}, b.serve, func(t *testing.T, c *Client) {
+		g, start := Group{IdleTimeout: time.Second}, time.Now()
+		var got []string
+		for batch, err := range c.Batches(t.Context(), g, 10, 2*time.Second) {
+			if got = append(got, fmt.Sprint(len(batch), time.Since(start).Round(time.Second), err)); len(got) == 3 {
+				break
+			}
+			time.Sleep(5 * time.Second) // The body's time does not count.
+		}
+		want := []string{"3 2s <nil>", "0 8s <nil>", "0 14s <nil>"}
+		if !slices.Equal(got, want) || b.committed != 3 || b.joins != 1 {
+			t.Errorf("batches %q, want %q: %+v", got, want, b)
+		}
+		for _, err := range c.Consume(t.Context(), g) {
+			if err == nil || !strings.Contains(err.Error(), "loop over Batches") {
+				t.Fatalf("single records with IdleTimeout: %v", err)
+			}
+		}
+	})
+}
+
+func TestADeadlineBeforeTheFirstBatchWarns(t *testing.T) {
+	var w warnings
+	simulate(t, "a", w.options(), (&backlog{count: 3}).serve, func(t *testing.T, c *Client) {
+		for _, size := range []int{10, 2} { // The second loop makes progress.
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			for range c.Batches(ctx, Group{}, size, time.Minute) {
+			}
+			cancel()
+			w.want(t, "use IdleTimeout")
+		}
+	})
+}
+
 func TestAConsumerAdvancesAtTheSpeedOfItsLine(t *testing.T) {
 	for name, b := range map[string]*backlog{
 		"a backlog":               {count: 1500, bytesPerSecond: 64_000},

@@ -238,10 +238,12 @@ class Calls:
         auto_done: bool = True,
         max_unfinished: int = 1000,
         hand_over: float = 30,
+        idle_timeout: float | None = None,
     ) -> Consuming:
         """Is like consume, but yields lists that are done together. If the loop fails, a list comes again.
 
-        A list is never empty. It is yielded when it has `size` records, or `wait` after its first one came.
+        A list is yielded when it has `size` records, or `wait` after its first one came. It is empty only with
+        `idle_timeout`, when the loop has waited that long for a first record.
         """
         asked = Group(
             name=group,
@@ -258,6 +260,7 @@ class Calls:
             batches=True,
             size=size,
             wait=wait,
+            idle_timeout=idle_timeout,
         )
         return Consuming(self._transport, asked)
 

@@ -2,6 +2,7 @@
 
 import logging
 import sys
+from asyncio import CancelledError
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Generic, TypeVar, cast
@@ -32,6 +33,10 @@ LEFT = (
     "group %s: the member left between two loops, so another member may have repeated what was not yet committed. "
     "Read with batches(), which keeps the member in its group"
 )
+CANCELLED = (
+    "group %s: a wait for records was cancelled, as by asyncio.wait_for, so the member left its group and dropped what "
+    "it had read. To wait with a timeout, use batches(idle_timeout=...)"
+)
 
 
 class Consuming:
@@ -47,6 +52,7 @@ class Consuming:
         self._closed = False  # Any thread sets it.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
+        self._was_cancelled = False  # That is a normal way to stop, unless another loop follows.
         self._warned = set[str]()
 
     def __del__(self) -> None:
@@ -69,6 +75,9 @@ class Consuming:
         items = None
         try:
             items = await member.next(loop)
+        except CancelledError:
+            self._was_cancelled = True
+            raise
         finally:
             if not items:
                 await member.close()
@@ -94,6 +103,8 @@ class Consuming:
 
     async def _begin(self, loop: Loop) -> Member | None:
         loop.begun = True
+        if self._was_cancelled:
+            self._warn_once(CANCELLED)
         if (last := self._member) and (before := self.loop):
             is_slow = last.is_past_grace()
             if before.used_up and self._group.auto_commit:  # It was stuck. As with next(), asking again finishes it.

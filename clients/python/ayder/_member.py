@@ -85,6 +85,7 @@ class Member:
         self._page: Page | None = None  # Its records are being taken.
         self._open: list[Record] = []  # This batch is filling.
         self._due_at = self._paused_at = 0.0
+        self._idle_at = math.inf  # An empty batch is due then. The first wait for a page after each yield sets it.
         self._current: list[Record] = []  # It was yielded last, unless the loop takes records from the page itself.
         self._in_body = False  # The present loop has got that, so it is accepted if the loop asks again.
         self._revoked = set[Place]()  # The next poll hands these over.
@@ -104,7 +105,7 @@ class Member:
                 await self._io.pause()
                 self._paused_at = monotonic()
             items = await self._run(loop)
-            self._in_body = True
+            self._in_body, self._idle_at = True, math.inf
             return items
         finally:
             self._turn.release()
@@ -156,9 +157,12 @@ class Member:
             await self._hand_over()
         elif self._at_own_ends:
             await self._stop_with_others()
-        elif not await self._take_page() and self._open and monotonic() >= self._due_at:
-            return await self._yield_open()
+        elif not await self._take_page() and monotonic() >= self._batch_due_at():
+            return await self._yield_open() if self._open else [[]]
         return None
+
+    def _batch_due_at(self) -> float:
+        return self._due_at if self._open else self._idle_at
 
     def _accept(self) -> None:
         """Drops what is not read if another member or another partition may be waiting."""
@@ -233,8 +237,10 @@ class Member:
                 self._end()
                 return False
             await self._begin_feed()
+        if self._group.idle_timeout:
+            self._idle_at = min(self._idle_at, monotonic() + self._group.idle_timeout)
         try:
-            page = await self._feed.take(self._due_at if self._open else math.inf)
+            page = await self._feed.take(self._batch_due_at())
         except ServerError as refusal:
             self._feed.drop()
             self._handle_refusal(refusal)

@@ -40,6 +40,7 @@ class Group:
     batches: bool = False
     size: int = 1
     wait: float = 0
+    idle_timeout: float | None = None
 
     def __post_init__(self) -> None:
         path_of(self.name)
@@ -47,6 +48,8 @@ class Group:
             raise ValueError(f'start must be "earliest", "latest" or a datetime, not {self.start!r}')
         if not isinstance(self.size, int) or self.size < 1 or self.wait < 0:
             raise ValueError("size must be a whole number of at least 1, and wait must not be negative")
+        if self.idle_timeout is not None and not self.idle_timeout > 0:
+            raise ValueError("idle_timeout must be above 0")
         if not (self.max_unfinished >= 1 and self.hand_over >= 0):
             raise ValueError("max_unfinished must be at least 1, and hand_over must not be negative")
         if self.commit_each_page and not self.auto_done:

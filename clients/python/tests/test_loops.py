@@ -327,6 +327,33 @@ class LoopsTest(unittest.TestCase):
                 with self.subTest(name):
                     self.assertEqual(self.run_idiom(name, "d"), want)
 
+    def test_an_idle_timeout_yields_empty_batches_and_keeps_the_member(self) -> None:
+        def group() -> Any:
+            return self.client.request("GET", f"/broker/groups/{self.topic}")
+
+        with self.client.batches(self.topic, self.topic, 6, 600, session=300, idle_timeout=0.001) as batches:
+            loop, generations = iter(batches), set()
+            for _ in range(2):
+                self.assertEqual("".join(r.text for r in next(filter(None, loop))), VALUES)
+                self.assertEqual((next(loop), next(loop), group()["lag"]), ([], [], 0))
+                generations.add(group()["generation"])
+                self.fill()
+        self.assertEqual(len(generations), 1)
+        self.assertRaises(ValueError, self.client.batches, "t", "g", idle_timeout=0)
+
+    def test_waiting_again_after_a_cancelled_wait_warns(self) -> None:
+        async def wait(times: int) -> None:
+            async with ayder.AsyncClient(SERVER, token="dev", timeout=120) as client:
+                batches = client.batches(self.topic, self.topic, wait=600)
+                for _ in range(times):
+                    with self.assertRaises(TimeoutError):
+                        await asyncio.wait_for(anext(batches), 0.02)
+
+        with self.assertNoLogs("ayder", "WARNING"):
+            asyncio.run(wait(1))
+        with self.warns_once("idle_timeout"):
+            asyncio.run(wait(3))
+
     def all_chunks_are_slow(self) -> None:
         self.enterContext(patch("ayder._member.GRACE_SECONDS", -1))
 

@@ -145,7 +145,7 @@ export class Client {
     return consumer(this.#transport, settingsOf(topics, group, options));
   }
 
-  /** Is like `consume`, but yields arrays that are never empty, and that are done together. */
+  /** Is like `consume`, but yields arrays that are done together. Only `idleTimeoutMs` yields empty ones. */
   batches(topics: string | string[], group: string, options: BatchOptions = {}): GroupConsumer<StoredRecord[]> {
     return consumer(this.#transport, { ...settingsOf(topics, group, options), batches: batchesOf(options) });
   }

@@ -44,6 +44,8 @@ export interface BatchOptions extends ConsumeOptions {
   size?: number;
   /** A batch that is not full is yielded this long after its first record came. The default is a second. */
   waitMs?: number;
+  /** An empty batch is yielded when the loop has waited this long for a first record. By default, none is empty. */
+  idleTimeoutMs?: number;
 }
 
 /**
@@ -109,8 +111,9 @@ export function settingsOf(topics: string | string[], name: string, options: Con
   };
 }
 
-export function batchesOf({ size = 100, waitMs = 1000 }: BatchOptions): Settings["batches"] {
-  return { size: positive("size", size), waitMs: duration("waitMs", waitMs) };
+export function batchesOf({ size = 100, waitMs = 1000, idleTimeoutMs = Infinity }: BatchOptions): Settings["batches"] {
+  if (!(typeof idleTimeoutMs === "number" && idleTimeoutMs > 0)) throw new RangeError("idleTimeoutMs must be above 0");
+  return { size: positive("size", size), waitMs: duration("waitMs", waitMs), idleTimeoutMs };
 }
 
 /** The iterator of one `for await`. Its end leaves the group, and does not close the consumer. */
@@ -122,6 +125,7 @@ class Loop<T> implements AsyncGenerator<T, void> {
   readonly #items: AsyncGenerator<T, void>;
   /** So many calls of `next` have not returned. */
   #waiting = 0;
+  #hasWarned = false;
 
   constructor(
     readonly member: Member,
@@ -133,8 +137,19 @@ class Loop<T> implements AsyncGenerator<T, void> {
   next(): Promise<IteratorResult<T, void>> {
     const value = this.#waiting === 0 ? (this.member.takeAtOnce() as T | undefined) : undefined;
     if (value) return Promise.resolve({ value, done: false });
+    if (this.#waiting > 0) this.#warnOfOverlap();
     this.#waiting++;
     return this.#items.next().finally(() => this.#waiting--);
+  }
+
+  /** Loops that share the consumer have a warning of their own. */
+  #warnOfOverlap(): void {
+    if (this.#hasWarned || this.users > 1 || !this.member.settings.autoDone || this.member.isOver) return;
+    this.#hasWarned = true;
+    this.member.warn(
+      "calls of next() overlap, as after Promise.race, so the earlier call's record counts as done even if nothing " +
+        "handles it; to wait with a timeout, use batches() with idleTimeoutMs",
+    );
   }
 
   return(): Promise<IteratorResult<T, void>> {

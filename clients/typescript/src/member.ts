@@ -35,7 +35,7 @@ export interface Settings extends Pick<ConsumeOptions, "signal" | "onReset" | "u
   maxUnfinished: number;
   handOverMs: number;
   /** Without this, records are yielded one by one. */
-  batches?: { size: number; waitMs: number };
+  batches?: { size: number; waitMs: number; idleTimeoutMs: number };
 }
 
 type Yielding = AsyncGenerator<StoredRecord | StoredRecord[], void>;
@@ -77,6 +77,8 @@ export class Member {
   /** This is the batch that is filling. */
   #open: StoredRecord[] = [];
   #dueAt = 0;
+  /** An empty batch is due then. The first wait for a page after each yield sets it. */
+  #idleAt?: number;
   /** The program has a single record of this page, and `run` waits to be asked for more. */
   #current?: Page;
   #yieldedAt = 0;
@@ -165,18 +167,23 @@ export class Member {
 
   // Reading
 
-  /** Handles the next page, or yields the open batch when it is due. */
+  /** Handles the next page, or yields a batch when it is due. */
   async *#step(): Yielding {
     this.#throwIfInterrupted();
     if (this.#feed.isIdle) await this.#beginFeed();
+    this.#idleAt ??= performance.now() + (this.settings.batches?.idleTimeoutMs ?? Infinity);
     if (!this.#feed.isReady) {
-      await this.#waitFor(() => this.#feed.isReady, this.#open.length > 0 ? this.#dueAt : Infinity);
+      await this.#waitFor(() => this.#feed.isReady, this.#open.length > 0 ? this.#dueAt : this.#idleAt);
       this.#turns.had();
     }
     const { page, failure } = this.#feed.take();
     if (page) yield* this.#handlePage(page);
     else if (failure) yield* this.#handleRefusal(failure.error);
-    else yield* this.#yieldDueBatch();
+    else if (this.#open.length > 0) yield* this.#yieldDueBatch();
+    else if (performance.now() >= this.#idleAt) {
+      this.#idleAt = undefined;
+      yield [];
+    }
   }
 
   /** Returns false at the deadline. It gives way to whatever ends or interrupts the loop. */
@@ -349,6 +356,7 @@ export class Member {
     this.#progress.yield();
     this.#yieldedAt = performance.now();
     this.#current = page;
+    this.#idleAt = undefined;
     yield item;
     this.#current = undefined;
     if (this.#failure) throw this.#failure.error;

@@ -928,6 +928,27 @@ test("records that are asked for together come in order", async () => {
   assert.equal(results.map(({ value }) => value?.text).join(""), "bcd");
 });
 
+test("a next() that follows one that has lost a race warns once", async () => {
+  await client.createTopic("raced");
+  const { own, warnings } = watched();
+  const records = own.consume("raced", "raced", lasting);
+  for (const _ of "abc") await Promise.race([records.next(), sleep(1)]);
+  await records.return();
+  assert.equal(warnings.filter((text) => text.includes("idleTimeoutMs")).length, 1);
+});
+
+test("an idle timeout yields empty batches, and keeps the member", async () => {
+  await client.createTopic("idling");
+  const got: string[] = [];
+  const how = { ...lasting, size: 2, waitMs: 600_000, idleTimeoutMs: 1 };
+  for await (const batch of client.batches("idling", "idling", how)) {
+    if (got.length === 0) await fill("idling", "a", "b");
+    if (got.at(-1) !== textsOf(batch) && got.push(textsOf(batch)) === 3) break;
+  }
+  assert.deepEqual([got, await requests("idling/join"), await rest("idling")], [["", "ab", ""], 1, ""]);
+  assert.throws(() => client.batches("t", "g", { idleTimeoutMs: 0 }), RangeError);
+});
+
 test("a member uses a fetch that the program has put in place of Node's", async (t) => {
   await fill("traced", "a");
   const traced = t.mock.method(globalThis, "fetch", fetch.bind(globalThis));
