@@ -12,7 +12,7 @@ from time import monotonic
 
 from ._errors import ServerError
 from ._fallback import Fallback
-from ._http import Connection, NotYetError
+from ._http import OVERDUE_SECONDS, Connection, NotYetError
 from ._pace import GROWTH, PAGE_MESSAGES, Pace
 from ._pages import BINARY_TYPE, Page, binary_page, json_page
 from ._transport import Attempts, Call, Transport
@@ -81,6 +81,12 @@ class Feed:
         """Tells whether the last page that was taken is old, and a rest of it or more than one further page is left."""
         return (page.left > 0 or len(self._pages) > 1) and monotonic() - page.arrived_at >= STALE_SECONDS
 
+    def is_overdue(self) -> bool:
+        """Tells whether even an empty page should have come by now."""
+        if not (response := self._response):
+            return False
+        return monotonic() - max(response.asked_at, self._taken_at) > response.call.wait + OVERDUE_SECONDS
+
     def drop(self) -> None:
         """Gives up the series and all that is under way."""
         if self._response:
@@ -122,7 +128,7 @@ class Response:
         self.lasted = 0.0  # The server has sent the last page this long after the first.
         self.late = False  # A page has taken much longer to arrive than a later one.
         self._began = -math.inf  # The first page was sent then, to judge by the page that has taken longest.
-        self._empty_at = monotonic()
+        self.asked_at = self._empty_at = monotonic()
         self._conn: Connection | None = None  # It is set once the head has come.
         self._rest = bytearray()
         self._last: Page | None = None

@@ -237,7 +237,8 @@ class Member:
                 self._end()
                 return False
             await self._begin_feed()
-        if self._group.idle_timeout:
+        # A connection times each wait separately, so short waits alone would never notice a silent server.
+        if self._group.idle_timeout and not self._feed.is_overdue():
             self._idle_at = min(self._idle_at, monotonic() + self._group.idle_timeout)
         try:
             page = await self._feed.take(self._batch_due_at())

@@ -12,6 +12,7 @@ from typing import Any
 from unittest.mock import patch
 
 import ayder
+from ayder._http import Connection
 
 SERVER = os.environ["AYDER_SERVER"]
 VALUES = "abcdef"
@@ -340,6 +341,23 @@ class LoopsTest(unittest.TestCase):
                 self.fill()
         self.assertEqual(len(generations), 1)
         self.assertRaises(ValueError, self.client.batches, "t", "g", idle_timeout=0)
+
+    def test_an_idle_timeout_does_not_hide_a_silent_server(self) -> None:
+        def begin_unless_poll(conn: Connection, request: bytes) -> None:
+            if b"/poll?" in request:
+                conn.limits, request = conn.limits._replace(timeout=0.1), b""
+            begin(conn, request)
+
+        begin, give_up_at = Connection.begin, time.monotonic() + 60
+        with (
+            patch.object(Connection, "begin", begin_unless_poll),
+            patch("ayder._member.POLL_SECONDS", 0.01),
+            patch("ayder._feed.OVERDUE_SECONDS", 0),
+            ayder.Client(SERVER, token="dev", timeout=120, retry_for=0) as client,
+            self.assertRaises(ayder.UnavailableError),
+        ):
+            for _ in client.batches(self.topic, self.topic, session=300, idle_timeout=0.001):
+                self.assertLess(time.monotonic(), give_up_at)
 
     def test_waiting_again_after_a_cancelled_wait_warns(self) -> None:
         async def wait(times: int) -> None:
