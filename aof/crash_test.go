@@ -382,7 +382,7 @@ func (d *diskFaults) fault(fs *aoftest.MemFS, rng *rand.Rand, segment int64) {
 	switch n := rng.IntN(10); {
 	case n == 0:
 		d.failed = true
-		fs.FailWrite(1 + rng.IntN(3))
+		fs.FailAnyWrite(1 + rng.IntN(3))
 	case n == 1:
 		d.failed = true
 		fs.FailSync(1 + rng.IntN(3))

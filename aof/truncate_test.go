@@ -337,7 +337,7 @@ func TestTruncateRefuses(t *testing.T) {
 // A failed step of a cut stops the log: who knows what is on disk.
 func TestTruncateFails(t *testing.T) {
 	for what, fail := range map[string]func(*aoftest.MemFS){
-		"write": func(m *aoftest.MemFS) { m.FailWrite(2) },
+		"write": func(m *aoftest.MemFS) { m.FailAnyWrite(2) },
 		"sync":  func(m *aoftest.MemFS) { m.FailSync(1) },
 	} {
 		x := newFollower(t)

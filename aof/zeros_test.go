@@ -162,7 +162,7 @@ func TestFailedZerosStopTheLog(t *testing.T) {
 	r := newRig(t, byCommitSize)
 	r.fill(3, largeFrame)
 	becomeSmall(r)
-	r.fs.FailWrite(1)
+	r.fs.FailAnyWrite(1)
 	r.log.Step()
 	mustBe(t, r.log.Err(), aof.ErrFailed)
 }

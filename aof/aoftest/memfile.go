@@ -279,7 +279,7 @@ func (w *Pending) Finish() (int, error) {
 	f.n.pending = slices.DeleteFunc(f.n.pending, func(o *Pending) bool { return o == w })
 	f.m.inFlight--
 	f.n.cached.drop(w.off, w.off+int64(len(w.shot)))
-	n, err := f.m.outcome(len(w.shot))
+	n, err := f.m.outcome(w.shot)
 	w.store(0, n)
 	for at := 0; err != nil && at < len(w.shot); at += SectorBytes {
 		if f.m.rng.IntN(2) == 0 {
@@ -301,9 +301,10 @@ func (w *Pending) store(from, to int) {
 	}
 }
 
-// outcome decides how a durable write of n bytes ends. Under the lock.
-func (m *MemFS) outcome(n int) (int, error) {
-	if m.failWrite > 0 {
+// outcome decides how a durable write ends. Under the lock.
+func (m *MemFS) outcome(p []byte) (int, error) {
+	n := len(p)
+	if m.failWrite > 0 && (m.failZeros || bytes.Count(p, []byte{0}) < n) {
 		m.failWrite--
 		if m.failWrite == 0 {
 			return 0, syscall.EIO

@@ -38,6 +38,7 @@ type MemFS struct {
 	capacity   int64 // bytes that all files together may have
 	volume     int64 // the capacity without a limit from SetSpace
 	failWrite  int   // fail the n-th durable write from now, 0: none
+	failZeros  bool  // writes of zeros count for failWrite
 	failSync   int
 	failOpen   error
 	busy       string // the path that cannot be removed
@@ -127,11 +128,17 @@ func (m *MemFS) named(n *inode) bool {
 	return false
 }
 
-// FailWrite makes the n-th durable write from now fail with EIO, after some of its sectors were written.
-func (m *MemFS) FailWrite(n int) {
+// FailWrite makes the n-th durable write from now fail with EIO, after some of its sectors were written. Writes of
+// zeros do not count: the log makes them in the background, so they would take the failure at random.
+func (m *MemFS) FailWrite(n int) { m.armFailure(n, false) }
+
+// FailAnyWrite is FailWrite, but writes of zeros count.
+func (m *MemFS) FailAnyWrite(n int) { m.armFailure(n, true) }
+
+func (m *MemFS) armFailure(n int, zeros bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.failWrite = n
+	m.failWrite, m.failZeros = n, zeros
 }
 
 // FailSync makes the n-th Sync from now fail with EIO; what it should have written may then never be.
