@@ -68,9 +68,9 @@ func (x *indexer) holdsTooManyImages() bool {
 
 // step names and finishes every segment that is ready for it.
 func (x *indexer) step() (again time.Duration) {
+	x.l.evictImages()
 	for x.l.Err() == nil {
 		again = x.tryNaming()
-		x.l.evictImages()
 		if !x.finishNext() {
 			break
 		}

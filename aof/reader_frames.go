@@ -3,9 +3,11 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
 )
 
@@ -21,8 +23,9 @@ type frameReader struct {
 	l     *Log
 	hints [hintSlots]frameHint // by index modulo their number; under Log.mu
 
-	mu sync.Mutex
-	r  *Reader // for segments that have no image
+	mu     sync.Mutex
+	r      *Reader // for segments that have no image
+	growth int64   // Log.growth at its last read
 }
 
 // Entry returns the header and payload of the frame with this index. The frame must be durable, or have been appended
@@ -126,13 +129,21 @@ func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byt
 		return f, err
 	}
 	x.r.w.Ahead, x.r.w.OnRead = max(x.r.w.Ahead, readAheadMin), x.growReadAhead
+	x.r.setReadAhead(x.r.file, x.r.w.Ahead == readAheadMax)
 	return findFrame(&x.r.w, s, from, index, buf, true)
 }
 
-// growReadAhead counts a read and lengthens the next one, because readers of frames tend to continue.
+// growReadAhead counts a read and lengthens the next one, because readers of frames tend to continue. Commits wait
+// behind these reads, so beside producers they are only as long as it takes to read twice as fast as the log grows.
 func (x *frameReader) growReadAhead(n int) {
 	x.r.countRead(n)
-	x.r.w.Ahead = min(2*x.r.w.Ahead, readAheadMax)
+	growth := x.l.growth()
+	needed := max(2*(growth-x.growth), pacing.PieceBytesMin)
+	if x.l.budget.Idle() {
+		needed = math.MaxInt64
+	}
+	x.growth = growth
+	x.r.w.Ahead = int(min(2*int64(x.r.w.Ahead), needed, readAheadMax))
 }
 
 func (x *frameReader) close() {

@@ -14,7 +14,10 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
+	"ayder/aof/internal/format"
+	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/test/testkit"
 )
 
@@ -296,6 +299,35 @@ func TestTheSystemReadsAheadOfSingleRecordsOnly(t *testing.T) {
 		testkit.Must(t, err)
 		mustEqual(t, slices.Compact(fsys.reads), []bool{count == 1})
 	}
+}
+
+// The kernel reads megabytes ahead, and commits would wait behind them.
+func TestBackgroundReadsHaveNoReadaheadBesideProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := &advisedFS{}
+		r := newRig(t, func(o *aof.Options) {
+			fsys.FS, o.FS = o.FS, fsys
+			o.SegmentBytes, o.TailBytes = 256<<10, 1
+		})
+		time.Sleep(time.Second)
+		for r.log.Segments() < 3 {
+			r.events(one)
+		}
+		readInBackground := func() {
+			f, err := r.log.Background(slow.Backup).Open(format.SegmentPath(rigDir, 1), aof.ReadOnly)
+			testkit.Must(t, err)
+			defer f.Close()
+			_, err = f.ReadAt(make([]byte, aof.BlockBytes), 0)
+			testkit.Must(t, err)
+		}
+		fsys.reads = nil
+		readInBackground()
+		_, _, err := r.log.Entry(1, nil) // for a lagging follower
+		testkit.Must(t, err)
+		time.Sleep(pacing.QuietAfter)
+		readInBackground()
+		mustEqual(t, fsys.reads, []bool{false, false, true})
+	})
 }
 
 func TestAProducerThatComesLateGetsItsShare(t *testing.T) {

@@ -114,15 +114,15 @@ func (b *Budget) Usage() (all [slow.TaskCount]Usage) {
 	return all
 }
 
-// idle reports that there is no producer to spare.
-func (b *Budget) idle() bool {
+// Idle reports that there is no producer to spare.
+func (b *Budget) Idle() bool {
 	last := time.Duration(b.commitAt.Load())
 	return b.lifted.Load() || last == 0 || (b.now()-last >= QuietAfter && !b.o.Writing())
 }
 
 // pieceBytes is the size of the next piece, in whole blocks.
 func (b *Budget) pieceBytes() int64 {
-	if b.idle() {
+	if b.Idle() {
 		return quietPieceBytes
 	}
 	return min(max(disk.BlockUp(b.commitBytes.Load()), PieceBytesMin), pieceBytesMax)
@@ -170,7 +170,7 @@ func (b *Budget) rest(j *Job, bytes int64, until time.Duration) (urgent bool) {
 	if j.Quota != AtOnce {
 		b.CheckMayWait(j.task)
 	}
-	for left := until - b.now(); left >= restMin && !b.idle(); left = until - b.now() {
+	for left := until - b.now(); left >= restMin && !b.Idle(); left = until - b.now() {
 		if b.behind(j, bytes) || b.o.Urgent(j.task) {
 			return true
 		}

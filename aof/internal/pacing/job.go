@@ -115,6 +115,7 @@ type file struct {
 	disk.File
 	job    *Job
 	cached bool  // its writes go to the system's cache
+	exact  bool  // the kernel's readahead is off
 	dirty  int64 // bytes that may be only there
 	passed int64 // bytes that were read or written since the cache last lost its pages
 }
@@ -123,6 +124,10 @@ type file struct {
 func (f *file) Unwrap() disk.File { return f.File }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if !f.exact && !f.job.budget.Idle() { // Readahead would turn a piece into megabytes, which commits wait behind.
+		f.exact = true
+		disk.NoReadAhead(f.File)
+	}
 	n, err := f.inParts(p, off, f.paced(f.File.ReadAt))
 	f.dropBehind(off, n)
 	return n, err
