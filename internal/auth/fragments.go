@@ -18,6 +18,7 @@ var (
 	// fragment matches no base64, which has an equals sign only at its end.
 	fragment = regexp.MustCompile(`^[;,+-]*(` + strings.Join([]string{
 		`(?i:name|expires|rate|burst|daily|bytes|audience|keys[-_]file|remote|sub|` + rolePattern + `)=`,
+		`(aud|sub)[-_]fallback=`,
 		`[\w-]+[=:]\d{4}-\d\d-\d\d(T[\d:.Z+-]*)?([;,]|\W?$)`,           // a misspelt expiry
 		`[\w-]+=\.{0,2}(/[a-z0-9._-]+){2,}$`,                           // a misspelt keys-file
 		`(;[a-z]+|aud|prefix)?=[a-z0-9]{1,15}([._/-][a-z0-9]{0,15})*$`, // an invented option, or a grant's topic

@@ -17,7 +17,7 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"https://login.example.com", "sub=billing", "  groups=operators", "\tadmin", "  name=a\n  scope=logs",
 		"+write", ",admin", "read+", "Read+Write", "=shop.orders", "api://ayder", "file:///etc/ayder/keys.json",
 		"issuer=https://login.example.com", "keyfile=/etc/ayder/keys.json", "expires:2030-01-31", ";ttl=90d",
-		"aud=ayder", "prefix=shop.", "read,write=orders", "read;",
+		"aud=ayder", "prefix=shop.", "read,write=orders", "read;", "aud-fallback=client_id",
 		"read;Expires=2030-01-31", "read;expires:2030-01-31", "read;expires_at=2030-01-31", "read+write;expires=",
 		"read;expires", "read;rate-limit=100/s", "expiry=2030-01-31T12:00:00+01:00;name=a",
 		"admin=CustomerOrderEventsV2", "read=ProdEuWest1K8sLogsV2", "write=orderprocessingdlq",

@@ -65,24 +65,9 @@ func (t *Tokens) Renew(s *Scope) (*Scope, error) {
 	return t.admit(s.proof)
 }
 
-// issuerOf finds the line for a JWT.
-func (t *Tokens) issuerOf(url string, audience []string) (*issuer, error) {
-	known := false
-	for _, i := range t.issuers {
-		if i.url == url && slices.Contains(audience, i.audience) {
-			return i, nil
-		}
-		known = known || i.url == url
-	}
-	if known {
-		return nil, fmt.Errorf("%w: it names %.100q", errAudience, audience[:min(len(audience), 3)])
-	}
-	return nil, fmt.Errorf("%w: it is %.200q", errIssuer, url)
-}
-
 // admit finds the rule for a verified JWT, and remembers the scope.
 func (t *Tokens) admit(p *proof) (*Scope, error) {
-	from, err := t.issuerOf(p.claims.Issuer, p.claims.Audience)
+	from, err := t.issuerOf(p.claims.Issuer, p.claims.Audience, p.claims.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -92,17 +77,42 @@ func (t *Tokens) admit(p *proof) (*Scope, error) {
 		}
 		return nil, fmt.Errorf("%w: it has been withdrawn", jwt.ErrUnknownKey)
 	}
-	i := slices.IndexFunc(t.rules, func(r *rule) bool { return r.issuer == from && r.matches(p.claims) })
-	if i < 0 {
-		return nil, fmt.Errorf("%w: its subject is %q", errNoRule, p.claims.Subject)
+	r, subject, err := t.ruleFor(from, p.claims)
+	if err != nil {
+		return nil, err
 	}
 	expiresMs := min(p.claims.Expires.Unix(), lastSecond) * 1000
-	scope, err := t.scopeFor(t.rules[i], p.claims.Subject, uint64(expiresMs))
+	scope, err := t.scopeFor(r, subject, uint64(expiresMs))
 	if err == nil {
 		scope.proof = p
 		t.memory.scopes.put(p.digest, scope, scope.size()+claimBytesRatio*p.bytes)
 	}
 	return scope, err
+}
+
+// ruleFor finds the first rule that matches a JWT. With several audiences, it tries the issuer's lines in their order.
+func (t *Tokens) ruleFor(from *issuer, c *jwt.Claims) (r *rule, subject string, err error) {
+	for _, line := range t.issuers {
+		if !line.isSame(from) || !line.accepts(c.Audience, c.Text) {
+			continue
+		}
+		if i := slices.IndexFunc(t.rules, func(r *rule) bool { return r.issuer == line && r.matches(c) }); i >= 0 {
+			r, from = t.rules[i], line
+			break
+		}
+	}
+	switch claim, value, err := c.Subject(from.subFallback); {
+	case err != nil:
+		return nil, "", err
+	case r == nil:
+		return nil, "", fmt.Errorf("%w: its subject is %q", errNoRule, value)
+	case claim == "sub":
+		return r, value, nil
+	case r.scope.grants.haveSubject(): // a service would get the names of the user who has its name
+		return nil, "", fmt.Errorf("%w: it has no sub, which its rule needs for {sub}", jwt.ErrSubject)
+	default:
+		return r, claim + "=" + value, nil
+	}
 }
 
 // lastSecond is the end of the year 9999. A later expiry could overflow.

@@ -13,13 +13,6 @@ import (
 	"ayder/internal/textfile"
 )
 
-// issuer is a line that says whose JWTs are accepted.
-type issuer struct {
-	name, url, audience string
-	keysFile            string
-	keys                *jwt.Keys
-}
-
 // rule gives a scope to the JWTs of an issuer that meet its conditions.
 type rule struct {
 	id         string // the same on every node, wherever its line stands and whatever it grants
@@ -40,19 +33,6 @@ func (c condition) matches(value string) bool {
 
 func (r *rule) matches(claims *jwt.Claims) bool {
 	return !slices.ContainsFunc(r.conditions, func(c condition) bool { return !claims.Has(c.claim, c.matches) })
-}
-
-// HasIssuers reports whether JWTs are accepted.
-func (t *Tokens) HasIssuers() bool { return t != nil && len(t.issuers) > 0 }
-
-// KeyFiles lists the files that were read with the tokens.
-func (t *Tokens) KeyFiles() (paths []string) {
-	for _, i := range t.issuers {
-		if i.keysFile != "" {
-			paths = append(paths, i.keysFile)
-		}
-	}
-	return paths
 }
 
 // directive returns the first word of a line for JWTs, and "" for any other. In "jwt @read" it is a secret.
@@ -79,44 +59,6 @@ func (t *Tokens) addLine(files textfile.Files, line []byte, number int) error {
 }
 
 func unquoted(word string) string { return string(Unquote([]byte(word))) }
-
-var errIssuerForm = errors.New("want issuer NAME URL audience=AUDIENCE, and then keys-file=PATH or remote=NAME if " +
-	"its keys are not to be discovered")
-
-func (t *Tokens) addIssuer(files textfile.Files, words []string) (err error) {
-	if len(words) < 3 {
-		return errIssuerForm
-	}
-	i, remoteName := &issuer{url: unquoted(words[1])}, ""
-	if i.name, err = parseLabel(words[0]); err != nil {
-		return errIssuerForm
-	}
-	options := map[string]*string{"audience": &i.audience, "keys-file": &i.keysFile, "remote": &remoteName}
-	for _, word := range words[2:] {
-		name, value, _ := strings.Cut(word, "=")
-		if to := options[name]; to == nil || *to != "" || unquoted(value) == "" {
-			return errIssuerForm
-		}
-		*options[name] = unquoted(value)
-	}
-	same := func(o *issuer) bool { return o.name == i.name || (o.url == i.url && o.audience == i.audience) }
-	switch {
-	case i.audience == "" || i.url == "" || (i.keysFile != "" && remoteName != ""):
-		return errIssuerForm
-	case slices.ContainsFunc(t.issuers, same):
-		return fmt.Errorf("the issuer %s has the name of an earlier one, or its URL and audience", i.name)
-	case len(t.issuers) == issuersMax:
-		return fmt.Errorf("more than %d issuers", issuersMax)
-	case i.keysFile != "":
-		i.keys, err = jwt.ReadKeys(files, i.keysFile)
-	case remoteName == "":
-		i.keys, err = jwt.NewKeys(jwt.Source{Issuer: i.url}), jwt.CheckDiscoverable(i.url)
-	default:
-		i.keys = jwt.NewKeys(jwt.Source{Issuer: i.url, Remote: remoteName})
-	}
-	t.issuers = append(t.issuers, i)
-	return err
-}
 
 var errRuleForm = errors.New("want jwt ISSUER CLAIM=VALUE GRANTS, with no space in the grants; " +
 	"sub=* matches everybody who can get a JWT from the issuer")
@@ -160,10 +102,11 @@ func (t *Tokens) addRule(words []string, number int) (err error) {
 	return nil
 }
 
-// isHiddenBy reports whether every JWT that r matches also matches an earlier rule. Every JWT has a subject.
+// isHiddenBy reports whether every JWT that r matches also matches an earlier rule.
 func (r *rule) isHiddenBy(earlier *rule) bool {
 	implied := func(e condition) bool {
-		return e == condition{"sub", "", true} || slices.ContainsFunc(r.conditions, func(c condition) bool {
+		always := e == condition{"sub", "", true} && r.issuer.subFallback == ""
+		return always || slices.ContainsFunc(r.conditions, func(c condition) bool {
 			return c.claim == e.claim && e.matches(c.value) && (e.isPrefix || !c.isPrefix)
 		})
 	}

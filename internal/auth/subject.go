@@ -106,7 +106,7 @@ func checkHeads(rules []*rule, added *rule) error {
 			if slices.ContainsFunc(other.scope.grants, func(o Grant) bool {
 				theirs, _, has := strings.Cut(o.Name, subjectMark)
 				nested := strings.HasPrefix(head, theirs) || strings.HasPrefix(theirs, head)
-				return has && nested && (head != theirs || other.issuer != added.issuer)
+				return has && nested && (head != theirs || !other.issuer.isSame(added.issuer))
 			}) {
 				return fmt.Errorf("the names of %s{sub} overlap those of other subjects in line %s; "+
 					"begin them with another text", head, other.scope.whence())

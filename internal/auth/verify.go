@@ -97,7 +97,7 @@ func (v *verification) attempt(ctx context.Context) (_ *Scope, err error) {
 	if v.token, err = jwt.Parse(v.text); err != nil {
 		return nil, err
 	}
-	from, err := t.issuerOf(v.token.Issuer, v.token.Audience)
+	from, err := t.issuerOf(v.token.Issuer, v.token.Audience, v.token.Text)
 	if err != nil {
 		return nil, err
 	}

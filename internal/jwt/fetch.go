@@ -66,7 +66,7 @@ func (f *Fetcher) fetch(source Source) (keySet, error) {
 // locate finds the key set.
 func (f *Fetcher) locate(ctx context.Context, source Source) (through http.RoundTripper, at string, err error) {
 	if source.Remote != "" {
-		through, err = f.Remotes.Find(source.Remote)
+		through, err = f.Remotes.FindDocument(source.Remote)
 		return through, "/", err
 	}
 	text, err := get(ctx, f.Direct, strings.TrimSuffix(source.Issuer, "/")+discoveryPath)

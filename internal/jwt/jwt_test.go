@@ -81,6 +81,8 @@ func TestFilesOfKeys(t *testing.T) {
 		"\uFEFF {\"keys\":[\r\n" + forEncryption + "," + string(one) + "]}": "<nil>",
 		"# the key\r\n" + strings.ReplaceAll(block, "\n", "\r\n"):           "<nil>",
 
+		strings.Replace(string(one), `"}`, `=","x5c":["AAAA"],"x5t":"odd"}`, 1): "<nil>",
+
 		"":                 "no public key",
 		forEncryption:      "no public key",
 		`{"keys":`:         "not a key set",

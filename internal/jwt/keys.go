@@ -59,7 +59,7 @@ func (k *Keys) SameSource(other *Keys) bool { return k.isFetched() && k.source =
 
 func (k *Keys) isFetched() bool { return k.source != Source{} }
 
-// Verify checks the signature, the times and the subject. It is too slow for a loop.
+// Verify checks the signature and the times. It is too slow for a loop.
 func (k *Keys) Verify(t *Token, now time.Time) (*Claims, error) { return k.set.Load().verify(t, now) }
 
 // HaveSigned reports whether the key of a verified token is still one of them.

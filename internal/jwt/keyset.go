@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -79,10 +80,9 @@ func parseJSON(text []byte) (set keySet, unusable error) {
 		file.Keys = append(file.Keys, text)
 	}
 	for _, raw := range file.Keys {
-		var from jose.JSONWebKey
-		if err := from.UnmarshalJSON(raw); err != nil {
+		if from, err := parseJWK(raw); err != nil {
 			unusable = cmp.Or(unusable, fmt.Errorf("a key cannot be read: %w", err))
-		} else if from.Use == "" || from.Use == "sig" {
+		} else if from.Use == "" || from.Use == "sig" || from.Use == "jwt-svid" { // The last is SPIFFE's.
 			k, err := newKey(from)
 			unusable = cmp.Or(unusable, err)
 			if err == nil {
@@ -91,6 +91,24 @@ func parseJSON(text []byte) (set keySet, unusable error) {
 		}
 	}
 	return set, unusable
+}
+
+// parseJWK forgives what some issuers get wrong: padding in base64, and certificates, which are not used.
+func parseJWK(text []byte) (k jose.JSONWebKey, err error) {
+	var members map[string]any
+	if err := json.Unmarshal(text, &members); err != nil {
+		return k, err
+	}
+	maps.DeleteFunc(members, func(name string, _ any) bool { return strings.HasPrefix(name, "x5") })
+	for _, name := range []string{"n", "e", "x", "y"} {
+		if number, is := members[name].(string); is {
+			members[name] = strings.TrimRight(number, "=")
+		}
+	}
+	if text, err = json.Marshal(members); err == nil {
+		err = k.UnmarshalJSON(text)
+	}
+	return k, err
 }
 
 // parsePEM reads public keys and certificates.

@@ -94,11 +94,19 @@ func Parse(text []byte) (*Token, error) {
 	return &Token{Issuer: claims.Issuer, Audience: claims.Audience, signed: signed, header: header}, nil
 }
 
+// Text is Claims.Text, unverified.
+func (t *Token) Text(name string) string {
+	var c Claims
+	if t.signed.UnsafeClaimsWithoutVerification(&c.all) != nil {
+		return ""
+	}
+	return c.Text(name)
+}
+
 // Claims are what a verified JWT says. They never change.
 type Claims struct {
 	Issuer   string
 	Audience []string
-	Subject  string
 	Expires  time.Time
 
 	all    map[string]any
@@ -113,7 +121,7 @@ func (t *Token) verify(k *key, now time.Time) (*Claims, error) {
 		return nil, ErrSignature
 	}
 	c.Issuer, c.Audience = known.Issuer, known.Audience
-	c.Subject, c.Expires = known.Subject, known.Expiry.Time()
+	c.Expires = known.Expiry.Time()
 	switch {
 	case known.Expiry == nil:
 		return nil, ErrNoExpiry
@@ -121,10 +129,26 @@ func (t *Token) verify(k *key, now time.Time) (*Claims, error) {
 		return nil, fmt.Errorf("%w: it was valid until %s", ErrExpired, c.Expires.UTC().Format(time.RFC3339))
 	case known.NotBefore.Time().After(now.Add(leeway)) || known.IssuedAt.Time().After(now.Add(leeway)):
 		return nil, fmt.Errorf("%w: compare the clocks of the issuer and the server", ErrEarly)
-	case c.Subject == "" || len(c.Subject) > subjectBytesMax || strings.ContainsFunc(c.Subject, isNoText):
-		return nil, fmt.Errorf("%w: sub must be 1 to %d bytes of text", ErrSubject, subjectBytesMax)
 	}
 	return c, nil
+}
+
+// Subject returns the claim that says who the bearer is, and its value. That is sub, or fallback if there is no sub.
+func (c *Claims) Subject(fallback string) (claim, value string, err error) {
+	claim = "sub"
+	if c.all[claim] == nil && fallback != "" {
+		claim = fallback
+	}
+	if value = c.Text(claim); value == "" || len(value) > subjectBytesMax || strings.ContainsFunc(value, isNoText) {
+		return "", "", fmt.Errorf("%w: %s must be 1 to %d bytes of text", ErrSubject, claim, subjectBytesMax)
+	}
+	return claim, value, nil
+}
+
+// Text returns a claim, or "" unless it is a string.
+func (c *Claims) Text(name string) string {
+	text, _ := lookUp(c.all, name).(string)
+	return text
 }
 
 // isNoText includes the character that JSON's decoder puts for all invalid ones, which would make two subjects equal.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,6 +37,15 @@ func Open(files textfile.Files, path string) (*File, error) {
 
 // Find returns a remote as it is listed now. Ask for every request, so that a reload takes effect.
 func (f *File) Find(name string) (*Remote, error) {
+	r, err := f.FindDocument(name)
+	if err == nil && slices.ContainsFunc(r.URLs, func(u *url.URL) bool { return u.RawQuery != "" }) {
+		return nil, fmt.Errorf("remote %q has a query in its URL, which only an issuer's key set may have", name)
+	}
+	return r, err
+}
+
+// FindDocument is Find for a caller that adds nothing to the remote's URL, so that this may have a query.
+func (f *File) FindDocument(name string) (*Remote, error) {
 	if r := (*f.remotes.Load())[name]; r != nil {
 		return r, nil
 	}

@@ -62,8 +62,8 @@ func (p *lineParser) parse(words []string) error {
 		switch {
 		case err == nil && u.User != nil:
 			return errors.New("want URLs without a user; put user:password into a file, and name it with basic-file=")
-		case err != nil || !isHTTP(u) || strings.ContainsAny(text, "?#"):
-			return errors.New("want URLs like https://host:port/path/ without a query, joined by commas without spaces")
+		case err != nil || !isHTTP(u) || u.ForceQuery || strings.Contains(text, "#"):
+			return errors.New("want URLs like https://host:port/path/, joined by commas without spaces")
 		}
 		p.warnIf(oddInURL.MatchString(text), "a URL has a quote, a placeholder, an invisible character or a second "+
 			"URL in it, which is sent as it stands; only commas separate URLs")

@@ -68,7 +68,7 @@ func hasAddress(u *url.URL) bool {
 
 func joinURL(base, path *url.URL) *url.URL {
 	u := *base
-	u.RawQuery = path.RawQuery
+	u.RawQuery = cmp.Or(base.RawQuery, path.RawQuery)
 	if path.Path != "/" {
 		u.Path = strings.TrimSuffix(base.Path, "/") + path.Path
 		u.RawPath = strings.TrimSuffix(base.EscapedPath(), "/") + path.EscapedPath()
