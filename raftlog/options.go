@@ -72,6 +72,8 @@ type Options struct {
 	OfferFailed func()
 	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
 	UnusedGroups func() []string
+	// IssuerKeys is this node's answer to AskIssuerKeys. Any goroutine calls it. Nil: it gives none.
+	IssuerKeys func() []byte
 	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
 	Cleared func([]StreamOffset)
 	// HolesFrom is the index that created the oldest topic which is or was compacted, or else math.MaxUint64. Any

@@ -30,7 +30,8 @@ type cluster struct {
 	window        *congestion.Window // of its entries, which the broker needs before the node exists
 	tls           *raftlog.TLS       // nil: plain TCP between the nodes
 
-	relayed func(request []byte) ([]byte, error) // serves forwarded Kafka requests; nil without a Kafka listener
+	relayed    func(request []byte) ([]byte, error) // serves forwarded Kafka requests; nil without a Kafka listener
+	issuerKeys func() []byte
 
 	broker *broker.Broker
 	mu     sync.Mutex // orders the calls of the broker, which come from two goroutines
@@ -69,7 +70,7 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 		OnKeyBytes:    func(bytes uint64) { st.engine.LimitIdempotencyKeyBytes(int64(bytes)) },
 		CheckpointAt:  st.Checkpoint,
 		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
-		OfferFailed:  st.maintenance.OfferFailed,
+		OfferFailed: st.maintenance.OfferFailed, IssuerKeys: cl.issuerKeys,
 		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,
 	})
 	return err

@@ -82,7 +82,9 @@ func Open(o Options) (*Server, error) {
 		}
 		return nil, err
 	}
+	keys := loadIssuerKeys(s.store, s.secrets.tokens)
 	if cl := s.store.cluster; cl != nil {
+		cl.issuerKeys = func() []byte { return keys.snapshots().encode() }
 		if err := cl.start(s.store, s.broker, s.listener.Backend()); err != nil {
 			return nil, errors.Join(err, s.closeUnserved())
 		}
@@ -95,6 +97,9 @@ func Open(o Options) (*Server, error) {
 		return nil, s.closeUnserved()
 	}
 	s.store.startBackground(s.broker)
+	if c.BearerTokensFile != "" { // Only a file can name issuers.
+		s.store.tasks.Go(keys.run)
+	}
 	return s, nil
 }
 

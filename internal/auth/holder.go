@@ -3,6 +3,7 @@ package auth
 import (
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,10 +106,23 @@ func (h *Holder) publish(t *Tokens) {
 
 // RefreshKeys begins the fetches that are due. It is to be called every few seconds.
 func (h *Holder) RefreshKeys() {
-	for _, i := range h.Load().issuers {
-		i.keys.Refresh(&h.fetcher)
+	for _, keys := range h.Load().FetchedKeys() {
+		keys.Refresh(&h.fetcher)
 	}
 }
+
+// FetchedKeys lists the keys that do not come from a file, once for each issuer.
+func (t *Tokens) FetchedKeys() (all []*jwt.Keys) {
+	for _, i := range t.issuers {
+		if i.keys.IsFetched() && !slices.Contains(all, i.keys) {
+			all = append(all, i.keys)
+		}
+	}
+	return all
+}
+
+// Fetcher is what fetches them. Its hooks may be set until the first fetch.
+func (h *Holder) Fetcher() *jwt.Fetcher { return &h.fetcher }
 
 // FailedIssuer is an issuer whose keys could not be fetched at the last try.
 type FailedIssuer struct {

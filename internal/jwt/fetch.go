@@ -31,6 +31,8 @@ type Fetcher struct {
 	Direct    http.RoundTripper // for an issuer's own URL
 	Logger    *slog.Logger
 	Withdrawn func() // is called when an issuer no longer lists a key
+	Changed   func() // is called when an issuer's keys have changed; may be nil
+	AskPeers  func() // is called after a failed fetch, and may block to have Keys.Adopt called; may be nil
 }
 
 // CheckDiscoverable refuses an issuer whose keys cannot safely be fetched from its own URL.

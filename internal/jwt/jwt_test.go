@@ -168,6 +168,47 @@ func TestFetchesAreLimited(t *testing.T) {
 	})
 }
 
+func TestOnlyNewerKeysOfTheSameSourceAreAdopted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		issuer := jwttest.New(t, "https://issuer.test")
+		f := &Fetcher{Direct: inProcess{issuer}, Logger: slog.New(slog.DiscardHandler), Withdrawn: func() {}}
+		fetchAnew := func() (*Keys, *Token) {
+			issuer.Rotate()
+			issuer.Rotate()
+			keys := NewKeys(Source{Issuer: issuer.URL})
+			keys.Refresh(f)
+			time.Sleep(time.Second)
+			return keys, mustParse(t, issuer.Sign("s", nil))
+		}
+		pass := func(from, to *Keys) {
+			s, _ := from.Snapshot()
+			testkit.Must(t, to.Adopt(s, time.Now(), f))
+		}
+		knows := func(k *Keys, token *Token) bool {
+			_, err := k.Verify(token, time.Now())
+			return err == nil
+		}
+		older, withdrawn := fetchAnew()
+		newer, current := fetchAnew()
+		other := NewKeys(Source{Issuer: issuer.URL, Remote: "r"})
+		pass(older, newer)
+		pass(newer, other)
+		if knows(newer, withdrawn) || knows(other, current) {
+			t.Error("keys were adopted that are older, or from another source")
+		}
+
+		hang := make(chan struct{})
+		defer close(hang)
+		silent := *f
+		silent.Direct = inProcess{http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hang })}
+		time.AfterFunc(time.Second, func() { pass(newer, older) })
+		testkit.Must(t, older.Await(t.Context(), &silent, current))
+		if knows(older, withdrawn) || !knows(older, current) {
+			t.Error("the newer keys have not replaced the older")
+		}
+	})
+}
+
 func TestDiscoveryStaysAtTheIssuer(t *testing.T) {
 	const issuer = "https://issuer.test/realm"
 	for document, want := range map[string]string{

@@ -19,16 +19,18 @@ const (
 
 // Source says where an issuer's keys are fetched.
 type Source struct {
-	Issuer string // its URL, at which the key set is discovered,
-	Remote string // unless the key set is at the URL of this remote
+	Issuer string `json:"issuer"`           // its URL, at which the key set is discovered,
+	Remote string `json:"remote,omitempty"` // unless the key set is at the URL of this remote
 }
 
 // Keys are the present keys of an issuer. A fetch that fails leaves them as they are. Any goroutine may use them.
 type Keys struct {
 	source Source                 // zero if they come from a file
-	set    atomic.Pointer[keySet] // replaced as a whole by a fetch
+	set    atomic.Pointer[keySet] // replaced as a whole, with mu held
 
 	mu           sync.Mutex
+	fetched      time.Time     // when the fetch of set began, on whichever node
+	changed      chan struct{} // is closed and replaced when the keys change
 	done         chan struct{} // of the fetch that is under way or planned; nil: there is none
 	begun, ended int           // fetches
 	err          error         // of the last one
@@ -49,15 +51,16 @@ func ReadKeys(files textfile.Files, path string) (*Keys, error) {
 
 // NewKeys returns keys that have yet to be fetched.
 func NewKeys(source Source) *Keys {
-	k := &Keys{source: source}
+	k := &Keys{source: source, changed: make(chan struct{})}
 	k.set.Store(new(keySet))
 	return k
 }
 
 // SameSource reports whether both are fetched, and from the same place.
-func (k *Keys) SameSource(other *Keys) bool { return k.isFetched() && k.source == other.source }
+func (k *Keys) SameSource(other *Keys) bool { return k.IsFetched() && k.source == other.source }
 
-func (k *Keys) isFetched() bool { return k.source != Source{} }
+// IsFetched reports whether the keys come from the issuer, and not from a file.
+func (k *Keys) IsFetched() bool { return k.source != Source{} }
 
 // Verify checks the signature and the times. It is too slow for a loop.
 func (k *Keys) Verify(t *Token, now time.Time) (*Claims, error) { return k.set.Load().verify(t, now) }
@@ -68,14 +71,14 @@ func (k *Keys) HaveSigned(c *Claims) bool { return k.set.Load().has(c.signer) }
 // MayLack reports whether a fetch could bring the key of a token that Verify has refused with err.
 func (k *Keys) MayLack(t *Token, err error) bool {
 	byKey := errors.Is(err, ErrUnknownKey) || errors.Is(err, ErrSignature) || errors.Is(err, ErrAlgorithm)
-	return k.isFetched() && byKey && (errors.Is(err, ErrUnknownKey) || !k.set.Load().hasKeyOf(t))
+	return k.IsFetched() && byKey && (errors.Is(err, ErrUnknownKey) || !k.set.Load().hasKeyOf(t))
 }
 
 // Await returns nil once the key that t names is known, or a fetch that began after the call has succeeded. A token
 // waits for the limit on fetches rather than being refused by it, or a flood would shut out the issuer's next key.
 func (k *Keys) Await(ctx context.Context, f *Fetcher, t *Token) error {
 	k.mu.Lock()
-	wanted := k.begun + 1
+	wanted, changed := k.begun+1, k.changed
 	k.mu.Unlock()
 	for !k.set.Load().hasKeyOf(t) {
 		done, err := k.refetch(f, wanted)
@@ -84,6 +87,8 @@ func (k *Keys) Await(ctx context.Context, f *Fetcher, t *Token) error {
 		}
 		select {
 		case <-done:
+		case <-changed: // by another node's, while the fetch hangs
+			changed = nil
 		case <-ctx.Done():
 			return ErrUnavailable
 		}
@@ -112,7 +117,7 @@ func (k *Keys) refetch(f *Fetcher, wanted int) (done <-chan struct{}, err error)
 func (k *Keys) Refresh(f *Fetcher) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.isFetched() && k.done == nil && !time.Now().Before(k.refreshAt) {
+	if k.IsFetched() && k.done == nil && !time.Now().Before(k.refreshAt) {
 		k.fetchAfter(0, f)
 	}
 }
@@ -131,22 +136,40 @@ func (k *Keys) fetchAfter(wait time.Duration, f *Fetcher) {
 		k.mu.Lock()
 		k.begun++
 		k.mu.Unlock()
+		began := time.Now()
 		set, err := f.fetch(k.source)
 		if err == nil {
-			k.replace(set, f)
+			k.replace(set, began, f)
+		} else if f.AskPeers != nil {
+			f.AskPeers()
 		}
 		k.endFetch(f, err)
 	})
 }
 
-func (k *Keys) replace(set keySet, f *Fetcher) {
-	old := *k.set.Swap(&set)
-	withdrawn := slices.ContainsFunc(old, func(one *key) bool { return !set.has(one.thumbprint) })
-	if withdrawn || len(set) != len(old) {
-		f.Logger.Info("fetched an issuer's new keys", "issuer", k.source.Issuer, "keys", len(set))
+// replace takes a set unless the present one was fetched later, so that a withdrawn key does not come back.
+func (k *Keys) replace(set keySet, fetched time.Time, f *Fetcher) {
+	k.mu.Lock()
+	if fetched.Before(k.fetched) {
+		k.mu.Unlock()
+		return
 	}
+	old := *k.set.Swap(&set)
+	k.fetched = fetched
+	withdrawn := slices.ContainsFunc(old, func(one *key) bool { return !set.has(one.thumbprint) })
+	if !withdrawn && len(set) == len(old) {
+		k.mu.Unlock()
+		return
+	}
+	close(k.changed)
+	k.changed = make(chan struct{})
+	k.mu.Unlock()
+	f.Logger.Info("using an issuer's new keys", "issuer", k.source.Issuer, "keys", len(set), "fetched", fetched)
 	if withdrawn {
 		f.Withdrawn()
+	}
+	if f.Changed != nil {
+		f.Changed()
 	}
 }
 
