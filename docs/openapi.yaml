@@ -3128,7 +3128,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, clock, runner, pipeline, repeated_commit,
+                            backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             link, hand_over, group_loss, writes_refused, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}

@@ -65,6 +65,7 @@ func (s *Server) problems(l *health.List, details bool) {
 	}
 	if details {
 		s.secrets.tokenProblems(l)
+		s.secrets.reloadProblems(l)
 	}
 	if p, is := s.store.backupProblem(details); is {
 		l.Add(p)

@@ -24,7 +24,7 @@ import (
 )
 
 // secrets are the tokens, the certificates, the remotes, the routes and the signing key. Each is
-// reloaded independently: a bad file is logged, leaves the previous version in use, and does not affect the others. New
+// reloaded independently: a bad file is a problem, leaves the previous version in use, and affects no other. New
 // tokens end any activity that they no longer allow; certificates apply to new connections.
 type secrets struct {
 	c      *config.Config
@@ -119,7 +119,9 @@ func (s *secrets) logReload(what string, err error) {
 func (s *secrets) reloadTokens() error {
 	t, err := loadTokens(s.files, s.c, s.logger)
 	if err == nil {
-		s.tokens.Swap(t)
+		if added, removed := t.ChangesSince(s.tokens.Swap(t)); added+removed != "" {
+			s.logger.Info("tokens changed", "added", added, "removed", removed)
+		}
 		s.tokens.RefreshKeys()
 	}
 	return err

@@ -8,9 +8,6 @@ import (
 	"ayder/internal/health"
 )
 
-// tokenExpiryNotice is how long before a token expires it is a problem.
-const tokenExpiryNotice = 14 * 24 * time.Hour
-
 // tokenProblems are for operators alone: they would tell a tenant what to guess, and who else logs in.
 func (s *secrets) tokenProblems(l *health.List) {
 	tokens, now := s.tokens.Load(), s.clock.Now()
@@ -33,7 +30,7 @@ func (s *secrets) tokenProblems(l *health.List) {
 			})
 		}
 	}
-	for _, e := range tokens.ExpiringBefore(now.Add(tokenExpiryNotice)) {
+	for _, e := range tokens.ExpiringBefore(now.Add(auth.ExpiryNotice)) {
 		tense := "expires"
 		if !now.Before(e.At) {
 			tense = "has expired"

@@ -2,12 +2,15 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof"
 	"ayder/internal/clock"
+	"ayder/internal/health"
 )
 
 // watchInterval is how often the files of secrets are polled. Notifications would miss a symbolic link that is swapped
@@ -46,14 +49,31 @@ type secret struct {
 	paths func() []string
 	load  func() error
 
-	loaded, seen versions // at the last reload, and at the last poll
-	err          error    // of the last reload
+	loaded, seen versions              // at the last reload, and at the last poll
+	failure      atomic.Pointer[error] // of the last reload, or nil; the list of problems must not wait for one
 }
 
 func (s *secret) reload() error {
 	s.loaded = statFiles(s.fs, s.paths())
-	s.err = s.load()
-	return s.err
+	if err := s.load(); err != nil {
+		s.failure.Store(&err)
+		return err
+	}
+	s.failure.Store(nil)
+	return nil
+}
+
+// reloadProblems are for operators alone: they would tell a tenant that its token cannot be revoked.
+func (s *secrets) reloadProblems(l *health.List) {
+	for _, one := range s.all {
+		if err := one.failure.Load(); err != nil {
+			l.Add(health.Problem{
+				Kind: health.Reload, Subject: one.name,
+				Reason: fmt.Sprintf("it cannot reload its %s, and uses the previous version: %v", one.name, *err),
+				Advice: "correct the file; until then no change to it takes effect, and a restart may fail",
+			})
+		}
+	}
 }
 
 // stable reports whether the files are as at the last call. Until then a certificate may lack its key, or a token the
@@ -88,7 +108,7 @@ func (s *secrets) reloadIfChanged(time.Time) {
 			s.logReload(one.name, one.reload())
 			s.warnOfExpiry()
 			s.warnOfDamage()
-		case one.err != nil && one.reload() == nil:
+		case one.failure.Load() != nil && one.reload() == nil:
 			s.logReload(one.name, nil)
 		}
 	}

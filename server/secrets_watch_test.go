@@ -3,6 +3,7 @@ package server
 import (
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/auth"
+	"ayder/internal/health"
 	"ayder/server/config"
 	"ayder/test/testkit"
 )
@@ -39,11 +41,22 @@ func changedFilesAreReloaded(t *testing.T, fsys aof.FS) {
 			t.Fatalf("want %q %d times in:\n%s", line, want, log)
 		}
 	}
+	failing := func(want ...string) {
+		t.Helper()
+		var l health.List
+		s.reloadProblems(&l)
+		if !slices.EqualFunc(l.Problems, want, func(p health.Problem, name string) bool { return p.Subject == name }) {
+			t.Fatalf("%v, want %v", l.Problems, want)
+		}
+	}
 	after(3, "reloaded", 0)
+	failing()
 	write("tokens", "half")
 	after(1, "reloaded", 0)
 	write("tokens", "half@read")
 	after(5, "tokens reloaded", 1)
+	write("tokens", "other@admin;name=ann\nhalf@read")
+	after(5, `added=ann@admin removed=""`, 1)
 	testkit.Must(t, fsys.Remove(dir+"tokens"))
 	after(5, "tokens not reloaded", 1)
 	if s.tokens.Load().Find([]byte("half")) == nil {
@@ -51,14 +64,17 @@ func changedFilesAreReloaded(t *testing.T, fsys aof.FS) {
 	}
 	write("remotes", "r http://127.0.0.1:1/ token-file="+dir+"late")
 	after(5, "remotes reloaded", 0)
+	failing("tokens", "remotes")
 	write("late", "secret")
 	after(2, "remotes reloaded", 1)
+	failing("tokens")
 
 	s.all[0].load = func() error { return os.ErrPermission }
 	write("tokens", "new")
 	after(5, "reloaded", 1) // and the remotes are left alone
 	s.all[0].load = s.reloadTokens
 	after(5, "tokens reloaded", 1)
+	failing()
 }
 
 func TestOnlyRegularFilesAreWatched(t *testing.T) {

@@ -111,6 +111,9 @@ func (t *Tokens) Warnings() []Warning {
 	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, harm})
 }
 
+// ExpiryNotice is how long before a token expires it is a problem.
+const ExpiryNotice = 14 * 24 * time.Hour
+
 // Expiry is when a token or a rule expires.
 type Expiry struct {
 	Token string // as in a Warning

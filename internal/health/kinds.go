@@ -37,6 +37,7 @@ const (
 	Slow           Kind = "slow"
 	Certificate    Kind = "certificate"
 	Tokens         Kind = "tokens"
+	Reload         Kind = "reload"
 	Clock          Kind = "clock"
 	Runner         Kind = "runner"
 	Pipeline       Kind = "pipeline"
@@ -97,6 +98,7 @@ var Kinds = []KindInfo{
 	{Slow, Warning, ScopeOther, false},
 	{Certificate, Warning, ScopeOther, false},
 	{Tokens, Warning, ScopeOther, false},
+	{Reload, Warning, ScopeOther, false},
 	{Clock, Warning, ScopeNodes, true},
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},

@@ -18,6 +18,9 @@ var tokenCommands = []command{{
 	name: "token create", args: "NAME GRANT...", count: [2]int{2, -1}, build: createToken, notes: tokenNotes,
 	help: "Print a line with a random secret, for the server's file of tokens",
 }, {
+	name: "token check", args: "FILE", count: [2]int{1, 1}, build: checkTokens, notes: tokenCheckNotes,
+	help: "Check a file of tokens before it is deployed",
+}, {
 	name: "token show", count: [2]int{0, 0}, build: showToken,
 	help: "Show the name, the expiry and the grants of the token or JWT in use",
 }}

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"runtime"
+	"strings"
 	"testing"
 
 	"ayder/test/testkit"
@@ -27,6 +29,39 @@ func TestAnAppendedTokenGetsALineOfItsOwn(t *testing.T) {
 		}
 		if code != 0 || !regexp.MustCompile("^"+before+between+`\w{26}@read;name=new\n$`).Match(got) {
 			t.Errorf("exit status %d: %q", code, got)
+		}
+	}
+}
+
+func TestCheckingAFileOfTokens(t *testing.T) {
+	const secret = "Ab3dEf6hIj9kLm2nOp5q"
+	const start = secret + "@read\nissuer i https://i.test audience=a\njwt i groups=ops team=a admin\n"
+	for _, c := range []struct {
+		line, want   string
+		code, strict int
+	}{
+		{"", "errors: 0, warnings: 0", 0, 0},
+		{secret + "2@raed", `line 4: unknown role "raed"`, 1, 1},
+		{"expires=2030-01-31", "error: line 4: an option", 1, 1},
+		{"jwt i sub=a read=orders write=invoices", "error: line 4: a grant or an option", 1, 1},
+		{"jwt i gruops=a read", "did you mean groups?", 0, 1},
+		{"jwt i sub=a,b read", "as a whole", 0, 1},
+		{"jwt i sub==a read", "no != or ==", 0, 1},
+		{"jwt i sub=a read=shop.", "like a prefix", 0, 1},
+		{"issuer k https://k.test/.well-known/jwks.json audience=a", "warnings: 2", 0, 1},
+		{secret + "2@read;expires=2020-01-31", "only until 2020-01-31", 0, 1},
+	} {
+		path := t.TempDir() + "/tokens"
+		testkit.Must(t, os.WriteFile(path, []byte(start+c.line), 0o600))
+		var out strings.Builder
+		check := func(flags ...string) int {
+			args := append([]string{"token", "check", path}, flags...)
+			return Run(t.Context(), args, noEnv, Streams{Out: &out, Err: &out})
+		}
+		code, strict := check(), check("--strict", "-o", "json")
+		mustShow(t, out.String(), code, c.code, c.want, fmt.Sprintf(`{"ok":%v`, c.strict == 0))
+		if strict != c.strict || strings.Contains(out.String(), secret) {
+			t.Errorf("%s: with --strict %d: %s", c.line, strict, &out)
 		}
 	}
 }
