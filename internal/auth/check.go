@@ -28,7 +28,9 @@ func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 	case isScheme(scheme, "basic"):
 		scope = t.findBasic(credentials)
 	}
-	if scope == nil {
+	if scope == nil && bytes.Contains(credentials, []byte("@")) {
+		return nil, errWholeLine
+	} else if scope == nil {
 		return nil, errUnknown
 	}
 	return scope, nil
@@ -55,7 +57,7 @@ func (t *Tokens) JWTIn(authorizationHeader []byte) []byte {
 	} else if !isScheme(scheme, "bearer") {
 		return nil
 	}
-	if !t.IsJWT(token) {
+	if token = Unquote(token); !t.IsJWT(token) {
 		return nil
 	}
 	return token

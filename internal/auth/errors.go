@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"fmt"
 
 	"ayder/internal/jwt"
 )
@@ -12,6 +13,9 @@ var (
 
 	// errUnknown: the field names no token of ours, or a scheme other than Bearer and Basic. 401.
 	errUnknown = errors.New("token is unknown")
+
+	// errWholeLine is errUnknown for what may be a line of the file of tokens.
+	errWholeLine = fmt.Errorf("%w; of a line like SECRET@GRANTS, send only the secret", errUnknown)
 
 	// ErrExpired is the refusal of a scope whose time is over.
 	ErrExpired = errors.New("the token has expired")

@@ -45,7 +45,7 @@ func TestMistakesInGrants(t *testing.T) {
 		"read,write/shop.": "has no names", "read=a,": "unknown role", "read=": "is empty", "read=a/": "no name",
 		"read/shop.*": "no wildcard", "read=*": "no wildcard", "read/u.{sub}.": "only in a rule",
 		"read;name=a b": "a name must", "read;name=a;name=b": "twice", "read;expires=31.1.2030": "must be a date",
-		"read;expires=2030-01-31T12:00:00Z":            "in a file", // its colons would make two more tokens
+		"read;expires=2030-01-31T12:00:00":             "a time like", // its colons would make two more tokens
 		strings.Repeat("read=a,", grantsMax) + "admin": "more than",
 	} {
 		if _, err := Parse("t@" + scope); !strings.Contains(fmt.Sprint(err), want) {

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -53,6 +54,10 @@ func (t *Tokens) addLine(files textfile.Files, line []byte, number int) error {
 			return t.addRule(words[1:], number)
 		case "ticket-secret":
 			return t.setTicketSecret(words[1:])
+		}
+		// A comment may follow grants. After a bare secret it might hide them, as in SECRET #@read.
+		if len(words) == 1 && strings.Contains(words[0], "@") && bytes.HasPrefix(line, []byte(words[0])) {
+			line = line[:len(words[0])]
 		}
 	}
 	return t.add(line, number)

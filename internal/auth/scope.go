@@ -205,5 +205,5 @@ func parseExpiry(text string) (uint64, error) {
 			return uint64(at.UnixMilli()), nil
 		}
 	}
-	return 0, errors.New("expires must be a date like 2030-01-31 or, in a file, a time like 2030-01-31T12:00:00Z")
+	return 0, errors.New("expires must be a date like 2030-01-31 or a time like 2030-01-31T12:00:00Z")
 }

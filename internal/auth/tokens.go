@@ -48,6 +48,9 @@ type entry struct {
 // secret that ends in a slash is base64, and has capitals.
 var splitPrefix = regexp.MustCompile(`@[a-z+]+[/=][^:;@]*:[^:@A-Z]*/($|[:;"'\s])`)
 
+// listItem matches a token of a list, and the colon after it. Those in the time of its expiry separate nothing.
+var listItem = regexp.MustCompile(`([^:]*@[^:@]*;expires=[\d-]{10}T\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:\d\d)[^:@]*|[^:]*):`)
+
 // Parse reads the form of AYDER_BEARER_TOKENS, "t1@scope:t2:t3". An empty text is an empty set. Errors
 // name a faulty token by its position and an unknown role by its name.
 func Parse(text string) (*Tokens, error) {
@@ -59,7 +62,8 @@ func Parse(text string) (*Tokens, error) {
 		return nil, errors.New("a prefix seems to contain a colon, which separates tokens; write it as %3A")
 	}
 	position := 0
-	for token := range strings.SplitSeq(fromCList(text), ":") {
+	for _, token := range listItem.FindAllString(fromCList(text)+":", -1) {
+		token = strings.TrimSuffix(token, ":")
 		position++
 		if err := t.add([]byte(token), position); err != nil {
 			if directive(strings.Fields(token)) != "" {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	ayder "ayder/client"
 	"ayder/internal/typo"
 	"ayder/internal/units"
 )
@@ -235,7 +234,7 @@ func (s *session) chooseToken(flags *pflag.FlagSet) error {
 		s.tokenFile = ""
 		return nil
 	}
-	token, err := ayder.TokenFile(s.tokenFile)(s.ctx)
+	token, err := tokenFromFile(s.tokenFile)(s.ctx)
 	if err != nil {
 		return usagef("--token-file or AYDER_TOKEN_FILE: %v", err)
 	}

@@ -95,7 +95,7 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 // useTokenFile has the token come from a file, unless path is empty.
 func (c *client) useTokenFile(path string) {
 	if path != "" {
-		c.options.Token, c.options.TokenFunc = "", ayder.TokenFile(path)
+		c.options.Token, c.options.TokenFunc = "", tokenFromFile(path)
 	}
 }
 

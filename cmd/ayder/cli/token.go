@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	ayder "ayder/client"
 	"ayder/internal/auth"
+	"ayder/internal/textfile"
 	"ayder/internal/units"
 )
 
@@ -84,6 +87,23 @@ func needsLineBreak(out io.Writer) bool {
 	end := make([]byte, min(info.Size(), 256))
 	_, err = readable.ReadAt(end, info.Size()-int64(len(end)))
 	return err != nil || !awaitsToken.Match(end)
+}
+
+// tokenFromFile is the library's TokenFile, but also reads UTF-16, which Windows PowerShell's > writes.
+func tokenFromFile(path string) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		token, err := ayder.TokenFile(path)(ctx)
+		if err == nil {
+			return token, nil
+		}
+		if info, _ := os.Stat(path); info != nil && info.Mode().IsRegular() { // A pipe can be read only once.
+			if text, _ := os.ReadFile(path); textfile.IsUTF16(text) {
+				text, err = textfile.ToUTF8(text)
+				token = string(auth.Unquote(text))
+			}
+		}
+		return token, err
+	}
 }
 
 func showToken(*pflag.FlagSet) func(*session, []string) error {

@@ -65,3 +65,11 @@ func TestCheckingAFileOfTokens(t *testing.T) {
 		}
 	}
 }
+
+func TestATokenFileMayBeUTF16(t *testing.T) {
+	path := t.TempDir() + "/token"
+	testkit.Must(t, os.WriteFile(path, []byte("\xff\xfed\x00e\x00v\x00\r\x00\n\x00"), 0o600))
+	if token, err := tokenFromFile(path)(t.Context()); token != "dev" || err != nil {
+		t.Errorf("%q, %v", token, err)
+	}
+}
