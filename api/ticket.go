@@ -130,15 +130,22 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	if err := l.checkTicketURL(wanted); err != nil {
 		return reply{}, err
 	}
-	expiresMs, expires := uint64(0), "null"
+	wantedMs := uint64(0)
 	if ttlMs > 0 {
-		expiresMs = uint64(l.server.broker.Options().Clock.Now().UnixMilli()) + ttlMs
+		wantedMs = uint64(l.server.broker.Options().Clock.Now().UnixMilli()) + ttlMs
 	}
-	expiresMs, err := x.Scope.TicketExpiry(expiresMs)
+	expiresMs, err := x.Scope.TicketExpiry(wantedMs)
 	if err != nil {
 		return reply{}, problem.Forbidden.With("%v", err)
-	} else if expiresMs != 0 {
-		expires = strconv.FormatUint(expiresMs, 10)
+	}
+	endMs := auth.Earlier(expiresMs, x.Scope.ExpiresMs()) // A token's expiry is not signed, since it can be extended.
+	expires, warning := "null", ""
+	if endMs != 0 {
+		expires = strconv.FormatUint(endMs, 10)
+	}
+	if q.TTLMs != nil && endMs != wantedMs {
+		warning = fmt.Sprintf(`,"warning":"the ticket expires with the token or JWT that has made it, at %s; `+
+			`make it with a token that lasts longer"`, time.UnixMilli(int64(endMs)).UTC().Format(time.RFC3339))
 	}
 	// The URL is returned as it is signed, so that nodes of 0.2.0 accept it too.
 	path, query = canonicalPath(wanted.req.Path), canonicalQuery(wanted.req.Query)
@@ -150,8 +157,8 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	if query != "" {
 		query += "&"
 	}
-	l.body = fmt.Appendf(l.body[:0], `{"ok":true,"url":"%s?%sticket=%s","expires_ms":%s}`,
-		path, query, ticket, expires)
+	l.body = fmt.Appendf(l.body[:0], `{"ok":true,"url":"%s?%sticket=%s","expires_ms":%s%s}`,
+		path, query, ticket, expires, warning)
 	return reply{status: 200, body: l.body}, nil
 }
 

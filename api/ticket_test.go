@@ -48,6 +48,17 @@ func TestATicketIsForOneRequest(t *testing.T) {
 	}
 }
 
+func TestATicketTellsThatItEndsWithItsToken(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.server.options.Tokens.Swap(mustTokens(t, "dev@read;expires=2200-01-01"))
+	for ttl, shortened := range map[string]bool{"0": true, "1000": false} {
+		m := f.expect(200, "POST", "/broker/tickets", `{"url":"/kv/a/k","ttl_ms":`+ttl+`}`)
+		if (m["expires_ms"] == 7258118400000.0) != shortened || (m["warning"] != nil) != shortened {
+			t.Errorf("ttl_ms %s: %v", ttl, m)
+		}
+	}
+}
+
 func TestTicketsThatAreRefused(t *testing.T) {
 	f := newFixture(t, "auto")
 	for _, c := range []struct{ token, body, code string }{

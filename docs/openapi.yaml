@@ -2889,7 +2889,8 @@ paths:
                 properties:
                   ok: {type: boolean, x-const: true}
                   url: {type: string}
-                  expires_ms: {type: [integer, 'null'], format: int64}
+                  expires_ms: {type: [integer, 'null'], format: int64, description: 'at the latest when the caller''s token or JWT expires'}
+                  warning: {type: string, description: 'if that is sooner than `ttl_ms` asks for'}
         default: {$ref: '#/components/responses/Error'}
   /health:
     get:

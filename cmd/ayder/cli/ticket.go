@@ -17,7 +17,7 @@ var ticketCommands = []command{{
 
 func ticket(f *pflag.FlagSet) func(*session, []string) error {
 	method := f.StringP("method", "X", http.MethodGet, "the method that the URL is for")
-	ttl := ageFlag(f, "ttl", "how long it is valid (default 10m; 0: for ever)")
+	ttl := ageFlag(f, "ttl", "how long it is valid (default 10m; 0: as long as the token)")
 	endStreams := f.Bool("end-streams", false, "end its open streams when it expires")
 	return func(s *session, args []string) (err error) {
 		command := map[string]any{"url": args[0], "method": strings.ToUpper(*method)}
@@ -34,7 +34,7 @@ func ticket(f *pflag.FlagSet) func(*session, []string) error {
 		if s.json {
 			return s.printAnswer(q)
 		}
-		var signed struct{ URL string }
+		var signed struct{ URL, Warning string }
 		server := s.client.servers[0].String()
 		err = s.client.exchange(s.ctx, q, func(resp *http.Response) error {
 			if s.client.servers[0].Path != "" { // the library may have dropped it
@@ -48,6 +48,9 @@ func ticket(f *pflag.FlagSet) func(*session, []string) error {
 		})
 		if err != nil {
 			return err
+		}
+		if signed.Warning != "" {
+			s.warn("%s", signed.Warning)
 		}
 		_, err = fmt.Fprintf(s.Out, "%s%s\n", server, signed.URL)
 		return err

@@ -13,11 +13,11 @@ func TestATicketHasTheServersPathOnlyBehindAProxy(t *testing.T) {
 			http.Error(w, `{"ok":false,"error":"not_found","docs":"/docs/errors"}`, http.StatusNotFound)
 			return
 		}
-		fmt.Fprint(w, `{"url":"/x?ticket=t"}`)
+		fmt.Fprint(w, `{"url":"/x?ticket=t","warning":"it is short"}`)
 	}))
 	defer s.Close()
 	out, code := run(t, s.URL+"/console/", "ticket", "/x")
 	mustShow(t, out, code, 0, "ignoring the path in "+s.URL+"/console", "\n"+s.URL+"/x?ticket=t\n")
 	out, code = run(t, s.URL+"/proxy/", "ticket", "/x")
-	mustShow(t, out, code, 0, s.URL+"/proxy/x?ticket=t\n")
+	mustShow(t, out, code, 0, s.URL+"/proxy/x?ticket=t\n", "warning: it is short")
 }
