@@ -22,6 +22,9 @@ func TestSettingsHaveNoSecrets(t *testing.T) {
 		`{"url":"https://ann:1/secret@host"}`:                      "url=(hidden)",
 		`{"url":"secret","remote":"https://host/secret"}`:          "remote=(hidden) url=(hidden)",
 		`{"path":"/secret","paused":true,"new":"secret"}`:          "new=(hidden) path=(hidden) paused=true",
+		`{"ttl_ms":"7d","max_bytes":"1GiB"}`:                       "max_bytes=1GiB ttl_ms=7d",
+		`{"ttl_ms":"secret","key":"7d"}`:                           "key=(hidden) ttl_ms=(hidden)",
+		`{"compatibility":"NONE"}`:                                 "compatibility=NONE",
 		`{"key":"ann","value":7,"headers":{"name":"secret"}}`:      "headers=(hidden) key=(hidden) value=(hidden)",
 
 		`{"query":{"source":{"topic":"t"},"filter":["ann"]}}`: "query.filter=(hidden) query.source.topic=t",

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ayder/internal/textfile"
+	"ayder/internal/units"
 )
 
 // Hidden stands for a value that may be a secret or a user's data.
@@ -21,9 +22,9 @@ const depthMax = 3 // of the members that are shown, as in query.source.topic
 // shown are the members whose strings and objects are names or settings. The others are hidden, so that a new secret is
 // safe without a change here.
 var shown = strings.Fields(`
-	advertise_addr compaction content_type cron dead_letter_topic default_retention from http_addr https_addr into join
-	left mode name node_id pull push query queue queue_settings remote retain right settings skip_if_busy source start
-	step to topic zone`)
+	advertise_addr compaction compatibility content_type cron dead_letter_topic default_retention from group http_addr
+	https_addr into join left link mode name node_id pull push query queue queue_settings remote retain right settings
+	skip_if_busy source start step to topic type window zone`)
 
 // Settings returns the members of a JSON body, without those that may hold a secret or a message.
 func Settings(body []byte) []Field {
@@ -67,9 +68,22 @@ func valueOf(name string, value any) string {
 			return originOf(v)
 		} else if slices.Contains(shown, name) && !strings.Contains(v, "://") { // A URL may be in the wrong member.
 			return v
+		} else if isQuantity(name, v) {
+			return v
 		}
 	}
 	return Hidden
+}
+
+// isQuantity reports whether a member is a time or a size, with its unit.
+func isQuantity(name, text string) (is bool) {
+	switch {
+	case strings.HasSuffix(name, "_ms"):
+		_, is = units.ParseDuration(text)
+	case strings.HasSuffix(name, "_bytes"):
+		_, is = units.ParseSize(text)
+	}
+	return is
 }
 
 // originOf leaves out a URL's password, path and query, each of which is the secret of some webhooks. A password with a
