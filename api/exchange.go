@@ -357,7 +357,8 @@ func (l *loop) resolve(x *exchange) (err error) {
 // noMethod handles a path that exists but lacks this method, with an OPTIONS response or 405.
 func (l *loop) noMethod(x *exchange, n *node) error {
 	if x.req.Method == httpparse.OPTIONS {
-		x.conn.preflight = "Allow: " + n.allow + "\r\n" + l.server.cors.preflight(n, x.req)
+		x.conn.preflight = "Allow: " + n.allow + "\r\n" + l.server.cors.preflight(n, x.req) +
+			l.gate.allowDelivery(x, n.byMethod[httpparse.POST])
 		return nil
 	}
 	e := *wire.ErrMethod

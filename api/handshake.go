@@ -39,3 +39,19 @@ func answerHandshake(l *loop, x *exchange) (reply, error) {
 	l.body = append(l.body[:0], challenge...)
 	return reply{status: 200, contentType: "text/plain", header: challengeHeader, body: l.body, tentative: true}, nil
 }
+
+// allowDelivery returns the headers that answer the handshake of CloudEvents' webhooks, which is an OPTIONS. That keeps
+// strangers from directing a sender at this server, so only a valid ticket or a token that writes gets them.
+func (g *gate) allowDelivery(x *exchange, post *route) string {
+	origin := x.req.Lookup("webhook-request-origin")
+	if len(origin) == 0 || post == nil || !post.takesTickets() {
+		return ""
+	}
+	if _, err := g.authorize(&exchange{conn: x.conn, req: x.req, route: post}, post); err != nil {
+		return ""
+	}
+	if !isToken(origin) {
+		origin = []byte("*")
+	}
+	return "WebHook-Allowed-Origin: " + string(origin) + "\r\nWebHook-Allowed-Rate: *\r\n"
+}

@@ -113,3 +113,21 @@ func TestASendersURLIsCheckedWhenItsTicketIsIssued(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHandshakeOfCloudEventsNeedsTheRightToPost(t *testing.T) {
+	f := newFixture(t, "auto")
+	url := f.ticket("dev", `{"method":"POST","url":"/cloudevents/t"}`)
+	for _, c := range []struct{ url, login, want string }{
+		{url, "", "sender.test"},
+		{f.hook("produce"), "", "sender.test"},
+		{"/cloudevents/t", "Bearer dev", "sender.test"},
+		{"/cloudevents/t", "Bearer reader", ""},
+		{"/cloudevents/t", "", ""},
+		{strings.Replace(url, "/t?", "/u?", 1), "", ""},
+	} {
+		status, _, h := f.raw("OPTIONS", c.url, "", "Authorization", c.login, "WebHook-Request-Origin", "sender.test")
+		if status != 204 || h.Get("WebHook-Allowed-Origin") != c.want {
+			t.Errorf("%v: %d %v", c, status, h)
+		}
+	}
+}

@@ -63,6 +63,11 @@ func (c *Call) RequireUnchangedHeaders() error {
 	return c.broker.options.require(raftlog.FeatureUnchangedHeaders)
 }
 
+// RequireSignatureHeaders is RequirePush for raftlog.FeatureSignatureHeaders.
+func (c *Call) RequireSignatureHeaders() error {
+	return c.broker.options.require(raftlog.FeatureSignatureHeaders)
+}
+
 // NewWorker begins to work for the queue group with that id. Close must follow.
 func (r *Runner) NewWorker(topic, group string, id uint64) (*Worker, error) {
 	w := &Worker{call: r.Call, verdictCall: r.newLastingCall(), woken: make(chan struct{}, 1)}

@@ -1706,7 +1706,7 @@ paths:
                 url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
                 content_type: {type: string, description: 'by default JSON or binary, as each value is'}
                 pass_headers: {type: boolean, description: 'send a message''s content-type, traceparent, tracestate and CloudEvent attributes without the prefix X-Ayder-H-'}
-                unchanged_headers: {type: array, maxItems: 32, items: {type: string}, description: 'the headers of a message to send without the prefix X-Ayder-H-, whatever their case; an empty list ends that. Refused are push''s own, those that frame a request or belong to its connection, Authorization, Cookie, Forwarded, X-Forwarded-* and X-Real-IP. A remote''s `header-file` goes first'}
+                unchanged_headers: {type: array, maxItems: 32, items: {type: string}, description: 'the headers of a message to send without the prefix X-Ayder-H-, whatever their case; an empty list ends that. With all of webhook-id, webhook-timestamp and webhook-signature, push''s own get the prefix `ayder-`. Refused are push''s other headers, those that frame a request or belong to its connection, Authorization, Cookie, Forwarded, X-Forwarded-* and X-Real-IP. A remote''s `header-file` goes first'}
                 concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
                 timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
                 rate: {type: number, minimum: 0, maximum: 1000000, description: 'requests a second, from 0.001; 0 means no limit. A twentieth of a second''s worth may go at once'}
@@ -2864,7 +2864,7 @@ paths:
         `/broker/consume` or `/cloudevents` may append to page and to resume.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
-        to post messages get an empty 200, and store nothing.
+        to post messages get an empty 200, and store nothing. OPTIONS with `WebHook-Request-Origin` gets `WebHook-Allowed-Origin`.
       requestBody:
         required: true
         content:

@@ -92,7 +92,7 @@ type Change struct {
 func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, error) {
 	e = cmp.Or(e, &endpoint{Settings: Settings{Concurrency: 8, TimeoutMs: 15_000}})
 	paused, passed := e.Settings, e.PassHeaders
-	listed := len(e.UnchangedHeaders) > 0
+	listed, signed := len(e.UnchangedHeaders) > 0, passesSignature(e.UnchangedHeaders)
 	paused.Paused = true
 	change.Edit(&e.Settings)
 	if err := c.CheckName("remote", []byte(e.Remote)); err != nil && e.Remote != "" {
@@ -105,6 +105,9 @@ func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, 
 		return nil, err
 	}
 	if err := c.RequireUnchangedHeaders(); err != nil && len(e.UnchangedHeaders) > 0 && !listed {
+		return nil, err
+	}
+	if err := c.RequireSignatureHeaders(); err != nil && passesSignature(e.UnchangedHeaders) && !signed {
 		return nil, err
 	}
 	if k := s.key.Load(); k != nil && (change.Rotate || e.Salts == nil) {

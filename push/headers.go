@@ -55,9 +55,13 @@ func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
 	}
 	id, now := s.messageID(s.runner.Definition.Name, d), strconv.FormatInt(s.options.Clock.Now().Unix(), 10)
 	h["User-Agent"] = []string{"Ayder"}
-	h["webhook-id"] = []string{id}
-	h["webhook-timestamp"] = []string{now}
-	h["webhook-signature"] = []string{signature(secrets, id, now, m.Value)}
+	prefix := ""
+	if passesSignature(s.UnchangedHeaders) {
+		prefix = "ayder-"
+	}
+	h[prefix+"webhook-id"] = []string{id}
+	h[prefix+"webhook-timestamp"] = []string{now}
+	h[prefix+"webhook-signature"] = []string{signature(secrets, id, now, m.Value)}
 	h["Ayder-Topic"] = []string{s.runner.Definition.Topic}
 	h["Ayder-Partition"] = []string{strconv.FormatUint(uint64(d.Partition), 10)}
 	h["Ayder-Offset"] = []string{strconv.FormatUint(d.Offset, 10)}

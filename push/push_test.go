@@ -132,6 +132,20 @@ func TestListedHeadersAreSentUnchanged(t *testing.T) {
 	}
 }
 
+func TestASendersStandardSignatureTakesThePlaceOfOurs(t *testing.T) {
+	s := sender{Service: &Service{options: Options{Clock: clock.System{}}}}
+	s.runner = &broker.Runner{Definition: new(engine.Definition)}
+	s.UnchangedHeaders = []string{"Webhook-ID", "webhook-timestamp", "webhook-signature"}
+	testkit.Must(t, checkUnchanged(s.UnchangedHeaders))
+	m := &record.Record{Headers: headers("webhook-id", "x", "webhook-timestamp", "x", "webhook-signature", "x")}
+	h := s.header(&broker.Delivery{Message: m}, []key{key("k")})
+	for _, name := range signatureHeaders {
+		if h.Get(name) != "x" || h[name] != nil || len(h["ayder-"+name]) != 1 {
+			t.Errorf("%s: %v", name, h)
+		}
+	}
+}
+
 func TestNoListOverridesTheHeadersOfPushOrOfItsConnection(t *testing.T) {
 	refused := []string{
 		"", "*", "a b", "Host", "Content-Length", "content-encoding", "Transfer-Encoding", "Connection", "TE",

@@ -22,6 +22,18 @@ var reservedHeaders = []string{
 	"authorization", "cookie", "forwarded", "x-forwarded-", "x-real-ip",
 }
 
+// signatureHeaders are those of Standard Webhooks. An endpoint that lists them all passes on a sender's, and push's own
+// then begin with "ayder-". A mix of both could not be verified.
+var signatureHeaders = []string{"webhook-id", "webhook-timestamp", "webhook-signature"}
+
+func passesSignature(names []string) bool {
+	return !slices.ContainsFunc(signatureHeaders, func(name string) bool { return !hasName(names, name) })
+}
+
+func hasName(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
+}
+
 func checkUnchanged(names []string) error {
 	if len(names) > unchangedMax {
 		return fmt.Errorf("unchanged_headers may have %d names", unchangedMax)
@@ -31,6 +43,10 @@ func checkUnchanged(names []string) error {
 		case name == "" || len(name) > record.HeaderNameMax || strings.ContainsFunc(name, endsToken) ||
 			strings.Contains(name, "*"):
 			return fmt.Errorf("unchanged_headers: %.80q is not the name of a header", name)
+		case hasName(signatureHeaders, name):
+			if !passesSignature(names) {
+				return fmt.Errorf("unchanged_headers: list all of %s, or none", strings.Join(signatureHeaders, ", "))
+			}
 		case isReserved(name):
 			return fmt.Errorf("unchanged_headers: a message may not set %s; it arrives as X-Ayder-H-%[1]s", name)
 		}
@@ -48,7 +64,6 @@ func isReserved(name string) bool {
 
 // sendsUnchanged reports whether a message's header is listed, and has a value that HTTP can carry under that name.
 func (e *Settings) sendsUnchanged(name, value []byte) bool {
-	isName := func(other string) bool { return strings.EqualFold(other, string(name)) }
-	return slices.ContainsFunc(e.UnchangedHeaders, isName) && !bytes.ContainsFunc(value, isControl) &&
-		(!isName("content-type") || isMediaType(string(value)))
+	return hasName(e.UnchangedHeaders, string(name)) && !bytes.ContainsFunc(value, isControl) &&
+		(!strings.EqualFold(string(name), "content-type") || isMediaType(string(value)))
 }

@@ -50,6 +50,7 @@ const (
 	FeatureSessions Feature = transport.MinorHistory // an older node would find none in a checkpoint
 
 	FeatureUnchangedHeaders Feature = transport.MinorHeaders // an older leader would push them with the prefix
+	FeatureSignatureHeaders Feature = transport.MinorLogins  // an older leader would push its own beside them
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

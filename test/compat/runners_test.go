@@ -42,7 +42,15 @@ func TestSchedulesWaitForTheLastOldRelease(t *testing.T) {
 
 // A leader of 0.5.0 would send the headers with their prefix, and forget the list at the endpoint's next change.
 func TestUnchangedHeadersWaitForTheLastOldRelease(t *testing.T) {
-	older := proc.V05.Binary(t)
+	headersWaitFor(t, proc.V05.Binary(t), `"x-signature"`)
+}
+
+// A leader of 0.6.0 would send its own signature under the same names.
+func TestSignatureHeadersWaitForTheLastOldRelease(t *testing.T) {
+	headersWaitFor(t, proc.V06.Binary(t), `"webhook-id","webhook-timestamp","webhook-signature"`)
+}
+
+func headersWaitFor(t *testing.T, older, names string) {
 	t.Parallel()
 	g := cluster.Prepare(t, 3, proc.Options{Args: testkit.MustPushFlags(t, "r http://127.0.0.1")})
 	last, current := g.Nodes[2], g.Nodes[2].Options.Bin
@@ -54,7 +62,7 @@ func TestUnchangedHeadersWaitForTheLastOldRelease(t *testing.T) {
 		r, _ := g.Ask(g.Nodes[0], "PUT", "/broker/queues/t/g/push", []byte(`{"remote":"r","paused":true`+more+`}`))
 		return r
 	}
-	const list = `,"unchanged_headers":["x-signature"]`
+	list := `,"unchanged_headers":[` + names + `]`
 	testkit.Eventually(t, "an endpoint without a list is made", func() bool { return put("").Status/100 == 2 })
 	testkit.Eventually(t, "the leader refuses", func() bool {
 		r := put(list)
