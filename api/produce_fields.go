@@ -46,6 +46,10 @@ func (l *loop) takeKeys(x *exchange) (reply, error) {
 	if x.keys == nil {
 		found := s.keysInHead(x)
 		if s.readsBody() && (len(x.lines.Text(x.body)) > inlineLinesBytes || x.lines.Count > inlineLinesMax) {
+			// The envelopes of short lines take many times the body, so they are reserved before they are made.
+			if x.lines.Count <= splitMessagesMax && !l.reserveUpload(x, x.bodyBytesWith(x.lines.Count)) {
+				return reply{}, errUploads
+			}
 			return l.prepare(x, func(k detachedRequest) error { return found.complete(s, k.exchange) })
 		}
 		if err := found.complete(s, x); err != nil {

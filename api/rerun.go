@@ -121,7 +121,7 @@ func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, er
 	k := l.detach(x)
 	k.queued = slow.ForWorker
 	done := func(err error) {
-		if c := k.conn; err == nil && c.loop == l && !c.gone() && !c.reserve(k.exchange, k.bodyBytes()) {
+		if err == nil && !l.reserveUpload(k.exchange, k.bodyBytes()) {
 			err = errUploads
 		}
 		l.rerunUnless(k, err)

@@ -38,15 +38,24 @@ func (c *conn) reserve(x *exchange, size int) bool {
 	return c.upload.Reserve(size, nil)
 }
 
+// reserveUpload is reserve on any loop. Only the connection's own can count, and only while the client is there.
+func (l *loop) reserveUpload(x *exchange, size int) bool {
+	return x.conn.loop != l || x.conn.gone() || x.conn.reserve(x, size)
+}
+
 // bodyBytes is the memory of the body, and of what was decoded from it.
 func (x *exchange) bodyBytes() int {
 	if x.atomic != nil {
 		return 2*len(x.body) + len(x.atomic.Ops)*int(unsafe.Sizeof(x.atomic.Ops[0]))
 	}
-	n := len(x.lines.Envelopes)
 	if x.cloud != nil {
-		n = len(x.cloud.events)
+		return x.bodyBytesWith(len(x.cloud.events))
 	}
+	return x.bodyBytesWith(len(x.lines.Envelopes))
+}
+
+// bodyBytesWith is bodyBytes with n decoded events or envelopes.
+func (x *exchange) bodyBytesWith(n int) int {
 	if n == 0 {
 		return len(x.body) + len(x.lines.Converted)
 	}

@@ -4,9 +4,12 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 const uploadBytes = 200_000
@@ -162,5 +165,24 @@ func TestRefusedUploadsCountAsOverload(t *testing.T) {
 	f.announce(t, "POST /broker/topics/t/produce HTTP/1.1\r\n") // is refused for another reason
 	if r, _ := log.Refusals(); r.Count != seeded+1 || !strings.Contains(r.Reason, "--upload-bytes") {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestKeyedLinesAreRefusedBeforeTheyTakeMemory(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	const lines = 60_000 // so that the body itself needs no reservation
+	f := uploadFixture(t, "auto")
+	uploads := f.server.broker.Uploads().Writers
+	others := uploads.Claim(nil)
+	others.Resize(uploads.Stats().Limit)
+	defer others.Release()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f.expect(503, "POST", "/broker/topics/t/produce-ndjson?format=raw&key_from=json:i", strings.Repeat("\n", lines))
+	runtime.ReadMemStats(&after)
+	if took := after.TotalAlloc - before.TotalAlloc; took > lines*decodedBytes/2 {
+		t.Errorf("the refused request has allocated %d bytes", took)
 	}
 }
