@@ -30,6 +30,9 @@ func (g *gate) authorize(x *exchange, r *route) (*auth.Scope, error) {
 	}
 	x.Engine = g.loop.server.broker.Engine()
 	scope, err := g.authenticate(x)
+	if !x.owned {
+		x.token = scope
+	}
 	if err == nil && !x.owned && g.expired(scope) { // what has come in time is finished, but endsMs ends its waits
 		err = auth.ErrExpired
 	}

@@ -64,7 +64,7 @@ type meta struct {
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
 	audit     *auditedCall      // nil unless its route is audited
-	token     *auth.Scope       // of its first run; for the slow log, like the next two
+	token     *auth.Scope       // of its first run, even if refused; for the logs, like the next two
 	topicID   uint32
 	bodySize  uint32
 	age       readAge // of the follower, when it read
@@ -81,14 +81,15 @@ const (
 	isHTTP10
 	wantsClose
 	wantsTiming
-	inParts       // it is written in several commits (split.go)
-	likeC         // it is answered as by the C program (compat.go)
-	hasBatch      // its response has Ayder-Batch-Id (ownwrites.go)
-	relayed       // another node serves it (relay.go)
-	wantsHistory  // in Ayder-Batch-Id
-	routedByOlder // see proxy.RoutedByOlder
-	midStream     // its response has begun, and can only get another page or end (page_stream.go)
-	missedNothing // up to the offset at which it waits in a partition (see passPage)
+	inParts        // it is written in several commits (split.go)
+	likeC          // it is answered as by the C program (compat.go)
+	hasBatch       // its response has Ayder-Batch-Id (ownwrites.go)
+	relayed        // another node serves it (relay.go)
+	wantsHistory   // in Ayder-Batch-Id
+	routedByOlder  // see proxy.RoutedByOlder
+	midStream      // its response has begun, and can only get another page or end (page_stream.go)
+	missedNothing  // up to the offset at which it waits in a partition (see passPage)
+	produceCounted // see countProduce
 )
 
 // given returns h, unless the client could not send it back the way that the request has come.
@@ -145,7 +146,6 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		return nil, err
 	}
 	if !x.owned {
-		x.token = x.Scope
 		l.countProduce(x)
 		if x.abandoned(x.complete) {
 			return nil, wire.ErrAbandoned

@@ -72,7 +72,7 @@ func (x *exchange) commitRequest() (q ops.Commit, err error) {
 	if err := q.Check(); err != nil {
 		return q, err
 	}
-	return q, x.CheckTopic([]byte(q.Topic))
+	return q, x.CheckGroup([]byte(q.Topic), []byte(q.Group))
 }
 
 // heartbeat reports that a member is alive, and which generation it is acting on. A heartbeat without a generation

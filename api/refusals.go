@@ -9,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/auth"
 	"ayder/internal/warn"
 )
 
@@ -31,18 +32,20 @@ func (l *loop) warn(c *conn, m *meta, e *wire.Error) {
 	if int(m.route) != routeOther {
 		reason = routeNames[m.route] + ": " + reason
 	}
-	l.logLimited(c, turnedAway, e.Code, reason)
+	l.logLimited(c, m.token, turnedAway, e.Code, reason)
 }
 
-// logLimited logs about a client, unless its host was logged for that kind of reason within the minute.
-func (l *loop) logLimited(c *conn, message, kind, reason string) {
+// logLimited logs about a client, unless it was logged for that kind of reason within the minute.
+func (l *loop) logLimited(c *conn, token *auth.Scope, message, kind, reason string) {
 	s := l.server
-	l.at(c.loop, func() { s.refusals.Log(s.broker.Options().Logger, message, c.net.RemoteAddr(), kind, reason) })
+	l.at(c.loop, func() {
+		s.refusals.LogToken(s.broker.Options().Logger, message, c.net.RemoteAddr(), token.Name(), kind, reason)
+	})
 }
 
 // warnOfProduce logs a warning of a produce's response, which its sender may show to nobody.
 func (l *loop) warnOfProduce(x *exchange, warning string) {
-	l.logLimited(x.conn, "a produce has a warning", "warning", x.route.nameFor(x.args.topic)+": "+warning)
+	l.logLimited(x.conn, x.token, "a produce has a warning", "warning", x.route.nameFor(x.args.topic)+": "+warning)
 }
 
 // produces reports whether r appends messages to the topic in its path.
@@ -60,6 +63,7 @@ func (s *Server) RefusedWrites() *warn.Topics { return &s.plain.RefusedWrites }
 // countProduce is called once for each request that its token allows.
 func (l *loop) countProduce(x *exchange) {
 	if x.route.produces() {
+		x.flags |= produceCounted
 		warn.Count(l.server.RefusedWrites(), x.args.topic)
 	}
 }
@@ -96,15 +100,15 @@ func (l *loop) noteRefusedProduce(x *exchange, err error) {
 		return // This is how ayder produce asks whether a server knows route=key.
 	}
 	if topic == nil {
-		l.logLimited(x.conn, turnedAway, e.Code, routeNames[r.id]+": "+e.Error())
+		l.logLimited(x.conn, x.token, turnedAway, e.Code, routeNames[r.id]+": "+e.Error())
 		return
 	}
-	l.logLimited(x.conn, turnedAway, e.Code, r.nameFor(topic)+": "+e.Error())
+	l.logLimited(x.conn, x.token, turnedAway, e.Code, r.nameFor(topic)+": "+e.Error())
 	exists := l.engine.Topic(topic) != nil
 	if !exists && (x.Scope == nil || x.CheckTopic(topic) != nil) { // or a stranger could put any name into the list
 		return
 	}
-	if x.token == nil { // it has not come as far as countProduce
+	if x.flags&produceCounted == 0 {
 		warn.Count(l.server.RefusedWrites(), topic)
 	}
 	_, at := l.server.broker.Options().Clock.Read()

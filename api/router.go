@@ -192,10 +192,7 @@ func (x *exchange) putPath(name string, v []byte) error {
 		if strings.HasPrefix(x.route.path, "/broker/queues/") && !engine.ValidName(v) { // topics are named after it
 			return problem.BadGroup.With("a queue group's name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
 		}
-		a.group = v
-		if !engine.ValidGroup(v) {
-			return problem.BadGroup
-		}
+		return x.putGroup(v)
 	case "schedule", "link":
 		if !engine.ValidName(v) {
 			return problem.BadDefinition.With("name: it must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
@@ -227,4 +224,23 @@ func (x *exchange) putPath(name string, v []byte) error {
 		}
 	}
 	return nil
+}
+
+// putGroup follows the path's topic, if it has one.
+func (x *exchange) putGroup(name []byte) error {
+	a := &x.args
+	a.group = name
+	switch {
+	case !engine.ValidGroup(name):
+		return problem.BadGroup
+	case x.route.is(optionalGroup):
+		if !x.CanAccessGroup(string(a.topic), string(name)) {
+			a.group = nil
+		}
+		return nil
+	}
+	if err := x.SetGroup(name); err != nil || x.route.vars[0] != "topic" {
+		return err
+	}
+	return x.CheckTopic(a.topic)
 }

@@ -54,8 +54,9 @@ func dataRoutes() []route {
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed,
-			consumeParams.with(pHistory, pStreamMs)),
-		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed, consumeParams.with(pCursor)),
+			consumeParams.with(pHistory, pStreamMs), optionalGroup),
+		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed,
+			consumeParams.with(pCursor), optionalGroup),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout, pLinger), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, keepsAlive),
@@ -311,6 +312,7 @@ const (
 	webPage                                 // it ignores its query, to which mail programs and login proxies add
 	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
 	anyGroup                                // the name of its group has no say in that
+	optionalGroup                           // it only reads, so a group that the token may not use counts as none
 	audited                                 // it leaves an audit line; compile sets this by needsAudit
 	plainLane
 

@@ -138,6 +138,10 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 			return inOp(i, err)
 		}
 	}
+	if err := r.checkNotReadOnly(); err != nil { // even mere checks store their idempotency key or session
+		return err
+	}
+	setGroupQuotas(r, a.Ops)
 	if slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
 		a.keys = r.As(auth.Write).Tenant()
 	} else {

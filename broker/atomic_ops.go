@@ -64,6 +64,7 @@ type Op struct {
 	// Set anew for each run.
 	stream    record.Stream
 	shard     int
+	quota     groupQuota        // of a commit
 	partition *engine.Partition // of an ack, its group's host; nil for a key
 	before    int               // messages that this request has for that partition before it
 }
@@ -95,6 +96,9 @@ func (op *Op) checkRights(r *Request) error {
 	r = r.As(op.role())
 	if op.Namespace != nil {
 		return cmp.Or(r.CheckRole(), r.CheckName("namespace", op.Namespace))
+	}
+	if op.Kind == OpCommit || op.Kind == OpAck {
+		return cmp.Or(r.CheckRole(), r.CheckGroup(op.Topic, op.Group))
 	}
 	return cmp.Or(r.CheckRole(), r.CheckTopic(op.Topic))
 }
@@ -280,7 +284,7 @@ func (op *Op) checkProduce(l *Loop) (err error) {
 
 func (op *Op) checkCommit(l *Loop) error {
 	p := op.partition
-	if err := cmp.Or(l.checkOpen(p), l.mayCommit(p, op.Group)); err != nil {
+	if err := cmp.Or(l.checkOpen(p), l.mayCommit(p, op.Group, op.quota)); err != nil {
 		return err
 	}
 	op.Result.Offset = op.Offset

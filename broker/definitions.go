@@ -76,7 +76,9 @@ func (c *Call) MayAddRunner() error {
 // Definitions returns those whose name and topic the token can access, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
-		namedAfterTopic := strings.HasPrefix(d.Name, d.Topic+"/") // as a push is
-		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || (!namedAfterTopic && !r.allows([]byte(d.Name)))
+		if group, isPush := strings.CutPrefix(d.Name, d.Topic+"/"); isPush && d.Kind != SiteKind {
+			return !r.CanAccessGroup(d.Topic, group)
+		}
+		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || !r.allows([]byte(d.Name))
 	})
 }

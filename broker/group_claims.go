@@ -136,7 +136,7 @@ type GroupMember struct {
 // has returned for group, and Kafka's. They may read other topics too.
 func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
 	show := func(m *GroupMember) {
-		if slices.ContainsFunc(m.Topics, c.CanAccess) {
+		if slices.ContainsFunc(m.Topics, c.InGroup([]byte(m.Group)).CanAccess) {
 			visit(*m)
 		}
 	}

@@ -46,7 +46,7 @@ func (a Assignment) keys() (group, member []byte) { return []byte(a.Group.Key())
 // It is the one that has joined as the token's Tenant, without a prefix, or as one that no token is any more. It
 // is never another tenant's, or a worker that has expired would go on as that member and be fed by that tenant.
 func (ms *Members) find(r *Request, group, id string) Assignment {
-	r = r.As(auth.Read) // an atomic request may come with any role
+	r = r.As(auth.Read).InGroup([]byte(group)) // an atomic request may come with any role
 	for _, prefix := range [...]string{r.Tenant(), ""} {
 		key := []byte(engine.KeyOf(id, prefix))
 		for _, m := range ms.loop.shard.Memberships().Of(group) {
@@ -228,12 +228,13 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, st
 	if a.Member == nil {
 		return problem.UnknownMember
 	}
+	reader := r.As(auth.Read).InGroup(group)
 	group, member = a.keys()
 	fenced := func(s record.Stream) bool { return a.Group.Fence(member, generation, s) != nil }
 	switch {
 	case slices.ContainsFunc(streams, fenced):
 		return problem.Fenced
-	case !r.As(auth.Read).CanAccessAll(a.Member.Topics):
+	case !reader.CanAccessAll(a.Member.Topics):
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)

@@ -63,10 +63,13 @@ func (b *Broker) PipelineBytes() int64 {
 // a group can make its first commit in one more partition, and a producer that has restarted goes on under its new id.
 const alwaysAllowedPerPartition = 16
 
-// mayAddGroup is MayGrow for an offset of a group in p, on p's loop.
-func (b *Broker) mayAddGroup(p *engine.Partition, group []byte) error {
-	if p.GroupCount() < alwaysAllowedPerPartition || p.HasGroup(group) {
+// mayAddGroup checks the quota and MayGrow for an offset of a group in p, on p's loop.
+func (b *Broker) mayAddGroup(p *engine.Partition, group []byte, quota groupQuota) error {
+	if p.HasGroup(group) {
 		return nil
+	}
+	if err := quota.admit(p); err != nil || p.GroupCount() < alwaysAllowedPerPartition {
+		return err
 	}
 	return b.MayGrow()
 }

@@ -21,7 +21,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.checkOpen(p); err != nil && !r.adopting {
 		return Write{}, err
 	}
-	if err := l.mayCommit(p, group); err != nil {
+	if err := l.mayCommit(p, group, l.broker.groupQuotaIn(r, p, group)); err != nil {
 		return Write{}, err
 	}
 	c, err := l.batches.batchFor(aof.NoCommits, commandBytes)
@@ -44,9 +44,9 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 }
 
 // mayCommit notes that a group is in use, and checks what any commit of it in p needs.
-func (l *Loop) mayCommit(p *engine.Partition, group []byte) error {
+func (l *Loop) mayCommit(p *engine.Partition, group []byte, quota groupQuota) error {
 	l.broker.UseGroup(group)
-	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group)); err != nil {
+	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group, quota)); err != nil {
 		return err
 	}
 	for c := range l.batches.uncommitted {
@@ -100,8 +100,8 @@ func (p *Position) Lag() uint64 {
 	return s.Next - min(s.Next, max(p.Committed, p.Start, s.Floor))
 }
 
-// Positions visits each partition in which a group has committed or has a member assigned, in the topics that the token
-// may access. An empty group means all groups. It returns the memberships that it used.
+// Positions visits each partition in which a group has committed or has a member assigned, as far as the token may
+// access it. An empty group means all groups. It returns the memberships that it used.
 //
 // The loops only copy positions. visit runs on the caller's goroutine, so it may take its time.
 func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membership, error) {
@@ -150,7 +150,7 @@ func (c *Call) positions(
 			return 0, err
 		}
 		for _, at := range found {
-			if t := l.engine.TopicByID(at.Partition.Stream().Topic); t != nil {
+			if t := l.engine.TopicByID(at.Partition.Stream().Topic); t != nil && c.CanAccessGroup(t.Name(), at.Group) {
 				at.Topic = t.Name()
 				visit(at)
 			}
@@ -262,12 +262,13 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	if err != nil {
 		return nil, err
 	}
+	quota := c.groupQuota(to.Topic, []byte(to.Group))
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if err := cmp.Or(l.checkOpen(p), l.broker.requireName([]byte(to.Group))); err != nil {
 			return nil, 0, err
 		}
-		if err := l.broker.mayAddGroup(p, []byte(to.Group)); err != nil {
+		if err := l.broker.mayAddGroup(p, []byte(to.Group), quota); err != nil {
 			return nil, 0, err
 		}
 		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)

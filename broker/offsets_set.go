@@ -52,7 +52,8 @@ func (c *Call) SetOffsets(
 		return l.LastBatch(), len(offsets[p].Metadata) / metadataBytesAlwaysAllowed, err
 	})
 	for t := range newTopics {
-		if err == nil && t.ReadBy(string(group)) {
+		// Marks take room in every partition, beyond any quota.
+		if err == nil && t.ReadBy(string(group)) && !c.groupQuota(t.Name(), group).endUser {
 			_ = c.markEnds(t, string(group)) // The offsets are set. Without the marks, only a lag may be too high.
 		}
 	}
@@ -82,7 +83,8 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committe
 	l.broker.UseGroup(group)
 	var err error
 	if !plain {
-		err = cmp.Or(l.broker.RequireConfigs(), l.broker.mayAddGroup(p, group))
+		quota := l.broker.groupQuotaIn(&c.Request, p, group)
+		err = cmp.Or(l.broker.RequireConfigs(), l.broker.mayAddGroup(p, group, quota))
 	}
 	if len(to.Metadata) > max(len(stored), metadataBytesAlwaysAllowed) {
 		err = cmp.Or(err, l.broker.MayGrow())

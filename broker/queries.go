@@ -61,8 +61,13 @@ func (c *Call) input(s *query.Source) (none eval.Input, err error) {
 	if err := c.As(auth.Read).CheckTopic([]byte(s.Topic)); err != nil { // a pipeline needs no more for it
 		return none, err
 	}
-	if s.Group != "" && !engine.ValidGroup(s.Group) {
-		return none, problem.BadGroup
+	if s.Group != "" {
+		if !engine.ValidGroup(s.Group) {
+			return none, problem.BadGroup
+		}
+		if err := c.As(auth.Read).CheckGroup([]byte(s.Topic), []byte(s.Group)); err != nil {
+			return none, err
+		}
 	}
 	t, err := c.broker.Topic([]byte(s.Topic))
 	if err != nil {

@@ -203,7 +203,9 @@ func (c *Call) namedQueues(after string) (all []namedQueue, err error) {
 	for i := range all {
 		all[i].name = queueName(all[i].topic, all[i].group)
 	}
-	all = slices.DeleteFunc(all, func(q namedQueue) bool { return !c.CanAccess(q.topic) || q.name <= after })
+	all = slices.DeleteFunc(all, func(q namedQueue) bool {
+		return !c.CanAccessGroup(q.topic, q.group) || q.name <= after
+	})
 	var pace Pacer
 	slices.SortFunc(all, func(a, b namedQueue) int {
 		pace.Step()

@@ -164,6 +164,9 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 	case !r.As(auth.Write).canAccess(topic): // its dead letters would make a topic, and fill it
 		return nil, problem.Forbidden.With(
 			"topic %q has no queue group %q, and a take needs the write role to create one", topic, group)
+	case !r.As(auth.EveryGroup).canAccess(topic): // or one user could make all that a topic, or the server, can have
+		return nil, problem.Forbidden.With(
+			"topic %q has no queue group %q, and a take with a group grant does not create one", topic, group)
 	}
 	b, err := l.queues.configure(t, string(group), r.queueDefaults(l.engine, t.Name(), string(group)), false)
 	if err != nil {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,6 +19,9 @@ import (
 // protocol's table of calls, and every question about a name is whether the token has those roles for that name. A call
 // that uses a name in another role asks As that role. No method tells about a name without a role.
 //
+// A call that reads in a group says so with SetGroup. Unless a grant names that group, the request then also needs
+// auth.EveryGroup, so that the same questions leave out the topics that the token may only view.
+//
 // A name is checked before it is looked up, so that a refusal does not reveal whether it exists.
 
 // NewRequest returns the request of a token for a call that needs a set of roles. With none, any role will do.
@@ -32,6 +36,60 @@ func (r *Request) SetToken(scope *auth.Scope, role auth.Role) { r.Scope, r.role 
 func (r Request) As(role auth.Role) *Request {
 	r.role = role | auth.Any
 	return &r
+}
+
+// SetGroup makes r a request in a consumer group or a queue group. It refuses a token that may use that group with no
+// topic. The admin role for a topic covers all of its groups.
+func (r *Request) SetGroup(group []byte) error {
+	r.role = r.roleIn(group)
+	if !r.HasRole() {
+		return problem.Forbidden.With("the token has no access to group %q", string(group))
+	}
+	return nil
+}
+
+// InGroup returns a copy of r as SetGroup would leave it.
+func (r Request) InGroup(group []byte) *Request {
+	r.role = r.roleIn(group)
+	return &r
+}
+
+func (r *Request) roleIn(group []byte) auth.Role {
+	if _, named := r.grants().GroupGrant(group); named || r.role&auth.Read == 0 {
+		return r.role &^ auth.EveryGroup
+	}
+	return r.role | auth.EveryGroup
+}
+
+// CanAccessGroup reports whether the token can see and use a group of a topic.
+func (r *Request) CanAccessGroup(topic, group string) bool {
+	return r.InGroup([]byte(group)).CanAccess(topic)
+}
+
+// CheckGroup is CheckTopic for a call that uses the topic in a group.
+func (r Request) CheckGroup(topic, group []byte) error {
+	return cmp.Or(r.SetGroup(group), r.CheckTopic(topic))
+}
+
+// groupQuota returns what limits the token's new groups in a topic. Only those of a group grant have a quota.
+func (r *Request) groupQuota(topic string, group []byte) (q groupQuota) {
+	g, named := r.grants().GroupGrant(group)
+	if !named || r.role&auth.Admin != 0 || r.As(auth.EveryGroup).CanAccess(topic) {
+		return q
+	}
+	if !g.Exact {
+		q.prefix = g.Name
+	}
+	q.endUser = r.Scope.IsEndUser()
+	return q
+}
+
+// checkNotReadOnly refuses a token that has only view grants.
+func (r *Request) checkNotReadOnly() error {
+	if !slices.ContainsFunc(r.grants(), func(g auth.Grant) bool { return g.Roles != auth.Read|auth.Any }) {
+		return problem.Forbidden.With("the token may only view; this call can change something")
+	}
+	return nil
 }
 
 // grants has none for a token whose call has not said what it needs.
@@ -84,7 +142,25 @@ func (r *Request) CheckSomeTopic() error {
 func (r *Request) CanAccess(topic string) bool { return r.canAccess([]byte(topic)) }
 
 func (r *Request) canAccess(topic []byte) bool {
-	return !r.HasPrefix() || (r.Engine != nil && r.allows(judgedName(r.Engine, topic)))
+	return !r.HasPrefix() || (r.Engine != nil && allowsTopic(r.grants(), r.role|auth.Any, r.Engine, topic))
+}
+
+// allowsTopic reports whether grants give every role of a set for a topic.
+func allowsTopic(gs auth.Grants, role auth.Role, e *engine.Engine, topic []byte) bool {
+	judged := judgedName(e, topic)
+	roles := gs.RolesFor(judged)
+	switch {
+	case len(judged) == len(topic):
+	case bytes.HasSuffix(topic, []byte(NoTopic)): // the name is a group's, or a Tenant, which may be one of groups
+		if _, named := gs.GroupGrant(judged); named {
+			roles |= auth.Read | auth.EveryGroup | auth.Any
+		}
+	case roles&auth.EveryGroup == 0 && !gs.AllowsName(auth.Read, topic): // dead letters belong to their group
+		if _, named := gs.GroupGrant(engine.GroupOfDeadTopic(topic, judged)); !named {
+			roles &^= auth.Read
+		}
+	}
+	return roles&role == role && roles != auth.Any
 }
 
 // NoTopic ends a name that no topic has. Among a member's topics, it stands for the right to the name before it.
@@ -130,7 +206,10 @@ func (r *Request) CheckTopic(name []byte) error {
 
 // refusal names the roles that are missing, if the token has others.
 func (r *Request) refusal(kind, name string, has auth.Role) error {
-	if missing := r.role &^ has; has != 0 && missing != 0 {
+	switch missing := r.role &^ has; {
+	case missing == auth.EveryGroup:
+		return problem.Forbidden.With("the token may view %s %q, but has no grant for this group", kind, name)
+	case has != 0 && missing != 0:
 		return problem.Forbidden.With("the token lacks the %s role for %s %q", missing, kind, name)
 	}
 	return problem.Forbidden.With("the token has no access to %s %q", kind, name)
@@ -207,32 +286,48 @@ func (a Reach) Has(jointName string, topics []string) bool {
 
 func (a Reach) hasAll(topics []string) bool {
 	return !slices.ContainsFunc(topics, func(topic string) bool {
-		return !a.grants.AllowsName(a.role, judgedName(a.engine, []byte(topic)))
+		return !allowsTopic(a.grants, a.role, a.engine, []byte(topic))
 	})
 }
 
 // Equal reports whether both come from the same grants.
 func (a Reach) Equal(b Reach) bool { return slices.Equal(a.grants, b.grants) }
 
+// importsInfix stands between an exact name and the Protobuf files that its schemas import. No topic has a slash.
+const importsInfix = "-imports/"
+
 // subjectRoles returns the roles for a subject of the registry. An exact name has the two subjects that serializers
-// name after that topic. It does not have the subject of its own name, which may be one of those of another topic.
+// name after that topic, and its imports. It does not have the subject of its own name, which may be another topic's.
 func (r *Request) subjectRoles(name string) (roles auth.Role) {
 	for _, g := range r.grants() {
 		rest, begins := strings.CutPrefix(name, g.Name)
-		if begins && (!g.Exact || rest == "-key" || rest == "-value") {
-			roles |= g.Roles
+		if begins && (!g.Exact || rest == "-key" || rest == "-value" || strings.HasPrefix(rest, importsInfix)) {
+			roles |= g.Roles &^ auth.Group
 		}
 	}
 	return roles
 }
 
-// SubjectName is the stored name of what the token calls a subject. Serializers name some subjects after a record or an
-// imported file, so a name outside all of the token's grants is not refused, but gets its first prefix. That does not
-// depend on the role, or a serializer would not find what it has registered.
+// subjectPrefix places a subject that lies outside all of the token's grants, because serializers name some after a
+// record or an imported file. It gets the token's first prefix. Without one, a Protobuf file is an import of the first
+// topic that the token can serialize for. Neither depends on the call's role, or a serializer would not find what it
+// has registered.
+func (r *Request) subjectPrefix(name string) string {
+	gs := r.grants()
+	if i := slices.IndexFunc(gs, func(g auth.Grant) bool { return !g.Exact && g.Roles != auth.Group }); i >= 0 {
+		return gs[i].Name
+	}
+	serializes := func(g auth.Grant) bool { return gs.AllowsName(auth.Read|auth.Write, []byte(g.Name)) }
+	if i := slices.IndexFunc(gs, serializes); i >= 0 && strings.HasSuffix(name, ".proto") {
+		return gs[i].Name + importsInfix
+	}
+	return ""
+}
+
+// SubjectName is the stored name of what the token calls a subject.
 func (r *Request) SubjectName(name string) (string, error) {
-	first := slices.IndexFunc(r.grants(), func(g auth.Grant) bool { return !g.Exact })
-	if r.subjectRoles(name) == 0 && first >= 0 {
-		name = r.grants()[first].Name + name
+	if r.subjectRoles(name) == 0 {
+		name = r.subjectPrefix(name) + name
 	}
 	if has := r.subjectRoles(name); has == 0 || has&r.role != r.role {
 		return "", r.refusal("subject", name, has)

@@ -3130,7 +3130,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
-                            link, hand_over, group_loss, writes_refused, group_at_risk, group_unread, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            link, hand_over, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3571,7 +3571,7 @@ components:
             type: object
             required: [roles]
             properties:
-              roles: {type: string, description: joined by `+`}
+              roles: {type: string, description: '`view`, `read`, `write`, `admin` or `group`, joined by `+`; the names of `group` are those of groups'}
               prefix: {type: string, description: of the names that it is for; empty for all}
               name: {type: string, description: the one name that it is for}
     Routes:

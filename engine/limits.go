@@ -13,7 +13,7 @@ const (
 	NameBytesMax        = 249       // a topic's or a group's name
 	TopicPartitionsMax  = 1024      // partitions of one topic
 	idemKeyBytesMax     = 1020      // an idempotency key; with its prefix it fills what a record may hold
-	groupsPerPartition  = 10_000    // groups with a committed offset in one partition
+	GroupsPerPartition  = 10_000    // groups with a committed offset in one partition
 	ShardsMax           = 256       // loops
 	retainStepsMax      = 8192      // topics and partitions that one call of Retain looks at
 	topicIDMax          = 1 << 26   // topics that a log may ever have had

@@ -80,7 +80,7 @@ func (p *Partition) CheckCommit(name []byte, offset uint64) error {
 	case p.HasGroup(name):
 	case !ValidGroup(name):
 		return errGroupName
-	case len(p.groups) >= groupsPerPartition:
+	case len(p.groups) >= GroupsPerPartition:
 		return ErrGroupLimit
 	}
 	return nil
@@ -176,7 +176,7 @@ func (o *Offsets) Reset(b *record.Batch, p *Partition, name []byte, offset uint6
 		return ErrOffsetAbove
 	case !ValidGroup(name):
 		return errGroupName
-	case p.groups[string(name)] == nil && len(p.groups) >= groupsPerPartition:
+	case p.groups[string(name)] == nil && len(p.groups) >= GroupsPerPartition:
 		return ErrGroupLimit
 	}
 	b.AppendCommand(record.SectionGroupReset, p.stream, offset, name)
@@ -203,6 +203,16 @@ func (p *Partition) KnowsGroup(name []byte) bool {
 
 // GroupCount is how many groups HasGroup reports.
 func (p *Partition) GroupCount() int { return len(p.groups) }
+
+// GroupCountWith is how many of them begin with prefix. It looks at them all.
+func (p *Partition) GroupCountWith(prefix string) (n int) {
+	for name := range p.groups {
+		if strings.HasPrefix(name, prefix) {
+			n++
+		}
+	}
+	return n
+}
 
 func (p *Partition) applyReset(sec section) error {
 	switch {

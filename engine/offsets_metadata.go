@@ -41,7 +41,7 @@ func (o *Offsets) CommitWith(b *record.Batch, p *Partition, name []byte, offset 
 		return ErrOffsetAbove
 	case !ValidGroup(name):
 		return errGroupName
-	case !p.HasGroup(name) && len(p.groups) >= groupsPerPartition:
+	case !p.HasGroup(name) && len(p.groups) >= GroupsPerPartition:
 		return ErrGroupLimit
 	}
 	body := append(appendPrefixed(nil, name), metadata...)

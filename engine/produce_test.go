@@ -270,7 +270,7 @@ func TestGroupNamesAndLimit(t *testing.T) {
 			t.Fatalf("group %q: %v", name, err)
 		}
 	}
-	for i := range groupsPerPartition {
+	for i := range GroupsPerPartition {
 		if _, err := w.commitOffset(p,
 			"g"+string(rune('a'+i%26))+strings.Repeat("x", i/26%200)+strings.Repeat("y", i/5200), 0); err != nil {
 			t.Fatal(i, err)

@@ -46,6 +46,15 @@ func SpareDeadTopic(topic, group string, random uint64) string {
 	return deriveDeadTopic(topic, group, fmt.Sprintf(spareTag, random))
 }
 
+// GroupOfDeadTopic returns the group's part of a name that is derived from a topic, or nil. It is exactly the group
+// unless the name was cut or is a spare one.
+func GroupOfDeadTopic(dead, topic []byte) []byte {
+	if len(dead) <= len(topic)+len(deadSuffix) || dead[len(topic)] != '.' {
+		return nil
+	}
+	return dead[len(topic)+1 : len(dead)-len(deadSuffix)]
+}
+
 // isDerived reports whether dead is a group's default or spare dead-letter topic.
 func isDerived(dead, topic, group string) bool {
 	var random uint64

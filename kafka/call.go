@@ -109,6 +109,9 @@ func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.C
 		}
 		return answer, cap(answer)
 	})
+	if isDenial(c.code) { // unless its handler has logged more
+		c.warn(errorName(c.code), h.key.Name()+": "+errorName(c.code))
+	}
 	return answer, memory, leave, err
 }
 
@@ -118,6 +121,7 @@ func (c *call) permitted() bool { return c.HasRole() }
 // topic finds a topic that the token may use in the request's role.
 func (c *call) topic(name string) (*engine.Topic, error) {
 	if err := checkTopic(&c.Request, name); err != nil {
+		warnIfDenied(c.warn, "topic", name, err)
 		return nil, err
 	}
 	return c.Topic(name)

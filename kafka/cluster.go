@@ -224,6 +224,7 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 		return t, nil
 	}
 	t, err := c.topic(name)
+	c.noteDeniedProducer(name, create, err)
 	create = create && b.Options().AutoCreate && c.As(auth.Write).CanAccess(name)
 	if codeOf(err) != unknownTopicOrPartition || !create {
 		return t, err

@@ -349,12 +349,13 @@ func (co *coordinator) close() {
 }
 
 // list returns the groups that are open to a tenant. Of those with one name, a rebalancing one gives the state.
-func (co *coordinator) list(by tenant) map[string]kmsg.ListGroupsResponseGroup {
+func (co *coordinator) list(tenantIn func(group string) (tenant, bool)) map[string]kmsg.ListGroupsResponseGroup {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	all := map[string]kmsg.ListGroupsResponseGroup{}
 	for g := range co.each {
-		if _, has := all[g.name]; g.accessibleTo(by) && (!has || g.rebalancing()) {
+		by, allowed := tenantIn(g.name)
+		if _, has := all[g.name]; allowed && g.accessibleTo(by) && (!has || g.rebalancing()) {
 			listed := kmsg.ListGroupsResponseGroup{
 				Group: g.name, ProtocolType: g.protocolType, GroupState: g.state, GroupType: typeClassic,
 			}

@@ -20,6 +20,12 @@ type tenant struct {
 
 func (c *call) tenant() tenant { return tenant{c.Tenant(), c.Reach()} }
 
+// tenantIn is tenant for one of the groups of a list. False: the token may use it with no topic.
+func (c *call) tenantIn(group string) (tenant, bool) {
+	r := c.InGroup([]byte(group))
+	return tenant{r.Tenant(), r.Reach()}, r.HasRole()
+}
+
 // accessibleTo reports whether a token may use g.
 func (g *group) accessibleTo(t tenant) bool {
 	if len(g.members) == 0 {

@@ -297,8 +297,12 @@ func TestOneTenantWithDifferentRights(t *testing.T) {
 	p := s.addConsumer("id", "secret", "t")
 	p.who.tenant = wide
 	want(t, "the join", s.serve(p.request(), p.who).err, nil)
-	if _, m := s.consumerOf("g", identity{"id", nil, narrow}); m != nil || len(s.list(narrow)) > 0 {
+	if _, m := s.consumerOf("g", identity{"id", nil, narrow}); m != nil || len(s.list(inAllGroups(narrow))) > 0 {
 		t.Error("a token finds a member whose topics it does not reach")
 	}
-	want(t, "groups of the token that does", len(s.list(wide)), 1)
+	want(t, "groups of the token that does", len(s.list(inAllGroups(wide))), 1)
+}
+
+func inAllGroups(t tenant) func(string) (tenant, bool) {
+	return func(string) (tenant, bool) { return t, true }
 }

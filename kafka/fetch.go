@@ -215,18 +215,20 @@ func (f *fetch) byID() bool { return f.header.version >= fetchByIDVersionMin }
 // find looks the partition up once, and checks the token's rights every time.
 func (f *fetch) find(r *read) (err error) {
 	if r.partition == nil && f.byID() {
-		if err := f.request.CheckRole(); err != nil {
-			return err
-		}
 		t := topicWithID(&f.request, f.request.Engine, r.id)
 		if t == nil {
-			return errUnknownTopicID
+			if t = topicWithID(new(broker.Request), f.request.Engine, r.id); t != nil { // only the log may tell
+				warnIfDenied(f.conn.warn, "topic", t.Name(), checkTopic(&f.request, t.Name()))
+			}
+			return cmp.Or(f.request.CheckRole(), errUnknownTopicID)
 		}
 		r.name = t.Name()
 		r.partition, err = broker.PartitionOf(t, uint32(r.index))
 		return err
 	}
-	if err = checkTopic(&f.request, r.name); err == nil && r.partition == nil {
+	if err = checkTopic(&f.request, r.name); err != nil {
+		warnIfDenied(f.conn.warn, "topic", r.name, err)
+	} else if r.partition == nil {
 		r.partition, err = f.conn.loop.server.broker.Partition([]byte(r.name), uint32(r.index))
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"net"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -160,6 +161,7 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 		}
 	}
 	c.address = string(address)
+	c.host, _, _ = net.SplitHostPort(c.address)
 	c.serveAudited(a, req, resp)
 	if c.uncertain {
 		return nil, problem.LeadershipLost

@@ -22,17 +22,19 @@ const consumerProtocol = "consumer"
 const typeClassic, typeConsumer = "classic", "consumer"
 
 var (
-	errGroupRole   = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
+	errGroupRole   = refuse(groupAuthorizationFailed, "the token lacks the role for this request in this group")
 	errNoGroup     = refuse(groupIDNotFound, "there is no such group")
 	errGroupAccess = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
-// checkCoordinator reports whether this node coordinates a group, and whether the token has the role for it.
+// checkCoordinator reports whether this node coordinates a group, and whether the token may use it. From then on the
+// call is in that group, so this must precede any question about its topics or its tenant.
 func (c *call) checkCoordinator(name string) error {
-	switch {
-	case !c.permitted():
+	if c.SetGroup([]byte(name)) != nil {
+		warnIfDenied(c.warn, "group", name, errGroupRole)
 		return errGroupRole
-	case !engine.ValidGroup(name):
+	}
+	if !engine.ValidGroup(name) {
 		return refuse(invalidGroupID, "%s", problem.BadGroup.Message)
 	}
 	err := c.Confirm()
@@ -183,6 +185,7 @@ func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRespo
 
 // groupsWithOffsets returns the groups that have committed in a topic which the token can access.
 func (c *call) groupsWithOffsets() (map[string]bool, error) {
+	c.SetToken(c.Scope, auth.Read) // out of the group that checkCoordinator has set
 	names := map[string]bool{}
 	_, err := c.Positions("", func(at broker.Position) { names[at.Group] = true })
 	return names, err
@@ -230,7 +233,7 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 	}
 	names, err := c.groupsWithOffsets()
 	resp.ErrorCode = groupCode(err)
-	live := c.server.groups.list(c.tenant())
+	live := c.server.groups.list(c.tenantIn)
 	for name := range live {
 		names[name] = true
 	}

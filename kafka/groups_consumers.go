@@ -26,8 +26,8 @@ func consumerHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest, resp *k
 	if isFullRequest(req) {
 		c.awaitElection()
 	}
-	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.tenant()}
 	result := heartbeatResult{err: cmp.Or(c.checkCoordinator(req.Group), checkHeartbeat(req))}
+	co, who := &c.server.groups, identity{cmp.Or(req.MemberID, rand.Text()), req.InstanceID, c.tenant()}
 	var update *subscriptionUpdate
 	if result.err == nil {
 		if update = co.subscriptionUpdateFor(req, who); update != nil {
@@ -158,8 +158,7 @@ func (c *call) warnOfRefusal(group string, err error) {
 	switch code := groupCode(err); code {
 	case 0, notCoordinator, unknownMemberID, fencedMemberEpoch, memberIDRequired, rebalanceInProgress:
 	default:
-		s, reason := c.server, "group "+strconv.Quote(group)+": "+*messageOf(err)
-		s.refusals.Log(s.options.Logger, refusalLogMessage, c.host, "group "+strconv.Itoa(int(code)), reason)
+		c.warn(errorName(code), "group "+strconv.Quote(group)+": "+*messageOf(err))
 	}
 }
 

@@ -100,6 +100,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (listedOffset, error) {
 // beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
 // recheck must precede each write, since the member's successor may have committed by then.
 func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupClaim, recheck *commitCheck, err error) {
+	err = c.checkCoordinator(req.Group)
 	var topics []string
 	for _, t := range req.Topics {
 		if c.CanAccess(t.Topic) {
@@ -109,7 +110,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	slices.Sort(topics)
 	co := &c.server.groups
 	recheck = &commitCheck{co: co, req: req, from: c.tenant(), topics: topics, checkedChanges: co.changes.Load()}
-	if err = c.checkCoordinator(req.Group); err == nil {
+	if err == nil {
 		err = c.checkCommit(req, topics)
 	}
 	if err == nil {

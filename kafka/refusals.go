@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +10,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/warn"
 	"ayder/kafka/recordbatch"
 )
@@ -31,14 +33,44 @@ const offsetsTopic = "__consumer_offsets"
 const refusalLogMessage = "Kafka client turned away"
 
 // warn logs why the client is turned away or held back.
-func (c *conn) warn(kind, reason string) {
+func (c *conn) warn(kind, reason string) { c.warnAs(c.scope, kind, reason) }
+
+func (c *conn) warnAs(token *auth.Scope, kind, reason string) {
 	s := c.loop.server
-	s.refusals.Log(s.options.Logger, refusalLogMessage, c.net.RemoteAddr(), kind, reason)
+	s.refusals.LogToken(s.options.Logger, refusalLogMessage, c.net.RemoteAddr(), token.Name(), kind, reason)
+}
+
+func (c *call) warn(kind, reason string) {
+	s := c.server
+	s.refusals.LogToken(s.options.Logger, refusalLogMessage, c.host, c.Scope.Name(), kind, reason)
+}
+
+// warnIfDenied logs err if it refuses the token. The kind is the code, so a request's first line is its only one.
+func warnIfDenied(warn func(kind, reason string), noun, name string, err error) {
+	if code := codeOf(err); isDenial(code) {
+		warn(errorName(code), fmt.Sprintf("%s %.249q: %s", noun, name, *messageOf(err)))
+	}
+}
+
+func isDenial(code int16) bool {
+	return code == topicAuthorizationFailed || code == groupAuthorizationFailed || code == clusterAuthorizationFailed
+}
+
+// noteDeniedProducer counts a refusal of metadata as one of a write, because the client will send no Produce. Only its
+// token and its wish to create the topic tell a producer from a consumer.
+func (c *call) noteDeniedProducer(topic string, creates bool, err error) {
+	s := c.server
+	produces := c.As(auth.Write).HasRole() && (creates || !c.As(auth.Read).HasRole())
+	if produces && isDenial(codeOf(err)) && s.broker.Engine().Topic([]byte(topic)) != nil {
+		_, at := s.broker.Options().Clock.Read()
+		warn.Count(s.options.RefusedWrites, topic)
+		s.options.RefusedWrites.Refuse(topic, true, err.Error(), at)
+	}
 }
 
 // unsupported logs err, which is one of the few above, and returns it.
 func (c *call) unsupported(err error) error {
-	c.server.refusals.Log(c.server.options.Logger, refusalLogMessage, c.host, err.Error(), err.Error())
+	c.warn(err.Error(), err.Error())
 	return err
 }
 

@@ -166,6 +166,7 @@ func (c *conn) logIn(message []byte, then func(error)) {
 	finish := func(scope *auth.Scope, err error) {
 		if err == nil && scope.Expired(l.server.broker.Options().Clock.Now()) {
 			err = auth.ErrExpired
+			c.warnAs(scope, "expired", err.Error())
 		}
 		if err == nil {
 			c.step, c.password = loggedIn, password

@@ -30,6 +30,14 @@ func (s *secrets) tokenProblems(l *health.List) {
 			})
 		}
 	}
+	for _, shared := range tokens.SharedReads() {
+		l.Add(health.Problem{
+			Kind: health.SharedGroups,
+			Reason: fmt.Sprintf("its rule %s gives every user %s, so any of them can commit offsets and take jobs "+
+				"in the groups of others", shared.Rule, shared.Grant),
+			Advice: "write view instead of read, and add a grant like group/user.{sub}. if users need groups",
+		})
+	}
 	for _, e := range tokens.ExpiringBefore(now.Add(auth.ExpiryNotice)) {
 		tense := "expires"
 		if !now.Before(e.At) {

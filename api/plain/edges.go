@@ -7,6 +7,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/internal/auth"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/link"
@@ -25,7 +26,8 @@ func (r *Request) recordPush(from link.Sender) {
 // topic's move does not.
 func (r *Request) recordPull(q link.Query) {
 	unnamed := len(q.Positions) > 0 && r.Query["wait_ms"] != ""
-	if r.Server.Edges != nil && (r.Puller != "" || unnamed) {
+	mayStore := r.As(auth.EveryGroup).CanAccess(r.Path["topic"]) // a view grant changes nothing
+	if r.Server.Edges != nil && mayStore && (r.Puller != "" || unnamed) {
 		r.Server.Edges.NotePullContact(r.Call, r.Path["topic"], r.Puller, q.KeyPrefix)
 	}
 }

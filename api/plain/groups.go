@@ -78,7 +78,7 @@ func ListGroups(r *Request) (any, error) {
 	r.GroupMembers("", memberships, func(m broker.GroupMember) {
 		var s *groupSummary
 		for _, topic := range m.Topics {
-			if r.CanAccess(topic) {
+			if r.CanAccessGroup(topic, m.Group) {
 				s = cmp.Or(found.add(m.Group, topic), s)
 			}
 		}

@@ -194,7 +194,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	r.addEdges(own)
 	r.addMoves(own)
 	r.addRefusedWrites(own)
-	for _, p := range s.RepeatedCommits.problems(r.CanAccess) {
+	for _, p := range s.RepeatedCommits.problems(r.CanAccessGroup) {
 		own.Add(p)
 	}
 	if s.Problems != nil {

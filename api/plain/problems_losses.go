@@ -55,7 +55,7 @@ func (r *Request) addLosses(l *health.List) {
 	nowMs := r.Server.Broker.NowMs()
 	for _, g := range *found {
 		switch {
-		case !r.CanAccess(g.Topic):
+		case !r.CanAccessGroup(g.Topic, g.Group):
 		case g.Jobs:
 			l.Add(health.Problem{
 				Kind: health.GroupLoss, Subject: g.Group,

@@ -115,11 +115,11 @@ func (c *RepeatedCommits) insert(at commitKey) *commitRepeats {
 }
 
 // problems has one entry for each partition in which a group is repeating its commit.
-func (c *RepeatedCommits) problems(canAccess func(topic string) bool) (found []health.Problem) {
+func (c *RepeatedCommits) problems(canAccess func(topic, group string) bool) (found []health.Problem) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for at, r := range c.repeats {
-		if r.count >= repeatsMin && time.Since(r.lastAt) < repeatListedFor && canAccess(at.topic) {
+		if r.count >= repeatsMin && time.Since(r.lastAt) < repeatListedFor && canAccess(at.topic, at.group) {
 			found = append(found, health.Problem{
 				Kind: health.RepeatedCommit, Subject: at.group, Reason: at.reason(r.offset), Advice: repeatAdvice,
 			})

@@ -26,7 +26,7 @@ func (o *commitObserver) observe(times int, ops ...broker.Op) {
 
 func (o *commitObserver) expect(t *testing.T, when string, listed, logged int) {
 	t.Helper()
-	found := o.problems(func(string) bool { return true })
+	found := o.problems(func(_, _ string) bool { return true })
 	if lines := strings.Count(o.log.String(), "\n"); len(found) != listed || lines != logged {
 		t.Errorf("%s: %d problems and %d lines, want %d and %d", when, len(found), lines, listed, logged)
 	}
@@ -50,7 +50,7 @@ func TestARepeatedCommitIsReportedWhileItLasts(t *testing.T) {
 		o.expect(t, "after a few retries", 0, 0)
 		o.observe(100, produceOp, commitOp("g", sameOffset))
 		o.expect(t, "after many", 1, 1)
-		if found := o.problems(func(string) bool { return false }); found != nil {
+		if found := o.problems(func(_, _ string) bool { return false }); found != nil {
 			t.Errorf("another tenant sees %v", found)
 		}
 		time.Sleep(repeatListedFor)

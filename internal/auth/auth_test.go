@@ -86,7 +86,7 @@ func TestAllowsNeedsEveryRole(t *testing.T) {
 
 func TestParseErrors(t *testing.T) {
 	tests := []struct{ text, want string }{
-		{"a:b@raed", `token 2: unknown role "raed" (the roles are read, write and admin)`},
+		{"a:b@raed", `token 2: unknown role "raed" (the roles are view, group, read, write and admin)`},
 		{"a@read+", `token 1: unknown role ""`},
 		{"a@", `token 1: unknown role ""`},
 		{"a@/x", `token 1: unknown role ""`},

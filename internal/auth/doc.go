@@ -7,7 +7,9 @@
 //	token            = secret [ "@" scope ]          no scope: everything
 //	scope            = grant *( "," grant ) *( ";" option )
 //	grant            = role *( "+" role ) [ "/" prefix | "=" name | "/*" ]
-//	role             = "read" | "write" | "admin"    no role implies another
+//	role             = "read" | "write" | "admin"    none implies another
+//	                 | "view"                        read, but in no group
+//	                 | "group"                       names the groups in which viewed topics may be consumed
 //	option           = "name=" label
 //	                 | "expires=" time               a date, which begins at 00:00 UTC, or RFC 3339
 //	                 | "rate=" N "/s"                requests per second; N may end in K or M

@@ -22,17 +22,23 @@ type Role uint8
 
 // The roles. Each stands alone: an admin token that shall also read says admin+read.
 const (
-	Read  Role = 1 << iota // consume, read keys, see metrics
-	Write                  // produce, commit, change keys
+	Read  Role = 1 << iota // read messages and keys, see metrics; a grant with this alone is written "view"
+	Write                  // produce, change keys
 	Admin                  // create and delete topics, retention, membership, reset
 
-	// Any is in every grant. It is what a call needs that any role may make.
+	// Any is in every grant for topics. It is what a call needs that any role may make.
 	Any
 
-	allRoles = Read | Write | Admin
+	// EveryGroup is what "read" gives beyond "view": the use of all consumer groups and queue groups of its topics.
+	EveryGroup
+
+	// Group is for the names of groups. In those, the token may consume the topics that it may view.
+	Group
+
+	allRoles = Read | EveryGroup | Write | Admin
 )
 
-// roleNames is the one list of role names, in the order in which they are printed.
+// roleNames are the roles that a call can need, in the order in which they are printed.
 var roleNames = []struct {
 	name string
 	role Role
@@ -59,6 +65,24 @@ type Grant struct {
 	Exact bool
 }
 
+// roleText returns the roles as they are configured.
+func (g Grant) roleText() string {
+	text := g.Roles.String()
+	if g.onlyViews() {
+		text = strings.Replace(text, "read", "view", 1)
+	}
+	if g.Roles == Group {
+		return "group"
+	} else if g.namesGroups() {
+		return text + "+group"
+	}
+	return text
+}
+
+func (g Grant) onlyViews() bool { return g.Roles&(Read|EveryGroup) == Read }
+
+func (g Grant) namesGroups() bool { return g.Roles&Group != 0 }
+
 // Covers reports whether the grant is about a name, or a stream's path. It does not allocate.
 func (g Grant) Covers(name []byte) bool {
 	if g.Exact {
@@ -73,14 +97,24 @@ type Grants []Grant
 // Everything is what a token without a scope may do.
 var Everything = Grants{{Roles: allRoles | Any}}
 
-// RolesFor returns the roles that the grants give for a name. It does not allocate.
+// RolesFor returns the roles that the grants give for a name that is not a group's. It does not allocate.
 func (gs Grants) RolesFor(name []byte) (roles Role) {
 	for _, g := range gs {
 		if g.Covers(name) {
 			roles |= g.Roles
 		}
 	}
-	return roles
+	return roles &^ Group
+}
+
+// GroupGrant returns the first grant that names a group. It does not allocate.
+func (gs Grants) GroupGrant(group []byte) (Grant, bool) {
+	for _, g := range gs {
+		if g.namesGroups() && g.Covers(group) {
+			return g, true
+		}
+	}
+	return Grant{}, false
 }
 
 // AllowsName reports whether the grants give every role of a set for a name.
@@ -123,9 +157,15 @@ func (gs Grants) Narrow(role Role, prefix string) (parts Grants) {
 
 // Tenant is the name in the first grant with a role, or else in the first of all. What tokens choose themselves, such
 // as the ids of members, is stored under it. So it must not depend on the grants that are added after that one.
+//
+// For Read, the grants that allow groups come first. Users who view the same topic are told apart only by those.
 func (gs Grants) Tenant(role Role) string {
 	if len(gs) == 0 {
 		return ""
+	}
+	allowsGroups := func(g Grant) bool { return g.Roles&EveryGroup != 0 || (g.namesGroups() && g.Name != "") }
+	if i := slices.IndexFunc(gs, allowsGroups); i >= 0 && role&allRoles&^EveryGroup == Read {
+		return gs[i].Name
 	}
 	return gs[max(0, slices.IndexFunc(gs, func(g Grant) bool { return g.Roles&role == role }))].Name
 }
@@ -134,7 +174,7 @@ func (gs Grants) Tenant(role Role) string {
 func (gs Grants) String() string {
 	var texts []string
 	for _, g := range gs {
-		text := g.Roles.String()
+		text := g.roleText()
 		switch {
 		case g.Exact:
 			text += "=" + g.Name
@@ -164,9 +204,12 @@ func parseGrants(text []byte) (gs Grants, err error) {
 		}
 		if len(texts) > 1 && !bytes.ContainsAny(one, "/=") { // read,write/shop. would read all names
 			return nil, fmt.Errorf("the grant %s has no names; join roles with +, or write %[1]s/* for all names",
-				g.Roles)
+				g.roleText())
 		}
 		gs = append(gs, g)
+	}
+	if slices.ContainsFunc(gs, Grant.namesGroups) && !slices.ContainsFunc(gs, Grant.onlyViews) {
+		return nil, errors.New("a group grant needs a view grant, as in view=news,group=mailer; read allows all groups")
 	}
 	return gs, nil
 }
@@ -185,7 +228,7 @@ func parseGrant(text []byte) (g Grant, err error) {
 		if err != nil {
 			return Grant{}, err
 		}
-		g.Roles |= role | Any
+		g.Roles |= role
 	}
 	return g, nil
 }
@@ -213,12 +256,19 @@ func parseNames(text []byte, exact bool) (name string, err error) {
 }
 
 func parseRole(name []byte) (Role, error) {
-	for _, n := range roleNames {
-		if string(name) == n.name {
-			return n.role, nil
-		}
+	switch string(name) {
+	case "view":
+		return Any | Read, nil
+	case "read":
+		return Any | Read | EveryGroup, nil
+	case "write":
+		return Any | Write, nil
+	case "admin":
+		return Any | Admin, nil
+	case "group":
+		return Group, nil
 	}
-	return 0, fmt.Errorf("unknown role %s (the roles are read, write and admin)", printable(name))
+	return 0, fmt.Errorf("unknown role %s (the roles are view, group, read, write and admin)", printable(name))
 }
 
 // printable quotes a misspelt role if it can be nothing but that. What follows an "@" that was

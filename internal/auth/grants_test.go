@@ -53,3 +53,26 @@ func TestMistakesInGrants(t *testing.T) {
 		}
 	}
 }
+
+func TestViewAndGroupGrants(t *testing.T) {
+	for text, tenant := range map[string]string{
+		"view":                            "",
+		"view=news,group=mailer":          "mailer",
+		"view=news,group/*":               "news",
+		"view=news,view+write+group/ann.": "ann.",
+		"read=own,view=news,group/g.":     "own",
+	} {
+		gs, err := parseGrants([]byte(text))
+		if err != nil || gs.String() != text || gs.Tenant(Read|Any) != tenant || gs.Tenant(Read|EveryGroup) != tenant {
+			t.Errorf("%s: %s of the tenant %q, %v", text, gs, gs.Tenant(Read), err)
+		}
+	}
+	for _, text := range []string{"group=g", "read=news,group=g", "read+view+group/a", "view=news,group"} {
+		if _, err := parseGrants([]byte(text)); err == nil {
+			t.Errorf("%s is accepted, though it limits nothing", text)
+		}
+	}
+	if gs, _ := parseGrants([]byte("view=news,group=g")); gs.RolesFor([]byte("g")) != 0 {
+		t.Error("a group grant reaches the topic of its name")
+	}
+}

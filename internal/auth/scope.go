@@ -67,6 +67,9 @@ func (s *Scope) Limit() *Limit {
 // IsJWT reports whether there is a scope, and it comes from a rule.
 func (s *Scope) IsJWT() bool { return s != nil && s.rule != nil }
 
+// IsEndUser reports whether the scope comes from a rule with {sub}, which any number of people may share.
+func (s *Scope) IsEndUser() bool { return s.IsJWT() && s.rule.scope.grants.haveSubject() }
+
 // ExpiresMs is when the token expires, in Unix milliseconds. It is 0 if it never does, or there is no scope.
 func (s *Scope) ExpiresMs() uint64 {
 	if s == nil {
@@ -152,7 +155,7 @@ func (s *Scope) Describe() Description {
 		d.Limits = s.limit.text
 	}
 	for _, g := range s.grants {
-		described := DescribedGrant{Roles: g.Roles.String(), Prefix: &g.Name}
+		described := DescribedGrant{Roles: g.roleText(), Prefix: &g.Name}
 		if g.Exact {
 			described.Prefix, described.Name = nil, g.Name
 		}

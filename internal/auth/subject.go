@@ -60,6 +60,26 @@ func (g Grant) hasSubject() bool { return strings.Contains(g.Name, subjectMark) 
 
 func (gs Grants) haveSubject() bool { return slices.ContainsFunc(gs, Grant.hasSubject) }
 
+// SharedRead is a grant that lets every subject of a rule with {sub} use all groups of the same topics.
+type SharedRead struct {
+	Rule  string // its line, and its name if it has one
+	Grant string
+}
+
+// SharedReads lists the first such grant of each rule. A name with a slash is a stream's, which has no groups.
+func (t *Tokens) SharedReads() (found []SharedRead) {
+	shared := func(g Grant) bool {
+		return g.Roles&EveryGroup != 0 && !g.hasSubject() && !strings.Contains(g.Name, "/")
+	}
+	for _, r := range t.rules {
+		gs := r.scope.grants
+		if i := slices.IndexFunc(gs, shared); i >= 0 && gs.haveSubject() {
+			found = append(found, SharedRead{r.scope.whence(), gs[i : i+1].String()})
+		}
+	}
+	return found
+}
+
 // subjectFirst puts the grants with {sub} before the others, so that two subjects are never one Tenant where they have
 // names of their own.
 func (gs Grants) subjectFirst() Grants {

@@ -48,6 +48,7 @@ const (
 	GroupAtRisk    Kind = "group_at_risk"
 	GroupUnread    Kind = "group_unread"
 	WritesRefused  Kind = "writes_refused"
+	SharedGroups   Kind = "shared_groups"
 	Restored       Kind = "restored"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
@@ -108,11 +109,12 @@ var Kinds = []KindInfo{
 	{GroupLoss, Warning, ScopeOther, false},
 	// Anybody who reaches the port can cause this one.
 	{WritesRefused, Notice, ScopeOther, false},
-	{GroupAtRisk, Notice, ScopeOther, false}, // every new group that begins at the oldest message is, for a moment
-	{GroupUnread, Notice, ScopeOther, false}, // a group may be meant to read only some partitions
-	{Restored, Notice, ScopeOther, false},    // nothing can be done to end it
-	{Edge, Notice, ScopeOther, false},        // edges are built for lines that are often down
-	{Move, Notice, ScopeOther, false},        // a large one takes hours
+	{GroupAtRisk, Notice, ScopeOther, false},  // every new group that begins at the oldest message is, for a moment
+	{GroupUnread, Notice, ScopeOther, false},  // a group may be meant to read only some partitions
+	{SharedGroups, Notice, ScopeOther, false}, // the subjects may be services that trust each other
+	{Restored, Notice, ScopeOther, false},     // nothing can be done to end it
+	{Edge, Notice, ScopeOther, false},         // edges are built for lines that are often down
+	{Move, Notice, ScopeOther, false},         // a large one takes hours
 	{MixedVersions, Notice, ScopeNodes, true},
 	{Unchecked, Notice, ScopeOther, false},
 }

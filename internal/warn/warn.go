@@ -23,32 +23,43 @@ const (
 type Refusals struct {
 	mu    sync.Mutex
 	began time.Time           // of the period
-	hosts map[string][]string // by kind
+	hosts map[string][]source // by kind
 }
+
+type source struct{ host, token string }
 
 // Log logs why the peer at remote was refused, unless its host was logged for that kind of refusal in this period.
 // remote is empty if it is not known.
 func (l *Refusals) Log(to *slog.Logger, message, remote, kind, reason string) {
+	l.LogToken(to, message, remote, "", kind, reason)
+}
+
+// LogToken is Log with the name of the client's token, unless that is empty. Behind a load balancer all clients have
+// one host, so each token counts as a host of its own.
+func (l *Refusals) LogToken(to *slog.Logger, message, remote, token, kind, reason string) {
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil {
 		host = remote
 	}
-	if !l.isNew(host, kind) {
+	if !l.isNew(source{host, token}, kind) {
 		return
 	}
-	reason = reason[:min(len(reason), reasonBytesMax)]
-	if remote == "" {
-		to.Warn(message, "reason", reason)
-	} else {
-		to.Warn(message, "peer", remote, "reason", reason)
+	var fields []any
+	if remote != "" {
+		fields = append(fields, "peer", remote)
 	}
+	fields = append(fields, "reason", reason[:min(len(reason), reasonBytesMax)])
+	if token != "" {
+		fields = append(fields, "token", token)
+	}
+	to.Warn(message, fields...)
 }
 
-func (l *Refusals) isNew(host, kind string) bool {
+func (l *Refusals) isNew(host source, kind string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.hosts == nil || time.Since(l.began) >= period {
-		l.began, l.hosts = time.Now(), map[string][]string{}
+		l.began, l.hosts = time.Now(), map[string][]source{}
 	}
 	hosts := l.hosts[kind]
 	if slices.Contains(hosts, host) || len(hosts) == hostsMax || (hosts == nil && len(l.hosts) == kindsMax) {

@@ -16,7 +16,7 @@ import (
 // rulesOfTheWalk has two rules for each set of roles. With "only", a JWT has those roles for its subject's names, and
 // the other roles for all names. With "but", it has those roles only for names that nobody uses.
 func rulesOfTheWalk() (rules string) {
-	rules = ticketSecret
+	rules = ticketSecret + groupRulesOfTheWalk
 	for _, roles := range roleSets {
 		others := slices.DeleteFunc([]string{"read", "write", "admin"}, func(role string) bool {
 			return strings.Contains(roles, role)
@@ -151,6 +151,23 @@ func TestReadOneTopicAndWriteAnother(t *testing.T) {
 	billing.expect(403, "POST /registry/subjects/orders-value/versions "+someSchema)
 	billing.expectText(200, "GET /registry/subjects", "[]")
 	as("shipping").expect(403, "POST /registry/subjects/other/versions "+someSchema)
+}
+
+func TestExactGrantsHaveTheirOwnImports(t *testing.T) {
+	t.Parallel()
+	file := newTokenFile(t, "dev\norders@write=logs,read+write=orders\nbills@group/g.,view+write=bills")
+	s := servertest.Start(t, servertest.Options{Env: file.env()})
+	const proto = ` {"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; `
+	for topic, field := range map[string]string{"orders": "int64", "bills": "string"} { // which are not compatible
+		c, money := connectWith(t, s.Addr, topic), proto+"message Money { "+field+` cents = 1; }"}`
+		c.expect(200, "POST /registry/subjects/money.proto/versions"+money)
+		c.expectText(200, "POST /registry/subjects/money.proto"+money, `"version":1`)
+		c.expect(200, "POST /registry/subjects/"+topic+"-value/versions"+proto+
+			`import \"money.proto\"; message Order { Money total = 1; }",`+
+			`"references":[{"name":"money.proto","subject":"money.proto","version":1}]}`)
+		c.expectText(200, "GET /registry/subjects", fmt.Sprintf(`["%s-imports/money.proto","%[1]s-value"]`, topic))
+		c.expect(403, "POST /registry/subjects/other-value/versions"+money)
+	}
 }
 
 func TestListOfStreamsWithSeveralGrants(t *testing.T) {

@@ -28,17 +28,18 @@ const anybody, someToken = "anybody", "token"
 type rowTrait int
 
 const (
-	wholeServer  rowTrait = 1 << iota // a token with a prefix is refused
-	shared                            // among all tokens that reach some topic
-	listing                           // a token without a prefix sees the other tenant in the answer
-	filtering                         // a foreign name is not refused, but matches nothing
-	emptyRefusal                      // without the role the answer is empty
-	clustered                         // 404 and 409 count as served: they speak of the cluster's members
-	makesQueue                        // a missing queue group is created before the receipt is found stale
-	endless                           // the answer is a stream of events
-	anyNode                           // Kafka's clients send it to followers too
-	newestOnly                        // older versions of the request cannot express this
-	oldestOnly                        // newer ones cannot
+	wholeServer   rowTrait = 1 << iota // a token with a prefix is refused
+	shared                             // among all tokens that reach some topic
+	listing                            // a token without a prefix sees the other tenant in the answer
+	filtering                          // a foreign name is not refused, but matches nothing
+	emptyRefusal                       // without the role the answer is empty
+	clustered                          // 404 and 409 count as served: they speak of the cluster's members
+	makesQueue                         // a missing queue group is created before the receipt is found stale
+	endless                            // the answer is a stream of events
+	anyNode                            // Kafka's clients send it to followers too
+	newestOnly                         // older versions of the request cannot express this
+	oldestOnly                         // newer ones cannot
+	groupOptional                      // it is served even if the token may not use its group
 )
 
 func route(needs, request string, traits ...rowTrait) expectation {
@@ -65,13 +66,13 @@ var httpRights = []expectation{
 	route("write", `POST /broker/topics/{topic}/produce-ndjson {}`),
 	route("write", `POST /cloudevents/{topic} {"specversion":"1.0","id":"1","type":"t","source":"/s"}`+
 		"\nContent-Type: application/cloudevents+json"),
-	route("read", `GET /broker/consume/{topic}/{group}/{partition}?offset=0`),
+	route("read", `GET /broker/consume/{topic}/{group}/{partition}?offset=0`, groupOptional),
 	route("read", `GET /broker/consume/{topic}/{group}/{partition}?limit=1`+
-		"\nAccept: text/event-stream\nLast-Event-ID: {feedCursor}", endless),
-	route("read", `GET /broker/consume/{topic}/{group}`),
-	route("read", `GET /broker/consume/{topic}/{group}?cursor={cursor}`),
+		"\nAccept: text/event-stream\nLast-Event-ID: {feedCursor}", endless, groupOptional),
+	route("read", `GET /broker/consume/{topic}/{group}`, groupOptional),
+	route("read", `GET /broker/consume/{topic}/{group}?cursor={cursor}`, groupOptional),
 	route("read", `GET /broker/consume/{topic}/{group}?limit=1`+
-		"\nAccept: text/event-stream\nLast-Event-ID: {cursor}", endless),
+		"\nAccept: text/event-stream\nLast-Event-ID: {cursor}", endless, groupOptional),
 	route("read", `GET /cloudevents/{topic}?partition=0&offset=0`),
 	route("read", `GET /feed/{topic}`),
 	route("read", `GET /feed/{topic}?token={feedToken}&partition=0&cursor={feedCursor}`),
@@ -111,7 +112,7 @@ var httpRights = []expectation{
 	route("read", `POST /broker/groups/{group}/leave {"member":"{member}"}`),
 	route("read", `GET /broker/groups`, listing),
 	route("read", `GET /broker/groups?topic={topic}`, filtering),
-	route("read", `GET /broker/groups?search={group}`),
+	route("read", `GET /broker/groups?search={group}`, groupOptional),
 	route("read", `GET /broker/groups/{group}`),
 	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest"}`),
 	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest","dry_run":true}`),
@@ -299,7 +300,7 @@ var kafkaRights = []expectation{
 		}
 	}),
 
-	request("read", anyNode, func(n names) kmsg.Request {
+	request("read", anyNode|groupOptional, func(n names) kmsg.Request {
 		return &kmsg.FindCoordinatorRequest{CoordinatorKey: n("group"), CoordinatorKeys: []string{n("group")}}
 	}),
 	request("read", newestOnly, func(n names) kmsg.Request { return joinRequest(n("group"), n("topic"), n("topic2")) }),

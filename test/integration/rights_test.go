@@ -174,12 +174,14 @@ func (w *walk) rowOnce(e expectation) {
 	if !e.is(oldestOnly) {
 		w.roles(e)
 		w.prefixes(e)
+		w.groups(e)
 		w.grants(e)
 	}
 	if e.kafka != nil && !e.is(newestOnly) {
 		e.version = 1
 		w.roles(e)
 		w.prefixes(e)
+		w.groups(e)
 		if e.is(oldestOnly) {
 			w.grants(e)
 		}

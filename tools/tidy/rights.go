@@ -9,7 +9,9 @@ import (
 const rightsFile = "broker/rights.go"
 
 // scopeQuestions are the methods of auth.Scope that give its grants, and those of auth.Grants that judge by them.
-var scopeQuestions = []string{"AllGrants", "AnyToken", "AnySubject", "AllowsName", "AllowsPrefix", "AllowsSome"}
+var scopeQuestions = []string{
+	"AllGrants", "AnyToken", "AnySubject", "AllowsName", "AllowsPrefix", "AllowsSome", "GroupGrant",
+}
 
 // checkRights finds code that asks a token's scope itself. It goes by the methods' names, which no other type has.
 func checkRights(t *tree) []fault {

@@ -28,10 +28,16 @@ var tokenCommands = []command{{
 	help: "Show the name, the expiry and the grants of the token or JWT in use",
 }}
 
-const tokenNotes = `A grant is read, write or admin, or several joined by +. Then comes =NAME for one name, /PREFIX for
+const tokenNotes = `A grant is a role, or several joined by +. Then comes =NAME for one name, /PREFIX for
 the names that begin so, or /* for all:
 
-  ayder token create billing read=orders write/invoices. --expires 90d >>tokens
+  ayder token create billing view=orders group=billing write/invoices. --expires 90d >>tokens
+
+  view   read, and change nothing
+  group  consume what the token may view, in the groups with these names
+  read   view, and consume in any group
+  write  produce, and change keys
+  admin  manage topics, groups and the cluster
 
 The secret is the text before the @. No server is asked: add the line to the file of every node.
 `

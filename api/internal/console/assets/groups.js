@@ -14,7 +14,7 @@ export async function show(context) {
   const notice = new Notice();
   const topics = { name: 'Topics', text: (g) => g.topics.slice(0, topicsNamed).join(', ') + (g.topics.length > topicsNamed ? ', …' : '') };
   const table = new Table('Groups', [columns.group, columns.state, topics, columns.members, columns.lagAndCourse, columns.lost],
-    (g) => g.group, 'No group has committed anything yet, and none has members.');
+    (g) => g.group, 'No group that this token may see has commits or members.');
   const list = pagedList(context, { path: '/broker/groups', query: { whole_topics: 1 }, noun: 'group', sorts, table, notice });
   context.main.append(h('h1', {}, 'Groups'), notice.node, ...list.nodes);
 }
