@@ -43,6 +43,7 @@ class Batch:
         self.start = start  # Its producer had accepted so many bytes before it.
         self.body, self.count = b"", 0
         self.state = State.WAITING
+        self.left_at = 0.0
         self.call_back = Signal()  # This ends its attempts, while it is under way.
         self.error: Exception | None = None
         self.session: Session | None = None  # It has none until it leaves, and in a rocket topic.

@@ -1,6 +1,7 @@
 """The blocking client. A call runs on its caller's thread; only work in the background has others."""
 
 import atexit
+import math
 import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
@@ -226,7 +227,11 @@ class Client:
     `token` may be a function, such as `Path(name).read_text`. It is called on another thread: before the first request,
     when its last result is a minute old, and when a server refuses that. The refused request is sent once more if the
     token is another by then. While the function fails or is slow, the last token stays in use. Without one, calls are
-    retried as if the server were down.
+    retried as if the server were down. Producers, readers and workers also wait like that for a token that is renewed
+    late, if any has worked before.
+
+    When the client is closed or the program exits, all producers together get `shutdown_timeout` to store their
+    messages. They then stop, and hand back the rest. They also stop once an outage has lasted for `retry_for`.
 
     A call's `deadline` limits all of its attempts together. It then raises UnavailableError, which says whether the
     server was down or slow, or UncertainError if a write may have taken effect.
@@ -249,11 +254,18 @@ class Client:
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
+        shutdown_timeout: float = math.inf,
     ) -> None:
         if iscoroutinefunction(token):
             raise WrongHandlerError("an async token function needs AsyncClient")
         self._calls = BlockingCalls(
-            servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls, learn_routes=learn_routes
+            servers,
+            token=token,
+            timeout=timeout,
+            retry_for=retry_for,
+            tls=tls,
+            learn_routes=learn_routes,
+            shutdown_timeout=shutdown_timeout,
         )
 
     def __enter__(self) -> Self:

@@ -1,12 +1,14 @@
 """The methods of both clients."""
 
 import json
+import math
 import os
 import ssl
 from base64 import b64decode
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import update_wrapper
+from time import monotonic
 from typing import Any, Literal, TypeVar
 
 from ._cluster import PROBE_SECONDS
@@ -70,10 +72,14 @@ class Calls:
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
+        shutdown_timeout: float = math.inf,
     ) -> None:
         self._addresses = [a.strip() for a in (servers.split(",") if isinstance(servers, str) else servers)]
         if not self._addresses:
             raise ValueError("a client needs at least one server")
+        if not shutdown_timeout >= 0:
+            raise ValueError("shutdown_timeout must be a number of seconds, and not negative")
+        self._shutdown_timeout = shutdown_timeout
         self._token, self._timeout, self._retry_for = token, timeout, retry_for
         self._tls, self._learn_routes = tls, learn_routes
         self._own_transport = self._new_transport()
@@ -81,7 +87,7 @@ class Calls:
     def _new_transport(self) -> Transport:
         io = self._io()
         routes = Routes(io, [Server(io, a, self._tls) for a in self._addresses], self._tls, self._learn_routes)
-        return Transport(io, routes, self._token, self._timeout, self._retry_for)
+        return Transport(io, routes, self._token, self._timeout, self._retry_for, self._shutdown_timeout)
 
     @property
     def _transport(self) -> Transport:
@@ -97,11 +103,11 @@ class Calls:
 
         Producers are flushed first. It raises a producer's error that no other call has raised.
         """
-        transport = self._transport
+        transport, began = self._transport, monotonic()
         transport.closing.set()
         try:
             for producer in busy_producers(transport):
-                await producer.finish()
+                await producer.finish(began)
             await transport.end_loops()
             await transport.io.close(PROBE_SECONDS)
         finally:

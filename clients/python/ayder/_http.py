@@ -18,6 +18,7 @@ from ._io import IO, Ready, Signal, is_ready
 OVERDUE_SECONDS = 0.3  # A server whose response is this late is asked whether it is alive.
 IDLE_CONNECTIONS_MAX = 64
 IDLE_SECONDS_MAX = 60  # This is half of the server's default, so that no request meets its close.
+SPARE_SECONDS_MAX = 5  # A client in use closes the connections that it has not needed for this long.
 READ_BYTES = 64 << 10
 HEAD_BYTES_MAX = 64 << 10
 PRESIZED_BYTES_MAX = 16 << 20  # A longer body gets its memory only as it comes.
@@ -78,7 +79,7 @@ class Connection:
 
     def __init__(self, io: IO, sock: socket.socket, limits: WaitLimits) -> None:
         self.limits = limits
-        self.usable_until = 0.0
+        self.idle_since = -math.inf
         self.sent = False  # The whole request has left. A server acts on no less.
         self.finished = False  # The whole response has been read.
         self.content_type = ""  # This is the response's.
@@ -114,7 +115,8 @@ class Connection:
 
     def is_usable(self) -> bool:
         """An idle connection that has input was closed by its server."""
-        return monotonic() < self.usable_until and not self._aborted and not is_ready(self._socket, False, 0)
+        fresh = monotonic() - self.idle_since < IDLE_SECONDS_MAX
+        return fresh and not self._aborted and not is_ready(self._socket, False, 0)
 
     def abort(self) -> None:
         """Wakes its user, and tells the server even if a forked process has a copy of the socket."""
@@ -305,7 +307,8 @@ class Server:
         self._lent.discard(conn)
         if conn.is_reusable() and len(self._idle) < IDLE_CONNECTIONS_MAX and not self._io.closed.is_set:
             # Its limits refer to this server, and such a cycle would keep a dropped client's sockets open.
-            conn.limits, conn.usable_until = NO_WAIT, monotonic() + IDLE_SECONDS_MAX
+            conn.limits, conn.idle_since = NO_WAIT, monotonic()
+            self._close_spare(conn.idle_since - SPARE_SECONDS_MAX)
             self._idle.append(conn)
         else:
             conn.close()
@@ -328,6 +331,12 @@ class Server:
     def close_idle(self) -> None:
         while conn := self._pop_idle():
             conn.close()
+
+    def _close_spare(self, before: float) -> None:
+        """In a race among threads, it may close a newer one that is idle too."""
+        while (oldest := self._idle[:1]) and oldest[0].idle_since <= before:
+            with suppress(IndexError):
+                self._idle.pop(0).close()
 
     def _pop_idle(self) -> Connection | None:
         try:

@@ -20,7 +20,7 @@ from ._values import Position, envelope
 from ._window import Settings, Window
 
 _busy: dict[object, "Producing"] = {}  # It has an entry for each task of a producer.
-_exiting = Signal()
+_exit_began = math.inf
 _finalizers: dict[int, Any] = {}  # With these, multiprocessing calls flush_at_exit in the process of that id.
 _handler_of: ContextVar[Window | None] = ContextVar("the window whose on_failure runs here", default=None)
 
@@ -54,7 +54,7 @@ class Producing:
         """Returns what is left to do, if anything. A coroutine for each message would be a third of its cost."""
         window, sender = self.window, self._sender
         added = self._is_open() and not window.blocked and window.add(line)
-        if added and (sender.starting or sender.running.locked()) and self._is_open() and not _exiting.is_set:
+        if added and (sender.starting or sender.running.locked()) and self._is_open() and _exit_began == math.inf:
             return None
         return self._finish_send(None if added else line, until)
 
@@ -62,8 +62,9 @@ class Producing:
         if waiting:
             await self._wait_for_room(waiting, until)
         await self._resume()
-        if _exiting.is_set or self.window.closed or self.transport.closing.is_set:  # The last flush may be over.
-            await self.flush(until)
+        # The last flush may be over.
+        if _exit_began < math.inf or self.window.closed or self.transport.closing.is_set:
+            await self.flush(min(until, _exit_began + self.transport.shutdown_timeout))
 
     async def flush(self, until: float) -> None:
         if (why := await self._wait_for_all(until)) and not self.window.causes:
@@ -77,10 +78,10 @@ class Producing:
             self.window.stop(_in_doubt(why) if isinstance(why, str) else why)
         await self._raise_if_stopped()
 
-    async def finish(self) -> None:
-        """Is the last flush, which leaves a failure to the log."""
-        if isinstance(outage := await self._wait_for_all(math.inf), AyderError):
-            self.window.stop(outage)
+    async def finish(self, began: float) -> None:
+        """Is the last flush, which leaves a failure to the log. All producers count from when the shutdown `began`."""
+        if why := await self._wait_for_all(began + self.transport.shutdown_timeout, began):
+            self.window.stop(_in_doubt(why) if isinstance(why, str) else why)
         if self.window.causes:
             await self._hand_back()
             self._log_stop()
@@ -140,21 +141,27 @@ class Producing:
             raise ClosedError("the producer is closed" if window.closed else "the client is closed")
         raise UnavailableError(f"the message is not sent: {why}") from (None if isinstance(why, str) else why)
 
-    async def _wait_for_all(self, until: float) -> str | AyderError | None:
+    async def _wait_for_all(self, until: float, shutdown: float = math.inf) -> str | AyderError | None:
         window = self.window
-        return await self._wait(partial(window.has_settled, window.accepted, _handler_of.get() is window), until)
+        settled = partial(window.has_settled, window.accepted, _handler_of.get() is window)
+        return await self._wait(settled, until, shutdown)
 
-    async def _wait(self, ready: Callable[[], bool], until: float) -> str | AyderError | None:
+    async def _wait(
+        self, ready: Callable[[], bool], until: float, shutdown: float = math.inf
+    ) -> str | AyderError | None:
         """Returns why it gives up, if it does: the deadline, or the error of an outage that has used up its time.
 
         Without a handler such an outage stops the producer, because programs count on no later message being stored.
+        Once an attempt has failed after the time of a `shutdown`, the outage so far counts too.
         """
 
         def is_over() -> bool:
             if ready():
                 return True
-            if (now := window.outage) and now.last_at - max(now.first_at, began) >= self.transport.retry_for:
-                outages.append(now.error)
+            if now := window.outage:
+                since = now.first_at if now.last_at >= shutdown else max(now.first_at, began)
+                if now.last_at - since >= self.transport.retry_for:
+                    outages.append(now.error)
             return bool(outages)
 
         window, began, outages = self.window, monotonic(), list[AyderError]()
@@ -398,10 +405,11 @@ def busy_producers(transport: Transport | None = None) -> list[Producing]:
 
 def flush_at_exit() -> None:
     """From here on, each send waits until its message is stored."""
-    _exiting.set()
-    for producing in busy_producers():
+    global _exit_began  # noqa: PLW0603 - the exit is that of the whole process
+    _exit_began = min(_exit_began, monotonic())
+    for producing in sorted(busy_producers(), key=lambda each: each.transport.shutdown_timeout):
         if isinstance(producing.transport.io, Threads):
-            run(producing.finish())
+            run(producing.finish(_exit_began))
         else:
             producing.abandon()
 

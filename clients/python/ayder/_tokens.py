@@ -46,6 +46,7 @@ class Tokens:
         self._asked_at: float | None = None  # It is None without a token that works. A sleep counts, as for the token.
         self._pending: Question | None = None
         self.headers = headers_with(self._last)  # The client's own questions keep these, so they change in place.
+        self.may_be_late = False  # A refused token may yet be renewed. If none has worked, the setup is likely wrong.
 
     async def get(self, stop: Signal, deadline: float) -> str:
         """Returns the token for an attempt, or raises NoTokenError."""
@@ -60,6 +61,9 @@ class Tokens:
         if token := question.token or spare:
             return token
         raise NoTokenError(f"cannot get a token: {question.error!r}") from question.error
+
+    def note_accepted(self) -> None:
+        self.may_be_late = bool(self._function)
 
     def reject(self, token: str) -> None:
         """Notes that a server has refused a token. A question from before that could bring the same one again."""

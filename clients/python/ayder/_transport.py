@@ -15,9 +15,11 @@ from time import monotonic, time
 from typing import Any, Protocol
 from urllib.parse import quote
 
+from ._classify import RETRIED, failed_on_the_way, may_have_effect
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
 from ._http import Connection, Server, WaitLimits
 from ._io import IO, BackgroundTask, Ready, Signal
+from ._quota import Quota
 from ._routes import Destination, Routes
 from ._sessions import Session, Sessions
 from ._tokens import NoTokenError, Tokens, TokenSource, headers_with
@@ -30,17 +32,6 @@ KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers a
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
 UNRESERVED = re.compile(r"[-.~\w]*", re.ASCII)
-RETRIED = (307, 429, 502, 503, 504)
-WITHOUT_EFFECT = (
-    "no_leader",
-    "overloaded",
-    "starting",
-    "node_removed",
-    "not_upgraded",
-    "leader_without_tls",
-    "cluster_unreachable",
-    "routes_differ",
-)
 
 
 class Budget:
@@ -72,6 +63,11 @@ class Call:
     single_attempt: bool = False  # Its caller decides when it goes again.
     on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, retries have no time limit.
     ready: Ready | None = None  # It waits for its socket with this, instead of the client's way.
+
+    @property
+    def of_task(self) -> bool:
+        """It belongs to a producer, reader or worker, which its failure would end."""
+        return bool(self.on_retry or self.budget)
 
 
 class Doubt:
@@ -128,7 +124,9 @@ class Loop(Protocol):
 
 
 class Transport:
-    def __init__(self, io: IO, routes: Routes, token: TokenSource, timeout: float, retry_for: float) -> None:
+    def __init__(
+        self, io: IO, routes: Routes, token: TokenSource, timeout: float, retry_for: float, shutdown_timeout: float
+    ) -> None:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
         self.loops: set[Loop] = set()
@@ -139,6 +137,8 @@ class Transport:
         self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
         self.tokens = Tokens(io, token, timeout)
+        self.quota = Quota(io, routes, self.tokens.headers, timeout)
+        self.shutdown_timeout = shutdown_timeout
 
     def check_process(self) -> None:
         if self.pid != os.getpid():
@@ -274,6 +274,7 @@ class Attempts:
         if "ayder-cluster" in headers:
             self._transport.routes.learn_from(self._server, self._transport.tokens.headers)
         if status < 300:
+            self._transport.tokens.note_accepted()
             return conn
         # The Retry-After of a 503 is about one node, and is longer than an election.
         if status == 429 and (after := headers.get("retry-after", "")).isdecimal():
@@ -305,13 +306,17 @@ class Attempts:
             return
         if self._stop.is_set and not isinstance(error, ServerError):
             raise self._give_up(ClosedError("the client is closed")) from error
+        if isinstance(error, OSError) and self._connected:
+            self._server.close_idle()  # Its other connections are probably dead too.
         if call.single_attempt:
             raise error
+        # If no token comes in time, programs still get the server's refusal.
+        unauthorized = error if isinstance(error, ServerError) and error.status == 401 else None
         if again and call.on_retry:
             failure = self._give_up(self._unavailable(late=False))
             failure.__cause__ = self._last_error
-            call.on_retry(failure)
-        if again and not self._retry_after and not isinstance(error, NoTokenError):
+            call.on_retry(unauthorized or failure)
+        if again and not (self._retry_after or unauthorized or isinstance(error, NoTokenError)):
             self._cluster.failed(self._server)
             if to := self._destination():
                 await to.failed(self._transport.routes, self._stop, call.deadline)
@@ -329,7 +334,11 @@ class Attempts:
             await self._transport.io.wait(self._stop, seconds=pause)
             if not (self._doubt.uncertain and call.write) or self._doubt.seconds() < KEY_SECONDS:
                 return
-        if isinstance(error, ServerError) and not again and not (self._doubt.uncertain and call.write):
+        if (
+            isinstance(error, ServerError)
+            and (unauthorized or not again)
+            and not (self._doubt.uncertain and call.write)
+        ):
             raise error
         late = again and now + pause >= call.deadline
         raise self._give_up(self._unavailable(late), late) from self._last_error
@@ -373,11 +382,12 @@ class Attempts:
     def _classify(self, error: OSError | ServerError) -> bool:
         """Notes whether the attempt may have taken effect, and tells whether another could succeed."""
         if isinstance(error, ServerError):
-            self._doubt.uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
-            self._doubt.uncertain |= bool(
-                error.details.get("uncertain")
-            )  # A batch can be refused halfway with any code.
-            return error.status in RETRIED
+            self._doubt.uncertain |= may_have_effect(error)
+            call = self._call
+            if error.status == 401:
+                return call.of_task and self._transport.tokens.may_be_late
+            keyed = call.idempotent and bool(call.query.get("idempotency_key"))
+            return error.status in RETRIED or (failed_on_the_way(error) and (call.of_task or keyed))
         self._doubt.uncertain |= self._sent
         return len(self._cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
 

@@ -15,6 +15,7 @@ from time import monotonic
 from typing import NamedTuple
 
 from ._batch import Batch, State
+from ._classify import is_gateway_error
 from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
@@ -22,6 +23,8 @@ from ._sessions import Session
 from ._transport import KEY_SECONDS, WARN_SECONDS, Call, Doubt, Request, Transport, produce_call
 
 IN_FLIGHT_DEFAULT = 16
+IN_FLIGHT_FIRST = 3  # So many batches that are not full may leave until a round trip is known,
+IN_FLIGHT_LATE = 2  # and so many while the oldest is late.
 BATCH_BYTES_DEFAULT = 512 << 10
 BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
 TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones.
@@ -66,7 +69,7 @@ class Window:
         self.closed = False  # Anybody sets these.
         self.causes: list[Exception] = []  # The first has stopped it, and no batch leaves then.
         self._stopped = Signal()
-        self._wants_lines = False  # The next line may leave, so it has to wake the task.
+        self._wake_at = math.inf  # A batch may leave once so much is accepted, so that has to wake the task.
 
         self.failed: list[Batch] = []  # The task appends them, and the one that calls on_failure removes them.
 
@@ -81,7 +84,9 @@ class Window:
         self._alone = Fallback()  # No batch names another, because the server has refused that.
         self._last_session: Session | None = None  # The oldest batch may have named its call.
         self._left_at = self._warned_at = -math.inf
-        self._round_trip = self._fastest = 0.0  # The second is of those since a batch has left as the oldest.
+        self._round_trip = self._fastest = 0.0  # The second is of the recent ones, and zero until one is known.
+        self._slow_after = max(1, transport.timeout / 10)  # Distance does not explain a longer round trip.
+        self._confirmed = False  # The server has made a batch durable.
         self._slowed = 0  # For a batch that is not full, the limit is lower by so many.
 
     # For senders
@@ -96,8 +101,8 @@ class Window:
                 return False
             self.accepted += size
             self.lines.append(line)
-        if self._wants_lines:
-            self._wants_lines = False
+        if self.accepted >= self._wake_at:
+            self._wake_at = math.inf
             self._wake.set()
         return True
 
@@ -144,7 +149,7 @@ class Window:
                     on_failed()
                 if not (self.batches or self.lines):
                     return
-                await exchanges.wait(self._wake, self._send_allowed(exchanges))
+                await exchanges.wait(self._wake, min(self._send_allowed(exchanges), self._check_stall()))
         finally:
             io.closed.forget(on_close)
             exchanges.close()
@@ -162,7 +167,8 @@ class Window:
         while self.batches or (self.causes and self.lines):
             oldest = self.batches[0] if self.batches else self._cut()
             if oldest.state is State.STORED:
-                self._limit = min(self._limit + 1, self._settings.in_flight)
+                limit = self._limit // 2 if self._is_slow(oldest) else self._limit + 1
+                self._limit = max(1, min(limit, self._settings.in_flight))
                 self.stored += 0 if self._has_failed else oldest.count
                 self._end(oldest)
             elif (oldest.state is State.FAILED or self.causes) and not self._under_way():
@@ -177,23 +183,46 @@ class Window:
         """Lets the batches leave that may, and returns the seconds until the next turn."""
         before: Batch | None = None
         for index in range(self._limit):
-            if self.causes or (before and (not before.key or self._alone.active)):
+            if self.causes or (before and (not before.key or self._alone.active or self._is_slow(self.batches[0]))):
                 break
             if index == len(self.batches):
-                self._wants_lines = True  # Senders append first and look at this second, so this does the reverse.
+                self._wake_at = 0  # Senders append first and look at this second, so this does the reverse.
                 if not self.lines:
                     break
-                self._wants_lines = False
+                self._wake_at = self._taken + self._settings.batch_bytes
                 wait = self._left_at + max(TURN_SECONDS_MIN, self._round_trip / self._settings.in_flight) - monotonic()
                 may_fill = before and self.accepted - self._taken < self._settings.batch_bytes
-                if may_fill and index >= self._settings.in_flight - self._slowed:
+                if may_fill and index >= self._unfilled_limit():
                     break
                 if may_fill and wait > 0:
                     return wait
+                if may_fill and self._transport.quota.saves_requests(self._settings.topic, self._confirmed):
+                    break
                 self._cut()
             if (batch := self.batches[index]).state is State.WAITING:
                 self._send(exchanges, batch, before.key if before else None)
             before = batch
+        return math.inf
+
+    def _unfilled_limit(self) -> int:
+        """Is the limit for a batch that is not full. Sending it early only helps while the server keeps up."""
+        limit = self._settings.in_flight - self._slowed
+        if not self._fastest:
+            return min(limit, IN_FLIGHT_FIRST)
+        return min(limit, IN_FLIGHT_LATE) if monotonic() - self.batches[0].left_at > 2 * self._fastest else limit
+
+    def _is_slow(self, batch: Batch) -> bool:
+        return monotonic() - batch.left_at > self._slow_after
+
+    def _check_stall(self) -> float:
+        """Frees the connections and the bandwidth of the later batches, which a stalled oldest may be waiting for.
+
+        It returns the seconds until the next check.
+        """
+        if len(self._under_way()) > IN_FLIGHT_FIRST:
+            if (left := self.batches[0].left_at + 2 * self._slow_after - monotonic()) > 0:
+                return left
+            self._call_back_after(self.batches[0])
         return math.inf
 
     def _cut(self) -> Batch:
@@ -218,6 +247,7 @@ class Window:
             batch.session = batch.session or self._transport.sessions.take()
             batch.key = batch.session.next_key()
         batch.state, batch.call_back, self._left_at = State.UNDER_WAY, Signal(), monotonic()
+        batch.left_at = self._left_at
         call = produce_call(topic, self._settings.partition, batch.body)
         call.query |= {"idempotency_key": batch.key, "after": after}
         call.idempotent = call.in_session = bool(batch.key)
@@ -235,6 +265,7 @@ class Window:
             batch.doubt.uncertain = True  # So it stays if the response is a proxy's page.
             stored = json.loads(response)
             batch.read_positions(stored)
+            self._confirmed |= bool(stored.get("durable"))
             if not batch.key and stored["sealed"]:  # The rocket topic has been made anew.
                 self._transport.rocket_topics.discard(self._settings.topic)
         except Exception as failure:
@@ -258,10 +289,13 @@ class Window:
                 batch.state, batch.error = State.FAILED, error
             elif isinstance(error, ServerError) and error.code in OF_NAMING:
                 self._alone.begin()
+            elif isinstance(error, ServerError) and error.status == 429:  # The limit may be a gateway's.
+                self._transport.quota.note(True)
 
     def _note_round_trip(self, seconds: float, named: bool) -> None:
         """Twice the fastest shows that batches wait for each other at the server. Fewer are then stored sooner."""
-        self._round_trip, self._fastest = seconds, min(self._fastest, seconds) if named else seconds
+        rise = 1 if named else 9 / 8  # With a faster one, a slow server would pass for a distant one.
+        self._round_trip, self._fastest = seconds, min(self._fastest * rise or seconds, seconds)
         slowed = self._slowed + (1 if seconds > 2 * self._fastest else -1)
         self._slowed = max(0, min(slowed, self._settings.in_flight - 1))
 
@@ -295,7 +329,9 @@ class Window:
         rocket = bool(oldest.key) and code == "needs_sealed"
         if code == "uncertain":  # The server has forgotten the session, or has another call of it.
             oldest.session = None
-        if certain := rocket or not oldest.doubt.uncertain:
+        certain = rocket or not oldest.doubt.uncertain
+        # A gateway may have passed on what it refuses. Later batches that will be sent again must then keep their keys.
+        if certain and not (self._settings.on_failure and is_gateway_error(error) and status != 413):
             self._forget_attempts()
         self.outage = None
         if not certain:

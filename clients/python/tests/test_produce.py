@@ -179,6 +179,35 @@ class SessionTest(Scripted):
         self.assertEqual(keys[1], [keys[0][0], "2"])
 
 
+class PoolTest(Scripted):
+    def setUp(self) -> None:
+        """Leaves three idle connections."""
+        self.enterContext(patch.object(BaseHTTPRequestHandler, "protocol_version", "HTTP/1.1"))
+        self.enterContext(patch("ayder._http.SPARE_SECONDS_MAX", 600))
+        super().setUp()
+        self.idle = self.client._calls._transport.routes.given.servers[0]._idle
+        self.calls_at_once(3)
+        self.assertEqual(len(self.idle), 3)
+
+    def calls_at_once(self, count: int) -> None:
+        calls = [self.threads.submit(self.client.request, "GET", "/") for _ in range(count)]
+        for asked in [self.next() for _ in calls]:
+            asked.response.put(b"HTTP/1.1 200 \r\nContent-Length: 0\r\n\r\n")
+        for call in calls:
+            call.result()
+
+    def test_spare_connections_are_closed(self) -> None:
+        with patch("ayder._http.SPARE_SECONDS_MAX", 0):
+            self.calls_at_once(1)
+        self.assertEqual(len(self.idle), 1)
+
+    def test_one_dead_connection_drops_the_idle_ones(self) -> None:
+        with patch("ayder._http.Connection.read_head", side_effect=TimeoutError):
+            self.assertRaises(ayder.UncertainError, self.client.request, "POST", "/")
+        self.assertEqual(self.idle, [])
+        self.next()
+
+
 class DeadlineTest(Scripted):
     def failures(self, servers: str, method: str, *args: object) -> list[BaseException]:
         """Returns the error of each client. A machine too slow to get to the server in time is given more."""
@@ -524,6 +553,40 @@ class ProducerTest(Scripted):
             self.assertEqual(self.next().answer(403, error="forbidden").values, "b")
             self.assertRaisesRegex(ayder.ServerError, "forbidden", closing.result)
         self.assertRaises(ayder.ClosedError, self.client.producer("t").send, "c")
+
+    def test_a_shutdown_has_one_deadline_and_hands_the_rest_back(self) -> None:
+        failures: list[ayder.Failure] = []
+        client = ayder.Client(self.url, timeout=600, retry_for=600, shutdown_timeout=300)
+        for value in "ab":
+            self.send_each(client.producer("t", on_failure=failures.append), value)
+        with self.assertLogs("ayder", "ERROR"), patch("ayder._calls.monotonic", lambda: time.monotonic() - 300):
+            self.assertRaises(ayder.StoppedError, self.threads.submit(client.close).result, 120)
+        self.assertEqual([type(f.error) for f in failures], [ayder.UncertainError] * 2)
+
+    def test_a_shutdown_counts_the_outage_so_far(self) -> None:
+        failures: list[ayder.Failure] = []
+        _, first = self.begin(on_failure=failures.append)
+        with patch("ayder._window.monotonic", lambda: time.monotonic() - 120):
+            first.answer(503, error="starting")
+            second = self.next()
+        with self.assertLogs("ayder", "ERROR"):
+            closing = self.threads.submit(self.client.close)
+            while not self.client._calls._transport.closing.is_set:
+                time.sleep(0.001)
+            second.answer(503, error="starting")
+            self.assertRaises(ayder.StoppedError, closing.result, 60)
+        self.assertEqual([f.message.value for f in failures], [b"a"])
+
+    def test_a_stalled_pipeline_is_called_back(self) -> None:
+        producer = self.client.producer("t", batch_bytes=LINE_BYTES)
+        a, b, *_ = self.send_each(producer, "abcde")
+        with patch("ayder._window.monotonic", lambda: time.monotonic() + 60):
+            a.answer()
+            window = producer._sender._producing.window
+            while len(window._under_way()) > 1:
+                time.sleep(0.001)
+        b.answer()
+        self.assertEqual(sorted(self.next().answer().values for _ in range(3)), [*"cde"])
 
     def test_a_block_that_fails_is_flushed_and_keeps_its_exception(self) -> None:
         with self.assertLogs("ayder", "ERROR"):
