@@ -1,3 +1,4 @@
+import { Quota } from "./quota.js";
 import { Sessions } from "./sessions.js";
 import { type Call, pathOf, type Transport } from "./transport.js";
 import type { Int64 } from "./values.js";
@@ -11,6 +12,7 @@ export interface Stored {
   count: number;
   duplicate?: boolean;
   sealed: boolean;
+  durable?: boolean;
 }
 
 /** A proxy's answer must not pass for the server's. */
@@ -37,8 +39,15 @@ export class Appender {
   readonly sessions = new Sessions();
   /** These refuse idempotency keys, so their writes are not repeated after an unknown outcome. */
   readonly rocketTopics = new Set<string>();
+  readonly quota: Quota;
+  /** Its producers take no more messages. */
+  isClosed = false;
+  /** It is the first that has stopped. Its flush throws why. */
+  stoppedProducer?: { flush(): Promise<void> };
 
-  constructor(readonly transport: Transport) {}
+  constructor(readonly transport: Transport) {
+    this.quota = new Quota(transport);
+  }
 
   async append(topic: string, body: Uint8Array<ArrayBuffer>, append: Append): Promise<Stored> {
     const { partition, key, after, ...rest } = append;

@@ -81,6 +81,7 @@ export class Batch {
 
   /** See docs/decisions/0043. Only the oldest batch can fail, and a stored one ends once it is the oldest. */
   state: "waiting" | "under way" | "stored" | "failed" = "waiting";
+  leftAt = 0;
   /** It ends the attempts, while the batch is under way. */
   callBack?: AbortController;
   stored?: Stored;

@@ -118,6 +118,14 @@ export class Client {
     return new BatchingProducer(this.#appender, topic, options);
   }
 
+  /**
+   * Closes all producers of this client for a shutdown, with one deadline. Then those that still hold messages stop and
+   * hand them back, so that Node can exit. It throws the StoppedError of the first that has stopped, now or earlier.
+   */
+  closeProducers(options: CallOptions = {}): Promise<void> {
+    return BatchingProducer.closeAll(this.#appender, options);
+  }
+
   async #append(topic: string, lines: string, options: ProduceOptions): Promise<Stored> {
     const { partition, idempotencyKey } = options;
     const { sessions, rocketTopics } = this.#appender;

@@ -55,7 +55,8 @@ type SendOptions = Omit<Message, "value"> & CallOptions;
  * that moment, `onWarning` is told.
  *
  * Node runs until all is sent, also through an outage, and an idle producer does not keep it running. `process.exit()`
- * does not wait, and causes a warning. Nor does a page that is closed.
+ * does not wait, and causes a warning. Nor does a page that is closed. To limit the wait, use the client's
+ * `closeProducers`.
  */
 export interface Producer extends AsyncDisposable {
   /**
@@ -190,6 +191,21 @@ export class BatchingProducer implements TopicProducer {
     );
   }
 
+  /** Closes the producers of a client. Those that are not done in time stop, and hand back their messages. */
+  static async closeAll(appender: Appender, options: CallOptions): Promise<void> {
+    limitsOf(options); // A wrong deadline must stop nothing.
+    appender.isClosed = true;
+    const own = [...(busy ?? [])].filter((each) => each.#window.appender === appender);
+    const closes = own.map((each) =>
+      each.close(options).catch((error) => {
+        each.#window.stop(toError(error));
+        return each.flush();
+      }),
+    );
+    await Promise.allSettled(closes);
+    await appender.stoppedProducer?.flush();
+  }
+
   async send(value: Data | null, options: SendOptions = {}): Promise<void> {
     const waiting = this.#accept(value, options);
     if (waiting) await waiting;
@@ -227,7 +243,7 @@ export class BatchingProducer implements TopicProducer {
     const window = this.#window;
     this.#signal?.throwIfAborted();
     if (window.stopCause) return this.flush();
-    if (this.#closedAt !== undefined) throw new AyderError("the producer is closed");
+    if (this.#closedAt !== undefined || window.appender.isClosed) throw new AyderError("the producer is closed");
     const limits = limitsOf(options);
     limits.signal?.throwIfAborted();
     const line = lineOf(value, options);
@@ -338,7 +354,9 @@ export class BatchingProducer implements TopicProducer {
 
   /** The program may never flush, and may take the error of a send for that message's alone. */
   #warnOfStop(cause: Error): void {
-    if (this.#flushes.size === 0) this.#warn("a producer has stopped", cause);
+    const { appender } = this.#window;
+    appender.stoppedProducer ??= this;
+    if (this.#flushes.size === 0 || appender.isClosed) this.#warn("a producer has stopped", cause);
   }
 
   warnOfExit(): void {

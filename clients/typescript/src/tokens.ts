@@ -23,6 +23,8 @@ export function headersWith(token: string, more?: Record<string, string>): Recor
 
 /** Has a client's token, and asks the program for the next. Calls share one question at a time. */
 export class Tokens {
+  /** A refused token may yet be renewed. If none has ever worked, the setup is likely wrong. */
+  mayBeLate = false;
   readonly #options: { token?: string; getToken?: TokenFunction };
   #last = "";
   /** It is unset without a token that works. The wall clock also runs while this machine sleeps. */
@@ -58,6 +60,10 @@ export class Tokens {
     if (fresh !== undefined) return fresh;
     this.#pending ??= this.#ask();
     return this.#pending;
+  }
+
+  noteAccepted(): void {
+    this.mayBeLate = Boolean(this.#options.getToken);
   }
 
   /** Notes that a server has refused a token. A question from before that could bring the same one again. */

@@ -1,4 +1,5 @@
 import { abortable, onAbort, sleep } from "./abort.js";
+import { failedOnTheWay, hasStatus, mayHaveEffect, retried } from "./classify.js";
 import { Cluster, type Server } from "./cluster.js";
 import type { Limits } from "./deadline.js";
 import { dispatch, findDispatcher } from "./dispatcher.js";
@@ -27,18 +28,6 @@ const pauseMaxMs = 1000;
 /** A retry needs this much time before the deadline. One that is cut short would leave a write in doubt. */
 const retryMsMin = 50;
 const uploadBytesPerMsMin = 64;
-const retried = [307, 429, 502, 503, 504];
-const withoutEffect = [
-  "no_leader",
-  "overloaded",
-  "starting",
-  "node_removed",
-  "not_upgraded",
-  "leader_without_tls",
-  "cluster_unreachable",
-  "routes_differ",
-  "out_of_order",
-];
 /** These are the codes and messages of Node's failures between a connection's start and its first request. */
 const handshakeFailure =
   /CONNECT_TIMEOUT|CERT|UNABLE_TO_|_VERSION|HANDSHAKE_FAILURE|PACKET_LENGTH_TOO_LONG|before secure TLS|^bad port$/;
@@ -56,7 +45,8 @@ export interface ClientOptions {
    * Returns a token that may change, in place of `token`. It is called before the first request, when its last result
    * is a minute old, and when a server refuses that. The refused request is sent once more if the token is another by
    * then. While it fails or takes longer than `timeoutMs`, the last token stays in use. Without one, calls are retried
-   * as if the server were down.
+   * as if the server were down. Producers, readers and workers also wait like that for a token that is renewed late, if
+   * any has worked before.
    */
   getToken?: () => string | Promise<string>;
   /** An attempt fails after this much silence. The default is 10 seconds. */
@@ -122,7 +112,7 @@ export interface Call extends Limits {
   /** It gets one attempt, whose failure says nothing about the server. */
   single?: boolean;
   /** Is told of each failed attempt that is worth another. With it, the time for retries has no end. */
-  onFailure?: (error: UnavailableError) => void;
+  onFailure?: (error: Error) => void;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -278,18 +268,15 @@ class Attempts {
     const lacksToken = error instanceof NoTokenError;
     this.#failures.set(server, lacksToken ? message : `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
-    const again = !this.call.single && (!refused || retried.includes(error.status));
-    const inDoubt = refused
-      ? error.status >= 500 && error.status !== 507 && !withoutEffect.includes(error.code)
-      : !lacksToken && !unsent(cause ?? {});
-    // A batch can be refused halfway with any code.
-    if (inDoubt || (refused && error.details.uncertain)) this.noteDoubt();
-    const renewed = refused && error.status === 401 && (await this.#renewToken(server));
+    const again = !this.call.single && (!refused || this.#isTemporary(error));
+    if (refused ? mayHaveEffect(error) : !lacksToken && !unsent(cause ?? {})) this.noteDoubt();
+    const isUnauthorized = hasStatus(error, 401);
+    const renewed = isUnauthorized && (await this.#renewToken(server));
     if (renewed instanceof NoTokenError) return this.failed(server, renewed);
     this.#isRenewed = renewed;
     if (renewed) return;
     if (again) this.call.onFailure?.(this.#unavailable());
-    if (again && !this.retryAfterMs && !lacksToken) {
+    if (again && !this.retryAfterMs && !lacksToken && !isUnauthorized) {
       this.cluster.failed(server);
       const to = this.routes.find(this.call);
       if (to) await abortable(to.failed(), this.call.signal).catch(() => {}); // The next attempt notices an abort.
@@ -309,12 +296,21 @@ class Attempts {
     throw again ? this.#unavailable() : error;
   }
 
+  #isTemporary(error: ServerError): boolean {
+    const { onFailure, budget, waitMs, once, path } = this.call;
+    const isOfTask = Boolean(onFailure || budget || waitMs); // Its failure would end a producer, reader or worker.
+    if (error.status === 401) return isOfTask && this.tokens.mayBeLate;
+    const isKeyed = !once && /[?&]idempotency_key=/.test(path);
+    return retried.includes(error.status) || (failedOnTheWay(error) && (isOfTask || isKeyed));
+  }
+
   get #failuresText(): string {
     return [...this.#failures.values()].join("; ");
   }
 
-  #unavailable(): UnavailableError {
+  #unavailable(): Error {
     const cause = this.#lastError;
+    if (hasStatus(cause, 401)) return cause as ServerError; // If no token comes in time, programs get the refusal.
     if (cause instanceof NoTokenError) return new UnavailableError(cause.message, { cause: cause.cause });
     return new UnavailableError(`no server is available: ${this.#failuresText}`, { cause });
   }
@@ -382,12 +378,16 @@ export class Transport {
 
   constructor(servers: readonly string[], options: ClientOptions) {
     this.#options = options;
-    this.#tokens = new Tokens(options, options.timeoutMs ?? timeoutMsDefault, (message) => this.warn(message));
+    this.#tokens = new Tokens(options, this.timeoutMs, (message) => this.warn(message));
     // A redirect would lose the token, and a browser's cache makes equal requests wait for each other.
     const given = new Cluster(servers, (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, redirect: "manual", cache: "no-store" }),
     );
     this.#routes = new Routes(given, () => headersWith(this.#tokens.last));
+  }
+
+  get timeoutMs(): number {
+    return this.#options.timeoutMs ?? timeoutMsDefault;
   }
 
   get retryForMs(): number {
@@ -524,7 +524,7 @@ export class Transport {
   /** Sends a call once, and yields the body of a successful response. */
   async *#attempt(server: Server, send: Sender, attempts: Attempts): AsyncGenerator<Uint8Array> {
     const { body, waitMs = 0, signal } = attempts.call;
-    const timeoutMs = (this.#options.timeoutMs ?? timeoutMsDefault) + (body?.length ?? 0) / uploadBytesPerMsMin;
+    const timeoutMs = this.timeoutMs + (body?.length ?? 0) / uploadBytesPerMsMin;
     const request = attempts.begin();
     const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
@@ -541,6 +541,7 @@ export class Transport {
       if (reply.status === 429) attempts.retryAfterMs = 1000 * (Number(reply.header("retry-after")) || 0);
       // A browser shows a redirect as status 0.
       if (reply.status < 200 || reply.status > 299) throw refusal(reply.status || 307, await wait(textOf(reply)));
+      attempts.tokens.noteAccepted();
       attempts.type = reply.header("content-type");
       headAt = performance.now();
       for (;;) {

@@ -1,6 +1,8 @@
 import type { Appender, Stored } from "./append.js";
 import { Batch, type Failure, type PendingOutcome } from "./batch.js";
-import { hasCode, refusalIn, ServerError, toError, UnavailableError, UncertainError } from "./errors.js";
+import { hasStatus, isGatewayError } from "./classify.js";
+import { timerMsMax } from "./deadline.js";
+import { hasCode, refusalIn, toError, UnavailableError, UncertainError } from "./errors.js";
 import { Fallback } from "./fallback.js";
 import type { Line } from "./lines.js";
 import { Session } from "./sessions.js";
@@ -8,6 +10,10 @@ import { isTooOld, momentNow, warnEveryMs } from "./transport.js";
 
 /** Batches that are not full are at least this far apart, so that a near server gets large ones. */
 const turnMsMin = 1;
+/** So many batches that are not full may leave until a round trip is known. */
+const inFlightFirst = 3;
+/** So many may leave while the oldest is late. */
+const inFlightLate = 2;
 /** This is longer than a failover. */
 const outageWarnAfterMs = 5000;
 
@@ -49,7 +55,7 @@ function refusesNaming(error: unknown): boolean {
 
 /** Tells whether a part of a refused batch could be stored. */
 function mayConcernOneMessage(error: unknown): boolean {
-  const isTooLarge = error instanceof ServerError && error.status === 413;
+  const isTooLarge = hasStatus(error, 413);
   return isTooLarge || hasCode(error, "bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed");
 }
 
@@ -88,8 +94,12 @@ export class Window {
   /** The last batch has left at this time. */
   #leftAt = -Infinity;
   #roundTripMs = 0;
-  /** It is the shortest round trip since a batch has left as the oldest. */
+  /** It is the shortest of the recent round trips, and zero until one is known. */
   #fastestMs = 0;
+  /** Distance does not explain a longer round trip. */
+  readonly #slowAfterMs: number;
+  /** The server has made a batch durable. */
+  #isConfirmed = false;
   /** By so many, the limit is lower for a batch that is not full. */
   #slowed = 0;
   #turn?: ReturnType<typeof setTimeout>;
@@ -104,6 +114,7 @@ export class Window {
     readonly listener: Listener,
   ) {
     this.#limit = this.#limitMax = mayLackConnections() ? 1 : options.inFlight;
+    this.#slowAfterMs = Math.max(1000, Math.min(appender.transport.timeoutMs, timerMsMax) / 10);
   }
 
   /** So many messages are neither stored nor handed to the handler. */
@@ -157,7 +168,8 @@ export class Window {
   #advance(): void {
     for (let batch = this.#batches[0]; batch; batch = this.#batches[0]) {
       if (batch.state === "stored") {
-        this.#limit = Math.min(this.#limit + 1, this.#limitMax);
+        const limit = this.#isSlow ? Math.floor(this.#limit / 2) : this.#limit + 1;
+        this.#limit = Math.max(1, Math.min(limit, this.#limitMax));
         if (!this.#hasFailed) this.stored += batch.count;
         this.#end(batch);
       } else if (this.#underWay === 0 && (batch.state === "failed" || this.stopCause)) this.#resolve(batch);
@@ -172,21 +184,45 @@ export class Window {
   #sendAllowed(): void {
     clearTimeout(this.#turn);
     let before: Batch | undefined;
-    for (const [index, batch] of this.#batches.slice(0, this.#limit).entries()) {
+    // The question for the quota takes a connection too.
+    const limit = Math.max(1, Math.min(this.#limit, this.#limitMax - Number(this.appender.quota.isAsking)));
+    for (const [index, batch] of this.#batches.slice(0, limit).entries()) {
       if (this.stopCause || (before && (!before.session || this.#alone.isActive))) return;
       if (batch.state === "waiting") {
         const mayFill = before && !batch.isSealed && batch === this.#batches.at(-1);
-        if (mayFill && index >= this.options.inFlight - this.#slowed) return;
+        if ((before && this.#isSlow) || (mayFill && index >= this.#unfilledLimit)) return;
         const turnMs = Math.max(turnMsMin, this.#roundTripMs / this.options.inFlight);
         const waitMs = this.listener.hasMore() ? turnMs : this.#leftAt + turnMs - performance.now();
         if (mayFill && waitMs > 0) {
           this.#turn = setTimeout(() => this.#takeTurn(), waitMs);
           return;
         }
+        if (mayFill && this.appender.quota.savesRequests(this.options.topic, this.#isConfirmed)) return;
         void this.#send(batch, before?.session?.key);
       }
       before = batch;
     }
+  }
+
+  get #oldestAgeMs(): number {
+    return performance.now() - (this.#batches[0]?.leftAt ?? Infinity);
+  }
+
+  get #isSlow(): boolean {
+    return this.#oldestAgeMs > this.#slowAfterMs;
+  }
+
+  /** It is the limit for a batch that is not full. Sending that early only helps while the server keeps up. */
+  get #unfilledLimit(): number {
+    const limit = this.options.inFlight - this.#slowed;
+    if (!this.#fastestMs) return Math.min(limit, inFlightFirst);
+    return this.#oldestAgeMs > 2 * this.#fastestMs ? Math.min(limit, inFlightLate) : limit;
+  }
+
+  /** Frees the connections and the bandwidth of the later batches, which the oldest may be waiting for. */
+  #stalled(): void {
+    const [oldest] = this.#batches;
+    if (oldest && this.#underWay > inFlightFirst) this.#callBackAfter(oldest);
   }
 
   /** A timer counts whole milliseconds. If it is a little early, another would be much too late. */
@@ -204,17 +240,20 @@ export class Window {
     batch.state = "under way";
     this.#underWay++;
     const leftAt = performance.now();
-    this.#leftAt = leftAt;
+    this.#leftAt = batch.leftAt = leftAt;
+    const stall = setTimeout(() => this.#stalled(), 2 * this.#slowAfterMs);
     await undefined; // Calls that follow each other without waiting share a batch.
     batch.isSealed = true;
     try {
       batch.stored = await this.#store(batch, after, signal);
       batch.state = "stored";
+      this.#isConfirmed ||= Boolean(batch.stored.durable);
       if (after || this.#failingSince === undefined) this.#noteRoundTrip(performance.now() - leftAt, !after);
     } catch (error) {
       batch.state = "waiting";
       if (!signal.aborted) this.#noteFailure(batch, after, toError(error));
     }
+    clearTimeout(stall);
     batch.callBack = undefined;
     this.#underWay--;
     this.#advance();
@@ -226,7 +265,8 @@ export class Window {
    */
   #noteRoundTrip(ms: number, hasLeftAsOldest: boolean): void {
     this.#roundTripMs = ms;
-    if (hasLeftAsOldest || ms < this.#fastestMs) this.#fastestMs = ms;
+    const rise = hasLeftAsOldest ? 9 / 8 : 1; // With a faster one, a slow server would pass for a distant one.
+    this.#fastestMs = Math.min(this.#fastestMs * rise || ms, ms);
     if (ms > 2 * this.#fastestMs) this.#slowed = Math.min(this.#slowed + 1, this.options.inFlight - 1);
     else this.#slowed = Math.max(this.#slowed - 1, 0);
   }
@@ -247,6 +287,7 @@ export class Window {
       batch.state = "failed";
       batch.error = error;
     } else if (refusesNaming(error)) this.#alone.begin();
+    else if (hasStatus(refusalIn(error), 429)) this.appender.quota.note(true); // The limit may be a gateway's.
   }
 
   /** Is told of each failed attempt of the oldest batch that is worth another. */
@@ -278,7 +319,9 @@ export class Window {
     const isUndecided = hasCode(refusalIn(error), "uncertain");
     if (isUndecided) batch.session = undefined; // It is not used again.
     const isCertain = !batch.doubt.since || isRocket;
-    if (isCertain) this.#forgetAttempts();
+    // A gateway may have passed on what it refuses. Later batches that will be sent again must then keep their keys.
+    const keepsKeys = this.options.onFailure && isGatewayError(error) && !hasStatus(error, 413);
+    if (isCertain && !keepsKeys) this.#forgetAttempts();
     this.#failingSince = batch.error = undefined;
     batch.state = "waiting";
     if (!error) {

@@ -502,6 +502,31 @@ test("batches that wait for each other at the server become fewer and larger", a
   await producer.close();
 });
 
+test("a stalled pipeline is called back", async (t) => {
+  const timers = t.mock.method(globalThis, "setTimeout");
+  const { own, attempts, arrived, answer } = held();
+  const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
+  await Promise.all([...[..."abcde"].map((value) => producer.send(value)), arrived(4)]);
+  timers.mock.calls.find((call) => call.arguments[1] === options.timeoutMs / 5)?.arguments[0]();
+  await Promise.all([producer.close(), ...[0, 4, 5, 6, 7].map((i) => answer(i))]);
+  assert.equal(attempts.flatMap(valuesOf).join(""), "abcdbcde");
+});
+
+test("all producers of a client close by one deadline, and hand the rest back", async () => {
+  const { own, arrived } = held();
+  const back: string[] = [];
+  const idle = own.producer("t");
+  for (const value of "ab") await own.producer("t", { onFailure: ({ text }) => back.push(text) }).send(value);
+  await arrived(2);
+  await assert.rejects(own.closeProducers({ deadlineMs: 1 }), StoppedError);
+  assert.deepEqual(back.sort(), ["a", "b"]);
+  await assert.rejects(idle.send("c"), /closed/);
+
+  const healthy = recording(stored);
+  await Promise.all([healthy.own.producer("t").send("a"), healthy.own.closeProducers()]);
+  assert.equal(healthy.attempts.length, 1);
+});
+
 test("a close that is given up lets an outage end the producer", async () => {
   const { own } = recording(() => refuse(503, "starting"), { retryForMs: 0 });
   const back: Failure[] = [];
