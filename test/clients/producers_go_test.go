@@ -27,7 +27,8 @@ func startGoProducer(t *testing.T, servers, topic, mode string) *program {
 	commands, input := io.Pipe()
 	g := &goProducer{program: &program{t: t, name: "go", input: input}, pending: map[int]*client.Submission{}}
 	warn := func(err error) { fmt.Fprintln(g.program, "warning", strings.TrimSpace(err.Error())) }
-	c, err := client.New(servers, client.Options{Token: "dev", RetryFor: time.Second, OnWarning: warn})
+	token := func(context.Context) (string, error) { return "dev", nil }
+	c, err := client.New(servers, client.Options{TokenFunc: token, RetryFor: time.Second, OnWarning: warn})
 	testkit.Must(t, err)
 	t.Cleanup(c.Close)
 	o := client.ProducerOptions{BatchBytes: 2000}

@@ -20,7 +20,8 @@ import (
 )
 
 // A producer's program gets servers, a topic, and "handler" or "plain". It has one background producer with batches of
-// 2,000 bytes, whose client retries for a second. It obeys these lines, and closes the producer when its input ends:
+// 2,000 bytes, whose client retries for a second and gets its token from a function. It obeys these lines, and closes
+// the producer when its input ends:
 //
 //	send FROM TO  submit the numbers from FROM up to TO, each under the key N mod 16, and print "sent"
 //	huge N        submit N, padded with spaces to 100,000 bytes, and print "sent"
