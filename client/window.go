@@ -125,7 +125,7 @@ func (w *window) sendAllowed() {
 		}
 		if b.state == batchWaiting {
 			mayFill := before != nil && !b.sealed && b == w.batches[len(w.batches)-1]
-			if (before != nil && w.isSlow(w.batches[0])) || (mayFill && i >= w.unfilledLimit()) {
+			if (before != nil && w.isSlow(w.batches[0])) || (mayFill && i >= w.unfilledLimit(before)) {
 				return
 			}
 			turn := w.leftAt.Add(max(turnMin, w.roundTrip/time.Duration(w.options.InFlight)))
@@ -143,9 +143,10 @@ func (w *window) sendAllowed() {
 }
 
 // unfilledLimit is the limit for a batch that is not full. Sending it early only helps while the server keeps up.
-func (w *window) unfilledLimit() int {
+func (w *window) unfilledLimit(before *batch) int {
 	limit := w.options.InFlight - w.slowed
 	switch {
+	case len(before.lines) > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
 	case w.fastest == 0:
 		return min(limit, inFlightFirst)
 	case time.Since(w.batches[0].leftAt) > 2*w.fastest:

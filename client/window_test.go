@@ -40,6 +40,20 @@ func TestATrickleAccumulatesWhileTheServerPauses(t *testing.T) {
 	}
 }
 
+func TestABurstAndItsRestTakeOneRoundTrip(t *testing.T) {
+	var l orderedLog
+	l.run(t, Options{}, func(t *testing.T, c *Client) {
+		p, began := c.NewProducer(t.Context(), "t", ProducerOptions{BatchBytes: 100}), time.Now()
+		for range 8 {
+			mustSucceed(t, p.Send(t.Context(), Message{Value: make([]byte, 50)}))
+		}
+		mustSucceed(t, p.Close(t.Context()))
+		if took := time.Since(began); took > producerTrip*3/2 {
+			t.Errorf("it has taken %v", took)
+		}
+	})
+}
+
 func TestAFullPipelineIsCalledBackInAStallAndRecovers(t *testing.T) {
 	l := pausedLog(0, 5*time.Second)
 	l.run(t, Options{}, func(t *testing.T, c *Client) {
