@@ -142,7 +142,7 @@ func TestProducersShareOneErrorTable(t *testing.T) {
 				stored++
 			}
 			if _, sum := g.ends(); sum != stored || !slices.Equal(g.lines("back"), back) {
-				t.Fatalf("%+v: %d messages are stored, want %d; it has handed back %q", row, sum, stored, g.lines("back"))
+				t.Fatalf("%+v: %d are stored, want %d; it has handed back %q", row, sum, stored, g.lines("back"))
 			}
 		}
 	})
