@@ -4,3 +4,5 @@ package invariant
 
 // Enabled reports whether checks are compiled in.
 const Enabled = false
+
+func goroutineID() int64 { return 0 }

@@ -1,10 +1,6 @@
 package invariant
 
-import (
-	"bytes"
-	"runtime"
-	"sync"
-)
+import "sync"
 
 // CriticalLock is a sync.RWMutex that a commit, a follower's append or a tailing read may have to wait for, directly or
 // through another goroutine. Its holder must not be throttled. The goroutine that locks it must unlock it.
@@ -39,9 +35,8 @@ func HoldsCriticalLock() bool { return countHeld(0) > 0 }
 
 var held = struct {
 	sync.Mutex
-	byGoroutine map[uint64]int
-	stack       [32]byte // here, so that tests which count allocations see none
-}{byGoroutine: map[uint64]int{}}
+	byGoroutine map[int64]int
+}{byGoroutine: map[int64]int{}}
 
 // countHeld changes the number of locks that the calling goroutine holds, and returns it.
 func countHeld(change int) int {
@@ -50,20 +45,11 @@ func countHeld(change int) int {
 	}
 	held.Lock()
 	defer held.Unlock()
-	id := goroutineID(held.stack[:runtime.Stack(held.stack[:], false)])
+	id := goroutineID()
 	n := held.byGoroutine[id] + change
 	held.byGoroutine[id] = n
 	if n == 0 {
 		delete(held.byGoroutine, id)
 	}
 	return n
-}
-
-// goroutineID parses the beginning of a stack trace, "goroutine 17 [running]:".
-func goroutineID(stack []byte) (id uint64) {
-	digits, _, _ := bytes.Cut(stack[len("goroutine "):], []byte(" "))
-	for _, d := range digits {
-		id = 10*id + uint64(d-'0')
-	}
-	return id
 }

@@ -181,6 +181,7 @@ var modules = map[string][]string{
 	"github.com/anishathalye/porcupine":       {"test/testkit/linear"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/hgrm", "cmd/ayder/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config", "internal/typo"},
+	"github.com/petermattis/goid":             {"internal/invariant"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
 	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
