@@ -3,7 +3,9 @@ package archive
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
+	"maps"
 	"slices"
 
 	"ayder/aof"
@@ -16,6 +18,18 @@ import (
 // Blobs are joined only once no other can be added to their group. The result then either is not small, or has no
 // small neighbour, so it is never uploaded again. Inline chunks do not wait for that, so the few at the end of the log
 // are uploaded a third time.
+//
+// Joining is optional, and takes room. So if anything fails before the point is written, the joined blobs are deleted
+// and the point is made without them. The next point tries again.
+
+// joinShare is how many bytes of blobs the next point may join. That keeps up with the log and spreads a backlog over
+// several points. It is less if new frames or a stop are waiting.
+func (w *Writer) joinShare() int64 {
+	if w.needsPoint || w.outgrowsVolume() {
+		return joinBytesMin
+	}
+	return joinBytesMin + w.newest.addedBytes
+}
 
 // renewChunks uploads again the chunks of f that are lost, and joins small ones. It joins blobs only for as long as
 // bytesLeft is positive, and takes their size off that. A group stays as it is if the log no longer has it intact.
@@ -33,13 +47,16 @@ func (w *Writer) renewChunks(ctx context.Context, f *file, growing bool, bytesLe
 			*bytesLeft -= size
 		}
 		renewed := group
-		if lost := w.anyLost(group); lost || len(group) > 1 {
+		if lost := w.anyLost(group); lost || (len(group) > 1 && !w.uploads.joinUndone) {
 			var b []byte
 			b, err = w.readChunk(&f.Piece, pos, size)
 			intact := err == nil && matches(b, group)
 			if intact || (lost && err == nil) {
 				renewed = []chunk{t.add(b, group[len(group)-1].TimeMs, false)}
 				f.Damaged = f.Damaged || !intact
+				if !lost {
+					w.uploads.joined[renewed[0]] = true
+				}
 			} else if !lost && (errors.Is(err, aof.ErrNotFound) || errors.Is(err, aof.ErrDamaged)) {
 				err = nil
 			}
@@ -56,6 +73,70 @@ func (w *Writer) renewChunks(ctx context.Context, f *file, growing bool, bytesLe
 	}
 	f.Chunks = trimmed(chunks)
 	return nil
+}
+
+// checkRoomAfterJoin fails if a large join has left no room for its point. The point's own failure would come too late:
+// it may still arrive, so its blobs must stay.
+func (w *Writer) checkRoomAfterJoin(ctx context.Context, files []file) error {
+	joinedBytes := int64(0)
+	for c := range w.uploads.joined {
+		joinedBytes += c.size()
+	}
+	if joinedBytes < chunkBytes/2 || w.uploads.joinUndone {
+		return nil
+	}
+	filler := make([]byte, listBytes(files)+inlineBytes)
+	rand.Read(filler)
+	name := chunk{Sum: digestOf(filler)}.object().name()
+	if err := w.a.store.Put(ctx, name, filler, false); err != nil {
+		return err
+	}
+	_ = w.a.store.Delete(ctx, name) // With the number 0 it is garbage, so an audit deletes it or says why it cannot.
+	return nil
+}
+
+// undoJoin deletes the joined blobs after a failure, and reports whether there were any. Those that it cannot delete
+// are left to the next failure, or expire like other garbage.
+func (w *Writer) undoJoin(ctx context.Context, cause error) bool {
+	u := &w.uploads
+	if len(u.joined) == 0 || ctx.Err() != nil {
+		return false
+	}
+	needed := w.neededSums()
+	maps.DeleteFunc(u.joined, func(c chunk, _ bool) bool { return needed[c.Sum] })
+	// Another writer may have taken the blobs over.
+	if len(u.joined) == 0 || w.checkStoreUnchanged(ctx) != nil || !w.phase.isVerified() {
+		return false
+	}
+	if !u.joinUndone {
+		w.o.Logger.Warn("the backup goes on without joining its small objects", "to", w.a.name, "error", cause)
+	}
+	u.joinUndone = true
+	for c := range u.joined {
+		delete(u.reusableBlobs, c.Sum)
+		if w.a.store.Delete(ctx, c.object().name()) != nil {
+			break
+		}
+		delete(u.joined, c)
+	}
+	return true
+}
+
+// neededSums are those of the blobs since the newest point that a step names or will name.
+func (w *Writer) neededSums() map[digest]bool {
+	files := slices.AppendSeq(slices.Clone(w.newest.Files), maps.Values(w.uploads.nextPointFiles))
+	if w.pendingStep != nil {
+		files = append(files, w.pendingStep.Files...)
+	}
+	sums := map[digest]bool{}
+	for _, f := range files {
+		for _, c := range f.Chunks {
+			if c.Seq > w.newest.base.seq {
+				sums[c.Sum] = true
+			}
+		}
+	}
+	return sums
 }
 
 func (w *Writer) anyLost(group []chunk) bool {

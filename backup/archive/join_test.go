@@ -1,7 +1,11 @@
 package archive_test
 
 import (
+	"context"
+	"crypto/rand"
+	"maps"
 	"strings"
+	"syscall"
 	"testing"
 
 	"ayder/backup"
@@ -15,7 +19,9 @@ const smallBlobBytes = 300_000
 func withSmallBlobs(t *testing.T) *rig {
 	r := newRig(t)
 	for len(r.written) == 0 || len(r.segmentIDs()) < 2 {
-		r.write(smallBlobBytes)
+		value := make([]byte, smallBlobBytes)
+		rand.Read(value) // or a join would take hardly any room
+		r.written = append(r.written, message{r.c.MustProduce(r, "t", 0, value).BatchID, value})
 		r.round()
 	}
 	r.c.MustProduce(r, "junk", 0, []byte("junk"))
@@ -34,10 +40,12 @@ func TestEveryStateRestoresWhileBlobsAreJoined(t *testing.T) {
 	index, earlier := r.index(), r.written[2].index
 	points := len(r.store.namesIn("points"))
 	uploads, allowed := map[string]int{}, false
+	var kill context.CancelFunc
 	r.store.refuse = func(name string, _ []byte) error {
 		if strings.HasPrefix(name, "blobs/00000000000000000000") { // A start tests the store.
 			return nil
 		} else if !allowed {
+			kill()
 			return errFault
 		}
 		allowed = false
@@ -47,7 +55,9 @@ func TestEveryStateRestoresWhileBlobsAreJoined(t *testing.T) {
 	for len(r.store.namesIn("points")) == points {
 		allowed = true
 		r.restart()
-		r.w.Round(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
+		kill = cancel
+		r.w.Round(ctx)
 		if report, text := r.check(r.archive(r.store)); !report.OK() || report.Restorable[0].Last != index {
 			t.Fatalf("after %v: %s", uploads, text)
 		}
@@ -82,5 +92,56 @@ func TestJoiningBringsNoDamageIntoTheBackup(t *testing.T) {
 	r.zeroBlock = new(archive.ChunkBytes / 2)
 	r.round()
 	r.zeroBlock = nil
+	r.mustRestore(r.store, r.index())
+}
+
+func (s *store) usedBytes() (size int) {
+	for _, object := range s.objects {
+		size += len(object)
+	}
+	return size
+}
+
+// The store becomes full in the middle of the join, or with its last blob.
+func TestAJoinThatDoesNotFitIsUndone(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := withSmallBlobs(t)
+	before, points := maps.Clone(r.store.objects), len(r.store.namesIn("points"))
+	withJoin := 0
+	r.store.refuse = func(name string, _ []byte) error {
+		if strings.HasPrefix(name, "steps/") {
+			withJoin = r.store.usedBytes()
+		}
+		return nil
+	}
+	r.round()
+	joined := r.w.Chunks()
+	for _, capacity := range []int{withJoin - 1000, withJoin + 100} {
+		r.store = newStore(before)
+		r.store.refuse = func(_ string, data []byte) error {
+			if r.store.usedBytes()+len(data) > capacity {
+				return syscall.ENOSPC
+			}
+			return nil
+		}
+		r.restart()
+		r.round()
+		if len(r.store.namesIn("points")) == points || r.w.Chunks() <= joined {
+			t.Fatalf("want a point without the join; it has %d chunks:\n%s", r.w.Chunks(), &r.said)
+		}
+		r.mustRestore(r.store, r.index())
+	}
+	r.write(100)
+	r.round()
+
+	r.store.refuse = nil
+	r.c.MustProduce(r, "junk", 0, []byte("junk"))
+	r.erase("junk")
+	r.pass(keep / 8)
+	r.round()
+	if r.w.Chunks() > joined+2 {
+		t.Errorf("with room again, the next point has %d chunks", r.w.Chunks())
+	}
 	r.mustRestore(r.store, r.index())
 }

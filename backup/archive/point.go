@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"ayder/aof"
@@ -68,10 +67,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	} else if w.newest.Point != nil {
 		s.Point.Parent = w.newest.Point.Parent
 	}
-	joinBytes := int64(math.MaxInt64)
-	if w.needsPoint || w.outgrowsVolume() {
-		joinBytes = urgentJoinBytes
-	}
+	joinBytes := w.joinShare()
 	if err := w.renewSealed(ctx, s.Files, &joinBytes); err != nil {
 		return err
 	}
@@ -89,6 +85,9 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 		if err := w.renewChunks(ctx, &s.Files[i], i == len(s.Files)-1, &joinBytes); err != nil {
 			return err
 		}
+	}
+	if err := w.checkRoomAfterJoin(ctx, s.Files); err != nil {
+		return err
 	}
 	// In a changed store, a point would hide what is there.
 	if err := w.checkStoreUnchanged(ctx); err != nil || !w.phase.isLoaded() {

@@ -18,12 +18,16 @@ type uploads struct {
 	nextPointFiles map[string]file     // by their keys
 	unused         map[string][]object // blobs that no step names yet, by the keys of their pieces
 	buffer         []byte              // for a chunk; producers make no garbage, so ours alone would wake the collector
+
+	joined     map[chunk]bool // optional blobs for the next point, also those that may not have arrived
+	joinUndone bool           // the next point joins nothing
 }
 
 func (u *uploads) reset() {
 	u.reusableBlobs = map[digest]uint64{}
 	u.nextPointFiles = map[string]file{}
 	u.unused = map[string][]object{}
+	u.joined, u.joinUndone = map[chunk]bool{}, false
 }
 
 // uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets

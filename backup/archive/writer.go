@@ -194,7 +194,7 @@ func (w *Writer) unsavedError(cause error) error {
 // catchUp uploads what the archive lacks. A point that is due but not urgent is made only with optionalPoint.
 func (w *Writer) catchUp(ctx context.Context, optionalPoint bool) error {
 	err := w.tryToCatchUp(ctx, optionalPoint)
-	if errors.Is(err, errChanged) {
+	if errors.Is(err, errChanged) || (err != nil && w.undoJoin(ctx, err)) {
 		err = w.tryToCatchUp(ctx, optionalPoint)
 	}
 	return err
