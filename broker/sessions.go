@@ -20,7 +20,8 @@ const retryDelayMsMax = 30_000
 
 var (
 	errSuperseded = problem.Uncertain.With("The session has gone on to another call with this number or a higher " +
-		"one, so the server no longer knows whether this one was stored. It has not stored it now")
+		"one, or its offsets were evicted (see ayder_sessions_evicted_total), so the server no longer knows " +
+		"whether this one was stored. It has not stored it now")
 	errForgotten = problem.Uncertain.With("The server may have forgotten the session since the first attempt, " +
 		"so it does not know whether that was stored. It has not stored the retry. Sessions last for an hour, or " +
 		"for less if very many clients come and go: see ayder_sessions_evicted_total, and during an upgrade " +

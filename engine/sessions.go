@@ -47,11 +47,14 @@ func IsCall(key []byte) bool {
 }
 
 // SessionStats are the figures of sessions.
-type SessionStats struct{ Count, Bytes, Evicted int64 }
+type SessionStats struct {
+	Count, Bytes, Evicted int64
+	LiveEvictedMs         uint64 // when a session was last evicted within a minute of its call, or 0
+}
 
 // Sessions may be called from any goroutine.
 func (e *Engine) Sessions() SessionStats {
-	return SessionStats{e.sessions.Len(), e.sessions.Bytes(), e.sessions.Evicted()}
+	return SessionStats{e.sessions.Len(), e.sessions.Bytes(), e.sessions.Evicted(), e.sessions.LiveEvictedMs()}
 }
 
 // Attempt is what is known of the earlier attempts of a call.
@@ -148,11 +151,11 @@ func (e *Engine) noteRestoredCalls() {
 	}
 }
 
-// capturedResult is one result of a session's last call.
-type capturedResult struct {
+// capturedSession is a copy of a session. Its results stay packed, or a checkpoint would take many times their memory.
+type capturedSession struct {
 	dedupe.Call
-	dedupe.Result
-	timeMs uint64
+	results dedupe.Results
+	timeMs  uint64
 }
 
 // captureSessions copies nothing on the loop. Its encoder takes the results that the shard had applied by now, from
@@ -168,57 +171,68 @@ func captureSessions(c *Capture) encoder {
 		applied = c.owner.LastApplied()
 	}
 	return func(dst []byte) []byte {
-		results, forgottenMs := c.sessionResults(applied)
-		if len(results) == 0 && forgottenMs == 0 {
+		sessions, forgottenMs := c.copySessions(applied)
+		if len(sessions) == 0 && forgottenMs == 0 {
 			return dst
 		}
 		dst = appendUvarints(dst, forgottenMs)
-		for timeMs := uint64(0); len(results) > 0; {
-			s, n := &results[0], 1
-			for n < len(results) && results[n].Call == s.Call {
-				n++
-			}
+		var results []dedupe.Result
+		timeMs := uint64(0)
+		for _, s := range sessions {
+			results = c.ownResults(results, &s, applied)
+			slices.SortFunc(results, func(a, b dedupe.Result) int {
+				c.encoding.step()
+				return cmp.Or(cmp.Compare(a.Stream.Topic, b.Stream.Topic),
+					cmp.Compare(a.Stream.Partition, b.Stream.Partition))
+			})
 			le := binary.LittleEndian
 			dst = le.AppendUint64(le.AppendUint64(dst, s.Session[0]), s.Session[1])
 			dst = le.AppendUint32(appendUvarints(dst, s.Number), s.Check)
-			dst = appendUvarints(dst, s.timeMs-timeMs, uint64(n))
-			for _, r := range results[:n] {
+			dst = appendUvarints(dst, s.timeMs-timeMs, uint64(len(results)))
+			for _, r := range results {
 				dst = appendUvarints(dst, uint64(r.Stream.Topic), uint64(r.Stream.Partition), r.First, uint64(r.Count))
 				dst = c.encoding.appended(dst)
 			}
-			timeMs, results = s.timeMs, results[n:]
+			timeMs = s.timeMs
 		}
 		return dst
 	}
 }
 
-// sessionResults returns the capture's results up to a frame, in the order of their encoding, and the time up to which
-// sessions are forgotten or left out as expired.
-func (c *Capture) sessionResults(applied uint64) (results []capturedResult, forgottenMs uint64) {
-	e := c.engine
+// ownResults unpacks into buffer the results of s that belong to the capture, up to a frame. A trimmed session belongs
+// to every capture, because another shard's may have been encoded before, with a part of the results.
+func (c *Capture) ownResults(buffer []dedupe.Result, s *capturedSession, applied uint64) []dedupe.Result {
+	return slices.DeleteFunc(s.results.AppendTo(buffer[:0]), func(r dedupe.Result) bool {
+		return !s.Trimmed() && (r.Index > applied || !c.includes(c.engine.shards[c.engine.ShardOf(r.Stream)]))
+	})
+}
+
+// copySessions returns the sessions that have ownResults, oldest first, and the time up to which sessions are forgotten
+// or left out as expired.
+func (c *Capture) copySessions(applied uint64) (sessions []capturedSession, forgottenMs uint64) {
+	var results []dedupe.Result
 	visit := func(s *dedupe.Session) {
 		if dedupe.Expired(s.TimeMs, c.timeMs, dedupe.SessionMs) {
 			forgottenMs = max(forgottenMs, s.TimeMs)
 			return
 		}
-		for _, r := range s.Results {
-			if r.Index <= applied && c.includes(e.shards[e.ShardOf(r.Stream)]) {
-				results = append(results, capturedResult{s.Call, r, s.TimeMs})
-			}
+		captured := capturedSession{s.Call, s.Results, s.TimeMs}
+		if results = c.ownResults(results, &captured, applied); len(results) > 0 {
+			captured.results = s.Results.Clone()
+			sessions = append(sessions, captured)
 		}
 	}
 	// The slice grows here, so that no loop waits for the lock while it is copied.
 	makeRoom := func() {
-		results = slices.Grow(results, 2*TopicPartitionsMax)
+		sessions = slices.Grow(sessions, dedupe.VisitSteps)
 		c.encoding.step()
 	}
-	e.sessions.Each(visit, makeRoom)
-	slices.SortFunc(results, func(a, b capturedResult) int {
+	c.engine.sessions.Each(visit, makeRoom)
+	slices.SortFunc(sessions, func(a, b capturedSession) int {
 		c.encoding.step()
-		return cmp.Or(cmp.Compare(a.timeMs, b.timeMs), slices.Compare(a.Session[:], b.Session[:]),
-			cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition))
+		return cmp.Or(cmp.Compare(a.timeMs, b.timeMs), slices.Compare(a.Session[:], b.Session[:]))
 	})
-	return results, max(forgottenMs, e.sessions.ForgottenMs())
+	return sessions, max(forgottenMs, c.engine.sessions.ForgottenMs())
 }
 
 func restoreSessions(e *Engine, d *codec.Reader) error {

@@ -85,11 +85,12 @@ func TestACallIsNeverNewOnceItIsStored(t *testing.T) {
 		offset    uint64
 		timeMs    uint64
 	}
-	for seed := range uint64(8) {
+	for seed := range uint64(9) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		config := Config{Shards: 3, SessionBytesMax: []int64{0, 2000}[seed%2]}
+		config := Config{Shards: 3, SessionBytesMax: []int64{0, 2000, 2000}[seed%3]}
+		width := []int{3, 3, 100}[seed%3]
 		w := newWorld(t, config)
-		w.topic("t", 8)
+		w.topic("t", 100)
 		var all []stored
 		numbers := make([]int, 20)
 		write := func() {
@@ -97,7 +98,7 @@ func TestACallIsNeverNewOnceItIsStored(t *testing.T) {
 			session := random.IntN(len(numbers))
 			numbers[session]++
 			key := callKey(session, numbers[session])
-			for _, n := range random.Perm(8)[:1+random.IntN(3)] {
+			for _, n := range random.Perm(100)[:1+random.IntN(width)] {
 				got, err := w.call(w.e.TopicByID(1).Partition(uint32(n)), key)
 				if err != nil || got.Duplicate {
 					t.Fatal(seed, got, err)
@@ -127,11 +128,81 @@ func TestACallIsNeverNewOnceItIsStored(t *testing.T) {
 				_, number, _ := dedupe.ParseCall(s.key)
 				var session int
 				_, _ = fmt.Sscanf(string(s.key), "session-%d", &session)
-				last := int(number) == numbers[session]
+				last := int(number) == numbers[session] && width == 3 // wide calls get trimmed
 				if !known && found.ForgottenMs < s.timeMs && (last || !errors.Is(err, ErrSuperseded)) {
 					t.Fatalf("seed %d: %s in partition %d: %+v %v", seed, s.key, s.partition, found, err)
 				}
 			}
+		}
+	}
+}
+
+// wideCall writes to every partition of a topic, in one frame for each shard.
+func (w *world) wideCall(topic *Topic, key []byte) {
+	w.later(1)
+	for i := range topic.Partitions() {
+		_, _ = w.call(topic.Partition(i), key)
+	}
+	w.commit()
+}
+
+func TestAWideCallTakesFewBytesAndGivesThemBack(t *testing.T) {
+	w := newWorld(t, Config{})
+	topic := w.topic("t", TopicPartitionsMax)
+	w.wideCall(topic, callKey(0, 1))
+	w.wideCall(topic, callKey(0, 2))
+	if st := w.e.Sessions(); st.Bytes > 6*TopicPartitionsMax {
+		t.Errorf("%+v", st)
+	}
+	for i := range topic.Partitions() {
+		if got, err := w.call(topic.Partition(i), callKey(0, 2)); err != nil || !got.Duplicate || got.Offset != 1 {
+			t.Fatal(i, got, err)
+		}
+	}
+	for number := range 2 {
+		callOnT(0, 3+number)(w)
+		w.commit()
+	}
+	if st := w.e.Sessions(); st.Bytes != 160 {
+		t.Errorf("after narrow calls: %+v", st)
+	}
+}
+
+func TestWideCallsPutNoOtherRetryInDoubt(t *testing.T) {
+	config := Config{Shards: 3, SessionBytesMax: 8000}
+	w := newWorld(t, config)
+	topic := w.topic("t", 200)
+	callOnT(99, 1)(w)
+	for session := range 20 {
+		w.wideCall(topic, callKey(session, 1))
+	}
+	if st := w.e.Sessions(); st.Count != 21 || st.Evicted == 0 || st.Bytes > 8000 || st.LiveEvictedMs != w.now {
+		t.Errorf("%+v", st)
+	}
+	engines := []*Engine{w.e, w.recovered(config, w.checkpoint(), len(w.frames))}
+	for _, e := range engines {
+		p := partitionT(e)
+		for _, c := range []struct {
+			key       []byte
+			duplicate bool
+			err       error
+		}{
+			{callKey(0, 1), false, ErrSuperseded}, // trimmed
+			{callKey(0, 2), false, nil},
+			{callKey(19, 1), true, nil},
+			{callKey(99, 1), true, nil},
+			{callKey(50, 1), false, nil}, // a session whose first call was lost
+		} {
+			found, err := p.owner.FindCall(p, c.key, w.now)
+			if found.ForgottenMs != 0 || found.First.Duplicate != c.duplicate || !errors.Is(err, c.err) {
+				t.Errorf("%s: %+v %v", c.key, found, err)
+			}
+		}
+	}
+	for _, s := range w.e.shards {
+		sessions, _ := s.Capture().copySessions(s.LastApplied())
+		if len(sessions) < 20 {
+			t.Errorf("a shard's checkpoint has %d sessions, so it lacks the trimmed ones", len(sessions))
 		}
 	}
 }

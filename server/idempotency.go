@@ -45,3 +45,20 @@ func (s *Server) idempotencyProblem(l *health.List) {
 		Advice: remedy + ", upgrade the producers' libraries, or lower --idempotency-window to what retries need",
 	})
 }
+
+// evictionListedMs is how long the eviction of a live session stays a problem.
+const evictionListedMs = 10 * 60_000
+
+func (s *Server) sessionsProblem(l *health.List) {
+	stats := s.store.engine.Sessions()
+	if stats.LiveEvictedMs == 0 || s.broker.AgeMs(stats.LiveEvictedMs) > evictionListedMs {
+		return
+	}
+	l.Add(health.Problem{
+		Kind: health.Idempotency, Subject: "sessions",
+		Reason: fmt.Sprintf("it evicts sessions within a minute of their last call, because %d have filled their %s: "+
+			"a retry may fail as uncertain", stats.Count, units.FormatSize(s.store.engine.Config().SessionBytesMax)),
+		Advice: "raise --memory-limit, have programs keep a client instead of making new ones, " +
+			"or give producers fewer batches in flight",
+	})
+}

@@ -56,6 +56,7 @@ type Options struct {
 	Peers          Network
 	RetentionPause time.Duration  // between checks of the retention policies
 	BackupStore    objstore.Store // in place of the one that the settings name
+	SessionBytes   int            // in place of the budget's share
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.
 	Simulated bool

@@ -27,6 +27,7 @@ func (s *Server) problems(l *health.List, details bool) {
 		l.Add(s.memoryUse().problem())
 	}
 	s.idempotencyProblem(l)
+	s.sessionsProblem(l)
 	if p, is := connLimitProblem(s.listener.ConnLimit(), netpoll.Now()); is {
 		l.Add(p)
 	}

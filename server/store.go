@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blockPool{memory: c.Budget()}, MemoryFull: st.memoryFull,
 		JobBytesMax: c.JobBytes(), IdemBytesMax: c.IdempotencyBytes,
-		SessionBytesMax: int64(c.Budget().Share(engine.SessionBytesDefault)),
+		SessionBytesMax: int64(cmp.Or(o.SessionBytes, c.Budget().Share(engine.SessionBytesDefault))),
 	})
 	var err error
 	if st.installed, err = prepareDir(o); err != nil {

@@ -330,7 +330,7 @@ var families = []family{
 		collectMemoryHeld, "kind"),
 	gauge("sessions", "Sessions whose last calls are remembered; a client has one for each call at a time.",
 		func(s *Sample) float64 { return float64(s.Sessions) }),
-	counter("sessions_evicted_total", "Sessions forgotten for lack of memory; their retries are refused as uncertain.",
+	counter("sessions_evicted_total", "Sessions, or their offsets, evicted for lack of memory; retries are uncertain.",
 		func(s *Sample) float64 { return float64(s.SessionsEvicted) }),
 	gauge("job_memory_bytes", "Memory that the delayed, blocked and leased jobs of all queue groups count for.",
 		func(s *Sample) float64 { return float64(s.JobBytes) }),

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/client"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
 )
@@ -114,6 +115,23 @@ func (z sized) connections(n int, target, header string) {
 	}
 }
 
+// sessions has n sessions each write a batch to about so many partitions.
+func (z sized) sessions(n, partitions int) {
+	z.c.MustDo(z.t, "POST", "/broker/topics", `{"name":"wide","partitions":1024,"max_bytes":1}`)
+	c, err := client.New(z.s.Addr, client.Options{Token: "dev"})
+	testkit.Must(z.t, err)
+	var lines []byte
+	for key := range partitions * 8 / 7 { // some keys share a partition
+		lines = fmt.Appendf(lines, `{"key":"%d","value":1}`+"\n", key)
+	}
+	for i := range n {
+		const target = "/broker/topics/wide/produce-ndjson?envelope=1&route=key&idempotency_key=session-%09d.1"
+		testkit.Must(z.t, c.DoJSON(z.t.Context(), client.Request{
+			Method: "POST", Path: fmt.Sprintf(target, i), Body: lines, Header: http.Header{"Ayder-Session": {"first"}},
+		}, nil))
+	}
+}
+
 // segments fills n segments, each with messages for so many partitions.
 func (z sized) segments(n, partitions int) {
 	z.c.MustDo(z.t, "POST", "/broker/topics", fmt.Sprintf(`{"name":"wide","partitions":%d}`, partitions))
@@ -148,6 +166,8 @@ func TestSizingTable(t *testing.T) {
 		{"Idempotency key", 200_000, func(z sized, n int) {
 			z.each(n, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=%d", "v")
 		}},
+		{"Session", 50_000, func(z sized, n int) { z.sessions(n, 1) }},
+		{"Further partition of a session's last batch", 2_000_000, func(z sized, n int) { z.sessions(n/250, 250) }},
 		{"Delayed or leased job", 500_000, sized.jobs},
 		{"Queue group", 250, func(z sized, n int) { z.each(n, "POST", "/broker/queues/t/w%d/take", "") }},
 		{"Committed offset", 10_000, func(z sized, n int) { z.each(n, "POST", "/broker/commit", commit) }},

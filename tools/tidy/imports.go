@@ -124,7 +124,7 @@ var arrows = map[string][]string{
 	"broker/brokertest":      {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
-	"engine/internal/...": {"internal/record"},
+	"engine/internal/...": {"internal/codec", "internal/record"},
 	// Sockets in, bytes out; knows no HTTP.
 	"netpoll":                  {"internal/budget", "internal/uring", "netpoll/internal/mailbox", "internal/warn"},
 	"netpoll/internal/mailbox": {},

@@ -3,6 +3,7 @@ package dedupe
 import (
 	"bytes"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,14 +14,18 @@ import (
 // Limits of sessions.
 const (
 	SessionMs      = 3_600_000 // for which a silent session is remembered
+	SessionLiveMs  = 60_000    // for which its client may well be retrying
 	SessionNameMin = 12        // bytes; clients do not agree on names, so a short one would soon be another's
 	SessionNameMax = 64
+	VisitSteps     = 256 // sessions that Each visits without releasing the lock
 
 	sessionBytes = 160 // of heap for a session with one result, and its place in the map
-	resultBytes  = 32  // for each further result
-	visitSteps   = 256 // sessions that Each visits without releasing the lock
 	shrinkMax    = 4096
 )
+
+// trimmedCheck is the Check of a call whose results were dropped. No key has it, and it replaces any other, so that
+// call counts as superseded. Earlier versions come to the same verdict if they find it in a checkpoint.
+const trimmedCheck = math.MaxUint32
 
 // Call is an idempotency key of the form SESSION.NUMBER or SESSION.NUMBER.ANYTHING.
 type Call struct {
@@ -52,7 +57,7 @@ func CallOf(key []byte, h Hash) (Call, bool) {
 	if !ok {
 		return Call{}, false
 	}
-	return Call{Sum(name), number, uint32(h[0])}, true
+	return Call{Sum(name), number, min(uint32(h[0]), trimmedCheck-1)}, true
 }
 
 // replaces orders the calls of a session totally, so it does not matter in which order the shards apply them.
@@ -60,26 +65,19 @@ func (c *Call) replaces(other *Call) bool {
 	return c.Number > other.Number || (c.Number == other.Number && c.Check > other.Check)
 }
 
-// Result is where a call's messages for one partition are. An atomic request has the zero stream, and its frame's
-// index as First.
-type Result struct {
-	Stream record.Stream
-	First  uint64
-	Index  uint64 // of its frame; 0 if it is from a checkpoint
-	Count  uint32
-}
+// Trimmed reports whether c stands for a call whose results were dropped.
+func (c *Call) Trimmed() bool { return c.Check == trimmedCheck }
 
 // Session is a client's last call.
 type Session struct {
 	Call
 	TimeMs  uint64 // of its last frame
-	Results []Result
+	Results Results
 
 	older, newer *Session
-	room         [1]Result // most calls have one result
 }
 
-func (s *Session) bytes() int64 { return sessionBytes + int64(cap(s.Results)-1)*resultBytes }
+func (s *Session) bytes() int64 { return sessionBytes + int64(cap(s.Results.packed)) }
 
 // Verdict is what a session says about a call.
 type Verdict uint8
@@ -89,7 +87,7 @@ const (
 	Unknown    Verdict = iota // the call is new to the stream, unless a session has been forgotten since it was sent
 	New                       // the session's last call is an earlier one
 	Stored                    // it is the last call, and has a result in the stream
-	Superseded                // the session has gone on to another call, so nobody knows
+	Superseded                // the session has gone on to another call or was trimmed, so nobody knows
 )
 
 // Sessions remembers the last call of each session. Any goroutine may use it.
@@ -97,6 +95,9 @@ const (
 // All shards share it. With a table in each partition, a client would take memory in all that it has ever written to.
 // The session that has been silent for longest goes first, after SessionMs or when they take more than BytesMax. Only
 // the time of its last call stays, as ForgottenMs, so a retry can be refused instead of being stored again.
+//
+// That puts the retries of all unknown sessions in doubt. So while results take more than half of BytesMax, the oldest
+// sessions are only trimmed: they lose their results and keep their number, which puts just that one call in doubt.
 type Sessions struct {
 	BytesMax   int64
 	ResultsMax int // of one call
@@ -105,10 +106,15 @@ type Sessions struct {
 	byName         map[Hash]*Session
 	peak           int // of byName, which never shrinks by itself
 	oldest, newest *Session
+	nextToTrim     *Session // no older one has packed results; nil if none has
+
+	// A retry asks for one partition after the other, so the results that were unpacked last are kept.
+	unpacked   []Result
+	unpackedOf *Session
 
 	// These change under mu.
-	count, bytes, evicted atomic.Int64
-	forgottenMs           atomic.Uint64
+	count, bytes, evicted      atomic.Int64
+	forgottenMs, liveEvictedMs atomic.Uint64
 }
 
 // Len returns the number of sessions, including expired ones that were not dropped yet.
@@ -117,8 +123,11 @@ func (t *Sessions) Len() int64 { return t.count.Load() }
 // Bytes is about how much heap they take.
 func (t *Sessions) Bytes() int64 { return t.bytes.Load() }
 
-// Evicted counts the sessions that were forgotten for lack of memory.
+// Evicted counts the sessions that were trimmed or forgotten for lack of memory.
 func (t *Sessions) Evicted() int64 { return t.evicted.Load() }
+
+// LiveEvictedMs is when that last happened to a session within SessionLiveMs of its call, or 0.
+func (t *Sessions) LiveEvictedMs() uint64 { return t.liveEvictedMs.Load() }
 
 // ForgottenMs is the time of the latest call that was forgotten with its session, or 0. Ask for it after Judge.
 func (t *Sessions) ForgottenMs() uint64 { return t.forgottenMs.Load() }
@@ -146,15 +155,23 @@ func (t *Sessions) Judge(c Call, stream record.Stream) (Result, Verdict) {
 	case c != s.Call:
 		return Result{}, Superseded
 	}
-	for _, r := range s.Results {
+	results := t.unpack(s)
+	for _, r := range results {
 		if r.Stream == stream {
 			return r, Stored
 		}
 	}
-	if len(s.Results) >= t.ResultsMax {
+	if len(results) >= t.ResultsMax {
 		return Result{}, Superseded
 	}
 	return Result{}, Unknown
+}
+
+func (t *Sessions) unpack(s *Session) []Result {
+	if t.unpackedOf != s {
+		t.unpacked, t.unpackedOf = s.Results.AppendTo(t.unpacked[:0]), s
+	}
+	return t.unpacked
 }
 
 // IsLast reports whether c is the last call of its session, and has a result in a topic.
@@ -163,7 +180,7 @@ func (t *Sessions) IsLast(c Call, topic uint32) bool {
 	defer t.mu.Unlock()
 	s := t.byName[c.Session]
 	inTopic := func(r Result) bool { return r.Stream.Topic == topic }
-	return s != nil && s.Call == c && slices.ContainsFunc(s.Results, inTopic)
+	return s != nil && s.Call == c && (inTopic(s.Results.first) || slices.ContainsFunc(t.unpack(s), inTopic))
 }
 
 // Put notes a result of a call, unless the session has gone on to a later one.
@@ -178,22 +195,55 @@ func (t *Sessions) Put(c Call, r Result, timeMs uint64) {
 	switch {
 	case s == nil:
 		s = t.open(c)
+		s.Results.reset(r)
 	case c.replaces(&s.Call):
 		t.unlink(s)
 		s.Call = c
 		s.TimeMs = 0
-		s.Results = s.Results[:0]
-	case c == s.Call:
+		s.Results.reset(r)
+	case c == s.Call && !c.Trimmed():
 		t.unlink(s)
+		s.Results.add(r)
 	default:
 		return
 	}
 	s.TimeMs = max(s.TimeMs, timeMs)
-	s.Results = append(s.Results, r)
 	t.link(s)
 	for t.bytes.Load() > t.BytesMax && t.oldest != s {
-		t.drop(t.oldest)
+		t.evict(timeMs)
+	}
+}
+
+// evict trims or drops one session other than the newest.
+func (t *Sessions) evict(nowMs uint64) {
+	if t.Bytes()-t.Len()*sessionBytes > t.BytesMax/2 {
+		for cap(t.nextToTrim.Results.packed) == 0 {
+			t.nextToTrim = t.nextToTrim.newer
+		}
+		if t.nextToTrim != t.newest {
+			t.trim(t.nextToTrim, nowMs)
+			return
+		}
+	}
+	t.noteEviction(t.oldest, nowMs)
+	t.drop(t.oldest)
+}
+
+func (t *Sessions) trim(s *Session, nowMs uint64) {
+	if len(s.Results.packed) > 0 { // otherwise only spare capacity goes
+		t.noteEviction(s, nowMs)
+		s.Check, s.Results.first = trimmedCheck, Result{}
+	}
+	t.bytes.Add(sessionBytes - s.bytes())
+	s.Results.packed = nil
+}
+
+func (t *Sessions) noteEviction(s *Session, nowMs uint64) {
+	if !s.Trimmed() {
 		t.evicted.Add(1)
+	}
+	if !Expired(s.TimeMs, nowMs, SessionLiveMs) {
+		t.liveEvictedMs.Store(max(t.liveEvictedMs.Load(), nowMs))
 	}
 }
 
@@ -222,8 +272,8 @@ func (t *Sessions) Each(visit func(*Session), rest func()) {
 	steps := 0
 	for _, s := range t.byName {
 		visit(s)
-		steps += len(s.Results)
-		if steps >= visitSteps {
+		steps += 1 + len(s.Results.packed)/8
+		if steps >= VisitSteps {
 			steps = 0
 			t.mu.Unlock()
 			rest()
@@ -237,7 +287,6 @@ func (t *Sessions) open(c Call) *Session {
 		t.byName = map[Hash]*Session{}
 	}
 	s := &Session{Call: c}
-	s.Results = s.room[:0]
 	t.byName[c.Session] = s
 	t.peak = max(t.peak, len(t.byName))
 	t.count.Add(1)
@@ -260,10 +309,19 @@ func (t *Sessions) link(s *Session) {
 		t.newest.newer = s
 	}
 	t.newest = s
+	if t.nextToTrim == nil && cap(s.Results.packed) > 0 {
+		t.nextToTrim = s
+	}
 	t.bytes.Add(s.bytes())
 }
 
 func (t *Sessions) unlink(s *Session) {
+	if t.nextToTrim == s {
+		t.nextToTrim = s.newer
+	}
+	if t.unpackedOf == s {
+		t.unpackedOf = nil
+	}
 	if s.older == nil {
 		t.oldest = s.newer
 	} else {
