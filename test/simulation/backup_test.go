@@ -66,6 +66,7 @@ func checkBackups(w *world) {
 			n.checkBackup(other.founders[0])
 		}
 		if said == nil {
+			n.store.moments = append(n.store.moments, landmark{s.highestIndex(), time.Now()})
 			w.did("backup")
 		}
 		return said
@@ -77,6 +78,7 @@ func checkBackups(w *world) {
 		for _, n := range s.backedUp() {
 			n.awaitBackup()
 			n.checkBackup(other.founders[0])
+			n.checkRestoreByTime(other.founders[0])
 		}
 		return nil
 	})
@@ -176,34 +178,73 @@ func (n *node) checkBackup(other *node) {
 	if time.Since(s.landmark.at) > backupKeep*3/4 {
 		s.landmark = landmark{index, time.Now()}
 	}
+	n.serveRestored(other, disk, landmark{index, time.Now()})
+}
+
+// checkRestoreByTime demands all that was applied by some moment, and nothing that was sent later.
+func (n *node) checkRestoreByTime(other *node) {
+	s := n.store
+	s.moments = slices.DeleteFunc(s.moments, func(m landmark) bool { return time.Since(m.at) > backupKeep*3/4 })
+	if len(s.moments) == 0 || s.harmed || n.w.had(clockFaults...) {
+		return
+	}
+	moment, disk := pick(s.moments...), newDisk()
+	index, err := restoreTo(disk, s.snapshot(0), backup.Target{Time: &moment.at})
+	if err != nil && s.lacksStateAround(moment.index) {
+		return
+	}
+	if err != nil || index < moment.index {
+		n.w.found("index %d was applied at %v, for which the backup of %s restores index %d: %v",
+			moment.index, moment.at, n.name, index, err)
+	}
+	n.serveRestored(other, disk, landmark{index, moment.at})
+}
+
+// lacksStateAround reports a gap, which a backup has where the log was rewritten before it was uploaded.
+func (s *store) lacksStateAround(index uint64) bool {
+	return slices.ContainsFunc([]uint64{index, index + 1}, func(index uint64) bool {
+		_, err := restoreTo(newDisk(), s.snapshot(0), backup.Target{Index: &index})
+		return err != nil
+	})
+}
+
+// serveRestored has another machine serve a restored disk, and compares that with the model.
+func (n *node) serveRestored(other *node, disk *aoftest.MemFS, state landmark) {
 	if other.running() { // a fork has interrupted the last check
 		other.hold(false)
 	}
 	other.useDisk(disk)
 	other.release()
-	what := fmt.Sprintf("the server restored from %s at index %d", n.name, index)
+	what := fmt.Sprintf("the server restored from %s at index %d", n.name, state.index)
 	n.w.await(what, other.ready)
-	n.w.await(what, func() error { return n.site.compareRestored(other.view(), index, what) })
+	n.w.await(what, func() error { return n.site.compareRestored(other.view(), state, what) })
 	other.stopAndHold() // a server that has ended leaves no memory behind
 }
 
 // compareRestored returns an error if it cannot read. A difference is a finding.
-func (s *site) compareRestored(v view, index uint64, what string) error {
-	if index < s.settled {
+func (s *site) compareRestored(v view, state landmark, what string) error {
+	if state.index < s.settled {
 		return nil
 	}
 	stored, err := v.topic(s.orders.topic)
 	if err != nil {
 		return err
 	}
-	s.must(what, s.orders.compare(stored, index))
+	s.must(what, s.orders.compare(stored, state.index))
+	for _, p := range stored {
+		for _, m := range p.messages {
+			if m.sent.UnixMilli() > state.at.UnixMilli()+1 {
+				s.found("%s has %v, which was sent %v after its time", what, m, m.sent.Sub(state.at))
+			}
+		}
+	}
 	for _, w := range s.writers {
 		got, err := w.read(v)
 		if err != nil {
 			return err
 		}
 		if w.forks == len(s.forks) {
-			_, err = w.match(got, index)
+			_, err = w.match(got, state.index)
 			s.must(what, err)
 		}
 	}

@@ -22,7 +22,7 @@ const silenceMax = 45 * time.Second
 func events(w *world) {
 	for _, t := range append(w.lossyTopics(), w.orders.followed()) {
 		s := &eventSource{account: w.main.newAccount("events", t), topic: t.name}
-		s.next = map[place]uint64{}
+		s.next, s.prompt = map[place]uint64{}, t.name == "orders"
 		path := "/broker/consume/" + t.name + "/stream"
 		if len(t.partitions()) == 1 { // A partition's stream has other ids than a topic's.
 			path += "/0"

@@ -38,16 +38,20 @@ type attempt struct {
 // sender is one life of a producer that promises order.
 type sender struct{ name string }
 
-func (s *site) newLedger(topic string) *ledger {
-	l := &ledger{site: s, topic: topic, partitions: 4, attempts: map[*message]*attempt{}}
+func (s *site) newLedger(topic string) *ledger { return s.newWideLedger(topic, 4) }
+
+func (s *site) newWideLedger(topic string, partitions int) *ledger {
+	l := &ledger{site: s, topic: topic, partitions: partitions, attempts: map[*message]*attempt{}}
 	s.createTopic(topic, l.partitions)
 	s.atEnd("the topic "+topic, l.checkNodes)
 	return l
 }
 
 // next returns a message that is about to be sent.
-func (l *ledger) next() *attempt {
-	a := &attempt{message: l.newMessage(rand.N(pick(10, 10, 2000))), receipt: l.begin()}
+func (l *ledger) next() *attempt { return l.nextOfSize(rand.N(pick(10, 10, 2000))) }
+
+func (l *ledger) nextOfSize(size int) *attempt {
+	a := &attempt{message: l.newMessage(size), receipt: l.begin()}
 	if !oneIn(3) {
 		a.key = fmt.Sprint("k", rand.N(20))
 	}
@@ -60,7 +64,7 @@ func (l *ledger) record(a *attempt, at *client.Position, err error) {
 	switch {
 	case err == nil:
 		l.acknowledge(&a.receipt)
-		a.at = at
+		a.at, a.acknowledged = at, time.Now()
 	case errors.Is(err, client.ErrUncertain):
 		l.note("%v may or may not be stored: %.300v", a, err)
 	default:
@@ -82,6 +86,9 @@ func (l *ledger) produce(workload string) func(*client.Client) error {
 					[]client.Message{batch[0].forClient(), batch[1].forClient(), batch[2].forClient()})
 			} else {
 				at[0], err = c.Produce(ctx, l.topic, batch[0].forClient())
+			}
+			if err != nil && l.healthySince(batch[0].sent) {
+				l.found("a produce fails without a fault: %v", err)
 			}
 			for i, a := range batch {
 				if err != nil {
@@ -139,12 +146,13 @@ func (l *ledger) produceInBackground(c *client.Client) error {
 // background is one life of a program with a Producer.
 type background struct {
 	*ledger
-	producer   *client.Producer
-	sender     *sender
-	stops      bool
-	pending    []submitted // oldest first
-	handedBack []*message  // that pending has not been compared with yet
-	hasFailed  bool
+	producer    *client.Producer
+	sender      *sender
+	stops       bool
+	pending     []submitted // oldest first
+	handedBack  []*message  // that pending has not been compared with yet
+	hasFailed   bool
+	sentInvalid bool
 }
 
 type submitted struct {
@@ -168,8 +176,9 @@ func (b *background) takeBack(f *client.Failure) {
 }
 
 // submit sends a message. An invalid one has a key that is too large.
-func (b *background) submit(invalid bool) error {
-	a := b.next()
+func (b *background) submit(invalid bool) error { return b.submitAttempt(b.next(), invalid) }
+
+func (b *background) submitAttempt(a *attempt, invalid bool) error {
 	a.sender = b.sender
 	m := a.forClient()
 	if invalid {
@@ -216,7 +225,16 @@ func (b *background) flush() error {
 	return err
 }
 
+// refusalFaults may make a background producer give up a valid message. It must ride out all others.
+var refusalFaults = slices.Concat([]string{"full-disk", "eio", "year-ahead"}, forkFaults)
+
 func (b *background) judge(s submitted, failure error) {
+	b.sentInvalid = b.sentInvalid || s.invalid
+	// A batch that may be stored cannot be split, so it fails as a whole with its invalid message.
+	excused := errors.Is(failure, client.Code("bad_ndjson")) || (b.stops && b.sentInvalid) || b.had(refusalFaults...)
+	if failure != nil && !s.invalid && !excused && time.Since(s.sent) < 30*time.Minute {
+		b.found("a background producer has given up %v: %v", s.attempt, failure)
+	}
 	switch {
 	case errors.Is(failure, client.ErrUncertain):
 		if !b.stops {

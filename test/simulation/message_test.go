@@ -34,6 +34,8 @@ type message struct {
 	null     bool
 	sent     time.Time
 
+	acknowledged time.Time // when a ledger has learned that, or zero
+
 	// These hold in whichever history they were set.
 	mayGoAt    time.Time // from when retention or a deletion may take it; zero: never
 	superseded bool      // compaction may remove it

@@ -33,7 +33,7 @@ var causes = map[health.Kind][]string{
 	health.Move:       {"move"},
 
 	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
-	health.ConnLimit: nil, health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
+	health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
 	health.Idempotency: nil,
 }
 
@@ -71,6 +71,7 @@ func (s *site) watchProblems() {
 		for _, p := range list.Problems {
 			s.note("%s has the problem %s: %s", n.name, p.Kind, p.Reason)
 			needed, particular := causes[p.Kind]
+			particular = particular || (p.Kind == health.ConnLimit && !s.fleetLimits)
 			if !aboutLosses(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -24,49 +25,50 @@ const (
 	faultMax    = 40 * time.Second // longer than the libraries retry
 	activeSince = 15 * time.Second // a workload that has made progress so recently is active
 
+	// recoveryMax is for the timeouts by which clients and nodes notice what a fault has broken.
+	recoveryMax = 45 * time.Second
+
 	// unnoticedFor is about how long a leader takes requests after it has been cut off.
 	unnoticedFor = 250 * time.Millisecond
 )
 
-// TestRandom lets the seed choose a world, some workloads and some faults, mostly those of its theme. A few faults find
-// more than all at once, because most keep others from having an effect.
+// TestRandom is swarm testing: the seed chooses a world, a few workloads and a few faults. That finds more than all at
+// once, because most faults keep others from having an effect, and it is many times cheaper.
 func TestRandom(t *testing.T) {
 	// These choices have a generator of their own, so that a change of the code leaves them as they are.
 	random := rand.New(rand.NewPCG(sim.Seed, 0))
-	th := themeOf(t, sim.Seed)
+	th, size := themeOf(t, sim.Seed), sizeOf(random, sim.Seed)
 	s := randomSetup(random, th)
 	nodes, err := strconv.Atoi(setting("SIM_NODES", "0"))
 	testkit.Must(t, err)
-	if nodes > 0 {
-		s.nodes = nodes
-	}
-	length, err := time.ParseDuration(setting("SIM_FOR", "2m"))
+	length, err := time.ParseDuration(setting("SIM_FOR", "0"))
 	testkit.Must(t, err)
+	s.nodes, size.length = cmp.Or(nodes, s.nodes), cmp.Or(length, size.length)
 
-	names, _ := choose(t, "SIM_WORK", workloadNames(), func(name string) string { return name },
-		chooser(random, th.work, 85, 6, 30+random.IntN(40)))
-	kinds, named := choose(t, "SIM_FAULTS", faults, func(f fault) string { return f.name },
-		chooser(random, th.faults, 75, 3, 30))
-	kinds = slices.DeleteFunc(kinds, func(f fault) bool {
-		if nodes > 0 && !f.suits(nodes) && slices.Contains(strings.Split(setting("SIM_FAULTS", ""), ","), f.name) {
-			t.Fatalf("USAGE the fault %s cannot be made with -nodes %d", f.name, nodes)
+	names := sample(random, workloadNames()[1:], th.work, size.workloads) // the first always runs
+	names = choose(t, "SIM_WORK", workloadNames(), append(names, sample(random, strings.Fields(th.subject), "", 1)...))
+	chosen := choose(t, "SIM_FAULTS", faultNames(nodes), sample(random, faultNames(s.nodes), th.faults, size.faults))
+	s.fleetLimits = fitsFleetLimits(names, chosen)
+	var kinds []fault
+	for _, f := range faults {
+		if slices.Contains(chosen, f.name) && f.suits(s.nodes) {
+			kinds, names = append(kinds, f), append(names, f.needs)
 		}
-		return !f.suits(s.nodes) || (!named && f.needs != "" && !slices.Contains(names, f.needs))
-	})
-	for _, f := range kinds {
-		names = append(names, f.needs)
 	}
 	s.backups = slices.Contains(names, "backup")
 
 	w := newWorld(t, s)
-	w.note("the theme is %s", th.name)
-	w.pace.factor = scaled(random.Float64(), time.Second/2, 4*time.Second).Seconds()
+	w.note("the theme is %s, and the size %+v", th.name, size)
+	w.pace.factor = scaled(random.Float64(), time.Second/2, 3*time.Second).Seconds()
 	w.pace.rushOneIn = 1 + random.IntN(4)
 	w.expected = kinds
+	w.watchRequests()
 	w.start(names...)
 	w.main.onFork = append(w.main.onFork, w.delayPrograms)
-	w.disturb(kinds, length)
+	time.Sleep(size.healthy)
+	w.disturb(kinds, size.length)
 	w.finish()
+	w.checkBaseline()
 }
 
 func randomSetup(random *rand.Rand, th theme) setup {
@@ -81,29 +83,22 @@ func randomSetup(random *rand.Rand, th theme) setup {
 			Latency: latency, Jitter: latency * 2 / time.Duration(from(1, 2, 10)), Depth: from(0, 1, 4, 32),
 			OperationsPerSecond: from(0, 0, 3000, 500), BytesPerSecond: int64(from(0, 500e6, 125e6)),
 		},
-		small: random.IntN(4) > 0,
+		small: random.IntN(8) > 0, mixedTimeouts: random.IntN(4) == 0,
 	}
 }
 
-// choose returns those that a variable names, or else those that byChance wants.
-func choose[T any](
-	t *testing.T, variable string, all []T, nameOf func(T) string, byChance func(name string) bool,
-) (_ []T, named bool) {
-	var chosen []T
-	var names []string
+// choose returns those that a variable names, or else those that the seed has chosen.
+func choose(t *testing.T, variable string, all, byChance []string) []string {
 	list := setting(variable, "")
+	if chosen, is := map[string][]string{"": byChance, "all": all, "none": nil}[list]; is {
+		return chosen
+	}
 	wanted := strings.Split(list, ",")
-	for _, one := range all {
-		names = append(names, nameOf(one))
-		if (byChance(nameOf(one)) && list == "") || list == "all" || slices.Contains(wanted, nameOf(one)) {
-			chosen = append(chosen, one)
-		}
-	}
-	if !slices.Contains([]string{"", "all", "none"}, list) && len(chosen) != len(wanted) {
+	if slices.ContainsFunc(wanted, func(name string) bool { return !slices.Contains(all, name) }) {
 		option := "-" + strings.ToLower(strings.TrimPrefix(variable, "SIM_"))
-		t.Fatalf("USAGE %s is %q, and not all, none, or some of %s", option, list, strings.Join(names, ","))
+		t.Fatalf("USAGE %s is %q, and not all, none, or some of %s", option, list, strings.Join(all, ","))
 	}
-	return chosen, list != ""
+	return wanted
 }
 
 // start begins workloads. A producer of orders and the monitor of problems are always there.
@@ -145,12 +140,14 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 	var tracks sync.WaitGroup
 	tracks.Go(func() { w.disturbMachines(inRounds(ofMachines), end) })
 	tracks.Go(func() {
-		pauseMax := between(5*time.Second, 30*time.Second)
+		pauseMax := between(length/8, length/2)
 		for f := range inRounds(ofOperator) {
 			if !sleepBefore(end, between(time.Second, pauseMax)) {
 				return
 			}
-			w.inject(f, w.victim(), between(time.Second/2, faultMax))
+			w.operating = true
+			w.inject(f, w.victim(), between(time.Second/2, longestFault(length)))
+			w.operating, w.operatedAt = false, time.Now()
 		}
 	})
 	time.Sleep(length)
@@ -159,11 +156,12 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 
 // disturbMachines often has a fault hit a node that still suffers from the last, or has just recovered.
 func (w *world) disturbMachines(all iter.Seq[fault], end time.Time) {
-	pauseMax := between(5*time.Second, time.Minute)
+	length := time.Until(end)
+	pauseMax := between(length/8, length/2)
 	var last *node
 	var d time.Duration
 	for f := range all {
-		follows, pause := last != nil && oneIn(3), between(30*time.Millisecond, pauseMax)
+		follows, pause := last != nil && oneIn(3), between(100*time.Millisecond, pauseMax)
 		if follows {
 			pause = rand.N(min(d+d/2, pauseMax))
 		}
@@ -173,11 +171,19 @@ func (w *world) disturbMachines(all iter.Seq[fault], end time.Time) {
 		if !follows {
 			last = w.victim()
 		}
-		d = between(20*time.Millisecond, faultMax)
+		d = between(20*time.Millisecond, longestFault(length))
 		if !w.truce {
 			w.inject(f, last, d)
 		}
 	}
+}
+
+// longestFault seldom lets one fault take up a short run, in which the others would then meet nothing.
+func longestFault(length time.Duration) time.Duration {
+	if oneIn(4) {
+		return faultMax
+	}
+	return min(length/3, faultMax)
 }
 
 // inRounds yields all faults in a random order, again and again. So even a short run has each of them.
@@ -269,6 +275,21 @@ func (w *world) troubleFor(d time.Duration) {
 	}
 }
 
+// troubleEnd is when the last fault of any kind has ended, or will end.
+func (w *world) troubleEnd() time.Time {
+	if w.operating {
+		return time.Now()
+	}
+	return latest(w.calmAt, w.operatedAt)
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// healthySince reports whether no fault, nor the recovery from one, can have been felt since then.
+func (w *world) healthySince(t time.Time) bool {
+	return w.varied && t.Sub(w.troubleEnd()) > recoveryMax && !w.had("other-timeouts")
+}
+
 // calmly runs f when all faults of machines have ended, and lets none begin meanwhile.
 func (w *world) calmly(f func()) {
 	w.truce = true
@@ -280,8 +301,13 @@ func (w *world) calmly(f func()) {
 // finish demands progress of every workload, ends the writes, and has the checks made.
 func (w *world) finish() {
 	w.calmly(func() { w.note("the faults have ended") })
-	w.troubleFor(0)
+	if len(w.made) > 0 {
+		w.troubleFor(0)
+	}
 	w.awaitProgress()
+	for _, c := range w.underLoad {
+		w.await(c.what, c.do)
+	}
 	w.note("the writes end")
 	w.writing = false
 	time.Sleep(5 * time.Second)
@@ -298,7 +324,14 @@ func (w *world) finish() {
 		}
 		return nil
 	})
-	for _, n := range w.main.members { // so that two runs of a seed are compared by their files too
+	if setting("SIM_DUMP", "") != "" {
+		w.noteFiles()
+	}
+}
+
+// noteFiles lets two runs of a seed be compared by their files too.
+func (w *world) noteFiles() {
+	for _, n := range w.main.members {
 		for _, path := range n.disk.Paths() {
 			content, _ := n.disk.Get(path) // it is there
 			w.note("%s has %s: %d bytes, checksum %08x", n.name, path, len(content), crc32.ChecksumIEEE(content))

@@ -11,12 +11,16 @@ import (
 	"ayder/client"
 )
 
+// deliveryMax is shorter than a long poll, whose end would hide that a reader was not woken.
+const deliveryMax = 2 * time.Second
+
 // account is what a reader has had. It must get every message of the surviving history, or a true notice of its loss.
 type account struct {
 	*site
 	name   string // of its workload
 	topics []followed
 	told   bool // of what is deleted; otherwise it may skip that
+	prompt bool // it is never busy, so it gets each message within deliveryMax
 
 	got     map[*message]int
 	first   map[place]time.Time // when its first message came, which gave it a position
@@ -80,12 +84,26 @@ func (a *account) handle(topic string, at client.Position, value []byte) {
 		a.next[p] = at.Offset + 1
 	}
 	if len(value) > 0 { // a tombstone has nothing by which to tell it from another
-		a.got[a.identify(value)]++
+		m := a.identify(value)
+		a.got[m]++
+		a.checkDelay(p, m)
 	}
 	if a.first[p].IsZero() {
 		a.first[p] = time.Now()
 	}
 	a.did(a.name)
+}
+
+func (a *account) checkDelay(p place, m *message) {
+	late := !m.acknowledged.IsZero() && time.Since(m.acknowledged) > deliveryMax
+	if late && a.prompt && a.hadPosition(p, m) && a.healthySince(m.sent) {
+		a.found("%s gets %v %v after it was acknowledged, without a fault", a.name, m, time.Since(m.acknowledged))
+	}
+}
+
+// hadPosition reports whether the reader was in the partition before m was sent.
+func (a *account) hadPosition(p place, m *message) bool {
+	return !a.first[p].IsZero() && a.first[p].Before(m.sent)
 }
 
 func (a *account) notice(r client.OffsetReset) {
@@ -131,10 +149,9 @@ func (a *account) checkMessage(p place, offset uint64, m *message) error {
 			return fmt.Errorf("it was told %+v, but that could not be deleted yet", n.OffsetReset)
 		}
 	}
-	hadPosition := !a.first[p].IsZero() && a.first[p].Before(m.sent)
 	switch {
 	case a.got[m] > 0, m.null, m.superseded:
-	case m.mayBeGone(time.Now()) && (!a.told || !hadPosition):
+	case m.mayBeGone(time.Now()) && (!a.told || !a.hadPosition(p, m)):
 	case slices.ContainsFunc(a.notices, func(n notice) bool { return covers(n) && m.mayBeGone(n.at) }):
 	default:
 		return errors.New("it has got neither that, nor a notice of its loss")
@@ -149,15 +166,23 @@ func (w *world) dawdle() {
 	}
 }
 
-// join runs two members of a group. It has an offset in every partition before they begin.
-func (a *account) join(group string) []*program {
+// newGroup makes a group with an offset in every partition.
+func (a *account) newGroup(group string) {
 	for _, t := range a.topics {
 		for i := range max(len(t.partitions()), 1) {
 			a.do("POST", "/broker/commit",
 				fmt.Sprintf(`{"topic":%q,"group":%q,"partition":%d,"offset":0}`, t.name, group, i))
 		}
 	}
-	return a.runMany(group, 2, func(c *client.Client) error {
+}
+
+// join runs two members of a new group.
+func (a *account) join(group string) []*program { return a.runMany(group, 2, a.member(group)) }
+
+// member makes a group, and returns the program of a member.
+func (a *account) member(group string) func(*client.Client) error {
+	a.newGroup(group)
+	return func(c *client.Client) error {
 		g := client.Group{Name: group, Topics: a.topicNames(), OnReset: a.notice}
 		loop := pick(a.inRecords, a.inRecords, a.inBatches, a.inPool, a.inPool)
 		for {
@@ -165,7 +190,7 @@ func (a *account) join(group string) []*program {
 				return err
 			}
 		}
-	})
+	}
 }
 
 func members(w *world) {
@@ -180,7 +205,7 @@ func members(w *world) {
 func readers(w *world) {
 	partitions := w.orders.partitions
 	a := w.main.newAccount("readers", followed{"orders", func() []partition { return w.orders.stored[:partitions] }})
-	a.next = map[place]uint64{}
+	a.next, a.prompt = map[place]uint64{}, true
 	for p := range partitions {
 		var rows []*message
 		from := client.Reader{Topic: "orders", From: client.Position{Partition: p}}

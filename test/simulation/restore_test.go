@@ -114,7 +114,7 @@ func loseVolume(n *node, d time.Duration) {
 	}
 	n.useDisk(newDisk())
 	n.store.log, n.store.promised = "", 0
-	n.store.landmark = landmark{}
+	n.store.landmark, n.store.moments = landmark{}, nil
 	s.fork(index, false)
 	s.saved = nil
 	s.interrupted(n, s.foundCluster)

@@ -14,11 +14,12 @@ import (
 
 // The ports of the sites' first nodes.
 const (
-	mainPort   = 7001
-	centrePort = 8001
-	otherPort  = 9001 // of a server that serves what was restored
-	proxyPort  = 9200 // in front of the centre
-	hooksPort  = 9100 // of the receiver of pushes
+	mainPort    = 7001
+	centrePort  = 8001
+	otherPort   = 9001 // of a server that serves what was restored
+	proxyPort   = 9200 // in front of the centre
+	gatewayPort = 9300 // in front of the main site
+	hooksPort   = 9100 // of the receiver of pushes
 )
 
 // site is a cluster or a single server.

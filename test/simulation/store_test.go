@@ -51,11 +51,12 @@ type store struct {
 	late     []lateRequest
 
 	// What its backup is held to.
-	log      string   // the id of the log that it belongs to, once that is known
-	promised uint64   // the highest index with which it has said that it is healthy
-	landmark landmark // an earlier state that it must still have
-	doubted  bool     // somebody has harmed it, and it has not got over that yet
-	harmed   bool     // at any time, so that earlier states may be lost
+	log      string     // the id of the log that it belongs to, once that is known
+	promised uint64     // the highest index with which it has said that it is healthy
+	landmark landmark   // an earlier state that it must still have
+	moments  []landmark // what was applied at some times since it was first healthy
+	doubted  bool       // somebody has harmed it, and it has not got over that yet
+	harmed   bool       // at any time, so that earlier states may be lost
 }
 
 type lateRequest struct {

@@ -45,8 +45,14 @@ type setup struct {
 	disk      aoftest.Speed
 	volume    int64 // of each node; 0: volumeBytes
 
+	// fleetLimits gives the servers little more connections and memory for sessions than the fleet needs.
+	fleetLimits bool
+
 	// varied has the loops' turns take time, and gives each start of a server its own number of loops and shards.
 	varied bool
+
+	// mixedTimeouts gives some nodes longer ones. When such a node leads and is idle, the others miss its heartbeats.
+	mixedTimeouts bool
 
 	// small makes the writers' large messages a sixteenth of their size. Those take most of a run's CPU time.
 	small bool
@@ -64,11 +70,13 @@ type world struct {
 	clients  map[clientKey]*client.Client
 
 	// What has gone wrong.
-	expected []fault        // all that the run may have
-	made     map[string]int // faults, by name
-	calmAt   time.Time      // when the last fault of a machine ends
-	truce    bool           // no new one may begin
-	logged   chan *node     // gets a node of the main site when its server logs, if somebody waits
+	expected   []fault        // all that the run may have
+	made       map[string]int // faults, by name
+	calmAt     time.Time      // when the last fault of a machine ends
+	operating  bool           // an operator's fault is under way
+	operatedAt time.Time      // when the last has ended
+	truce      bool           // no new one may begin
+	logged     chan *node     // gets a node of the main site when its server logs, if somebody waits
 
 	// The load, and its model.
 	writing   bool
@@ -77,7 +85,9 @@ type world struct {
 	orders    *ledger
 	writers   []*writer
 	moveTopic func(time.Duration) // of the workload "moved"
+	gateway   *gateway            // of the workload "gateway"
 	checks    []check
+	underLoad []check              // must pass after the faults, before the writes end
 	lastDid   map[string]time.Time // by workload
 
 	resumed map[string]bool // links, from the earliest offset, so their messages may arrive twice

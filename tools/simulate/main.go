@@ -1,8 +1,9 @@
 // Command simulate builds the tests of test/simulation with a deterministic runtime, and runs them on all cores, each
 // seed in a process of its own. A run that fails prints the command that repeats it.
 //
-//	make simulate                                  the directed tests, and ten random runs
+//	make simulate                                  the directed tests, and 40 random runs
 //	make simulate SIM='-run Random -seeds 17'      one run, whose log is kept; -dump adds all that is sent
+//	make simulate SIM='-run Random -seeds new -cpu 90s'   search for so much CPU time, or until a run fails
 //	make simulate SIM='-seeds new -total 48h -table'   two simulated days, and which features have met which faults
 //	make simulate SIM='-seeds 1-100 -twice'        each run twice, which must give the same bytes
 //	make simulate SIM=-planted                     the faults of earlier releases, which random runs must find
@@ -40,6 +41,7 @@ func main() {
 const (
 	simulationPackage = "test/simulation"
 	randomTest        = "TestRandom"
+	seedsDefault      = 40
 )
 
 type options struct {
@@ -52,7 +54,7 @@ type options struct {
 
 	tests                       *regexp.Regexp
 	first, last                 uint64 // seeds
-	total                       time.Duration
+	total, cpu                  time.Duration
 	cores                       int
 	twice, dump, table, planted bool
 }
@@ -65,13 +67,15 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	f.StringVar(&o.work, "work", "", "`workloads`, with commas, or all; by default the seed chooses some")
 	f.StringVar(&o.faults, "faults", "", "`faults`, with commas, all or none; by default the seed chooses some")
 	f.IntVar(&o.nodes, "nodes", 0, "of the cluster; by default the seed chooses")
-	f.DurationVar(&o.length, "for", 2*time.Minute, "simulated time for which a run has faults")
+	f.DurationVar(&o.length, "for", 0, "simulated time for which a run has faults; by default the seed chooses")
 	decisive := map[string]bool{}
 	f.VisitAll(func(option *flag.Flag) { decisive[option.Name] = true })
 
 	tests := f.String("run", "", "only the tests that match this `pattern`; Random leaves out the directed ones")
-	seeds := f.String("seeds", "1-10", "a `seed`, a range such as 1-100, or new: ten from a random one on")
+	seeds := f.String("seeds", fmt.Sprint("1-", seedsDefault),
+		"a `seed`, a range such as 1-100, or new: as many as by default, from a random one on")
 	f.DurationVar(&o.total, "total", 0, "go on from the first seed until so much time has been simulated")
+	f.DurationVar(&o.cpu, "cpu", 0, "go on from the first seed until a run fails, or for so much CPU time")
 	f.IntVar(&o.cores, "cores", runtime.GOMAXPROCS(0), "runs, or compilers, at a time")
 	f.BoolVar(&o.twice, "twice", false, "run each seed twice, and compare all that is sent and logged")
 	f.BoolVar(&o.dump, "dump", false, "log the beginning of all that is sent")
@@ -98,7 +102,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 		return nil, err
 	}
 	o.first, o.last, err = parseSeeds(*seeds)
-	if o.total > 0 || o.planted {
+	if o.total > 0 || o.cpu > 0 || o.planted {
 		o.last = math.MaxUint64
 	}
 	return o, err
@@ -107,7 +111,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 func parseSeeds(text string) (first, last uint64, err error) {
 	if text == "new" {
 		first = rand.Uint64N(1e9)
-		return first, first + 9, nil
+		return first, first + seedsDefault - 1, nil
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -153,6 +157,9 @@ func (b *binary) report(ctx context.Context, tests []string, out io.Writer) erro
 				r.test, r.seed, r.err, r.log, b.repeat(r))
 		} else if r.log != "" {
 			fmt.Fprintf(out, "ok   %s, seed %d; log: %s\n", r.test, r.seed, r.log)
+		}
+		if b.cpu > 0 && (sum.failed > 0 || sum.cpu >= b.cpu) {
+			return false
 		}
 		return b.total == 0 || sum.simulated < b.total
 	})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,7 +16,7 @@ import (
 
 const (
 	plantedDir = "test/simulation/testdata/planted"
-	searchMax  = 5 * time.Minute // of CPU time, for each planted fault
+	searchMax  = 5 * time.Minute // of CPU time, for each planted fault, without -cpu
 	plantedRow = "%-21s %9v %5v %6v  %.200s\n"
 )
 
@@ -125,14 +126,15 @@ func (o options) withPlant(name string) *options {
 func (b *binary) search(ctx context.Context, sound *binary, out io.Writer) (found bool, err error) {
 	var sum totals
 	var first *result
+	limit := cmp.Or(b.cpu, searchMax)
 	err = b.runAll(ctx, []string{randomTest}, func(r *result) (more bool) {
 		if first == nil {
 			sum.add(r)
 		}
-		if r.err != nil && first == nil && sum.cpu <= searchMax {
+		if r.err != nil && first == nil && sum.cpu <= limit {
 			first = r
 		}
-		return first == nil && sum.cpu <= searchMax
+		return first == nil && sum.cpu <= limit
 	})
 	if err != nil {
 		return false, err

@@ -118,6 +118,14 @@ func TestAFailureAfterTheTotalIsReported(t *testing.T) {
 	}
 }
 
+func TestASearchEndsAtItsFirstFailure(t *testing.T) {
+	b := scripted(t, "-cpu 1h -cores 1 -seeds 1", "[ $AYDER_TEST_SEED != 3 ]")
+	err := b.report(t.Context(), []string{randomTest}, new(strings.Builder))
+	if fmt.Sprint(err) != "1 of 3 runs have failed" {
+		t.Error(err)
+	}
+}
+
 func TestAWrongNameIsNoFinding(t *testing.T) {
 	b := scripted(t, "-total 48h -cores 1", "echo '    random_test.go:1: USAGE no such fault'; exit 1")
 	var out strings.Builder

@@ -25,6 +25,9 @@ var (
 	// Net carries all TCP. To programs every address is on loopback, and its port tells the machine.
 	Net = simnet.New(Seed)
 
+	// Taps are by the ports that they watch.
+	Taps = map[int]Tap{}
+
 	machines  = map[int]string{} // by the ports at which they have listened
 	portsUsed int
 
@@ -82,7 +85,7 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: loopback(port), Err: cmp.Or(errors.Unwrap(err), err)}
 	}
-	return &conn{c.(socket), freePort(), port}, nil
+	return &conn{c.(socket), freePort(), port, nil}, nil
 }
 
 type listener struct {
@@ -97,7 +100,14 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{c.(socket), l.port, freePort()}, nil
+	return &conn{c.(socket), l.port, freePort(), Taps[l.port]}, nil
+}
+
+// Tap sees the server's side of connections. It is called in the server's process, and must not block or keep p.
+type Tap interface {
+	Received(c net.Conn, p []byte)
+	// Answered is called when the server writes to the connection, or closes it.
+	Answered(c net.Conn)
 }
 
 // socket is a connection of simnet.
@@ -111,6 +121,7 @@ type socket interface {
 type conn struct {
 	socket
 	local, remote int
+	tap           Tap // may be nil
 }
 
 func (c *conn) LocalAddr() net.Addr  { return loopback(c.local) }
@@ -119,7 +130,25 @@ func (c *conn) RemoteAddr() net.Addr { return loopback(c.remote) }
 // SetReadBuffer does nothing: every connection has the same small window.
 func (c *conn) SetReadBuffer(int) error { return nil }
 
+func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.socket.Read(p)
+	if c.tap != nil && n > 0 {
+		c.tap.Received(c, p[:n])
+	}
+	return n, err
+}
+
+func (c *conn) Close() error {
+	if c.tap != nil {
+		c.tap.Answered(c)
+	}
+	return c.socket.Close()
+}
+
 func (c *conn) Write(p []byte) (int, error) {
+	if c.tap != nil {
+		c.tap.Answered(c)
+	}
 	if errNoDump == nil {
 		if err := dump.Log(Current().Machine, c.local, c.remote, p); err != nil {
 			panic(err)

@@ -137,3 +137,6 @@ func (p *Process) PowerOff() {
 
 // Dead reports whether the process has been killed.
 func (p *Process) Dead() bool { return p.dead }
+
+// Conns counts the connections that the process has open.
+func (p *Process) Conns() int { return p.host.Conns() }
