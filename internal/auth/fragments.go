@@ -9,7 +9,7 @@ import (
 // As a token it would be easy to guess and have all roles. It is skipped and reported, because refusing the file would
 // keep a server from starting after an upgrade.
 
-const rolePattern = `(read|write|admin)`
+const rolePattern = `(view|group|read|write|admin)`
 
 // grantRoles are the roles that begin a grant, in any case.
 const grantRoles = `(?i:` + rolePattern + `(\+` + rolePattern + `)*)`

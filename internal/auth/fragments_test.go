@@ -25,6 +25,10 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"read=user." + uuid, "write=tenant-" + uuid, "read=" + uuid + "-inbox", "read/" + uuid, "  admin=" + strong,
 		"read=" + strong + ",write=b", "read=" + strong + ";name=a", "expires=2030-01-31T12:00:00+01:00",
 		"audience=" + strong, "sub=" + uuid, "https://login.example.com/" + uuid, "rate=1000/s;burst=2000;daily=5M",
+		"view=news", "group=billing", ",group/shop.", "view=orders,group=billing,write=invoices;name=billing",
+		"view+write+group/user.{sub}.,view=news;name=users;rate=10/s", "write+group/shop.", "+group", "  view",
+		"read=" + uuid, "admin=" + uuid, "name=" + uuid, "write=507f1f77bcf86cd799439011", "admin=9F86D081884C7D65",
+		"admin=01ARZ3NDEKTSV4RRFFQ69G5FAV", "read=0ujtsYcgvSTl8PAuAdqWYSMnLOv", "read+admin=V1StGXR8_Z5jdHi6B-myT",
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(strong+"@read\n"+line+"\n"))
 		testkit.Must(t, err)
@@ -51,6 +55,8 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		"a\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
 		"+abcdefghij=", "=" + strong, "key=/" + strong,
 		"ci:2026-11-01:" + strong, "prod=2026-11-01-" + strong,
+		"viewer=" + strong, "daily=" + uuid, "daily=9f86d081884c7d65", "read=p#9Lx!2vQ&7z^Rm4",
+		"read+write=n4bQgYhMfWWaL+qgxVrQFaO/TxsC4Is0V1sFbDCwCgg=",
 	} {
 		tokens, err := parseLines(nil, strings.NewReader(file))
 		testkit.Must(t, err)
@@ -63,9 +69,9 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 }
 
 func TestARandomSecretMayHaveALabel(t *testing.T) {
-	for _, label := range []string{"admin=", "ADMIN=", "read=", "read+write=", "name=", "daily="} {
+	for _, label := range []string{"admin=", "ADMIN=", "name=", "daily="} {
 		for _, value := range []string{
-			strong, uuid, "9f86d081884c7d65", "n4bQgYhMfWWaL+qgxVrQFaO/TxsC4Is0V1sFbDCwCgg=", "x7Kq-2Vd_9mPzR4tYw8LbN",
+			strong, "n4bQgYhMfWWaL+qgxVrQFaO/TxsC4Is0V1sFbDCwCgg=", "x7Kq-2Vd_9mPzR4tYw8LbN",
 			"T6DNBAMIJR6WLGRP5KQMKWWQCW", "k2x9vq7mzt4hw8rj3npd", "p#9Lx!2vQ&7z^Rm4",
 		} {
 			tokens := mustLines(t, strong+"@read\n"+label+value)
