@@ -80,8 +80,18 @@ func (v *verification) run() (*Scope, error) {
 	return v.attempt(ctx)
 }
 
-// attempt waits for a turn, and checks the JWT with the keys that are known.
-func (v *verification) attempt(ctx context.Context) (_ *Scope, err error) {
+// attempt checks the JWT with the keys that are known.
+func (v *verification) attempt(ctx context.Context) (*Scope, error) {
+	scope, err := v.check(ctx)
+	if err != jwt.ErrUnavailable {
+		return scope, err
+	}
+	v.keys.AwaitFirstFetch(&v.fetcher)
+	return v.check(ctx)
+}
+
+// check waits for a turn, but for no fetch.
+func (v *verification) check(ctx context.Context) (_ *Scope, err error) {
 	turn := v.turns.Claim(v.host)
 	defer turn.Release()
 	if turn.Wait(ctx, turnBytes) != nil {

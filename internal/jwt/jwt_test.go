@@ -125,6 +125,7 @@ func TestFetchesAreLimited(t *testing.T) {
 			if err := keys.Await(context.Background(), f, token); err != nil {
 				return err
 			}
+			keys.AwaitFirstFetch(f)
 			_, err := keys.Verify(token, time.Now())
 			return err
 		}
@@ -185,7 +186,7 @@ func TestOnlyNewerKeysOfTheSameSourceAreAdopted(t *testing.T) {
 			testkit.Must(t, to.Adopt(s, time.Now(), f))
 		}
 		knows := func(k *Keys, token *Token) bool {
-			_, err := k.Verify(token, time.Now())
+			_, err := k.set.Load().verify(token, time.Now())
 			return err == nil
 		}
 		older, withdrawn := fetchAnew()
@@ -207,6 +208,37 @@ func TestOnlyNewerKeysOfTheSameSourceAreAdopted(t *testing.T) {
 			t.Error("the newer keys have not replaced the older")
 		}
 	})
+}
+
+func TestStoredKeysWaitForTheFirstFetch(t *testing.T) {
+	for latency, wantAccepted := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		synctest.Test(t, func(t *testing.T) {
+			issuer := jwttest.New(t, "https://issuer.test")
+			f := &Fetcher{Direct: inProcess{issuer}, Logger: slog.New(slog.DiscardHandler), Withdrawn: func() {}}
+			keys, withdrawn := NewKeys(Source{Issuer: issuer.URL}), mustParse(t, issuer.Sign("s", nil))
+			testkit.Must(t, keys.Await(t.Context(), f, withdrawn))
+			stored, _ := keys.Snapshot()
+			issuer.Rotate()
+			issuer.Rotate()
+
+			started, slow := time.Now(), *f
+			slow.Direct = inProcess{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				time.Sleep(time.Until(started.Add(latency)))
+				issuer.ServeHTTP(w, r)
+			})}
+			keys = NewKeys(stored.Source)
+			testkit.Must(t, keys.Adopt(stored, started, &slow))
+			_, err := keys.Verify(withdrawn, time.Now())
+			if err == ErrUnavailable {
+				keys.AwaitFirstFetch(&slow)
+				_, err = keys.Verify(withdrawn, time.Now())
+			}
+			if took := time.Since(started); (err == nil) != wantAccepted || took > 2*time.Second {
+				t.Errorf("with an issuer that takes %v: %v after %v", latency, err, took)
+			}
+			time.Sleep(latency) // until the fetch has ended
+		})
+	}
 }
 
 func TestDiscoveryStaysAtTheIssuer(t *testing.T) {

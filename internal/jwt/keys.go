@@ -15,6 +15,10 @@ const (
 	refreshEvery = 5 * time.Minute  // so a key that the issuer has withdrawn works for this long at most
 	retryEvery   = 10 * time.Second // after a fetch has failed
 	refetchEvery = 3 * time.Second  // at most, for tokens with unknown keys, which anybody can send
+
+	// firstFetchWait is how long adopted keys wait for the first fetch. The issuer may have withdrawn one of them while
+	// this node was down.
+	firstFetchWait = 2 * time.Second
 )
 
 // Source says where an issuer's keys are fetched.
@@ -27,6 +31,9 @@ type Source struct {
 type Keys struct {
 	source Source                 // zero if they come from a file
 	set    atomic.Pointer[keySet] // replaced as a whole, with mu held
+
+	ready     chan struct{} // is closed when the first fetch has ended, or has taken firstFetchWait
+	makeReady func()
 
 	mu           sync.Mutex
 	fetched      time.Time     // when the fetch of set began, on whichever node
@@ -51,7 +58,8 @@ func ReadKeys(files textfile.Files, path string) (*Keys, error) {
 
 // NewKeys returns keys that have yet to be fetched.
 func NewKeys(source Source) *Keys {
-	k := &Keys{source: source, changed: make(chan struct{})}
+	k := &Keys{source: source, changed: make(chan struct{}), ready: make(chan struct{})}
+	k.makeReady = sync.OnceFunc(func() { close(k.ready) })
 	k.set.Store(new(keySet))
 	return k
 }
@@ -62,8 +70,30 @@ func (k *Keys) SameSource(other *Keys) bool { return k.IsFetched() && k.source =
 // IsFetched reports whether the keys come from the issuer, and not from a file.
 func (k *Keys) IsFetched() bool { return k.source != Source{} }
 
-// Verify checks the signature and the times. It is too slow for a loop.
-func (k *Keys) Verify(t *Token, now time.Time) (*Claims, error) { return k.set.Load().verify(t, now) }
+// Verify checks the signature and the times. It is too slow for a loop. ErrUnavailable asks for AwaitFirstFetch.
+func (k *Keys) Verify(t *Token, now time.Time) (*Claims, error) {
+	ready := k.isReady()
+	claims, err := k.set.Load().verify(t, now)
+	if err == nil && !ready {
+		return nil, ErrUnavailable
+	}
+	return claims, err
+}
+
+// AwaitFirstFetch blocks for firstFetchWait at most.
+func (k *Keys) AwaitFirstFetch(f *Fetcher) {
+	k.Refresh(f)
+	<-k.ready
+}
+
+func (k *Keys) isReady() bool {
+	select {
+	case <-k.ready:
+		return true
+	default:
+		return !k.IsFetched()
+	}
+}
 
 // HaveSigned reports whether the key of a verified token is still one of them.
 func (k *Keys) HaveSigned(c *Claims) bool { return k.set.Load().has(c.signer) }
@@ -135,6 +165,9 @@ func (k *Keys) fetchAfter(wait time.Duration, f *Fetcher) {
 	time.AfterFunc(wait, func() {
 		k.mu.Lock()
 		k.begun++
+		if k.begun == 1 {
+			defer time.AfterFunc(firstFetchWait, k.makeReady).Stop()
+		}
 		k.mu.Unlock()
 		began := time.Now()
 		set, err := f.fetch(k.source)
@@ -181,6 +214,7 @@ func (k *Keys) endFetch(f *Fetcher, err error) {
 		k.refreshAt = time.Now().Add(retryEvery)
 	}
 	k.ended++
+	k.makeReady()
 	close(k.done)
 	k.done = nil
 	k.mu.Unlock()
