@@ -12,7 +12,7 @@ import (
 )
 
 const tokenCheckNotes = `It exits with 1 if a server would refuse the file, if a token can be guessed, or if a line
-does not work as written. Likely typos and tokens that expire are warnings.
+does not work as written. Likely typos, shared groups and tokens that expire are warnings.
 
 It reads each keys-file=, but asks no server and no issuer. It prints no secret.
 `
@@ -50,6 +50,10 @@ func reportOnTokens(path string) (r tokenReport) {
 		}
 	}
 	r.Warnings = append(r.Warnings, tokens.LikelyTypos()...)
+	for _, shared := range tokens.SharedReads() {
+		r.Warnings = append(r.Warnings, "line "+shared.Rule+": with "+shared.Grant+
+			", every user can commit offsets and take jobs in the groups of others; write view instead of read")
+	}
 	for _, e := range tokens.ExpiringBefore(time.Now().Add(auth.ExpiryNotice)) {
 		r.Warnings = append(r.Warnings, "line "+e.Token+": it is valid only until "+e.At.UTC().Format(time.RFC3339))
 	}

@@ -48,6 +48,8 @@ func TestCheckingAFileOfTokens(t *testing.T) {
 		{"jwt i sub=a,b read", "as a whole", 0, 1},
 		{"jwt i sub==a read", "no != or ==", 0, 1},
 		{"jwt i sub=a read=shop.", "like a prefix", 0, 1},
+		{"jwt i sub=* write/u.{sub}.,read=news", "warning: line 4: with read=news", 0, 1},
+		{"jwt i sub=* write+group/u.{sub}.,view=news", "errors: 0, warnings: 0", 0, 0},
 		{"issuer k https://k.test/.well-known/jwks.json audience=a", "warnings: 2", 0, 1},
 		{secret + "2@read;expires=2020-01-31", "only until 2020-01-31", 0, 1},
 	} {
