@@ -207,6 +207,8 @@ class Window:
     def _unfilled_limit(self) -> int:
         """Is the limit for a batch that is not full. Sending it early only helps while the server keeps up."""
         limit = self._settings.in_flight - self._slowed
+        if len(self.batches[-1].body) > self._settings.batch_bytes / 2:
+            return limit  # The end of a burst would wait for a whole round trip.
         if not self._fastest:
             return min(limit, IN_FLIGHT_FIRST)
         return min(limit, IN_FLIGHT_LATE) if monotonic() - self.batches[0].left_at > 2 * self._fastest else limit

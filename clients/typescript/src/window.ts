@@ -215,6 +215,8 @@ export class Window {
   /** It is the limit for a batch that is not full. Sending that early only helps while the server keeps up. */
   get #unfilledLimit(): number {
     const limit = this.options.inFlight - this.#slowed;
+    // The end of a burst would wait for a whole round trip.
+    if ((this.#batches.at(-2)?.bytes ?? 0) > this.options.batchBytes / 2) return limit;
     if (!this.#fastestMs) return Math.min(limit, inFlightFirst);
     return this.#oldestAgeMs > 2 * this.#fastestMs ? Math.min(limit, inFlightLate) : limit;
   }

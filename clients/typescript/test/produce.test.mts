@@ -506,10 +506,10 @@ test("a stalled pipeline is called back", async (t) => {
   const timers = t.mock.method(globalThis, "setTimeout");
   const { own, attempts, arrived, answer } = held();
   const producer = own.producer("t", { batchBytes: 1, inFlight: 1000 });
-  await Promise.all([...[..."abcde"].map((value) => producer.send(value)), arrived(4)]);
+  await Promise.all([...[..."abcd"].map((value) => producer.send(value)), arrived(4)]);
   timers.mock.calls.find((call) => call.arguments[1] === options.timeoutMs / 5)?.arguments[0]();
-  await Promise.all([producer.close(), ...[0, 4, 5, 6, 7].map((i) => answer(i))]);
-  assert.equal(attempts.flatMap(valuesOf).join(""), "abcdbcde");
+  await Promise.all([producer.close(), ...[0, 4, 5, 6].map((i) => answer(i))]);
+  assert.equal(attempts.flatMap(valuesOf).join(""), "abcdbcd");
 });
 
 test("all producers of a client close by one deadline, and hand the rest back", async () => {
