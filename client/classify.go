@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // This file is the table "Which errors are retried" of docs/reference/libraries.md. All libraries have the same.
@@ -23,6 +24,7 @@ var withoutEffect = []Code{
 func (c *Client) classify(q *Request, err error) (temporary, uncertain bool) {
 	temporary, uncertain = classify(err)
 	switch {
+	case !q.refusedAt.IsZero() && time.Since(q.refusedAt) >= c.options.RetryFor:
 	case isUnauthorized(err):
 		temporary = q.ofTask() && c.tokens.mayBeLate()
 	case failedOnTheWay(err):
@@ -54,6 +56,13 @@ func classify(err error) (temporary, uncertain bool) {
 		return false, true
 	}
 	return false, partly || (failedOnTheWay(e) && isGatewayError(e))
+}
+
+// mayBePermanent reports whether err is retried although it need not be an outage: the token may be revoked, or a
+// gateway may never take this request. So even a producer, or a task whose other requests succeed, stops at RetryFor.
+func mayBePermanent(err error) bool {
+	outage, _ := classify(err)
+	return !outage && (isUnauthorized(err) || failedOnTheWay(err))
 }
 
 // failedOnTheWay reports whether a response is a timeout or a gateway's failure, and so no verdict on the request.

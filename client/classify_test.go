@@ -52,3 +52,34 @@ func TestOnlyATaskWaitsForALateTokenAndOnlyIfOneHasWorked(t *testing.T) {
 		mustSucceed(t, err)
 	})
 }
+
+func TestALastingRefusalEndsARequestOfATaskWhoseOthersSucceed(t *testing.T) {
+	warnings, budget := 0, new(Budget)
+	simulate(t, "a", Options{OnWarning: func(error) { warnings++ }}, func(*http.Request) (*http.Response, error) {
+		budget.renew()
+		return respond(500, "<html>")
+	}, func(t *testing.T, c *Client) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*c.options.RetryFor)
+		defer cancel()
+		_, err := c.Do(ctx, Request{Path: "/x", Budget: budget})
+		if ctx.Err() != nil || warnings == 0 {
+			t.Errorf("after %d warnings: %v", warnings, err)
+		}
+	})
+}
+
+func TestASubmissionFailsIfItsTokenIsNeverRenewed(t *testing.T) {
+	var i issuer
+	i.run(t, Options{}, func(t *testing.T, c *Client) {
+		i.set("a", giving("a"))
+		i.writes(t, c, nil, 1, "a")
+		i.set("b", giving("a"))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*c.options.RetryFor)
+		defer cancel()
+		s, err := c.NewProducer(t.Context(), "t", ProducerOptions{}).Submit(ctx, Message{})
+		mustSucceed(t, err)
+		if _, err := s.Wait(ctx); !errors.Is(err, ErrUnauthorized) {
+			t.Error(err)
+		}
+	})
+}

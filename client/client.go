@@ -25,7 +25,7 @@ type Options struct {
 	// TokenFunc, in place of Token, returns a token that may change; see [TokenFile]. It is called before the first
 	// request, when its last result is a minute old, and when a server refuses that. The refused request is sent once
 	// more if the token is another by then. Otherwise a single call fails, but producers, readers and workers wait for
-	// the next token as in an outage, if any has worked before. White space around a token is ignored.
+	// the next token for up to RetryFor, if any has worked before. White space around a token is ignored.
 	//
 	// It runs on a goroutine of its own, and has Timeout to return. While it is slow or fails, the last token stays in
 	// use. Without one, requests wait and are retried as if the server were down, and then fail with [ErrNoToken].
@@ -199,6 +199,7 @@ type Request struct {
 	token       string     // of the current attempt
 	session     keySession // zero unless the client makes the key
 	uncertainAt time.Time  // when the first attempt of a write was sent that may have taken effect
+	refusedAt   time.Time  // since when every attempt has had an error that may be permanent
 }
 
 func (q *Request) writes() bool {

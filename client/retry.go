@@ -65,6 +65,7 @@ type retrier struct {
 	sentAt      time.Time // of the current attempt
 	timeouts    int
 	unreachable int
+	warned      bool
 }
 
 // attemptWithToken is attempt, and another at once if the server refuses a token that the program can replace.
@@ -116,6 +117,7 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 	}
 	defer resp.Body.Close()
 	r.tokens.noteAccepted()
+	q.refusedAt = time.Time{}
 	r.lag.Store(int64(max(0, time.Since(start)-q.Wait)))
 	if q.pageSize != nil {
 		return q.pageSize.measure(resp, read)
@@ -160,6 +162,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	if q.namesBatch() { // Its producer decides when it goes again, and what it names then.
 		return false
 	}
+	r.noteRefusal(err)
 	if q.onFailure != nil {
 		q.onFailure(err)
 	}
@@ -199,6 +202,19 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		r.options.OnRetry(err)
 	}
 	return sleep(ctx, wait) && !q.keyExpired()
+}
+
+// noteRefusal times the errors that may be permanent. A producer has a warning of its own.
+func (r *retrier) noteRefusal(err error) {
+	switch q := r.request; {
+	case !mayBePermanent(err):
+		q.refusedAt = time.Time{}
+	case q.refusedAt.IsZero():
+		q.refusedAt = time.Now()
+	case q.ofTask() && q.onFailure == nil && !r.warned && time.Since(q.refusedAt) >= outageWarnAfter:
+		r.warned = true
+		r.warn("still waiting for %s: %w", q.Path, err)
+	}
 }
 
 // noteDoubt is classify, and remembers the first attempt of a write that may have taken effect.

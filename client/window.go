@@ -50,8 +50,9 @@ type window struct {
 	slowed      int           // by so many, the limit is lower for a batch that is not full
 	turn        *time.Timer
 
-	outage   outage
-	warnedAt time.Time
+	outage    outage
+	refusedAt time.Time // passed from one oldest batch to the next, or each would wait for the retry time again
+	warnedAt  time.Time
 }
 
 // outage is the failed attempts of the oldest batch. It is zero while there are none.
@@ -200,6 +201,9 @@ func (w *window) send(b, before *batch) {
 // returned notes how the attempts of a batch have ended.
 func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack bool, err error) {
 	b.state = batchWaiting
+	if !q.namesBatch() {
+		w.refusedAt = q.refusedAt
+	}
 	switch {
 	case err == nil:
 		b.state, w.confirmed = batchStored, w.confirmed || b.ack.Durable

@@ -31,6 +31,7 @@ func (w *window) request(b *batch, after string) *Request {
 	if after != "" {
 		q.Query.Set(afterParameter, after)
 	} else {
+		q.refusedAt = w.refusedAt
 		q.onFailure = func(err error) { w.locked(func() { w.attemptFailed(b, &q, err) }) }
 	}
 	return &q

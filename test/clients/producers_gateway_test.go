@@ -224,3 +224,24 @@ func TestProducersAccumulateInAPause(t *testing.T) {
 		})
 	}
 }
+
+// Nobody flushes here, so only the producer can end the wait.
+func TestProducersHandBackAfterALastingRefusal(t *testing.T) {
+	behindGateway(t, "", func(t *testing.T, g *gatewayRun) {
+		for status, body := range map[int]string{401: `{"error":"unauthorized"}`, 500: "<html>"} {
+			refuse := func(w http.ResponseWriter, _ *http.Request, _ int) { http.Error(w, body, status) }
+			g.handle(refuse)
+			for _, retried := range []bool{true, false} { // The batches share one retry time.
+				before := len(g.lines("back"))
+				g.send(1)
+				back, attempts := g.await("back", before+1)[before], len(g.handle(refuse))
+				if (attempts > 1) != retried || strings.HasSuffix(back, "unauthorized") != (status == 401) {
+					t.Errorf("%d: it has handed back %q after %d attempts", status, back, attempts)
+				}
+			}
+			g.handle(nil)
+			g.send(1)
+			g.mustFlush("ok")
+		}
+	})
+}

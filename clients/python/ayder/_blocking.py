@@ -227,8 +227,8 @@ class Client:
     `token` may be a function, such as `Path(name).read_text`. It is called on another thread: before the first request,
     when its last result is a minute old, and when a server refuses that. The refused request is sent once more if the
     token is another by then. While the function fails or is slow, the last token stays in use. Without one, calls are
-    retried as if the server were down. Producers, readers and workers also wait like that for a token that is renewed
-    late, if any has worked before.
+    retried as if the server were down. Producers, readers and workers wait up to `retry_for` for a token that is
+    renewed late, if any has worked before.
 
     When the client is closed or the program exits, all producers together get `shutdown_timeout` to store their
     messages. They then stop, and hand back the rest. They also stop once an outage has lasted for `retry_for`.

@@ -13,9 +13,10 @@ from time import monotonic
 from typing import Any
 from weakref import WeakSet
 
+from ._classify import is_outage
 from ._committer import Committer
 from ._ends import Ends
-from ._errors import AyderError, ClosedError, ServerError, UnavailableError, log
+from ._errors import AyderError, ClosedError, ServerError, log
 from ._fallback import Fallback
 from ._feed import Feed
 from ._io import Changes, Signal
@@ -136,7 +137,7 @@ class Member:
         """Acts on the most urgent event."""
         if self._lost:
             raise self._lost
-        if isinstance(failure := self._committer.failure, UnavailableError):
+        if is_outage(failure := self._committer.failure):
             await self._flush()  # If the outage was while the program worked, the server may be back.
         elif failure:
             raise failure

@@ -15,7 +15,7 @@ from time import monotonic, time
 from typing import Any, Protocol
 from urllib.parse import quote
 
-from ._classify import RETRIED, failed_on_the_way, may_have_effect
+from ._classify import RETRIED, failed_on_the_way, may_be_permanent, may_have_effect
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
 from ._http import Connection, Server, WaitLimits
 from ._io import IO, BackgroundTask, Ready, Signal
@@ -29,6 +29,7 @@ POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that 
 CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to tell the server.
 WARN_SECONDS = 60  # A wait that does not end is logged this often.
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
+OUTAGE_WARN_SECONDS = 5  # This is longer than a failover.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
 UNRESERVED = re.compile(r"[-.~\w]*", re.ASCII)
@@ -40,6 +41,12 @@ class Budget:
     def __init__(self) -> None:
         self.failing_since: float | None = None
         self.reserved_until = 0.0  # Until then, what a rate limit allows is for the calls that finish work.
+
+
+class Refusals:
+    """Since when every attempt has had an error that may be permanent."""
+
+    since = math.inf
 
 
 @dataclass
@@ -61,7 +68,8 @@ class Call:
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
     # Only a producer's batches have the rest.
     single_attempt: bool = False  # Its caller decides when it goes again.
-    on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, retries have no time limit.
+    on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, an outage has no time limit.
+    refusals: Refusals | None = None  # They share these, or each would wait for the retry time again.
     ready: Ready | None = None  # It waits for its socket with this, instead of the client's way.
 
     @property
@@ -219,6 +227,7 @@ class Attempts:
         self._retry_after = 0.0
         self._pause = PAUSE_MIN_SECONDS
         self._doubt = doubt or Doubt()
+        self._refusals, self._warned = call.refusals or Refusals(), False
         self._connected = False  # The current attempt has got that far.
         self._last_error: OSError | ServerError | None = None
         self._failures: dict[Server, str] = {}
@@ -291,6 +300,7 @@ class Attempts:
 
     def progressed(self) -> None:
         self._budget.failing_since, self._pause, self._renewed = None, PAUSE_MIN_SECONDS, False
+        self._refusals.since = math.inf
 
     async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
@@ -310,7 +320,7 @@ class Attempts:
             self._server.close_idle()  # Its other connections are probably dead too.
         if call.single_attempt:
             raise error
-        # If no token comes in time, programs still get the server's refusal.
+        again = not self._refused_too_long(error) and again
         unauthorized = error if isinstance(error, ServerError) and error.status == 401 else None
         if again and call.on_retry:
             failure = self._give_up(self._unavailable(late=False))
@@ -336,12 +346,21 @@ class Attempts:
                 return
         if (
             isinstance(error, ServerError)
-            and (unauthorized or not again)
+            and (may_be_permanent(error) or not again)
             and not (self._doubt.uncertain and call.write)
         ):
             raise error
         late = again and now + pause >= call.deadline
         raise self._give_up(self._unavailable(late), late) from self._last_error
+
+    def _refused_too_long(self, error: OSError | ServerError) -> bool:
+        """Times the errors that may be permanent. A producer has a warning of its own."""
+        call, now = self._call, monotonic()
+        self._refusals.since = since = min(self._refusals.since, now) if may_be_permanent(error) else math.inf
+        if now - since >= OUTAGE_WARN_SECONDS and call.budget and not self._warned:
+            self._warned = True
+            log(logging.WARNING, "still waiting for %s: %s", call.path, error)
+        return now - since >= self._transport.retry_for
 
     async def _renew_token(self) -> bool:
         """Tells whether the call goes again at once, because the program has replaced the token that was refused."""

@@ -20,7 +20,17 @@ from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
 from ._sessions import Session
-from ._transport import KEY_SECONDS, WARN_SECONDS, Call, Doubt, Request, Transport, produce_call
+from ._transport import (
+    KEY_SECONDS,
+    OUTAGE_WARN_SECONDS,
+    WARN_SECONDS,
+    Call,
+    Doubt,
+    Refusals,
+    Request,
+    Transport,
+    produce_call,
+)
 
 IN_FLIGHT_DEFAULT = 16
 IN_FLIGHT_FIRST = 3  # So many batches that are not full may leave until a round trip is known,
@@ -28,7 +38,6 @@ IN_FLIGHT_LATE = 2  # and so many while the oldest is late.
 BATCH_BYTES_DEFAULT = 512 << 10
 BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
 TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones.
-OUTAGE_WARN_SECONDS = 5  # This is longer than a failover.
 OF_NAMING = ("unknown_parameter", "not_upgraded", "bad_parameter")  # A proxy may drop the session's header.
 OF_ONE_MESSAGE = ("bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed")
 
@@ -78,6 +87,7 @@ class Window:
         self.stored = 0  # So many messages are before the first that has failed or not ended.
         self.uncertain = False  # A message that has failed may be stored.
         self._has_failed = False
+        self._refusals = Refusals()
         self._taken = self._ended = 0
         self._wake = Signal()
         self._limit = settings.in_flight  # So many of the oldest batches may leave. It is 1 after a failed attempt.
@@ -255,6 +265,7 @@ class Window:
         call.idempotent = call.in_session = bool(batch.key)
         call.stop, call.ready, call.logs_aside = batch.call_back, exchanges.ready, True
         call.single_attempt, call.on_retry = bool(after), partial(self._attempt_failed, batch)
+        call.refusals = self._refusals
         exchanges.start(partial(self._store, batch, call))
 
     async def _store(self, batch: Batch, call: Call) -> None:

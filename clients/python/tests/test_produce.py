@@ -179,6 +179,16 @@ class SessionTest(Scripted):
         self.assertEqual(keys[1], [keys[0][0], "2"])
 
 
+class RefusalTest(Scripted):
+    def test_a_lasting_gateway_error_warns_and_then_ends_a_consumer_as_itself(self) -> None:
+        reading, ahead = self.threads.submit(lambda: list(self.client.consume("t", "g"))), [0]
+        with patch("ayder._transport.monotonic", lambda: time.monotonic() + ahead[0]), self.assertLogs("ayder", "WARN"):
+            self.next().answer(500)
+            second, ahead[0] = self.next(), 120
+            second.answer(500)
+            self.assertRaises(ayder.ServerError, reading.result, 120)
+
+
 class PoolTest(Scripted):
     def setUp(self) -> None:
         """Leaves three idle connections."""
@@ -576,6 +586,10 @@ class ProducerTest(Scripted):
             second.answer(503, error="starting")
             self.assertRaises(ayder.StoppedError, closing.result, 60)
         self.assertEqual([f.message.value for f in failures], [b"a"])
+
+    def test_the_end_of_a_burst_waits_for_no_response(self) -> None:
+        for batch in self.send_each(self.client.producer("t", batch_bytes=LINE_BYTES + 1), "abcd"):
+            batch.answer()
 
     def test_a_stalled_pipeline_is_called_back(self) -> None:
         producer = self.client.producer("t", batch_bytes=LINE_BYTES)

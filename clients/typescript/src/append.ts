@@ -27,7 +27,7 @@ export function placeIn(stored: Stored, index: number): [number, bigint] {
   return [stored.partitions?.[index] ?? stored.partition, BigInt(offset)];
 }
 
-interface Append extends Pick<Call, "signal" | "deadline" | "session" | "doubt" | "single" | "onFailure"> {
+interface Append extends Pick<Call, "signal" | "deadline" | "session" | "doubt" | "single" | "onFailure" | "refusals"> {
   partition?: number;
   key?: string;
   /** The call with this key must be stored first. */

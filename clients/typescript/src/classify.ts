@@ -1,5 +1,5 @@
 // The table "Which errors are retried" of docs/reference/libraries.md. All libraries have the same.
-import { ServerError } from "./errors.js";
+import { ServerError, UnavailableError } from "./errors.js";
 
 /** These are retried for every call. */
 export const retried = [307, 429, 502, 503, 504];
@@ -29,6 +29,21 @@ export function isGatewayError(error: unknown): boolean {
 /** Tells whether a response is a timeout or a gateway's failure, and so no verdict on the request. */
 export function failedOnTheWay(error: ServerError): boolean {
   return error.status === 408 || (error.status >= 499 && isGatewayError(error));
+}
+
+/**
+ * Tells whether an error is retried although it need not be an outage: the token may be revoked, or a gateway may never
+ * take this request. So even a producer, or a task whose other calls succeed, stops after the retry time, and the
+ * program gets the refusal itself.
+ */
+export function mayBePermanent(error: unknown): boolean {
+  if (!(error instanceof ServerError) || retried.includes(error.status)) return false;
+  return error.status === 401 || failedOnTheWay(error);
+}
+
+/** Tells whether a call has ended only because its time for retries was over. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof UnavailableError || (error instanceof ServerError && failedOnTheWay(error));
 }
 
 export function mayHaveEffect(error: ServerError): boolean {

@@ -1,4 +1,4 @@
-import { UnavailableError } from "./errors.js";
+import { isOutage } from "./classify.js";
 import { Fallback } from "./fallback.js";
 import type { Offset, Progress } from "./progress.js";
 import type { Resets } from "./resets.js";
@@ -55,7 +55,7 @@ export class Committer {
    * used up its time for retries while the program worked, the server may be back.
    */
   get isBehind(): boolean {
-    if (this.failure) return this.failure.error instanceof UnavailableError;
+    if (this.failure) return isOutage(this.failure.error);
     return performance.now() - (this.#dueAt ?? Infinity) > overdueMs;
   }
 

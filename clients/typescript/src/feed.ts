@@ -1,4 +1,4 @@
-import { UnavailableError } from "./errors.js";
+import { isOutage } from "./classify.js";
 import { Fallback } from "./fallback.js";
 import { type Pace, pageMessages } from "./pace.js";
 import { framesIn, isStream, type Page, pageTypes, toPage } from "./page.js";
@@ -75,7 +75,7 @@ export class Feed {
   get isIdle(): boolean {
     if (!this.#supply) return true;
     const { hasEnded, pages, failure } = this.#supply;
-    return hasEnded && pages.length === 0 && (!failure || failure.error instanceof UnavailableError);
+    return hasEnded && pages.length === 0 && (!failure || isOutage(failure.error));
   }
 
   /** It has a page, or has ended. */

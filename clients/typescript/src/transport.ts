@@ -1,5 +1,5 @@
 import { abortable, onAbort, sleep } from "./abort.js";
-import { failedOnTheWay, hasStatus, mayHaveEffect, retried } from "./classify.js";
+import { failedOnTheWay, hasStatus, mayBePermanent, mayHaveEffect, retried } from "./classify.js";
 import { Cluster, type Server } from "./cluster.js";
 import type { Limits } from "./deadline.js";
 import { dispatch, findDispatcher } from "./dispatcher.js";
@@ -27,6 +27,8 @@ const pauseMinMs = 20;
 const pauseMaxMs = 1000;
 /** A retry needs this much time before the deadline. One that is cut short would leave a write in doubt. */
 const retryMsMin = 50;
+/** This is longer than a failover. */
+export const outageWarnAfterMs = 5000;
 const uploadBytesPerMsMin = 64;
 /** These are the codes and messages of Node's failures between a connection's start and its first request. */
 const handshakeFailure =
@@ -45,8 +47,8 @@ export interface ClientOptions {
    * Returns a token that may change, in place of `token`. It is called before the first request, when its last result
    * is a minute old, and when a server refuses that. The refused request is sent once more if the token is another by
    * then. While it fails or takes longer than `timeoutMs`, the last token stays in use. Without one, calls are retried
-   * as if the server were down. Producers, readers and workers also wait like that for a token that is renewed late, if
-   * any has worked before.
+   * as if the server were down. Producers, readers and workers wait up to `retryForMs` for a token that is renewed
+   * late, if any has worked before.
    */
   getToken?: () => string | Promise<string>;
   /** An attempt fails after this much silence. The default is 10 seconds. */
@@ -111,8 +113,10 @@ export interface Call extends Limits {
   doubt?: Doubt;
   /** It gets one attempt, whose failure says nothing about the server. */
   single?: boolean;
-  /** Is told of each failed attempt that is worth another. With it, the time for retries has no end. */
+  /** Is told of each failed attempt that is worth another. With it, an outage has no time limit. */
   onFailure?: (error: Error) => void;
+  /** A producer's batches share these, or each would wait for the retry time again. */
+  refusals?: Refusals;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -153,6 +157,11 @@ function warn(options: ClientOptions, message: string, cause?: unknown): void {
   else console.warn(`ayder: ${message}${cause ? `: ${cause}` : ""}`);
 }
 
+/** Since when every attempt has had an error that may be permanent. */
+export interface Refusals {
+  since?: number;
+}
+
 /** One request of a call, and when it was sent. */
 interface Attempt extends Moment {
   request: Abort;
@@ -171,6 +180,8 @@ class Attempts {
   #lastError: unknown;
   #current?: Attempt;
   readonly #doubt: Doubt;
+  readonly #refusals: Refusals;
+  #hasWarned = false;
   #failingSince?: number;
   #pauseMs = pauseMinMs;
   /** The current attempt follows one whose token was refused. */
@@ -184,6 +195,7 @@ class Attempts {
   ) {
     this.cluster = routes.given;
     this.#doubt = call.doubt ?? {};
+    this.#refusals = call.refusals ?? {};
   }
 
   /** Chooses the token and the server of the next attempt. */
@@ -252,7 +264,7 @@ class Attempts {
   }
 
   progressed(): void {
-    this.#failingSince = undefined;
+    this.#failingSince = this.#refusals.since = undefined;
     this.#pauseMs = pauseMinMs;
     this.#isRenewed = false;
   }
@@ -268,7 +280,7 @@ class Attempts {
     const lacksToken = error instanceof NoTokenError;
     this.#failures.set(server, lacksToken ? message : `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
-    const again = !this.call.single && (!refused || this.#isTemporary(error));
+    const again = !this.call.single && !this.#isRefusedTooLong(error) && (!refused || this.#isTemporary(error));
     if (refused ? mayHaveEffect(error) : !lacksToken && !unsent(cause ?? {})) this.noteDoubt();
     const isUnauthorized = hasStatus(error, 401);
     const renewed = isUnauthorized && (await this.#renewToken(server));
@@ -293,7 +305,20 @@ class Attempts {
     if (this.#doubt.since && this.call.write) {
       throw new UncertainError(`the write may or may not have taken effect: ${this.#failuresText}`, { cause: error });
     }
-    throw again ? this.#unavailable() : error;
+    throw again && !mayBePermanent(error) ? this.#unavailable() : error;
+  }
+
+  /** Times the errors that may be permanent. A producer has a warning of its own. */
+  #isRefusedTooLong(error: unknown): boolean {
+    const { budget, waitMs, path } = this.call;
+    const now = performance.now();
+    this.#refusals.since = mayBePermanent(error) ? (this.#refusals.since ?? now) : undefined;
+    const ms = now - (this.#refusals.since ?? Infinity);
+    if (ms >= outageWarnAfterMs && (budget || waitMs) && !this.#hasWarned) {
+      this.#hasWarned = true;
+      warn(this.options, `still waiting for ${path.split("?")[0]}`, error);
+    }
+    return ms >= (this.options.retryForMs ?? retryForMsDefault);
   }
 
   #isTemporary(error: ServerError): boolean {
@@ -423,6 +448,7 @@ export class Transport {
         await attempts.failed(server, error);
         continue;
       }
+      attempts.progressed();
       if (call.budget) call.budget.failingSince = undefined;
       try {
         return read(parseBytes(join(pieces)));

@@ -6,7 +6,7 @@ import { hasCode, refusalIn, toError, UnavailableError, UncertainError } from ".
 import { Fallback } from "./fallback.js";
 import type { Line } from "./lines.js";
 import { Session } from "./sessions.js";
-import { isTooOld, momentNow, warnEveryMs } from "./transport.js";
+import { isTooOld, momentNow, outageWarnAfterMs, type Refusals, warnEveryMs } from "./transport.js";
 
 /** Batches that are not full are at least this far apart, so that a near server gets large ones. */
 const turnMsMin = 1;
@@ -14,8 +14,6 @@ const turnMsMin = 1;
 const inFlightFirst = 3;
 /** So many may leave while the oldest is late. */
 const inFlightLate = 2;
-/** This is longer than a failover. */
-const outageWarnAfterMs = 5000;
 
 export interface WindowOptions {
   topic: string;
@@ -100,6 +98,7 @@ export class Window {
   readonly #slowAfterMs: number;
   /** The server has made a batch durable. */
   #isConfirmed = false;
+  readonly #refusals: Refusals = {};
   /** By so many, the limit is lower for a batch that is not full. */
   #slowed = 0;
   #turn?: ReturnType<typeof setTimeout>;
@@ -278,7 +277,8 @@ export class Window {
     const { topic, partition } = this.options;
     const { doubt, session } = batch;
     if (isTooOld(doubt)) throw new UncertainError("the batch may or may not be stored, and is too old for a retry");
-    const retries = after ? { single: true } : { onFailure: (error: Error) => this.#attemptFailed(batch, error) };
+    const onFailure = (error: Error) => this.#attemptFailed(batch, error);
+    const retries = after ? { single: true } : { onFailure, refusals: this.#refusals };
     const append = { partition, key: session?.key, session: Boolean(session), after, doubt, signal, ...retries };
     return this.appender.append(topic, batch.body(), append);
   }

@@ -502,6 +502,16 @@ test("batches that wait for each other at the server become fewer and larger", a
   await producer.close();
 });
 
+test("a lasting gateway error warns, and then ends a consumer as itself", async (t) => {
+  const clocks = stopClocks(t);
+  const { own, warnings } = recording(() => {
+    clocks.steadyMs += options.retryForMs / 2;
+    return new Response("<html>", { status: 500 });
+  });
+  await assert.rejects(own.consume("t", "g").next(), ServerError);
+  assert.match(warnings.join(), /still waiting/);
+});
+
 test("a stalled pipeline is called back", async (t) => {
   const timers = t.mock.method(globalThis, "setTimeout");
   const { own, attempts, arrived, answer } = held();
