@@ -26,6 +26,14 @@ type server struct {
 	probedAt time.Time
 	leader   *server
 	silent   bool
+
+	asking atomic.Pointer[leaderRequest] // the one in flight
+}
+
+// leaderRequest is one GET /leader.
+type leaderRequest struct {
+	done   chan struct{}
+	status int
 }
 
 // failOver switches to the server after s, unless another call already has.
@@ -111,9 +119,7 @@ func (c *Client) probe(s *server) (leader *server, silent bool) {
 	start := time.Now()
 	for _, asked := range c.servers {
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-			defer cancel()
-			switch status, _ := c.status(ctx, asked, "/leader"); {
+			switch status := c.leaderStatus(asked); {
 			case asked == s:
 				own <- status
 			case status == http.StatusOK && !asked.unproven.Load():
@@ -138,4 +144,22 @@ func (c *Client) probe(s *server) (leader *server, silent bool) {
 	case <-time.After(probeGrace + time.Since(start)):
 		return leader, true
 	}
+}
+
+// leaderStatus returns the status of GET /leader, or 0 without an answer. Callers share the request that is in flight:
+// each new one would leave another connection in a frozen server's accept queue.
+func (c *Client) leaderStatus(s *server) int {
+	r := &leaderRequest{done: make(chan struct{})}
+	for !s.asking.CompareAndSwap(nil, r) {
+		if other := s.asking.Load(); other != nil {
+			<-other.done
+			return other.status
+		}
+	}
+	defer close(r.done)
+	defer s.asking.Store(nil)
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	r.status, _ = c.status(ctx, s, "/leader")
+	return r.status
 }

@@ -158,6 +158,28 @@ func TestASilentServerIsLeft(t *testing.T) {
 	}
 }
 
+func TestAFrozenLeaderGetsOneProbeAtATime(t *testing.T) {
+	var open atomic.Int32
+	simulate(t, "a,b", Options{}, func(r *http.Request) (*http.Response, error) {
+		switch probe := r.URL.Path == "/leader"; {
+		case r.URL.Host == "b" && probe:
+			return respond(503, "")
+		case r.URL.Host == "b", r.URL.Path == "/health":
+			return respond(200, "")
+		case probe:
+			defer open.Add(-1)
+			if n := open.Add(1); n > 1 {
+				t.Errorf("%d probes are open", n)
+			}
+		}
+		return after(time.Hour, r)
+	}, func(t *testing.T, c *Client) {
+		if _, err := c.Do(t.Context(), Request{Path: "/x"}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestSlowRequestsAtALiveServerGoOnAndShareTheirProbes(t *testing.T) {
 	var probes atomic.Int32
 	simulate(t, "follower,leader", Options{}, func(r *http.Request) (*http.Response, error) {

@@ -176,10 +176,6 @@ func TestAFleetRidesOutAFailover(t *testing.T) {
 	f.stall(leader.Process())
 	f.awaitFlush(others[0].Process(), others[1].Process())
 	testkit.Must(t, leader.Process().Signal(syscall.SIGCONT))
-	// The clients' abandoned probes are in its accept queue, and count against its limit until it has read them.
-	testkit.Eventually(t, "the old leader admits clients", func() bool {
-		return f.tryNewClient(leader.Process()) == nil
-	})
 	f.awaitFlush(leader.Process())
 
 	leader = c.Leader()
