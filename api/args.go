@@ -60,6 +60,7 @@ type args struct {
 	maxAgeMs                    int64
 	streamMs                    int64 // of a feed, it may be streamEndless
 	prefix, after, member       []byte
+	pattern                     []byte
 	anyKey                      [][]byte
 
 	// Of durable streams.

@@ -151,6 +151,9 @@ func (g *gate) checkTokens() {
 // revoked reports whether the current tokens would refuse the stream's request. If not, it ends when they say.
 func (s *eventStream) revoked() bool {
 	x, err := s.conn.resolveAgain([]byte(s.head))
+	if sub, ok := s.source.(*patternSubscriber); ok && err == nil && !sub.keepsRights(x) {
+		return true
+	}
 	if err == nil && (x.endsMs != 0 || s.endsMs != 0) {
 		s.endsMs = x.endsMs
 		s.setHeartbeat()

@@ -203,6 +203,9 @@ func withQuery(path string) string {
 	if strings.HasSuffix(path, "/writers") || strings.HasSuffix(path, "/t/edges") {
 		return path + "?name=w"
 	}
+	if path == "/broker/consume" {
+		return path + "?pattern=t*&until=end"
+	}
 	if strings.HasSuffix(path, "/poll") {
 		path += "?member=m"
 	}
@@ -269,6 +272,8 @@ var badValues = map[string][]string{
 	},
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"key_prefix":      {"", strings.Repeat("k", wire.KeyBytesMax+1)},
+	"pattern":         {"", strings.Repeat("p", 250)},
+	"until":           {"", "latest"},
 	"any_key":         {"", strings.Repeat("k", wire.KeyBytesMax+1)},
 	"header":          {"", "name", ":value"},
 	"idempotency_key": {"", strings.Repeat("k", wire.IdemBytesMax+1)},
@@ -391,7 +396,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
-				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb",
+				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb", "until": "end",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
 				"key_from": "json:a", "idempotency_key_from": "json:a", "echo": "query:a", "echo_if": "json:a=b",
 			}[name]

@@ -39,9 +39,10 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 
 // beginCall serves x on a goroutine. It runs on the connection's loop.
 func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
-	if n := len(x.body); n > wire.TextBytesMax && !x.route.is(linkPage) { // before it is copied
-		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query, a schema "+
-			"or a list of offsets, and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
+	if n := len(x.body); n > x.route.textBytesMax() && !x.route.is(linkPage) { // before it is copied
+		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or a schema, "+
+			"%d for a list of offsets, and %d for any other command",
+			n, wire.TextBytesMax, wire.OffsetsBytesMax, wire.CommandBytesMax)
 	}
 	// This comes first, because a call cannot be run again.
 	if err := l.broker.ConfirmLeadership(&x.Request, nil); err != nil {

@@ -135,7 +135,7 @@ func consumeLikeC(l *loop, x *exchange) (reply, error) {
 	r, err := consume(l, x)
 	accept := wire.Preferred(x.req.Accept)
 	switch {
-	case err == nil, x.args.waitMs > 0, accept == wire.EventsType, accept == wire.LinesType:
+	case err == nil, x.args.waitMs > 0, x.args.has(pUntil), accept == wire.EventsType, accept == wire.LinesType:
 		return r, err
 	case errors.Is(err, problem.OffsetGone):
 		x.args.start = startEarliest

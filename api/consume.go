@@ -13,7 +13,10 @@ import (
 
 // consume responds with a page of a partition's messages for a group, or starts streaming them.
 func consume(l *loop, x *exchange) (reply, error) {
-	source := x.nativeSource()
+	source, err := x.nativeSource()
+	if err != nil {
+		return reply{}, err
+	}
 	if x.wantsBinary() {
 		source.Form = page.Binary
 	}
@@ -31,10 +34,11 @@ func (a *args) limitOf(form page.Form) int {
 	return a.limit
 }
 
-var errPagesOnly = wire.ErrBadParameter.With("wait_ms and max_bytes do not apply when Accept requests a stream")
+var errPagesOnly = wire.ErrBadParameter.With(
+	"wait_ms and max_bytes do not apply when Accept or until requests a stream")
 
 // nativeSource is the style and the filter that a consumer has asked for.
-func (x *exchange) nativeSource() page.Source {
+func (x *exchange) nativeSource() (page.Source, error) {
 	style := page.Style{Base64: x.args.b64}
 	switch wire.Preferred(x.req.Accept) {
 	case wire.EventsType:
@@ -42,7 +46,13 @@ func (x *exchange) nativeSource() page.Source {
 	case wire.LinesType:
 		style.Form = page.Lines
 	}
-	return page.Source{Style: style, Filter: x.args.filter()}
+	if x.args.has(pUntil) { // It needs no Accept, because many programs take only a URL.
+		if style.Form == page.Events || x.wantsBinary() {
+			return page.Source{}, wire.ErrBadParameter.With("until=end is only for %s", wire.LinesType)
+		}
+		style.Form = page.Lines
+	}
+	return page.Source{Style: style, Filter: x.args.filter()}, nil
 }
 
 // filter copies its conditions, because it may outlive the request.
@@ -141,7 +151,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	}
 	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.wait.read.at == cursor{}
 
-	switch mayCatchUp := x.Follower && (streams || l.longPolls.mayWait(x)); {
+	switch mayCatchUp := x.Follower && ((streams && !a.has(pUntil)) || l.longPolls.mayWait(x)); {
 	case pg.First < p.Floor():
 		return reply{}, problem.OffsetGone.WithOffsets(p.Floor(), pg.End)
 	case pg.First > pg.End && !mayCatchUp:

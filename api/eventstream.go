@@ -47,6 +47,7 @@ type eventStream struct {
 	padded     bool // the last line has only spaces so far
 	busy       bool // the next chunk waits for memory, or is being made elsewhere
 	over       bool
+	partial    bool // it has an end of its own, and has not come to it
 
 	wroteAt int64  // when something was last written, or a heartbeat was due
 	given   uint64 // bytes written in all
@@ -78,7 +79,7 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 	default:
 		l.openStream(&eventStream{
 			conn: c, head: string(x.head), source: source, sse: sse, of: x.Stream, consistent: x.Consistent,
-			endsMs: x.endsMs,
+			endsMs: x.endsMs, partial: x.flags&endsItself != 0,
 		}, x, &r)
 	}
 	return reply{later: true}
@@ -201,7 +202,15 @@ func (s *eventStream) notify() {
 	}
 }
 
-// end ends the answer in good order.
+// complete is end for a stream that has sent all that was asked for.
+func (s *eventStream) complete() {
+	if s.partial {
+		s.partial, s.padded = false, false
+	}
+	s.end()
+}
+
+// end ends the answer in good order. A partial one breaks off instead, or it would pass for a whole export.
 func (s *eventStream) end() {
 	if s.over {
 		return
@@ -211,7 +220,7 @@ func (s *eventStream) end() {
 		return
 	}
 	l := s.conn.loop
-	if s.conn.response.chunked {
+	if s.conn.response.chunked && !s.partial {
 		s.conn.net.Write(lastChunk)
 	}
 	s.close(l)

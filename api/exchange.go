@@ -90,6 +90,7 @@ const (
 	midStream      // its response has begun, and can only get another page or end (page_stream.go)
 	missedNothing  // up to the offset at which it waits in a partition (see passPage)
 	produceCounted // see countProduce
+	endsItself     // its stream has until=end
 )
 
 // given returns h, unless the client could not send it back the way that the request has come.
@@ -165,6 +166,9 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		if err := x.wait.stream.nextRequest(&x.args); err != nil {
 			return nil, err
 		}
+	}
+	if x.args.has(pUntil) {
+		x.flags |= endsItself
 	}
 	if x.args.timing {
 		x.flags |= wantsTiming

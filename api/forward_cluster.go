@@ -84,8 +84,16 @@ func (x *exchange) routingHeader(field string) []byte {
 func (g *gate) checkRoutes() {
 	if router := g.loop.server.options.Router; router != nil && router.View().Table != g.routes {
 		g.routes = router.View().Table
+		for _, s := range g.loop.series.byMember {
+			if g.loop.checkPatternHome(s.pattern) != nil { // The poll that begins the next is refused.
+				s.end()
+			}
+		}
 		g.loop.longPolls.wakeAll(false)
 		g.loop.endStreams(func(s *eventStream) bool {
+			if sub, ok := s.source.(*patternSubscriber); ok {
+				return g.loop.checkPatternHome(sub.pattern) != nil
+			}
 			w, watches := s.source.(*kvWatcher)
 			return watches && g.routes.Owner(w.ns) != router.View().Self
 		})
@@ -114,6 +122,10 @@ func (h *clusterResolver) addNamesOf(x *exchange) {
 	h.addStored(resourceName{"topic", x.args.topic})
 	h.addStored(resourceName{"namespace", x.args.namespace})
 	h.addStored(resourceName{"stream", x.args.stream})
+	h.addPattern(string(x.args.pattern))
+	if x.named != nil {
+		h.addPattern(x.named.pattern)
+	}
 	if x.args.has(pTopic) && !x.args.has(pClusters) {
 		h.add(resourceName{"topic", []byte(x.args.query["topic"])}, "")
 	}
@@ -127,6 +139,22 @@ func (h *clusterResolver) addNamesOf(x *exchange) {
 	if !told {
 		h.add(x.ownName(), "; give it a name with the same prefix, or send Ayder-Cluster with each of its calls")
 	}
+}
+
+func (h *clusterResolver) addPattern(glob string) {
+	if engine.ValidGlob(glob) {
+		h.err = cmp.Or(h.err, h.view.CheckPattern(glob))
+		h.addStored(resourceName{"pattern", []byte(glob)})
+	}
+}
+
+// checkPatternHome refuses a pattern of which new routes have given names to another cluster.
+func (l *loop) checkPatternHome(p *engine.Pattern) error {
+	router := l.server.options.Router
+	if p == nil || router == nil {
+		return nil
+	}
+	return cmp.Or(router.View().CheckPattern(p.Glob), router.CheckHome("pattern", []byte(p.Glob)))
 }
 
 // addStored is add for a name that has data.
@@ -174,6 +202,7 @@ func (x *exchange) ownName() resourceName {
 type bodyNames struct {
 	topics   []string
 	pipeline string
+	pattern  string
 }
 
 // readNames reads the names in the body of x, if it can have any. With reply.later that happens off the loop.
@@ -187,7 +216,7 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 		return l.readAtomic(x)
 	case len(x.body) <= inlineNamesBytes:
 		x.named = namesIn(path, x.body)
-	case len(x.body) <= wire.TextBytesMax: // every cluster refuses a larger one
+	case len(x.body) <= x.route.textBytesMax(): // every cluster refuses a larger one
 		return l.prepare(x, func(k detachedRequest) error {
 			k.named = namesIn(path, k.body)
 			return nil
@@ -201,14 +230,14 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 func namesIn(path string, body []byte) *bodyNames {
 	type sources struct{ Source, Left, Right struct{ Topic string } }
 	var q struct {
-		Name, Topic, Push, Pull, Into string
-		Topics                        []string
-		Offsets                       []struct{ Topic string }
+		Name, Topic, Push, Pull, Into, Pattern string
+		Topics                                 []string
+		Offsets                                []struct{ Topic string }
 		sources
 		Query, Join sources
 	}
 	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
-	found := &bodyNames{}
+	found := &bodyNames{pattern: q.Pattern}
 	if path == "/broker/pipelines" {
 		found.pipeline, q.Name = q.Name, ""
 	}

@@ -80,6 +80,15 @@ const (
 	kvFindTries     = 10       // how often a value is looked for that should be there
 )
 
+// Limits of the streams of patterns (pattern_subscriber.go).
+const (
+	tailedBytesMax = 128 << 20 // of all together
+	tailedBytes    = 512       // counted for each partition of each, with its subscription
+
+	patternIDEvery    = time.Second
+	patternChunkSmall = 16 // messages that cost less than a trip to a worker
+)
+
 // Limits of the series of polls (poll_series.go).
 const (
 	seriesBytesMax       = 64 << 20 // of all together

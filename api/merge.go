@@ -25,8 +25,11 @@ type merge struct {
 
 // consumeTopic answers with a page of all partitions' messages, and one cursor to go on with, or streams them.
 func consumeTopic(l *loop, x *exchange) (reply, error) {
-	a, source := &x.args, x.nativeSource()
-	streams := source.Form.Streams()
+	source, err := x.nativeSource()
+	if err != nil {
+		return reply{}, err
+	}
+	a, streams := &x.args, source.Form.Streams()
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}

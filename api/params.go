@@ -70,6 +70,8 @@ const (
 	pHeader
 	pKeyPrefix
 	pAnyKey
+	pPattern
+	pUntil
 
 	pCAS
 	pTTL
@@ -187,6 +189,8 @@ var paramTable = [paramCount]struct {
 	// An empty prefix is a variable left unset, and its ticket would show everybody's messages.
 	pKeyPrefix: {"key_prefix", asText(1, wire.KeyBytesMax, func(a *args, v []byte) { a.prefix = v })},
 	pAnyKey:    {"any_key", asAnyKey()},
+	pPattern:   {"pattern", asText(1, engine.NameBytesMax, func(a *args, v []byte) { a.pattern = v })},
+	pUntil:     {"until", asWord("end", nil)},
 
 	// Of keys and values.
 	pCAS:    {"cas", asNumber(1<<63-1, func(a *args, n uint64) { a.cas = n })},

@@ -13,6 +13,7 @@ import (
 )
 
 // pollBytesMax bounds the body that a poll keeps while it waits. It has room for the offsets of several large topics.
+// A member with a pattern gets wire.OffsetsBytesMax.
 const pollBytesMax = 512 << 10
 
 // memberPoll is the state that a member's poll keeps across reruns.
@@ -156,11 +157,19 @@ func (l *loop) readPollOffsets(x *exchange) (reply, error) {
 		}
 		return err
 	}
+	most := pollBytesMax
+	if len(x.body) > most {
+		if m := l.broker.Members().Find(&x.Request, x.args.group, x.args.member).Member; m == nil {
+			return reply{}, problem.UnknownMember
+		} else if m.Pattern != nil {
+			most = wire.OffsetsBytesMax
+		}
+	}
 	switch {
 	case !x.route.is(safe): // a GET
 		return reply{}, nil
-	case len(x.body) > pollBytesMax:
-		return reply{}, problem.TooLarge.With("the body of a poll is limited to %d bytes", pollBytesMax)
+	case len(x.body) > most:
+		return reply{}, problem.TooLarge.With("the body of a poll is limited to %d bytes", most)
 	case len(x.body) > inlineLinesBytes:
 		return l.prepare(x, func(k detachedRequest) error { return read(k.exchange) })
 	}
@@ -179,6 +188,9 @@ func (l *loop) checkPollOffsets(x *exchange) (map[record.Stream]uint64, error) {
 	}
 	from, member := map[record.Stream]uint64{}, []byte(mine.Member.ID)
 	for _, at := range x.poll.from {
+		if l.server.broker.InDeletedTopic(mine.Member, x.poll.known, at) {
+			continue
+		}
 		p, err := l.server.broker.Partition([]byte(at.Topic), at.Partition)
 		if err != nil || mine.Group.Fence(member, x.poll.known, p.Stream()) != nil {
 			return nil, problem.Fenced
@@ -204,6 +216,7 @@ func (l *loop) locate(x *exchange, mine broker.Assignment, from map[record.Strea
 	if s := x.poll.series; s != nil {
 		list = s.news(x.args.waitMs > 0)
 	} else {
+		err = l.checkPatternHome(mine.Member.Pattern)
 		mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
 			err = cmp.Or(err, broker.CheckArrived(l.engine.TopicByID(s.Topic)))
 			if kept {

@@ -40,7 +40,14 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
 	if list := x.poll.positions; len(list) > 0 {
 		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
+		if mine.Member.Pattern != nil { // Among thousands of partitions, steps of one would starve most.
+			const goldenRatio = 0x9e3779b9
+			at = uint32(uint64(polls*goldenRatio) * uint64(len(list)) >> 32)
+		}
 		pp.list = slices.Concat(list[at:], list[:at])
+	}
+	if mine.Member.Pattern != nil { // A deleted topic would seem to have gone back to offset 0.
+		pp.list = slices.DeleteFunc(pp.list, func(p position) bool { return l.engine.Partition(p.stream) == nil })
 	}
 	if series == nil && a.has(pAfter) {
 		series = l.series.begin(mine, pp.list)

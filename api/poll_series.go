@@ -24,6 +24,7 @@ type pollSeries struct {
 	all        *allSeries
 	key        seriesKey
 	generation uint64
+	pattern    *engine.Pattern // the member's, or nil
 	partitions []broker.Watched[seriesPartition]
 	watch      broker.Watch[seriesPartition]
 
@@ -79,7 +80,7 @@ func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries
 		return nil
 	}
 	s := &pollSeries{
-		all: all, key: key, generation: mine.Group.Generation(), usedAt: l.net.Now(),
+		all: all, key: key, generation: mine.Group.Generation(), pattern: mine.Member.Pattern, usedAt: l.net.Now(),
 		idleMax: int64(mine.Member.SessionMs) * 1e6, partitions: make([]broker.Watched[seriesPartition], len(list)),
 	}
 	s.watch = broker.Watch[seriesPartition]{Loop: l.broker, Notify: s.notify}

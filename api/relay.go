@@ -237,7 +237,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 		x.conn.endChunks()
 	case r.streaming && (s == nil || s.source != r): // it has ended
 	case r.streaming && err == nil:
-		s.end()
+		s.complete()
 	case r.streaming: // without the last chunk, so that the client sees it break off
 		s.close(l)
 		x.conn.net.CloseWhenSent()

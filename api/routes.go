@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ayder/api/plain"
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
@@ -27,7 +28,8 @@ var (
 	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
-		pKey, pAnyKey, pKeyPrefix, pHeader)
+		pKey, pAnyKey, pKeyPrefix, pHeader, pUntil)
+	patternParams   = accepts(pPattern, pOffset, pUntil, pLimit, pEncoding, pKey, pAnyKey, pKeyPrefix, pHeader)
 	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter, pStreamMs)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck, pLinger)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
@@ -57,11 +59,13 @@ func dataRoutes() []route {
 			consumeParams.with(pHistory, pStreamMs), optionalGroup),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed,
 			consumeParams.with(pCursor), optionalGroup),
+		hot("GET /broker/consume", consumePattern, read, coordinated, patternParams),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout, pLinger), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, keepsAlive),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive),
-		hot("POST /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive, safe, namesInBody),
+		hot("POST /broker/groups/{group}/poll", poll, read, coordinated, pollParams,
+			keepsAlive, safe, namesInBody, listsOffsets),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
 		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, localOrConfirmed, cloudReadParams),
 		hot("GET /feed/{topic}", feedAPI, read, localOrConfirmed, feedParams),
@@ -92,7 +96,7 @@ func dataRoutes() []route {
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, accepts(pWholeTopics, pConsistency)),
 		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, noParams),
 		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader,
-			accepts(pLinger), namesInBody, anyGroup),
+			accepts(pLinger), namesInBody, listsOffsets, anyGroup),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, noParams, namesInBody, anyGroup),
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams,
 			keepsAlive, namesInBody),
@@ -309,6 +313,7 @@ const (
 	checkedOnConnLoop                       // of the head it needs only args and message headers (forward_loop.go)
 	registry                                // of Confluent's Schema Registry, with its own rules for query and errors
 	linkPage                                // its body may hold the largest message
+	listsOffsets                            // its body has a group's offsets
 	webPage                                 // it ignores its query, to which mail programs and login proxies add
 	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
 	anyGroup                                // the name of its group has no say in that
@@ -320,6 +325,14 @@ const (
 )
 
 func (r *route) is(f routeFlag) bool { return r.flags&f != 0 }
+
+// textBytesMax limits a body that is decoded as a whole.
+func (r *route) textBytesMax() int {
+	if r.is(listsOffsets) {
+		return wire.OffsetsBytesMax
+	}
+	return wire.TextBytesMax
+}
 
 var methods = map[string]httpparse.Method{
 	"GET": httpparse.GET, "POST": httpparse.POST, "PUT": httpparse.PUT, "DELETE": httpparse.DELETE,

@@ -9,8 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// streamRead is what the streams of a partition and of a whole topic have in common: how they begin and end, and how a
-// chunk is made elsewhere. They differ in their ids, and in how they choose the messages of a chunk.
+// streamRead is what the streams of a partition, a topic and a pattern have in common: how they begin and end, and how
+// a chunk is made elsewhere. They differ in their ids, and in how they choose the messages of a chunk.
 type streamRead struct {
 	page.Source
 	stream  *eventStream
@@ -20,16 +20,44 @@ type streamRead struct {
 	since   uint64                // as in page.Page
 	left    int                   // messages until the stream ends; -1: it does not
 	behind  int                   // bytes sent since it was last at the end
+
+	untilEnd bool              // it ends where its partitions did when it began
+	ends     map[uint32]uint64 // by partition, if it has one topic
+}
+
+// limitTo takes the limits from x.
+func (sr *streamRead) limitTo(x *exchange, source page.Source) {
+	*sr = streamRead{Source: source, left: -1, untilEnd: x.args.has(pUntil)}
+	if x.args.has(pLimit) {
+		sr.left = x.args.streamLimit
+	}
+}
+
+// endAt notes where a partition ends as the stream begins.
+func (sr *streamRead) endAt(s record.Stream, end uint64) {
+	if !sr.untilEnd {
+		return
+	}
+	if sr.ends == nil {
+		sr.ends = map[uint32]uint64{}
+	}
+	sr.ends[s.Partition] = end
+}
+
+// caughtUp notes that the stream has sent all that there is.
+func (sr *streamRead) caughtUp() {
+	sr.behind = 0
+	if sr.untilEnd {
+		sr.stream.complete()
+	}
 }
 
 // prepare takes the limits from x. If the stream does not begin where the client left off, resets say why. Gaps do not
 // change while a server runs, so those ahead are announced at once too.
 func (sr *streamRead) prepare(x *exchange, pg *page.Page, id func([]byte) []byte, resets []problem.Reset) {
 	a := &x.args
-	*sr = streamRead{Source: pg.Source, id: id, since: pg.Since, left: -1}
-	if a.has(pLimit) {
-		sr.left = a.streamLimit
-	}
+	sr.limitTo(x, pg.Source)
+	sr.id, sr.since = id, pg.Since
 	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
 	// time, which needs no id as long as it restarts at the same place, and has no resets yet.
 	if sr.Form == page.Events && (sr.since == 0 || a.start == startLatest) {
@@ -47,7 +75,7 @@ func (sr *streamRead) begin(s *eventStream) {
 // until then it wants them all.
 func (sr *streamRead) watchKeys(l *loop, first record.Stream, group string) {
 	keys := keysOf(sr.Filter)
-	if keys == nil {
+	if keys == nil || sr.untilEnd {
 		return
 	}
 	if sr.since != 0 {
@@ -66,6 +94,9 @@ func (sr *streamRead) endSearch() {
 
 // unread returns what the stream has to read of p, in which it is at an offset. It may go on at first.
 func (sr *streamRead) unread(p *engine.Partition, offset uint64) (first, end uint64) {
+	if sr.untilEnd {
+		return offset, sr.ends[p.Stream().Partition]
+	}
 	if sr.keys == nil {
 		return offset, p.Next()
 	}
@@ -122,6 +153,6 @@ func (sr *streamRead) count(l *loop, messages, payload int) {
 		sr.left -= messages
 	}
 	if sr.left == 0 {
-		sr.stream.end()
+		sr.stream.complete()
 	}
 }

@@ -38,6 +38,7 @@ func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply 
 	sub.subscription.Group = string(x.args.group)
 	id := func(b []byte) []byte { return sub.AppendEventID(b, sub.next) }
 	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.End)...))
+	sub.endAt(pg.Stream, pg.End)
 	connLoop := x.conn.loop
 	if connLoop == l {
 		return l.beginStream(x, sub.Form == page.Events, sub)
@@ -77,7 +78,7 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 		}
 		switch end := sub.skipToUnread(l, p); {
 		case sub.next >= end:
-			sub.behind = 0
+			sub.caughtUp()
 			return
 		case sub.next < p.Floor():
 			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
@@ -88,7 +89,7 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 		}
 	}
 	if sub.left == 0 {
-		s.end()
+		s.complete()
 	}
 }
 
@@ -208,7 +209,7 @@ func (sub *subscriber) checkpoint(l *loop) {
 
 // sendTail updates the shared tail and sends sub its part. It returns false if there was nothing for sub.
 func (sub *subscriber) sendTail(l *loop, end uint64) bool {
-	if sub.left >= 0 || sub.since != 0 || sub.Headers != nil || sub.Filter != nil {
+	if sub.left >= 0 || sub.untilEnd || sub.since != 0 || sub.Headers != nil || sub.Filter != nil {
 		return false
 	}
 	tail := l.tails.of(sub)

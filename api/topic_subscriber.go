@@ -27,6 +27,9 @@ func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor()}
 	id := func(b []byte) []byte { return sub.cursor.AppendEventID(b) }
 	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...))
+	for _, p := range m.positions {
+		sub.endAt(p.stream, p.end)
+	}
 	return l.beginStream(x, sub.Form == page.Events, sub)
 }
 
@@ -43,7 +46,7 @@ func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 		case len(sub.isDue) < int(t.Partitions()):
 			sub.watchNext(l, t)
 		case !sub.findDue(l, t):
-			sub.behind = 0
+			sub.caughtUp()
 			return
 		default:
 			if parts, err := sub.takeDue(l, t); err != nil {

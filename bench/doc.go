@@ -8,6 +8,7 @@
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	calls/         ten million calls of the Go library, to a server with little memory
 //	pages/         a message for one user, while ten thousand have an event stream open
+//	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own

@@ -226,7 +226,7 @@ func (op *Op) checkCatalogue(l *Loop, r *Request) error {
 	if err := l.broker.CheckUnclaimed(group, topic); err != nil || op.Member == nil {
 		return err
 	}
-	if _, b := l.shard.Memberships().Reading(group, func(read string) bool { return read == topic }); b != nil {
+	if _, b := l.shard.Memberships().Reading(group, engine.SetOf(topic)); b != nil {
 		return &Wait{batch: b}
 	}
 	return l.members.Fence(r, op.Group, op.Member, op.Generation, op.stream)

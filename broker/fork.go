@@ -186,19 +186,24 @@ func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
 func (s *forkSearch) run(b *Broker, r Reader, t *engine.Topic, at Fork) {
 	var ends []uint64
 	for _, p := range Partitions(t) {
-		held := p.Stats()
-		end := held.Next
-		// A fork is mostly near the end, where messages are in memory. An error only makes the reader go back further.
-		for back := uint64(1); p.ChangedAt() > at.Index; back *= 16 {
-			from := held.Next - min(back, held.Next-held.Floor)
-			end, _ = StoredRange{b, r, p.Stream(), from, held.Next}.OffsetForTime(at.TimeMs + 1)
-			if end > from || from == held.Floor {
-				break
-			}
-		}
-		ends = append(ends, end)
+		ends = append(ends, b.SearchFork(r, p, at))
 	}
 	s.ends.Store(&ends)
+}
+
+// SearchFork is the search of ForkOffset, for one partition. It blocks.
+func (b *Broker) SearchFork(r Reader, p *engine.Partition, at Fork) uint64 {
+	held := p.Stats()
+	end := held.Next
+	// A fork is mostly near the end, where messages are in memory. An error only makes the reader go back further.
+	for back := uint64(1); p.ChangedAt() > at.Index; back *= 16 {
+		from := held.Next - min(back, held.Next-held.Floor)
+		end, _ = StoredRange{b, r, p.Stream(), from, held.Next}.OffsetForTime(at.TimeMs + 1)
+		if end > from || from == held.Floor {
+			break
+		}
+	}
+	return end
 }
 
 // StoredRange searches a range of offsets by the times of their frames, like Kafka's LogAppendTime. It blocks.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -51,7 +52,7 @@ func (c *Call) ClaimGroup(group string, topics []string, isMember bool) (*GroupC
 			cs.mu.Lock()
 			defer cs.mu.Unlock()
 			cs.byGroup[group] = append(slices.Clip(cs.byGroup[group]), claim)
-		}}, l.members.checkNotSubscribed(group, func(topic string) bool { return hasTopic(topics, topic) })
+		}}, l.members.checkNotSubscribed(group, engine.SetOf(topics...))
 	})
 }
 
@@ -97,24 +98,23 @@ func (b *Broker) CheckUnclaimed(group, topic string) error {
 	return nil
 }
 
-// checkNotSubscribed fails if HTTP members read a topic that matches.
-func (ms *Members) checkNotSubscribed(group string, matches func(topic string) bool) error {
-	reading, pending := ms.loop.shard.Memberships().Reading(group, matches)
+// checkNotSubscribed fails if HTTP members read a topic of a set.
+func (ms *Members) checkNotSubscribed(group string, topics engine.TopicSet) error {
+	reading, pending := ms.loop.shard.Memberships().Reading(group, topics)
 	if pending == nil && len(reading) > 0 {
 		return problem.GroupActive.With("the group has live members: they must leave first")
 	}
 	return waitFor(pending)
 }
 
-// checkNoMembers guards changes to a group's offsets in the topics that match, as Kafka does: a member would continue
+// checkNoMembers guards changes to a group's offsets in a set of topics, as Kafka does: a member would continue
 // from its own position, and its next commit would undo the change. It does not prevent members from joining
 // afterwards.
-func (c *Call) checkNoMembers(group string, matches func(topic string) bool) error {
+func (c *Call) checkNoMembers(group string, topics engine.TopicSet) error {
 	err := c.write(Catalogue, func(l *Loop) (command, error) {
-		return command{}, l.members.checkNotSubscribed(group, matches)
+		return command{}, l.members.checkNotSubscribed(group, topics)
 	})
-	reads := func(topics []string) bool { return slices.ContainsFunc(topics, matches) }
-	if err == nil && c.broker.usedByKafka(group, false, reads) {
+	if err == nil && c.broker.usedByKafka(group, false, topics.HasAny) {
 		return errClaimed
 	}
 	return err
@@ -125,6 +125,8 @@ type GroupMember struct {
 	Group, ID   string
 	SessionMs   uint32
 	Topics      []string // sorted; a name that is not valid only says who may see the member
+	Matched     bool     // a pattern has matched Topics
+	Pattern     string   // only for a token that can access all that it may match
 	Generation  uint64
 	Rebalancing bool // it and those that it shares partitions with are rebalancing
 
@@ -132,19 +134,37 @@ type GroupMember struct {
 	Shares func(visit func(topic string, partition uint32, kept bool))
 }
 
+// describeMember keeps in matched what each pattern of the membership matches, since most members have the same.
+func (c *Call) describeMember(a Assignment, matched map[string][]string) *GroupMember {
+	m := &GroupMember{
+		Group: a.Group.Name(), ID: a.Member.Name(), SessionMs: a.Member.SessionMs, Topics: a.Member.Topics,
+		Generation: a.Group.Generation(), Rebalancing: a.Group.Rebalancing(), Shares: a.Shares,
+	}
+	if p := a.Member.Pattern; p != nil {
+		key := fmt.Sprint(*p)
+		if matched[key] == nil {
+			matched[key] = a.Group.Matching(p)
+		}
+		m.Topics, m.Matched = matched[key], true
+		if c.InGroup([]byte(m.Group)).CanSpeakFor(a.Member) {
+			m.Pattern = p.Glob
+		}
+	}
+	return m
+}
+
 // GroupMembers visits the members that read a topic which the token can access: those in the memberships that Positions
 // has returned for group, and Kafka's. They may read other topics too.
 func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
 	show := func(m *GroupMember) {
-		if slices.ContainsFunc(m.Topics, c.InGroup([]byte(m.Group)).CanAccess) {
+		if m.Pattern != "" || slices.ContainsFunc(m.Topics, c.InGroup([]byte(m.Group)).CanAccess) {
 			visit(*m)
 		}
 	}
 	for _, m := range memberships {
-		moving := m.Rebalancing()
+		matched := map[string][]string{}
 		for i, member := range m.Members() {
-			shares := Assignment{m, i, &member}.Shares
-			show(&GroupMember{m.Name(), member.Name(), member.SessionMs, member.Topics, m.Generation(), moving, shares})
+			show(c.describeMember(Assignment{m, i, &member}, matched))
 		}
 	}
 	b := c.broker

@@ -50,7 +50,7 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 	for _, prefix := range [...]string{r.Tenant(), ""} {
 		key := []byte(engine.KeyOf(id, prefix))
 		for _, m := range ms.loop.shard.Memberships().Of(group) {
-			if i, member := m.Member(key); member != nil && r.CanAccessAll(member.Topics) {
+			if i, member := m.Member(key); member != nil && r.CanSpeakFor(member) {
 				return Assignment{m, i, member}
 			}
 		}
@@ -58,7 +58,7 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 	others := sync.OnceValue(func() map[string]bool { return r.tokenKeys(id) })
 	return ms.search(group, id, func(a Assignment) bool {
 		topics := a.Member.Topics
-		return r.CanAccessAll(topics) && !others()[a.Member.ID] && !r.someSubjectCanAccess(topics)
+		return len(topics) > 0 && r.CanAccessAll(topics) && !others()[a.Member.ID] && !r.someSubjectCanAccess(topics)
 	})
 }
 
@@ -82,13 +82,13 @@ func (ms *Members) search(group, id string, matches func(Assignment) bool) Assig
 	return Assignment{}
 }
 
-// Join makes sure that m is a member of a group. Without an ID it is given one.
+// Join makes sure that m is a member of a group. Without an ID it is given one. For a pattern, see RequirePatterns.
 func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	id, isChosen := cmp.Or(m.ID, newMemberID()), m.ID != ""
 	c.broker.UseGroup([]byte(group))
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
 		var key string
-		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Topics); err != nil {
+		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Reads()); err != nil {
 			return command{}, err
 		}
 		if !isChosen { // no two tenants can have this id, so its key needs no prefix
@@ -99,29 +99,37 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 			*l.members.session(key, m.ID) = session{lastHeard: l.net.Now()}
 		}
 		return command{batch: change.Made, repeatable: true, applied: func() {
-			if a = l.members.find(&c.Request, group, id); a.Member != nil {
-				*l.members.session(key, m.ID) = session{lastHeard: l.net.Now(), sentGeneration: a.Group.Generation()}
-			}
+			a = l.members.noteJoin(&c.Request, group, id)
 		}}, cmp.Or(memberError(err), waitFor(change.Pending))
 	})
+	if err == nil && m.Pattern != nil {
+		a, err = c.awaitMatches(group, id)
+	}
 	if err == nil && a.Member == nil {
 		err = problem.UnknownMember
 	}
 	return a, err
 }
 
+// noteJoin returns the assignment that a join is answered with, and begins the member's session anew.
+func (ms *Members) noteJoin(r *Request, group, id string) Assignment {
+	a := ms.find(r, group, id)
+	if a.Member != nil {
+		begun := session{lastHeard: ms.loop.net.Now(), sentGeneration: a.Group.Generation()}
+		*ms.session(a.Group.Key(), a.Member.ID) = begun
+	}
+	return a
+}
+
 // chooseMembership returns the keys of membership and member for a join. A partition must not get two owners, so the
 // member goes where its topics are read already, and memberships that it links are merged first. Otherwise it goes to
 // the membership of its token's prefix, and so shares neither generations nor limits with other tenants.
-func (ms *Members) chooseMembership(r *Request, group, id string, topics []string) (key, member string, err error) {
+func (ms *Members) chooseMembership(r *Request, group, id string, reads engine.TopicSet) (key, member string, _ error) {
 	l, all := ms.loop, ms.loop.shard.Memberships()
-	overlaps := func(read []string) bool {
-		return slices.ContainsFunc(topics, func(topic string) bool { return hasTopic(read, topic) })
-	}
-	if l.broker.usedByKafka(group, true, overlaps) {
+	if l.broker.usedByKafka(group, true, reads.HasAny) {
 		return "", "", errClaimed
 	}
-	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })
+	linked, pending := all.Reading(group, reads)
 	old, prefix := l.broker.requireGroups(), r.Tenant()
 	if old != nil { // a leader of an older version would not find the member by its key
 		prefix = ""
@@ -159,7 +167,7 @@ func newMemberID() string {
 // Leave makes sure that a member is out of its group. An operator may remove a tenant's.
 func (c *Call) Leave(group, member string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		reached := func(a Assignment) bool { return c.CanAccessAll(a.Member.Topics) }
+		reached := func(a Assignment) bool { return c.CanSpeakFor(a.Member) }
 		a := l.members.findOr(&c.Request, group, member, reached)
 		if a.Member == nil {
 			return command{}, nil
@@ -234,7 +242,7 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, st
 	switch {
 	case slices.ContainsFunc(streams, fenced):
 		return problem.Fenced
-	case !reader.CanAccessAll(a.Member.Topics):
+	case !reader.CanSpeakFor(a.Member):
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)

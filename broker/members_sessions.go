@@ -111,10 +111,10 @@ func (ms *Members) expire(now int64) {
 	groups := l.shard.Memberships().All()
 	ms.unchecked = min(cmp.Or(ms.unchecked, len(groups)), len(groups))
 	for left := sessionsPerTurn; ms.unchecked > 0 && left > 0; ms.unchecked-- {
-		m := groups[ms.unchecked-1]
+		m, looked := groups[ms.unchecked-1], l.shard.Memberships().Looked()
 		ms.expireGroup(m, now)
 		ms.noteHandOvers(m)
-		left -= sessionsOfGroup + len(m.Members())
+		left -= sessionsOfGroup + len(m.Members()) + l.shard.Memberships().Looked() - looked
 	}
 	if ms.unchecked > 0 {
 		l.SetTimer(&ms.timer, now+nextTurn, ms.expire)
@@ -147,6 +147,10 @@ func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 		c, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(m.Key()), over)
 		if err == nil && c.Made != nil {
 			l.counters.MembersExpired.Add(uint64(len(over)))
+		}
+	case m.HasPatterns():
+		if change, _, err := ms.match(m); err != nil || change.Batch() != nil {
+			ms.firstEnd = 0
 		}
 	case l.shard.Memberships().Outdated(m):
 		ms.firstEnd = 0

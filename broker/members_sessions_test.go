@@ -8,6 +8,7 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/test/testkit"
 )
@@ -125,7 +126,7 @@ func TestClaimWaitsForAJoinInFlight(t *testing.T) {
 	joined := f.begin(joinAs("a"))
 	f.awaitCommits(1)
 	f.on(Catalogue, func(l *Loop) {
-		if _, waits := l.members.checkNotSubscribed("g", func(string) bool { return true }).(*Wait); !waits {
+		if _, waits := l.members.checkNotSubscribed("g", engine.SetOf("t")).(*Wait); !waits {
 			t.Error("a claim does not wait")
 		}
 	})

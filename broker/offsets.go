@@ -181,7 +181,7 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 // DeleteGroup deletes a group's committed offsets in the topics that the token can access. If it fails halfway, calling
 // it again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
-	if err := c.checkNoMembers(group, c.CanAccess); err != nil {
+	if err := c.checkNoMembers(group, engine.TopicSet{Has: c.CanAccess}); err != nil {
 		return false, err
 	}
 	return c.DeleteOffsets(group, c.allPartitions)
@@ -189,7 +189,7 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 
 // CheckNotSubscribed refuses a change of a group's offsets in a topic that one of its members reads.
 func (c *Call) CheckNotSubscribed(group, topic string) error {
-	return c.checkNoMembers(group, func(read string) bool { return read == topic })
+	return c.checkNoMembers(group, engine.SetOf(topic))
 }
 
 // DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckNotSubscribed.
@@ -220,7 +220,8 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 // Reset says where a group is to be set.
 type Reset struct {
 	Group, Topic string
-	Partition    *uint32 // nil: all
+	Pattern      *engine.Pattern // instead of Topic, only for StartGroup
+	Partition    *uint32         // nil: all
 	Offset       uint64
 	TimeMs       *uint64 // instead of Offset: the first message that is not older, else the end
 	Exact        bool    // refuse an Offset outside the partition, instead of taking the nearest
@@ -242,6 +243,9 @@ func (c *Call) ResetGroup(to Reset) (map[uint32]uint64, error) {
 }
 
 func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
+	if to.Pattern != nil {
+		return b.matchingPartitions(to.Pattern), nil
+	}
 	t, err := b.Topic([]byte(to.Topic))
 	if err != nil {
 		return nil, err
@@ -254,7 +258,11 @@ func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 }
 
 func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
-	if err := c.CheckNotSubscribed(to.Group, to.Topic); err != nil {
+	topics := engine.SetOf(to.Topic)
+	if to.Pattern != nil {
+		topics = to.Pattern.Set()
+	}
+	if err := c.checkNoMembers(to.Group, topics); err != nil {
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))
@@ -262,12 +270,12 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	if err != nil {
 		return nil, err
 	}
-	quota := c.groupQuota(to.Topic, []byte(to.Group))
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if err := cmp.Or(l.checkOpen(p), l.broker.requireName([]byte(to.Group))); err != nil {
 			return nil, 0, err
 		}
+		quota := l.broker.groupQuotaIn(&c.Request, p, []byte(to.Group))
 		if err := l.broker.mayAddGroup(p, []byte(to.Group), quota); err != nil {
 			return nil, 0, err
 		}

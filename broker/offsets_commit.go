@@ -30,8 +30,21 @@ type PartitionOffset struct {
 
 // CommitOffsets moves a group's committed offsets forward. It writes nothing if a partition is unknown or the member is
 // fenced from one, or an offset is of another history. After another error some offsets may be committed, and calling
-// it again does no harm.
+// it again does no harm. Offsets that are InDeletedTopic are left out.
 func (c *Call) CommitOffsets(q GroupCommit) error {
+	for len(q.Offsets) > 0 {
+		refusal := c.commitAll(q)
+		if refusal == nil {
+			break
+		}
+		if err := c.dropDeleted(&q, refusal); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Call) commitAll(q GroupCommit) error {
 	offsets, err := find(c, func() (map[*engine.Partition]PartitionOffset, error) { return q.byPartition(c) })
 	if err != nil {
 		return err

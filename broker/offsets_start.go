@@ -9,7 +9,8 @@ import (
 
 // StartGroup is ResetGroup for a group that is new to the topic: it has no offset in any partition, and no member that
 // reads it. Otherwise it does nothing. So a partition that is added later is read from its beginning, and so is a topic
-// that does not exist yet.
+// that does not exist yet. The topics of a pattern count as one, so the same holds for one that is created between two
+// runs of the group.
 //
 // Calls for one group take turns, so none returns while another has set only some partitions. If a leader fails at such
 // a moment, the rest are read from their beginning, which loses nothing.

@@ -176,6 +176,44 @@ func (r *Request) CanAccessAll(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !r.CanAccess(name) })
 }
 
+// Pattern returns the part of a glob that the token can access. It refuses one of which that is nothing, whatever
+// topics there are.
+func (r *Request) Pattern(glob string) (*engine.Pattern, error) {
+	switch {
+	case !engine.ValidGlob(glob):
+		return nil, problem.BadTopic.With("a pattern must be 1 to 249 characters of A-Z a-z 0-9 . _ - and *")
+	case engine.NamesDeadLetters(glob):
+		return nil, problem.BadTopic.With("no pattern matches a topic that ends in .dead; read those by name")
+	}
+	var within []string
+	prefix, goesOn := engine.CutGlob(glob)
+	for _, g := range r.narrow(prefix) {
+		if !g.Exact && goesOn && engine.ValidGlob(g.Name+"*") {
+			within = append(within, g.Name+"*")
+		} else if engine.ValidName(g.Name) && engine.MatchesGlob(glob, g.Name) {
+			within = append(within, g.Name)
+		}
+	}
+	if within == nil {
+		return nil, problem.Forbidden.With("the token has no access to any topic that could match %q", glob)
+	}
+	slices.Sort(within)
+	return &engine.Pattern{Glob: glob, Within: slices.Compact(within)}, nil
+}
+
+// CanSpeakFor reports whether the token can access every topic that a member reads, or may come to read.
+func (r *Request) CanSpeakFor(m *engine.Member) bool {
+	if m.Pattern == nil {
+		return r.CanAccessAll(m.Topics)
+	}
+	return !slices.ContainsFunc(m.Pattern.Within, func(names string) bool {
+		if prefix, goesOn := engine.CutGlob(names); goesOn {
+			return !r.grants().AllowsPrefix(r.role|auth.Any, prefix)
+		}
+		return !r.allows([]byte(names))
+	})
+}
+
 // CanAccessSome reports whether the token can access some name that begins with prefix.
 func (r *Request) CanAccessSome(prefix string) bool { return len(r.narrow(prefix)) > 0 }
 

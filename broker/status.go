@@ -226,9 +226,10 @@ func (b *Broker) noSpaceReason(st *Status) string {
 
 // LoopProblems is what only the loops know to be wrong.
 type LoopProblems struct {
-	CommitWait time.Duration     // of the oldest batch that the log has not committed
-	Pipelines  []StoppedPipeline // of all tokens, by name; see Call.CanSee
-	HandOvers  []HandOver        // of all tokens; only a leader has any
+	CommitWait time.Duration        // of the oldest batch that the log has not committed
+	Pipelines  []StoppedPipeline    // of all tokens, by name; see Call.CanSee
+	HandOvers  []HandOver           // of all tokens; only a leader has any
+	FullGroups []*engine.Membership // likewise
 }
 
 // StoppedPipeline is a pipeline that has failed on this node, or waits for something other than a message.
@@ -254,6 +255,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 		t.CommitWait = max(t.CommitWait, part.CommitWait)
 		t.Pipelines = append(t.Pipelines, part.Pipelines...)
 		t.HandOvers = append(t.HandOvers, part.HandOvers...)
+		t.FullGroups = append(t.FullGroups, part.FullGroups...)
 	}
 	byName := func(a, b StoppedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
 	slices.SortFunc(t.Pipelines, byName)
@@ -262,7 +264,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 
 func (l *Loop) trouble() (t LoopProblems) {
 	l.slow.Flush()
-	t.HandOvers = l.members.handOvers()
+	t.HandOvers, t.FullGroups = l.members.handOvers(), l.members.fullGroups()
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}

@@ -46,6 +46,11 @@ type Group struct {
 	// HandOver is how long the member waits for unfinished records before it gives up their partition, or leaves.
 	// The default is 30 seconds.
 	HandOver time.Duration
+
+	// Pattern stands instead of Topics for all that match and that the token may read, as in "orders.*". A star is any
+	// run of characters. A new topic is read from its first message, even if it was created between two runs: Start
+	// counts only while the group has no offset in any of them. Topics that end in ".dead" never match.
+	Pattern string
 }
 
 // Start is where a new group or a [Reader] begins. The zero value is the oldest message.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -39,8 +41,13 @@ func (m *membership) describe(ctx context.Context) ([]groupPartition, error) {
 	if group.Truncated {
 		return nil, fmt.Errorf("group %s has too many partitions for UntilEnd", m.group.Name)
 	}
-	unread := func(p groupPartition) bool { return !slices.Contains(m.group.Topics, p.Topic) }
+	unread := func(p groupPartition) bool { return !m.group.reads(p.Topic) }
 	return slices.DeleteFunc(group.Partitions, unread), nil
+}
+
+func (g *Group) reads(topic string) bool {
+	matches, _ := path.Match(g.Pattern, topic) // The server has accepted the pattern.
+	return (matches && !strings.HasSuffix(topic, ".dead")) || slices.Contains(g.Topics, topic)
 }
 
 // find asks where the partitions end now, unless that is known.

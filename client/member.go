@@ -33,7 +33,7 @@ type member struct {
 	generation atomic.Uint64         // A poll with it hands over what it has revoked. The committer reads it too.
 	failure    atomic.Pointer[error] // from Fail, or errStopped once the loop is over
 	noSeries   fallback
-	hasOffset  map[string]bool // the topics in which the group is known to have an offset
+	hasOffset  map[string]bool // the topics, or the pattern, in which the group is known to have an offset
 	lost       error           // why it has to join again, if the caller's commit has shown that
 	forgotten  bool            // messages were yielded that the caller's next commit can no longer cover
 
@@ -295,7 +295,8 @@ func (m *member) enterGeneration(ctx context.Context, generation uint64) error {
 	clear(m.hasOffset)
 	m.progress.forget(func(at *partitionProgress) bool {
 		holds := at.read.offset > at.committed
-		m.hasOffset[at.Topic] = m.hasOffset[at.Topic] || holds // commitFirstOffsets would commit what it holds.
+		name := cmp.Or(m.Pattern, at.Topic)
+		m.hasOffset[name] = m.hasOffset[name] || holds // commitFirstOffsets would commit what it holds.
 		return !holds
 	})
 	return nil
@@ -305,12 +306,12 @@ func (m *member) enterGeneration(ctx context.Context, generation uint64) error {
 // the group has no offset, so if the caller failed at that message, the Start of its next run would skip it.
 func (m *member) commitFirstOffsets(ctx context.Context, p *page) error {
 	for _, run := range p.runs {
-		if m.Start != (Start{}) && !m.hasOffset[run.Topic] {
+		if name := cmp.Or(m.Pattern, run.Topic); m.Start != (Start{}) && !m.hasOffset[name] {
 			first := []partitionOffset{{run.Topic, run.Partition, run.first, run.history}}
 			if err := m.committer.commit(ctx, first); err != nil {
 				return err
 			}
-			m.hasOffset[run.Topic] = true
+			m.hasOffset[name] = true
 		}
 	}
 	return nil

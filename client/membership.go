@@ -36,6 +36,8 @@ func newMembership(c *Client, g *Group, wake signal) *membership {
 	m.id, m.session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
 	if len(g.Topics) > 0 {
 		m.header.Set(topicHeader, url.PathEscape(g.Topics[0]))
+	} else if g.Pattern != "" {
+		m.header.Set(topicHeader, url.PathEscape(g.Pattern))
 	}
 	return m
 }
@@ -63,6 +65,9 @@ func (m *membership) post(ctx context.Context, call string, body object) (genera
 
 func (m *membership) join(ctx context.Context) (generation uint64, err error) {
 	body := object{"topics": m.group.Topics, "session_ms": m.session.Milliseconds()}
+	if m.group.Pattern != "" {
+		body["pattern"] = m.group.Pattern
+	}
 	switch start := m.group.Start; {
 	case m.joined: // A topic that has appeared since the first join has only new messages.
 	case start.atEnd:
@@ -73,6 +78,8 @@ func (m *membership) join(ctx context.Context) (generation uint64, err error) {
 	switch generation, err = m.post(ctx, "/join", body); {
 	case errors.Is(err, Code("unknown_member")): // It was removed again before the server could answer.
 		return m.join(ctx)
+	case errors.Is(err, Code("unknown_field")) && m.group.Pattern != "":
+		return 0, fmt.Errorf("the option Pattern needs a server of version 0.7.0 or newer: %w", err)
 	case errors.Is(err, Code("unknown_field")):
 		return 0, fmt.Errorf("the option Start needs a server of version 0.4.0 or newer: %w", err)
 	case err == nil:

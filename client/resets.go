@@ -110,8 +110,8 @@ func (r *resets) checkBeginning(ctx context.Context, p topicPartition, first uin
 	return nil
 }
 
-// reportPage reports the resets that a member's page names or shows. Where the page begins below the member's commit,
-// that commit is forgotten.
+// reportPage reports the resets that a member's page names or shows. Where the page begins below what the member
+// has read or committed, that is forgotten.
 func (r *resets) reportPage(ctx context.Context, p *page, of *progress) error {
 	if !p.continues { // A series only goes forward.
 		firsts := map[topicPartition]uint64{}
@@ -128,7 +128,7 @@ func (r *resets) reportPage(ctx context.Context, p *page, of *progress) error {
 		}
 		of.forget(func(at *partitionProgress) bool {
 			first, listed := firsts[at.topicPartition]
-			return listed && first < at.committed
+			return listed && first < max(at.committed, at.read.offset)
 		})
 	}
 	for _, end := range p.Partitions {

@@ -242,6 +242,40 @@ paths:
         '200': {description: The writer has no position, content: {application/json: {schema: {$ref: '#/components/schemas/WriterDeleted'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/consume:
+    get:
+      operationId: consumePattern
+      tags: [messages]
+      summary: Stream the messages of all topics that match a pattern
+      description: |
+        The response is server-sent events, or lines with `Accept: application/x-ndjson` or `until`. Each message has its `topic`.
+        A partition keeps its order, but there is none between partitions. New topics and partitions are read from their first message.
+        The stream ends when its node stops leading, or the token's rights to the pattern change.
+
+        Messages have no ids. While they flow, an id without data comes about once a second, and covers all partitions. A stream
+        that is behind gets its next id when it has caught up. Resuming repeats what came after the id, and perhaps its last millisecond.
+        A `reset` event tells of messages that may be lost, and of a restore. A stream of lines cannot be resumed, and
+        ends with an error if unread messages are deleted.
+      x-role: read
+      parameters:
+        - {name: pattern, in: query, required: true, schema: {$ref: '#/components/schemas/Pattern'}}
+        - {name: offset, in: query, description: where to begin in the topics that exist, schema: {type: string, enum: [earliest, latest], default: earliest}}
+        - {name: limit, in: query, description: end after this many messages, schema: {type: integer, format: int64, minimum: 1}}
+        - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/encoding'
+        - $ref: '#/components/parameters/filter_key'
+        - $ref: '#/components/parameters/filter_any_key'
+        - $ref: '#/components/parameters/filter_key_prefix'
+        - $ref: '#/components/parameters/filter_header'
+        - {name: Last-Event-ID, in: header, description: resume after this id; overrides `offset`, schema: {type: string}}
+      responses:
+        '200':
+          description: A stream
+          content:
+            text/event-stream: {schema: {type: string}}
+            application/x-ndjson: {schema: {type: string}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}:
     get:
       operationId: consumeTopic
@@ -274,6 +308,7 @@ paths:
         - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
+        - $ref: '#/components/parameters/until'
         - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
@@ -334,6 +369,7 @@ paths:
         - $ref: '#/components/parameters/filter_any_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
+        - $ref: '#/components/parameters/until'
         - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/stream_ms'
         - $ref: '#/components/parameters/consistency'
@@ -1980,16 +2016,17 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [topics]
+              description: It needs either `topics` or `pattern`.
               properties:
+                pattern: {$ref: '#/components/schemas/Pattern'}
                 member: {$ref: '#/components/schemas/Name', description: 'Default: a new id'}
-                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: "they need not exist yet. A group's members can read 64 topics in total; beyond that, 409 `limit_reached`"}
+                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: "they need not exist yet. A group's members can list 64 topics in total; beyond that, 409 `limit_reached`"}
                 session_ms: {type: integer, format: int64, minimum: 1000, maximum: 300000, default: 10000}
                 start:
                   description: |
                     Where the group begins in each topic in which it has neither an offset nor a member. The start is committed in all of
                     that topic's partitions, so a partition or topic that appears later is read from its beginning. So are the partitions
-                    that a failing leader has not reached. Default: `earliest`
+                    that a failing leader has not reached. The topics of a pattern count as one. Default: `earliest`
                   oneOf:
                     - {enum: [earliest, latest]}
                     - {type: object, additionalProperties: false, required: [ts_ms], properties: {ts_ms: {type: integer, format: int64, minimum: 0, description: 'the first message whose time is at least that, or else the end'}}}
@@ -2095,7 +2132,7 @@ paths:
         - {name: stream_ms, in: query, description: 'checked as in the GET, but the response is always one page', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       requestBody:
         required: true
-        description: at most 512 KiB
+        description: at most 512 KiB, or 8 MiB for a member with a pattern
         content:
           application/json:
             schema:
@@ -3130,7 +3167,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
-                            link, hand_over, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3455,6 +3492,7 @@ components:
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
     filter_any_key: {name: any_key, in: query, description: 'only messages with one of these keys. Give the parameter once for each', schema: {type: array, maxItems: 100, items: {type: string, minLength: 1}}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
+    until: {name: until, in: query, description: 'respond with NDJSON, and stop where the partitions ended when the request came. A response that cannot get there breaks off without its last chunk, so that HTTP/1.1 clients report an error', schema: {type: string, enum: [end]}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     link: {name: link, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -3681,6 +3719,7 @@ components:
             last_contact_ms: {type: integer, format: int64, description: 'absent until this leader has heard from the remote'}
     LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
     LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
+    Pattern: {type: string, pattern: '^[A-Za-z0-9._*-]{1,249}$', description: 'The topics that match and that the token may read, except those that end in `.dead`. A star is any run of characters. With more than 20,000 topics or 50,000 partitions, 409 `limit_reached`', examples: ['orders.*']}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots. Percent-encode it in a path'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}}}
@@ -4305,6 +4344,7 @@ components:
             properties:
               member: {type: string}
               session_ms: {type: integer, format: int64}
+              pattern: {type: string, description: 'of a member that lists no topics, if the token may read all that it can match'}
               topics: {type: array, items: {type: string}}
               assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
               revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}

@@ -82,6 +82,7 @@ func table() []section {
 			guide("clients", "Client libraries"),
 			guide("browsers", "Browsers and live pages"),
 			guide("command-line", "Command line"),
+			guide("patterns", "Wildcard subscriptions"),
 			guide("files", "Importing files"),
 			guide("exactly-once", "Exactly once"),
 			guide("queues", "Work queues"),

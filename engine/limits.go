@@ -50,7 +50,11 @@ const (
 // Limits of coordinated groups.
 const (
 	groupMembersMax      = 256       // members of one group
-	GroupTopicsMax       = 64        // topics that a group handles
+	GroupTopicsMax       = 64        // topics that the members of a group list by name
+	PatternTopicsMax     = 20_000    // topics of a group or a stream with patterns
+	PatternPartitionsMax = 50_000    // their partitions, beyond which no topic is added
+	groupPatternsMax     = 32        // of one group; the same glob with other rights is another
+	matchedPerCommand    = 2048      // topics: half a megabyte with the longest names
 	SessionMsMin         = 1000      // how long a member may stay silent
 	SessionMsMax         = 300_000   // the same, at most
 	coordinatedGroupsMax = 10_000    // groups with members

@@ -53,6 +53,8 @@ const (
 	membersAcknowledge uint8 = 3 // one member stopped handling what it had lost by a generation
 	membersTopics      uint8 = 4 // topics were created, deleted or have grown
 	membersMerge       uint8 = 5 // another membership of the group, whose key stands in members, becomes part of it
+	membersJoinPattern uint8 = 6 // one member with a pattern
+	membersMatched     uint8 = 7 // membersTopics for a group with patterns, to which the topics may be new
 )
 
 // membersCommand is a command about a group's members.
@@ -63,6 +65,7 @@ type membersCommand struct {
 	acknowledged uint64   // acknowledge
 	members      []string // sorted
 	topics       []topicSize
+	pattern      *Pattern // join
 }
 
 // topicSize is what the catalogue said of a topic when a command was made.
@@ -100,13 +103,17 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 	old := g.Get(group)
 	if old != nil {
 		_, have := old.Member([]byte(m.ID))
-		if have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) {
+		if have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) &&
+			have.Pattern.Equal(m.Pattern) {
 			return Change{}, nil
 		}
 	}
 	c := membersCommand{
 		kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID},
-		topics: g.sizes(m.Topics),
+		topics: g.sizes(m.Topics), pattern: m.Pattern,
+	}
+	if m.Pattern != nil {
+		c.kind = membersJoinPattern
 	}
 	if err := g.admit(old, &c); err != nil {
 		return Change{}, err
@@ -114,15 +121,15 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 	return g.change(open, old, &c)
 }
 
-// admit checks the limits against the group as it would be after a join.
+// usedFor returns what counts against the server's limits when the membership with a key grows.
 //
 // A tenant's own memberships count twice against the server's limits. So it gets at most half of what the others have
 // left, and cannot shut them out.
-func (g *Memberships) admit(old *Membership, c *membersCommand) error {
-	groups := len(g.list)
-	members := g.members
-	partitions := g.partitions
-	if tag := tagOf(c.group); tag != "" {
+func (g *Memberships) usedFor(key string) (groups, members, partitions int) {
+	groups = len(g.list)
+	members = g.members
+	partitions = g.partitions
+	if tag := tagOf(key); tag != "" {
 		for _, m := range g.list {
 			if strings.HasSuffix(m.name, tag) && tagOf(m.name) == tag {
 				groups++
@@ -131,23 +138,56 @@ func (g *Memberships) admit(old *Membership, c *membersCommand) error {
 			}
 		}
 	}
+	return groups, members, partitions
+}
+
+// admit checks the limits against the group as it would be after a join.
+func (g *Memberships) admit(old *Membership, c *membersCommand) error {
+	groups, members, partitions := g.usedFor(c.group)
 	if old == nil {
 		if groups >= coordinatedGroupsMax {
 			return exceeds("at most %d groups have members"+tenantsHalf, coordinatedGroupsMax)
 		}
 		old = &Membership{}
 	}
-	switch next := old.clone(); {
-	case next.apply(c) != nil:
+	next := old.clone()
+	if next.apply(c) != nil {
 		return exceeds("a group has at most %d members", groupMembersMax)
-	case len(next.topics) > GroupTopicsMax:
-		return exceeds("the members of a group read at most %d topics in total", GroupTopicsMax)
+	}
+	if err := next.checkSubscriptions(); err != nil {
+		return err
+	}
+	if old.gains(c.pattern) { // A group that has outgrown its limits can still replace its members.
+		more, err := g.admitMatches(next)
+		if err != nil {
+			return err
+		}
+		partitions += more
+	}
+	switch {
 	case members-len(old.members)+len(next.members) > membersTotalMax:
 		return exceeds("all groups together have at most %d members"+tenantsHalf, membersTotalMax)
 	case partitions-old.size()+next.size() > sharesTotalMax:
 		return exceeds("all groups together handle at most %d partitions"+tenantsHalf, sharesTotalMax)
 	case g.members >= membersFew && len(next.members) > len(old.members) && g.engine.memoryFull():
 		return exceeds("while memory is full, members join only if all groups have fewer than %d", membersFew)
+	}
+	return nil
+}
+
+// checkSubscriptions checks the limits of what the members name.
+func (m *Membership) checkSubscriptions() error {
+	listed := map[string]bool{}
+	for i := range m.members {
+		for _, name := range m.members[i].Topics {
+			listed[name] = true
+		}
+	}
+	switch {
+	case len(listed) > GroupTopicsMax:
+		return exceeds("the members of a group list at most %d topics in total; a pattern has more", GroupTopicsMax)
+	case len(m.patterns()) > groupPatternsMax:
+		return exceeds("the members of a group have at most %d different patterns or rights", groupPatternsMax)
 	}
 	return nil
 }
@@ -219,13 +259,16 @@ func (g *Memberships) Acknowledge(open Opener, group, member []byte, generation 
 }
 
 // Outdated reports whether topics that the group handles have come, gone or grown.
-func (g *Memberships) Outdated(m *Membership) bool {
+func (g *Memberships) Outdated(m *Membership) bool { return len(g.resized(m)) > 0 }
+
+// resized is what the catalogue says of those topics.
+func (g *Memberships) resized(m *Membership) (list []topicSize) {
 	for i := range m.topics {
 		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
-			return true
+			list = append(list, topicSize{m.topics[i].name, id, n})
 		}
 	}
-	return false
+	return list
 }
 
 // Refresh has a group take note of how large its topics are now. Errors are those of open.
@@ -233,12 +276,7 @@ func (g *Memberships) Refresh(open Opener, m *Membership) (Change, error) {
 	if p := g.pending[m.name].batch; p != nil {
 		return Change{Pending: p}, nil
 	}
-	c := membersCommand{kind: membersTopics, group: m.name}
-	for i := range m.topics {
-		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
-			c.topics = append(c.topics, topicSize{m.topics[i].name, id, n})
-		}
-	}
+	c := membersCommand{kind: membersTopics, group: m.name, topics: g.resized(m)}
 	if len(c.topics) == 0 {
 		return Change{}, nil
 	}
@@ -260,7 +298,7 @@ func (g *Memberships) change(open Opener, old *Membership, c *membersCommand) (C
 	if g.pending == nil {
 		g.pending = make(map[string]pendingChange)
 	}
-	g.pending[c.group] = pendingChange{b, c.topics}
+	g.pending[c.group] = pendingChange{b, c.topics, c.pattern}
 	return Change{Made: b}, nil
 }
 
@@ -287,7 +325,9 @@ func (m *Member) validate(group []byte) error {
 		return errGroupName
 	case !ValidName(m.Name()):
 		return errMemberName
-	case len(m.Topics) < 1 || len(m.Topics) > GroupTopicsMax:
+	case m.Pattern != nil && !m.Pattern.valid():
+		return errPattern
+	case (len(m.Topics) == 0) == (m.Pattern == nil) || len(m.Topics) > GroupTopicsMax:
 		return errMemberTopics
 	case m.SessionMs < SessionMsMin || m.SessionMs > SessionMsMax:
 		return errSession
@@ -328,7 +368,7 @@ func (c *membersCommand) appendTo(dst []byte) []byte {
 		dst = le.AppendUint32(dst, t.partitions)
 		dst = append(append(dst, byte(len(t.name))), t.name...)
 	}
-	return dst
+	return c.pattern.appendTo(dst)
 }
 
 // readMembers decodes all of b and checks that there may be such a command.
@@ -351,6 +391,9 @@ func readMembers(b []byte) (c membersCommand, err error) {
 		t := topicSize{id: d.Uint32(), partitions: d.Uint32()}
 		t.name = string(d.Bytes(uint64(d.Uint8())))
 		c.topics = append(c.topics, t)
+	}
+	if c.kind == membersJoinPattern {
+		c.pattern = readPattern(&d)
 	}
 	if !d.Done() || zero != 0 {
 		return c, fmt.Errorf("command about members of %d bytes: %w", len(b), record.ErrMalformed)
@@ -381,13 +424,16 @@ func (c *membersCommand) validate() error {
 	case membersJoin:
 		ok = len(c.members) == 1 && len(c.topics) > 0 && len(c.topics) <= GroupTopicsMax &&
 			c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
+	case membersJoinPattern:
+		ok = len(c.members) == 1 && len(c.topics) == 0 && c.pattern.valid() &&
+			c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
 	case membersLeave:
 		ok = len(c.members) > 0 && len(c.topics) == 0
 	case membersAcknowledge:
 		ok = len(c.members) == 1 && len(c.topics) == 0
 	case membersMerge:
 		ok = len(c.members) == 1 && len(c.topics) == 0 && c.members[0] != c.group
-	case membersTopics:
+	case membersTopics, membersMatched:
 		ok = len(c.members) == 0 && len(c.topics) > 0
 	}
 	if !ok {

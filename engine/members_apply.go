@@ -43,7 +43,11 @@ func (e *Engine) applyMembers(sec section) error {
 	if err != nil {
 		return fmt.Errorf("group %q: %w: %w", c.group, err, ErrDiverged)
 	}
-	next.assign()
+	if c.kind == membersMatched { // A topic that comes or goes must not move the others.
+		next.assignNew()
+	} else {
+		next.assign()
+	}
 	g.put(next)
 	g.asOf = sec.index
 	delete(g.pending, c.group)
@@ -81,16 +85,19 @@ func (m *Membership) absorb(other *Membership) error {
 	m.members, m.topics = both.members, append(m.topics, other.topics...)
 	m.generation = max(m.generation, other.generation)
 	slices.SortFunc(m.topics, func(a, b sharedTopic) int { return strings.Compare(a.name, b.name) })
-	if len(m.members) > groupMembersMax || len(m.topics) > GroupTopicsMax || m.check() != nil {
+	if len(m.members) > groupMembersMax || m.check() != nil {
 		return exceeds("those who read these topics do not fit into one group of %d members", groupMembersMax)
 	}
-	return nil
+	if len(m.topics) > PatternTopicsMax+GroupTopicsMax {
+		return exceeds("those who read these topics do not fit into one group of %d topics", PatternTopicsMax)
+	}
+	return m.checkSubscriptions()
 }
 
 // apply changes members and topics; who handles what is another matter.
 func (m *Membership) apply(c *membersCommand) error {
 	switch c.kind {
-	case membersJoin:
+	case membersJoin, membersJoinPattern:
 		if err := m.join(c); err != nil {
 			return err
 		}
@@ -106,6 +113,8 @@ func (m *Membership) apply(c *membersCommand) error {
 			return fmt.Errorf("%q acknowledges: %w", c.members[0], ErrNoMember)
 		}
 		m.release(int32(i), c.acknowledged)
+	case membersMatched:
+		m.addTopics(c.topics)
 	case membersTopics:
 		for i := range c.topics {
 			at, ok := m.topic(c.topics[i].name)
@@ -132,16 +141,11 @@ func (m *Membership) prune() {
 }
 
 func (m *Membership) join(c *membersCommand) error {
-	member := Member{ID: c.members[0], SessionMs: c.sessionMs}
-	for i := range c.topics {
-		t := &c.topics[i]
+	member := Member{ID: c.members[0], SessionMs: c.sessionMs, Pattern: c.pattern}
+	for _, t := range c.topics {
 		member.Topics = append(member.Topics, t.name)
-		at, ok := m.topic(t.name)
-		if !ok {
-			m.topics = slices.Insert(m.topics, at, sharedTopic{name: t.name})
-		}
-		m.topics[at].resize(t)
 	}
+	m.addTopics(c.topics)
 	if i, have := m.Member([]byte(member.ID)); have != nil {
 		m.members[i] = member
 		return nil

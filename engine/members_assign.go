@@ -16,36 +16,79 @@ type assignment struct {
 	m       *Membership
 	handles [][]int32 // members by topic
 	load    []int     // partitions by member
-	held    [][]int   // partitions by topic and member
+	held    [][]int   // partitions by topic and member; only balance needs it
 }
 
 // assign gives every share a target, and to those without owner that owner, as of m's generation.
 func (m *Membership) assign() {
-	a := assignment{m: m, load: make([]int, len(m.members))}
-	a.handles = m.subscribers()
-	for range m.topics {
-		a.held = append(a.held, make([]int, len(m.members)))
-	}
-	a.keep()
-	a.fill()
-	for a.balance() {
-		continue
+	a := assignment{m: m}
+	if m.HasPatterns() {
+		a.place()
+		a.spread()
+	} else {
+		for range m.topics {
+			a.held = append(a.held, make([]int, len(m.members)))
+		}
+		a.place()
+		for a.balance() {
+			continue
+		}
 	}
 	m.updateOwners()
+}
+
+// assignNew is assign for only the shares that have no target.
+func (m *Membership) assignNew() {
+	(&assignment{m: m}).place()
+	m.updateOwners()
+}
+
+func (a *assignment) place() {
+	a.handles, a.load = a.m.subscribers(), make([]int, len(a.m.members))
+	a.keep()
+	a.fill()
+}
+
+// spread is balance for thousands of topics, which that would search for every move. It first takes only from members
+// above the average, so that none gives up a partition and then gets another.
+func (a *assignment) spread() {
+	average := a.m.size() / len(a.load)
+	for _, above := range [...]int{average + 1, average, 0} {
+		for a.shed(above, false) || a.shed(above, true) {
+			continue
+		}
+	}
+}
+
+// shed goes once through the partitions that their targets have received, or through the others. It moves those of
+// members with a load above a number, and reports whether there were any.
+func (a *assignment) shed(above int, received bool) (moved bool) {
+	above = max(above, slices.Min(a.load)+1)
+	for t := range a.m.topics {
+		for i := range a.m.topics[t].shares {
+			s := &a.m.topics[t].shares[i]
+			if a.load[s.target] <= above || (s.owner == s.target) != received {
+				continue
+			}
+			if to := a.leastLoaded(t); a.load[to]+2 <= a.load[s.target] {
+				a.give(t, s, to)
+				moved = true
+			}
+		}
+	}
+	return moved
 }
 
 // subscribers are, topic by topic, the members that handle it, in order.
 func (m *Membership) subscribers() [][]int32 {
 	all := make([][]int32, len(m.topics))
 	for i := range m.members {
-		at := 0
-		for _, name := range m.members[i].Topics { // both lists are sorted
-			for m.topics[at].name != name {
-				at++
-			}
+		for _, name := range m.members[i].Topics {
+			at, _ := m.topic(name)
 			all[at] = append(all[at], int32(i))
 		}
 	}
+	m.addMatchers(all)
 	return all
 }
 
@@ -55,14 +98,18 @@ func (a *assignment) mayHandle(topic int, member int32) bool {
 }
 
 func (a *assignment) give(topic int, s *share, member int32) {
-	if s.target != nobody {
-		a.load[s.target]--
-		a.held[topic][s.target]--
-	}
+	a.count(topic, s.target, -1)
 	s.target = member
-	if member != nobody {
-		a.load[member]++
-		a.held[topic][member]++
+	a.count(topic, member, 1)
+}
+
+func (a *assignment) count(topic int, member int32, n int) {
+	if member == nobody {
+		return
+	}
+	a.load[member] += n
+	if a.held != nil {
+		a.held[topic][member] += n
 	}
 }
 

@@ -20,9 +20,10 @@ const (
 //
 // A Membership never changes, so capturing them all just copies a list of pointers.
 //
-//	extension 2  as_of u64 | groups u32 | groups × group, sorted by name
+//	extension 2  as_of u64 | groups u32 | groups × group, sorted by name | 1 u8, only if PatternsInUse
 //	group        generation u64 | size u8 | members u16 | topics u16 | name | members × member | topics × topic
-//	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics )
+//	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics ) |
+//	             without topics: pattern
 //	topic        id u32 | partitions u32 | size u8 | name | partitions × share
 //	share        owner u16 | target u16 | since u64 | moved u64; a member by its number, 0xffff nobody
 func captureMembers(c *Capture) encoder {
@@ -31,6 +32,7 @@ func captureMembers(c *Capture) encoder {
 		return nil
 	}
 	asOf, list := g.asOf, slices.Clone(g.list)
+	hadPatterns := g.hadPatterns.Load()
 	return func(dst []byte) []byte {
 		le := binary.LittleEndian
 		slices.SortFunc(list, func(a, b *Membership) int { return strings.Compare(a.name, b.name) })
@@ -38,6 +40,9 @@ func captureMembers(c *Capture) encoder {
 		dst = le.AppendUint32(dst, uint32(len(list)))
 		for _, m := range list {
 			dst = m.appendTo(dst)
+		}
+		if hadPatterns {
+			dst = append(dst, 1)
 		}
 		return dst
 	}
@@ -60,6 +65,7 @@ func (m *Membership) appendTo(dst []byte) []byte {
 			at, _ := m.topic(name)
 			dst = le.AppendUint16(dst, uint16(at))
 		}
+		dst = a.Pattern.appendTo(dst)
 	}
 	for i := range m.topics {
 		dst = m.topics[i].appendTo(dst)
@@ -107,6 +113,12 @@ func restoreMembers(e *Engine, d *codec.Reader) error {
 		before = m.name
 		g.put(m)
 	}
+	if d.Len() > 0 {
+		if d.Uint8() != 1 {
+			return errPattern
+		}
+		g.hadPatterns.Store(true)
+	}
 	return nil
 }
 
@@ -153,6 +165,9 @@ func restoreMember(d *codec.Reader, numbers *[]uint16) Member {
 	if uint64(topics)*2 > uint64(d.Len()) {
 		d.Fail()
 		return a
+	}
+	if topics == 0 {
+		a.Pattern = readPattern(d)
 	}
 	for range topics {
 		*numbers = append(*numbers, d.Uint16())

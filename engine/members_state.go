@@ -14,6 +14,15 @@ type Member struct {
 	ID        string   // the key of a ValidName: see KeyOf
 	SessionMs uint32   // how long it may stay silent
 	Topics    []string // that it handles, sorted, each once
+	Pattern   *Pattern // instead of Topics
+}
+
+// Reads returns the names that it subscribes to.
+func (m *Member) Reads() TopicSet {
+	if m.Pattern != nil {
+		return m.Pattern.Set()
+	}
+	return SetOf(m.Topics...)
 }
 
 // Name is the id that the member's client knows.
@@ -35,6 +44,10 @@ type Membership struct {
 	generation uint64        // index of the frame that made it
 	members    []Member      // sorted by ID, at least one
 	topics     []sharedTopic // sorted by name; those that a member handles
+
+	// These follow from topics, so that no poll or commit has to go through them all. See index.
+	byID   map[uint32]int32
+	moving bool
 }
 
 // sharedTopic is a topic that a group handles, as of the last command that spoke of it.
@@ -79,12 +92,18 @@ type Memberships struct {
 	asOf       uint64
 	skipTo     uint64 // asOf when it was restored: replay leaves frames up to here out
 
+	scans  map[string]patternScan // by key
+	looked int                    // see Looked
+
 	memory atomic.Int64 // their part of Engine.GroupBytes
+
+	hadPatterns atomic.Bool // see Engine.PatternsInUse
 }
 
 type pendingChange struct {
-	batch  *record.Batch
-	topics []topicSize
+	batch   *record.Batch
+	topics  []topicSize
+	pattern *Pattern
 }
 
 // AsOf is the index of the last frame that has changed a membership.
@@ -93,16 +112,18 @@ func (g *Memberships) AsOf() uint64 { return g.asOf }
 // Of returns a group's memberships. The list is the caller's to read until the next command is applied.
 func (g *Memberships) Of(group string) []*Membership { return g.byGroup[group] }
 
-// Reading returns the group's memberships that read a topic that matches. If a command in flight may change the answer,
-// it also returns that command's batch.
-func (g *Memberships) Reading(group string, matches func(topic string) bool) (all []*Membership, b *record.Batch) {
+// Reading returns the group's memberships that read a topic of a set, or may come to. If a command in flight may change
+// the answer, it also returns that command's batch.
+func (g *Memberships) Reading(group string, set TopicSet) (all []*Membership, b *record.Batch) {
+	inSet := func(t topicSize) bool { return set.Has(t.name) }
 	for key, p := range g.pending { // any will do: the caller asks again after it
-		if NameOf(key) == group && slices.ContainsFunc(p.topics, func(t topicSize) bool { return matches(t.name) }) {
+		if NameOf(key) == group && (set.mayMatch(p.pattern) || slices.ContainsFunc(p.topics, inSet)) {
 			b = p.batch
 		}
 	}
 	for _, m := range g.Of(group) {
-		if slices.ContainsFunc(m.topics, func(t sharedTopic) bool { return matches(t.name) }) {
+		if slices.ContainsFunc(m.patterns(), set.mayMatch) ||
+			slices.ContainsFunc(m.topics, func(t sharedTopic) bool { return set.Has(t.name) }) {
 			all, b = append(all, m), cmp.Or(b, g.pending[m.name].batch)
 		}
 	}
@@ -122,6 +143,14 @@ func (g *Memberships) put(m *Membership) {
 	noteGroupName(g.engine, m.Name())
 	if g.places == nil {
 		g.places, g.byGroup = map[string]int{}, map[string][]*Membership{}
+		g.scans = map[string]patternScan{}
+	}
+	m.index()
+	if m.HasPatterns() {
+		g.hadPatterns.Store(true)
+	}
+	if old := g.Get([]byte(m.name)); old != nil && (!m.HasPatterns() || slices.ContainsFunc(m.patterns(), old.gains)) {
+		delete(g.scans, m.name)
 	}
 	group := m.Name()
 	g.byGroup[group] = slices.DeleteFunc(g.byGroup[group], func(old *Membership) bool { return old.name == m.name })
@@ -190,15 +219,15 @@ func (m *Membership) Has(id string) bool {
 }
 
 // Rebalancing reports that an owner has yet to acknowledge that it lost a partition.
-func (m *Membership) Rebalancing() bool {
-	for i := range m.topics {
-		for _, s := range m.topics[i].shares {
-			if s.moved != 0 {
-				return true
-			}
-		}
+func (m *Membership) Rebalancing() bool { return m.moving }
+
+// index is called before m is published.
+func (m *Membership) index() {
+	m.byID, m.moving = make(map[uint32]int32, len(m.topics)), false
+	for i, t := range m.topics {
+		m.byID[t.id] = int32(i)
+		m.moving = m.moving || slices.ContainsFunc(t.shares, func(s share) bool { return s.moved != 0 })
 	}
-	return false
 }
 
 // Revocation is what one member has yet to give up.
@@ -215,7 +244,7 @@ type Revocation struct {
 // Revocations has one for each member that keeps the group rebalancing.
 func (m *Membership) Revocations() (list []Revocation) {
 	places := map[int32]int{}
-	for i := range m.topics {
+	for i := 0; m.moving && i < len(m.topics); i++ {
 		for n, s := range m.topics[i].shares {
 			if s.moved == 0 {
 				continue
@@ -289,17 +318,15 @@ func (m *Membership) Fence(id []byte, generation uint64, s record.Stream) error 
 }
 
 func (m *Membership) share(s record.Stream) *share {
-	for i := range m.topics {
-		if t := &m.topics[i]; t.id == s.Topic && s.Topic != 0 && s.Partition < uint32(len(t.shares)) {
-			return &t.shares[s.Partition]
-		}
+	if i, has := m.byID[s.Topic]; has && s.Partition < uint32(len(m.topics[i].shares)) {
+		return &m.topics[i].shares[s.Partition]
 	}
 	return nil
 }
 
 // acknowledges reports whether naming generation acknowledges that member i lost something.
 func (m *Membership) acknowledges(i int, generation uint64) bool {
-	for t := range m.topics {
+	for t := 0; m.moving && t < len(m.topics); t++ {
 		for _, s := range m.topics[t].shares {
 			if s.owner == int32(i) && s.moved != 0 && s.moved <= generation {
 				return true

@@ -18,6 +18,7 @@ const (
 	membershipBytes   = 300
 	memberBytes       = 250 // with its session on the leader
 	assignedBytes     = 24
+	sharedTopicBytes  = 90
 	kafkaGroupBytes   = 300
 	kafkaMemberBytes  = 300
 	schemaBytes       = 200
@@ -63,7 +64,8 @@ func (e *Engine) GroupBytes() int64 {
 }
 
 func (m *Membership) memoryBytes() int64 {
-	return int64(membershipBytes + len(m.name) + len(m.members)*memberBytes + m.size()*assignedBytes)
+	return int64(membershipBytes + len(m.name) + len(m.members)*memberBytes + m.size()*assignedBytes +
+		len(m.topics)*sharedTopicBytes)
 }
 
 func kafkaGroupsBytes(groups []*KafkaGroup) int64 {

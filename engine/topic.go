@@ -350,6 +350,11 @@ func (e *Engine) Partition(s record.Stream) *Partition { return e.catalogue.part
 // AllTopics yields the topics that exist now, oldest first. Any goroutine may ask.
 func (e *Engine) AllTopics() iter.Seq[*Topic] { return e.catalogue.topics().all }
 
+// TopicsAfter is AllTopics for those that were created after the one with an id.
+func (e *Engine) TopicsAfter(id uint32) iter.Seq[*Topic] {
+	return e.catalogue.topics().between(id+1, topicIDMax)
+}
+
 // Topics returns all topics sorted by name, in a list of the caller's own. Any goroutine may ask.
 func (e *Engine) Topics() []*Topic {
 	all := slices.Collect(e.AllTopics())

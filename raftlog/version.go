@@ -37,6 +37,8 @@ const (
 	FeatureUnfinished Feature = transport.MinorRecovery
 	FeatureCompaction Feature = transport.MinorRecovery
 
+	FeaturePatterns Feature = transport.MinorLogins
+
 	// FeaturePush is a push endpoint's origin and pass_headers. An older leader would ignore them.
 	FeaturePush         Feature = transport.MinorReaders
 	FeatureNovelSchemas Feature = transport.MinorReaders // JSON Schemas, and Avro beyond its specification

@@ -90,6 +90,7 @@ type Page struct {
 	NoCommit   bool            // Committed is shown as null
 	Follower   bool            // this node does not lead
 	Query      []byte          // what a link to the next page repeats of the request
+	NoIDs      bool            // Events have none
 	Marked     bool            // stop at a gap, and fill Ends
 	Resets     []problem.Reset // what the reader skips, which a Native page says at its end
 	Limiter    Limiter         // ends the page, even before its first message; may be nil
@@ -159,6 +160,9 @@ func (pg *Page) namePartition() {
 	pg.partitionText = append(jsonscan.AppendUintMember(text, "partition", uint64(pg.Stream.Partition)), ',')
 }
 
+// Skipped is the size of the messages that the filter has left out.
+func (pg *Page) Skipped() int { return pg.skipped }
+
 // Missing reports that a page was read and lacks a message that should be there.
 func (pg *Page) Missing() bool { return pg.Count == 0 && pg.skipped == 0 && pg.Next < pg.End }
 
@@ -220,6 +224,8 @@ func (pg *Page) fits(size int) bool { return pg.Limiter == nil || pg.Limiter.Fit
 // open appends what stands before a message.
 func (pg *Page) open(b []byte, offset uint64) []byte {
 	switch {
+	case pg.Form == Events && pg.NoIDs:
+		return append(b, "data: "...)
 	case pg.Form == Events:
 		b = append(b, "id: "...)
 		b = strconv.AppendUint(b, offset, 10)
@@ -238,6 +244,9 @@ func (pg *Page) open(b []byte, offset uint64) []byte {
 func (pg *Page) close(b []byte, offset uint64) []byte {
 	switch pg.Form {
 	case Events:
+		if pg.NoIDs {
+			return append(b, '\n', '\n')
+		}
 		return pg.AppendEventID(append(b, '\n', '\n'), offset+1)
 	case Lines:
 		return append(b, '\n')

@@ -77,6 +77,9 @@ func ListGroups(r *Request) (any, error) {
 	})
 	r.GroupMembers("", memberships, func(m broker.GroupMember) {
 		var s *groupSummary
+		if m.Pattern != "" { // It may match nothing yet.
+			s = found.add(m.Group, "")
+		}
 		for _, topic := range m.Topics {
 			if r.CanAccessGroup(topic, m.Group) {
 				s = cmp.Or(found.add(m.Group, topic), s)
@@ -189,6 +192,7 @@ type groupMember struct {
 	Member    string   `json:"member"`
 	SessionMs uint32   `json:"session_ms"`
 	Topics    []string `json:"topics"`
+	Pattern   string   `json:"pattern,omitempty"`
 	shares
 }
 
@@ -224,11 +228,11 @@ func DescribeGroup(r *Request) (any, error) {
 		a.Generation = &generation
 		topics := []string{}
 		for _, topic := range m.Topics {
-			if r.lists(topic, &topicsLeft) {
+			if !m.Matched && r.lists(topic, &topicsLeft) {
 				topics = append(topics, topic)
 			}
 		}
-		a.Members = append(a.Members, groupMember{m.ID, m.SessionMs, topics, s})
+		a.Members = append(a.Members, groupMember{m.ID, m.SessionMs, topics, m.Pattern, s})
 	})
 	if len(a.Members) == 0 && first.total == 0 {
 		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"slices"
@@ -54,6 +55,7 @@ func (r *Request) sharesOf(each func(func(topic string, partition uint32, kept b
 type joinRequest struct {
 	Member    *string         `json:"member"`
 	Topics    []string        `json:"topics"`
+	Pattern   *string         `json:"pattern"`
 	SessionMs *uint64         `json:"session_ms"`
 	Start     json.RawMessage `json:"start"`
 }
@@ -77,7 +79,7 @@ func JoinGroup(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := q.start(r, m.Topics); err != nil {
+	if err := q.start(r, &m); err != nil {
 		return nil, err
 	}
 	a, err := r.Join(r.Path["group"], m)
@@ -91,7 +93,7 @@ func JoinGroup(r *Request) (any, error) {
 }
 
 // start gives a new group its offsets. The beginning needs none.
-func (q *joinRequest) start(r *Request, topics []string) error {
+func (q *joinRequest) start(r *Request, m *engine.Member) error {
 	if q.Start == nil {
 		return nil
 	}
@@ -111,7 +113,10 @@ func (q *joinRequest) start(r *Request, topics []string) error {
 	default:
 		to.TimeMs = at.TimeMs
 	}
-	for _, to.Topic = range topics {
+	if to.Pattern = m.Pattern; to.Pattern != nil {
+		return r.StartGroup(to)
+	}
+	for _, to.Topic = range m.Topics {
 		if err := r.StartGroup(to); err != nil {
 			return err
 		}
@@ -133,8 +138,16 @@ func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 			return m, wire.ErrBadMemberID
 		}
 	}
+	if q.Pattern != nil {
+		if len(q.Topics) > 0 {
+			return m, problem.BadJSON.With("give either topics or a pattern")
+		}
+		m.Pattern, err = r.Pattern(*q.Pattern)
+		return m, cmp.Or(err, r.Server.Broker.RequirePatterns())
+	}
 	if len(q.Topics) < 1 || len(q.Topics) > engine.GroupTopicsMax {
-		return m, problem.BadJSON.With("topics must be a list of 1 to %d names", engine.GroupTopicsMax)
+		return m, problem.BadJSON.With("topics must be a list of 1 to %d names; for more, give a pattern",
+			engine.GroupTopicsMax)
 	}
 	m.Topics = slices.Clone(q.Topics)
 	slices.Sort(m.Topics)

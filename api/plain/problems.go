@@ -184,6 +184,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		}
 		r.addPipelines(own, loops.Pipelines)
 		r.addHandOvers(own, loops.HandOvers)
+		r.addFullGroups(own, loops.FullGroups)
 		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
 			r.addLosses(own)
 		}

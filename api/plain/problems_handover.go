@@ -15,7 +15,7 @@ const handOverMax = time.Minute
 
 func (r *Request) addHandOvers(l *health.List, all []broker.HandOver) {
 	hanging := slices.DeleteFunc(slices.Clone(all), func(h broker.HandOver) bool {
-		return h.Waited < handOverMax || !r.InGroup([]byte(h.Group)).CanAccessAll(h.Member.Topics)
+		return h.Waited < handOverMax || !r.InGroup([]byte(h.Group)).CanSpeakFor(h.Member)
 	})
 	slices.SortFunc(hanging, func(a, b broker.HandOver) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Member.ID, b.Member.ID))

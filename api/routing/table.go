@@ -7,7 +7,9 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
+	"ayder/broker/problem"
 	"ayder/internal/remote"
 )
 
@@ -82,6 +84,22 @@ func (t *Table) Owner(name []byte) string {
 		}
 	}
 	return ""
+}
+
+// CheckPattern refuses a glob that could match names of several clusters. Otherwise they all have the glob's Owner.
+func (t *Table) CheckPattern(glob string) error {
+	fixed, _, goesOn := strings.Cut(glob, "*")
+	own, other := t.Owner([]byte(fixed)), ""
+	for prefix, owner := range t.Owners {
+		if goesOn && owner != own && strings.HasPrefix(prefix, fixed) && !strings.Contains(prefix, "/") {
+			other = max(other, owner)
+		}
+	}
+	if other == "" {
+		return nil
+	}
+	return problem.TwoClusters.With("pattern %q spans the clusters %s and %s; begin it with a prefix that only one "+
+		"cluster has", glob, own, other)
 }
 
 // clusters returns those that own a prefix, in order.

@@ -11,7 +11,8 @@ import (
 // Limits of requests.
 const (
 	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query, schema or list of offsets
-	TextBytesMax    = 1 << 20  // a body with a query, a schema or a list of offsets
+	TextBytesMax    = 1 << 20  // a body with a query or a schema
+	OffsetsBytesMax = 8 << 20  // one with the offsets of a group, which may have thousands of topics
 	KeyBytesMax     = 64 << 10 // of a message's key
 	IdemBytesMax    = 512      // of an idempotency key
 	TTLMsMax        = 1 << 45  // a key's time to live: more than a thousand years

@@ -45,6 +45,7 @@ const (
 	Link           Kind = "link"
 	HandOver       Kind = "hand_over"
 	GroupLoss      Kind = "group_loss"
+	GroupFull      Kind = "group_full"
 	GroupAtRisk    Kind = "group_at_risk"
 	GroupUnread    Kind = "group_unread"
 	WritesRefused  Kind = "writes_refused"
@@ -106,6 +107,7 @@ var Kinds = []KindInfo{
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{Link, Notice, ScopeOther, false},     // it goes on, and its warning may be about the past
 	{HandOver, Notice, ScopeOther, false}, // a member may take as long as it likes for a record
+	{GroupFull, Warning, ScopeOther, false},
 	{GroupLoss, Warning, ScopeOther, false},
 	// Anybody who reaches the port can cause this one.
 	{WritesRefused, Notice, ScopeOther, false},

@@ -31,6 +31,7 @@ type Counters struct {
 	SeriesRefused    atomic.Uint64 // polls that began no series, for lack of memory
 
 	Streams atomic.Int64 // answers without an end that are open
+	Tailed  atomic.Int64 // partitions that streams of patterns follow
 	Waiting atomic.Int64 // long-polls that wait for messages
 	Held    atomic.Int64 // requests that wait for a leader, or for a write that they must see
 	Series  atomic.Int64 // series of polls

@@ -109,6 +109,8 @@ var families = []family{
 		func(c *CommitStats) *Histogram { return c.BatchBytes }),
 	gauge("streams_open", "Open streaming responses (SSE and NDJSON).",
 		gaugeOf(func(c *Counters) int64 { return c.Streams.Load() })),
+	gauge("pattern_stream_partitions", "Partitions that the open streams of patterns follow.",
+		gaugeOf(func(c *Counters) int64 { return c.Tailed.Load() })),
 	gauge("long_polls_waiting", "Long polls waiting for messages.",
 		gaugeOf(func(c *Counters) int64 { return c.Waiting.Load() })),
 	gauge("poll_series", "Members whose polls continue one another, and so cost only what they return.",

@@ -43,6 +43,7 @@ func startGoStep(t *testing.T, name, server, topic, token string) *program {
 		"limited": func() error { return g.work(commands) },
 		"atomic":  g.book,
 		"latest":  g.latest,
+		"pattern": func() error { return g.pattern(topic) },
 	}[name])
 	return g.program
 }
@@ -138,4 +139,31 @@ func (g *goStep) latest() error {
 		break
 	}
 	return g.handle(g.group, 0)
+}
+
+func (g *goStep) pattern(topic string) error {
+	added := topic + ".new"
+	fill := func(values ...string) {
+		testkit.Must(g.t, g.CreateTopic(g.ctx, added, 1))
+		for _, value := range values {
+			_, err := g.Produce(g.ctx, added, client.Message{Value: []byte(value)})
+			testkit.Must(g.t, err)
+		}
+	}
+	member := g.NewConsumer(client.Group{Name: g.group.Name, Pattern: topic + "*", ManualCommit: true})
+	for r, err := range member.Records(g.ctx) {
+		testkit.Must(g.t, err)
+		g.print("handled", r)
+		if n := string(r.Value); n == "1" {
+			fill("2", "3")
+		} else if n == "3" {
+			testkit.Must(g.t, g.DoJSON(g.ctx, client.Request{Method: "DELETE", Path: "/broker/topics/" + added}, nil))
+			fill("4")
+		} else if n == "4" {
+			testkit.Must(g.t, member.Commit(g.ctx))
+			break
+		}
+	}
+	fill("5")
+	return g.handle(client.Group{Name: g.group.Name, Pattern: topic + "*", UntilEnd: true}, 0)
 }

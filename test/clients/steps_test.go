@@ -53,6 +53,9 @@ var steps = []step{
 	// A new group reads from the end until the end, and 3 and 4 are produced. A named member commits the first of them
 	// by itself and breaks. Another reads the rest.
 	{name: "latest", messages: 3, prints: "handled 3\nhandled 4\n"},
+	// A member of TOPIC* has no automatic commits. At 1 it creates TOPIC.new with 2 and 3. At 3 it deletes that topic,
+	// and creates it again with 4. At 4 it commits and breaks. 5 is produced there, and another member reads it.
+	{name: "pattern", messages: 2, prints: "handled 0\nhandled 1\nhandled 2\nhandled 3\nhandled 4\nhandled 5\n"},
 }
 
 // The server responds like the C program, which must make no difference.

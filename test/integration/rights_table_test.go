@@ -69,6 +69,7 @@ var httpRights = []expectation{
 	route("read", `GET /broker/consume/{topic}/{group}/{partition}?offset=0`, groupOptional),
 	route("read", `GET /broker/consume/{topic}/{group}/{partition}?limit=1`+
 		"\nAccept: text/event-stream\nLast-Event-ID: {feedCursor}", endless, groupOptional),
+	route("read", `GET /broker/consume?pattern={topic}*&until=end`),
 	route("read", `GET /broker/consume/{topic}/{group}`, groupOptional),
 	route("read", `GET /broker/consume/{topic}/{group}?cursor={cursor}`, groupOptional),
 	route("read", `GET /broker/consume/{topic}/{group}?limit=1`+
@@ -106,6 +107,7 @@ var httpRights = []expectation{
 	route("read", `POST /broker/groups/{group}/commit {"offsets":[{"topic":"{topic}","partition":0,"offset":2}]}`),
 	route("read", `POST /broker/groups/{group}/join {"member":"{member}","topics":["{topic}","{topic2}"],`+
 		`"session_ms":300000}`),
+	route("read", `POST /broker/groups/{group}/join {"member":"{member}","pattern":"{topic}*","session_ms":300000}`),
 	route("read", `POST /broker/groups/{group}/heartbeat {"member":"{member}","generation":{generation}}`),
 	route("read", `GET /broker/groups/{group}/poll?member={member}&generation={generation}`),
 	route("read", `POST /broker/groups/{group}/poll?member={member}&generation={generation} {"offsets":[]}`),

@@ -15,6 +15,7 @@ from ._errors import (
     UnavailableError,
     UncertainError,
 )
+from ._membership import Pattern
 from ._producer import AsyncSubmission
 from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Reset, Topic
 
@@ -36,6 +37,7 @@ __all__ = [
     "NotSentError",
     "Outcome",
     "Partition",
+    "Pattern",
     "Position",
     "Producer",
     "Record",

@@ -16,7 +16,7 @@ from ._consumer import Consuming
 from ._errors import AyderError, ServerError
 from ._http import Server
 from ._io import IO
-from ._membership import Group, Start
+from ._membership import Group, Pattern, Start, names_in
 from ._pages import Offset
 from ._producer import busy_producers
 from ._queue import Worker
@@ -180,7 +180,7 @@ class Calls:
 
     def _consume(
         self,
-        topics: str | Sequence[str],
+        topics: str | Sequence[str] | Pattern,
         group: str,
         *,
         session: float = 10,
@@ -214,7 +214,8 @@ class Calls:
         """
         asked = Group(
             name=group,
-            topics=[topics] if isinstance(topics, str) else list(topics),
+            topics=names_in(topics),
+            pattern=topics.glob if isinstance(topics, Pattern) else None,
             session=session,
             member=member,
             start=start,
@@ -230,7 +231,7 @@ class Calls:
 
     def _batches(
         self,
-        topics: str | Sequence[str],
+        topics: str | Sequence[str] | Pattern,
         group: str,
         size: int = 100,
         wait: float = 1.0,
@@ -253,7 +254,8 @@ class Calls:
         """
         asked = Group(
             name=group,
-            topics=[topics] if isinstance(topics, str) else list(topics),
+            topics=names_in(topics),
+            pattern=topics.glob if isinstance(topics, Pattern) else None,
             session=session,
             member=member,
             start=start,

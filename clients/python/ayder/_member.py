@@ -82,7 +82,7 @@ class Member:
         self._each_page, self._wait = group.commit_each_page, group.wait  # An old server changes these.
         self._started = self._joined = False
         self._generation = 0  # A poll with it hands over what it has revoked. Commits read it too.
-        self._has_offset = set[str]()  # The group is known to have an offset in these topics.
+        self._has_offset = set[str]()  # The group is known to have an offset in these topics, or this pattern.
         self._page: Page | None = None  # Its records are being taken.
         self._open: list[Record] = []  # This batch is filling.
         self._due_at = self._paused_at = 0.0
@@ -309,12 +309,13 @@ class Member:
         await self._flush()
         self._generation = generation
         self._progress.forget(lambda at: at.read.offset <= at.committed)
-        self._has_offset = {topic for topic, _ in self._progress.beyond_commit("read")}  # A commit would cover those.
+        held = self._progress.beyond_commit("read")  # A commit would cover those.
+        self._has_offset = {self._group.pattern or topic for topic, _ in held}
 
     async def _commit_first_offsets(self, page: Page) -> None:
         """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""
         for part in page.parts:
-            if part.messages and (topic := part.place[0]) not in self._has_offset:
+            if part.messages and (topic := self._group.pattern or part.place[0]) not in self._has_offset:
                 await self._committer.commit({part.place: Offset(part.first, part.end.history)}, self._stop)
                 self._has_offset.add(topic)
 

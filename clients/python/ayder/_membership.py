@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from fnmatch import fnmatchcase
 from time import monotonic
 from typing import Any, Literal, NamedTuple
 from urllib.parse import quote
@@ -19,6 +20,23 @@ from ._transport import Budget, Call, Transport, path_of
 from ._values import to_ms
 
 Start = Literal["earliest", "latest"] | datetime
+
+
+@dataclass(frozen=True)
+class Pattern:
+    """Stands for all topics that match and that the token may read, as in `consume(Pattern("orders.*"), group)`.
+
+    A star is any run of characters. A new topic is read from its first message, even if it was created between two
+    runs: `start` counts only while the group has no offset in any of them. Topics that end in ".dead" never match.
+    """
+
+    glob: str
+
+
+def names_in(topics: str | Sequence[str] | Pattern) -> list[str]:
+    if isinstance(topics, Pattern):
+        return []
+    return [topics] if isinstance(topics, str) else list(topics)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,6 +54,7 @@ class Group:
     auto_done: bool
     max_unfinished: int
     hand_over: float
+    pattern: str | None = None
     commit_each_page: bool = False
     batches: bool = False
     size: int = 1
@@ -54,6 +73,11 @@ class Group:
             raise ValueError("max_unfinished must be at least 1, and hand_over must not be negative")
         if self.commit_each_page and not self.auto_done:
             raise ValueError("without auto_done, max_unfinished and not commit_each_page limits what a crash repeats")
+
+    def reads(self, topic: str) -> bool:
+        if self.pattern is None:
+            return topic in self.topics
+        return fnmatchcase(topic, self.pattern) and not topic.endswith(".dead")
 
 
 class GroupPartition(NamedTuple):
@@ -84,7 +108,8 @@ class Membership:
         self._transport, self._group, self._stop, self._changes = transport, group, stop, changes
         self._path = path_of("broker", "groups", group.name)
         # The group lives in its topics' cluster.
-        self._headers = {"Ayder-Topic": quote(group.topics[0])} if group.topics else {}
+        home = group.topics[0] if group.topics else group.pattern
+        self._headers = {"Ayder-Topic": quote(home)} if home else {}
         self._renewed_at = -math.inf  # The server has answered a request that was sent then, and counts from later.
         self._generation: float = 0  # A heartbeat has shown it since the feed has begun.
 
@@ -97,6 +122,8 @@ class Membership:
         """Returns the generation."""
         group = self._group
         fields: dict[str, object] = {"topics": group.topics, "session_ms": to_ms(group.session)}
+        if group.pattern is not None:
+            fields["pattern"] = group.pattern
         # A topic that has appeared since the first join has only new messages.
         if (start := group.start) != "earliest" and not self.joined:
             fields["start"] = start if isinstance(start, str) else {"ts_ms": max(0, round(start.timestamp() * 1000))}
@@ -104,7 +131,8 @@ class Membership:
             generation = await self._renew("/join", fields)
         except ServerError as error:
             if error.code == "unknown_field":
-                raise AyderError("start needs a server of version 0.4.0 or newer") from error
+                option, version = ("start", "0.4.0") if group.pattern is None else ("a pattern", "0.7.0")
+                raise AyderError(f"{option} needs a server of version {version} or newer") from error
             raise
         self.joined = True
         return generation
@@ -145,7 +173,7 @@ class Membership:
         group = await self._transport.do(call)
         if group["truncated"]:
             raise AyderError(f"the group {self._group.name} has too many partitions for until_end")
-        return [_partition_of(p) for p in group["partitions"] if p["topic"] in self._group.topics]
+        return [_partition_of(p) for p in group["partitions"] if self._group.reads(p["topic"])]
 
     async def _heartbeat(self, **how: Any) -> None:
         """It names no generation, so it gives up no partition that the program may be handling."""

@@ -1,6 +1,7 @@
 """Tells a reader when it does not go on where it was."""
 
 import logging
+import math
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Mapping
@@ -80,12 +81,12 @@ class Resets:
             await self._report(replace(reset, from_offset=max(reset.from_offset, yielded)))
 
     async def report_page(self, page: Page, **how: Any) -> None:
-        """Reports the resets that a page names or shows. A commit above the page's beginning is forgotten."""
+        """Reports the resets that a page names or shows. Progress beyond the page's beginning is forgotten."""
         if not page.continues:  # A series only goes forward.
             firsts = {part.place: part.first for part in page.parts}
             for place, first in firsts.items():
                 await self._check_beginning(place, first, **how)
-            self._progress.forget(lambda at: firsts.get(at.place, at.committed) < at.committed)
+            self._progress.forget(lambda at: firsts.get(at.place, math.inf) < max(at.committed, at.read.offset))
         with self._lock:
             for part in page.parts:
                 state = self._partitions[part.place]

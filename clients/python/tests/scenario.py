@@ -8,6 +8,7 @@ import threading
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from time import monotonic
+from urllib.request import Request, urlopen
 
 import ayder
 
@@ -120,10 +121,36 @@ def latest(client: ayder.Client) -> None:
         print("handled", number(record))
 
 
+def pattern(client: ayder.Client, server: str) -> None:
+    added, matching = topic + ".new", ayder.Pattern(topic + "*")
+
+    def fill(*values: str) -> None:
+        client.create_topic(added, partitions=1)
+        client.produce_batch(added, values)
+
+    with client.consume(matching, group_name, auto_commit=False) as records:
+        for record in records:
+            print("handled", record.text)
+            if record.text == "1":
+                fill("2", "3")
+            elif record.text == "3":
+                url = f"{server}/broker/topics/{added}"
+                urlopen(Request(url, method="DELETE", headers={"Authorization": "Bearer dev"})).close()
+                fill("4")
+            elif record.text == "4":
+                records.commit()
+                break
+    fill("5")
+    for record in client.consume(matching, group_name, until_end=True):
+        print("handled", record.text)
+
+
 def step(name: str, server: str) -> None:
     with ayder.Client(server, token=os.environ["AYDER_TOKEN"], retry_for=0.5 if name == "limited" else 30) as client:
         if name in ("compute", "slow"):
             handle_all(client, spin_seconds=0.25 if name == "compute" else 0)
+        elif name == "pattern":
+            pattern(client, server)
         else:
             {"sink": sink, "limited": limited, "atomic": atomic, "latest": latest}[name](client)
 

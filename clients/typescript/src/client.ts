@@ -6,6 +6,7 @@ import {
   consumer,
   type GroupConsumer,
   settingsOf,
+  type Topics,
 } from "./consumer.js";
 import { type CallOptions, limitsOf } from "./deadline.js";
 import { AyderError, hasCode, ServerError } from "./errors.js";
@@ -149,12 +150,12 @@ export class Client {
    * body that passes messages on without waiting needs `autoDone: false`, and so does Node's `pipeline`.
    * To leave the group, end the loop, abort the signal, call `return()`, or declare it with `await using`.
    */
-  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): GroupConsumer {
+  consume(topics: Topics, group: string, options: ConsumeOptions = {}): GroupConsumer {
     return consumer(this.#transport, settingsOf(topics, group, options));
   }
 
   /** Is like `consume`, but yields arrays that are done together. Only `idleTimeoutMs` yields empty ones. */
-  batches(topics: string | string[], group: string, options: BatchOptions = {}): GroupConsumer<StoredRecord[]> {
+  batches(topics: Topics, group: string, options: BatchOptions = {}): GroupConsumer<StoredRecord[]> {
     return consumer(this.#transport, { ...settingsOf(topics, group, options), batches: batchesOf(options) });
   }
 

@@ -6,6 +6,18 @@ import type { ResetOptions } from "./resets.js";
 import type { Transport } from "./transport.js";
 import { type Abortable, asyncDispose, positive, randomID, type StoredRecord, wrongType } from "./values.js";
 
+/**
+ * Stands for all topics that match and that the token may read, as in `consume({ pattern: "orders.*" }, group)`. A star
+ * is any run of characters. A new topic is read from its first message, even if it was created between two runs:
+ * `start` counts only while the group has no offset in any of them. Topics that end in ".dead" never match.
+ */
+export interface Pattern {
+  pattern: string;
+}
+
+/** What a member reads. */
+export type Topics = string | string[] | Pattern;
+
 export interface ConsumeOptions extends Abortable, ResetOptions {
   /** How long a member that has died keeps its partitions. The default is 10 seconds. */
   sessionMs?: number;
@@ -91,15 +103,18 @@ function duration(name: string, ms: number): number {
   throw new RangeError(`${name} must be a number of at least 0`);
 }
 
-export function settingsOf(topics: string | string[], name: string, options: ConsumeOptions): Settings {
+const isPattern = (topics: Topics): topics is Pattern => "pattern" in Object(topics);
+
+export function settingsOf(topics: Topics, name: string, options: ConsumeOptions): Settings {
   if (typeof options !== "object") throw wrongType("the options", "an object", options);
   const { member = randomID(), sessionMs = 10_000 } = options; // An id of its own makes a join safe to repeat.
   const { signal, untilEnd, commitEachPage, maxUnfinished = 1000, handOverMs = 30_000 } = options;
   if (options.autoDone === false && commitEachPage) {
     throw new TypeError("with autoDone: false, maxUnfinished and not commitEachPage limits what a crash repeats");
   }
+  const reads = isPattern(topics) ? { topics: [], pattern: topics.pattern } : { topics: [topics].flat() };
   return {
-    group: { name, topics: [topics].flat(), member, sessionMs, start: toStart(options.start) },
+    group: { name, ...reads, member, sessionMs, start: toStart(options.start) },
     signal,
     untilEnd,
     commitEachPage,

@@ -2,7 +2,7 @@ export type { Submission } from "./batch.js";
 export { Failure } from "./batch.js";
 export type { FollowOptions, ProduceOptions, PutOptions, RequestOptions } from "./client.js";
 export { Client } from "./client.js";
-export type { BatchOptions, ConsumeOptions, Consumer, GroupConsumer } from "./consumer.js";
+export type { BatchOptions, ConsumeOptions, Consumer, GroupConsumer, Pattern, Topics } from "./consumer.js";
 export type { CallOptions } from "./deadline.js";
 export { AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError } from "./errors.js";
 export * as op from "./op.js";

@@ -61,7 +61,7 @@ export class Member {
 
   /** A poll with it hands over what it has revoked. */
   #generation = 0n;
-  /** The group is known to have an offset in these topics. */
+  /** The group is known to have an offset in these topics, or this pattern. */
   readonly #hasOffset = new Set<string>();
   /** The program has called `fail`. */
   #failure?: { error: unknown; isThrown: boolean };
@@ -272,7 +272,8 @@ export class Member {
     this.#hasOffset.clear();
     this.#progress.forget((at) => at.read.offset <= at.committed);
     // The commit of a first offset would cover what the member holds there.
-    for (const { topic } of this.#progress.beyondCommit("read")) this.#hasOffset.add(topic);
+    const { pattern } = this.settings.group;
+    for (const { topic } of this.#progress.beyondCommit("read")) this.#hasOffset.add(pattern ?? topic);
   }
 
   /**
@@ -281,9 +282,10 @@ export class Member {
    */
   async #commitFirstOffsets({ runs }: Page): Promise<void> {
     for (const { next, first, count } of runs) {
-      if (count === 0 || this.#hasOffset.has(next.topic)) continue;
+      const name = this.settings.group.pattern ?? next.topic;
+      if (count === 0 || this.#hasOffset.has(name)) continue;
       await this.#committer.commit([{ ...next, offset: first }], { signal: this.#stop.signal });
-      this.#hasOffset.add(next.topic);
+      this.#hasOffset.add(name);
     }
   }
 

@@ -11,9 +11,16 @@ export const heartbeatsPerSession = 3;
 export interface Group {
   name: string;
   topics: string[];
+  pattern?: string;
   member: string;
   sessionMs: number;
   start?: "latest" | { ts_ms: number };
+}
+
+function reads({ topics, pattern }: Group, topic: string): boolean {
+  if (pattern === undefined) return topics.includes(topic);
+  const glob = new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`);
+  return glob.test(topic) && !topic.endsWith(".dead");
 }
 
 /** The end of a partition, and how far the group has committed there. */
@@ -45,7 +52,8 @@ export class Membership {
     readonly group: Group,
     readonly waker: Waker,
   ) {
-    this.common = { headers: { "Ayder-Topic": encodeURIComponent(group.topics[0] ?? "") }, budget: {}, direct: true };
+    const home = group.pattern ?? group.topics[0] ?? "";
+    this.common = { headers: { "Ayder-Topic": encodeURIComponent(home) }, budget: {}, direct: true };
   }
 
   segments(...verb: string[]): string[] {
@@ -68,17 +76,18 @@ export class Membership {
 
   /** Returns the generation. */
   async join(signal: AbortSignal): Promise<bigint> {
-    const { topics, sessionMs } = this.group;
+    const { topics, pattern, sessionMs } = this.group;
     const start = this.hasJoined ? undefined : this.group.start; // A topic that has appeared since is all new.
     try {
-      const generation = await this.#renew("join", { topics, session_ms: sessionMs, start }, signal);
+      const generation = await this.#renew("join", { topics, pattern, session_ms: sessionMs, start }, signal);
       this.hasJoined = true;
       this.#heartbeatTimer ??= setInterval(() => this.#beginHeartbeat(), sessionMs / heartbeatsPerSession);
       Object(this.#heartbeatTimer).unref?.(); // A consumer that nobody reads must not keep Node from exiting.
       return generation;
     } catch (cause) {
       if (hasCode(cause, "unknown_member")) return this.join(signal); // It was removed before the server could answer.
-      if (!start || !hasCode(cause, "unknown_field")) throw cause;
+      if (!(start || pattern) || !hasCode(cause, "unknown_field")) throw cause;
+      if (pattern) throw new AyderError("a pattern needs a server of version 0.7.0 or newer", { cause });
       throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
     }
   }
@@ -140,7 +149,7 @@ export class Membership {
     const { partitions, truncated } = await this.transport.do<Description>(call);
     if (truncated) throw new AyderError(`the group ${this.group.name} has too many partitions for untilEnd`);
     return partitions
-      .filter((p) => this.group.topics.includes(p.topic))
+      .filter((p) => reads(this.group, p.topic))
       .map((p) => ({ ...p, end: BigInt(p.next_offset), committed: BigInt(p.next_offset) - BigInt(p.lag) }));
   }
 }

@@ -136,11 +136,14 @@ export class Resets {
     for (const state of this.#partitions.values()) state.rejoined = true;
   }
 
-  /** Reports the resets that a page names or shows. Where it begins below the member's commit, that is forgotten. */
+  /** Reports the resets that a page names or shows. Progress beyond its beginning is forgotten. */
   async reportPage(page: Page, progress: Progress, signal: AbortSignal): Promise<void> {
     if (!page.continues) {
       const firsts = new Map(page.runs.map(({ next, first }) => [nameOf(next), first]));
-      progress.forget((at) => (firsts.get(nameOf(at)) ?? at.committed) < at.committed);
+      progress.forget((at) => {
+        const first = firsts.get(nameOf(at)) ?? Infinity;
+        return first < at.committed || first < at.read.offset;
+      });
     }
     for (const { next, first, committed } of page.runs) {
       const state = this.#stateOf(next);

@@ -48,6 +48,29 @@ function steps(server: string, topic: string): Record<string, () => Promise<void
         }
       }
     },
+    async pattern() {
+      const [added, pattern] = [`${topic}.new`, `${topic}*`];
+      const fill = async (...values: string[]) => {
+        await client.createTopic(added, { partitions: 1 });
+        for (const value of values) await client.produce(added, value);
+      };
+      const consumer = client.consume({ pattern }, group, { autoCommit: false });
+      for await (const { text } of consumer) {
+        console.log("handled", text);
+        if (text === "1") await fill("2", "3");
+        if (text === "3") {
+          const headers = { Authorization: "Bearer dev" };
+          await fetch(`${server}/broker/topics/${added}`, { method: "DELETE", headers });
+          await fill("4");
+        }
+        if (text === "4") {
+          await consumer.commit();
+          break;
+        }
+      }
+      await fill("5");
+      for await (const { text } of client.consume({ pattern }, group, { untilEnd: true })) console.log("handled", text);
+    },
     async latest() {
       await handleAll(undefined, 0, "latest");
       for (const value of ["3", "4"]) await client.produce(topic, value);

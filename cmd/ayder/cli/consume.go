@@ -24,7 +24,7 @@ import (
 var consumeCommands = []command{
 	{
 		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume, notes: consumeNotes,
-		help: "Print the messages of a topic or of one partition",
+		help: "Print the messages of a topic, of one partition, or of all topics that match a pattern",
 	},
 }
 
@@ -67,6 +67,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	eachPage := f.Bool("commit-each-page", false,
 		"with --commit or --join, wait for a commit after each page instead of committing in the background")
 	join := f.Bool("join", false, "share the partitions with the group's other members; implies --follow and --commit")
+	pattern := f.Bool("pattern", false, "TOPIC is a pattern like 'orders.*', in which * stands for any characters")
 	format := formatFlag(f)
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {
@@ -79,7 +80,14 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		c.reader.Topic, c.reader.Group = args[0], *group
 		c.reader.CommitEachPage = *eachPage
 		var err error
-		c.format, err = s.printer(&c.out, *format, args[0])
+		topic := args[0]
+		if *pattern {
+			topic = ""
+		}
+		c.format, err = s.printer(&c.out, *format, topic)
+		if *pattern && !*join {
+			err = cmp.Or(err, checkPattern(f, *from))
+		}
 		if *join {
 			err = cmp.Or(err, checkJoin(f, *group))
 		} else if *eachPage && !*commit {
@@ -93,7 +101,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		if s.json && *format == "" && s.output != "json" {
+		if s.json && *format == "" && s.output != "json" && !*pattern {
 			c.format = nil
 		}
 		if f.Changed("partition") {
@@ -102,7 +110,10 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		c.progress.hidden = s.OutTerminal
 		defer c.progress.end()
 		if *join {
-			return c.asMember()
+			return c.asMember(*pattern)
+		}
+		if *pattern {
+			return c.readPattern(*from)
 		}
 		s.client.budget = new(ayder.Budget) // or under a rate limit, the readers would starve one of them to its end
 		c.prepareRequests()

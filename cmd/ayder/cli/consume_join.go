@@ -30,7 +30,7 @@ func checkJoin(f *pflag.FlagSet, group string) error {
 //
 // A closed pipe ends the process at once, because the end of the loop would commit lines that a program like head has
 // not used. Such a run may be over before any background commit, so it also commits after every pageMessages lines.
-func (c *consumer) asMember() error {
+func (c *consumer) asMember(isPattern bool) error {
 	api, err := c.s.client.library()
 	if err != nil {
 		return err
@@ -38,6 +38,9 @@ func (c *consumer) asMember() error {
 	ctx, stop := context.WithCancel(c.s.ctx)
 	defer stop()
 	group := ayder.Group{Name: c.reader.Group, Topics: []string{c.reader.Topic}}
+	if isPattern {
+		group.Topics, group.Pattern = nil, c.reader.Topic
+	}
 	group.CommitEachPage = c.reader.CommitEachPage
 	if c.s.quiet { // which hides the library's own warnings
 		group.OnReset = c.warnOf
@@ -69,7 +72,7 @@ func (c *consumer) asMember() error {
 func messageOf(r *ayder.Record) message {
 	m := message{
 		Offset: r.Offset, Partition: uint32(r.Partition), Key: r.Key, Value: r.Value,
-		TimeMs: uint64(r.Time.UnixMilli()),
+		TimeMs: uint64(r.Time.UnixMilli()), Topic: r.Topic,
 	}
 	if len(r.Headers) == 0 {
 		return m

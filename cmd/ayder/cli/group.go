@@ -34,7 +34,7 @@ func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 		return s.show("/broker/groups/"+segment(args[0]),
 			view{"", "group state generation lag lost at_risk"},
 			view{"partitions", "topic partition committed_offset next_offset lag lost at_risk member"},
-			view{"members", "member session_ms topics"})
+			view{"members", "member session_ms topics pattern"})
 	}
 }
 

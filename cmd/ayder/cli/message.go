@@ -17,6 +17,7 @@ type message struct {
 
 	DeliverAtMs uint64      `json:"deliver_at_ms"`
 	HeaderPairs [][2]string `json:"header_pairs"`
+	Topic       string      `json:"topic"` // may be empty unless a pattern has matched it
 }
 
 // messageLine is a message as consume prints it. Scripts may rely on the order, so new members go last.

@@ -41,6 +41,9 @@ not printed. It warns of that and of unread messages that are gone, even with --
 
 With --join there is no filter or start position, and the output lacks deliver_at_ms and
 repeated headers.
+
+With --pattern, --follow and --join also read the topics that are created later, from their first
+message. After a lost connection, --follow can repeat what it has printed in the last seconds.
 `
 
 const watchNotes = `It resumes after a lost connection. If it has missed changes, it prints the reason, compacted

@@ -33,13 +33,15 @@ func (s *session) warnOfFormats(f *pflag.FlagSet, format string) {
 	}
 }
 
-// printer returns the printer for --format, or else for --output.
+// printer returns the printer for --format, or else for --output. Without a topic, each message has its own.
 func (s *session) printer(w io.Writer, format, topic string) (printer, error) {
 	switch cmp.Or(format, s.output, "value") {
 	case "json": // scripts that give --format json may read base64 only
-		return func(m *message) error { return m.writeJSON(w, topic, !s.OutTerminal && s.output != "json") }, nil
+		return func(m *message) error {
+			return m.writeJSON(w, cmp.Or(topic, m.Topic), !s.OutTerminal && s.output != "json")
+		}, nil
 	case "table":
-		return tablePrinter(w), nil
+		return tablePrinter(w, topic == ""), nil
 	case "value":
 		format = `%s\n`
 	case "raw":
@@ -58,11 +60,18 @@ func (s *session) printer(w io.Writer, format, topic string) (printer, error) {
 }
 
 // tablePrinter has columns of fixed widths, because it cannot wait for the last row.
-func tablePrinter(w io.Writer) printer {
+func tablePrinter(w io.Writer, withTopics bool) printer {
 	const row = "%s%-9v  %-10v  %-23s  %-16s  %s\n"
-	head := fmt.Sprintf(row, "", "PARTITION", "OFFSET", "TIME", "KEY", "VALUE")
+	first := func(topic string) string {
+		if !withTopics {
+			return ""
+		}
+		return fmt.Sprintf("%-24s  ", topic)
+	}
+	head := fmt.Sprintf(row, first("TOPIC"), "PARTITION", "OFFSET", "TIME", "KEY", "VALUE")
 	return func(m *message) error {
-		_, err := fmt.Fprintf(w, row, head, m.Partition, m.Offset, m.time().Format(time.DateTime+".000"),
+		_, err := fmt.Fprintf(w, row, head+first(m.Topic), m.Partition, m.Offset,
+			m.time().Format(time.DateTime+".000"),
 			cmp.Or(printable(string(m.Key)), "-"), cmp.Or(printable(string(m.Value)), "-"))
 		head = ""
 		return err
@@ -121,7 +130,8 @@ func parseFormat(format, topic string) (pieces []formatPiece, err error) {
 			pieces = append(pieces, verbs[token])
 			continue
 		case token == "%t":
-			text = topic
+			pieces = append(pieces, func(b []byte, m *message) []byte { return append(b, cmp.Or(topic, m.Topic)...) })
+			continue
 		case token == "%%":
 			text = "%"
 		case token[0] == '%':

@@ -100,14 +100,19 @@ function lag() {
 function memberTable() {
   return new Table('Members', [
     { name: 'Member', text: (m) => m.member },
-    { name: 'Reads', text: (m) => m.topics.join(', ') },
+    { name: 'Reads', text: (m) => m.pattern ?? m.topics.join(', ') },
     { name: 'Holds', text: (m) => places(m.assigned) },
     { name: 'Gives up', text: (m) => places(m.revoked) },
     { name: 'Session', text: (m) => duration(m.session_ms) },
   ], (m) => JSON.stringify(m), 'No members. Consumers may still commit offsets for this group without joining it.');
 }
 
-const places = (list) => list.map((p) => `${p.topic}/${p.partition}`).join(', ') || 'nothing';
+const placesShown = 100; // A member with a pattern may have thousands.
+
+function places(list) {
+  const shown = list.slice(0, placesShown).map((p) => `${p.topic}/${p.partition}`).join(', ') || 'nothing';
+  return list.length > placesShown ? `${shown} and ${count(list.length - placesShown)} more` : shown;
+}
 
 async function remove(group, say) {
   const committed = group.partitions.filter((p) => p.committed_offset !== null);

@@ -1,0 +1,372 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"ayder/api/page"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// patternSubscriber streams the topics that match a pattern to one client (docs/decisions/0050-patterns.md). The
+// partitions that have news take turns, with a chunk each.
+type patternSubscriber struct {
+	streamRead
+	loop    *loop
+	pattern *engine.Pattern
+
+	// Where it begins in the partitions that exist at its start. With neither, that is the floor.
+	atEnd bool
+	after *broker.Fork
+
+	topics     map[uint32][]*tailedPartition
+	partitions int
+	lastTopic  uint32 // the newest that it has compared with the pattern
+	catalogue  broker.Subscription
+	due        []*tailedPartition // that may have messages, in the order of their turns
+
+	idTimer broker.Timer
+	idBegun bool   // the next id is on its way
+	moved   bool   // something was sent that this id may not cover
+	nextID  []byte // is sent once no partition owes messages
+	owing   int
+}
+
+// tailedPartition is where a patternSubscriber is in a partition.
+type tailedPartition struct {
+	*engine.Partition
+	topic        string
+	subscription broker.Subscription
+	next, end    uint64 // only a stream with until=end has an end
+	owed         uint64 // the next id needs the messages below this; 0: none
+	isDue        bool
+	fromFloor    bool // the client has no position here yet, so it loses nothing if the floor rises
+	searches     bool // next has yet to be found by the id that the stream resumes after
+}
+
+var errPatternLimit = problem.LimitReached.With("a stream reads at most %d topics and %d partitions, and the pattern "+
+	"matches too many", engine.PatternTopicsMax, engine.PatternPartitionsMax)
+
+func (sub *patternSubscriber) start(x *exchange) (reply, error) {
+	l := sub.loop
+	sub.topics = map[uint32][]*tailedPartition{}
+	if err := sub.findTopics(); err != nil {
+		sub.gone(l)
+		return reply{}, err
+	}
+	l.broker.Subscribe(&sub.catalogue, broker.Catalogue, func() {
+		sub.failOn(sub.findTopics())
+		sub.stream.notify()
+	})
+	return l.beginStream(x, sub.Form == page.Events, sub), nil
+}
+
+func (sub *patternSubscriber) failOn(err error) {
+	if err != nil {
+		sub.stream.fail(err)
+	}
+}
+
+// findTopics follows those that match among the new ones.
+func (sub *patternSubscriber) findTopics() error {
+	for t := range sub.loop.engine.TopicsAfter(sub.lastTopic) {
+		sub.lastTopic = t.ID()
+		if sub.pattern.Matches(t.Name()) {
+			if err := sub.follow(t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// follow adds the partitions of t that the stream lacks.
+func (sub *patternSubscriber) follow(t *engine.Topic) error {
+	l, begun := sub.loop, sub.stream != nil
+	have := len(sub.topics[t.ID()])
+	added := int(t.Partitions()) - have
+	switch {
+	case added <= 0, sub.untilEnd && begun:
+		return nil
+	case have == 0 && len(sub.topics) >= engine.PatternTopicsMax, sub.partitions+added > engine.PatternPartitionsMax:
+		return errPatternLimit
+	case int(l.server.tailed.Load())+added > l.server.broker.Options().Memory.Share(tailedBytesMax)/tailedBytes:
+		return problem.Overloaded.With("the memory for streams of patterns is used up")
+	}
+	sub.countPartitions(added)
+	for _, p := range broker.PartitionsOf(t)[have:] {
+		at := &tailedPartition{Partition: p, topic: t.Name(), end: math.MaxUint64}
+		if !begun {
+			sub.place(at, t)
+		}
+		sub.topics[t.ID()] = append(sub.topics[t.ID()], at)
+		l.broker.Subscribe(&at.subscription, p.Stream(), func() {
+			sub.markDue(at)
+			sub.stream.notify()
+		})
+		sub.markDue(at)
+	}
+	return nil
+}
+
+func (sub *patternSubscriber) countPartitions(added int) {
+	sub.partitions += added
+	sub.loop.server.tailed.Add(int64(added))
+	sub.loop.counters.Tailed.Add(int64(added))
+}
+
+// place sets where the stream begins and ends in a partition that it has from its start.
+func (sub *patternSubscriber) place(at *tailedPartition, t *engine.Topic) {
+	end := at.Next()
+	if sub.untilEnd {
+		at.end = end
+	}
+	switch {
+	case sub.atEnd:
+		at.next = end
+	case sub.after == nil:
+		at.fromFloor = true
+	case at.Rocket(), t.Created() > sub.after.Index: // All that it has may be new.
+	case at.ChangedAt() <= sub.after.Index:
+		at.next = end
+	default:
+		at.searches = end > 0
+	}
+}
+
+func (sub *patternSubscriber) markDue(at *tailedPartition) {
+	if !at.isDue {
+		at.isDue, sub.due = true, append(sub.due, at)
+	}
+}
+
+// more implements streamSource.
+func (sub *patternSubscriber) more(l *loop, s *eventStream) {
+	if sub.stream == nil {
+		sub.begin(s)
+		sub.noteMove()
+	}
+	for s.ready() {
+		switch {
+		case sub.nextID != nil && sub.owing == 0:
+			sub.sendID()
+		case len(sub.due) == 0:
+			sub.caughtUp()
+			return
+		default:
+			at := sub.due[0]
+			sub.due[0], sub.due = nil, sub.due[1:]
+			at.isDue = false
+			sub.serve(at)
+		}
+	}
+}
+
+// serve gives a partition its turn.
+func (sub *patternSubscriber) serve(at *tailedPartition) {
+	l, stream := sub.loop, at.Stream()
+	t := l.engine.TopicByID(stream.Topic)
+	if t == nil {
+		sub.dropDeleted(stream.Topic)
+		return
+	}
+	if at.fromFloor {
+		at.next = at.Floor()
+	}
+	switch err := sub.follow(t); {
+	case err != nil:
+		sub.stream.fail(err)
+	case at.searches:
+		sub.search(at)
+	case at.next >= min(at.Next(), at.end):
+		at.fromFloor = false
+		sub.settle(at, at.next)
+	case at.next >= at.Floor():
+		sub.render(at)
+	case sub.stream.sse:
+		floor := at.Floor()
+		sub.stream.announceGaps(l.server.broker.AppendSkipped(nil, stream, at.next, floor, floor))
+		sub.moveTo(at, floor)
+	default:
+		sub.stream.fail(l.server.broker.WhyMissing(stream, at.next))
+	}
+}
+
+// search finds the first message after the id that the stream resumes from. If that is the oldest, retention may have
+// taken others before it. The partition then stays at 0, so that a loss is reported.
+func (sub *patternSubscriber) search(at *tailedPartition) {
+	b := sub.loop.server.broker
+	var found uint64
+	var unused []byte
+	find := func(r broker.Reader, _ bool) error {
+		found = b.SearchFork(r, at.Partition, *sub.after)
+		return nil
+	}
+	sub.stream.conn.memory.beginChunk()
+	sub.stream.offload(renderJob{&unused, 0, broker.ShortRead, find}, func(err error) {
+		b.Buffers().Put(unused)
+		at.searches = false
+		if found > at.Floor() {
+			at.next = found
+		}
+		sub.markDue(at)
+		sub.failOn(err)
+	})
+}
+
+func (sub *patternSubscriber) newChunk(at *tailedPartition, buf []byte) *page.Page {
+	pg := &page.Page{
+		Source: sub.Source, First: at.next, End: min(at.Next(), at.end), Bytes: streamChunkBytes,
+		Limit: sub.limit(streamChunkBytes), NoIDs: true,
+	}
+	pg.Stream, pg.Topic = at.Stream(), at.topic
+	pg.Reset(buf)
+	return pg
+}
+
+// render makes a chunk and sends it: at once if it is in memory and the client keeps up, or else off the loop.
+func (sub *patternSubscriber) render(at *tailedPartition) {
+	l, s := sub.loop, sub.stream
+	pg := sub.newChunk(at, l.body)
+	warm := sub.behind >= streamBehindMin && pg.End-pg.First > patternChunkSmall
+	r := &partitionRead{Page: pg, memory: s.conn.memory.beginChunk()}
+	pg.Limiter = r.memory
+	if !warm {
+		err := r.read(l.broker.Reader(), false)
+		l.body = pg.Out
+		if err == nil {
+			sub.send(at, pg, nil, s.write)
+			return
+		}
+	}
+	sub.offload(r, warm, func(err error) { sub.send(at, pg, err, s.writePooled) })
+}
+
+// send writes a chunk whose read ended with err.
+func (sub *patternSubscriber) send(at *tailedPartition, pg *page.Page, err error, write func([]byte)) {
+	l, s := sub.loop, sub.stream
+	if err = s.conn.memory.check(pg.Count, err); err == nil && pg.Next == at.next {
+		if why := l.server.broker.WhyMissing(pg.Stream, at.next); errors.Is(why, problem.Damaged) {
+			err = why // Its next turn reports a deletion.
+		}
+	}
+	if err != nil && err != errNoMemory {
+		s.fail(err)
+		return
+	}
+	s.announceGaps(l.server.broker.AppendSkipped(nil, pg.Stream, at.next, 0, pg.Next))
+	sub.moveTo(at, pg.Next)
+	if err == nil {
+		sub.behind += len(pg.Out) + pg.Skipped()
+		write(pg.Out)
+		sub.count(l, pg.Count, pg.Payload)
+	} else if !s.awaitMemory() {
+		one := sub.newChunk(at, nil)
+		one.End = at.next + 1
+		sub.sendLarge(one, fmt.Sprint("pattern", sub.Style), s.fail, func(payload int) {
+			sub.moveTo(at, one.End)
+			sub.count(l, 1, payload)
+		})
+	}
+}
+
+func (sub *patternSubscriber) moveTo(at *tailedPartition, next uint64) {
+	at.fromFloor, at.next = at.fromFloor && next == at.next, next
+	sub.markDue(at)
+	sub.settle(at, next)
+	sub.noteMove()
+}
+
+// dropDeleted tells the client what it has not had of a topic that is gone.
+func (sub *patternSubscriber) dropDeleted(topic uint32) {
+	var lost []problem.Reset
+	for n, at := range sub.topics[topic] {
+		if end := min(at.Next(), at.end); at.next < end {
+			lost = append(lost, problem.Reset{
+				Topic: at.topic, Partition: uint32(n), Reason: problem.ReasonDeleted, From: at.next, To: end,
+			})
+		}
+	}
+	sub.drop(topic)
+	sub.stream.announceGaps(lost)
+	if len(lost) > 0 && !sub.stream.sse {
+		sub.stream.fail(problem.UnknownTopic.With("topic %q was deleted before all of it was sent", lost[0].Topic))
+	}
+}
+
+func (sub *patternSubscriber) drop(topic uint32) {
+	for _, at := range sub.topics[topic] {
+		sub.loop.broker.Unsubscribe(&at.subscription)
+		sub.settle(at, at.owed)
+	}
+	sub.countPartitions(-len(sub.topics[topic]))
+	delete(sub.topics, topic)
+}
+
+// noteMove has an id follow what was just sent. Each costs a look at all partitions, so not every message gets one.
+func (sub *patternSubscriber) noteMove() {
+	sub.moved = true
+	l := sub.loop
+	if !sub.idBegun && sub.stream.sse && !sub.stream.over {
+		sub.idBegun = true
+		l.broker.SetTimer(&sub.idTimer, l.net.Now()+int64(patternIDEvery), func(int64) {
+			sub.moved = false
+			l.broker.Watermark(sub.prepareID)
+		})
+	}
+}
+
+// prepareID notes what the client must have before an id may name a watermark. It cannot go by notifications, which may
+// be late.
+func (sub *patternSubscriber) prepareID(mark broker.Fork, err error) {
+	if sub.stream.over || err != nil { // The client's next request finds out what is wrong with this node.
+		sub.stream.end()
+		return
+	}
+	sub.failOn(sub.findTopics())
+	for id := range sub.topics {
+		if t := sub.loop.engine.TopicByID(id); t != nil {
+			sub.failOn(sub.follow(t))
+		}
+		for _, at := range sub.topics[id] {
+			if end := at.Next(); at.next < end {
+				at.owed = end
+				sub.owing++
+				sub.markDue(at)
+			}
+		}
+	}
+	sub.nextID = sub.idOf(mark)
+	sub.stream.notify()
+}
+
+// settle notes that the client needs nothing more of a partition below an offset.
+func (sub *patternSubscriber) settle(at *tailedPartition, below uint64) {
+	if at.owed != 0 && below >= at.owed {
+		at.owed = 0
+		sub.owing--
+	}
+}
+
+func (sub *patternSubscriber) sendID() {
+	sub.stream.write(sub.nextID)
+	sub.nextID, sub.idBegun = nil, false
+	if sub.moved {
+		sub.noteMove()
+	}
+}
+
+// heartbeat implements lineSource.
+func (sub *patternSubscriber) heartbeat(*loop) { sub.stream.pad() }
+
+// gone implements streamSource.
+func (sub *patternSubscriber) gone(l *loop) {
+	l.broker.Unsubscribe(&sub.catalogue)
+	l.broker.StopTimer(&sub.idTimer)
+	for topic := range sub.topics {
+		sub.drop(topic)
+	}
+}
