@@ -61,6 +61,7 @@ const (
 	membersTotalMax      = 100_000   // members of all groups
 	membersFew           = 1024      // the same, while memory is full
 	sharesTotalMax       = 1_000_000 // partitions that groups handle together, when somebody joins: 24 MB
+	sharesFew            = 50_000    // the same, as far as patterns may add to them while memory is full
 )
 
 // Limits of the schema registry.

@@ -122,6 +122,8 @@ func (g *Memberships) admitMatches(m *Membership) (more int, _ error) {
 		return 0, exceeds("a group reads at most %d topics, and the pattern matches too many", PatternTopicsMax)
 	case m.size()+more > PatternPartitionsMax:
 		return 0, exceeds("a group reads at most %d partitions, and the pattern matches too many", PatternPartitionsMax)
+	case more > 0 && g.partitions+more > sharesFew && g.engine.memoryFull():
+		return 0, exceeds("while memory is full, a new pattern must leave all groups within %d partitions", sharesFew)
 	}
 	return more, nil
 }
@@ -142,9 +144,15 @@ func (g *Memberships) Match(open Opener, m *Membership, ready func(*Topic) bool)
 	if len(found) > 0 {
 		scan.upTo = found[0].id - 1
 	}
+	resized := g.resized(m)
+	for _, t := range resized { // Until its id is logged, a listed topic leaves with the member that lists it.
+		if t.id != 0 {
+			scan.upTo = min(scan.upTo, t.id-1)
+		}
+	}
 	found = slices.DeleteFunc(found, func(t *Topic) bool { return !ready(t) })
 	added := g.fitting(m, found)
-	changed := append(g.resized(m), added...)
+	changed := append(resized, added...)
 	if scan.full = len(added) < len(found); len(changed) == 0 && !scan.full {
 		scan.generation, scan.changes = m.generation, g.engine.TopicChanges()
 	}
@@ -165,6 +173,9 @@ func (g *Memberships) fitting(m *Membership, topics []*Topic) (sizes []topicSize
 	}
 	_, _, used := g.usedFor(m.name)
 	room := min(PatternPartitionsMax-m.size(), sharesTotalMax-used)
+	if g.engine.memoryFull() {
+		room = min(room, sharesFew-g.partitions)
+	}
 	for _, t := range topics {
 		if len(m.topics)+len(sizes) < PatternTopicsMax && len(t.partitions) <= room {
 			sizes, room = append(sizes, topicSize{t.Name(), t.id, t.Partitions()}), room-len(t.partitions)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"ayder/internal/record"
 	"ayder/test/testkit"
 )
 
@@ -126,5 +127,42 @@ func TestAFullGroupLeavesTopicsOutUntilThereIsRoom(t *testing.T) {
 	w.commit()
 	if m := w.match(); w.memberships().Full(m) || !slices.Contains(m.Matching(m.patterns()[0]), "o.last") {
 		t.Error("the topic is still left out")
+	}
+}
+
+func TestPatternGetsATopicWhoseListingMemberLeftBeforeItWasLogged(t *testing.T) {
+	w := newWorld(t, Config{Shards: 1})
+	w.join("g", "listing", "o.1")
+	testkit.Must(t, w.joinPattern("all", "o.*", "o.*"))
+	w.topic("o.1", 1)
+	noSpace := func(int) (*record.Batch, error) { return nil, errShort }
+	if _, _, err := w.memberships().Match(noSpace, w.memberships().Get([]byte("g")), nil); err == nil {
+		t.Fatal("there was nothing to log")
+	}
+	w.leave("g", "listing")
+	w.match()
+	w.wantHas("g", "all", "o.1/0")
+}
+
+func TestFullMemoryLimitsWhatPatternsMatch(t *testing.T) {
+	full := true
+	w := newWorld(t, Config{Shards: 1, MemoryFull: func() bool { return full }})
+	w.topic("listed", 1000)
+	w.topic("o.1", 1000)
+	for i := range sharesFew/1000 - 1 {
+		w.join(fmt.Sprint("other", i), "m", "listed")
+	}
+	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
+	w.topic("o.2", 1)
+	if !w.memberships().Full(w.match()) {
+		t.Error("the group grows")
+	}
+	if err := w.joinPattern("b", "*", "*"); !errors.Is(err, ErrMemberLimit) {
+		t.Errorf("a new pattern: %v", err)
+	}
+	testkit.Must(t, w.joinPattern("b", "o.*", "o.*"))
+	full = false
+	if m := w.match(); m.size() != 1001 {
+		t.Errorf("with memory, the group has %d partitions", m.size())
 	}
 }

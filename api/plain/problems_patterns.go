@@ -25,7 +25,7 @@ func (r *Request) addFullGroups(l *health.List, all []*engine.Membership) {
 			Kind: health.GroupFull, Subject: name,
 			Reason: fmt.Sprintf("the group %s has no room for some topics that its pattern matches", name),
 			Advice: fmt.Sprintf("delete topics, or divide them among groups; a group reads at most %d topics and %d "+
-				"partitions, and all groups together have a limit too",
+				"partitions, and all groups together have a limit too, which is lower while memory is full",
 				engine.PatternTopicsMax, engine.PatternPartitionsMax),
 		})
 	}
