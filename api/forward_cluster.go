@@ -216,7 +216,7 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 		return l.readAtomic(x)
 	case len(x.body) <= inlineNamesBytes:
 		x.named = namesIn(path, x.body)
-	case len(x.body) <= x.route.textBytesMax(): // every cluster refuses a larger one
+	case len(x.body) <= x.route.textBytesMax() && wire.CheckItems(x.body) == nil: // every cluster refuses a larger one
 		return l.prepare(x, func(k detachedRequest) error {
 			k.named = namesIn(path, k.body)
 			return nil

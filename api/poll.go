@@ -152,7 +152,7 @@ func (l *loop) readPollOffsets(x *exchange) (reply, error) {
 		var body struct {
 			Offsets plain.Offsets `json:"offsets"`
 		}
-		if err = wire.DecodeJSON(x.body, &body); err == nil {
+		if err = wire.DecodeOffsets(x.body, &body); err == nil {
 			x.poll.from, err = body.Offsets.Check()
 		}
 		return err

@@ -272,7 +272,10 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	}
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
-		if err := cmp.Or(l.checkOpen(p), l.broker.requireName([]byte(to.Group))); err != nil {
+		if err := l.checkOpen(p); err != nil && to.Pattern == nil { // See commitAll.
+			return nil, 0, err
+		}
+		if err := l.broker.requireName([]byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
 		quota := l.broker.groupQuotaIn(&c.Request, p, []byte(to.Group))

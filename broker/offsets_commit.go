@@ -49,13 +49,17 @@ func (c *Call) commitAll(q GroupCommit) error {
 	if err != nil {
 		return err
 	}
-	group := []byte(q.Group)
+	group, hasPattern := []byte(q.Group), false
 	if q.Member != "" {
 		var streams []record.Stream
 		for p := range offsets {
 			streams = append(streams, p.Stream())
 		}
 		err := c.write(Catalogue, func(l *Loop) (command, error) {
+			if l.engine.PatternsInUse() {
+				m := l.members.find(&c.Request, q.Group, q.Member).Member
+				hasPattern = m != nil && m.Pattern != nil
+			}
 			return command{}, l.Members().Fence(&c.Request, group, []byte(q.Member), q.Generation, streams...)
 		})
 		if err != nil {
@@ -68,6 +72,10 @@ func (c *Call) commitAll(q GroupCommit) error {
 			return nil, 0, err
 		}
 		request := c.Request // which several loops may use at once
+		// A pattern cannot leave out a topic that has moved, so a refusal there would stop all of its topics.
+		if hasPattern && CheckArrived(l.engine.TopicByID(p.Stream().Topic)) == nil {
+			request.adopting = true
+		}
 		_, err := l.CommitOffset(&request, p, group, to.Offset)
 		return l.LastBatch(), 0, err // a repeat's own batch may be older than that of the partition before it
 	}

@@ -24,7 +24,7 @@ type Request struct {
 	Confirmed bool          // this node led at some moment after the request came
 	MadeQueue bool          // OpenQueue has created its group
 	role      auth.Role     // that its call needs for the names that it uses: see rights.go
-	adopting  bool          // it is a move's, whose commits a closed topic takes
+	adopting  bool          // a closed topic takes its commits: it is a move's, or a member's with a pattern
 	caughtUp  uint64        // a bit for each loop whose writes it has waited for, in case they brought what it missed
 }
 

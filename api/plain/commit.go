@@ -32,7 +32,7 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 		Generation *uint64 `json:"generation"`
 		Offsets    Offsets `json:"offsets"`
 	}
-	switch err := wire.DecodeJSON(r.Body, &body); {
+	switch err := wire.DecodeOffsets(r.Body, &body); {
 	case err != nil:
 		return q, err
 	case len(body.Offsets) == 0:

@@ -13,7 +13,7 @@ import (
 
 const textBytesSmall = 4 << 10 // a larger body waits for its turn to be parsed
 
-// parseText runs parse on a body of up to wire.TextBytesMax, which may need a lot of memory.
+// parseText runs parse on a body of up to wire.OffsetsBytesMax, which may need a lot of memory.
 func (r *Request) parseText(parse func() error) error {
 	if len(r.Body) > textBytesSmall {
 		return r.OffloadRead(broker.ShortRead, func(broker.Reader) error { return parse() })

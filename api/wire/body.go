@@ -33,6 +33,24 @@ func DecodeCommand(body []byte, v any) error {
 	return DecodeJSON(body, v)
 }
 
+// CheckItems refuses a body with more items than TextBytesMax has room for. Decoded, an empty one takes fifty times its
+// size, so a limit on bytes does not bound the memory.
+func CheckItems(body []byte) error {
+	const most = TextBytesMax / len("{},")
+	if len(body) > TextBytesMax && bytes.Count(body, []byte(",")) > most {
+		return problem.TooLarge.With("a body of over %d bytes is limited to %d values", TextBytesMax, most)
+	}
+	return nil
+}
+
+// DecodeOffsets is DecodeJSON for a body of up to OffsetsBytesMax.
+func DecodeOffsets(body []byte, v any) error {
+	if err := CheckItems(body); err != nil {
+		return err
+	}
+	return DecodeJSON(body, v)
+}
+
 // DecodeJSON reads exactly one JSON object into v.
 func DecodeJSON(body []byte, v any) error {
 	err := strictjson.Decode(body, v)

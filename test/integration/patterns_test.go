@@ -270,3 +270,30 @@ func TestConsumeCommandWithPattern(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeListOfOffsetsIsCountedBeforeItIsDecoded(t *testing.T) {
+	p, _ := startPatternTest(t, "--body-bytes=2097152", "--segment-bytes=8388608")
+	p.do(`POST /broker/groups/g/join {"pattern":"o.*","member":"m","session_ms":300000}`, "!error")
+	body := `{"offsets":[` + strings.Repeat("{},", 400_000) + "{}]}"
+	p.do("POST /broker/groups/g/commit "+body, "body_too_large")
+	p.do("POST /broker/groups/g/poll?member=m "+body, "body_too_large")
+}
+
+func TestMovedTopicDoesNotStopAPatternGroup(t *testing.T) {
+	p, _ := startPatternTest(t)
+	p.put("o.a", "1")
+	p.put("o.b", "2")
+	run := func(command string) string {
+		said, status := clitest.Run(t, p.addr, "", strings.Fields(command)...)
+		if status != 0 {
+			t.Errorf("%s exits with %d: %s", command, status, said)
+		}
+		return said
+	}
+	run("topic move o.a elsewhere")
+	run("consume --pattern o.* --join --group=g --limit=2")
+	p.do(`POST /broker/groups/late/join {"pattern":"o.*","start":"latest"}`, "!error")
+	p.do("GET /broker/groups", `"lag":0`, `!"lag":1`, `!"lag":2`)
+	said, _ := clitest.Run(t, p.addr, "", strings.Fields("consume o.a --join --group=listing --limit=1")...)
+	p.has(said, "has moved")
+}
