@@ -11,11 +11,11 @@ import (
 func TestNoPlainCallKeepsALargeBody(t *testing.T) {
 	testkit.Slow(t)
 	f := newFixture(t, "auto")
-	body := strings.Repeat(" ", textBytesMax+1)
 	eachRoute(func(r *route, path, _ string) {
 		if !r.is(plainLane) || r.is(linkPage) {
 			return
 		}
+		body := strings.Repeat(" ", r.textBytesMax()+1)
 		if status, _, _ := f.raw(r.method.String(), path, body); status != 413 {
 			t.Fatalf("%s %s: %d", r.method, path, status)
 		}
