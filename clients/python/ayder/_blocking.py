@@ -231,7 +231,7 @@ class Client:
     renewed late, if any has worked before.
 
     When the client is closed or the program exits, all producers together get `shutdown_timeout` to store their
-    messages. They then stop, and hand back the rest. They also stop once an outage has lasted for `retry_for`.
+    messages. They then stop, and hand back the rest. In an outage, they share one wait of `retry_for`.
 
     A call's `deadline` limits all of its attempts together. It then raises UnavailableError, which says whether the
     server was down or slow, or UncertainError if a write may have taken effect.

@@ -152,19 +152,17 @@ class Producing:
         """Returns why it gives up, if it does: the deadline, or the error of an outage that has used up its time.
 
         Without a handler such an outage stops the producer, because programs count on no later message being stored.
-        Once an attempt has failed after the time of a `shutdown`, the outage so far counts too.
+        In a `shutdown`, that time counts from its beginning, so all producers share one wait.
         """
 
         def is_over() -> bool:
             if ready():
                 return True
-            if now := window.outage:
-                since = now.first_at if now.last_at >= shutdown else max(now.first_at, began)
-                if now.last_at - since >= self.transport.retry_for:
-                    outages.append(now.error)
+            if (now := window.outage) and now.last_at - max(now.first_at, began) >= self.transport.retry_for:
+                outages.append(now.error)
             return bool(outages)
 
-        window, began, outages = self.window, monotonic(), list[AyderError]()
+        window, began, outages = self.window, min(monotonic(), shutdown), list[AyderError]()
         await self._resume()
         if not await window.changes.wait(is_over, until):
             return "the producer's batches are too slow for the deadline"

@@ -573,19 +573,19 @@ class ProducerTest(Scripted):
             self.assertRaises(ayder.StoppedError, self.threads.submit(client.close).result, 120)
         self.assertEqual([type(f.error) for f in failures], [ayder.UncertainError] * 2)
 
-    def test_a_shutdown_counts_the_outage_so_far(self) -> None:
+    def test_a_shutdown_late_in_an_outage_gets_the_whole_retry_time(self) -> None:
         failures: list[ayder.Failure] = []
         _, first = self.begin(on_failure=failures.append)
         with patch("ayder._window.monotonic", lambda: time.monotonic() - 120):
             first.answer(503, error="starting")
             second = self.next()
-        with self.assertLogs("ayder", "ERROR"):
-            closing = self.threads.submit(self.client.close)
-            while not self.client._calls._transport.closing.is_set:
-                time.sleep(0.001)
-            second.answer(503, error="starting")
-            self.assertRaises(ayder.StoppedError, closing.result, 60)
-        self.assertEqual([f.message.value for f in failures], [b"a"])
+        closing = self.threads.submit(self.client.close)
+        while not self.client._calls._transport.closing.is_set:
+            time.sleep(0.001)
+        second.answer(503, error="starting")
+        self.next().answer()
+        closing.result(60)
+        self.assertEqual(failures, [])
 
     def test_the_end_of_a_burst_waits_for_no_response(self) -> None:
         for batch in self.send_each(self.client.producer("t", batch_bytes=LINE_BYTES + 1), "abcd"):
