@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/aof/internal/expand"
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
 	"ayder/internal/congestion"
@@ -32,6 +33,8 @@ type Log struct {
 	stats   Stats
 	pool    imagePool
 	index   *index
+
+	expanded *expand.Cache
 
 	// partlyIndexed lists the partly indexed placeholders, and some that have been replaced. A list never changes.
 	partlyIndexed atomic.Pointer[[]*segment]
@@ -252,6 +255,7 @@ func (l *Log) segmentOf(index uint64) *segment {
 func (l *Log) Close() error {
 	l.closeThread()
 	l.dirChecker.end()
+	l.expanded.Clear()
 	l.EndReclaim()
 	l.allocator.stopAndWait()
 	l.zeroer.stopAndWait()

@@ -99,7 +99,8 @@ func (r *Reader) skipLostFront(s record.Stream, offset, end, sinceMs uint64) uin
 		return offset
 	}
 	next := front.lost[s].Next
-	_, _ = r.Read(s, next, math.MaxUint64, true, func(sec record.Section) bool { // or else the search meets the damage
+	// If this fails, the search meets the damage.
+	_, _ = r.readStored(s, next, math.MaxUint64, true, func(sec record.Section) bool {
 		if sec.FrameMs < sinceMs {
 			offset = min(next, end)
 		}

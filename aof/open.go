@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"ayder/aof/internal/expand"
 	"ayder/aof/internal/format"
 	"ayder/aof/internal/pacing"
 	"ayder/internal/record"
@@ -25,6 +26,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	}
 	l := &Log{o: o, dir: o.Dir, lock: lock, index: newIndex(), writers: make([]*Writer, o.WritersMax)}
 	l.queue.window = o.newWindow(writerInFlightMin)
+	l.expanded = expand.NewCache(o.ExpandedBytes)
 	l.budget = l.newBudget()
 	l.fs = l.budget.FS()
 	l.fetcher = pacing.NewFetcher(o.FS)

@@ -17,6 +17,7 @@ type Options struct {
 	Dir           string
 	SegmentBytes  int64        // size of new segments, a multiple of BlockBytes
 	TailBytes     int64        // bound of the memory that mirrors the newest segments
+	ExpandedBytes int          // and of that for compressed sections in their plain form
 	FS            FS           // nil: the operating system's
 	Logger        *slog.Logger // nil: silent
 	ReplayAfter   uint64       // the index of the checkpoint that the caller has loaded
@@ -77,6 +78,7 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
 	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
+	o.ExpandedBytes = cmp.Or(o.ExpandedBytes, ExpandedBytesDefault)
 	o.largeCommitBytes = cmp.Or(o.largeCommitBytes, largeCommitBytes)
 	o.summarySegments = cmp.Or(o.summarySegments, format.SummarySegmentsMax)
 	o.summaryRunsMin = cmp.Or(o.summaryRunsMin, summaryRunsMin)

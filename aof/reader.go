@@ -71,15 +71,8 @@ func (r *Reader) closeFile() {
 	r.log.files.removeReader(r)
 }
 
-// Read calls fn, in offset order, for each section of s that holds offsets in [offset, end). end must not be past the
-// durable end. A section may start below offset or extend past end; the caller skips the excess. It is valid only
-// during the call of fn, which returns false to stop and must not use this Reader. Offsets may be missing where dead
-// records were removed by a rewrite.
-//
-// next is the offset after the last section visited, or offset if there was none. With block=false only memory is read,
-// and ErrCold means that the section at next, or the one after it, is in a file. A nil error without a stop means that
-// the log has nothing more below end: continue from end, even if next is lower.
-func (r *Reader) Read(
+// readStored is Read, but leaves compressed sections as they are.
+func (r *Reader) readStored(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
 	defer func() { r.endRead(next) }()

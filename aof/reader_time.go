@@ -8,8 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// ReadSince is a blocking Read that may skip sections whose records are all known to be older than sinceMs. next has
-// the same meaning as in Read; skipped sections count as visited.
+// readStoredSince is ReadSince, but leaves compressed sections as they are.
 //
 // Clients may set a record's time to anything: out of order, years ago, or in the future. So finding the first record
 // at or after T means checking record by record, but two facts rule out most of them:
@@ -21,7 +20,7 @@ import (
 // In a segment whose last time is before T, only flagged sections are visited. In the segment that contains T, a binary
 // search finds the first frame at or after T, and every section from there on is visited. If clients set no times, the
 // first section visited holds the record, however long the log is.
-func (r *Reader) ReadSince(
+func (r *Reader) readStoredSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
 	defer func() { r.endRead(next) }()
@@ -54,7 +53,7 @@ func (r *Reader) ReadSince(
 		}
 		offset = max(offset, young)
 		if young < last {
-			return r.Read(s, offset, end, true, fn)
+			return r.readStored(s, offset, end, true, fn)
 		}
 	}
 	return offset, nil

@@ -44,6 +44,7 @@ type liveEstimate struct {
 	whole    uint64  // of those, in runs that are all alive
 	mixed    uint64  // and in runs that are partly alive
 	share    float64 // how much of mixed is alive; by the number of records, until a sample corrects it
+	least    uint64  // bytes of mixed that are alive whatever a sample says
 	alive    uint64  // records
 	sections float64 // that hold them, about
 	partly   map[record.Stream]bool
@@ -66,6 +67,7 @@ func countLive(runs []*format.StreamRun, live Liveness) (w liveEstimate) {
 			}
 			w.partly[r.Stream] = true
 			w.mixed += r.Bytes
+			w.least += n * max(1, min(record.RecordHeaderBytes, r.Bytes/r.Messages)) // compressed ones may be smaller
 			mixedAlive = mixedAlive + share*float64(r.Bytes)
 		}
 	}
@@ -75,7 +77,7 @@ func countLive(runs []*format.StreamRun, live Liveness) (w liveEstimate) {
 
 // bytes is the size of the live sections. It is 0 only if nothing is alive, because that has a segment dropped.
 func (w *liveEstimate) bytes() float64 {
-	return max(float64(w.whole)+w.share*float64(w.mixed), float64(w.alive*record.RecordHeaderBytes))
+	return float64(w.whole) + max(w.share*float64(w.mixed), float64(w.least))
 }
 
 // liveBytes is the size of the frames of s without their dead data. Bytes outside sections (frame headers, padding,
@@ -252,9 +254,13 @@ type sampler struct {
 
 func (x *sampler) advance() { x.next = uint64(len(x.points))*x.step + x.random.Uint64N(x.step) }
 
-// add takes the points that fall into a section. Its header and padding count towards its first record.
+// add takes the points that fall into a section. Its header and padding count towards its first record. Compressed
+// records have no size of their own, so they get equal chances.
 func (x *sampler) add(sec record.Section) bool {
 	x.seen += format.SectionBytes(&sec)
+	for ; sec.IsCompressed() && sec.Count > 0 && x.next < x.seen; x.advance() {
+		x.points = append(x.points, samplePoint{sec.Stream, sec.Base + x.random.Uint64N(uint64(sec.Count))})
+	}
 	for offset, rest := sec.Base, sec.Body; x.next < x.seen; offset++ {
 		size, ok := record.SkipRecords(rest, 1)
 		if !ok {

@@ -44,6 +44,7 @@ type rewriter struct {
 	at     int64  // of blocks in the file
 	fill   int    // bytes in blocks
 	frame  []byte
+	plain  expandBuffer
 	alive  map[record.Stream][]Range // in the segment that is being read
 	read   int64                     // bytes of frames since the last rest
 
@@ -302,19 +303,27 @@ func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 	end := sec.Base + uint64(sec.Count)
 	i := sort.Search(len(all), func(i int) bool { return all[i].Next > sec.Base })
 	pos, offset := 0, sec.Base
+	compressed := sec.IsCompressed()
 	for ; i < len(all) && all[i].First < end; i++ {
 		from, to := max(all[i].First, sec.Base), min(all[i].Next, end)
 		part := *sec
 		if from != sec.Base || to != end {
+			if *sec, err = w.plain.expand(*sec, w.pause); err != nil {
+				return 0, err
+			}
 			skip, ok := record.SkipRecords(sec.Body[pos:], from-offset)
 			size, fits := record.SkipRecords(sec.Body[pos+skip:], to-from)
 			if !ok || !fits {
 				return 0, record.ErrMalformed
 			}
+			part.Flags = sec.Flags
 			part.Base = from
 			part.Count = uint32(to - from)
 			part.Body = sec.Body[pos+skip : pos+skip+size]
 			pos, offset = pos+skip+size, to
+			if compressed {
+				recompress(&part)
+			}
 		}
 		w.frame = part.AppendTo(w.frame)
 		n++

@@ -46,6 +46,7 @@ type sweep struct {
 	cursors map[record.Stream]*Cursor
 	reader  *Reader
 	job     *pacing.Job
+	plain   expandBuffer
 	read    int // bytes that the reader has returned since the last pause
 }
 
@@ -93,6 +94,10 @@ func (w *sweep) walk(s *segment) {
 		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 			c, next := w.cursors[sec.Stream], sec.Base+uint64(sec.Count)
 			if sec.Type == record.SectionRecords && c.wants(sec.Base, next) {
+				sec, err := w.plain.expand(sec, pause)
+				if err != nil {
+					return err
+				}
 				sec.FrameMs, c.Next = f.TimeMs, next
 				c.Visit(sec)
 			}

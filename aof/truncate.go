@@ -55,6 +55,7 @@ func (l *Log) Truncate(last uint64) error {
 	defer l.maintenance.Unlock()
 	l.lookupMu.Lock()
 	defer l.lookupMu.Unlock()
+	defer l.expanded.Clear() // other records will get the same offsets
 	c, err := l.planTruncation(last)
 	if disk.Failed(err) {
 		l.fail(fmt.Sprintf("truncate after index %d", last), err)

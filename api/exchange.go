@@ -53,6 +53,8 @@ type progress struct {
 	wait     waitState
 	poll     *memberPoll
 	durable  durableProgress
+
+	compressed *compressedLines // once a worker has tried to compress lines
 }
 
 // meta is the request data needed to render a response.

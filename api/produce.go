@@ -70,8 +70,14 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	case x.args.converts():
 		return l.convert(x)
 	case len(x.body) > inlineLinesBytes:
+		var plan *compressedLines
+		if x.args.sender == nil { // No keys remain to be found, so one job does both.
+			plan = l.planCompression(x)
+		}
 		return l.prepare(x, func(k detachedRequest) (err error) {
-			k.lines, err = ndjson.Read(k.body, envelope, most)
+			if k.lines, err = ndjson.Read(k.body, envelope, most); err == nil && plan != nil {
+				plan.compress(k)
+			}
 			return err
 		})
 	default:
@@ -82,9 +88,18 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if r, err := l.takeKeys(x); err != nil || r.later {
 		return r, err
 	}
+	if plan := l.planCompression(x); plan != nil {
+		return l.prepare(x, func(k detachedRequest) error {
+			plan.compress(k)
+			return nil
+		})
+	}
 	m, err := l.requestMessage(x)
 	if err != nil {
 		return reply{}, err
+	}
+	if c := x.compressed; c != nil && !bytes.Equal(c.defaults.Headers, m.Headers) { // see keepsTrace
+		c.drop()
 	}
 	size, err := l.server.storedBytes(x)
 	if err != nil {
@@ -112,6 +127,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	rest := x.lines.Text(x.body)
 	unquotes := x.flags&likeC != 0 && !x.args.converts()
 	nowMs := to.NowMs()
+	to = x.withCompressed(l.server.broker, to, p, nil)
 	got, err := to.AppendAll(p, count, x.args.idem, options, func(i int) *record.Record {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))

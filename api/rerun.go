@@ -121,6 +121,9 @@ func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, er
 	k := l.detach(x)
 	k.queued = slow.ForWorker
 	done := func(err error) {
+		if k.compressed != nil && !l.reserveUpload(k.exchange, k.bodyBytes()) { // no reason to refuse the request
+			k.compressed.drop()
+		}
 		if err == nil && !l.reserveUpload(k.exchange, k.bodyBytes()) {
 			err = errUploads
 		}

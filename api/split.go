@@ -168,7 +168,7 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 	}
 	k := l.detach(x)
 	s.x = &exchange{route: x.route, args: x.args, progress: progress{lines: x.lines, cloud: x.cloud, stored: at}}
-	s.x.first = x.first
+	s.x.first, s.x.compressed = x.first, x.compressed
 	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
 	s.x.args.after = bytes.Clone(x.args.after)
 	s.batch = s.batch.detach(s.x, k.body)
@@ -230,6 +230,7 @@ func (s splitter) append(
 		mine := messages[i]
 		message := func(n int) *record.Record { return s.batch.message(mine[n], to) }
 		if p.Rocket() || !x.dedupes() {
+			to := x.withCompressed(s.loop.server.broker, to, p, mine)
 			got, err := to.AppendAll(p, len(mine), x.args.idem, options[i], message)
 			note(mine, got, err)
 			continue

@@ -56,10 +56,14 @@ func (x *exchange) bodyBytes() int {
 
 // bodyBytesWith is bodyBytes with n decoded events or envelopes.
 func (x *exchange) bodyBytesWith(n int) int {
-	if n == 0 {
-		return len(x.body) + len(x.lines.Converted)
+	size := len(x.body) + len(x.lines.Converted)
+	if x.compressed != nil {
+		size += x.compressed.bytes
 	}
-	return 2*len(x.body) + len(x.lines.Converted) + n*decodedBytes
+	if n == 0 {
+		return size
+	}
+	return size + len(x.body) + n*decodedBytes
 }
 
 // release gives back what the connection has reserved. After a burst the collector must be triggered explicitly: in a

@@ -33,6 +33,8 @@ func (l *Loop) StickyPartition() uint32 {
 type Appender struct {
 	loop    *Loop
 	pending *pendingBatch // nil: the topic is a rocket topic
+
+	compressed *record.Compressed // see Compressed
 }
 
 // Appender finds space for count messages totalling size bytes, in partitions of one topic that this loop owns.
@@ -45,7 +47,7 @@ func (l *Loop) Appender(count, size int, partitions ...*engine.Partition) (Appen
 			return Appender{}, err
 		}
 		c, err := l.batches.batchFor(aof.NoData, size)
-		return Appender{l, c}, err
+		return Appender{loop: l, pending: c}, err
 	}
 	if err := l.broker.mayAddToRockets(); err != nil {
 		return Appender{}, err
@@ -114,7 +116,14 @@ func (a Appender) AppendAll(
 	} else {
 		all, got, err = a.loop.shard.BeginProduce(a.pending.batch, p, uint32(count), idem, len(idem) > 0, o)
 	}
-	if err == nil && !got.Duplicate {
+	switch c := a.compressed; {
+	case err != nil || got.Duplicate:
+	case c != nil:
+		all.AddCompressed(*c)
+		got = all.End()
+		a.loop.counters.CompressedBytes.Add(uint64(c.Size()))
+		a.loop.counters.CompressedPlainBytes.Add(uint64(c.RecordBytes))
+	default:
 		for i := range count {
 			all.Add(message(i))
 		}

@@ -317,7 +317,7 @@ func (op *Op) checkAck(l *Loop) error {
 func (op *Op) encode(l *Loop, c *pendingBatch) (err error) {
 	switch op.Kind {
 	case OpProduce, opMessages:
-		return op.encodeProduce(Appender{l, c})
+		return op.encodeProduce(Appender{loop: l, pending: c})
 	case OpCommit:
 		l.shard.Offsets().CommitChecked(c.batch, op.partition, op.Group, op.Result.Offset)
 	case OpAck:

@@ -194,6 +194,12 @@ func (c *logClock) followStamps(f *record.Frame) {
 		if sec.Type != record.SectionRecords || engine.IsInternal(sec.Stream) {
 			continue
 		}
+		if c, ok := sec.Compressed(); ok { // if one of its records has the server's time, all have
+			if c.NewestMs <= f.TimeMs {
+				last = max(last, c.NewestMs)
+			}
+			continue
+		}
 		var m record.Record
 		for records := sec.Records(); last < f.TimeMs && records.Read(&m); {
 			if m.TimeMs <= f.TimeMs { // a later one is the producer's own

@@ -122,7 +122,7 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		size, null = size+o.Bytes+2*MoveBytes, null || o.Null
 	}
 	open, err := l.batches.batchFor(aof.NoData, size)
-	to := Appender{l, open}
+	to := Appender{loop: l, pending: open}
 	if err == nil && null {
 		err = to.AllowNull(first)
 	}

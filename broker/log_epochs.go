@@ -43,6 +43,10 @@ type LogEpoch struct {
 	StreamsFrom uint64 `json:"streams_from,omitempty"` // its first offset in engine.StreamLog; missing like those above
 
 	ReusedFromMs uint64 `json:"reused_from_ms,omitempty"` // only in a list's first, if a restore was before that
+
+	// Compress says that no release before 0.7.0 has written to the log, so nobody needs to go back to one. Each epoch
+	// takes it from the one before, and those releases drop it.
+	Compress bool `json:"compress,omitempty"`
 }
 
 // Start is where the epoch before it has ended.
@@ -277,6 +281,7 @@ func (l *Loop) addEpoch(to *record.Batch) {
 	if !due {
 		return
 	}
+	entry.Compress = b.nextEpochCompresses()
 	before := b.loggedEpochs().all
 	if endsWith(before, e) { // it was logged without a number
 		before = before[:len(before)-1]

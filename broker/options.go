@@ -47,6 +47,8 @@ type Options struct {
 	// ExplainMemory returns the message of problem.MemoryFull. The loops call it, so it must not block. It may be nil.
 	ExplainMemory func() string
 
+	CompressBatches string // see CompressAuto; may be empty
+
 	TagTopics bool // new topics get an engine.Topic.Tag, once every member knows of tags
 
 	Cluster    Cluster // nil: a single node

@@ -25,8 +25,8 @@ func sequenceError(code string, err error) *problem.Error {
 	return &problem.Error{Code: code, Message: err.Error(), FromState: true}
 }
 
-// SequenceBytes is the batch space that AppendSequenced and AllowNull take together, besides the messages.
-const SequenceBytes = 4 * record.SectionHeaderBytes
+// SequenceBytes is the batch space that AppendSequenced, AllowNull and Compressed take together, besides the messages.
+const SequenceBytes = 5 * record.SectionHeaderBytes
 
 // producerEpochMs is where the time in producers' ids begins: 2025. Its 41 bits last until 2094.
 const producerEpochMs = 1_735_689_600_000

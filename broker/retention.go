@@ -267,6 +267,7 @@ func outOfRange(p *engine.Partition) error {
 // measure adds up the sizes of the messages in [from, to); whole tells that all of them were there.
 func measure(r Reader, s record.Stream, from, to uint64) (size uint64, whole bool, err error) {
 	at := from
+	r = KeepCompressed(r, func(sec record.Section) bool { return sec.Base >= from && sec.Base+uint64(sec.Count) <= to })
 	_, err = r.Read(s, from, to, true, func(sec record.Section) bool {
 		if eval.IsGap(&sec) {
 			at = sec.Base
@@ -276,7 +277,7 @@ func measure(r Reader, s record.Stream, from, to uint64) (size uint64, whole boo
 		}
 		end := sec.Base + uint64(sec.Count)
 		if sec.Base == at && end <= to {
-			size += uint64(len(sec.Body))
+			size += uint64(sec.PlainBytes())
 			at = end
 			return true
 		}

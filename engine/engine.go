@@ -100,7 +100,8 @@ type Engine struct {
 
 	indexMemory, offsetMemory, producerMemory topicTally
 
-	configsUsed atomic.Bool // see ConfigsInUse
+	configsUsed    atomic.Bool // see ConfigsInUse
+	compressedUsed atomic.Bool // see CompressedInUse
 }
 
 // New returns an empty engine.

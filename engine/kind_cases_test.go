@@ -159,6 +159,13 @@ var kindCases = map[*stateKind]kindCase{
 		live: bothMessages,
 		cut:  []string{"schema 1; its id now refers to a record without fields"},
 	},
+	&compressedKind: {
+		steps: []func(*world){onT(func(_ *Shard, b *record.Batch, p *Partition) {
+			b.AppendCommand(record.SectionCompressedInUse, p.stream, 0, nil)
+		})},
+		show: func(e *Engine) any { return e.CompressedInUse() },
+		live: bothMessages,
+	},
 	&subjectKind: {
 		steps: []func(*world){
 			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"int"`}) },

@@ -156,29 +156,33 @@ func (m *BatchProduce) End() Append {
 
 func (p *Partition) applyRecords(sec section) error {
 	next := p.next.Load()
-	end := next + uint64(sec.Count)
+	end, size := next+uint64(sec.Count), sec.PlainBytes()
 	switch {
 	case p.rocket != nil:
 		return fmt.Errorf("records of a rocket topic: %w", ErrDiverged)
 	case sec.Base != next:
 		return fmt.Errorf("records start at offset %d, not %d: %w", sec.Base, next, ErrDiverged)
-	case sec.Count == 0 || end < next || len(sec.Body) < int(sec.Count)*record.RecordHeaderBytes:
-		return fmt.Errorf("%d records in %d bytes: %w", sec.Count, len(sec.Body), record.ErrMalformed)
+	case sec.Count == 0 || end < next || size < int(sec.Count)*record.RecordHeaderBytes:
+		return fmt.Errorf("%d records in %d bytes: %w", sec.Count, size, record.ErrMalformed)
 	case sec.live && end > p.assigned:
 		return fmt.Errorf("records end at offset %d, assigned %d: %w", end, p.assigned, ErrDiverged)
 	}
-	if sec.Flags&record.FlagSectionIdem != 0 {
+	if sec.IsCompressed() {
+		if err := p.applyCompressed(sec); err != nil {
+			return err
+		}
+	} else if sec.Flags&record.FlagSectionIdem != 0 {
 		if err := p.applyKeys(sec); err != nil {
 			return err
 		}
 	}
-	p.openIndex(sec.timeMs).add(next, uint64(len(sec.Body)), sec.timeMs)
+	p.openIndex(sec.timeMs).add(next, uint64(size), sec.timeMs)
 	p.countIndex()
 	if sec.Flags&record.FlagSectionDelay != 0 {
 		p.index.addDelays(&sec.Section)
 	}
 	p.next.Store(end)
-	p.bytes.Store(p.bytes.Load() + uint64(len(sec.Body)))
+	p.bytes.Store(p.bytes.Load() + uint64(size))
 	p.assigned = max(p.assigned, end)
 	return nil
 }

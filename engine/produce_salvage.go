@@ -76,7 +76,8 @@ func (v *Salvager) unknownEnd(p *Partition) (open bool, lostMax uint64) {
 		if h.Last > known && h.Ends == nil {
 			open = true
 			if h.Last < v.damage.End {
-				lostMax += h.BytesMax / record.RecordHeaderBytes
+				// Even the log's first compressed sections may have been there.
+				lostMax += h.BytesMax * record.ExpansionMax / record.RecordHeaderBytes
 			}
 		}
 	}

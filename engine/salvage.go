@@ -84,6 +84,9 @@ func (v *Salvager) NotePresent(f record.Frame) error {
 		if sec.Type != record.SectionRecords {
 			continue
 		}
+		if sec.IsCompressed() {
+			v.compressedUsed.Store(true)
+		}
 		h := v.held[sec.Stream]
 		ranges, next := h.ranges, sec.Base+uint64(sec.Count)
 		switch n := len(ranges); {

@@ -6,7 +6,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
-	"ayder/kafka/recordbatch"
+	"ayder/internal/recordbatch"
 )
 
 // Kafka's error codes, by their names in the protocol.

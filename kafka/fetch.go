@@ -15,8 +15,8 @@ import (
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 	"ayder/internal/slow"
-	"ayder/kafka/recordbatch"
 )
 
 // emptyBatchVersionMin is the first version of Fetch that gets batches without records. kafka-go asks in earlier ones,
@@ -513,6 +513,7 @@ func (f *fetch) collectFrom(
 	var m record.Record
 	next = r.offset
 	epochs := epochsOfRecords(f.conn.loop.server.broker.NumberedEpochs(), r.partition)
+	reader = f.keepCompressed(reader, r)
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
 			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {
@@ -527,6 +528,13 @@ func (f *fetch) collectFrom(
 		}
 		if sec.Count > 0 {
 			w.SetEpoch(epochs.ofFrame(sec.FrameMs))
+		}
+		if sec.IsCompressed() {
+			if full = !f.addCompressed(w, r, ends, &sec); !full {
+				next += uint64(sec.Count)
+				full = block && next < r.stats.Next && len(w.Out)+len(sec.Body) > ends[2] // as below
+			}
+			return !full
 		}
 		it, before := sec.Records(), len(w.Out)
 		for it.Skip(int(next - sec.Base)); next < r.stats.Next && it.Read(&m); next++ {

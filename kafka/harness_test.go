@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 	"ayder/kafka"
-	"ayder/kafka/recordbatch"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/kafkawire"

@@ -15,8 +15,8 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 	"ayder/internal/slow"
-	"ayder/kafka/recordbatch"
 	"ayder/netpoll"
 )
 
@@ -62,6 +62,8 @@ type write struct {
 	index   int32
 	batch   recordbatch.Batch
 	reader  recordbatch.Reader
+
+	compressed record.Compressed // the batch, if it is to be stored as it came; otherwise its Count is 0
 
 	partition *engine.Partition
 	configs   engine.Configs // of its topic
@@ -204,6 +206,10 @@ func (p *produce) check() bool {
 			work += p.decompress(w)
 		}
 	}
+	if p.records != nil && len(p.records.b) == 0 { // No memory is reserved for it.
+		p.records.free()
+		p.records = nil
+	}
 	return true
 }
 
@@ -223,12 +229,24 @@ func (p *produce) decompress(w *write) int {
 	if err != nil {
 		return s.options.BatchBytesMax
 	}
+	if w.keepCompressed() {
+		p.records.b = grown[:before]
+		return len(grown) - before
+	}
 	if len(grown) > inlineBytes && !p.reserve(w, len(grown)) {
 		w.batch, w.err = recordbatch.Batch{}, errUploads
 		return produceBytesMax + 1
 	}
 	p.records.b = grown
 	return len(grown) - before
+}
+
+// keepCompressed reports whether a batch that was checked is to be stored as it came.
+func (w *write) keepCompressed() (kept bool) {
+	if b := w.produce.conn.loop.server.broker; b.Compresses(b.Engine().Topic([]byte(w.topic))) {
+		w.compressed, kept = w.batch.KeepCompressed()
+	}
+	return kept
 }
 
 // reserve gets memory for the request and for so many bytes that were decompressed.
@@ -388,7 +406,7 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	if b.Keyless && w.loop.server.broker.Engine().Compacted(p.Stream()) {
 		return nil, 0, problem.KeyRequired
 	}
-	to, err := l.Appender(b.Count, b.StoredBytes+broker.SequenceBytes, p)
+	to, err := w.appender(l)
 	rules := rulesOf(w.configs)
 	if err == nil {
 		err = rules.check(b, int64(to.TimeMs()))
@@ -418,6 +436,23 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 		return to.Batch(), concern, err
 	}
 	return to.Batch(), l.WriteConcern(broker.ConcernAsync, true, false), err
+}
+
+// appender finds space for the batch, in the form in which it is stored.
+func (w *write) appender(l *broker.Loop) (broker.Appender, error) {
+	s, b := w.loop.server, &w.batch
+	switch {
+	case w.compressed.Count == 0:
+	case s.broker.Compresses(s.broker.Engine().TopicByID(w.partition.Stream().Topic)):
+		to, err := l.Appender(b.Count, w.compressed.Size()+broker.SequenceBytes, w.partition)
+		return to.Compressed(&w.compressed), err
+	default: // The topic or the cluster has just changed, which is rare enough to decompress on the loop.
+		w.compressed = record.Compressed{}
+		if _, err := b.Check(nil, s.options.BatchBytesMax); err != nil {
+			return broker.Appender{}, err
+		}
+	}
+	return l.Appender(b.Count, b.StoredBytes+broker.SequenceBytes, w.partition)
 }
 
 // Of the codes that clients retry, only REQUEST_TIMED_OUT leaves open whether a batch is stored.

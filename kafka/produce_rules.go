@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"ayder/engine"
-	"ayder/kafka/recordbatch"
+	"ayder/internal/recordbatch"
 )
 
 // rules is what a topic's configs demand of a producer's batch.

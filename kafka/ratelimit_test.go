@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/recordbatch"
 	"ayder/kafka"
-	"ayder/kafka/recordbatch"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/kafkawire"

@@ -11,8 +11,8 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/recordbatch"
 	"ayder/internal/warn"
-	"ayder/kafka/recordbatch"
 )
 
 // Whatever is not supported is refused twice: with an error that the client can show, and with a line in the log,

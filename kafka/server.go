@@ -32,6 +32,8 @@ type Options struct {
 	Session time.Duration
 	// Rack is the one whose consumers this node serves as a follower.
 	Rack string
+	// CompressedFetch has consumers get compressed batches as they are stored.
+	CompressedFetch bool
 
 	Tokens        *auth.Holder
 	TrustLoopback bool // clients on this machine may do everything without a token

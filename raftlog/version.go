@@ -49,6 +49,8 @@ const (
 
 	FeatureHistory Feature = transport.MinorHistory // an older node would refuse the cursors that this one hands out
 
+	FeatureCompressed Feature = transport.MinorLogins
+
 	FeatureSessions Feature = transport.MinorHistory // an older node would find none in a checkpoint
 
 	FeatureUnchangedHeaders Feature = transport.MinorHeaders // an older leader would push them with the prefix

@@ -76,6 +76,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return s.store.archiveMemory() }, local: true,
 	},
 	{
+		label: "batches", noun: "decompressed batches", advice: "have producers send smaller batches",
+		bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }, local: true,
+	},
+	{
 		label: "connections", noun: "connections", advice: "close idle connections, or lower --conns",
 		bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }, local: true,
 	},

@@ -14,6 +14,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		Failed: log.Err() != nil, Damaged: len(log.Damaged()), Refilled: log.Stats().Refilled.Load(),
 	}
 	m.Log.ColdBytes, m.Log.ColdPlainBytes = log.Compressed()
+	m.Log.ExpandedBytes = log.Expanded().ExpandedBytes
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	m.Log.WriteWindow, m.Log.CommitWindow = log.Window().Size(), s.store.window().Size()

@@ -177,7 +177,7 @@ func (s *Server) brokerOptions() broker.Options {
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
-		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(),
+		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches,
 		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory,
 	}
 	o.Runners = map[string]broker.RunFunc{
@@ -256,7 +256,7 @@ func (s *Server) withKafka(http *api.Server) netpoll.Handler {
 		Election: c.RaftHeartbeat + c.RaftElection,
 		Relay:    func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens:   s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
-		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
+		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout, CompressedFetch: c.KafkaCompressedFetch,
 		JoinDelay: c.KafkaJoinDelay, Session: c.KafkaSession, Rack: c.KafkaRack, RefusedWrites: http.RefusedWrites(),
 	})
 	if cl != nil {

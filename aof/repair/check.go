@@ -13,6 +13,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 )
 
 // Report is what Check found.
@@ -359,7 +360,7 @@ func (a *checker) count(s *format.Segment, f *format.Frame) {
 	a.r.Frames++
 	a.r.Bytes += uint64(f.Size)
 	a.r.Sections += uint64(f.Sections)
-	if err := f.Validate(); err != nil {
+	if err := recordbatch.Validate(&f.Frame); err != nil {
 		a.add(frameDamage(s, f, err))
 		return
 	}

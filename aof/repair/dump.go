@@ -11,6 +11,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 )
 
 // Dump prints the log in dir, including data after damage: one line for each segment, frame, section and record, with
@@ -88,7 +89,14 @@ func (d *dumper) frame(f *format.Frame) {
 }
 
 func (d *dumper) records(sec *record.Section) {
-	it := sec.Records()
+	if c, ok := sec.Compressed(); ok {
+		fmt.Fprintf(d.w, "      compressed: codec %d data %d plain %d\n", c.Codec, len(c.Data), sec.PlainBytes())
+	}
+	plain, err := recordbatch.Expand(*sec, nil)
+	if err != nil {
+		fmt.Fprintf(d.w, "      %v\n", err)
+	}
+	it := plain.Records()
 	for n := sec.Base; ; n++ {
 		rec, ok := it.Next()
 		if !ok {

@@ -12,6 +12,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 )
 
 // source is a segment or spare of the damaged directory, or a copy from a backup.
@@ -161,7 +162,7 @@ func (c *source) scan(fsys aof.FS) error {
 			if !ok {
 				break
 			}
-			if f.Validate() == nil {
+			if recordbatch.Validate(&f.Frame) == nil {
 				c.acked = max(c.acked, f.Durable)
 				found = append(found, foundFrame{f.Index, f.Pos, f.End()})
 			}

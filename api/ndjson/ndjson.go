@@ -126,6 +126,9 @@ func Complete(e, defaults *record.Record, nowMs uint64, stamped bool) *record.Re
 	return e
 }
 
+// HasTime reports whether an envelope that is not completed yet has a time of its own.
+func HasTime(e *record.Record) bool { return e.TimeMs != timeUnset }
+
 // nextLine splits the first line off b, without its newline and what Windows adds: a carriage return before that, and a
 // byte order mark, which any line may have where files were joined. A line of white space is returned empty.
 func nextLine(b []byte) (line, rest []byte) {

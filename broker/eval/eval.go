@@ -29,8 +29,8 @@ type Env struct {
 // Reader finds stored records. One belongs to one goroutine.
 type Reader interface {
 	// Read visits the sections of s that hold offsets of [offset, end), in order, until visit returns
-	// false. Without block it returns aof.ErrCold at the first section that is not in memory. Sections are
-	// valid during the call. Any other error means damage.
+	// false. Without block it returns aof.ErrCold at the first section that is not in memory, or takes long to
+	// decompress. Sections are plain, and valid during the call. Any other error means damage.
 	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
 	// ReadSince is a blocking Read that may skip sections whose records are all known to be older than sinceMs.
 	ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (next uint64, err error)

@@ -15,6 +15,10 @@ type Counters struct {
 	MessagesAppended atomic.Uint64 // messages accepted into a batch
 	MessagesPiped    atomic.Uint64 // those of them that pipelines wrote
 	BytesAppended    atomic.Uint64 // their values and keys
+
+	CompressedBytes      atomic.Uint64 // of the batches that were stored compressed
+	CompressedPlainBytes atomic.Uint64 // that those would have taken otherwise
+
 	MessagesConsumed atomic.Uint64 // messages handed to consumers
 	BytesConsumed    atomic.Uint64 // their values and keys
 	Duplicates       atomic.Uint64 // produces answered from the idempotency window

@@ -123,6 +123,8 @@ type Log struct {
 	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
 
+	ExpandedBytes uint64 // of batches that were decompressed for readers
+
 	ColdBytes, ColdPlainBytes int64 // size of the compressed segments, and of their originals
 
 	Housekeeping [slow.TaskCount]TaskBytes

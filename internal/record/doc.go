@@ -28,5 +28,5 @@
 //	header of a record: name_size u16 | value_size u32 | name | value
 //
 // A section of type SectionRecords holds count records with the offsets base … base+count-1 of
-// one partition. Other types are commands: one body, whose meaning belongs to the engine.
+// one partition, perhaps Compressed. Other types are commands: one body, whose meaning belongs to the engine.
 package record

@@ -95,7 +95,7 @@ type RecordIter struct {
 	err  error
 }
 
-// Records starts at the section's first record; a command has none.
+// Records starts at the section's first record; a command has none. A compressed section must be expanded first.
 func (s *Section) Records() RecordIter {
 	if s.Type != SectionRecords {
 		return RecordIter{}

@@ -46,6 +46,8 @@ const (
 	SectionGroupMetadata SectionType = 26 // a group's committed offset is set, with a client's metadata
 
 	SectionCompaction SectionType = 29 // a topic's compaction is turned on or off, or changed
+
+	SectionCompressedInUse SectionType = 43 // compressed sections may follow
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.
@@ -60,6 +62,9 @@ const FlagSectionAhead uint8 = 1 << 1
 
 // FlagSectionDelay marks a records section in which at least one record has a time of delivery. 0.2.0 never sets it.
 const FlagSectionDelay uint8 = 1 << 2
+
+// FlagSectionCompressed marks a records section whose body is a Compressed. The log's reader expands it.
+const FlagSectionCompressed uint8 = 1 << 3
 
 // Stream names a partition by numbers: the log knows no topic names.
 type Stream struct{ Topic, Partition uint32 }
@@ -170,9 +175,16 @@ func SkipRecords(body []byte, n uint64) (pos int, ok bool) {
 	return pos, true
 }
 
-// validate checks that a records section holds exactly Count well-formed records.
+// validate checks that a records section holds exactly Count well-formed records. Of a compressed one it checks
+// the head.
 func (s *Section) validate() error {
 	if s.Type != SectionRecords {
+		return nil
+	}
+	if s.IsCompressed() {
+		if s.PlainBytes() == 0 || s.Base+uint64(s.Count) < s.Base {
+			return ErrMalformed
+		}
 		return nil
 	}
 	it := s.Records()

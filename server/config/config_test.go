@@ -47,6 +47,7 @@ func TestDefaults(t *testing.T) {
 		KafkaJoinDelay:   3 * time.Second,
 		KafkaSession:     45 * time.Second,
 		CompressAfter:    CompressAuto,
+		CompressBatches:  "auto",
 		Backup:           Backup{Every: 10 * time.Second, Keep: 720 * time.Hour, Reread: 720 * time.Hour},
 		GroupRetention:   35 * 24 * time.Hour,
 		IdempotencyKeys:  1_000_000,

@@ -102,6 +102,10 @@ func listening(c *Config) []setting {
 			"Kafka consumers with this client.rack read from this node; default its node id",
 		},
 		{
+			"kafka-compressed-fetch", "AYDER_KAFKA_COMPRESSED_FETCH", "false", boolean(&c.KafkaCompressedFetch),
+			"send stored batches to Kafka consumers compressed; every consumer needs all four codecs",
+		},
+		{
 			"kafka-join-delay", "AYDER_KAFKA_JOIN_DELAY_MS", "3000", duration(&c.KafkaJoinDelay, 0, hour),
 			"how long a Kafka group waits for more members after its first has joined",
 		},
@@ -192,6 +196,10 @@ func storage(c *Config) []setting {
 			"compress-after", "AYDER_COMPRESS_AFTER_MS", "auto",
 			compressValue{&c.CompressAfter},
 			"age from which segments are compressed; auto: 1h, but off in a directory from before 0.3.0",
+		},
+		{
+			"compress-batches", "AYDER_COMPRESS_BATCHES", "auto", choice(&c.CompressBatches, "auto", "on", "off"),
+			"store large batches compressed; auto: on, but off in a log from before 0.7.0 until it was on once",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),

@@ -54,7 +54,7 @@ var arrows = map[string][]string{
 	// The HTTP face. It writes only through the broker.
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
-		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
+		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing", "internal/recordbatch",
 		"internal/slow", "internal/budget", "internal/warn", "internal/units",
 		"internal/fileformat", "internal/textfile", "internal/audit",
 	},
@@ -91,10 +91,9 @@ var arrows = map[string][]string{
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
 		"internal/slow", "internal/warn", "internal/codec", "internal/audit",
-		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
+		"internal/recordbatch", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
 		"internal/budget", "internal/metrics",
 	},
-	"kafka/recordbatch": {"internal/record"},
 	// Posts the jobs of queue groups.
 	"push": {
 		"broker", "broker/problem", "engine", "internal/budget", "internal/clock", "internal/metrics",
@@ -137,8 +136,10 @@ var arrows = map[string][]string{
 	// Segments, group commit, recovery, reading; knows no topics.
 	"aof": {
 		"aof/internal/...", "internal/record", "internal/slow", "internal/uring", "internal/congestion",
+		"internal/recordbatch",
 	},
-	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
+	"aof/repair":          {"aof", "aof/internal/...", "internal/record", "internal/recordbatch"},
+	"aof/internal/expand": {"internal/budget", "internal/record", "internal/recordbatch"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
 	"aof/internal/plan":   {"aof/internal/disk"},
@@ -167,7 +168,10 @@ var arrows = map[string][]string{
 	"bench/suite": { // simulates days of a continuous backup
 		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore", "internal/clock", "aof",
 	},
-	"tools/...":  {"internal/codec", "internal/record", "internal/authority", "test/testkit/...", "tools/..."},
+	"tools/...": {
+		"internal/codec", "internal/record", "internal/recordbatch", "internal/authority", "test/testkit/...",
+		"tools/...",
+	},
 	"tools/tidy": {},
 }
 
@@ -184,13 +188,13 @@ var modules = map[string][]string{
 	"github.com/petermattis/goid":             {"internal/invariant"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
 	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
-	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
+	"github.com/pierrec/lz4/v4":               {"internal/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "test/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
-		"api", "internal/fileformat", "broker/internal/schema", "kafka/recordbatch", "link",
+		"api", "internal/fileformat", "broker/internal/schema", "internal/recordbatch", "link",
 		"aof/internal/cold", "tools/damagetest", "backup/archive",
 	},
 	"github.com/go-jose/go-jose/v4": {"internal/jwt", "test/testkit/jwttest"},

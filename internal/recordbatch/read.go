@@ -1,4 +1,5 @@
-// Package recordbatch translates between Kafka's record batches (format 2) and the log's records.
+// Package recordbatch translates between Kafka's record batches (format 2) and the log's records. The log's
+// compressed sections hold the records of such a batch, so this is part of the disk format too.
 //
 //	 0 base offset i64 | 8 length i32 | 12 leader epoch i32 | 16 magic i8 | 17 CRC-32C of the rest u32
 //	21 attributes i16 | 23 last offset delta i32 | 27 base time i64 | 35 latest time i64
@@ -61,6 +62,12 @@ type Batch struct {
 	codec   Codec
 	timeMs  int64
 	records []byte
+
+	// For KeepCompressed.
+	sentCodec    Codec
+	sent         []byte
+	payloadBytes int
+	irregular    bool
 }
 
 // Parse reads the header of the one batch that b must be, and verifies its checksum.
@@ -104,6 +111,7 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		if err != nil {
 			return buf, err
 		}
+		b.sentCodec, b.sent = b.codec, b.records
 		b.records = grown[len(buf):]
 		b.codec = None
 		buf = grown
@@ -113,7 +121,7 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 	}
 	const noTime = math.MaxUint64
 	r := b.Records(noTime)
-	b.StoredBytes = 0
+	b.StoredBytes, b.payloadBytes = 0, 0
 	b.OldestMs = math.MaxInt64
 	b.NewestMs = 0
 	for i := range b.Count {
@@ -129,11 +137,13 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 			return buf, fmt.Errorf("%w: the key of record %d has more than %d bytes", ErrInvalid, i, record.KeyBytesMax)
 		}
 		b.StoredBytes += m.Size()
+		b.payloadBytes += len(m.Key) + len(m.Value)
 		b.HasNull, b.Keyless = b.HasNull || m.Null, b.Keyless || !m.HasKey
 		if m.TimeMs != noTime {
 			b.OldestMs, b.NewestMs = min(b.OldestMs, int64(m.TimeMs)), max(b.NewestMs, int64(m.TimeMs))
 		}
 	}
+	b.irregular = r.irregular || b.timeMs < 0
 	if len(r.rest) > 0 {
 		return buf, fmt.Errorf("%w: %d bytes follow its last record", ErrInvalid, len(r.rest))
 	}
@@ -149,6 +159,9 @@ type Reader struct {
 	rest       []byte
 	failed     bool
 	badHeaders bool // they are well formed, but HTTP could not show them
+	stored     bool // the records are in the log already, so no header is bad
+	irregular  bool // a Writer would encode some record in another way, so a consumer might see another one
+	index      int64
 	baseMs     int64
 	nowMs      uint64
 	message    record.Record
@@ -163,23 +176,27 @@ func (b *Batch) Records(nowMs uint64) Reader {
 func (r *Reader) Next() *record.Record {
 	size := r.varint()
 	end := int64(len(r.rest)) - size
-	r.take(1) // attributes, of which there are none
+	attributes := r.take(1) // of which there are none
 	m := &r.message
 	if m.TimeMs = uint64(r.baseMs + r.varint()); int64(m.TimeMs) < 0 {
-		m.TimeMs = r.nowMs
+		m.TimeMs, r.irregular = r.nowMs, true
 	}
-	r.varint() // the offset delta: records are stored in their order
+	if delta := r.varint(); delta != r.index || string(attributes) != "\x00" { // records are stored in their order
+		r.irregular = true
+	}
+	r.index++
 	m.Key = r.bytes()
 	m.Value = r.bytes()
 	m.HasKey = m.Key != nil
 	m.Null = m.Value == nil
 	m.Headers = m.Headers[:0]
 	count := r.varint()
-	r.badHeaders = !r.failed && count > record.HeadersMax
+	r.badHeaders = !r.failed && !r.stored && count > record.HeadersMax
 	for ; count > 0 && !r.failed && !r.badHeaders; count-- {
 		name, value := r.bytes(), r.bytes()
 		r.failed = r.failed || name == nil
-		r.badHeaders = !r.failed && (len(name) > record.HeaderNameMax || !utf8.Valid(name))
+		r.irregular = r.irregular || value == nil
+		r.badHeaders = !r.failed && !r.stored && (len(name) > record.HeaderNameMax || !utf8.Valid(name))
 		m.Headers = record.AppendHeader(m.Headers, name, value)
 	}
 	r.failed = r.failed || count < 0 || int64(len(r.rest)) != end
@@ -197,15 +214,18 @@ func (r *Reader) varint() int64 {
 		r.failed = true
 		return 0
 	}
+	r.irregular = r.irregular || r.rest[n-1] == 0
 	r.rest = r.rest[n:]
 	return v
 }
 
 // bytes returns nil for null.
 func (r *Reader) bytes() []byte {
-	if n := r.varint(); n >= 0 {
+	n := r.varint()
+	if n >= 0 {
 		return r.take(n)
 	}
+	r.irregular = r.irregular || n != -1
 	return nil
 }
 

@@ -31,7 +31,8 @@ const (
 	// SnappyRatioMax bounds how many bytes a byte of Snappy stands for.
 	SnappyRatioMax = 22
 
-	zstdWindowMax = 8 << 20 // what levels up to 19 use
+	zstdRatioUsual = 8
+	zstdWindowMax  = 8 << 20 // what levels up to 19 use
 
 	// Java's clients put Snappy in the framing of the library xerial: this, two versions, and blocks with a length.
 	xerialMagic       = "\x82SNAPPY\x00"
@@ -45,7 +46,8 @@ var (
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	zstdReaders = sync.Pool{New: func() any {
 		// The options are valid, and with a concurrency of 1 there is no goroutine to close.
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowMax))
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowMax),
+			zstd.WithDecodeAllCapLimit(true))
 		return d
 	}}
 )
@@ -68,11 +70,7 @@ func decompress(dst, src []byte, codec Codec, limit int) (_ []byte, err error) {
 		r.Reset(bytes.NewReader(src))
 		dst, err = appendAll(dst, r, end)
 	case Zstd:
-		r := zstdReaders.Get().(*zstd.Decoder)
-		defer zstdReaders.Put(r)
-		if err = r.Reset(bytes.NewReader(src)); err == nil {
-			dst, err = appendAll(dst, r, end)
-		}
+		dst, err = appendZstd(dst, src, end)
 	default:
 		err = fmt.Errorf("unknown codec %d", codec)
 	}
@@ -101,6 +99,22 @@ func appendAll(dst []byte, r io.Reader, end int) ([]byte, error) {
 			return nil, err
 		}
 	}
+}
+
+// appendZstd decodes straight into dst if that has the capacity, which needs no window and saves a copy.
+func appendZstd(dst, src []byte, end int) ([]byte, error) {
+	d := zstdReaders.Get().(*zstd.Decoder)
+	defer zstdReaders.Put(d)
+	dst = slices.Grow(dst, min(zstdRatioUsual*len(src), end-len(dst)))
+	out, err := d.DecodeAll(src, dst[len(dst):len(dst):min(cap(dst), end+decoderSlack)])
+	if err == nil && len(dst)+len(out) <= end {
+		return append(dst, out...), nil
+	}
+	if err := d.Reset(bytes.NewReader(src)); err != nil {
+		return nil, err
+	}
+	defer func() { _ = d.Reset(nil) }() // or the next DecodeAll would wait for this stream to end
+	return appendAll(dst, d, end)
 }
 
 func appendSnappy(dst, src []byte, end int) (_ []byte, err error) {

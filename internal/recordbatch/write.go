@@ -14,12 +14,13 @@ import (
 // OverheadBytes is about what a batch with one record takes besides that record's size in the log.
 const OverheadBytes = headerBytes + 16
 
-// Writer appends records to Out, as uncompressed batches without a producer.
+// Writer appends records to Out, as batches without a producer.
 type Writer struct {
 	Out []byte
 
 	start         int // of the open batch in Out
 	count         int // 0: none is open
+	codec         Codec
 	epoch         int32
 	base          uint64
 	baseMs, maxMs int64
@@ -35,12 +36,13 @@ func (w *Writer) SetEpoch(epoch int32) {
 
 // Add appends m as the record at offset, unless Out would become longer than limit.
 func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
-	if w.count > 0 && offset != w.base+uint64(w.count) {
+	if w.count > 0 && (offset != w.base+uint64(w.count) || w.codec != None) {
 		w.Finish()
 	}
 	timeMs, at := int64(min(m.TimeMs, math.MaxInt64)), len(w.Out)
 	if w.count == 0 {
 		w.start = at
+		w.codec = None
 		w.base = offset
 		w.baseMs = timeMs
 		w.maxMs = timeMs
@@ -83,6 +85,20 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 	return true
 }
 
+// AddCompressed appends the records from offset on as a batch of their own, unless Out would become longer than limit.
+func (w *Writer) AddCompressed(offset uint64, c *record.Compressed, limit int) bool {
+	if len(w.Out)+headerBytes+len(c.Data) > limit {
+		return false
+	}
+	w.Finish()
+	w.start, w.codec = len(w.Out), Codec(c.Codec)
+	w.base, w.count = offset, c.Count
+	w.baseMs, w.maxMs = int64(c.BaseMs), int64(c.NewestMs)
+	w.Out = append(w.Out, make([]byte, headerBytes)...)
+	w.Out = append(w.Out, c.Data...)
+	return true
+}
+
 // SkipTo appends a batch without records, after which a consumer continues at offset. Kafka leaves such batches
 // where it has compacted a log.
 func (w *Writer) SkipTo(offset uint64) {
@@ -92,27 +108,27 @@ func (w *Writer) SkipTo(offset uint64) {
 	w.baseMs = -1
 	w.maxMs = -1
 	w.Out = append(w.Out, make([]byte, headerBytes)...)
-	w.seal(0)
+	w.seal(0, None)
 }
 
 // StretchTo completes the open batch, if there is one, so that a consumer continues at offset. It then looks like a
 // batch of Kafka's whose last records were compacted away.
 func (w *Writer) StretchTo(offset uint64) {
 	if w.count > 0 {
-		w.seal(min(offset-1-w.base, math.MaxInt32))
+		w.seal(min(offset-1-w.base, math.MaxInt32), w.codec)
 	}
 }
 
 // Finish completes the open batch, if there is one.
 func (w *Writer) Finish() { w.StretchTo(w.base + uint64(w.count)) }
 
-func (w *Writer) seal(lastDelta uint64) {
+func (w *Writer) seal(lastDelta uint64, codec Codec) {
 	be, b := binary.BigEndian, w.Out[w.start:]
 	be.PutUint64(b, w.base)
 	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
 	be.PutUint32(b[12:], uint32(cmp.Or(w.epoch, -1)))
 	b[magicAt] = magic
-	be.PutUint16(b[checkedAt:], 0) // attributes
+	be.PutUint16(b[checkedAt:], uint16(codec)) // attributes
 	be.PutUint32(b[23:], uint32(lastDelta))
 	be.PutUint64(b[27:], uint64(w.baseMs))
 	be.PutUint64(b[35:], uint64(w.maxMs))

@@ -1,0 +1,223 @@
+// Package expand keeps the compressed sections that were read lately in their plain form, so that a batch is
+// decompressed once for all its pages and readers.
+package expand
+
+import (
+	"container/list"
+	"errors"
+	"sync"
+	"time"
+
+	"ayder/internal/budget"
+	"ayder/internal/record"
+	"ayder/internal/recordbatch"
+)
+
+const (
+	entryBytes   = 320              // of an entry, besides its records
+	spareDivisor = 4                // 1/n of the memory is buffers that wait for their next use
+	sweepEvery   = 10 * time.Second // an entry goes if nobody has used it between two sweeps
+)
+
+// ErrAbsent says that a section is not in the cache, and that the caller's Effort does not allow getting it.
+var ErrAbsent = errors.New("the section is not expanded")
+
+// Effort is what a caller will do for a section that is not in the cache.
+type Effort uint8
+
+// The efforts.
+const (
+	LookOnly Effort = iota
+	NoWait          // it expands the section, unless another goroutine is doing so
+	Wait            // it waits for that one, or for its turn to expand
+)
+
+// Cache drops the entries that were used least recently. It exceeds its limit only by the sections that are being
+// visited, of which each reader has one, or by a single section that is larger. Any goroutine may use it.
+type Cache struct {
+	limit   int
+	buffers *budget.Buffers
+	turns   chan struct{} // limit the decoders' memory
+
+	mu       sync.Mutex
+	entries  map[key]*entry
+	recent   list.List // the last used comes first
+	sweeping bool      // the timer is set
+	stats    Stats
+}
+
+// Stats are a cache's figures.
+type Stats struct {
+	Bytes         int    // that it holds
+	ExpandedBytes uint64 // of records that were decompressed
+}
+
+// key names records, which no rewrite changes.
+type key struct {
+	stream record.Stream
+	base   uint64
+	count  uint32
+}
+
+type entry struct {
+	key   key
+	ready chan struct{} // closed once body and err are set
+	body  []byte
+	err   error
+
+	// Under the cache's lock.
+	size  int
+	users int
+	used  bool          // since the last sweep
+	place *list.Element // nil once it is removed
+}
+
+// NewCache returns a cache for about so many bytes.
+func NewCache(bytes int) *Cache {
+	return &Cache{
+		limit: bytes - bytes/spareDivisor, buffers: budget.NewBuffers(bytes / spareDivisor),
+		turns: make(chan struct{}, max(1, bytes/record.ExpandedBytesMax)), entries: map[key]*entry{},
+	}
+}
+
+// Visit calls fn with the plain form of a compressed section, which is valid during the call, and returns its result.
+// expanded is how many bytes this call has decompressed.
+func (c *Cache) Visit(
+	sec record.Section, effort Effort, fn func(record.Section) bool,
+) (more bool, expanded int, err error) {
+	e, isNew := c.acquire(&sec, effort)
+	if e == nil {
+		return false, 0, ErrAbsent
+	}
+	defer c.release(e)
+	if isNew {
+		c.fill(e, sec, effort)
+		expanded = len(e.body)
+	}
+	<-e.ready
+	if e.err != nil {
+		return false, 0, e.err
+	}
+	sec.Flags &^= record.FlagSectionCompressed
+	sec.Body = e.body
+	return fn(sec), expanded, nil
+}
+
+func (c *Cache) acquire(sec *record.Section, effort Effort) (e *entry, isNew bool) {
+	k := key{sec.Stream, sec.Base, sec.Count}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch e = c.entries[k]; {
+	case e == nil && effort == LookOnly, e != nil && effort != Wait && !e.isReady():
+		return nil, false
+	case e == nil:
+		e, isNew = &entry{key: k, ready: make(chan struct{})}, true
+		c.entries[k], e.place = e, c.recent.PushFront(e)
+		c.resize(e, sec.PlainBytes())
+		c.sweepLater()
+	default:
+		c.recent.MoveToFront(e.place)
+	}
+	e.users++
+	e.used = true
+	return e, isNew
+}
+
+func (e *entry) isReady() bool {
+	select {
+	case <-e.ready:
+		return true
+	default:
+		return false
+	}
+}
+
+func (c *Cache) fill(e *entry, sec record.Section, effort Effort) {
+	defer close(e.ready)
+	if effort == Wait {
+		c.turns <- struct{}{}
+		defer func() { <-c.turns }()
+	}
+	plain, err := recordbatch.Expand(sec, c.buffers.Get(sec.PlainBytes()))
+	e.body, e.err = plain.Body, err
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stats.ExpandedBytes += uint64(len(e.body))
+	switch {
+	case e.place == nil:
+	case err != nil:
+		c.remove(e)
+	default:
+		c.resize(e, cap(e.body))
+	}
+}
+
+// resize counts the memory of an entry, and makes room for it. Under mu.
+func (c *Cache) resize(e *entry, bytes int) {
+	c.stats.Bytes += entryBytes + bytes - e.size
+	e.size = entryBytes + bytes
+	for c.stats.Bytes > c.limit && c.recent.Len() > 1 {
+		c.remove(c.oldest())
+	}
+}
+
+func (c *Cache) oldest() *entry { return c.recent.Back().Value.(*entry) }
+
+// remove leaves the entry's memory to those who still use it. Under mu.
+func (c *Cache) remove(e *entry) {
+	delete(c.entries, e.key)
+	c.recent.Remove(e.place)
+	e.place = nil
+	c.freeIfUnused(e)
+	c.stats.Bytes -= e.size
+}
+
+func (c *Cache) release(e *entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.users--
+	c.freeIfUnused(e)
+}
+
+func (c *Cache) freeIfUnused(e *entry) {
+	if e.users == 0 && e.place == nil {
+		c.buffers.Put(e.body)
+	}
+}
+
+// sweepLater sets no timer while the cache is empty, so that an idle server sleeps. Under mu.
+func (c *Cache) sweepLater() {
+	if !c.sweeping && c.recent.Len() > 0 {
+		c.sweeping = true
+		time.AfterFunc(sweepEvery, c.sweep)
+	}
+}
+
+func (c *Cache) sweep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.recent.Len() > 0 && !c.oldest().used {
+		c.remove(c.oldest())
+	}
+	for _, e := range c.entries {
+		e.used = false
+	}
+	c.sweeping = false
+	c.sweepLater()
+}
+
+// Clear removes all entries.
+func (c *Cache) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.recent.Len() > 0 {
+		c.remove(c.oldest())
+	}
+}
+
+// Stats returns the figures of this moment.
+func (c *Cache) Stats() Stats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stats
+}

@@ -1,0 +1,79 @@
+package broker
+
+import (
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// The values of Options.CompressBatches. Any other stands for CompressOff.
+const (
+	CompressAuto = "auto" // on if no earlier release has written to the log, or if it has compressed batches already
+	CompressOn   = "on"
+	CompressOff  = "off"
+)
+
+// Compresses reports whether batches for t, which may be nil, are stored compressed. Any goroutine may ask.
+//
+// Those of a compacted topic are not. Compaction leaves single messages of a batch, which would take more space than
+// all of it did.
+func (b *Broker) Compresses(t *engine.Topic) bool {
+	o := &b.options
+	switch mode := o.CompressBatches; {
+	case mode != CompressAuto && mode != CompressOn, t == nil, t.Mode() == engine.Rocket, t.Compacted():
+		return false
+	case o.Engine.CompressedInUse(): // which proves that every member can read them, even a silent one
+		return true
+	default:
+		return (mode == CompressOn || b.loggedEpochs().compressByDefault()) && o.allSupport(raftlog.FeatureCompressed)
+	}
+}
+
+func (list *epochList) compressByDefault() bool {
+	return len(list.all) > 0 && list.all[len(list.all)-1].Compress
+}
+
+// nextEpochCompresses returns LogEpoch.Compress for the epoch that is being logged.
+func (b *Broker) nextEpochCompresses() bool {
+	if older := b.options.AnyUnsupported; older != nil && older(raftlog.FeatureCompressed) {
+		return false
+	}
+	return b.loggedEpochs().compressByDefault() || b.Engine().Unused()
+}
+
+// Compressed returns an Appender whose AppendAll and AppendSequenced store c, and ask for no message. The caller has
+// checked Compresses in this turn. With nil they work as usual.
+func (a Appender) Compressed(c *record.Compressed) Appender {
+	a.compressed = c
+	return a
+}
+
+// compressedReader is the log's own Reader: see aof.Reader.
+type compressedReader interface {
+	Reader
+	ReadCompressed(
+		s record.Stream, offset, end uint64, block bool, keep, visit func(record.Section) bool,
+	) (uint64, error)
+}
+
+// KeepCompressed returns a Reader like r, whose Read may leave those sections compressed for which keep returns true.
+func KeepCompressed(r Reader, keep func(record.Section) bool) Reader {
+	topics, _ := r.(topicReader)
+	log, ok := topics.log.(compressedReader)
+	if !ok || !topics.engine.CompressedInUse() {
+		return r
+	}
+	topics.log = keepingReader{log, keep}
+	return topics
+}
+
+type keepingReader struct {
+	compressedReader
+	keep func(record.Section) bool
+}
+
+func (r keepingReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	return r.ReadCompressed(s, offset, end, block, r.keep, visit)
+}
