@@ -7,6 +7,7 @@ type request struct {
 	audit.Write
 	ndjson bool
 	bulky  bool // a single message that is much longer than the others
+	wordy  bool // lines that are long and alike, so that the server compresses them
 }
 
 // page is what one connection sent in one round.

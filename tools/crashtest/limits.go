@@ -16,6 +16,8 @@ const (
 	bulkyRequests  = 64      // the first are up to largeBytes longer
 	zeroedRequests = 40      // of these, so many use up the segments that a start has filled with zeros
 	ndjsonEvery    = 4       // one request in so many is NDJSON
+	wordyEvery     = 8       // and of those, one in so many has lines
+	wordyBytes     = 4 << 10 // that are so much longer
 	repeatEvery    = 8       // with keys, one request in so many is sent twice in a row
 	fullAuditEvery = 5       // rounds
 	diskBytes      = 3 << 30 // of the file system in mode fs; the file is sparse

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"math/rand/v2"
 	"strconv"
@@ -89,6 +90,10 @@ func appendPayload(b []byte, seed uint64, n name, ndjson bool) []byte {
 // appendMessage appends one of the request's messages.
 func (r *request) appendMessage(b []byte, seed uint64, n name) []byte {
 	b = appendPayload(b, seed, n, r.ndjson)
+	if r.wordy {
+		b = append(b[:len(b)-1], bytes.Repeat(appendName(nil, seed, n), wordyBytes/nameBytes)...)
+		return append(b, '"')
+	}
 	if !r.bulky {
 		return b
 	}

@@ -83,6 +83,7 @@ func (p *producer) compose() {
 		r := request{Write: audit.Write{Partition: p.random.IntN(partitions), Lines: 1}}
 		if r.bulky = p.waves && number%waveRequests < bulkyRequests; !r.bulky && p.random.IntN(ndjsonEvery) == 0 {
 			r.ndjson, r.Lines = true, uint16(1+p.random.IntN(linesMax))
+			r.wordy = p.random.IntN(wordyEvery) == 0
 		}
 		p.page.requests = append(p.page.requests, r)
 		p.append(number)

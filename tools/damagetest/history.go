@@ -42,6 +42,14 @@ func (r *round) value(bytesMax int) []byte {
 	return b[:size]
 }
 
+// similarValues are a batch that the server compresses.
+func (r *round) similarValues() (values [][]byte) {
+	for range 12 {
+		values = append(values, slices.Insert(r.value(500), 1, bytes.Repeat([]byte("alike "), 500)...))
+	}
+	return values
+}
+
 func (r *round) bulkTopic() string { return fmt.Sprint("bulk", r.bulk) }
 
 func (r *round) write() {
@@ -53,6 +61,8 @@ func (r *round) write() {
 			index = r.put(place{offset: r.rand.Uint64N(keys)}, r.value(2000))
 		case n == 1:
 			index = r.produce("events", r.value(100), r.value(3000), r.value(100))
+		case n == 9:
+			index = r.produce("events", r.similarValues()...)
 		case n < 6 && bulky:
 			index = r.produce(r.bulkTopic(), r.value(bulkBytesMax))
 		default:

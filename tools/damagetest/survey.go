@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 )
 
 // survey is the oracle's own reading of a data directory or a backup, by docs/FORMAT.md and without package aof, whose
@@ -102,6 +103,7 @@ func addValues(to map[sum]bool, f *record.Frame) {
 		if section.Type != record.SectionRecords {
 			continue
 		}
+		section, _ = recordbatch.Expand(section, nil) // a damaged one has no records
 		records := section.Records()
 		for r, ok := records.Next(); ok; r, ok = records.Next() {
 			to[sumOf(r.Value)] = true

@@ -72,16 +72,15 @@ func (s *survey) stripe(layout codec.Reader, nextBlock func(size int) []byte, he
 	}
 }
 
-// appendSections appends the sections of records in a block, with nothing but their counts and bodies.
+// appendSections appends the sections of records in a block, with nothing but their counts, flags and bodies.
 func appendSections(b []byte, runs codec.Reader) []byte {
 	for runs.Len() > 0 {
 		_, _ = runs.Uvarint(), runs.Uvarint()
 		for heads, bodies := codec.NewReader(runs.Prefixed()), codec.NewReader(runs.Prefixed()); heads.Len() > 0; {
-			count := heads.Uvarint()
+			count, flags := heads.Uvarint(), heads.Uvarint()
 			_ = heads.Uvarint()
 			_ = heads.Uvarint()
-			_ = heads.Uvarint()
-			sec := record.Section{Type: record.SectionRecords, Count: uint32(count)}
+			sec := record.Section{Type: record.SectionRecords, Flags: uint8(flags), Count: uint32(count)}
 			sec.Body = bodies.Bytes(heads.Uvarint())
 			if count > 0 {
 				b = sec.AppendTo(b)

@@ -11,6 +11,8 @@
 //	basics ADDR TOPIC TIME_MS    does what clients_test.go describes, and prints what it has read
 //	member ADDR TOPIC GROUP      reads as a member of a group until it is killed, and prints each value
 //
+// Java, librdkafka, franz-go and Sarama also have the command write, which only writes the records of basics.
+//
 // The clients that know the newer protocol of groups have a second driver, which members_test.go describes. They are
 // Java, librdkafka and franz-go, and run while leaders are killed and cut off.
 //

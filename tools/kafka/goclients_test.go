@@ -27,18 +27,20 @@ var ctx = context.Background()
 
 func driveGo(name string, args []string) {
 	driver := map[string]struct {
-		basics func(addr, topic string, at time.Time)
-		member func(addr, topic, group string)
+		basics, write func(addr, topic string, at time.Time)
+		member        func(addr, topic, group string)
 	}{
-		"franz-go": {franzBasics, franzMember},
-		"sarama":   {saramaBasics, saramaMember},
-		"kafka-go": {segmentBasics, segmentMember},
+		"franz-go": {franzBasics, franzWrite, franzMember},
+		"sarama":   {saramaBasics, saramaWrite, saramaMember},
+		"kafka-go": {segmentBasics, nil, segmentMember},
 	}[name]
 	switch args[0] {
 	case "members":
 		franzMembers(args[1], args[2])
 	case "member":
 		driver.member(args[1], args[2], args[3])
+	case "write":
+		driver.write(args[1], args[2], time.UnixMilli(get(strconv.ParseInt(args[3], 10, 64))))
 	default:
 		driver.basics(args[1], args[2], time.UnixMilli(get(strconv.ParseInt(args[3], 10, 64))))
 	}
@@ -57,10 +59,7 @@ func get[T any](v T, err error) T {
 
 func after(at time.Time, ms int) time.Time { return at.Add(time.Duration(ms) * time.Millisecond) }
 
-func franzBasics(addr, topic string, at time.Time) {
-	c := get(kgo.NewClient(kgo.SeedBrokers(addr)))
-	admin := kadm.NewClient(c)
-	get(admin.CreateTopic(ctx, 1, 1, nil, topic))
+func franzWrite(addr, topic string, at time.Time) {
 	for k, codec := range []kgo.CompressionCodec{
 		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(),
 		kgo.Lz4Compression(), kgo.ZstdCompression(),
@@ -72,10 +71,20 @@ func franzBasics(addr, topic string, at time.Time) {
 			r.Key, r.Value = sample(n)
 			records = append(records, r)
 		}
-		p := get(kgo.NewClient(kgo.SeedBrokers(addr), kgo.ProducerBatchCompression(codec)))
-		check(p.ProduceSync(ctx, records...).FirstErr())
+		p := get(kgo.NewClient(kgo.SeedBrokers(addr), kgo.ProducerBatchCompression(codec), kgo.ManualFlushing()))
+		for _, r := range records {
+			p.Produce(ctx, r, func(_ *kgo.Record, err error) { check(err) })
+		}
+		check(p.Flush(ctx))
 		p.Close()
 	}
+}
+
+func franzBasics(addr, topic string, at time.Time) {
+	c := get(kgo.NewClient(kgo.SeedBrokers(addr)))
+	admin := kadm.NewClient(c)
+	get(admin.CreateTopic(ctx, 1, 1, nil, topic))
+	franzWrite(addr, topic, at)
 	reader := get(kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(topic)))
 	for n := 0; n < sampleRecords; {
 		for _, r := range reader.PollFetches(ctx).Records() {
@@ -114,16 +123,13 @@ func franzMember(addr, topic, group string) {
 	}
 }
 
-func saramaBasics(addr, topic string, at time.Time) {
-	addrs := []string{addr}
-	c := get(sarama.NewClient(addrs, nil))
-	admin := get(sarama.NewClusterAdminFromClient(c))
-	check(admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false))
+func saramaWrite(addr, topic string, at time.Time) {
 	for codec := range 5 {
 		config := sarama.NewConfig()
 		config.Producer.Compression, config.Producer.Return.Successes = sarama.CompressionCodec(codec), true
 		config.Producer.Idempotent, config.Producer.RequiredAcks = true, sarama.WaitForAll
 		config.Net.MaxOpenRequests = 1
+		config.Producer.Flush.Messages, config.Producer.Flush.Frequency = 20, time.Minute
 		var messages []*sarama.ProducerMessage
 		for n := 20 * codec; n < 20*codec+20; n++ {
 			key, value := sample(n)
@@ -134,10 +140,18 @@ func saramaBasics(addr, topic string, at time.Time) {
 				},
 			})
 		}
-		p := get(sarama.NewSyncProducer(addrs, config))
+		p := get(sarama.NewSyncProducer([]string{addr}, config))
 		check(p.SendMessages(messages))
 		check(p.Close())
 	}
+}
+
+func saramaBasics(addr, topic string, at time.Time) {
+	addrs := []string{addr}
+	c := get(sarama.NewClient(addrs, nil))
+	admin := get(sarama.NewClusterAdminFromClient(c))
+	check(admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false))
+	saramaWrite(addr, topic, at)
 	reader := get(get(sarama.NewConsumer(addrs, nil)).ConsumePartition(topic, 0, sarama.OffsetOldest))
 	for range sampleRecords {
 		m := <-reader.Messages()

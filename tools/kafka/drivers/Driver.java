@@ -30,6 +30,7 @@ public class Driver {
         switch (args[0]) {
             case "member" -> member(args[2], args[3]);
             case "transaction" -> producer("transactional.id", "t").initTransactions();
+            case "write" -> write(args[2], Long.parseLong(args[3]));
             default -> basics(args[2], Long.parseLong(args[3]));
         }
     }
@@ -41,20 +42,25 @@ public class Driver {
         while (true) c.poll(Duration.ofMillis(200)).forEach(r -> System.out.println(r.value()));
     }
 
+    static int write(String topic, long timeMs) {
+        int n = 0;
+        for (String codec : List.of("none", "gzip", "snappy", "lz4", "zstd")) {
+            try (var p = producer("compression.type", codec, "linger.ms", "60000")) {
+                for (int i = 0; i < 20; i++, n++) {
+                    String value = i == 2 ? null : i == 3 ? "" : "v" + n + "x".repeat(100);
+                    var r = new ProducerRecord<>(topic, 0, timeMs + n, i == 1 ? null : "k" + n, value);
+                    r.headers().add("h", "a".getBytes()).add("h", "b".getBytes());
+                    p.send(r);
+                }
+            }
+        }
+        return n;
+    }
+
     static void basics(String topic, long timeMs) throws Exception {
         try (var admin = Admin.create(with()); var c = consumer()) {
             admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
-            int n = 0;
-            for (String codec : List.of("none", "gzip", "snappy", "lz4", "zstd")) {
-                try (var p = producer("compression.type", codec)) {
-                    for (int i = 0; i < 20; i++, n++) {
-                        String value = i == 2 ? null : i == 3 ? "" : "v" + n + "x".repeat(100);
-                        var r = new ProducerRecord<>(topic, 0, timeMs + n, i == 1 ? null : "k" + n, value);
-                        r.headers().add("h", "a".getBytes()).add("h", "b".getBytes());
-                        p.send(r);
-                    }
-                }
-            }
+            int n = write(topic, timeMs);
             var first = new TopicPartition(topic, 0);
             c.assign(List.of(first));
             c.seekToBeginning(List.of(first));

@@ -28,17 +28,22 @@ def member(group):
             print(text(m.value()), flush=True)
 
 
-def basics(time_ms):
-    admin = AdminClient(base)
-    result(admin.create_topics([NewTopic(topic, 1, 1)]))
+def write(time_ms: int) -> None:
     for k, codec in enumerate(["none", "gzip", "snappy", "lz4", "zstd"]):
-        p = Producer({**base, "compression.type": codec, "enable.idempotence": True})
+        p = Producer({**base, "compression.type": codec, "enable.idempotence": True, "linger.ms": 60000})
+        p.list_topics(topic)  # or the first record may go in a batch of its own
         for i in range(20):
             n = 20 * k + i
             value = None if i == 2 else "" if i == 3 else f"v{n}" + "x" * 100
             p.produce(topic, value, None if i == 1 else f"k{n}", partition=0, timestamp=time_ms + n,
                       headers=[("h", "a"), ("h", "b")])
         p.flush()
+
+
+def basics(time_ms):
+    admin = AdminClient(base)
+    result(admin.create_topics([NewTopic(topic, 1, 1)]))
+    write(time_ms)
     c = Consumer({**base, "group.id": topic, "enable.auto.commit": False, "check.crcs": True})
     c.assign([TopicPartition(topic, 0, 0)])
     for m in c.consume(100, 60):
@@ -59,6 +64,8 @@ def basics(time_ms):
 
 if command == "member":
     member(last)
+elif command == "write":
+    write(int(last))
 elif command == "transaction":
     Producer({**base, "transactional.id": "t"}).init_transactions(5)
 else:

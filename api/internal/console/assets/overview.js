@@ -72,7 +72,8 @@ class Activity {
       moving('bytes', grown('bytes'), `${bytes(now.bytes)} since the start`);
     }
     moving('requests', grown('requests'), `${count(now.connections)} connections to this node`);
-    const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`];
+    const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`,
+      now.batches && `new batches compressed to ${Math.round(100 * now.batches / now.batchesOriginal)}%`];
     this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', notes.filter(Boolean).join(' · '));
     this.memory.hidden = !now.held.length;
     this.memory.textContent = `Most of this node's memory is held by: ${now.held.map(([kind, size]) => `${kind} ${bytes(size)}`).join(', ')}.`;
@@ -97,5 +98,6 @@ function read(metrics) {
     connections: sum('ayder_http_connections'), diskFree: sum('ayder_disk_free_bytes'), diskSize: sum('ayder_disk_size_bytes'),
     backupEvery: sum('ayder_backup_interval_seconds'), backupAge: sum('ayder_backup_age_seconds'),
     compressed: sum('ayder_log_compressed_bytes'), original: sum('ayder_log_compressed_original_bytes'),
+    batches: sum('ayder_batch_compressed_bytes_total'), batchesOriginal: sum('ayder_batch_compressed_original_bytes_total'),
   };
 }
