@@ -33,12 +33,12 @@ func (list *epochList) compressByDefault() bool {
 	return len(list.all) > 0 && list.all[len(list.all)-1].Compress
 }
 
-// nextEpochCompresses returns LogEpoch.Compress for the epoch that is being logged.
-func (b *Broker) nextEpochCompresses() bool {
+// epochCompresses returns LogEpoch.Compress for the epoch that is being logged.
+func (b *Broker) epochCompresses(e *ownEpoch) bool {
 	if older := b.options.AnyUnsupported; older != nil && older(raftlog.FeatureCompressed) {
 		return false
 	}
-	return b.loggedEpochs().compressByDefault() || b.Engine().Unused()
+	return e.Compress || b.loggedEpochs().compressByDefault()
 }
 
 // Compressed returns an Appender whose AppendAll and AppendSequenced store c, and ask for no message. The caller has

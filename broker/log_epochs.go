@@ -200,6 +200,7 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 		BeganMs: max(b.clock.now(), afterMs+1),
 	}
 	epoch.StreamsFrom = b.Engine().StreamsEnd()
+	epoch.Compress = b.Engine().Unused()
 	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
 		epoch.AfterIndex, epoch.RestoredMs = end.Index, epoch.BeganMs
 	}
@@ -281,7 +282,7 @@ func (l *Loop) addEpoch(to *record.Batch) {
 	if !due {
 		return
 	}
-	entry.Compress = b.nextEpochCompresses()
+	entry.Compress = b.epochCompresses(e)
 	before := b.loggedEpochs().all
 	if endsWith(before, e) { // it was logged without a number
 		before = before[:len(before)-1]

@@ -73,7 +73,9 @@ func (s *Section) Compressed() (Compressed, bool) {
 		return Compressed{}, false
 	}
 	size := func(at int) int64 { return int64(le.Uint32(b[at:])) }
-	records, payload, encoded := size(24), size(28), size(32)
+	records := size(24)
+	payload := size(28)
+	encoded := size(32)
 	dataAt := compressedHeadBytes + int64(le.Uint16(b[6:]))
 	dataEnd := dataAt + size(36)
 	if s.Count == 0 || dataEnd > int64(len(b)) || records > ExpandedBytesMax || encoded > 2*records ||

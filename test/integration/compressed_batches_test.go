@@ -51,7 +51,7 @@ func everyNth(nth int, field string) func(int) string {
 func allOf(t *testing.T, c *testkit.Client, topic string, partition int, from uint64) (all []testkit.Message) {
 	t.Helper()
 	for {
-		page, err := c.Consume(topic, partition, from, "&encoding=b64&limit=250")
+		page, err := c.Consume(topic, partition, from, "&limit=250")
 		testkit.Must(t, err)
 		if page.Count == 0 {
 			return all
