@@ -154,6 +154,7 @@ func TestReadersShareADecompressedBatch(t *testing.T) {
 }
 
 func TestCompressedBatchesThroughHousekeeping(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
 	s.HoldBackground()

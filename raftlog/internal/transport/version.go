@@ -17,7 +17,7 @@ const (
 	MinorReaders             // that no reader waits, in answers to AppendEntries
 	MinorHistory             // cursors, event ids and receipts that name their history; the keys' budget
 	MinorHeaders             // the headers that a push sends unchanged
-	MinorLogins              // issuers' keys can be pulled; a push can pass on the headers of Standard Webhooks
+	MinorLogins              // pulls of issuers' keys; the headers of Standard Webhooks in a push; compressed batches
 	minorEnd
 )
 
