@@ -25,6 +25,8 @@ func retain(w *world) {
 			w.produceBulk()
 		case n < 35:
 			w.produceBrief()
+		case n < 39:
+			w.produceLines("keep", rand.N(2))
 		case n < 60:
 			w.produce("keep", rand.N(2), w.upTo(3000))
 		case n < 75:
