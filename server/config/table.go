@@ -199,7 +199,7 @@ func storage(c *Config) []setting {
 		},
 		{
 			"compress-batches", "AYDER_COMPRESS_BATCHES", "auto", choice(&c.CompressBatches, "auto", "on", "off"),
-			"store large batches compressed; auto: on, but off in a log from before 0.7.0 until it was on once",
+			"store large batches compressed; auto: on, but off in a log from before 0.7.0",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),
