@@ -26,7 +26,7 @@ func (c *Client) classify(q *Request, err error) (temporary, uncertain bool) {
 	switch {
 	case !q.refusedAt.IsZero() && time.Since(q.refusedAt) >= c.options.RetryFor:
 	case isUnauthorized(err):
-		temporary = q.ofTask() && c.tokens.mayBeLate()
+		temporary = c.options.WaitForToken && q.ofTask() && c.tokens.mayBeLate()
 	case failedOnTheWay(err):
 		temporary = temporary || q.ofTask() || q.keyed()
 	}

@@ -37,7 +37,7 @@ func TestAGatewaysErrorForAStoredBatchDoublesNothing(t *testing.T) {
 
 func TestOnlyATaskWaitsForALateTokenAndOnlyIfOneHasWorked(t *testing.T) {
 	var i issuer
-	i.run(t, Options{}, func(t *testing.T, c *Client) {
+	i.run(t, Options{WaitForToken: true}, func(t *testing.T, c *Client) {
 		task, began := Request{Path: "/x", Budget: new(Budget)}, time.Now()
 		i.set("a", giving("wrong"))
 		if _, err := c.Do(t.Context(), task); !errors.Is(err, ErrUnauthorized) || time.Since(began) > 0 {
@@ -69,17 +69,19 @@ func TestALastingRefusalEndsARequestOfATaskWhoseOthersSucceed(t *testing.T) {
 }
 
 func TestASubmissionFailsIfItsTokenIsNeverRenewed(t *testing.T) {
-	var i issuer
-	i.run(t, Options{}, func(t *testing.T, c *Client) {
-		i.set("a", giving("a"))
-		i.writes(t, c, nil, 1, "a")
-		i.set("b", giving("a"))
-		ctx, cancel := context.WithTimeout(t.Context(), 2*c.options.RetryFor)
-		defer cancel()
-		s, err := c.NewProducer(t.Context(), "t", ProducerOptions{}).Submit(ctx, Message{})
-		mustSucceed(t, err)
-		if _, err := s.Wait(ctx); !errors.Is(err, ErrUnauthorized) {
-			t.Error(err)
-		}
-	})
+	for waits, limit := range map[bool]time.Duration{false: time.Second, true: 2 * time.Minute} {
+		var i issuer
+		i.run(t, Options{WaitForToken: waits}, func(t *testing.T, c *Client) {
+			i.set("a", giving("a"))
+			i.writes(t, c, nil, 1, "a")
+			i.set("b", giving("a"))
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			s, err := c.NewProducer(t.Context(), "t", ProducerOptions{}).Submit(ctx, Message{})
+			mustSucceed(t, err)
+			if _, err := s.Wait(ctx); !errors.Is(err, ErrUnauthorized) || ctx.Err() != nil {
+				t.Errorf("WaitForToken %t: %v", waits, err)
+			}
+		})
+	}
 }

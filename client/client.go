@@ -24,12 +24,14 @@ type Options struct {
 	Token string
 	// TokenFunc, in place of Token, returns a token that may change; see [TokenFile]. It is called before the first
 	// request, when its last result is a minute old, and when a server refuses that. The refused request is sent once
-	// more if the token is another by then. Otherwise a single call fails, but producers, readers and workers wait for
-	// the next token for up to RetryFor, if any has worked before. White space around a token is ignored.
+	// more if the token is another by then. White space around a token is ignored.
 	//
 	// It runs on a goroutine of its own, and has Timeout to return. While it is slow or fails, the last token stays in
 	// use. Without one, requests wait and are retried as if the server were down, and then fail with [ErrNoToken].
 	TokenFunc func(context.Context) (string, error)
+	// WaitForToken makes producers, readers and workers wait up to RetryFor for a token that TokenFunc renews late,
+	// if any has worked before. Without it they fail at once, as single calls do.
+	WaitForToken bool
 	// TLS is for https servers. By default the system's authorities are trusted.
 	TLS *tls.Config
 	// Transport replaces the client's own connections, and TLS with them: for proxies, tracing or tests.

@@ -227,8 +227,8 @@ class Client:
     `token` may be a function, such as `Path(name).read_text`. It is called on another thread: before the first request,
     when its last result is a minute old, and when a server refuses that. The refused request is sent once more if the
     token is another by then. While the function fails or is slow, the last token stays in use. Without one, calls are
-    retried as if the server were down. Producers, readers and workers wait up to `retry_for` for a token that is
-    renewed late, if any has worked before.
+    retried as if the server were down. With `wait_for_token`, producers, readers and workers wait up to `retry_for` for
+    a token that is renewed late, if any has worked before.
 
     When the client is closed or the program exits, all producers together get `shutdown_timeout` to store their
     messages. They then stop, and hand back the rest. In an outage, they share one wait of `retry_for`.
@@ -255,6 +255,7 @@ class Client:
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
         shutdown_timeout: float = math.inf,
+        wait_for_token: bool = False,
     ) -> None:
         if iscoroutinefunction(token):
             raise WrongHandlerError("an async token function needs AsyncClient")
@@ -266,6 +267,7 @@ class Client:
             tls=tls,
             learn_routes=learn_routes,
             shutdown_timeout=shutdown_timeout,
+            wait_for_token=wait_for_token,
         )
 
     def __enter__(self) -> Self:

@@ -23,6 +23,7 @@ from ._queue import Worker
 from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._streams import Event, Stream
+from ._tokens import Tokens
 from ._transport import Call, Transport, path_of, produce_call, time_of
 from ._values import (
     Change,
@@ -73,13 +74,14 @@ class Calls:
         tls: ssl.SSLContext | None = None,
         learn_routes: bool = True,
         shutdown_timeout: float = math.inf,
+        wait_for_token: bool = False,
     ) -> None:
         self._addresses = [a.strip() for a in (servers.split(",") if isinstance(servers, str) else servers)]
         if not self._addresses:
             raise ValueError("a client needs at least one server")
         if not shutdown_timeout >= 0:
             raise ValueError("shutdown_timeout must be a number of seconds, and not negative")
-        self._shutdown_timeout = shutdown_timeout
+        self._shutdown_timeout, self._wait_for_token = shutdown_timeout, wait_for_token
         self._token, self._timeout, self._retry_for = token, timeout, retry_for
         self._tls, self._learn_routes = tls, learn_routes
         self._own_transport = self._new_transport()
@@ -87,7 +89,8 @@ class Calls:
     def _new_transport(self) -> Transport:
         io = self._io()
         routes = Routes(io, [Server(io, a, self._tls) for a in self._addresses], self._tls, self._learn_routes)
-        return Transport(io, routes, self._token, self._timeout, self._retry_for, self._shutdown_timeout)
+        tokens = Tokens(io, self._token, self._timeout, self._wait_for_token)
+        return Transport(io, routes, tokens, self._timeout, self._retry_for, self._shutdown_timeout)
 
     @property
     def _transport(self) -> Transport:

@@ -39,8 +39,8 @@ class Question:
 class Tokens:
     """Calls share one question. It takes no lock, so at worst two threads each ask."""
 
-    def __init__(self, io: IO, source: TokenSource, timeout: float) -> None:
-        self._io, self._timeout = io, timeout
+    def __init__(self, io: IO, source: TokenSource, timeout: float, waits: bool) -> None:
+        self._io, self._timeout, self._waits = io, timeout, waits
         self._function = source if callable(source) else None
         self._last = "" if callable(source) else source
         self._asked_at: float | None = None  # It is None without a token that works. A sleep counts, as for the token.
@@ -63,7 +63,7 @@ class Tokens:
         raise NoTokenError(f"cannot get a token: {question.error!r}") from question.error
 
     def note_accepted(self) -> None:
-        self.may_be_late = bool(self._function)
+        self.may_be_late = self._waits and bool(self._function)
 
     def reject(self, token: str) -> None:
         """Notes that a server has refused a token. A question from before that could bring the same one again."""

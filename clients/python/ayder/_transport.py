@@ -22,7 +22,7 @@ from ._io import IO, BackgroundTask, Ready, Signal
 from ._quota import Quota
 from ._routes import Destination, Routes
 from ._sessions import Session, Sessions
-from ._tokens import NoTokenError, Tokens, TokenSource, headers_with
+from ._tokens import NoTokenError, Tokens, headers_with
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
@@ -133,7 +133,7 @@ class Loop(Protocol):
 
 class Transport:
     def __init__(
-        self, io: IO, routes: Routes, token: TokenSource, timeout: float, retry_for: float, shutdown_timeout: float
+        self, io: IO, routes: Routes, tokens: Tokens, timeout: float, retry_for: float, shutdown_timeout: float
     ) -> None:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
@@ -144,7 +144,7 @@ class Transport:
         self.sessions = Sessions()
         self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
-        self.tokens = Tokens(io, token, timeout)
+        self.tokens = tokens
         self.quota = Quota(io, routes, self.tokens.headers, timeout)
         self.shutdown_timeout = shutdown_timeout
 

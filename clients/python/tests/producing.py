@@ -52,7 +52,8 @@ async def flush(producer: Any) -> str:
 
 
 async def main() -> None:
-    client = (ayder.AsyncClient if language == "asyncio" else ayder.Client)(servers, token=lambda: "dev", retry_for=1)
+    kind = ayder.AsyncClient if language == "asyncio" else ayder.Client
+    client = kind(servers, token=lambda: "dev", wait_for_token=True, retry_for=1)
     producer: Any = client.producer(topic, batch_bytes=2000, on_failure=take_back if mode == "handler" else None)
     while line := await asyncio.to_thread(sys.stdin.readline):
         match line.split():

@@ -7,7 +7,7 @@ const tokenEveryMs = 60_000;
 const graceMs = 100;
 const forbidden = /[^ -~]/;
 
-type TokenFunction = () => string | Promise<string>;
+type TokenOptions = { token?: string; getToken?: () => string | Promise<string>; waitForToken?: boolean };
 
 /** An attempt was not sent. It is retried like one at a server that is down. */
 export class NoTokenError extends Error {
@@ -25,14 +25,14 @@ export function headersWith(token: string, more?: Record<string, string>): Recor
 export class Tokens {
   /** A refused token may yet be renewed. If none has ever worked, the setup is likely wrong. */
   mayBeLate = false;
-  readonly #options: { token?: string; getToken?: TokenFunction };
+  readonly #options: TokenOptions;
   #last = "";
   /** It is unset without a token that works. The wall clock also runs while this machine sleeps. */
   #askedAt?: number;
   #pending?: Promise<string | NoTokenError>;
 
   constructor(
-    options: { token?: string; getToken?: TokenFunction },
+    options: TokenOptions,
     readonly timeoutMs: number,
     readonly warn: (message: string) => void,
   ) {
@@ -63,7 +63,7 @@ export class Tokens {
   }
 
   noteAccepted(): void {
-    this.mayBeLate = Boolean(this.#options.getToken);
+    this.mayBeLate = Boolean(this.#options.waitForToken && this.#options.getToken);
   }
 
   /** Notes that a server has refused a token. A question from before that could bring the same one again. */

@@ -47,10 +47,11 @@ export interface ClientOptions {
    * Returns a token that may change, in place of `token`. It is called before the first request, when its last result
    * is a minute old, and when a server refuses that. The refused request is sent once more if the token is another by
    * then. While it fails or takes longer than `timeoutMs`, the last token stays in use. Without one, calls are retried
-   * as if the server were down. Producers, readers and workers wait up to `retryForMs` for a token that is renewed
-   * late, if any has worked before.
+   * as if the server were down.
    */
   getToken?: () => string | Promise<string>;
+  /** Producers, readers and workers wait up to `retryForMs` for a token that is renewed late, if any has worked. */
+  waitForToken?: boolean;
   /** An attempt fails after this much silence. The default is 10 seconds. */
   timeoutMs?: number;
   /**

@@ -5,6 +5,7 @@ import { Client, type Failure, ServerError, StoppedError, type Submission, Uncer
 const [servers = "", topic = "", mode] = process.argv.slice(2);
 const client = new Client(servers, {
   getToken: () => "dev",
+  waitForToken: true,
   retryForMs: 1000,
   onWarning: (text) => console.log("warning", text),
 });
