@@ -75,13 +75,21 @@ func (z *zeroer) write(zeros []byte) error {
 	l.mu.Lock()
 	s, from, to := z.next()
 	l.queue.zeroing, l.queue.zeroingFrom = s, from
+	spare := s != l.active
 	l.mu.Unlock()
 	if s == nil {
 		return nil
 	}
 	defer z.endWrite()
-	before := l.growth()
-	err := disk.WriteBlocks(s.file, zeros[:to-from], from)
+	file, before := s.file, l.growth()
+	if spare {
+		// Each sync would commit the file system's journal, and commits that update their file's time wait for that.
+		// In the active segment, the next commit would have to do the sync itself.
+		var done func()
+		file, done = disk.WithoutSync(file, s.Path())
+		defer done()
+	}
+	err := disk.WriteBlocks(file, zeros[:to-from], from)
 	if NoSpace(err) && l.allocator.withdrawSpare(s) {
 		return err
 	}

@@ -90,3 +90,24 @@ func TestOnlyDirectWritesMayOverlap(t *testing.T) {
 		t.Error("writes through the page cache may overlap")
 	}
 }
+
+func TestOnlyDirectWritesGoWithoutSync(t *testing.T) {
+	for _, result := range []error{nil, unix.EINVAL} {
+		d := directWrites{write: func(_ File, p []byte, _ int64) (int, error) { return len(p), result }}
+		path := filepath.Join(t.TempDir(), "spare")
+		f, err := d.open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC|unix.O_DSYNC)
+		testkit.Must(t, err)
+		for _, replaced := range []bool{false, true} {
+			other, done := WithoutSync(f, path)
+			flags, err := unix.FcntlInt(uintptr(Descriptor(other)), unix.F_GETFL, 0)
+			testkit.Must(t, err)
+			done()
+			if synced := flags&unix.O_DSYNC != 0; synced != (replaced || !MayOverlap(f)) {
+				t.Errorf("direct %t, replaced %t: synced %t", MayOverlap(f), replaced, synced)
+			}
+			testkit.Must(t, os.Remove(path))
+			testkit.Must(t, os.WriteFile(path, nil, 0o600))
+		}
+		testkit.Must(t, f.Close())
+	}
+}
