@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"ayder/api/coding"
 	"ayder/api/durable"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -51,6 +52,7 @@ type args struct {
 
 	// Of reads.
 	start                       startPosition
+	codec                       coding.Codec
 	b64, raw, watch, hasTicket  bool
 	offset, sinceMs, generation uint64
 	history                     broker.History // of offset

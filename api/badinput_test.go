@@ -300,6 +300,7 @@ var badValues = map[string][]string{
 	"history":         {"", "1", "0.1.1.aaaaabbbbb", "1.1.1.aaaaabbbb", "1.-1.1.aaaaabbbbb"},
 	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1,5"},
 	"linger_ms":       {"", "-1", "1001", "2s"},
+	"compress":        {"", "1", "br", "snappy", "gzip,zstd"},
 	"stream_ms":       {"", "-1", "30001", "1y", "18446744073709551616"},
 	"wait_ms":         {"", "-1", "30001", "1y", "18446744073709551616"},
 	"max_age_ms":      {"", "-1", "1y", "2592000001"},
@@ -396,7 +397,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
-				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb", "until": "end",
+				"dates": "dmy", "charset": "cp1252", "history": "1.1.1.aaaaabbbbb", "until": "end", "compress": "gzip",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b", "clusters": "all",
 				"key_from": "json:a", "idempotency_key_from": "json:a", "echo": "query:a", "echo_if": "json:a=b",
 			}[name]

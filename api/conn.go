@@ -53,6 +53,7 @@ type conn struct {
 	stream   *eventStream
 	response chunkedResponse // that is being sent, or was last
 	longPoll *longPoll       // on any loop; it may have woken by now
+	codecs   codecs          // of its last request; none follows a read until that is answered
 	idleWait bool            // see beginIdleWait
 
 	login     login

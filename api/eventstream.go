@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"ayder/api/coding"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/auth"
@@ -40,7 +41,8 @@ type eventStream struct {
 	head       string // of its request, to be checked again when tokens change
 	endsMs     uint64 // when its credential ends it, by the wall clock; 0: never
 	source     streamSource
-	awaited    *sharedChunk // that it has joined, and has yet to be given
+	awaited    *sharedChunk      // that it has joined, and has yet to be given
+	compressor *streamCompressor // nil: it is sent plain
 	of         record.Stream
 	consistent bool // the client reads only from the leader
 	sse        bool // events; else lines
@@ -68,6 +70,9 @@ func (l *loop) beginStream(x *exchange, sse bool, source streamSource) reply {
 func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply {
 	r.status, r.endless = 200, true
 	sse := r.contentType == wire.EventsType
+	if codec := x.conn.codecs.stream; codec != coding.None {
+		r.header += codec.Header()
+	}
 	switch c := x.conn; {
 	case c.loop != l || c.stream != nil || (!c.gone() && c.pending != 1):
 		panic("bug: a stream on another loop's connection, or beside other answers")
@@ -90,6 +95,9 @@ func (l *loop) openStream(s *eventStream, x *exchange, r *reply) {
 	c, m := s.conn, x.meta
 	m.flags |= wantsClose
 	c.stream, c.closing = s, true // what the client still sends is thrown away
+	if codec := x.conn.codecs.stream; codec != coding.None {
+		s.compressor = &streamCompressor{stream: s, coding: coding.Stream{Codec: codec}}
+	}
 	c.endIdleWait()
 	c.net.LimitOutput(streamQueuedMax)
 	c.beginChunks(&m, *r)
@@ -123,7 +131,7 @@ var (
 )
 
 // full reports that nothing more should be written now. Once the output has drained, more is called.
-func (s *eventStream) full() bool { return s.over || s.conn.net.Full() }
+func (s *eventStream) full() bool { return s.over || s.conn.net.Full() || s.compressor.busy() }
 
 // ready reports that the source should make its next chunk.
 func (s *eventStream) ready() bool { return !s.busy && !s.full() }
@@ -131,6 +139,10 @@ func (s *eventStream) ready() bool { return !s.busy && !s.full() }
 // write sends p, whole events or lines, as one chunk.
 func (s *eventStream) write(p []byte) {
 	if s.over || len(p) == 0 {
+		return
+	}
+	if s.compressor != nil {
+		s.compressor.addPooled(append(s.conn.loop.server.broker.Buffers().Get(len(p)), p...))
 		return
 	}
 	s.conn.net.Reserve(len(p) + chunkBytesMax)
@@ -142,16 +154,34 @@ func (s *eventStream) write(p []byte) {
 
 // writePooled is write for a buffer of the pool.
 func (s *eventStream) writePooled(p []byte) {
-	if !s.over && len(p) > 0 {
+	switch {
+	case s.over || len(p) == 0:
+	case s.compressor != nil:
+		s.compressor.addPooled(p)
+	default:
 		s.writeChunk(p, s.conn.writePooled)
 		s.conn.memory.queued(len(p), nil)
 	}
 }
 
+// lend is write for text that others send too. done is called when s needs it no more.
+func (s *eventStream) lend(p []byte, done func()) {
+	if s.compressor != nil {
+		s.compressor.add(plainChunk{text: p, done: done})
+		return
+	}
+	s.writeChunk(p, s.conn.net.Lend)
+	s.conn.loop.broker.AfterSent(s.conn.net, done)
+}
+
+func (s *eventStream) noteWrite(p []byte) {
+	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
+}
+
 func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
 	c := s.conn.net
 	before := c.Queued()
-	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
+	s.noteWrite(p)
 	s.conn.writeChunk(nil, p, write)
 	s.given += uint64(c.Queued() - before)
 }
@@ -204,7 +234,7 @@ func (s *eventStream) notify() {
 
 // complete is end for a stream that has sent all that was asked for.
 func (s *eventStream) complete() {
-	if s.partial {
+	if s.partial && !s.over {
 		s.partial, s.padded = false, false
 	}
 	s.end()
@@ -219,11 +249,18 @@ func (s *eventStream) end() {
 		s.fail(wire.ErrStreamEnded)
 		return
 	}
-	l := s.conn.loop
+	s.close(s.conn.loop)
+	if s.compressor != nil {
+		s.compressor.add(plainChunk{last: !s.partial, done: s.endResponse})
+	} else {
+		s.endResponse()
+	}
+}
+
+func (s *eventStream) endResponse() {
 	if s.conn.response.chunked && !s.partial {
 		s.conn.net.Write(lastChunk)
 	}
-	s.close(l)
 	s.conn.net.CloseWhenSent()
 }
 
@@ -261,13 +298,16 @@ func (s *eventStream) close(l *loop) {
 	s.source.gone(l)
 }
 
+// streamStallNs is for how long the client of a stream may read nothing.
+func (s *Server) streamStallNs() int64 { return max(s.options.IdleNs, int64(streamStallMin)) }
+
 // tick is the heartbeat. It closes a client that has left pending output unread for the idle timeout.
 func (s *eventStream) tick(at int64) {
 	l := s.conn.loop
 	if taken := s.given - min(s.given, uint64(s.conn.net.Queued())); taken != s.taken || taken == s.given {
 		s.taken, s.takenAt = taken, at
 	}
-	if at-s.takenAt >= max(l.server.options.IdleNs, int64(streamStallMin)) {
+	if at-s.takenAt >= l.server.streamStallNs() {
 		s.conn.net.Abort()
 		return
 	}
@@ -324,7 +364,7 @@ func (s *eventStream) lifeLeft() time.Duration {
 func (s *eventStream) setHeartbeat() {
 	l := s.conn.loop
 	from := l.net.Now()
-	if !s.conn.net.Full() {
+	if !s.full() {
 		from = s.wroteAt
 	}
 	l.broker.SetTimer(&s.timer, min(from+int64(heartbeatEvery), l.net.Now()+int64(s.lifeLeft())), s.tick)

@@ -179,6 +179,9 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		if err := x.readClusterFields(); err != nil {
 			return nil, err
 		}
+		if err := x.readCodecs(); err != nil {
+			return nil, err
+		}
 		if r := &x.wait.routing; r.fromEnd && x.args.waitMs > 0 && l.behindFor(x) { // this node's end is not the log's
 			r.leaderOnly = true
 		}

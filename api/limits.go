@@ -120,6 +120,8 @@ const (
 	streamMsMax      = 1 << 40              // how long a stream of a feed may be asked to last: 35 years
 	streamPartsMax   = 64                   // partitions merged into one chunk, each of which costs a read
 	tailsKept        = 8                    // buffers of shared chunks that a loop keeps for reuse
+
+	compressedPartBytes = 128 << 10 // of a stream, compressed at once
 )
 
 // FrameBytesMax returns the size of the largest frame that a request within these limits can produce. The first request

@@ -79,7 +79,7 @@ func (s *pageStream) backedUp(c *conn) bool {
 
 // streamPage runs on the connection's loop. It sends a page as part of a stream and returns true, unless the page is to
 // be an ordinary response. So a reader that is idle, or far behind, gets no stream.
-func (l *loop) streamPage(x *exchange, r pageRead, page *reply, write func([]byte)) bool {
+func (l *loop) streamPage(x *exchange, r pageRead, page *finishedPage, write func([]byte)) bool {
 	s, c := x.wait.stream, x.conn
 	at, first := now(), x.flags&midStream == 0
 	if c.gone() || page.status != 200 {
@@ -90,7 +90,7 @@ func (l *loop) streamPage(x *exchange, r pageRead, page *reply, write func([]byt
 	}
 	count := r.target().Count
 	s.limit -= count
-	s.bytes -= len(page.body)
+	s.bytes -= page.plainBytes
 	goesOn := count > 0 && s.limit > 0 && s.bytes > 0 && at < s.until && !x.wait.finished && !l.draining &&
 		r.(streamedRead).continueIn(s) && x.Scope.Limit().Take(at, 0) == 0
 	if first && !goesOn {
@@ -100,7 +100,7 @@ func (l *loop) streamPage(x *exchange, r pageRead, page *reply, write func([]byt
 	if first {
 		c.beginChunks(&x.meta, reply{contentType: s.contentType()})
 	}
-	s.write(c, page.body, at, write)
+	s.write(c, page, at, write)
 	l.counters.PagesStreamed.Add(1)
 	if goesOn {
 		l.awaitPageSent(x)
@@ -132,13 +132,15 @@ func (s *pageStream) contentType() string {
 	return wire.PagesType
 }
 
-func (s *pageStream) write(c *conn, page []byte, at int64, write func([]byte)) {
+func (s *pageStream) write(c *conn, p *finishedPage, at int64, write func([]byte)) {
+	page := p.body
 	if s.lines {
 		c.writeChunk(nil, append(page, '\n'), write)
 	} else {
 		var head [wire.PageHeadBytes]byte
 		binary.LittleEndian.PutUint32(head[:], uint32(len(page)))
 		binary.LittleEndian.PutUint32(head[4:], uint32((at-s.began)/1e6))
+		head[7] = byte(p.codec)
 		c.writeChunk(head[:], page, write)
 	}
 	s.undelivered += len(page)

@@ -38,6 +38,7 @@ type streamedPage struct {
 	Next   uint64 `json:"next_offset"`
 	values []string
 	sentMs uint32
+	codec  string
 }
 
 func pagesRequest(path, version, token string) string {
@@ -81,11 +82,13 @@ func (s *pagesReader) next() error {
 	if _, err := io.ReadFull(s.response.Body, text); err != nil {
 		return io.ErrUnexpectedEOF
 	}
-	messages, end, err := binarypage.Split(text)
+	codec := map[byte]string{1: "gzip", 2: "snappy", 4: "zstd"}[head[7]]
+	head[7] = 0
+	messages, end, err := binarypage.Split(expanded(s.t, codec, text))
 	if err != nil {
 		return err
 	}
-	s.last = streamedPage{sentMs: binary.LittleEndian.Uint32(head[4:])}
+	s.last = streamedPage{sentMs: binary.LittleEndian.Uint32(head[4:]), codec: codec}
 	for m := new(binarypage.Message); messages.Len() > 0; {
 		messages.Take(m)
 		s.last.values = append(s.last.values, string(m.Value))

@@ -72,6 +72,7 @@ const (
 	pAnyKey
 	pPattern
 	pUntil
+	pCompress
 
 	pCAS
 	pTTL
@@ -191,6 +192,7 @@ var paramTable = [paramCount]struct {
 	pAnyKey:    {"any_key", asAnyKey()},
 	pPattern:   {"pattern", asText(1, engine.NameBytesMax, func(a *args, v []byte) { a.pattern = v })},
 	pUntil:     {"until", asWord("end", nil)},
+	pCompress:  {"compress", asCodec()},
 
 	// Of keys and values.
 	pCAS:    {"cas", asNumber(1<<63-1, func(a *args, n uint64) { a.cas = n })},

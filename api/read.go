@@ -55,14 +55,17 @@ func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
 		l.rerun(l.detach(x))
 		return reply{later: true}, nil
 	}
-	answer := r.reply(l)
+	answer := l.finishPage(r)
 	if cap(answer.body) > cap(l.body) { // The page's end has made it grow, which the next need not repeat.
 		l.body = answer.body
 	}
-	if x.wait.stream != nil && l.streamPage(x, r, &answer, x.conn.net.Write) {
-		return reply{later: true}, nil
+	if x.compresses(&answer) {
+		answer.body = append(l.server.broker.Buffers().Get(len(answer.body)+len(answer.ending())), answer.body...)
+		l.sendCompressed(l.detach(x), r, answer)
+	} else if x.wait.stream == nil || !l.streamPage(x, r, &answer, x.conn.net.Write) {
+		return answer.reply, nil
 	}
-	return answer, nil
+	return reply{later: true}, nil
 }
 
 func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
@@ -78,12 +81,20 @@ func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
 		case pg.Count == 0 && ((l.longPolls.mayWait(x.exchange) && r.pass(x.exchange)) || overtaken):
 			l.rerun(x)
 		default:
-			answer := r.reply(l)
-			if x.wait.stream == nil || !l.streamPage(x.exchange, r, &answer, x.conn.writePooled) {
-				l.finishRendered(x, answer)
+			if answer := l.finishPage(r); x.compresses(&answer) {
+				l.sendCompressed(x, r, answer)
+			} else {
+				l.sendPooled(x, r, &answer)
 			}
 		}
 	})
+}
+
+// sendPooled sends a page whose body is a buffer of the pool.
+func (l *loop) sendPooled(x detachedRequest, r pageRead, p *finishedPage) {
+	if x.wait.stream == nil || !l.streamPage(x.exchange, r, p, x.conn.writePooled) {
+		l.finishRendered(x, p.reply)
+	}
 }
 
 func (l *loop) consumed(messages, payload int) {

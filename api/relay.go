@@ -196,7 +196,7 @@ func (r *relay) check(at int64) {
 		(r.x.route.is(pipelined) && l.server.broker.Status().Leader != "") {
 		r.cancel() // the answer to a plain write is small and comes at once, and its client could go on by now
 	}
-	if r.stalledAt != 0 && at-r.stalledAt >= max(l.server.options.IdleNs, int64(streamStallMin)) {
+	if r.stalledAt != 0 && at-r.stalledAt >= l.server.streamStallNs() {
 		r.x.conn.net.Abort()
 	}
 	if silent && r.waits && l.draining && (!r.noWait || at-r.x.started >= int64(relayNoWaitMax)) {

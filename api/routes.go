@@ -28,9 +28,10 @@ var (
 	lineParams = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns, pDates,
 		pColumns, pSkipLines, pCharset)
 	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
-		pKey, pAnyKey, pKeyPrefix, pHeader, pUntil)
-	patternParams   = accepts(pPattern, pOffset, pUntil, pLimit, pEncoding, pKey, pAnyKey, pKeyPrefix, pHeader)
-	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter, pStreamMs)
+		pKey, pAnyKey, pKeyPrefix, pHeader, pUntil, pCompress)
+	patternParams = accepts(pPattern, pOffset, pUntil, pLimit, pEncoding, pKey, pAnyKey, pKeyPrefix, pHeader,
+		pCompress)
+	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait, pAfter, pStreamMs, pCompress)
 	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck, pLinger)
 	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
 	cloudReadParams = accepts(pPartition, pOffset, pHistory, pLimit, pMaxBytes, pConsistency, pWait, pSince)

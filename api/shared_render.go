@@ -126,8 +126,7 @@ func (p *sharedChunk) send(s *eventStream, done func(*sharedChunk)) {
 	s.awaited = nil
 	s.conn.memory.release()
 	if p.err == nil && len(p.text) > 0 {
-		s.writeChunk(p.text, s.conn.net.Lend)
-		s.conn.loop.broker.AfterSent(s.conn.net, func() { p.leave(s) })
+		s.lend(p.text, func() { p.leave(s) })
 	} else {
 		p.leave(s)
 	}

@@ -262,6 +262,7 @@ paths:
         - {name: offset, in: query, description: where to begin in the topics that exist, schema: {type: string, enum: [earliest, latest], default: earliest}}
         - {name: limit, in: query, description: end after this many messages, schema: {type: integer, format: int64, minimum: 1}}
         - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/compress'
         - $ref: '#/components/parameters/encoding'
         - $ref: '#/components/parameters/filter_key'
         - $ref: '#/components/parameters/filter_any_key'
@@ -309,6 +310,8 @@ paths:
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/compress'
+        - $ref: '#/components/parameters/compress_header'
         - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
@@ -370,6 +373,8 @@ paths:
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/compress'
+        - $ref: '#/components/parameters/compress_header'
         - $ref: '#/components/parameters/wait_ms'
         - $ref: '#/components/parameters/stream_ms'
         - $ref: '#/components/parameters/consistency'
@@ -2101,6 +2106,8 @@ paths:
         - $ref: '#/components/parameters/max_bytes'
         - $ref: '#/components/parameters/encoding'
         - $ref: '#/components/parameters/poll_wait_ms'
+        - $ref: '#/components/parameters/compress'
+        - $ref: '#/components/parameters/compress_header'
         - $ref: '#/components/parameters/stream_ms'
       responses:
         '200':
@@ -2129,6 +2136,8 @@ paths:
         - $ref: '#/components/parameters/max_bytes'
         - $ref: '#/components/parameters/encoding'
         - $ref: '#/components/parameters/poll_wait_ms'
+        - $ref: '#/components/parameters/compress'
+        - $ref: '#/components/parameters/compress_header'
         - {name: stream_ms, in: query, description: 'checked as in the GET, but the response is always one page', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       requestBody:
         required: true
@@ -3481,6 +3490,20 @@ components:
         page is also the last, or is empty, it is an ordinary response. The response may end after any page, and the last may be
         empty. `/docs/reference-consuming` has the rules.
       schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}
+    compress:
+      name: compress
+      in: query
+      description: |
+        Compress the response, and say so in `Content-Encoding`. A page stays plain if it is under 4 KiB or would not shrink by an
+        eighth. `Accept-Encoding` has no effect. `/docs/reference-consuming` has the rules.
+      schema: {type: string, enum: [gzip, zstd]}
+    compress_header:
+      name: Ayder-Compress
+      in: header
+      description: |
+        Like `compress`, but only for pages, and never refused. It is a list with commas, of which the server takes the first that it
+        knows: `gzip`, `zstd`, or `snappy` for one Snappy block.
+      schema: {type: string}
     after_page:
       name: after
       in: query
@@ -4291,8 +4314,9 @@ components:
       type: string
       contentMediaType: application/vnd.ayder.pages
       description: |
-        The pages of a response with `stream_ms`, one after the other. Each is a `BinaryPage` behind two little-endian `u32`: its
-        size, and the milliseconds from the sending of the first page to its own. If pages that were sent far apart arrive
+        The pages of a response with `stream_ms`, one after the other. Each is a `BinaryPage` behind a little-endian head of 8 bytes:
+        its size as sent (4), the milliseconds from the sending of the first page to its own (3), and its codec (1). That is 0 unless
+        the request has asked for compression: 1 is gzip, 2 Snappy and 4 zstd. If pages that were sent far apart arrive
         together, a proxy buffers the response, and polls without `stream_ms` are quicker.
     GroupLost:
       type: integer

@@ -16,7 +16,8 @@ const (
 	PagesType  = "application/vnd.ayder.pages" // never asked for by name: stream_ms does that
 )
 
-// PageHeadBytes precede each page in a response of PagesType: its size, and the milliseconds since the first page.
+// PageHeadBytes precede each page in a response of PagesType: its size in four, the milliseconds since the first page
+// in three, and its codec in one.
 const PageHeadBytes = 8
 
 // weighted yields the elements of a list such as Accept, each with its quality in thousandths.

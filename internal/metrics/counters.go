@@ -32,6 +32,8 @@ type Counters struct {
 	AtomicRequests   atomic.Uint64 // atomic requests whose conditions held
 	AtomicRounds     atomic.Uint64 // times that loops were held to write one frame together
 	PagesStreamed    atomic.Uint64 // pages that were sent in a stream of pages
+	CompressionIn    atomic.Uint64 // bytes of responses that went to a worker to be compressed
+	CompressionOut   atomic.Uint64 // bytes that were sent for them
 	SeriesRefused    atomic.Uint64 // polls that began no series, for lack of memory
 
 	Streams atomic.Int64 // answers without an end that are open

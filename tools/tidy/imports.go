@@ -65,6 +65,7 @@ var arrows = map[string][]string{
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
 		"internal/slow", "internal/warn",
 	},
+	"api/coding": {"broker", "httpparse"},
 	"api/page": {
 		"internal/headerjson", "api/wire", "broker/problem",
 		"broker", "broker/eval", "internal/budget", "api/internal/cloudevent", "internal/jsonscan", "internal/record",
@@ -194,7 +195,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
-		"api", "internal/fileformat", "broker/internal/schema", "internal/recordbatch", "link",
+		"api", "api/coding", "internal/fileformat", "broker/internal/schema", "internal/recordbatch", "link",
 		"aof/internal/cold", "tools/damagetest", "backup/archive",
 	},
 	"github.com/go-jose/go-jose/v4": {"internal/jwt", "test/testkit/jwttest"},
