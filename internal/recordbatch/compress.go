@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"ayder/internal/record"
+	"ayder/internal/snappy"
 )
 
 const (
@@ -99,6 +100,9 @@ func (s *scratch) compress(codec Codec) bool {
 func (b *Batch) KeepCompressed() (record.Compressed, bool) {
 	if b.sentCodec == None || b.irregular || b.Count < 2 || b.StoredBytes > record.ExpandedBytesMax ||
 		len(b.records) < compressedBytesMin || !shrinks(len(b.records), len(b.sent)) {
+		return record.Compressed{}, false
+	}
+	if b.sentCodec == Snappy && !IsXerial(b.sent) && !snappy.IsStandard(b.sent) { // It would stop its consumers.
 		return record.Compressed{}, false
 	}
 	c := record.Compressed{

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/klauspost/compress/s2"
+
 	"ayder/internal/record"
 )
 
@@ -97,6 +99,18 @@ func TestIrregularBatchesAreNotKept(t *testing.T) {
 		if _, kept := b.KeepCompressed(); err != nil || kept != (name == "") {
 			t.Errorf("with %q it is kept: %v, %v", name, kept, err)
 		}
+	}
+}
+
+func TestS2IsNotKeptAsSnappy(t *testing.T) {
+	value := make([]byte, 9000)
+	rand.Read(value[:1000])
+	batch := write(record.Record{}, record.Record{Value: value})
+	batch = slices.Concat(batch[:headerBytes], s2.Encode(nil, batch[headerBytes:]))
+	batch[22] = byte(Snappy)
+	_, b, err := stored(reseal(batch), 1<<20)
+	if _, kept := b.KeepCompressed(); err != nil || kept {
+		t.Errorf("kept: %v, %v", kept, err)
 	}
 }
 

@@ -117,8 +117,13 @@ func appendZstd(dst, src []byte, end int) ([]byte, error) {
 	return appendAll(dst, d, end)
 }
 
+// IsXerial reports whether compressed records are Snappy in that framing, and not one block.
+func IsXerial(data []byte) bool {
+	return len(data) >= xerialHeaderBytes && bytes.HasPrefix(data, []byte(xerialMagic))
+}
+
 func appendSnappy(dst, src []byte, end int) (_ []byte, err error) {
-	if len(src) < xerialHeaderBytes || !bytes.HasPrefix(src, []byte(xerialMagic)) {
+	if !IsXerial(src) {
 		return appendSnappyBlock(dst, src, end)
 	}
 	for src = src[xerialHeaderBytes:]; len(src) > 0 && err == nil; {
