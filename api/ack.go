@@ -196,6 +196,9 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 func (a *ack) response(o broker.Outcome, at int64) reply {
 	r := a.render(o, at)
 	r.batch = a.batch(o)
+	if a.flags&offersBinary != 0 {
+		r.header = binaryOffer
+	}
 	return r
 }
 

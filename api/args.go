@@ -46,6 +46,7 @@ type args struct {
 	session                      broker.Session
 	timing, envelope, dedupe     bool
 	format                       fileformat.Format
+	binary                       bool // format=batch
 	dates                        fileformat.DateOrder
 	durable, null                bool
 	move                         *broker.Move // it owns its bytes

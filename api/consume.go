@@ -18,7 +18,7 @@ func consume(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if x.wantsBinary() {
-		source.Form = page.Binary
+		source.Form, source.Decodes = page.Binary, page.DecodesOf(x.req.Accept)
 	}
 	return l.consume(x, source)
 }
@@ -293,5 +293,6 @@ func (pg *partitionRead) reply(l *loop) reply {
 		}
 	}
 	l.consumed(pg.Count, pg.Payload)
+	l.counters.PageBytesSaved.Add(uint64(pg.Saved()))
 	return r
 }

@@ -83,6 +83,7 @@ const (
 	isHTTP10
 	wantsClose
 	wantsTiming
+	offersBinary   // its acknowledgement has binaryOffer
 	inParts        // it is written in several commits (split.go)
 	likeC          // it is answered as by the C program (compat.go)
 	hasBatch       // its response has Ayder-Batch-Id (ownwrites.go)

@@ -7,11 +7,13 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/recordbatch"
 )
 
 // inflater decompresses one body at a time. The zero value is ready to use.
@@ -57,6 +59,42 @@ func (f *inflater) inflateZstd(dst, z []byte, most int) ([]byte, error) {
 	return appendInflated(dst, f.zstd, most)
 }
 
+// inflateSnappy is inflate for one block of Snappy. dst must be empty.
+func (*inflater) inflateSnappy(dst, z []byte, most int) ([]byte, error) {
+	switch size, err := snappy.DecodedLen(z); {
+	case err != nil || size > recordbatch.SnappyRatioMax*len(z):
+		return dst, snappy.ErrCorrupt
+	case size > most:
+		return dst, errInflated
+	}
+	return snappy.Decode(dst[:cap(dst)], z)
+}
+
+// contentCoding is one that a request's body may have.
+type contentCoding struct {
+	name    string // for errors
+	inflate func(f *inflater, dst, z []byte, most int) ([]byte, error)
+}
+
+var (
+	gzipCoding   = &contentCoding{"gzip", (*inflater).inflate}
+	zstdCoding   = &contentCoding{"zstd with a window of at most 8 MiB", (*inflater).inflateZstd}
+	snappyCoding = &contentCoding{"one block of Snappy", (*inflater).inflateSnappy}
+)
+
+// codingNamed returns nil for one that is not supported.
+func codingNamed(name []byte) *contentCoding {
+	switch {
+	case wire.IsGzip(name):
+		return gzipCoding
+	case httpparse.EqualFold(name, "zstd"):
+		return zstdCoding
+	case httpparse.EqualFold(name, "snappy"):
+		return snappyCoding
+	}
+	return nil
+}
+
 func appendInflated(dst []byte, r io.Reader, most int) ([]byte, error) {
 	for {
 		if len(dst) == cap(dst) {
@@ -86,11 +124,11 @@ func (x *exchange) checkEncoding() error {
 		return nil
 	case !x.route.is(gzipped):
 		return wire.ErrEncoding.With("the content coding %q is not supported here", coding)
-	case wire.IsGzip(coding), httpparse.EqualFold(coding, "zstd"):
+	case codingNamed(coding) != nil:
 		return nil
 	}
-	e := wire.ErrEncoding.With("the content coding %q is not supported; use gzip or zstd", coding)
-	e.Header = "Accept-Encoding: gzip, zstd\r\n"
+	e := wire.ErrEncoding.With("the content coding %q is not supported; use gzip, zstd or snappy", coding)
+	e.Header = "Accept-Encoding: gzip, zstd, snappy\r\n"
 	return e
 }
 
@@ -99,22 +137,23 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	if x.req == nil || len(x.req.ContentEncoding) == 0 || x.inflated {
 		return reply{}, nil
 	}
-	isGzip, isZstd := wire.IsGzip(x.req.ContentEncoding), httpparse.EqualFold(x.req.ContentEncoding, "zstd")
-	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || (!isGzip && !isZstd) {
+	coding := codingNamed(x.req.ContentEncoding)
+	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || coding == nil {
 		return reply{}, err
 	}
-	if isGzip && len(x.body) <= inlineInflateBytes { // a loop would keep the window of zstd for good
+	if coding != zstdCoding && len(x.body) <= inlineInflateBytes { // a loop would keep the window of zstd for good
 		if l.inflater == nil {
 			l.inflater = new(inflater)
 		}
-		if l.inflated, err = l.inflater.inflate(l.inflated[:0], x.body, inlineInflateBytes); err != errInflated {
+		l.inflated, err = coding.inflate(l.inflater, l.inflated[:0], x.body, inlineInflateBytes)
+		if err != errInflated {
 			x.Scope.Limit().Charge(x.started, len(l.inflated)-len(x.body))
 			x.body = l.inflated
 			x.inflated = true
 			if x.owned {
 				x.body = bytes.Clone(x.body)
 			}
-			return reply{}, codingError("gzip", err)
+			return reply{}, codingError(coding.name, err)
 		}
 	}
 	most := int(l.server.bodyMax(x.req))
@@ -122,18 +161,13 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
 		sent := len(k.body)
-		inflate := f.inflate
-		coding := "gzip"
-		if isZstd {
-			inflate, coding = f.inflateZstd, "zstd with a window of at most 8 MiB"
-		}
-		k.body, err = inflate(nil, k.body, most)
+		k.body, err = coding.inflate(f, nil, k.body, most)
 		k.Scope.Limit().Charge(now(), len(k.body)-sent)
 		if err == errInflated {
 			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}
 		k.inflated = true
-		return codingError(coding, err)
+		return codingError(coding.name, err)
 	})
 }
 

@@ -107,7 +107,7 @@ func TestBadGzip(t *testing.T) {
 	for _, coding := range []string{"zlib", "deflate", "br", "xz", "gzip, gzip", "gzip;q=1", "aes128gcm"} {
 		r := f.refused("POST", "/broker/topics/t/produce", good, "Content-Encoding", coding)
 		r.want(t, coding, 415, "unsupported_encoding", "")
-		if r.header.Get("Accept-Encoding") != "gzip, zstd" {
+		if r.header.Get("Accept-Encoding") != "gzip, zstd, snappy" {
 			t.Errorf("%s: Accept-Encoding %q", coding, r.header.Get("Accept-Encoding"))
 		}
 	}

@@ -59,7 +59,7 @@ const (
 // Limits of writes.
 const (
 	inlineLinesBytes   = 32 << 10 // a larger NDJSON body is checked off the loop
-	inlineInflateBytes = 64 << 10 // a gzip body that is, or becomes, larger is inflated off the loop
+	inlineInflateBytes = 64 << 10 // a gzip or Snappy body that is, or becomes, larger is inflated off the loop
 	splitMessagesMax   = 100_000  // events in a batch, or lines with route=key
 )
 

@@ -24,6 +24,7 @@ type pageStream struct {
 	unsent       bool  // the last page is still queued
 	undelivered  int   // bytes of pages that the socket holds at most
 	limit, bytes int   // that the remaining pages may have together
+	count, size  int   // that the pages so far have had
 	lastsMs      int64 // from the first page on
 	began        int64 // when the first page was sent
 	until        int64 // when the last one is
@@ -89,9 +90,7 @@ func (l *loop) streamPage(x *exchange, r pageRead, page *finishedPage, write fun
 		s.began, s.until = at, min(s.until, at+s.lastsMs*1e6)
 	}
 	count := r.target().Count
-	s.limit -= count
-	s.bytes -= page.plainBytes
-	goesOn := count > 0 && s.limit > 0 && s.bytes > 0 && at < s.until && !x.wait.finished && !l.draining &&
+	goesOn := s.spend(count, page.plainBytes, r.target().Saved()) && at < s.until && !x.wait.finished && !l.draining &&
 		r.(streamedRead).continueIn(s) && x.Scope.Limit().Take(at, 0) == 0
 	if first && !goesOn {
 		return false
@@ -108,6 +107,17 @@ func (l *loop) streamPage(x *exchange, r pageRead, page *finishedPage, write fun
 		c.endChunks()
 	}
 	return true
+}
+
+// spend counts a page against the limits, and reports whether another may follow. With compressed batches a stream ends
+// at half of them, because a batch that exceeds the rest would be divided and sent plain.
+func (s *pageStream) spend(count, size, saved int) bool {
+	s.limit, s.count = s.limit-count, s.count+count
+	s.bytes, s.size = s.bytes-size-saved, s.size+size+saved
+	if saved > 0 {
+		return s.limit > s.count && s.bytes > s.size
+	}
+	return count > 0 && s.limit > 0 && s.bytes > 0
 }
 
 // awaitPageSent runs the request for the next page once the last is sent. It waits as a long poll, so that the end of

@@ -151,7 +151,7 @@ var paramTable = [paramCount]struct {
 	// Of batches of lines, and their writers.
 	pEnvelope: {"envelope", asBool(func(a *args, on bool) { a.envelope = on })},
 	pRoute:    {"route", asWord("key", nil)},
-	pFormat:   {"format", as(fileformat.Names, (*args).putFormat)},
+	pFormat:   {"format", as(fileformat.Names+", or batch", (*args).putFormat)},
 	pTextColumns: {
 		"text_columns",
 		asText(1, anyLength, func(a *args, v []byte) { a.textColumns = v }).describedAs("a list of column names, or *"),

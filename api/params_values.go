@@ -224,6 +224,9 @@ func (a *args) putHeader(v []byte) bool {
 }
 
 func (a *args) putFormat(v []byte) (ok bool) {
+	if a.binary = string(v) == "batch"; a.binary {
+		return true
+	}
 	a.format, ok = fileformat.Parse(string(v))
 	return ok
 }

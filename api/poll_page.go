@@ -34,7 +34,7 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	}
 	pp.page.Base64, pp.page.Bytes = a.b64, pp.bytes
 	if x.wantsBinary() {
-		pp.page.Form = page.Binary
+		pp.page.Form, pp.page.Decodes = page.Binary, page.DecodesOf(x.req.Accept)
 	}
 	pp.limit = a.limitOf(pp.page.Form)
 	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
@@ -68,6 +68,7 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 	pg, left := &pp.page, 0
 	pg.Reset(pg.Out)
 	defer pg.EndMessages()
+	pg.WholeLimit, pg.WholeBytes = pp.limit, pp.bytes
 	for _, p := range pp.list {
 		if p.first < p.end {
 			left++
@@ -135,6 +136,7 @@ func (pp *pollPage) truncated() bool {
 func (pp *pollPage) reply(l *loop) reply {
 	pg := &pp.page
 	l.consumed(pg.Count, pg.Payload)
+	l.counters.PageBytesSaved.Add(uint64(pg.Saved()))
 	b := append(pg.WithCount(), `,"partitions":[`...)
 	empty := len(b)
 	var resets []problem.Reset

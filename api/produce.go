@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"strconv"
 
-	"ayder/api/ndjson"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -58,11 +57,13 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if len(x.challenge()) > 0 {
 		return answerHandshake(l, x)
 	}
-	if err = cmp.Or(x.checkWriter(), x.checkAfter()); err != nil {
+	if err = cmp.Or(x.checkWriter(), x.checkAfter(), x.args.checkBinary()); err != nil {
 		return reply{}, err
 	}
-	envelope := x.args.envelope
-	most := int(l.server.options.HTTP.BodyMax)
+	envelope, binary := x.args.envelope, x.args.binary
+	if envelope {
+		x.flags |= offersBinary
+	}
 	switch {
 	case x.lines.Count > 0:
 	case len(x.body) == 0 && x.args.move != nil:
@@ -75,13 +76,17 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 			plan = l.planCompression(x)
 		}
 		return l.prepare(x, func(k detachedRequest) (err error) {
-			if k.lines, err = ndjson.Read(k.body, envelope, most); err == nil && plan != nil {
+			if k.lines, err = l.readLines(k.body, envelope, binary); err == nil && plan != nil {
 				plan.compress(k)
 			}
 			return err
 		})
 	default:
-		if x.lines, err = ndjson.Read(x.body, envelope, most); err != nil {
+		body := x.body
+		if binary { // Its envelopes refer to it, and may outlive this run.
+			body = bytes.Clone(body)
+		}
+		if x.lines, err = l.readLines(body, envelope, binary); err != nil {
 			return reply{}, err
 		}
 	}

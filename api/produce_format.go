@@ -3,8 +3,29 @@ package api
 import (
 	"ayder/api/ndjson"
 	"ayder/api/wire"
+	"ayder/internal/binarypage"
 	"ayder/internal/fileformat"
 )
+
+// binaryOffer tells a client that sends envelopes that it may send them with format=batch.
+const binaryOffer = "Accept-Post: " + binarypage.BatchType + "\r\n"
+
+func (a *args) checkBinary() error {
+	if a.binary && (!a.envelope || a.converts()) {
+		return wire.ErrBadParameter.With("format=batch needs envelope=1, and takes no parameters for text or CSV")
+	}
+	return nil
+}
+
+// readLines checks a body that needs no conversion. It may run on a worker.
+func (l *loop) readLines(body []byte, envelope, binary bool) (ndjson.Lines, error) {
+	most := int(l.server.options.HTTP.BodyMax)
+	if !binary {
+		return ndjson.Read(body, envelope, most)
+	}
+	l.counters.BinaryBatches.Add(1)
+	return ndjson.ReadBatch(body, most)
+}
 
 // convert reads a body that is not NDJSON, and reruns x. Even a small one is read off the loop, because it can make
 // megabytes of messages. The body stays as it is, since x may yet be forwarded to a new leader.

@@ -118,7 +118,7 @@ paths:
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
         - {name: 'null', in: query, description: 'the value is null, and the body must be empty. In a compacted topic this is a tombstone, which deletes the key', schema: {type: boolean, default: false}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`, `zstd` or `snappy`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: 'Appended, or with `echo` the answer to a handshake', content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}, text/plain: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -175,8 +175,8 @@ paths:
           schema: {type: boolean, default: false}
         - name: format
           in: query
-          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. `raw`: any bytes up to a newline, unchanged, also none; an empty body is one empty line. Envelopes are `ndjson` or `json`, in UTF-8'
-          schema: {type: string, enum: [ndjson, json, lines, csv, raw], default: ndjson}
+          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. `raw`: any bytes up to a newline, unchanged, also none; an empty body is one empty line. `batch`: a row of a binary batch, as `/docs/reference-binary` specifies; it needs `envelope`. Other envelopes are `ndjson` or `json`, in UTF-8'
+          schema: {type: string, enum: [ndjson, json, lines, csv, raw, batch], default: ndjson}
         - name: text_columns
           in: query
           description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all'
@@ -201,9 +201,9 @@ paths:
           in: query
           description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. All are stored or none; with `timeout_ms`, `concern=async` or a rocket topic, only those of one partition. After a 5xx or an error with `uncertain`, send the same batch with the same `idempotency_key`, which stores just the missing lines. Not with `partition` or `expected_offset`'
           schema: {enum: [key]}
-      requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip` or `zstd`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`, `zstd` or `snappy`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
-        '200': {description: 'Appended, or with `echo` the answer to a handshake', content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}, text/plain: {}}}
+        '200': {description: 'Appended, or with `echo` the answer to a handshake. With `envelope`, the header `Accept-Post: application/vnd.ayder.batch` says that the server takes `format=batch`', content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}, text/plain: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/writers:
@@ -1842,7 +1842,7 @@ paths:
         - {name: idempotency_key, in: query, description: as in the body, schema: {type: string, minLength: 1, maxLength: 512}}
         - $ref: '#/components/parameters/session'
       requestBody:
-        description: 'may be compressed, `Content-Encoding: gzip` or `zstd`'
+        description: 'may be compressed, `Content-Encoding: gzip`, `zstd` or `snappy`'
         required: true
         content:
           application/json:
@@ -2613,7 +2613,7 @@ paths:
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
         - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
         - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, format: int64, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`, `zstd` or `snappy`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: It exists with these settings; the body was not appended}
         '201': {description: Created, headers: {Location: {schema: {type: string}}, Stream-Next-Offset: {schema: {type: string}}}}
@@ -2636,7 +2636,7 @@ paths:
         - {name: Producer-Id, in: header, schema: {type: string, minLength: 1, maxLength: 256}}
         - {name: Producer-Epoch, in: header, schema: {type: integer, format: int64, minimum: 0}}
         - {name: Producer-Seq, in: header, description: from 0 in each epoch, schema: {type: integer, format: int64, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`; empty only to close', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`, `zstd` or `snappy`; empty only to close', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: "A producer's data was appended", headers: {Stream-Next-Offset: {schema: {type: string}}}}
         '204': {description: "Appended or closed; for a producer's data, a duplicate", headers: {Stream-Next-Offset: {schema: {type: string}}}}
@@ -2778,7 +2778,7 @@ paths:
         - $ref: '#/components/parameters/concern'
         - {name: dedupe, in: query, description: store each event only once, schema: {type: boolean, default: true}}
       requestBody:
-        description: 'may be compressed, `Content-Encoding: gzip` or `zstd`'
+        description: 'may be compressed, `Content-Encoding: gzip`, `zstd` or `snappy`'
         required: false
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
@@ -4310,6 +4310,8 @@ components:
         2. Each message's key, value and extra, with nothing between them. Extra is empty, or a JSON object with the members `deliver_at_ms`, `headers` and `header_pairs`, as in a JSON page.
         3. A row of 32 bytes for each message: `u64` offset, `u64` ts_ms, the `u32` lengths of key, value and extra, and `u32` flags. Flag 1 says that it has a key, and flag 2 that its value is null. Ignore other flags.
         4. Up to the end of the body, the JSON page without `messages`. In a poll's, each entry of `partitions` has the `count` of its messages, which come in the order of those entries.
+
+        With the parameters `extra=binary` and `codecs` on this type in `Accept`, extras are binary, and compressed batches come as they are stored. See `/docs/reference-binary`.
     BinaryPages:
       type: string
       contentMediaType: application/vnd.ayder.pages

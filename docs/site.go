@@ -119,6 +119,7 @@ func table() []section {
 			subject("consuming", "Consuming"),
 			subject("restores", "Clients after a restore"),
 			subject("libraries", "Libraries"),
+			subject("binary", "Binary batches and pages"),
 			subject("keys", "Keys and Durable Streams"),
 			subject("queues", "Queues, push and schedules"),
 			subject("queries", "Queries"),

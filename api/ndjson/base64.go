@@ -9,10 +9,10 @@ import (
 	"ayder/internal/record"
 )
 
-// readBinary is a shortcut for the batches of client libraries, whose lines are all {"value_b64":"…"} or
+// readBase64 is a shortcut for the batches of client libraries, whose lines are all {"value_b64":"…"} or
 // {"value_b64":"…","key_b64":"…"}. Decoding those as JSON would cost many times more than storing them. It returns
 // false for any other body, valid or not.
-func readBinary(body []byte) (l Lines, ok bool) {
+func readBase64(body []byte) (l Lines, ok bool) {
 	const (
 		valueField = `{"value_b64":"`
 		keyField   = `,"key_b64":"`
@@ -27,7 +27,7 @@ func readBinary(body []byte) (l Lines, ok bool) {
 		return l, false
 	}
 	l.Envelopes = make([]record.Record, l.Count)
-	r := binaryReader{body, make([]byte, base64.StdEncoding.DecodedLen(len(body)))}
+	r := base64Reader{body, make([]byte, base64.StdEncoding.DecodedLen(len(body)))}
 	for i := range l.Envelopes {
 		m := &l.Envelopes[i]
 		m.TimeMs = timeUnset
@@ -37,18 +37,18 @@ func readBinary(body []byte) (l Lines, ok bool) {
 			return l, false
 		}
 		r.rest = r.rest[len(end):]
-		l.noteKey(m)
+		l.note(m)
 	}
 	return l, len(r.rest) == 0
 }
 
-type binaryReader struct {
+type base64Reader struct {
 	rest  []byte // of the body
 	spare []byte // for all keys and values that are still to come
 }
 
 // field decodes the string that follows prefix. If that fails, it consumes nothing.
-func (r *binaryReader) field(prefix string) ([]byte, bool) {
+func (r *base64Reader) field(prefix string) ([]byte, bool) {
 	text, ok := bytes.CutPrefix(r.rest, []byte(prefix))
 	if !ok {
 		return nil, false

@@ -9,7 +9,7 @@ import (
 )
 
 func mustAgree(t *testing.T, body []byte) bool {
-	got, ok := readBinary(body)
+	got, ok := readBase64(body)
 	if ok {
 		want, err := Read(append([]byte(" "), body...), true, len(body)+1) // The space rules out the shortcut.
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {

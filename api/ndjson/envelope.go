@@ -50,18 +50,20 @@ const timeUnset = 1<<64 - 1
 // isDelay marks a record's DeliverAtMs as counted from when it is appended.
 const isDelay = 1 << 63
 
-func (e *Envelope) deliverAt() (uint64, error) {
+var errLateTime = problem.BadJSON.With("ts_ms exceeds 2^63-1")
+
+func deliverAt(atMs *uint64, delayMs *int64) (uint64, error) {
 	switch {
-	case e.DelayMs != nil && e.DeliverAtMs != nil:
+	case delayMs != nil && atMs != nil:
 		return 0, problem.BadJSON.With("give delay_ms or deliver_at_ms, not both")
-	case e.DelayMs != nil && *e.DelayMs > wire.DelayMsMax:
+	case delayMs != nil && *delayMs > wire.DelayMsMax:
 		return 0, problem.BadJSON.With("delay_ms exceeds %d", uint64(wire.DelayMsMax))
-	case e.DeliverAtMs != nil && *e.DeliverAtMs > wire.DeliverAtMsMax:
+	case atMs != nil && *atMs > wire.DeliverAtMsMax:
 		return 0, problem.BadJSON.With("deliver_at_ms exceeds %d", uint64(wire.DeliverAtMsMax))
-	case e.DelayMs != nil:
-		return uint64(max(0, *e.DelayMs)) | isDelay, nil
-	case e.DeliverAtMs != nil:
-		return *e.DeliverAtMs, nil
+	case delayMs != nil:
+		return uint64(max(0, *delayMs)) | isDelay, nil
+	case atMs != nil:
+		return *atMs, nil
 	}
 	return 0, nil
 }
@@ -87,13 +89,13 @@ func (e *Envelope) Record() (r record.Record, err error) {
 	case e.Value == nil && e.ValueB64 == nil && !e.Null:
 		return r, problem.BadJSON.With("value or value_b64 is required")
 	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
-		return r, problem.BadJSON.With("ts_ms exceeds 2^63-1")
+		return r, errLateTime
 	}
 	r.TimeMs = timeUnset
 	if e.TimeMs != nil {
 		r.TimeMs = *e.TimeMs
 	}
-	if r.DeliverAtMs, err = e.deliverAt(); err != nil {
+	if r.DeliverAtMs, err = deliverAt(e.DeliverAtMs, e.DelayMs); err != nil {
 		return r, err
 	}
 	if r.Value, err = TextOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {

@@ -25,7 +25,7 @@ type Lines struct {
 	Count     int
 	Converted []byte // the messages of a body in another format, each with a newline
 	Warning   string
-	Envelopes []record.Record // they own their bytes
+	Envelopes []record.Record // they own their bytes, or share those of a detached request's body
 	Key       []byte          // of the first that has one
 	OneKey    bool            // some have Key, and none has another
 	Delayed   bool            // one of them has a time of delivery
@@ -75,7 +75,7 @@ func (l *Lines) Wrap(body []byte) {
 // Read checks the lines of a body and decodes them if they are envelopes. Only a single one may exceed bytesMax.
 func Read(body []byte, envelope bool, bytesMax int) (found Lines, err error) {
 	if envelope && len(body) <= bytesMax {
-		if found, ok := readBinary(body); ok {
+		if found, ok := readBase64(body); ok {
 			return found, nil
 		}
 	}
@@ -205,14 +205,15 @@ func (l *Lines) addEnvelope(number int, line []byte) error {
 	if err != nil {
 		return fmt.Errorf("line %d: %w", number, err)
 	}
-	l.noteKey(&r)
+	l.note(&r)
 	l.Envelopes = append(l.Envelopes, r)
-	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
-	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || (!r.Null && string(e.Value) == "null")
+	l.TextNull = l.TextNull || (!r.Null && string(e.Value) == "null")
 	return nil
 }
 
-func (l *Lines) noteKey(r *record.Record) {
+func (l *Lines) note(r *record.Record) {
+	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
+	l.HasNull = l.HasNull || r.Null
 	if r.HasKey && !l.keyed {
 		l.Key = r.Key
 		l.OneKey = true

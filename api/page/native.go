@@ -176,5 +176,11 @@ func (pg *Page) Tag() string {
 	if pg.Form == Binary {
 		b = append(b, 'b')
 	}
+	if pg.Decodes.binaryExtra {
+		b = append(b, 'x')
+	}
+	if pg.saved > 0 {
+		b = strconv.AppendInt(b, int64(pg.saved), 10)
+	}
 	return string(append(b, '"'))
 }

@@ -45,6 +45,7 @@ type Style struct {
 	Form    Form
 	Dialect Dialect
 	Base64  bool // also for text
+	Decodes Decodes
 }
 
 // Source says whose messages a page shows, and how.
@@ -96,6 +97,8 @@ type Page struct {
 	Limiter    Limiter         // ends the page, even before its first message; may be nil
 	Restores   Restores        // only CloudEvents need it
 
+	WholeLimit, WholeBytes int // of a poll, where Limit and Bytes end the share of one partition
+
 	Out         []byte
 	Next        uint64 // after the last message in Out
 	Count       int
@@ -109,6 +112,8 @@ type Page struct {
 	timeMs        uint64  // what timeText says
 	timeText      []byte  // `,"ts_ms":N`
 	table         *[]byte // of a Binary page, until EndMessages
+	saved         int     // see Saved
+	countBefore   int     // Count when Read began
 	scanner       *jsonscan.Scanner
 	message       record.Record
 }
@@ -123,6 +128,7 @@ func (pg *Page) Reset(buf []byte) {
 	pg.Count = 0
 	pg.Payload = 0
 	pg.skipped = 0
+	pg.saved = 0
 	switch {
 	case pg.Form == Binary:
 		pg.beginBinary()
@@ -148,7 +154,7 @@ func (pg *Page) Read(r broker.Reader, block bool) error {
 		pg.Since, pg.Reached = 0, pg.Next
 	}
 	pg.namePartition()
-	_, err := r.Read(pg.Stream, pg.Next, pg.End, block, pg.section)
+	_, err := pg.keepingCompressed(r).Read(pg.Stream, pg.Next, pg.End, block, pg.section)
 	return err
 }
 
@@ -170,6 +176,9 @@ func (pg *Page) Missing() bool { return pg.Count == 0 && pg.skipped == 0 && pg.N
 func (pg *Page) section(s record.Section) bool {
 	if eval.IsGap(&s) && !pg.Marked {
 		pg.Next = s.Base
+	}
+	if s.IsCompressed() {
+		return s.Base == pg.Next && pg.appendStored(&s)
 	}
 	it := s.Records()
 	offset := s.Base

@@ -47,6 +47,22 @@ func Preferred(accept []byte) string {
 	return best
 }
 
+// Parameter returns the value of a parameter that an Accept field gives a media type, or nil.
+func Parameter(accept []byte, mediaType, name string) []byte {
+	for part := range bytes.SplitSeq(accept, []byte(",")) {
+		listed, parameters, _ := bytes.Cut(part, []byte(";"))
+		if !httpparse.EqualFold(bytes.TrimSpace(listed), mediaType) {
+			continue
+		}
+		for p := range bytes.SplitSeq(parameters, []byte(";")) {
+			if key, value, _ := bytes.Cut(bytes.TrimSpace(p), []byte("=")); httpparse.EqualFold(key, name) {
+				return bytes.Trim(value, `"`)
+			}
+		}
+	}
+	return nil
+}
+
 // AcceptsJSON reports whether an Accept field names JSON without forbidding it.
 func AcceptsJSON(accept []byte) bool {
 	for name, q := range weighted(accept) {

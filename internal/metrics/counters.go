@@ -22,6 +22,8 @@ type Counters struct {
 	MessagesConsumed atomic.Uint64 // messages handed to consumers
 	BytesConsumed    atomic.Uint64 // their values and keys
 	Duplicates       atomic.Uint64 // produces answered from the idempotency window
+	BinaryBatches    atomic.Uint64 // requests with format=batch
+	PageBytesSaved   atomic.Uint64 // by sending compressed batches as they are stored
 	HeldForOrder     atomic.Uint64 // produces held because they had overtaken the call that they name
 	OutOfOrder       atomic.Uint64 // produces refused because that call was not stored
 	AuthFailures     atomic.Uint64 // requests answered 401 or 403

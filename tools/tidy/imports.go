@@ -55,7 +55,7 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing", "internal/recordbatch",
-		"internal/slow", "internal/budget", "internal/warn", "internal/units",
+		"internal/slow", "internal/budget", "internal/warn", "internal/units", "internal/binarypage",
 		"internal/fileformat", "internal/textfile", "internal/audit",
 	},
 	"api/plain": {
@@ -67,12 +67,12 @@ var arrows = map[string][]string{
 	},
 	"api/coding": {"broker", "httpparse"},
 	"api/page": {
-		"internal/headerjson", "api/wire", "broker/problem",
+		"internal/headerjson", "api/wire", "broker/problem", "internal/binarypage", "internal/recordbatch",
 		"broker", "broker/eval", "internal/budget", "api/internal/cloudevent", "internal/jsonscan", "internal/record",
 	},
 	"api/ndjson": {
 		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
-		"internal/fileformat", "internal/strictjson",
+		"internal/fileformat", "internal/strictjson", "internal/binarypage",
 	},
 	"api/ops": {
 		"api/ndjson", "api/wire", "broker", "broker/problem", "engine", "internal/jsonscan", "internal/record",
@@ -131,7 +131,7 @@ var arrows = map[string][]string{
 	// Knows nobody.
 	"httpparse": {},
 	// Programs that import it get no dependency.
-	"client": {"internal/binarypage"},
+	"client": {"internal/binarypage", "internal/snappy"},
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
@@ -158,6 +158,7 @@ var arrows = map[string][]string{
 	// Small leaves that several layers share. None imports upward.
 	"internal/...":        {"internal/..."},
 	"internal/binarypage": {},
+	"internal/snappy":     {},
 
 	// Tests and tools.
 	"aof/aoftest":            {"aof"},
