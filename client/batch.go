@@ -1,9 +1,7 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -19,15 +17,13 @@ const (
 	batchFailed // only the oldest can
 )
 
-// batch is the lines of one request. In a producer it also has what became of them.
+// batch is the messages of one request. In a producer it also has what became of them.
 type batch struct {
-	lines []byte
-	count int
-	keyed bool
+	encodedBatch
 
 	first    uint64        // how many messages the producer had accepted before these
 	outcomes []*Submission // of those that were submitted, in order
-	sealed   bool          // it takes no more lines
+	sealed   bool          // it takes no more messages
 
 	state    batchState
 	leftAt   time.Time
@@ -40,22 +36,15 @@ type batch struct {
 	newSession  bool       // it has left one that somebody else uses
 }
 
-func (b *batch) add(m *Message) {
-	b.lines = m.appendLine(b.lines)
-	b.count++
-	b.keyed = b.keyed || m.Key != nil
-}
-
 // addWithin adds m unless that would make b larger than bytesMax.
 func (b *batch) addWithin(m *Message, bytesMax int) bool {
 	if b.sealed || b.count == batchMessagesMax {
 		return false
 	}
-	lines, keyed := b.lines, b.keyed
+	before := b.encodedBatch
 	b.add(m)
-	if len(b.lines) > bytesMax {
-		b.lines, b.keyed = lines, keyed
-		b.count--
+	if b.size() > bytesMax {
+		b.encodedBatch = before
 		b.sealed = true
 	}
 	return !b.sealed
@@ -63,13 +52,16 @@ func (b *batch) addWithin(m *Message, bytesMax int) bool {
 
 // halves returns two new batches with the messages of b.
 func (b *batch) halves() (front, back *batch) {
-	count, size := b.count/2, 0
-	for range count {
-		size += bytes.IndexByte(b.lines[size:], '\n') + 1
+	count := b.count / 2
+	front, back = &batch{first: b.first, sealed: true}, &batch{first: b.first + uint64(count), sealed: true}
+	front.keyed, back.keyed = b.keyed, b.keyed
+	for i, m := range b.messages {
+		if i < count {
+			front.add(&m)
+		} else {
+			back.add(&m)
+		}
 	}
-	front = &batch{lines: b.lines[:size], count: count, keyed: b.keyed, first: b.first, sealed: true}
-	back = &batch{lines: b.lines[size:], count: b.count - count, keyed: b.keyed, sealed: true}
-	back.first = b.first + uint64(count)
 	for _, o := range b.outcomes {
 		if o.number < back.first {
 			front.outcomes = append(front.outcomes, o)
@@ -82,14 +74,14 @@ func (b *batch) halves() (front, back *batch) {
 
 // setOutcomes is called when b has ended.
 func (b *batch) setOutcomes() {
-	var lines [][]byte
+	var failures []*Failure
 	if b.state == batchFailed && len(b.outcomes) > 0 {
-		lines = slices.Collect(bytes.Lines(b.lines))
+		failures = slices.Collect(b.failures)
 	}
 	for _, o := range b.outcomes {
 		i := int(o.number - b.first)
 		if b.state == batchFailed {
-			o.err = &Failure{messageOfLine(lines[i]), b.err}
+			o.err = failures[i]
 		} else {
 			o.position = b.ack.position(i)
 		}
@@ -99,32 +91,12 @@ func (b *batch) setOutcomes() {
 
 // failures yields the messages of a batch that has failed.
 func (b *batch) failures(yield func(*Failure) bool) {
-	for line := range bytes.Lines(b.lines) {
-		if !yield(&Failure{messageOfLine(line), b.err}) {
+	for _, m := range b.messages {
+		m.Key, m.Value = cloneBoth(m.Key, m.Value)
+		if !yield(&Failure{m, b.err}) {
 			return
 		}
 	}
-}
-
-// messageOfLine undoes appendLine, so that a producer need not keep each message twice.
-func messageOfLine(line []byte) Message {
-	var e struct {
-		Key     []byte `json:"key_b64"`
-		Value   []byte `json:"value_b64"`
-		Null    bool
-		Pairs   [][2]string `json:"header_pairs"`
-		TimeMs  *int64      `json:"ts_ms"`
-		DelayMs int64       `json:"delay_ms"`
-	}
-	if err := json.Unmarshal(line, &e); err != nil {
-		panic("bug: a line of a batch does not decode: " + err.Error())
-	}
-	m := Message{Key: e.Key, Value: e.Value, Null: e.Null, Delay: time.Duration(e.DelayMs) * time.Millisecond}
-	m.Headers = (&envelope{Pairs: e.Pairs}).headers()
-	if e.TimeMs != nil {
-		m.Time = time.UnixMilli(*e.TimeMs)
-	}
-	return m
 }
 
 // Submission is a message that [Producer.Submit] has accepted, and later its outcome.

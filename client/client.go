@@ -191,8 +191,9 @@ type Request struct {
 	// Budget, if set, is shared with the other requests of the same task.
 	Budget *Budget
 
-	name      string    // a topic or namespace of the call, for choosing its cluster
-	pageSize  *pageSize // that is told how fast the response arrives
+	name      string        // a topic or namespace of the call, for choosing its cluster
+	pageSize  *pageSize     // that is told how fast the response arrives
+	batch     *encodedBatch // whose binary form Body is; each attempt chooses the form that it sends
 	produces  bool
 	readsPage bool
 	begun     *directConn // on which produceQuickly has sent the first attempt

@@ -153,6 +153,7 @@ func (f *feed) fetch(ctx context.Context, q Request) (last *page, count int, err
 			switch {
 			case err == nil:
 				arrivals.note(p)
+				f.pace.line.saved += p.saved
 				last, count = p, count+1
 				f.change(func() { f.pages = append(f.pages, p) })
 			case !isOutage(err):

@@ -15,6 +15,7 @@ type server struct {
 	client     *Client // whose ring it is in
 	idle       connPool
 	next       *server
+	binary     binaryOffer
 	alive      atomic.Bool // it has responded since it last failed
 	rechecking atomic.Bool
 	unproven   atomic.Bool // it is a learned address that has not answered as its cluster, so it gets no calls

@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
-
-	"ayder/internal/binarypage"
 )
 
 // member is one loop of a [Consumer], with the states and events of docs/decisions/0042-one-member.md. It runs on the
@@ -218,7 +216,7 @@ func (m *member) beginFeed(ctx context.Context) error {
 func (m *member) poll(generation uint64, after string, wait time.Duration) Request {
 	q := m.membership.address(pageRequest(wait), "/poll")
 	q.Header = maps.Clone(q.Header)
-	q.Header.Set("Accept", binarypage.Accept)
+	q.Header.Set("Accept", acceptStored)
 	q.Query.Set("member", m.membership.id)
 	q.Query.Set("generation", strconv.FormatUint(generation, 10))
 	if after != "" {

@@ -56,10 +56,11 @@ type pageSize struct {
 	bytes  int
 	most   int
 	within time.Duration // a page is to arrive
+	saved  int           // by compression in the current response, because bytes counts messages expanded
 }
 
 func newPageSize(sessionOrLease time.Duration, most int) *pageSize {
-	return &pageSize{pageBytesFirst, most, min(sessionOrLease/pageShare, pageTimeMax)}
+	return &pageSize{bytes: pageBytesFirst, most: most, within: min(sessionOrLease/pageShare, pageTimeMax)}
 }
 
 func (p *pageSize) limit(q *Request) {
@@ -70,8 +71,9 @@ func (p *pageSize) limit(q *Request) {
 // measure calls read. It times only the body, because a long poll waits before the head.
 func (p *pageSize) measure(resp *http.Response, read func(*http.Response) error) error {
 	body, start := &countedBody{ReadCloser: resp.Body}, time.Now()
-	resp.Body = body
+	resp.Body, p.saved = body, 0
 	err := read(resp)
+	body.bytes += p.saved
 	least := pageBytesMin
 	if isStream(resp) { // It waits for messages, so its time does not show that the line is slow.
 		least = p.bytes

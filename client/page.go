@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -20,6 +19,10 @@ type page struct {
 	Messages  []envelope
 	taken     int // of those
 	binary    binarypage.Messages
+	batches   []storedRow
+	stored    storedBatch // the row of binary that is being taken
+	count     int         // of the messages that are left in binary and stored
+	saved     int         // bytes, by compression
 	isBinary  bool
 	Resets    []OffsetReset
 	Truncated bool
@@ -39,6 +42,9 @@ type page struct {
 	continues  bool   // a series, so Partitions has only those that have moved
 	runs       []messageRun
 }
+
+// storedRow is the place of a stored batch among the rows of its page, and how many messages it has.
+type storedRow struct{ at, count int }
 
 // partitionEnd is where a poll's page ends in one partition.
 type partitionEnd struct {
@@ -121,6 +127,16 @@ func (p *page) decodeBinary(body []byte) (err error) {
 	if p.binary, body, err = binarypage.Split(body); err != nil {
 		return err
 	}
+	p.count = p.binary.Len()
+	for at, row := range p.binary.Stored {
+		count, size := storedHead(&row)
+		if count == 0 {
+			return errStoredBatch
+		}
+		p.batches = append(p.batches, storedRow{at, count})
+		p.count += count - 1
+		p.saved += size - len(row.Value)
+	}
 	if p.decodeSeriesEnd(body) {
 		return nil
 	}
@@ -143,14 +159,21 @@ func (p *page) findRuns() error {
 
 // findBinaryRuns reports whether the partitions' counts add up.
 func (p *page) findBinaryRuns() bool {
-	at := 0
+	at, batches := 0, p.batches
 	for _, end := range p.Partitions {
-		if uint64(end.Count) > uint64(p.binary.Len()-at) {
+		rows := int64(end.Count)
+		for ; len(batches) > 0 && int64(batches[0].at-at) < rows; batches = batches[1:] {
+			rows -= int64(batches[0].count - 1)
+			if rows <= int64(batches[0].at-at) {
+				return false
+			}
+		}
+		if rows > int64(p.binary.Len()-at) {
 			return false
 		}
-		if count := int(end.Count); count > 0 {
-			p.runs = append(p.runs, messageRun{end.topicPartition, end.History, p.binary.Offset(at), count})
-			at += count
+		if rows > 0 {
+			p.runs = append(p.runs, messageRun{end.topicPartition, end.History, p.binary.Offset(at), int(end.Count)})
+			at += int(rows)
 		}
 	}
 	return at == p.binary.Len()
@@ -171,7 +194,7 @@ func (p *page) findJSONRuns() {
 }
 
 // left is the number of messages that have not been taken.
-func (p *page) left() int { return len(p.Messages) - p.taken + p.binary.Len() }
+func (p *page) left() int { return len(p.Messages) - p.taken + p.count }
 
 // take puts the next message and its offset into r. It copies the key and the value, or a record that the program
 // keeps would keep its whole page in memory.
@@ -182,13 +205,21 @@ func (p *page) take(r *Record) error {
 		r.Offset, r.Message = e.Offset, e.message()
 		return nil
 	}
+	p.count--
+	if p.stored.left > 0 {
+		return p.stored.take(r)
+	}
 	var m binarypage.Message
 	p.binary.Take(&m)
+	if m.Has(binarypage.IsStored) {
+		p.stored.open(&m)
+		return p.stored.take(r)
+	}
 	r.Offset, r.Time = m.Offset, time.UnixMilli(int64(m.TimeMs))
 	r.Key, r.Value = cloneBoth(m.Key, m.Value)
 	r.Null, r.Headers = m.Value == nil, nil
 	if len(m.Extra) > 0 {
-		return r.decodeExtra(m.Extra)
+		return r.decodeExtra(&m)
 	}
 	return nil
 }
@@ -207,41 +238,18 @@ func cloneBoth(key, value []byte) ([]byte, []byte) {
 	return key, value
 }
 
-// decodeExtra reads the members that a row has no place for.
-func (r *Record) decodeExtra(extra []byte) error {
-	if headers := plainHeaders(extra); headers != nil {
-		r.Headers = (&envelope{Headers: headers}).headers()
-		return nil
+// decodeExtra reads the headers. Older servers send them in JSON.
+func (r *Record) decodeExtra(m *binarypage.Message) error {
+	var ok bool
+	if !m.Has(binarypage.BinaryExtra) {
+		var e envelope
+		ok = json.Unmarshal(m.Extra, &e) == nil
+		r.Headers = e.headers()
+	} else if _, headers, whole := m.SplitExtra(); whole {
+		r.Headers, ok = decodeHeaders(headers)
 	}
-	var e envelope
-	if err := json.Unmarshal(extra, &e); err != nil {
-		return fmt.Errorf("decode the headers of %s/%d@%d: %w", r.Topic, r.Partition, r.Offset, err)
+	if !ok {
+		return fmt.Errorf("decode the headers of %s/%d@%d: they are malformed", r.Topic, r.Partition, r.Offset)
 	}
-	r.Headers = e.headers()
 	return nil
-}
-
-// plainHeaders decodes an object that has only headers, none of them with an escape, and returns nil for any other.
-// That is the usual case, in which encoding/json would be most of a consumer's work.
-func plainHeaders(extra []byte) map[string]string {
-	list, ok := bytes.CutPrefix(extra, []byte(`{"headers":{"`))
-	if !ok || bytes.IndexByte(list, '\\') >= 0 {
-		return nil
-	}
-	headers := map[string]string{}
-	for rest := string(list); ; {
-		var name, value string
-		name, rest, _ = strings.Cut(rest, `"`)
-		if rest, ok = strings.CutPrefix(rest, `:"`); !ok {
-			return nil
-		}
-		value, rest, _ = strings.Cut(rest, `"`)
-		headers[name] = value
-		if rest == "}}" {
-			return headers
-		}
-		if rest, ok = strings.CutPrefix(rest, `,"`); !ok {
-			return nil
-		}
-	}
 }

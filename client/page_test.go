@@ -2,10 +2,8 @@ package client
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"path"
 	"reflect"
@@ -14,10 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"unicode/utf8"
 	"weak"
 
 	"ayder/internal/binarypage"
+	"ayder/internal/snappy"
 )
 
 // binaryPage has count messages with the key k, the value v and an extra.
@@ -38,6 +36,16 @@ func FuzzBinaryPage(f *testing.F) {
 	for n := range len(whole) + 1 {
 		f.Add(whole[:n])
 	}
+	const record = "\x18\x00\x00\x00\x02k\x02v\x02\x02a\x02b"
+	var b binarypage.Batch
+	b.Add(&binarypage.Message{Flags: binarypage.BinaryExtra, Extra: appendHeaders(nil, map[string]string{"a": "b"})})
+	b.Add(&binarypage.Message{
+		Flags: binarypage.IsStored, Value: snappy.Encode(nil, []byte(record+record)),
+		Extra: []byte{0: 2, 4: byte(2 * len(record)), 8: snappyCodec, 11: 0},
+	})
+	for _, counts := range []string{`{"count":3}`, `{"count":1},{"count":2}`, `{"count":2},{"count":1}`} {
+		f.Add([]byte(string(b.Bytes()) + `{"partitions":[` + counts + "]}"))
+	}
 	f.Add(binaryPage(2, "", `{"partitions":[{"count":3}]}`))
 	f.Add(binaryPage(1, "{", `{"partitions":[{"count":1}],"messages":[{}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -56,22 +64,6 @@ func FuzzBinaryPage(f *testing.F) {
 		}
 		if p.left() != 0 {
 			t.Errorf("%d messages are left", p.left())
-		}
-	})
-}
-
-func FuzzPlainHeaders(f *testing.F) {
-	for _, extra := range []string{
-		`{"headers":{"a":"b","":"","c":"}}"}}`, `{"headers":{"a":"\""}}`, `{"headers":{}}`, `{"deliver_at_ms":1}`,
-		`{"headers":{"a":"b"},"header_pairs":[["a","YQ=="]]}`, `{"headers":{"a":"b`,
-	} {
-		f.Add([]byte(extra))
-	}
-	f.Fuzz(func(t *testing.T, extra []byte) {
-		var e envelope
-		got := plainHeaders(extra)
-		if got != nil && utf8.Valid(extra) && json.Unmarshal(extra, &e) == nil && !maps.Equal(got, e.Headers) {
-			t.Errorf("%q, want %q", got, e.Headers)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func queryOf(options []ProduceOption) url.Values {
 // message is stored once. A rocket topic has no such keys: there a lost response is [ErrUncertain].
 func (c *Client) Produce(ctx context.Context, topic string, m Message, options ...ProduceOption) (Position, error) {
 	if m.Null || len(m.Headers) > 0 || !m.Time.IsZero() || m.Delay > 0 || len(m.Key) > urlKeyMax {
-		a, err := c.produce(ctx, topic, linesRequest(topic, m.appendLine(nil), false, options), options)
+		a, err := c.produce(ctx, topic, batchRequest(topic, encodeBatch(m), false, options), options)
 		return a.position(0), err
 	}
 	if err := ctx.Err(); err != nil {
@@ -80,11 +80,8 @@ func (c *Client) ProduceBatch(
 		reportDuplicate(options, false)
 		return nil, nil
 	}
-	var b batch
-	for i := range messages {
-		b.add(&messages[i])
-	}
-	a, err := c.produce(ctx, topic, linesRequest(topic, b.lines, b.keyed, options), options)
+	b := encodeBatch(messages...)
+	a, err := c.produce(ctx, topic, batchRequest(topic, b, b.keyed, options), options)
 	if err != nil {
 		return nil, err
 	}
@@ -99,10 +96,11 @@ func (c *Client) ProduceBatch(
 	return positions, nil
 }
 
-// linesRequest leaves the routing to the server. It alone knows the current number of partitions, and it splits a
+// batchRequest leaves the routing to the server. It alone knows the current number of partitions, and it splits a
 // retry as it did the first attempt, even if the topic has grown in between.
-func linesRequest(topic string, lines []byte, route bool, options []ProduceOption) Request {
-	q := produceRequest(topic, "/produce-ndjson", lines, options)
+func batchRequest(topic string, b *encodedBatch, route bool, options []ProduceOption) Request {
+	q := produceRequest(topic, "/produce-ndjson", b.binary.Bytes(), options)
+	q.batch = b
 	q.Query.Set("envelope", "1")
 	if route && !q.Query.Has("partition") {
 		q.Query.Set("route", "key")

@@ -14,8 +14,8 @@ type ProducerOptions struct {
 	// InFlight is how many batches may be under way at once. They keep their order. The default is 16. A rocket topic
 	// or an older server gets one at a time, and a slow server gets fewer.
 	InFlight int
-	// BatchBytes limits the size of a request, unless a single message is larger. The default is 512 KiB. The producer
-	// holds InFlight times as much, and one batch more.
+	// BatchBytes limits the size of a request before compression, unless a single message is larger. The default is
+	// 512 KiB. The producer holds InFlight times as much, and one batch more.
 	BatchBytes int
 	// Partition, if set, gets all messages.
 	Partition *int

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -347,16 +348,43 @@ func TestAProducerFallsBackToOneBatch(t *testing.T) {
 	}
 }
 
+// messageOfLine undoes appendLine.
+func messageOfLine(line []byte) Message {
+	var e struct {
+		Key     []byte `json:"key_b64"`
+		Value   []byte `json:"value_b64"`
+		Null    bool
+		Pairs   [][2]string `json:"header_pairs"`
+		TimeMs  *int64      `json:"ts_ms"`
+		DelayMs int64       `json:"delay_ms"`
+	}
+	if err := json.Unmarshal(line, &e); err != nil {
+		panic("bug: a line of a batch does not decode: " + err.Error())
+	}
+	m := Message{Key: e.Key, Value: e.Value, Null: e.Null, Delay: time.Duration(e.DelayMs) * time.Millisecond}
+	m.Headers = (&envelope{Pairs: e.Pairs}).headers()
+	if e.TimeMs != nil {
+		m.Time = time.UnixMilli(*e.TimeMs)
+	}
+	return m
+}
+
 func TestAMessageIsHandedBackAsItWasSent(t *testing.T) {
 	for _, m := range []Message{
 		{Value: []byte{}},
-		{Value: []byte("text")},
+		{Value: []byte("text"), Headers: map[string]string{"<\x00&\u2028>": "", "": "v"}},
 		{Value: []byte(`"a\n"`)},
 		{Key: []byte{}, Null: true, Time: time.UnixMilli(0)},
 		{Key: []byte("k"), Value: []byte("\xff\n"), Headers: map[string]string{"a_b64": "\xff"}, Delay: time.Second},
 	} {
-		if got := messageOfLine(m.appendLine(nil)); !reflect.DeepEqual(got, m) {
-			t.Errorf("%+v, want %+v", got, m)
+		b := encodeBatch(m)
+		for _, got := range b.messages {
+			if !reflect.DeepEqual(got, m) {
+				t.Errorf("%+v, want %+v", got, m)
+			}
+		}
+		if line := b.lines(); !reflect.DeepEqual(messageOfLine(line), m) || len(line) > b.lineBytes {
+			t.Errorf("%s, want %+v in %d bytes", line, m, b.lineBytes)
 		}
 	}
 }

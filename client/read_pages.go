@@ -66,6 +66,7 @@ func (c *Client) ReadPages(ctx context.Context, r PageReader) iter.Seq2[Page, er
 	}
 	return iterate(ctx, func(yield func(Page) bool) error {
 		read, more := newPartitionRead(c, r, r.OnReset), true
+		read.accept = binarypage.Accept // The program decodes the pages, and may know only plain rows.
 		err := read.run(ctx, func(p *page) error {
 			if more = p.left() == 0 || yield(Page{p.body, p.isBinary, p.History, read}); !more {
 				return errStopped
@@ -84,6 +85,7 @@ type partitionRead struct {
 	PageReader
 	client    *Client
 	partition topicPartition
+	accept    string
 	wake      signal
 	feed      *feed
 	progress  *progress
@@ -101,6 +103,7 @@ func newPartitionRead(c *Client, o PageReader, tell func(OffsetReset)) *partitio
 		PageReader: o, client: c, partition: topicPartition{o.Topic, o.From.Partition}, wake: newSignal(),
 		progress: newProgress(false), resets: newResets(c, tell), next: historyOffset{o.From.Offset, o.History},
 	}
+	r.accept = acceptStored
 	r.Budget = cmp.Or(o.Budget, new(Budget))
 	r.atLeader.Store(!o.AnyNode) // A follower that is cut off would just have no news.
 	r.feed = newFeed(c, newPace(sessionDefault, 1, binaryPageMessages), r.wake)
@@ -248,7 +251,7 @@ func (r *partitionRead) request(waits bool, setPosition func(url.Values)) Reques
 		q = pageRequest(pollWait)
 	}
 	q.Path, q.Budget = partitionPath(r.Topic, cmp.Or(r.Group, readerGroup), r.From.Partition), r.Budget
-	q.Header = http.Header{"Accept": {binarypage.Accept}}
+	q.Header = http.Header{"Accept": {r.accept}}
 	maps.Copy(q.Header, r.Header)
 	q.readsPage = len(r.Header) == 0 // A direct connection does not check headers.
 	setPosition(q.Query)

@@ -111,7 +111,7 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 	if q.begun != nil {
 		r.sentAt = q.begun.usedAt
 	}
-	resp, err := r.follow(w, q, s)
+	resp, err := r.followBatch(w, q, s)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ayder/internal/binarypage"
 )
 
 const (
@@ -44,7 +46,8 @@ type window struct {
 	aloneUntil  time.Time  // before which no batch names another, because the server has refused that
 	lastSession keySession // of the batch that has ended last, which the oldest may have named
 	lastBytes   int        // of the batch that has left last
-	leftAt      time.Time  // and when it did
+	lastCount   int        // its messages
+	leftAt      time.Time  // and when it left
 	roundTrip   time.Duration
 	fastest     time.Duration // of the recent round trips; zero until one is known
 	slowed      int           // by so many, the limit is lower for a batch that is not full
@@ -69,7 +72,8 @@ func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
 		if w.full(w.batches, w.failed) && (!w.isHandler(ctx) || w.full(w.batches, nil)) {
 			return false
 		}
-		b := &batch{lines: make([]byte, 0, min(w.lastBytes, w.options.BatchBytes)*9/8), first: w.accepted}
+		b := &batch{first: w.accepted}
+		b.binary = binarypage.NewBatch(w.lastCount*9/8, min(w.lastBytes, w.options.BatchBytes)*9/8)
 		b.add(m)
 		w.batches = append(w.batches, b)
 		w.sendAllowed()
@@ -86,7 +90,7 @@ func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
 func (w *window) full(batches, failed []*batch) bool {
 	size := 0
 	for _, b := range slices.Concat(batches, failed) {
-		size += len(b.lines)
+		size += b.size()
 	}
 	return len(batches)+len(failed) > 1 && size/w.options.InFlight >= w.options.BatchBytes
 }
@@ -147,7 +151,7 @@ func (w *window) sendAllowed() {
 func (w *window) unfilledLimit(before *batch) int {
 	limit := w.options.InFlight - w.slowed
 	switch {
-	case len(before.lines) > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
+	case before.size() > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
 	case w.fastest == 0:
 		return min(limit, inFlightFirst)
 	case time.Since(w.batches[0].leftAt) > 2*w.fastest:

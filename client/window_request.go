@@ -18,13 +18,14 @@ var errTooLateToRetry = fmt.Errorf("an attempt has had no response for %v, and a
 
 // request seals b and returns its request. after is the key that it names, if any.
 func (w *window) request(b *batch, after string) *Request {
-	b.sealed, w.lastBytes = true, len(b.lines)
+	b.sealed = true
+	w.lastCount, w.lastBytes = b.count, b.binary.Size()
 	var options []ProduceOption
 	if w.options.Partition != nil {
 		options = append(options, ToPartition(*w.options.Partition))
 	}
 	// A routed batch without keys goes to the same partition, and need not wait for the commit of the one before.
-	q := linesRequest(w.topic, b.lines, b.keyed || after != "", options)
+	q := batchRequest(w.topic, &b.encodedBatch, b.keyed || after != "", options)
 	q.session, q.uncertainAt = b.session, b.uncertainAt
 	q.AutoKey = b.session.key != ""
 	q.Idempotent = q.AutoKey
