@@ -194,6 +194,7 @@ func TestSizingTable(t *testing.T) {
 			z.each(1000, "POST", "/broker/topics/ballast/produce", `{"a":"`+strings.Repeat("x", 1000)+`"}`)
 			before, estimatedBefore := z.heldBytes(), z.estimatedBytes()
 			row.make(z, row.n)
+			z.c = s.Connect(t) // the first may have reached the idle timeout
 			got, estimated := (z.heldBytes()-before)/row.n, (z.estimatedBytes()-estimatedBefore)/row.n
 			t.Logf("%d bytes each, estimated %d", got, estimated)
 			if !strings.Contains(row.name, "segment") && (estimated > got*2 || estimated < got/2) {
