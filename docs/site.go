@@ -114,6 +114,7 @@ func table() []section {
 			{name: "security", label: "Security", file: "SECURITY.md"},
 		}},
 		{"Reference", []*page{
+			subject("configuration", "Configuration"),
 			subject("producing", "Producing"),
 			subject("deduplication", "Deduplication"),
 			subject("consuming", "Consuming"),

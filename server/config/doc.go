@@ -2,7 +2,8 @@
 //
 // The table (table.go) has one row per setting: flag, environment variable, group, type, default, unit and help.
 // Everything else follows from it: the command line, the environment, --help, the error messages. To add a setting, add
-// a field to Config and a row to the table; a test fails if either is missing.
+// a field to Config and a row to the table; a test fails if either is missing. Then renew the manual's page with
+// go test ./server/config -run Reference -rewrite.
 //
 // # Where a value comes from
 //
