@@ -21,10 +21,13 @@ import (
 // Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
+	OffLoop bool // even without block, it decompresses all that it finds in memory
+
 	log       *Log
 	unplanned bool // nothing is fetched ahead for it, other than by the system
 
 	toVisit, toPlan entryList
+	inline          inlineBudget
 
 	// Of the Read that is under way.
 	scan     *scan // nil until it needs a file, and for a single record

@@ -1,6 +1,8 @@
 package aof
 
 import (
+	"time"
+
 	"ayder/aof/internal/expand"
 	"ayder/internal/record"
 )
@@ -11,7 +13,10 @@ const (
 	// ExpandedBytesDefault is the default of Options.ExpandedBytes.
 	ExpandedBytesDefault = 128 << 20
 
-	inlineExpandBytes = 128 << 10 // that one Read decompresses without block, which takes about 0.2 ms
+	// A loop decompresses so many bytes at once, which takes about 0.2 ms, and as many again after a rest. That is for
+	// all its reads together, because one page may read thousands of partitions.
+	inlineExpandBytes = 128 << 10
+	inlineExpandRest  = time.Millisecond
 )
 
 // Read calls fn, in offset order, for each section of s that holds offsets in [offset, end). end must not be past the
@@ -25,17 +30,22 @@ const (
 func (r *Reader) Read(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	return r.ReadCompressed(s, offset, end, block, nil, fn)
+	return KeepingReader{Reader: r}.Read(s, offset, end, block, fn)
 }
 
-// ReadCompressed is Read, but those compressed sections for which keep returns true are visited as they are stored.
-// Their heads are well formed.
-func (r *Reader) ReadCompressed(
-	s record.Stream, offset, end uint64, block bool, keep, fn func(record.Section) bool,
+// KeepingReader is a Reader whose Read visits some compressed sections as they are stored. Their heads are well formed.
+type KeepingReader struct {
+	*Reader
+	Keep func(record.Section) bool
+}
+
+// Read is Reader's.
+func (r KeepingReader) Read(
+	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	x := expansion{cache: r.log.expanded, block: block, next: offset}
+	x := expansion{reader: r.Reader, block: block, from: offset, next: offset, end: end}
 	return x.result(r.readStored(s, offset, end, block, func(sec record.Section) bool {
-		return x.visit(&sec, keep, fn)
+		return x.visit(&sec, r.Keep, fn)
 	}))
 }
 
@@ -44,7 +54,7 @@ func (r *Reader) ReadCompressed(
 func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	x := expansion{cache: r.log.expanded, block: true, next: offset}
+	x := expansion{reader: r, block: true, from: offset, next: offset, end: end}
 	return x.result(r.readStoredSince(s, offset, end, sinceMs, func(sec record.Section) bool {
 		return x.visit(&sec, nil, fn)
 	}))
@@ -52,43 +62,67 @@ func (r *Reader) ReadSince(
 
 // expansion expands the sections of one read.
 type expansion struct {
-	cache *expand.Cache
-	block bool
-	bytes int    // that it has decompressed
-	next  uint64 // after the last section that was visited
-	err   error  // why the one after that was not
+	reader    *Reader
+	block     bool
+	from, end uint64
+	next      uint64 // after the last section that was visited
+	err       error  // why the one after that was not
+
+	inSection bool // next is within a stored section
 }
 
 func (x *expansion) visit(sec *record.Section, keep, fn func(record.Section) bool) (more bool) {
+	behind := sec.Base + uint64(sec.Count)
 	if !sec.IsCompressed() || (keep != nil && sec.PlainBytes() > 0 && keep(*sec)) {
-		more = fn(*sec)
-	} else {
-		var bytes int
-		if more, bytes, x.err = x.cache.Visit(*sec, x.effortFor(sec), fn); x.err != nil {
+		x.next = behind
+		return fn(*sec)
+	}
+	for more = true; more && x.next < min(behind, x.end); {
+		want := expand.Want{From: x.from, Next: x.next, Effort: x.effortFor(sec)}
+		v, err := x.reader.log.expanded.Visit(*sec, want, fn)
+		if x.err = err; err != nil {
 			return false
 		}
-		x.bytes += bytes
+		if want.Effort == expand.NoWait && v.Expanded > 0 {
+			x.reader.inline.spend(v.Expanded)
+		}
+		more, x.next = v.More, v.Next
 	}
-	x.next = sec.Base + uint64(sec.Count)
+	x.inSection = x.next < behind
 	return more
 }
 
+// inlineBudget limits what a loop decompresses.
+type inlineBudget struct {
+	spent int // bytes
+	since time.Time
+}
+
+func (b *inlineBudget) allows(bytes int) bool {
+	now := time.Now()
+	rested := min(now.Sub(b.since), inlineExpandRest)
+	b.spent, b.since = max(b.spent-int(inlineExpandBytes*rested/inlineExpandRest), 0), now
+	return b.spent+bytes <= inlineExpandBytes
+}
+
+func (b *inlineBudget) spend(bytes int) { b.spent, b.since = b.spent+bytes, time.Now() }
+
 func (x *expansion) effortFor(sec *record.Section) expand.Effort {
 	switch {
-	case x.block:
+	case x.block || x.reader.OffLoop:
 		return expand.Wait
-	case x.bytes+sec.PlainBytes() <= inlineExpandBytes:
+	case x.reader.inline.allows(sec.PlainBytes()):
 		return expand.NoWait
 	}
 	return expand.LookOnly
 }
 
-// result corrects that of the read if it has stopped at a section which was not expanded.
+// result corrects that of the read if it has stopped before the end of a compressed section.
 func (x *expansion) result(next uint64, err error) (uint64, error) {
-	switch x.err {
-	case nil:
+	switch {
+	case x.err == nil && !x.inSection:
 		return next, err
-	case expand.ErrAbsent:
+	case x.err == expand.ErrAbsent:
 		return x.next, ErrCold
 	}
 	return x.next, x.err

@@ -113,7 +113,7 @@ func New(o Options) *Broker {
 	b.parallel, b.waitMemory = n, budget.NewSemaphore(o.Memory.Share(waitMemoryBytes))
 	reading := eval.PoolOptions{Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader}
 	b.readers, b.shortReaders = eval.NewPool(reading), eval.NewPool(reading)
-	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, NewReader: b.newReader})
+	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, NewReader: b.newRenderReader})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		Prepare: o.Background, NewReader: b.newReader,

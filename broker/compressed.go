@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -48,32 +49,13 @@ func (a Appender) Compressed(c *record.Compressed) Appender {
 	return a
 }
 
-// compressedReader is the log's own Reader: see aof.Reader.
-type compressedReader interface {
-	Reader
-	ReadCompressed(
-		s record.Stream, offset, end uint64, block bool, keep, visit func(record.Section) bool,
-	) (uint64, error)
-}
-
 // KeepCompressed returns a Reader like r, whose Read may leave those sections compressed for which keep returns true.
 func KeepCompressed(r Reader, keep func(record.Section) bool) Reader {
 	topics, _ := r.(topicReader)
-	log, ok := topics.log.(compressedReader)
+	log, ok := topics.log.(*aof.Reader)
 	if !ok || !topics.engine.CompressedInUse() {
 		return r
 	}
-	topics.log = keepingReader{log, keep}
+	topics.log = aof.KeepingReader{Reader: log, Keep: keep}
 	return topics
-}
-
-type keepingReader struct {
-	compressedReader
-	keep func(record.Section) bool
-}
-
-func (r keepingReader) Read(
-	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
-) (uint64, error) {
-	return r.ReadCompressed(s, offset, end, block, r.keep, visit)
 }

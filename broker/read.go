@@ -165,6 +165,15 @@ func (b *Broker) newReader() Reader {
 	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock}
 }
 
+// newRenderReader returns a Reader that does not wait for the disk, but has time to decompress.
+func (b *Broker) newRenderReader() Reader {
+	r := b.options.NewReader()
+	if log, ok := r.(*aof.Reader); ok {
+		log.OffLoop = true
+	}
+	return topicReader{b.options.Engine, r, &b.clock}
+}
+
 // topicReader is a Reader that finds the messages of rocket topics where they are.
 type topicReader struct {
 	engine *engine.Engine

@@ -32,8 +32,22 @@ const (
 	Wait            // it waits for that one, or for its turn to expand
 )
 
-// Cache drops the entries that were used least recently. It exceeds its limit only by the sections that are being
-// visited, of which each reader has one, or by a single section that is larger. Any goroutine may use it.
+// Want is what a read wants of a section.
+type Want struct {
+	From   uint64 // the offset at which the read began
+	Next   uint64 // the one that it has come to
+	Effort Effort
+}
+
+// Visited is the result of a visit.
+type Visited struct {
+	More     bool   // what the visitor has returned
+	Next     uint64 // the offset after the records that it was shown
+	Expanded int    // bytes that were decompressed for it
+}
+
+// Cache exceeds its limit only by the sections that are being visited, of which each reader has one, or by a single
+// section that is larger. Any goroutine may use it.
 type Cache struct {
 	limit   int
 	buffers *budget.Buffers
@@ -52,24 +66,29 @@ type Stats struct {
 	ExpandedBytes uint64 // of records that were decompressed
 }
 
-// key names records, which no rewrite changes.
+// key names a section by its end, so that the next one can find it.
 type key struct {
 	stream record.Stream
-	base   uint64
-	count  uint32
+	end    uint64
 }
 
 type entry struct {
 	key   key
+	base  uint64        // of the stored section, which a rewrite may change
 	ready chan struct{} // closed once body and err are set
-	body  []byte
 	err   error
 
+	// The records from first to before next. They are cropped only while the entry has no users.
+	first, next uint64
+	body        []byte
+
 	// Under the cache's lock.
-	size  int
-	users int
-	used  bool          // since the last sweep
-	place *list.Element // nil once it is removed
+	size     int
+	users    int
+	readFrom uint64        // where its last read began
+	passed   bool          // its last reader has gone on to the next section
+	used     bool          // since the last sweep
+	place    *list.Element // nil once it is removed
 }
 
 // NewCache returns a cache for about so many bytes.
@@ -80,38 +99,55 @@ func NewCache(bytes int) *Cache {
 	}
 }
 
-// Visit calls fn with the plain form of a compressed section, which is valid during the call, and returns its result.
-// expanded is how many bytes this call has decompressed.
-func (c *Cache) Visit(
-	sec record.Section, effort Effort, fn func(record.Section) bool,
-) (more bool, expanded int, err error) {
-	e, isNew := c.acquire(&sec, effort)
+// Visit calls fn with plain records of a compressed section, which are valid during the call. They include the first
+// that is wanted, but may end before the section does.
+func (c *Cache) Visit(sec record.Section, w Want, fn func(record.Section) bool) (v Visited, err error) {
+	w.From, w.Next = max(w.From, sec.Base), max(w.Next, sec.Base)
+	e, isNew := c.acquire(&sec, w)
 	if e == nil {
-		return false, 0, ErrAbsent
+		return v, ErrAbsent
 	}
 	defer c.release(e)
 	if isNew {
-		c.fill(e, sec, effort)
-		expanded = len(e.body)
+		c.fill(e, sec, w.Effort)
+		v.Expanded = len(e.body)
 	}
 	<-e.ready
 	if e.err != nil {
-		return false, 0, e.err
+		return v, e.err
 	}
 	sec.Flags &^= record.FlagSectionCompressed
-	sec.Body = e.body
-	return fn(sec), expanded, nil
+	sec.Base, sec.Body = e.first, e.body
+	if w.Next > w.From { // The sections of one read must not overlap.
+		sec.Base, sec.Body = w.Next, e.recordsFrom(w.Next)
+	}
+	sec.Count = uint32(e.next - sec.Base)
+	v.More, v.Next = fn(sec), e.next
+	return v, nil
 }
 
-func (c *Cache) acquire(sec *record.Section, effort Effort) (e *entry, isNew bool) {
-	k := key{sec.Stream, sec.Base, sec.Count}
+func (e *entry) recordsFrom(offset uint64) []byte {
+	at, _ := record.SkipRecords(e.body, offset-e.first) // Expand has encoded them
+	return e.body[at:]
+}
+
+func (c *Cache) acquire(sec *record.Section, w Want) (e *entry, isNew bool) {
+	k := key{sec.Stream, sec.Base + uint64(sec.Count)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch e = c.entries[k]; {
-	case e == nil && effort == LookOnly, e != nil && effort != Wait && !e.isReady():
+	if before := c.entries[key{sec.Stream, w.Next}]; before != nil {
+		before.passed = true
+	}
+	e = c.entries[k]
+	isNew = e == nil || e.base != sec.Base || w.Next < e.first || w.Next >= e.next
+	switch {
+	case isNew && w.Effort == LookOnly, !isNew && w.Effort != Wait && !e.isReady():
 		return nil, false
-	case e == nil:
-		e, isNew = &entry{key: k, ready: make(chan struct{})}, true
+	case isNew:
+		if e != nil {
+			c.remove(e)
+		}
+		e = &entry{key: k, base: sec.Base, first: sec.Base, next: k.end, ready: make(chan struct{})}
 		c.entries[k], e.place = e, c.recent.PushFront(e)
 		c.resize(e, sec.PlainBytes())
 		c.sweepLater()
@@ -119,7 +155,9 @@ func (c *Cache) acquire(sec *record.Section, effort Effort) (e *entry, isNew boo
 		c.recent.MoveToFront(e.place)
 	}
 	e.users++
-	e.used = true
+	e.used, e.passed = true, false
+	e.readFrom = max(w.From, e.first)
+	c.makeRoom()
 	return e, isNew
 }
 
@@ -149,16 +187,14 @@ func (c *Cache) fill(e *entry, sec record.Section, effort Effort) {
 		c.remove(e)
 	default:
 		c.resize(e, cap(e.body))
+		c.makeRoom()
 	}
 }
 
-// resize counts the memory of an entry, and makes room for it. Under mu.
+// resize counts the memory of an entry. Under mu.
 func (c *Cache) resize(e *entry, bytes int) {
 	c.stats.Bytes += entryBytes + bytes - e.size
 	e.size = entryBytes + bytes
-	for c.stats.Bytes > c.limit && c.recent.Len() > 1 {
-		c.remove(c.oldest())
-	}
 }
 
 func (c *Cache) oldest() *entry { return c.recent.Back().Value.(*entry) }

@@ -30,7 +30,7 @@ func section(n int) record.Section {
 
 // visit checks a section after meanwhile has run.
 func visit(t *testing.T, c *Cache, n int, effort Effort, meanwhile func()) error {
-	_, _, err := c.Visit(section(n), effort, func(sec record.Section) bool {
+	_, err := c.Visit(section(n), Want{Effort: effort}, func(sec record.Section) bool {
 		meanwhile()
 		if !bytes.HasSuffix(sec.Body, valueOf(n)) {
 			t.Errorf("section %d has other bytes", n)
@@ -68,6 +68,7 @@ func TestASectionOutlivesItsEviction(t *testing.T) {
 	const limit = 8 * sectionBytes
 	c := NewCache(limit)
 	_ = visit(t, c, 0, Wait, func() {
+		c.Clear()
 		for n := 1; n < 30; n++ {
 			if err := visit(t, c, n, NoWait, func() {}); err != nil || c.Stats().Bytes > limit {
 				t.Error(c.Stats(), err)
@@ -82,7 +83,7 @@ func TestASectionOutlivesItsEviction(t *testing.T) {
 func TestAFailureIsNotKept(t *testing.T) {
 	c, bad := NewCache(1<<20), section(1)
 	bad.Body[4] = byte(recordbatch.Gzip)
-	if _, _, err := c.Visit(bad, Wait, nil); !errors.Is(err, record.ErrMalformed) {
+	if _, err := c.Visit(bad, Want{Effort: Wait}, nil); !errors.Is(err, record.ErrMalformed) {
 		t.Error(err)
 	}
 	if err := visit(t, c, 1, Wait, func() {}); err != nil {
