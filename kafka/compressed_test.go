@@ -89,3 +89,22 @@ func TestCompressedBatchesAreFetchedAsAsked(t *testing.T) {
 		want(t, "for a client from before zstd", p.compressedFrom(0, 9, 1<<20), 0)
 	}
 }
+
+func TestASessionGetsWholeBatchesInTurn(t *testing.T) {
+	t.Parallel()
+	const partitions, count = 4, 500
+	p := dial(t, run(t, servertest.Options{}).kafka)
+	p.create("t", partitions)
+	ask[*kmsg.ProduceResponse](p, producing("t", slices.Repeat([][]byte{zstdEvents(0, count)}, partitions)...))
+	s := p.newSession("t", partitions)
+	s.next.MaxBytes = 550_000 // for two of them
+	got := 0
+	for i := range 3 {
+		told := s.fetch(0)
+		if i == 0 {
+			want(t, "records of the first partition", strings.Count(told[0], "event"), count)
+		}
+		got += strings.Count(fmt.Sprint(told), "event")
+	}
+	want(t, "records", got, partitions*count)
+}

@@ -514,6 +514,7 @@ func (f *fetch) collectFrom(
 	next = r.offset
 	epochs := epochsOfRecords(f.conn.loop.server.broker.NumberedEpochs(), r.partition)
 	reader = f.keepCompressed(reader, r)
+	whole := f.takesWholeSections()
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
 			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {
@@ -541,7 +542,7 @@ func (f *fetch) collectFrom(
 			end := ends[2]
 			if f.messages == 0 {
 				end, f.first = math.MaxInt, m.Size()+recordbatch.OverheadBytes
-			} else if len(w.Out) == r.from {
+			} else if len(w.Out) == r.from || whole {
 				end = ends[1]
 			}
 			if full = f.first > ends[0] || !w.Add(next, &m, end); full {
@@ -552,6 +553,7 @@ func (f *fetch) collectFrom(
 		}
 		// The next section is probably alike. If little of it fits, it is not worth being read from its file twice.
 		full = block && r.stats.Next-next >= uint64(sec.Count) && len(w.Out)-before > 2*max(ends[2]-len(w.Out), 0)
+		full = full || (whole && sec.Count > 0 && next < r.stats.Next && len(w.Out) >= ends[2])
 		return !full
 	})
 	return next, full, err

@@ -41,3 +41,9 @@ func (f *fetch) addCompressed(w *recordbatch.Writer, r *read, ends [3]int, sec *
 	f.payload += c.PayloadBytes
 	return true
 }
+
+// takesWholeSections reports whether a partition may exceed its share of the answer to finish a section, which might
+// otherwise be decompressed again for each piece. Only a session puts those that are left out first in the next answer.
+func (f *fetch) takesWholeSections() bool {
+	return f.session != nil && f.conn.loop.server.broker.Engine().CompressedInUse()
+}
