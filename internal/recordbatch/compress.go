@@ -10,7 +10,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"ayder/internal/record"
-	"ayder/internal/snappy"
 )
 
 const (
@@ -99,10 +98,8 @@ func (s *scratch) compress(codec Codec) bool {
 // The batch then no longer refers to the buffer of Check, and must be checked again before its Records are read.
 func (b *Batch) KeepCompressed() (record.Compressed, bool) {
 	if b.sentCodec == None || b.irregular || b.Count < 2 || b.StoredBytes > record.ExpandedBytesMax ||
-		len(b.records) < compressedBytesMin || !shrinks(len(b.records), len(b.sent)) {
-		return record.Compressed{}, false
-	}
-	if b.sentCodec == Snappy && !IsXerial(b.sent) && !snappy.IsStandard(b.sent) { // It would stop its consumers.
+		len(b.records) < compressedBytesMin || !shrinks(len(b.records), len(b.sent)) ||
+		!portable(b.sentCodec, b.sent, len(b.records)) {
 		return record.Compressed{}, false
 	}
 	c := record.Compressed{

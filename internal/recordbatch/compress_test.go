@@ -3,6 +3,7 @@ package recordbatch
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/pierrec/lz4/v4"
 
 	"ayder/internal/record"
 )
@@ -102,15 +104,34 @@ func TestIrregularBatchesAreNotKept(t *testing.T) {
 	}
 }
 
-func TestS2IsNotKeptAsSnappy(t *testing.T) {
-	value := make([]byte, 9000)
-	rand.Read(value[:1000])
-	batch := write(record.Record{}, record.Record{Value: value})
-	batch = slices.Concat(batch[:headerBytes], s2.Encode(nil, batch[headerBytes:]))
-	batch[22] = byte(Snappy)
-	_, b, err := stored(reseal(batch), 1<<20)
-	if _, kept := b.KeepCompressed(); err != nil || kept {
-		t.Errorf("kept: %v, %v", kept, err)
+func TestBatchesThatOtherDecodersRefuseAreNotKept(t *testing.T) {
+	noise := make([]byte, 300)
+	rand.Read(noise)
+	plain := write(record.Record{Value: noise}, record.Record{Value: make([]byte, 5000)})
+	head, records := plain[:headerBytes], plain[headerBytes:]
+	gzipped := func(b []byte) []byte { return compressed(slices.Concat(head, b))["gzip"][headerBytes:] }
+	var legacy bytes.Buffer
+	w := lz4.NewWriter(&legacy)
+	_ = w.Apply(lz4.LegacyOption(true))
+	_, _ = w.Write(records)
+	_ = w.Close()
+	block := s2.Encode(nil, records)
+	framed := append(binary.BigEndian.AppendUint32([]byte(xerialHeader), uint32(len(block))), block...)
+	for name, c := range map[string]struct {
+		codec Codec
+		data  []byte
+	}{
+		"S2":          {Snappy, block},
+		"framed S2":   {Snappy, framed},
+		"two members": {Gzip, append(gzipped(records[:99]), gzipped(records[99:])...)},
+		"legacy LZ4":  {LZ4, legacy.Bytes()},
+	} {
+		batch := slices.Concat(head, c.data)
+		batch[22] = byte(c.codec)
+		_, b, err := stored(reseal(batch), 1<<20)
+		if _, kept := b.KeepCompressed(); err != nil || kept {
+			t.Errorf("%s is kept: %v, %v", name, kept, err)
+		}
 	}
 }
 
