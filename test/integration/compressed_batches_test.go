@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"crypto/rand"
 	"fmt"
 	"reflect"
 	"strings"
@@ -245,4 +246,29 @@ func TestARepairGivesNoOffsetOfALostBatchAgain(t *testing.T) {
 	if a := s.c.MustProduce(t, "t", 0, []byte("next")); a.Offset <= batchLines {
 		t.Errorf("the next offset is %d after:\n%s", a.Offset, &said)
 	}
+}
+
+// Retention counts plain bytes, and the log stored ones. A segment that is about to be dropped is left alone.
+func TestCompressedBatchesAreSeenToExpireBySize(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	body := batchOfLines(func(int) string {
+		return `"` + strings.Repeat(rand.Text()+rand.Text()+rand.Text()+rand.Text(), 5) + `"`
+	})
+	for len(filesLike(s.Server, "0*.aof")) < 3 {
+		s.must("POST", "/broker/topics/t/produce-ndjson?partition=0", body)
+	}
+	size := s.Broker().Engine().Topic([]byte("t")).Partition(0).Stats().Bytes
+	s.must("POST", "/broker/retention", fmt.Sprintf(`{"topic":"t","max_bytes":%d}`, size+1000))
+	testkit.Must(t, s.Stop())
+	s.start()
+	s.c.MustProduce(t, "t", 0, []byte("for a second checkpoint"))
+	testkit.Must(t, s.Stop())
+	s.HoldBackground()
+	s.Start()
+	s.Pass(50 * time.Minute)
+	s.Connect(t).MustProduce(t, "t", 0, []byte("still here"))
+	s.Pass(15 * time.Minute)
+	mustBeEqual(t, "the segment is cold", isCold(s.Server), false)
 }

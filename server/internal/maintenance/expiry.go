@@ -6,6 +6,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 const (
@@ -32,10 +33,21 @@ func (m *Maintainer) expiry(run aof.Run) (time.Duration, bool) {
 	ageMs, quietMs := max(nowMs-float64(run.FirstMs), 1), nowMs-float64(run.StreamEndMs)
 	if policy.MaxBytes > 0 && quietMs <= max(ageMs/stoppedDivisor, float64(stoppedMin.Milliseconds())) {
 		bytesPerMs := float64(max(m.Log.BytesFrom(s, run.First), 1)) / ageMs
-		inMs = min(inMs, (float64(policy.MaxBytes)-float64(m.Log.BytesFrom(s, run.Next)))/bytesPerMs)
+		most := float64(policy.MaxBytes) * m.storedShare(s)
+		inMs = min(inMs, (most-float64(m.Log.BytesFrom(s, run.Next)))/bytesPerMs)
 	}
 	if inMs > float64(expiryMax.Milliseconds()) {
 		return 0, false
 	}
 	return time.Duration(max(inMs, 0)) * time.Millisecond, true
+}
+
+// storedShare is how much of a partition's size, which retention counts, is left after batches were compressed.
+func (m *Maintainer) storedShare(s record.Stream) float64 {
+	p := m.Engine.Partition(s)
+	if p == nil || !m.Engine.CompressedInUse() {
+		return 1
+	}
+	held := p.Stats()
+	return min(float64(m.Log.BytesFrom(s, held.Floor))/float64(max(held.Bytes, 1)), 1)
 }
