@@ -418,7 +418,7 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 		err := f.collect(r, b[at:at], limit, true)
 		if err == nil && !f.needsMore(limit) {
 			if early = f.tooEarly(due); !early {
-				answer = buffers.Fit(f.encode(b))
+				answer = f.encode(b, buffers)
 			}
 		}
 		f.out = nil

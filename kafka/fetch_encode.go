@@ -1,6 +1,10 @@
 package kafka
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"ayder/internal/budget"
+)
 
 // An answer about a single partition ends with its records, and then in flexible versions with three bytes: the tags of
 // the partition, the topic and the answer. Such records are collected where they are sent from, and never moved.
@@ -30,10 +34,15 @@ func (f *fetch) appendHead(b []byte, records int) (_ []byte, flexible bool) {
 	return binary.BigEndian.AppendUint32(b, uint32(records)), false
 }
 
-// encode makes the answer in the empty buffer b, which has its records at recordsAt. They move only towards its start.
-func (f *fetch) encode(b []byte) []byte {
+// encode takes over the empty buffer b, which has the records at recordsAt, and returns the answer in one that fits it.
+// Within b they move only towards its start.
+func (f *fetch) encode(b []byte, buffers *budget.Buffers) []byte {
 	if len(f.reads) != 1 {
-		return appendAnswer(b, f.header.correlation, f.response())
+		if size := f.frame + len(f.out); size < cap(b)/2 { // or Fit would copy them a second time
+			defer buffers.Put(b)
+			return appendAnswer(buffers.Get(size), f.header.correlation, f.response())
+		}
+		return buffers.Fit(appendAnswer(b, f.header.correlation, f.response()))
 	}
 	records := f.out[f.reads[0].from:f.reads[0].to]
 	b, flexible := f.appendHead(b, len(records))
@@ -46,5 +55,5 @@ func (f *fetch) encode(b []byte) []byte {
 		b = append(b, 0, 0, 0)
 	}
 	binary.BigEndian.PutUint32(b, uint32(len(b)-sizeBytes))
-	return b
+	return buffers.Fit(b)
 }

@@ -154,6 +154,7 @@ func (p *produce) decode(request []byte, r broker.Request) bool {
 	for i := range p.req.Topics {
 		t := &p.req.Topics[i]
 		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic))
+		p.writes = slices.Grow(p.writes, len(t.Partitions))
 		for j := range t.Partitions {
 			w := write{produce: p, request: r, topic: t.Topic, index: t.Partitions[j].Partition, err: refused}
 			if w.err == nil {

@@ -108,6 +108,9 @@ func appendZstd(dst, src []byte, end int) ([]byte, error) {
 	dst = slices.Grow(dst, min(zstdRatioUsual*len(src), end-len(dst)))
 	out, err := d.DecodeAll(src, dst[len(dst):len(dst):min(cap(dst), end+decoderSlack)])
 	if err == nil && len(dst)+len(out) <= end {
+		if free := dst[len(dst):cap(dst)]; len(out) > 0 && len(free) > 0 && &out[0] == &free[0] {
+			return dst[:len(dst)+len(out)], nil
+		}
 		return append(dst, out...), nil
 	}
 	if err := d.Reset(bytes.NewReader(src)); err != nil {
