@@ -80,7 +80,8 @@ func (x *expansion) visit(sec *record.Section, keep, fn func(record.Section) boo
 	for more = true; more && x.next < min(behind, x.end); {
 		want := expand.Want{From: x.from, Next: x.next, Effort: x.effortFor(sec)}
 		v, err := x.reader.log.expanded.Visit(*sec, want, fn)
-		if x.err = err; err != nil {
+		if err != nil {
+			x.err = err
 			return false
 		}
 		if want.Effort == expand.NoWait && v.Expanded > 0 {

@@ -36,8 +36,8 @@ func portable(codec Codec, data []byte, size int) bool {
 // snappyElementBytes is the size of an element by its first byte, or 0 for a literal whose length follows.
 var snappyElementBytes = func() (sizes [256]uint8) {
 	for tag := range sizes {
-		if sizes[tag] = [...]uint8{uint8(tag>>2) + 2, 2, 3, 5}[tag&3]; tag&3 == 0 && tag>>2 >= 60 {
-			sizes[tag] = 0
+		if tag&3 != 0 || tag>>2 < 60 {
+			sizes[tag] = [...]uint8{uint8(tag>>2) + 2, 2, 3, 5}[tag&3]
 		}
 	}
 	return sizes
