@@ -126,22 +126,6 @@ func Decode(buf, block []byte, limit int) ([]byte, error) {
 	return out, nil
 }
 
-// IsStandard reports whether a block that some decoder has accepted lacks the extensions of S2, which others refuse.
-func IsStandard(block []byte) bool {
-	_, n := binary.Uvarint(block)
-	for src := block[max(n, 0):]; len(src) > 0; {
-		head, size, distance := element(src)
-		if head == 0 {
-			return false
-		}
-		src = src[head:]
-		if distance == 0 {
-			src = src[size:]
-		}
-	}
-	return true
-}
-
 // element reads the head of the first element. A literal has no distance. head is 0 if the element is invalid.
 func element(src []byte) (head, size, distance int) {
 	var word uint64

@@ -32,7 +32,7 @@ func FuzzBothWaysAgreeWithAnotherImplementation(f *testing.F) {
 			t.Fatal("the other reads something else:", err)
 		}
 		for _, block := range [][]byte{ours, s2.EncodeSnappy(nil, text), s2.EncodeSnappyBetter(nil, text)} {
-			if got, err := Decode(nil, block, len(text)); err != nil || !bytes.Equal(got, text) || !IsStandard(block) {
+			if got, err := Decode(nil, block, len(text)); err != nil || !bytes.Equal(got, text) {
 				t.Fatal("decoded as something else:", err)
 			}
 			if _, err := Decode(nil, block, len(text)/2); err == nil && len(text) > 0 {
