@@ -28,7 +28,9 @@ func startGoProducer(t *testing.T, servers, topic, mode string) *program {
 	g := &goProducer{program: &program{t: t, name: "go", input: input}, pending: map[int]*client.Submission{}}
 	warn := func(err error) { fmt.Fprintln(g.program, "warning", strings.TrimSpace(err.Error())) }
 	token := func(context.Context) (string, error) { return "dev", nil }
-	c, err := client.New(servers, client.Options{TokenFunc: token, WaitForToken: true, RetryFor: time.Second, OnWarning: warn})
+	c, err := client.New(servers, client.Options{
+		TokenFunc: token, WaitForToken: true, RetryFor: time.Second, OnWarning: warn,
+	})
 	testkit.Must(t, err)
 	t.Cleanup(c.Close)
 	o := client.ProducerOptions{BatchBytes: 2000}
