@@ -42,11 +42,14 @@ func (p *pace) note(messages int, took time.Duration) {
 	}
 }
 
-// credit gives q the limits that it lacks.
+// credit gives q the limits that it lacks, and asks for compressed pages if the line is slow.
 func (p *pace) credit(q *Request, messagesMax int64) {
 	q.Query.Set("limit", cmp.Or(q.Query.Get("limit"), strconv.FormatInt(min(p.limit.Load(), messagesMax), 10)))
 	if !q.Query.Has("max_bytes") {
 		p.line.limit(q)
+	}
+	if p.line.slow {
+		q.Header.Set("Ayder-Compress", "snappy")
 	}
 }
 
@@ -56,6 +59,7 @@ type pageSize struct {
 	bytes  int
 	most   int
 	within time.Duration // a page is to arrive
+	slow   bool          // the last large response has arrived at less than fastLineRate
 	saved  int           // by compression in the current response, because bytes counts messages expanded
 }
 
@@ -73,11 +77,13 @@ func (p *pageSize) measure(resp *http.Response, read func(*http.Response) error)
 	body, start := &countedBody{ReadCloser: resp.Body}, time.Now()
 	resp.Body, p.saved = body, 0
 	err := read(resp)
-	body.bytes += p.saved
 	least := pageBytesMin
 	if isStream(resp) { // It waits for messages, so its time does not show that the line is slow.
 		least = p.bytes
+	} else if body.bytes >= pageBytesFirst/2 {
+		p.slow = float64(body.bytes) < fastLineRate*time.Since(start).Seconds()
 	}
+	body.bytes += p.saved
 	if took := time.Since(start); body.bytes >= p.bytes/2 || took > p.within { // A short page shows no spare speed.
 		fits := float64(body.bytes) * float64(p.within) / float64(max(took, 1))
 		p.bytes = max(least, int(min(fits, float64(p.bytes*pageGrowth), float64(p.most))))

@@ -11,24 +11,26 @@ import (
 	"time"
 
 	"ayder/internal/binarypage"
+	"ayder/internal/snappy"
 )
 
 // page is the response to a poll or to the read of one partition. Its messages are in Messages if the server has sent
 // JSON, and otherwise in binary.
 type page struct {
-	Messages  []envelope
-	taken     int // of those
-	binary    binarypage.Messages
-	batches   []storedRow
-	stored    storedBatch // the row of binary that is being taken
-	count     int         // of the messages that are left in binary and stored
-	saved     int         // bytes, by compression
-	isBinary  bool
-	Resets    []OffsetReset
-	Truncated bool
-	body      []byte
-	sent      time.Duration // after the first page of its response
-	arrivedAt time.Time
+	Messages   []envelope
+	taken      int // of those
+	binary     binarypage.Messages
+	batches    []storedRow
+	stored     storedBatch // the row of binary that is being taken
+	count      int         // of the messages that are left in binary and stored
+	saved      int         // bytes, by compression
+	isBinary   bool
+	compressed bool // as a whole, on its way
+	Resets     []OffsetReset
+	Truncated  bool
+	body       []byte
+	sent       time.Duration // after the first page of its response
+	arrivedAt  time.Time
 
 	// A read has these.
 	Next    uint64 `json:"next_offset"`
@@ -63,7 +65,7 @@ type messageRun struct {
 	count   int
 }
 
-// isStream reports whether a response may have several pages. Each follows its size and when it was sent.
+// isStream reports whether a response may have several pages. Each follows its size, time and codec.
 func isStream(resp *http.Response) bool {
 	return strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type+"s")
 }
@@ -73,7 +75,8 @@ func pagesIn(resp *http.Response) iter.Seq2[*page, error] {
 	return func(yield func(*page, error) bool) {
 		if !isStream(resp) {
 			isBinary := strings.HasPrefix(resp.Header.Get("Content-Type"), binarypage.Type)
-			yield(readPage(resp.Body, resp.ContentLength, &page{isBinary: isBinary}))
+			compressed := resp.Header.Get("Content-Encoding") == "snappy"
+			yield(readPage(resp.Body, resp.ContentLength, &page{isBinary: isBinary, compressed: compressed}))
 			return
 		}
 		for first := true; ; first = false {
@@ -82,9 +85,10 @@ func pagesIn(resp *http.Response) iter.Seq2[*page, error] {
 			_, err := io.ReadFull(resp.Body, head[:])
 			switch {
 			case err == nil:
-				sent := time.Duration(binary.LittleEndian.Uint32(head[4:])) * time.Millisecond
+				sent := time.Duration(binary.LittleEndian.Uint32(head[4:])&(1<<24-1)) * time.Millisecond
 				size := int64(binary.LittleEndian.Uint32(head[:]))
-				p, err = readPage(io.LimitReader(resp.Body, size), size, &page{isBinary: true, sent: sent})
+				p = &page{isBinary: true, sent: sent, compressed: head[7] == snappyCodec}
+				p, err = readPage(io.LimitReader(resp.Body, size), size, p)
 			case err == io.EOF && !first:
 				return
 			}
@@ -116,7 +120,14 @@ func readPage(body io.Reader, size int64, p *page) (_ *page, err error) {
 		return nil, unexpected(err)
 	case int64(len(p.body)) < size:
 		return nil, io.ErrUnexpectedEOF
-	case p.isBinary:
+	case p.compressed:
+		block := p.body
+		if p.body, err = snappy.Decode(nil, block, trustedLengthMax); err != nil {
+			return nil, err
+		}
+		p.saved = len(p.body) - len(block)
+	}
+	if p.isBinary {
 		return p, p.decodeBinary(p.body)
 	}
 	return p, json.Unmarshal(p.body, p)

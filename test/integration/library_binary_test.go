@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -65,6 +66,37 @@ func TestLibrarySendsAndGetsCompressedBatches(t *testing.T) {
 		count += rows.Len()
 	}
 	mustBeEqual(t, "rows for a program that decodes pages itself", count, len(want))
+}
+
+// slowLine takes a while for the body of each response.
+type slowLine struct{ io.ReadCloser }
+
+func (slowLine) RoundTrip(r *http.Request) (*http.Response, error) {
+	r.Close = true
+	resp, err := new(http.Transport).RoundTrip(r)
+	if err == nil {
+		resp.Body = slowLine{resp.Body}
+	}
+	return resp, err
+}
+
+func (l slowLine) Read(p []byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	return l.ReadCloser.Read(p[:min(len(p), 16<<10)])
+}
+
+// The messages after the first page come in a whole response, and then in a stream.
+func TestLibraryAsksForCompressedPagesOnASlowLine(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{Args: []string{"--compress-batches=off"}})
+	s.must("POST", "/broker/topics/t/produce-ndjson?partition=0", batchOfLines(shopEvent))
+	ctx, c := library(t, slowLine{}, s.Addr)
+	next, _ := pulling(t, c.Read(ctx, "t", ayder.Position{}))
+	for n := range batchLines {
+		mustBeEqual(t, "value", string(next().Value), shopEvent(n))
+	}
+	compressed := cleanerMetric(t, s.Server, "response_compression_in_bytes_total")
+	mustBeEqual(t, "most came compressed", compressed > 150_000, true)
 }
 
 func TestWhenAPageHasBatchesAsTheyAreStored(t *testing.T) {
