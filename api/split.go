@@ -65,6 +65,12 @@ func (s splitter) store() (_ reply, err error) {
 	case t == nil:
 		return reply{}, l.autoCreate(x, s.size(l.server.broker.Options().DefaultPartitions))
 	default:
+		// Large batches often overtake each other, and one that is held would be placed twice.
+		if x.args.has(pAfter) && x.compressed != nil {
+			if _, err = l.awaitPredecessor(x, t); err != nil {
+				return reply{}, err
+			}
+		}
 		at = &placement{topic: t.ID(), left: s.count, outcome: alreadyDurable}
 		if at.partitions, err = s.batch.place(t); err != nil {
 			return reply{}, err
@@ -265,9 +271,7 @@ func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Part
 		}
 	}
 	if at.apart() {
-		slices.SortFunc(left, func(i, j int) int {
-			return cmp.Or(cmp.Compare(at.partitions[i], at.partitions[j]), i-j)
-		})
+		left = at.byPartition(left)
 	}
 	for len(left) > 0 {
 		p, n := at.partitions[left[0]], 1
@@ -279,6 +283,23 @@ func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Part
 		left = left[n:]
 	}
 	return partitions, messages
+}
+
+// byPartition sorts messages by counting, and keeps the order within each partition.
+func (at *placement) byPartition(messages []int) []int {
+	starts := make([]int32, slices.Max(at.partitions)+2)
+	for _, i := range messages {
+		starts[at.partitions[i]+1]++
+	}
+	for n := 1; n < len(starts); n++ {
+		starts[n] += starts[n-1]
+	}
+	sorted := make([]int, len(messages))
+	for _, i := range messages {
+		sorted[starts[at.partitions[i]]] = i
+		starts[at.partitions[i]]++
+	}
+	return sorted
 }
 
 // apart reports whether the messages are in several partitions.
