@@ -33,7 +33,7 @@ type table [1 << tableBits]uint16
 
 var tables = sync.Pool{New: func() any { return new(table) }}
 
-func load(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
+func load(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at : at+8 : len(b)]) }
 
 // hash takes six bytes. Shorter matches save little, and displace better ones.
 func hash(word uint64) uint64 { return word << 16 * 0x9e3779b185ebca87 >> (64 - tableBits) }
@@ -44,24 +44,33 @@ func Encode(dst, src []byte) []byte {
 	defer tables.Put(seen)
 	clear(seen[:])
 	dst = binary.AppendUvarint(dst, uint64(len(src)))
-	done := 0
-	for at := 1; at+8 <= len(src); {
-		word := load(src, at)
-		slot := &seen[hash(word)]
-		distance := int(uint16(at) - *slot)
-		*slot = uint16(at)
-		if uint32(load(src, at-distance)) != uint32(word) || distance == 0 {
-			at += 1 + (at-done)>>5 // Ever larger steps pass quickly over what does not compress.
-			continue
+	for done := 0; ; {
+		at, distance := seen.nextMatch(src, done)
+		if distance == 0 {
+			return appendLiteral(dst, src[done:])
 		}
 		end := matchEnd(src, at+4, distance)
 		for at > max(done, distance) && src[at-1] == src[at-1-distance] {
 			at--
 		}
 		dst = appendCopy(appendLiteral(dst, src[done:at]), distance, end-at)
-		at, done = end, end
+		done = end
 	}
-	return appendLiteral(dst, src[done:])
+}
+
+// nextMatch finds four bytes that repeat earlier ones, or returns no distance. Its steps grow, to pass quickly over
+// what does not compress.
+func (seen *table) nextMatch(src []byte, from int) (at, distance int) {
+	for at = from; at+8 <= len(src); at += 1 + (at-from)>>4 {
+		word := load(src, at)
+		slot := &seen[hash(word)]
+		distance = int(uint16(at) - *slot)
+		*slot = uint16(at)
+		if uint32(load(src, at-distance)) == uint32(word) && distance != 0 {
+			return at, distance
+		}
+	}
+	return 0, 0
 }
 
 // matchEnd returns where src stops repeating what is so far before it. It leaves the last few bytes alone.
