@@ -260,6 +260,8 @@ func (pg *partitionRead) continueIn(s *pageStream) bool {
 	return pg.Next >= pg.End
 }
 
+func (pg *partitionRead) awaitNext(l *loop, x *exchange) { l.awaitPageSent(x) }
+
 // reply returns the page, or 304 if the client has it. The tag is known only once the page is built, so a 304 saves
 // only bandwidth.
 func (pg *partitionRead) reply(l *loop) reply {

@@ -140,35 +140,20 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	l := x.on(b)
 	if x.owned {
 		l.spoil()
-		l.decode(x)
 		x.started = now()
 		x.flags &^= relayed
 		x.age = 0
 	}
 	l.used = invariant.Enabled
-	if err := l.resolve(x); err != nil {
-		return nil, err
-	}
-	if !x.owned {
-		l.countProduce(x)
-		if x.abandoned(x.complete) {
-			return nil, wire.ErrAbandoned
-		}
-		x.conn.memory.token = x.Scope
-		if err := l.gate.limitRate(x); err != nil {
+	if x.flags&midStream != 0 {
+		if err := x.wait.stream.nextRequest(l, x); err != nil {
 			return nil, err
 		}
+	} else if err := l.readRequest(x); err != nil {
+		return nil, err
 	}
 	if x.route == nil {
 		return &x.Request, nil
-	}
-	if err := l.decodeQuery(x); err != nil {
-		return nil, err
-	}
-	if x.flags&midStream != 0 {
-		if err := x.wait.stream.nextRequest(&x.args); err != nil {
-			return nil, err
-		}
 	}
 	if x.args.has(pUntil) {
 		x.flags |= endsItself
@@ -192,6 +177,30 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		x.Access, x.Consistent = broker.Local, false
 	}
 	return &x.Request, l.routeToCluster(x)
+}
+
+// readRequest decodes the head of x, and checks its token.
+func (l *loop) readRequest(x *exchange) error {
+	if x.owned {
+		l.decode(x)
+	}
+	if err := l.resolve(x); err != nil {
+		return err
+	}
+	if !x.owned {
+		l.countProduce(x)
+		if x.abandoned(x.complete) {
+			return wire.ErrAbandoned
+		}
+		x.conn.memory.token = x.Scope
+		if err := l.gate.limitRate(x); err != nil {
+			return err
+		}
+	}
+	if x.route == nil {
+		return nil
+	}
+	return l.decodeQuery(x)
 }
 
 // abandoned reports that x would change something, although its client has given up on it during a stall of the server.

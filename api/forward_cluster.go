@@ -85,7 +85,7 @@ func (g *gate) checkRoutes() {
 	if router := g.loop.server.options.Router; router != nil && router.View().Table != g.routes {
 		g.routes = router.View().Table
 		for _, s := range g.loop.series.byMember {
-			if g.loop.checkPatternHome(s.pattern) != nil { // The poll that begins the next is refused.
+			if g.loop.checkPatternHome(s.member.Member.Pattern) != nil { // The poll that begins the next is refused.
 				s.end()
 			}
 		}

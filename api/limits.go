@@ -93,8 +93,12 @@ const (
 const (
 	seriesBytesMax       = 64 << 20 // of all together
 	seriesPartitionBytes = 1 << 10  // counted for each series and each partition in it, with their subscriptions
+	seriesScannedMax     = 128      // partitions that cost less to look at than another page does
 	seriesCheckEvery     = 3 * time.Second
 )
+
+// sharedPartitionsMax bounds what a loop copies and keeps for a sharedPoll.
+const sharedPartitionsMax = 256
 
 // pagesUndeliveredMax bytes in its socket end a stream of pages. That is half of what netpoll lets the kernel keep for
 // a slow peer.

@@ -121,11 +121,9 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	l.exclude(x.conn)
 	x.conn.memory.release()
 	x.noteTopic()
-	lp := &longPoll{
-		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), wait: x.wait, poll: x.poll,
-	}
+	lp := &longPoll{meta: x.meta, loop: l, conn: x.conn, head: x.own(x.head), wait: x.wait, poll: x.poll}
 	if x.poll != nil && x.route.is(safe) {
-		x.poll.body = bytes.Clone(x.body)
+		x.poll.body = x.own(x.body)
 	}
 	lp.meta.queued = slow.ForTurn
 	lp.wait.read.at = at
@@ -139,6 +137,14 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	return lp
 }
 
+// own returns the head or the body of x in memory that outlives its run.
+func (x *exchange) own(part []byte) []byte {
+	if x.owned {
+		return part
+	}
+	return bytes.Clone(part)
+}
+
 // begin reruns x when there is a message at the cursor, or something new for its poll or merge.
 func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	if ps.loop.sendOnIfBehind(x) {
@@ -150,8 +156,6 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	}
 	var positions []position
 	switch {
-	case x.poll != nil && x.poll.series != nil:
-		x.poll.series.waiting = append(x.poll.series.waiting, lp)
 	case x.poll != nil:
 		positions = x.poll.positions
 	case x.wait.read.merge != nil:
@@ -257,12 +261,14 @@ func (lp *longPoll) wake(finished bool) {
 	if !lp.end() {
 		return
 	}
-	x := detachedRequest{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
+	x := detachedRequest{lp.wait.stream.newExchange()}
+	*x.exchange = exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}
 	x.Confirmed, x.wait = !lp.wait.take.unconfirmed, lp.wait
 	x.wait.finished = finished
 	if lp.poll != nil {
-		x.poll = &memberPoll{known: lp.poll.known, from: lp.poll.from, woken: true, charged: lp.poll.charged}
-		x.body = lp.poll.body
+		x.poll, x.body = lp.poll, lp.poll.body
+		x.poll.woken = true
+		x.poll.group, x.poll.positions = nil, nil
 	}
 	if x.queued != slow.ForMemory { // which it has not asked for
 		x.leaveOutWait(now())

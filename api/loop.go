@@ -35,6 +35,7 @@ type loop struct {
 	longPolls  longPolls
 	keyWatches keyWatches
 	series     allSeries
+	lastPoll   sharedPoll
 	held       heldRequests
 	tails      tails
 	events     eventWriter
@@ -105,6 +106,7 @@ func (l *loop) endTurn() {
 	}
 	l.broker.EndTurn()
 	l.tails.release(l.broker)
+	l.lastPoll.clear()
 	l.spoil() // The broker may have run requests again.
 	l.rendered = 0
 	if cap(l.body) > answerBytesKept {

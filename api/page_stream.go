@@ -3,9 +3,12 @@ package api
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/httpparse"
+	"ayder/internal/auth"
 	"ayder/internal/record"
 )
 
@@ -15,13 +18,12 @@ import (
 // itself, so every check of a read applies to every page. Whatever would refuse it only ends the response, and the
 // client's own next request meets the same refusal.
 //
-// That request runs only once the kernel has taken the last page, and gets no page while the socket is backed up. So a
-// client that has stopped reading holds no more memory than it does without a stream.
+// No page is made until the kernel has taken the last one, or while the socket is backed up. So a client
+// that has stopped reading holds no more memory than it does without a stream.
 //
 // It belongs to whichever loop has the request.
 type pageStream struct {
 	lines        bool  // the pages are JSON; else they are binary, and each has a head
-	unsent       bool  // the last page is still queued
 	undelivered  int   // bytes of pages that the socket holds at most
 	limit, bytes int   // that the remaining pages may have together
 	count, size  int   // that the pages so far have had
@@ -34,12 +36,38 @@ type pageStream struct {
 	stream  record.Stream
 	offset  uint64
 	history broker.History
+
+	poll    *pollPage      // the last one, whose memory and style the next takes over
+	request *streamRequest // nil before the second page
+}
+
+// streamRequest is a stream's request, decoded and authenticated. That costs more than a small page does, so it is
+// repeated only when the tokens change or the credential ends.
+type streamRequest struct {
+	tokens *auth.Tokens
+	endsMs uint64
+	req    httpparse.Request
+	vars   [pathVarsMax][]byte
+	args   args
+	scope  *auth.Scope
+
+	run exchange // of each page
+}
+
+// newExchange returns memory for the next run of a request that has waited. s may be nil.
+func (s *pageStream) newExchange() *exchange {
+	if s == nil || s.request == nil {
+		return new(exchange)
+	}
+	return &s.request.run
 }
 
 // streamedRead is a pageRead that a pageStream can continue.
 type streamedRead interface {
 	// continueIn notes where the page after this one begins. It returns false if the client has to ask for that itself.
 	continueIn(s *pageStream) bool
+	// awaitNext has x run again for that page, once this one is queued. It is called on the connection's loop.
+	awaitNext(l *loop, x *exchange)
 }
 
 var errPageUnsent = errors.New("the client has not taken the last page")
@@ -55,11 +83,33 @@ func (x *exchange) allowStream(ms int64) {
 	}
 }
 
-// nextRequest turns the parameters of the stream's request into those of the request for its next page.
-func (s *pageStream) nextRequest(a *args) error {
-	if s.unsent {
-		return errPageUnsent
+// readRequest is that of the loop. It checks the path's names each time, because a topic may get another owner.
+func (s *pageStream) readRequest(l *loop, x *exchange) error {
+	r, tokens := s.request, l.server.options.Tokens.Load()
+	if r != nil && r.tokens == tokens && auth.TimeLeft(r.endsMs, l.server.broker.Options().Clock) > 0 {
+		x.req, x.args = &r.req, r.args
+		x.route, x.endsMs = &routes[x.meta.route], r.endsMs
+		x.Access, x.Engine = x.route.access, l.engine
+		x.SetToken(r.scope, x.route.role)
+		l.unescaped = l.unescaped[:0]
+		return l.decodePath(x, r.vars[:len(x.route.vars)])
 	}
+	if err := l.readRequest(x); err != nil {
+		return err
+	}
+	s.request = &streamRequest{tokens: tokens, endsMs: x.endsMs, req: *x.req, args: x.args, scope: x.Scope}
+	s.request.req.Fields = slices.Clone(x.req.Fields)
+	find(x.req.Path, &s.request.vars)
+	l.unescaped = nil // The args keep it.
+	return nil
+}
+
+// nextRequest makes x the request for the stream's next page.
+func (s *pageStream) nextRequest(l *loop, x *exchange) error {
+	if err := s.readRequest(l, x); err != nil {
+		return err
+	}
+	a := &x.args
 	a.limit, a.streamLimit = min(s.limit, consumeLimitMax), s.limit
 	a.maxBytes, a.waitMs = s.bytes, s.lastsMs
 	a.after = s.after
@@ -102,7 +152,9 @@ func (l *loop) streamPage(x *exchange, r pageRead, page *finishedPage, write fun
 	s.write(c, page, at, write)
 	l.counters.PagesStreamed.Add(1)
 	if goesOn {
-		l.awaitPageSent(x)
+		x.flags |= midStream
+		x.wait.until = s.until
+		r.(streamedRead).awaitNext(l, x)
 	} else {
 		c.endChunks()
 	}
@@ -124,15 +176,8 @@ func (s *pageStream) spend(count, size, saved int) bool {
 // its time, a stop and a disconnect end this wait like any other.
 func (l *loop) awaitPageSent(x *exchange) {
 	s := x.wait.stream
-	s.unsent = true
-	x.flags |= midStream
-	x.wait.until = s.until
 	lp := l.longPolls.add(x, cursor{s.stream, s.offset}, true)
-	sent := func() {
-		s.unsent = false
-		lp.wake(false)
-	}
-	x.conn.net.AfterSent(func() { l.net.Post(sent) })
+	x.conn.net.AfterSent(func() { l.net.Post(func() { lp.wake(false) }) })
 }
 
 func (s *pageStream) contentType() string {

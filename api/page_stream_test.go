@@ -128,7 +128,7 @@ func (f *fixture) awaitIdleStreams(want int) {
 		n := 0
 		f.onLoops(func(l *loop) {
 			for lp := range l.longPolls.waiting {
-				if lp.meta.flags&midStream != 0 && len(lp.subscriptions) > 0 {
+				if lp.meta.flags&midStream != 0 && (len(lp.subscriptions) > 0 || lp.poll != nil) {
 					n++
 				}
 			}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -69,6 +70,9 @@ func (p *position) reached() uint64 {
 // for at most a third of its session, because it sends no heartbeat in the meantime.
 func poll(l *loop, x *exchange) (reply, error) {
 	a := &x.args
+	if x.poll == nil && !l.reservePollOffsets(x) {
+		return reply{}, errUploads
+	}
 	if err := l.broker.Route(&x.Request, broker.Catalogue); err != nil {
 		return reply{}, err
 	}
@@ -81,31 +85,9 @@ func poll(l *loop, x *exchange) (reply, error) {
 			return r, err
 		}
 	}
-	if !a.has(pMember) {
-		return reply{}, wire.ErrBadParameter.With("member is required")
-	}
-	if err := x.checkPollStream(); err != nil {
-		return reply{}, err
-	}
-	continues := a.has(pAfter) && string(a.after) != seriesStart
-	if continues && (len(a.after) == 0 || len(x.poll.from) > 0) {
-		return reply{}, wire.ErrBadParameter.With("after must be start, or the last response's page without offsets")
-	}
-	from, err := l.checkPollOffsets(x) // first, so that a refusal is no heartbeat
+	mine, from, err := l.admitPoll(x)
 	if err != nil {
 		return reply{}, err
-	}
-	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
-	if err == nil && !x.poll.charged { // Its route is keepsAlive, but reading counts against the token's limits.
-		x.poll.charged, err = true, l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
-	}
-	if err != nil {
-		return reply{}, err
-	}
-	if continues {
-		if x.poll.series, err = l.series.resume(mine, x.poll.known, a.after); err != nil {
-			return reply{}, err
-		}
 	}
 	generation := mine.Group.Generation()
 	if x.poll.group == nil || x.poll.group.Generation() != generation {
@@ -119,6 +101,37 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return l.awaitMessages(x)
 	}
 	return l.finishOnConnLoop(x, l.newPollPage(x, mine))
+}
+
+// admitPoll checks a poll, takes it as a heartbeat, and finds its member, its offsets and its series.
+func (l *loop) admitPoll(x *exchange) (mine broker.Assignment, from map[record.Stream]uint64, err error) {
+	if s := x.poll.series; s != nil && x.flags&midStream != 0 && s.stillAdmits(x) {
+		return s.member, nil, nil
+	}
+	a := &x.args
+	x.poll.series = nil
+	if !a.has(pMember) {
+		return mine, nil, wire.ErrBadParameter.With("member is required")
+	}
+	if err := x.checkPollStream(); err != nil {
+		return mine, nil, err
+	}
+	continues := a.has(pAfter) && string(a.after) != seriesStart
+	if continues && (len(a.after) == 0 || len(x.poll.from) > 0) {
+		return mine, nil, wire.ErrBadParameter.With("after must be start, or the last response's page without offsets")
+	}
+	from, err = l.checkPollOffsets(x) // first, so that a refusal is no heartbeat
+	if err != nil {
+		return mine, nil, err
+	}
+	mine, err = l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
+	if err == nil && !x.poll.charged { // Its route is keepsAlive, but reading counts against the token's limits.
+		x.poll.charged, err = true, l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
+	}
+	if err == nil && continues {
+		x.poll.series, err = l.series.resume(mine, x.poll.known, a.after)
+	}
+	return mine, from, err
 }
 
 func (x *exchange) checkPollStream() error {
@@ -138,12 +151,21 @@ func (x *exchange) checkPollStream() error {
 func (l *loop) awaitMessages(x *exchange) (reply, error) {
 	if s := x.poll.series; s != nil {
 		s.noteEmpty(x.poll.positions)
-		if s.hasMessages() { // They have come while other loops were asked.
-			x.poll.group = nil
-			return poll(l, x)
-		}
+		s.await(x)
+		return reply{later: true}, nil
 	}
 	return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
+}
+
+// reservePollOffsets gets memory for a large body and for what is decoded from it, since a poll keeps both while it
+// waits. Only the connection's loop can do that, so it comes before the decoding.
+func (l *loop) reservePollOffsets(x *exchange) bool {
+	if len(x.body) <= pollBytesMax {
+		return true
+	}
+	const offsetBytesMin = len(`{"topic":"t","partition":0,"offset":0}`)
+	offsets := min(bytes.Count(x.body, []byte("{")), len(x.body)/offsetBytesMin)
+	return l.reserveUpload(x, x.bodyBytesWith(offsets))
 }
 
 // readPollOffsets sets x.poll.from. If it returns reply.later, that happens off the loop and x is rerun.
@@ -228,38 +250,30 @@ func (l *loop) locate(x *exchange, mine broker.Assignment, from map[record.Strea
 		return false, err
 	}
 	x.poll.group, x.poll.positions = mine.Group, list
-	return len(list) > 0 && l.askOwners(x, []byte(mine.Group.Name()), list), nil
+	return len(list) > 0 && l.askOwners(x, x.args.group, list), nil
 }
 
 // askOwners fills in what only a partition's own loop may read. It returns true if x will be rerun once the other loops
 // have replied.
 func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool) {
-	group = slices.Clone(group)
 	shares := map[*loop][]int{}
-	for i, p := range list {
-		owner := l.server.loops[l.engine.ShardOf(p.stream)]
-		shares[owner] = append(shares[owner], i)
-	}
-	ask := func(share []int) {
-		for _, i := range share {
-			if p := l.engine.Partition(list[i].stream); p != nil {
-				list[i].committed, list[i].has = p.Committed(group)
-				if !list[i].has {
-					list[i].start, list[i].hasStart = p.Start(group)
-				}
-				list[i].assigned = p.Assigned()
-			}
+	for i := range list {
+		if owner := l.server.loops[l.engine.ShardOf(list[i].stream)]; owner == l {
+			list[i].ask(l.engine, group)
+		} else {
+			shares[owner] = append(shares[owner], i)
 		}
 	}
-	ask(shares[l])
-	delete(shares, l)
 	if len(shares) == 0 {
 		return false
 	}
+	name := slices.Clone(group)
 	k, left := l.detach(x), len(shares)
 	for there, share := range shares {
 		there.net.Post(func() {
-			ask(share)
+			for _, i := range share {
+				list[i].ask(l.engine, name)
+			}
 			l.net.Post(func() {
 				left--
 				if left == 0 {
@@ -269,6 +283,16 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 		})
 	}
 	return true
+}
+
+// ask runs on the partition's loop.
+func (p *position) ask(e *engine.Engine, group []byte) {
+	if at := e.Partition(p.stream); at != nil {
+		if p.committed, p.has = at.Committed(group); !p.has {
+			p.start, p.hasStart = at.Start(group)
+		}
+		p.assigned = at.Assigned()
+	}
 }
 
 // refresh updates the partitions' bounds, and reports whether there are any messages. A deleted partition has none.

@@ -28,24 +28,22 @@ type pollPage struct {
 // newPollPage runs on the Catalogue's loop.
 func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	a, series := &x.args, x.poll.series
-	pp := &pollPage{
-		request: x.meta, memory: &x.conn.memory, assignment: mine, bytes: l.pageBytes(a.maxBytes),
-		onlyNews: series != nil, known: x.poll.known,
-	}
-	pp.page.Base64, pp.page.Bytes = a.b64, pp.bytes
-	if x.wantsBinary() {
-		pp.page.Form, pp.page.Decodes = page.Binary, page.DecodesOf(x.req.Accept)
-	}
-	pp.limit = a.limitOf(pp.page.Form)
-	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
-	if list := x.poll.positions; len(list) > 0 {
-		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
-		if mine.Member.Pattern != nil { // Among thousands of partitions, steps of one would starve most.
-			const goldenRatio = 0x9e3779b9
-			at = uint32(uint64(polls*goldenRatio) * uint64(len(list)) >> 32)
+	var pp *pollPage
+	style, list := page.Style{Base64: a.b64}, x.poll.positions
+	if x.flags&midStream != 0 { // Its partitions need not take turns, because a full page ends a stream.
+		pp = x.wait.stream.poll
+		style = pp.page.Style
+	} else {
+		pp, list = new(pollPage), takeTurns(list, mine, l.broker.Members().Polled(mine, !a.has(pGeneration)))
+		if x.wantsBinary() {
+			style.Form, style.Decodes = page.Binary, page.DecodesOf(x.req.Accept)
 		}
-		pp.list = slices.Concat(list[at:], list[:at])
 	}
+	*pp = pollPage{
+		request: x.meta, memory: &x.conn.memory, assignment: mine, list: list, onlyNews: series != nil,
+		limit: a.limitOf(style.Form), bytes: l.pageBytes(a.maxBytes), known: x.poll.known,
+	}
+	pp.page.Style, pp.page.Bytes = style, pp.bytes
 	if mine.Member.Pattern != nil { // A deleted topic would seem to have gone back to offset 0.
 		pp.list = slices.DeleteFunc(pp.list, func(p position) bool { return l.engine.Partition(p.stream) == nil })
 	}
@@ -61,10 +59,34 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	return pp
 }
 
+// takeTurns returns a copy of list that begins with another partition for each of a member's polls, because the first may
+// take more than its share.
+func takeTurns(list []position, mine broker.Assignment, polls uint32) []position {
+	at := polls % uint32(max(len(list), 1))
+	if mine.Member.Pattern != nil { // Among thousands of partitions, steps of one would starve most.
+		const goldenRatio = 0x9e3779b9
+		at = uint32(uint64(polls*goldenRatio) * uint64(len(list)) >> 32)
+	}
+	return slices.Concat(list[at:], list[:at])
+}
+
 func (pp *pollPage) target() *page.Page { return &pp.page }
 
-// read shares the page among the partitions that have messages.
 func (pp *pollPage) read(r broker.Reader, block bool) error {
+	l := pp.memory.loop // nil on a worker
+	if l != nil && l.lastPoll.copyTo(pp) {
+		l.counters.PagesShared.Add(1)
+		return nil
+	}
+	err := pp.readPartitions(r, block)
+	if l != nil && err == nil {
+		l.lastPoll.keep(pp)
+	}
+	return err
+}
+
+// readPartitions divides the page among the partitions that have messages.
+func (pp *pollPage) readPartitions(r broker.Reader, block bool) error {
 	pg, left := &pp.page, 0
 	pg.Reset(pg.Out)
 	defer pg.EndMessages()
@@ -126,6 +148,16 @@ func (pp *pollPage) continueIn(s *pageStream) bool {
 	}
 	s.after = append(s.after[:0], pp.inSeries.token...)
 	return true
+}
+
+func (pp *pollPage) awaitNext(l *loop, x *exchange) {
+	x.wait.stream.poll, pp.page.Out = pp, nil // The connection or the loop has that buffer by now.
+	k, sent := l.detach(x), pp.inSeries
+	if owner := sent.series.all.loop; owner != l {
+		l.net.Send(owner.net, func() { sent.awaitNext(k.exchange) })
+	} else {
+		sent.awaitNext(k.exchange)
+	}
 }
 
 func (pp *pollPage) truncated() bool {

@@ -23,15 +23,17 @@ const seriesStart = "start"
 type pollSeries struct {
 	all        *allSeries
 	key        seriesKey
-	generation uint64
-	pattern    *engine.Pattern // the member's, or nil
+	member     broker.Assignment // as of its last poll
 	partitions []broker.Watched[seriesPartition]
 	watch      broker.Watch[seriesPartition]
+	catalogue  broker.Subscription // for the next generation
 
 	after   string      // the token of the page that partitions are after; empty before the second poll
 	latest  *seriesPage // which the member may or may not have got; may be nil
+	spare   []position  // memory for the next list
 	waiting []*longPoll // oldest first; all but one have been given up, but the server cannot tell which
 
+	ended           bool
 	usedAt, idleMax int64
 	timer           broker.Timer
 }
@@ -46,9 +48,10 @@ type seriesPartition struct {
 
 // seriesPage is where a page ends. Another goroutine fills in list, and then sets sent.
 type seriesPage struct {
-	token string
-	list  []position
-	sent  atomic.Bool
+	series *pollSeries
+	token  string
+	list   []position
+	sent   atomic.Bool
 }
 
 // allSeries are those of one loop.
@@ -80,7 +83,7 @@ func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries
 		return nil
 	}
 	s := &pollSeries{
-		all: all, key: key, generation: mine.Group.Generation(), pattern: mine.Member.Pattern, usedAt: l.net.Now(),
+		all: all, key: key, member: mine, usedAt: l.net.Now(),
 		idleMax: int64(mine.Member.SessionMs) * 1e6, partitions: make([]broker.Watched[seriesPartition], len(list)),
 	}
 	s.watch = broker.Watch[seriesPartition]{Loop: l.broker, Notify: s.notify}
@@ -90,6 +93,8 @@ func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries
 		s.partitions[i].Value.position = position{topic: p.topic, stream: p.stream, slot: p.slot, from: p.from}
 		s.watch.Add(&s.partitions[i], p.stream)
 	}
+	s.catalogue.Group = mine.Group.Name()
+	l.broker.Subscribe(&s.catalogue, broker.Catalogue, s.endIfOutdated)
 	all.byMember[key] = s
 	all.partitions += len(list)
 	l.counters.Series.Add(1)
@@ -102,20 +107,55 @@ func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries
 func (all *allSeries) resume(mine broker.Assignment, known uint64, token []byte) (*pollSeries, error) {
 	s := all.byMember[seriesKeyOf(mine)]
 	switch {
-	case s == nil || s.generation != mine.Group.Generation() || s.generation != known:
+	case s == nil || s.member.Group.Generation() != known || mine.Group.Generation() != known:
 		return nil, problem.PageUnknown
 	case s.latest != nil && s.latest.token == string(token) && s.latest.sent.Load():
-		for i := range s.latest.list {
-			p := &s.latest.list[i]
-			at := &s.partitions[p.slot].Value
-			at.from = max(at.from, p.next)
-		}
-		s.after, s.latest = s.latest.token, nil
+		s.advance()
 	case s.after != string(token):
 		return nil, problem.PageUnknown
 	}
-	s.usedAt = all.loop.net.Now()
+	s.member, s.usedAt = mine, all.loop.net.Now()
 	return s, nil
+}
+
+// stillAdmits reports whether a stream may have its next page without admitPoll's work, because nothing has changed.
+func (s *pollSeries) stillAdmits(x *exchange) bool {
+	return !s.ended && s.after == string(x.args.after) && s.group() == s.member.Group && x.CanSpeakFor(s.member.Member)
+}
+
+// group is the current state of the member's group, or nil.
+func (s *pollSeries) group() *engine.Membership {
+	return s.all.loop.broker.Shard().Memberships().Get([]byte(s.key.group))
+}
+
+// advance moves the series to the end of its latest page.
+func (s *pollSeries) advance() {
+	for i := range s.latest.list {
+		p := &s.latest.list[i]
+		at := &s.partitions[p.slot].Value
+		at.from = max(at.from, p.next)
+	}
+	s.after, s.latest = s.latest.token, nil
+}
+
+// await reruns a poll once the series has messages, or has ended. Either may have happened while other loops had x.
+func (s *pollSeries) await(x *exchange) {
+	l := s.all.loop
+	x.poll.series = s
+	lp := l.longPolls.add(x, cursor{}, true)
+	s.waiting = append(s.waiting, lp)
+	if s.ended || l.draining || s.hasMessages() {
+		lp.wake(false)
+	}
+}
+
+// awaitNext has a stream wait for what follows p, without a run that would only find nothing.
+func (p *seriesPage) awaitNext(x *exchange) {
+	if s := p.series; s.latest == p { // else another poll has overtaken the stream, whose next run is refused
+		s.advance()
+		s.spare = p.list[:0]
+	}
+	p.series.await(x)
 }
 
 func (all *allSeries) endAll() {
@@ -125,10 +165,13 @@ func (all *allSeries) endAll() {
 }
 
 // news returns the partitions that have grown beyond the last page. The watch may hear of a message a few turns after
-// its producer has, which only a poll that waits can afford.
+// its producer has, which only a poll that waits can afford. Even that looks at all of a few partitions while others
+// are yet to be notified, or a write to several partitions would take several pages.
 func (s *pollSeries) news(waits bool) (list []position) {
 	e := s.all.loop.engine
-	for i := 0; !waits && i < len(s.partitions); i++ {
+	list, s.spare = s.spare, nil
+	scans := !waits || (len(s.partitions) <= seriesScannedMax && s.all.loop.broker.NotifyingSeveral())
+	for i := 0; scans && i < len(s.partitions); i++ {
 		if p := &s.partitions[i]; reachesBeyond(e, p.Value.stream, p.Value.from) {
 			s.watch.List(p)
 		}
@@ -184,28 +227,38 @@ func reachesBeyond(e *engine.Engine, s record.Stream, offset uint64) bool {
 // nextPage notes the page that is about to be made of list.
 func (s *pollSeries) nextPage(list []position) *seriesPage {
 	s.all.tokens++
-	s.latest = &seriesPage{token: strconv.FormatUint(s.all.tokens, 16), list: list}
+	s.latest = &seriesPage{series: s, token: strconv.FormatUint(s.all.tokens, 16), list: list}
 	return s.latest
 }
 
-// check ends a series that cannot go on, or is not used.
+func (s *pollSeries) endIfOutdated() {
+	if m := s.group(); m == nil || m.Generation() != s.member.Group.Generation() {
+		s.end()
+	}
+}
+
+// check ends a series that is not used.
 func (s *pollSeries) check(at int64) {
-	l := s.all.loop
-	m := l.broker.Shard().Memberships().Get([]byte(s.key.group))
-	if m == nil || m.Generation() != s.generation || at-s.usedAt > s.idleMax {
+	if at-s.usedAt > s.idleMax {
 		s.end()
 		return
 	}
-	l.broker.SetTimer(&s.timer, at+int64(seriesCheckEvery), s.check)
+	s.all.loop.broker.SetTimer(&s.timer, at+int64(seriesCheckEvery), s.check)
 }
 
-// end frees the series. A poll that still waits in it is answered when its time is up.
+// end frees the series. The polls that wait in it run again, and are refused. That is posted, because another request
+// may be running.
 func (s *pollSeries) end() {
+	s.ended = true
 	all := s.all
 	delete(all.byMember, s.key)
 	all.partitions -= len(s.partitions)
 	all.loop.counters.Series.Add(-1)
 	all.loop.broker.StopTimer(&s.timer)
+	all.loop.broker.Unsubscribe(&s.catalogue)
+	for _, lp := range s.waiting {
+		all.loop.net.Post(func() { lp.wake(false) })
+	}
 	for i := range s.partitions {
 		s.watch.Remove(&s.partitions[i])
 	}

@@ -38,7 +38,12 @@ func (l *loop) finishOnConnLoop(x *exchange, r pageRead) (reply, error) {
 // finishRead runs on the connection's loop. It makes the page there if that is small and in memory, as it is for
 // readers that keep up, and otherwise on a worker. Then x is answered, or run again.
 func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
-	if x.flags&midStream != 0 && x.wait.stream.backedUp(x.conn) {
+	switch unsent := x.conn.net.Queued() > 0; {
+	case x.flags&midStream == 0:
+	case unsent && l.longPolls.mayWait(x):
+		l.awaitPageSent(x)
+		return reply{later: true}, nil
+	case unsent, x.wait.stream.backedUp(x.conn):
 		return reply{}, errPageUnsent
 	}
 	pg, memory := r.target(), x.conn.memory.begin(l)

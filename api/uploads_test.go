@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 
+	"ayder/broker"
 	"ayder/test/testkit"
 )
 
@@ -185,4 +187,24 @@ func TestKeyedLinesAreRefusedBeforeTheyTakeMemory(t *testing.T) {
 	if took := after.TotalAlloc - before.TotalAlloc; took > lines*decodedBytes/2 {
 		t.Errorf("the refused request has allocated %d bytes", took)
 	}
+}
+
+func TestAWaitingPollCountsItsOffsets(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		generation := f.must("POST", "/broker/groups/g/join", `{"member":"a","pattern":"t*"}`).Generation
+		const offset = `{"topic":"t","partition":0,"offset":0}`
+		count := pollBytesMax / len(offset)
+		body := `{"offsets":[` + strings.Repeat(offset+",", count) + offset + "]}"
+		path := fmt.Sprint("/broker/groups/g/poll?member=a&wait_ms=30000&generation=", generation)
+		s := f.askForPages(post(path, body))
+		f.awaitWaiting(1)
+		used := func() int { return int(f.broker.Uploads().Writers.Stats().Used) }
+		if kept := len(body) + count*int(unsafe.Sizeof(broker.PartitionOffset{})); used() < kept {
+			t.Errorf("%d bytes are counted, and %d kept", used(), kept)
+		}
+		f.put(0, "a")
+		s.begins("application/json")
+		waitFor(t, "the memory to be released", func() bool { return used() == 0 })
+	})
 }

@@ -145,6 +145,12 @@ func ParseHistory(text []byte) (History, bool) {
 
 // UnmarshalJSON reads a history in a request's body. One that is empty or null says nothing.
 func (h *History) UnmarshalJSON(value []byte) error {
+	if n := len(value); n > 2 && value[0] == '"' { // A commit has one for each partition, hardly ever with escapes.
+		if parsed, ok := ParseHistory(value[1 : n-1]); ok {
+			*h = parsed
+			return nil
+		}
+	}
 	var text string
 	if json.Unmarshal(value, &text) != nil {
 		return errors.New("must be a string")

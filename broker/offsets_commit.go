@@ -51,7 +51,7 @@ func (c *Call) commitAll(q GroupCommit) error {
 	}
 	group, hasPattern := []byte(q.Group), false
 	if q.Member != "" {
-		var streams []record.Stream
+		streams := make([]record.Stream, 0, len(offsets))
 		for p := range offsets {
 			streams = append(streams, p.Stream())
 		}
@@ -96,7 +96,12 @@ func (c *Call) writeLingering(shares [][]*engine.Partition, until int64, put put
 	var all sync.WaitGroup
 	for i, share := range shares {
 		parts[i] = Call{Request: c.Request, broker: c.broker, home: c.home, ctx: c.ctx, lingerUntil: until}
-		all.Go(func() { errs[i] = parts[i].writeEach(slices.Values(share), put) })
+		write := func() { errs[i] = parts[i].writeEach(slices.Values(share), put) }
+		if i < len(shares)-1 {
+			all.Go(write)
+		} else {
+			write()
+		}
 	}
 	all.Wait()
 	var waited, lingered int64

@@ -62,7 +62,7 @@ type notifier struct {
 // Subscribe calls notify at the end of any turn in which a stream, on any loop, may have changed, and within a second
 // if its topic is deleted or grows. A notification only means "look again": it may be coalesced, late or spurious.
 // notify may subscribe and unsubscribe, but must not resubscribe without making progress.
-// A new topic is a change of Catalogue.
+// A new topic is a change of Catalogue, and a commit of offsets is no change.
 func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 	n := &l.notifier
 	f := n.feedOf(s)
@@ -104,6 +104,9 @@ func (l *Loop) Notifying(s record.Stream) bool {
 	f := l.notifier.feeds[s]
 	return f != nil && f.queued
 }
+
+// NotifyingSeveral reports whether this turn has changes of more than one stream to tell subscribers of.
+func (l *Loop) NotifyingSeveral() bool { return len(l.notifier.queue) > 1 }
 
 // owner is the loop that owns a stream.
 func (b *Broker) owner(s record.Stream) *Loop { return b.loops[b.options.Engine.ShardOf(s)] }
@@ -152,6 +155,9 @@ func (n *notifier) applied(f *record.Frame) {
 	}
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		if sec.Type == record.SectionGroupCommit { // Otherwise each group's commit would notify all groups.
+			continue
+		}
 		n.changed(sec.Stream)
 		if sec.Stream == engine.StreamLog {
 			n.streamsChanged(&sec)

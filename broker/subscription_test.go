@@ -27,6 +27,20 @@ func TestBusyStreamDoesNotKeepOthersFromBeingNotified(t *testing.T) {
 	})
 }
 
+func TestACommitNotifiesNobody(t *testing.T) {
+	f := newFixture(t, 1)
+	stream, notified := f.create("t", 1).Partition(0).Stream(), 0
+	f.on(stream, func(l *Loop) { l.Subscribe(new(Subscription), stream, func() { notified++ }) })
+	if err := f.call().CommitOffsets(GroupCommit{Group: "g", Offsets: []PartitionOffset{{Topic: "t"}}}); err != nil {
+		t.Fatal(err)
+	}
+	f.on(stream, func(l *Loop) {
+		if notified > 0 || l.Notifying(stream) {
+			t.Error("the partition's readers are notified")
+		}
+	})
+}
+
 func TestGrowthIsNoticedInStepsWhileFeedsAreDropped(t *testing.T) {
 	f := newFixture(t, 1)
 	topic := f.create("t", 1).ID()

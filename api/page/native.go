@@ -104,6 +104,9 @@ func AppendBytes(b []byte, name string, v []byte, b64 bool) []byte {
 const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,`+
 	`"truncated":false,"history":""`+followerMember+"}\n") + broker.HistoryBytesMax
 
+// Within reports whether a page whose messages are complete would also keep to another limit of bytes.
+func (pg *Page) Within(bytes int) bool { return pg.Size()+pageEndBytes <= bytes }
+
 // WithCount returns the messages, and the first of the members that follow them.
 func (pg *Page) WithCount() []byte {
 	opening := `],"count":`

@@ -34,6 +34,7 @@ type Counters struct {
 	AtomicRequests   atomic.Uint64 // atomic requests whose conditions held
 	AtomicRounds     atomic.Uint64 // times that loops were held to write one frame together
 	PagesStreamed    atomic.Uint64 // pages that were sent in a stream of pages
+	PagesShared      atomic.Uint64 // pages of polls that were copied from another group's
 	CompressionIn    atomic.Uint64 // bytes of responses that went to a worker to be compressed
 	CompressionOut   atomic.Uint64 // bytes that were sent for them
 	SeriesRefused    atomic.Uint64 // polls that began no series, for lack of memory

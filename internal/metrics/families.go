@@ -123,6 +123,8 @@ var families = []family{
 		sum(func(c *Counters) uint64 { return c.PageBytesSaved.Load() })),
 	counter("pages_streamed_total", "Pages that were sent as part of a longer response, as stream_ms asks for.",
 		sum(func(c *Counters) uint64 { return c.PagesStreamed.Load() })),
+	counter("pages_shared_total", "Pages of polls whose messages were already encoded for another group.",
+		sum(func(c *Counters) uint64 { return c.PagesShared.Load() })),
 	counter("response_compression_in_bytes_total", "Bytes of pages and streams that the server has tried to compress.",
 		sum(func(c *Counters) uint64 { return c.CompressionIn.Load() })),
 	counter("response_compression_out_bytes_total", "Bytes that were sent for those pages and streams.",

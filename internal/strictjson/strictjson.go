@@ -85,8 +85,10 @@ func (d *decoder) value(text []byte, v reflect.Value, depth int) error {
 	if exceeds(depth, d.DepthMax) {
 		return errors.New("is nested too deep")
 	}
-	if u, ok := v.Addr().Interface().(json.Unmarshaler); ok {
-		return u.UnmarshalJSON(text)
+	if v.Kind() != reflect.Pointer { // The address of one has no methods, and its type is slow to find.
+		if u, ok := v.Addr().Interface().(json.Unmarshaler); ok {
+			return u.UnmarshalJSON(text)
+		}
 	}
 	if text[0] == 'n' {
 		return nil
@@ -159,14 +161,16 @@ func (d *decoder) array(text []byte, v reflect.Value, depth int) error {
 		if err := d.countItem(); err != nil {
 			return err
 		}
-		element := reflect.New(v.Type().Elem()).Elem()
+		i := v.Len()
+		v.Grow(1)
+		v.SetLen(i + 1)
+		element := v.Index(i)
 		if d.Pedantic && value[0] == 'n' && element.Kind() != reflect.Struct {
-			return AtIndex(v.Len(), errors.New("cannot be null"))
+			return AtIndex(i, errors.New("cannot be null"))
 		}
 		if err := d.value(value, element, depth+1); err != nil {
-			return AtIndex(v.Len(), err)
+			return AtIndex(i, err)
 		}
-		v.Set(reflect.Append(v, element))
 	}
 	return nil
 }
