@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -75,17 +76,19 @@ func TestOnlyPollsThatWantTheSameShareAPage(t *testing.T) {
 	}
 }
 
-// A run of the whole request would allocate several times as often.
+// A page costs neither the decoding of its request, nor anything for the partitions without news.
 func TestAllocationsOfAStreamedPage(t *testing.T) {
 	if !ownProcess(t) {
 		return
 	}
-	const groups, most = 40, 12
+	const groups, rounds, most = 40, 20, 12
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 1 })
 	f.create(200)
 	all, buf := f.streamToGroups(groups), make([]byte, 4<<10)
 	producer, responses := f.dial()
-	allocations := testing.AllocsPerRun(20, func() {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range rounds {
 		fmt.Fprint(producer, post("/broker/topics/t/produce?partition=7", "a"))
 		answer(t, responses, "POST")
 		for _, s := range all {
@@ -93,9 +96,11 @@ func TestAllocationsOfAStreamedPage(t *testing.T) {
 				t.Fatal(n, err)
 			}
 		}
-	})
-	if allocations/groups > most {
-		t.Errorf("%.1f allocations for each page", allocations/groups)
 	}
-	t.Logf("%.1f allocations for each page", allocations/groups)
+	runtime.ReadMemStats(&after)
+	each := float64(after.Mallocs-before.Mallocs) / (groups * rounds)
+	t.Logf("%.1f allocations for each page", each)
+	if each > most {
+		t.Errorf("want at most %d", most)
+	}
 }

@@ -101,6 +101,9 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/consume/t/g/0?until=end", "", ""},
 	{200, "GET", "/broker/consume?pattern=t*&offset=earliest&limit=1&encoding=b64", "", "Last-Event-ID: 0-0"},
 	{200, "GET", "/broker/consume?pattern=t*&until=end&key=k&any_key=k&key_prefix=k&header=a:b", "", ""},
+	{400, "GET", "/broker/consume?pattern=t*&compress=br", "", ""},
+	{200, "GET", "/broker/consume/t/g?offset=latest&compress=gzip", "", "Ayder-Compress: gzip"},
+	{200, "GET", "/broker/consume/t/g/0?offset=latest&compress=zstd", "", "Ayder-Compress: zstd"},
 	{400, "GET", "/broker/consume/t/g?cursor=x", "", ""},
 	{416, "GET", "/broker/consume/t/g/0?offset=999", "", ""},
 	{
@@ -279,6 +282,8 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/groups/m/poll?member=one", "", "Accept: application/vnd.ayder.page"},
 	{200, "POST", "/broker/groups/m/poll?member=one", `{"offsets":[]}`, "Accept: application/vnd.ayder.page"},
 	{200, "GET", "/broker/consume/t/m/0", "", "Accept: application/vnd.ayder.page"},
+	{200, "GET", "/broker/groups/m/poll?member=one&limit=1&compress=gzip", "", "Ayder-Compress: gzip"},
+	{200, "POST", "/broker/groups/m/poll?member=one&limit=1&compress=gzip", `{"offsets":[]}`, "Ayder-Compress: gzip"},
 	{200, "GET", "/broker/consume/t/m/0?offset=earliest&stream_ms=10", "", "Accept: application/vnd.ayder.page"},
 	{200, "GET", "/broker/groups/m/poll?member=one&after=start&stream_ms=10", "", "Accept: application/vnd.ayder.page"},
 	{
