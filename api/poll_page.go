@@ -59,8 +59,8 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 	return pp
 }
 
-// takeTurns returns a copy of list that begins with another partition for each of a member's polls, because the first may
-// take more than its share.
+// takeTurns returns a copy of list that begins with another partition for each of a member's polls, because the first
+// may take more than its share.
 func takeTurns(list []position, mine broker.Assignment, polls uint32) []position {
 	at := polls % uint32(max(len(list), 1))
 	if mine.Member.Pattern != nil { // Among thousands of partitions, steps of one would starve most.

@@ -81,7 +81,8 @@ func TestAllocationsOfAStreamedPage(t *testing.T) {
 	if !ownProcess(t) {
 		return
 	}
-	const groups, rounds, most = 40, 20, 12
+	const groups, rounds = 40, 20
+	const most = 12
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 1 })
 	f.create(200)
 	all, buf := f.streamToGroups(groups), make([]byte, 4<<10)
