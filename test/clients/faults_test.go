@@ -73,6 +73,7 @@ const hugeResponse = `{"value":"","cas":9007199254740993,"partition":0,"first_of
 
 func newFaultyProxy(addr string) *faultyProxy {
 	p := &faultyProxy{ReverseProxy: reverseproxy.New(addr)}
+	p.Transport.(*http.Transport).DisableCompression = true // It would expand pages for the libraries.
 	p.ModifyResponse = p.spoil
 	p.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 	return p

@@ -1,14 +1,16 @@
-"""The lines of one request of a producer, and each message's outcome."""
+"""The messages of one request of a producer, and each message's outcome."""
 
 from enum import Enum, auto
 from functools import cached_property
+from operator import itemgetter
 from typing import Any
 
 from ._errors import Failure
 from ._io import Signal
+from ._rows import Encoded, messages_in, pack, split
 from ._sessions import Session
 from ._transport import Doubt
-from ._values import Position, message_in, positions_in
+from ._values import Position, positions_in
 
 
 class Result:
@@ -20,8 +22,8 @@ class Result:
         self.outcome: Position | Failure | None = None
 
 
-class SubmittedLine(str):
-    """A line and its result are one object, so that no signal handler can come between them."""
+class Submitted(Encoded):
+    """A message and its result are one object, so that no signal handler can come between them."""
 
     result: Result
 
@@ -42,6 +44,8 @@ class Batch:
     def __init__(self, start: int) -> None:
         self.start = start  # Its producer had accepted so many bytes before it.
         self.body, self.count = b"", 0
+        self.size = 0  # Its messages count as so many bytes.
+        self._sizes: list[int] = []
         self.state = State.WAITING
         self.left_at = 0.0
         self.call_back = Signal()  # This ends its attempts, while it is under way.
@@ -50,26 +54,27 @@ class Batch:
         self.key: str | None = None
         self.doubt = Doubt()
         self.new_session = False  # It has left one that somebody else uses.
-        self._results: dict[int, Result] = {}  # By the number of their line.
+        self._results: dict[int, Result] = {}  # By the number of their message.
         self._positions: list[Position] = []
 
     @property
     def end(self) -> int:
-        return self.start + len(self.body) + 1
+        return self.start + self.size
 
-    def fill(self, lines: list[str], with_results: bool) -> None:
-        self.body, self.count = "\n".join(lines).encode(), len(lines)
+    def fill(self, messages: list[Encoded], with_results: bool) -> None:
+        self._sizes = list(map(itemgetter(2), messages))
+        self.body, self.count, self.size = pack(messages), len(messages), sum(self._sizes)
         if with_results:
-            self._results = {i: line.result for i, line in enumerate(lines) if isinstance(line, SubmittedLine)}
+            self._results = {i: each.result for i, each in enumerate(messages) if isinstance(each, Submitted)}
 
     def halves(self) -> list["Batch"]:
         """Returns two new batches with its messages."""
-        count = self.count // 2
-        front, rest = Batch(self.start), self.body.split(b"\n", count)[-1]
-        front.body, front.count = self.body[: -len(rest) - 1], count
+        count, messages = self.count // 2, list(split(self.body, self._sizes))
+        front = Batch(self.start)
+        front.fill(messages[:count], with_results=False)
         front._results = {i: result for i, result in self._results.items() if i < count}
         back = Batch(front.end)
-        back.body, back.count = rest, self.count - count
+        back.fill(messages[count:], with_results=False)
         back._results = {i - count: result for i, result in self._results.items() if i >= count}
         return [front, back]
 
@@ -83,6 +88,6 @@ class Batch:
 
     @cached_property
     def failures(self) -> list[Failure]:
-        """They are decoded from the lines, so that a producer need not keep each message twice."""
+        """They are decoded from the body, so that a producer need not keep each message twice."""
         assert self.error
-        return [Failure(message_in(line), self.error) for line in self.body.split(b"\n")]
+        return [Failure(message, self.error) for message in messages_in(self.body)]

@@ -15,9 +15,10 @@ from ._errors import Failure
 from ._io import Threads, WrongHandlerError, run
 from ._loops import Loop
 from ._producer import AsyncSubmission, Sender, flush_at_exit
+from ._rows import encode
 from ._streams import Stream
 from ._transport import Transport, time_of
-from ._values import Job, Position, Record, envelope
+from ._values import Job, Position, Record
 from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
 
 P = ParamSpec("P")
@@ -181,7 +182,7 @@ class Producer:
         delay: float | None = None,
         deadline: float | None = None,
     ) -> None:
-        if rest := self._sender._producing.send(envelope(value, key, headers, delay), time_of(deadline)):
+        if rest := self._sender._producing.send(encode(value, key, headers, delay), time_of(deadline)):
             run(rest)
 
     send.__doc__ = Sender.send.__doc__

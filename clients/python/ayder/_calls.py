@@ -22,9 +22,10 @@ from ._producer import busy_producers
 from ._queue import Worker
 from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
+from ._rows import Encoded, encode, pack
 from ._streams import Event, Stream
 from ._tokens import Tokens
-from ._transport import Call, Transport, path_of, produce_call, time_of
+from ._transport import Call, Transport, path_of, time_of
 from ._values import (
     Change,
     DuplicatePosition,
@@ -38,7 +39,6 @@ from ._values import (
     Reset,
     Topic,
     bytes_field,
-    envelope,
     positions_in,
     record_fields,
     to_bytes,
@@ -136,8 +136,8 @@ class Calls:
         If `idempotency_key` was used before, nothing is stored, and the position says that it is a `duplicate`.
         """
         until = time_of(deadline)
-        lines = [envelope(value, key, headers, delay)]
-        return (await self._produce(topic, lines, partition, idempotency_key, until))[0]
+        batch = [encode(value, key, headers, delay)]
+        return (await self._produce(topic, batch, partition, idempotency_key, until))[0]
 
     async def produce_batch(
         self,
@@ -152,19 +152,19 @@ class Calls:
         if isinstance(messages, str | bytes | Mapping | Message):
             raise TypeError(f"messages must be a list, not {type(messages).__name__}")
         until = time_of(deadline)
-        lines = [envelope(m.value, m.key, m.headers, m.delay) for m in map(to_message, messages)]
-        return await self._produce(topic, lines, partition, idempotency_key, until) if lines else []
+        batch = [encode(m.value, m.key, m.headers, m.delay) for m in map(to_message, messages)]
+        return await self._produce(topic, batch, partition, idempotency_key, until) if batch else []
 
     async def _produce(
-        self, topic: str, lines: list[str], partition: int | None, idempotency_key: str | None, until: float
+        self, topic: str, batch: list[Encoded], partition: int | None, idempotency_key: str | None, until: float
     ) -> list[Position]:
-        call = produce_call(topic, partition, "\n".join(lines).encode(), until)
+        call = self._transport.produce_call(topic, partition, pack(batch), until)
         stored = await self._append(self._transport, topic, call, idempotency_key)
-        if stored.get("duplicate") and (count := stored["count"]) != len(lines):
-            raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(lines)}")
+        if stored.get("duplicate") and (count := stored["count"]) != len(batch):
+            raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(batch)}")
         # A key of the library's is known only from this call's own earlier attempt.
         position = DuplicatePosition if idempotency_key and stored.get("duplicate") else Position
-        return positions_in(stored, len(lines), position)
+        return positions_in(stored, len(batch), position)
 
     async def _append(self, transport: Transport, topic: str, call: Call, idempotency_key: str | None) -> Any:
         """Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome."""

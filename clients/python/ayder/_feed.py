@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from time import monotonic
 
+from ._compression import Bandwidth, codec, expand
 from ._errors import ServerError
 from ._fallback import Fallback
 from ._http import OVERDUE_SECONDS, Connection, NotYetError
@@ -20,6 +21,7 @@ from ._values import to_ms
 
 STREAM_TYPE = BINARY_TYPE + "s"
 FRAME = struct.Struct("<II")  # In a stream, each page follows its size and the milliseconds since the first was sent.
+SENT_MS_MASK = 0xFFFFFF  # The byte above names the codec.
 STREAM_SECONDS_FIRST, STREAM_SECONDS_MAX = 0.1, 3.0
 LATE_SECONDS = STREAM_SECONDS_FIRST / 2
 BUFFERED_SECONDS = 600  # A feed polls for this long after a proxy has held a stream back.
@@ -40,6 +42,7 @@ class Feed:
         self._taken_at = 0.0
         self._stream_seconds = STREAM_SECONDS_FIRST
         self._only_polls = Fallback()
+        self._bandwidth = Bandwidth()
 
     @property
     def idle(self) -> bool:
@@ -101,11 +104,17 @@ class Feed:
         call.query["limit"] = self._pace.limit if binary else min(self._pace.limit, PAGE_MESSAGES)
         call.query["max_bytes"] = self._pace.max_bytes
         call.query["stream_ms"] = to_ms(self._stream_seconds) if streams else None
-        self._response = Response(self._transport, call)
+        if self._bandwidth.is_low:
+            call.headers = {**call.headers, "Ayder-Compress": codec()}
+        self._response = Response(self._transport, call, self._bandwidth)
         await self._response.attempts.send_ahead()
 
     def _learn_from(self, response: "Response") -> None:
-        self._pace.measure(response.size, monotonic() - response.answered_at, response.is_stream)
+        # The next page may not shrink, so the pace is that at which this response would have come plain.
+        ratio = 1 + response.saved / response.size
+        self._pace.measure(
+            response.size + response.saved, (monotonic() - response.answered_at) * ratio, response.is_stream
+        )
         if response.late and self._stream_seconds == STREAM_SECONDS_FIRST:
             self._only_polls.begin(BUFFERED_SECONDS)
         elif response.late:  # It may have been a hitch.
@@ -121,10 +130,13 @@ class Response:
     last seen empty, so a busy program does not pass for a proxy that buffers.
     """
 
-    def __init__(self, transport: Transport, call: Call) -> None:
+    def __init__(self, transport: Transport, call: Call, bandwidth: Bandwidth) -> None:
+        self._io, self._bandwidth = transport.io, bandwidth
         self.call, self.attempts = call, Attempts(transport, call)
         self.is_stream = False
         self.size, self.answered_at = 0, 0.0  # These are of the body.
+        self.saved = 0  # Its pages are larger by so much once they are expanded.
+        self._reading = 0.0  # The loop has waited this long for the rest of the current page.
         self.lasted = 0.0  # The server has sent the last page this long after the first.
         self.late = False  # A page has taken much longer to arrive than a later one.
         self._began = -math.inf  # The first page was sent then, to judge by the page that has taken longest.
@@ -171,20 +183,30 @@ class Response:
             return True
         if not self.is_stream:
             body = await self._conn.read_all()
-            self.size = len(body)
+            self.size, self._reading = len(body), monotonic() - self.answered_at
             decode = binary_page if self._conn.content_type.startswith(BINARY_TYPE) else json_page
-            pages.append(self._note(decode(body), 0, waited))
+            pages.append(self._note(decode(await self._expand(body)), 0, waited))
             return False
+        began = monotonic()
         piece = await self._conn.read(until)
+        if self._rest:
+            self._reading += monotonic() - began
         self.size += len(piece)
         self._rest += piece
         while len(self._rest) >= FRAME.size:
             size, sent_ms = FRAME.unpack_from(self._rest)
             if len(self._rest) < (end := FRAME.size + size):
                 break
-            pages.append(self._note(binary_page(bytes(self._rest[FRAME.size : end])), sent_ms / 1000, waited))
+            page = binary_page(await self._expand(bytes(self._rest[FRAME.size : end])))
+            pages.append(self._note(page, (sent_ms & SENT_MS_MASK) / 1000, waited))
             del self._rest[:end]
         return bool(piece)
+
+    async def _expand(self, body: bytes) -> bytes:
+        plain = await expand(self._io, body)
+        self._bandwidth.note(len(plain), self._reading)
+        self.saved, self._reading = self.saved + len(plain) - len(body), 0
+        return plain
 
     def _note(self, page: Page, sent: float, waited: bool) -> Page:
         now = monotonic()

@@ -16,11 +16,13 @@ import time
 import types
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
 from inspect import isawaitable, iscoroutine
 from typing import Any, TypeVar
 
 PAUSE_TURNS = 4  # A task runs two turns of an event loop after its timer or socket is due, and may need both.
+LONG_WORK_SECONDS = 0.001  # After this, as for compressing, responses are read before the next request is made.
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, object]]
@@ -94,6 +96,10 @@ class IO(ABC):
     def is_cancelling(self) -> bool:
         """Tells whether the caller is a task that was cancelled, and should not wait for other tasks."""
         return False
+
+    async def compute(self, work: Callable[[], T]) -> T:
+        """Returns the result of long work that releases the interpreter's lock."""
+        return work()
 
     @abstractmethod
     def start(self, work: Work) -> Task:
@@ -199,6 +205,23 @@ class Asyncio(IO):
 
     def is_cancelling(self) -> bool:
         return bool((task := asyncio.current_task()) and task.cancelling())
+
+    async def compute(self, work: Callable[[], T]) -> T:
+        """The loop's own executor may be full of the program's threads, which wait for this client."""
+
+        def main() -> None:
+            try:
+                result.set_result(work())
+            except Exception as error:
+                result.set_exception(error)
+
+        result = Future[T]()
+        result.set_running_or_notify_cancel()
+        try:
+            threading.Thread(target=main, name="ayder", daemon=True).start()
+        except RuntimeError:  # There is no thread for it.
+            return work()
+        return await asyncio.wrap_future(result)
 
     def start(self, work: Work) -> Task:
         def end(_: object) -> None:
@@ -316,7 +339,11 @@ class PolledExchanges(Exchanges):
     async def wait(self, signal: Signal, seconds: float) -> None:
         end = time.monotonic() + seconds
         while self._new:
+            began = time.thread_time()
             self._resume(self._new.pop(0)(), None)
+            if self._new and self._waiting and time.thread_time() - began > LONG_WORK_SECONDS:
+                self._poll(signal, 0)
+                return
         if not self._pair:
             try:
                 self._pair = socket.socketpair()

@@ -273,7 +273,7 @@ class Member:
     def _poll(self, after: str | None, generation: int, wait: float, read: Offsets | None = None) -> Call:
         call = self._membership.call("/poll", {"offsets": offset_list(read)} if read else None)
         call.query = {"member": self._membership.id, "generation": generation, "wait_ms": to_ms(wait), "after": after}
-        call.headers = {**call.headers, "Accept": f"{BINARY_TYPE}, application/json;q=0.9"}
+        call.headers = {**call.headers, "Accept": f"{BINARY_TYPE};extra=binary, application/json;q=0.9"}
         call.wait, call.stop, call.fetches = wait, self._interrupt, True
         return call
 

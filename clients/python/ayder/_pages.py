@@ -1,7 +1,6 @@
 """What a poll returns, and how its messages become records."""
 
 import json
-import struct
 import sys
 from array import array
 from bisect import bisect_right
@@ -12,12 +11,10 @@ from itertools import accumulate, repeat
 from time import monotonic
 from typing import Any, NamedTuple
 
+from ._rows import BINARY_EXTRA, HAS_KEY, HEAD, IS_NULL, ROW, header_pairs
 from ._values import Record, RecordSlots, bytes_field, headers_in
 
 BINARY_TYPE = "application/vnd.ayder.page"
-HEAD = struct.Struct("<II")  # It has the number of messages, and the size of their keys, values and extras.
-ROW_BYTES = 32  # A row has the offset and the time in 64 bits, and those three sizes and the flags in 32.
-HAS_KEY, IS_NULL = 1, 2
 
 Place = tuple[str, int]  # It is a topic and a partition.
 
@@ -154,7 +151,7 @@ def json_page(body: bytes) -> Page:
 def binary_page(body: bytes) -> Page:
     count, size = HEAD.unpack_from(body) if len(body) >= HEAD.size else (0, 0)
     begin = HEAD.size + size
-    end = begin + count * ROW_BYTES
+    end = begin + count * ROW.size
     fields = json.loads(body[end:])  # So a page that is cut short raises ValueError.
     longs, ints = array("Q", body[begin:end]), array("I", body[begin:end])
     if sys.byteorder == "big":
@@ -172,9 +169,26 @@ def binary_page(body: bytes) -> Page:
     else:
         keys = (read(size) if flag & HAS_KEY else None for size, flag in zip(key_sizes, flags, strict=True))
         values = (None if flag & IS_NULL else read(size) for size, flag in zip(value_sizes, flags, strict=True))
-    headers = (headers_in(json.loads(read(size).decode())) if size else None for size in extra_sizes)
+    headers = _headers(map(read, extra_sizes), flags)
     columns = Columns(longs[::4], longs[1::4], keys, values, repeat(None) if _is_all(extra_sizes, 0) else headers)
     return Page(fields, columns, is_binary=True)
+
+
+def _headers(extras: Iterable[bytes], all_flags: Iterable[int]) -> Iterator[dict[str, bytes] | None]:
+    """Messages often differ only in the value of their last header, such as a trace id. That is then all to decode."""
+    start, name, size, value_at, last_flags, headers = b"", "", -1, 0, 0, dict[str, bytes]()
+    for extra, flags in zip(extras, all_flags, strict=True):
+        if len(extra) == size and flags == last_flags and extra[:value_at] == start:
+            headers[name] = extra[value_at:]
+            yield headers.copy()
+        elif not flags & BINARY_EXTRA:  # Older servers write JSON.
+            yield headers_in(json.loads(extra.decode())) if extra else None
+        elif pairs := header_pairs(extra, flags):
+            name, value_at = pairs[-1][0], len(extra) - len(pairs[-1][1])
+            start, size, last_flags, headers = extra[:value_at], len(extra), flags, dict(pairs)
+            yield headers.copy()
+        else:
+            yield None
 
 
 def _is_all(column: "array[int]", value: int) -> bool:

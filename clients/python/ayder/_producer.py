@@ -12,11 +12,12 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from ._batch import Result, SubmittedLine
+from ._batch import Result, Submitted
 from ._errors import AyderError, ClosedError, Failure, StoppedError, UnavailableError, UncertainError, log, stopped
 from ._io import Signal, Task, Threads, run
+from ._rows import Encoded, encode
 from ._transport import CLEANUP_SECONDS, Transport, path_of, time_of
-from ._values import Position, envelope
+from ._values import Position
 from ._window import Settings, Window
 
 _busy: dict[object, "Producing"] = {}  # It has an entry for each task of a producer.
@@ -50,15 +51,15 @@ class Producing:
         self._logged = Signal()
         self._told = False  # The program has heard of the stop.
 
-    def send(self, line: str, until: float) -> Coroutine[Any, Any, None] | None:
+    def send(self, message: Encoded, until: float) -> Coroutine[Any, Any, None] | None:
         """Returns what is left to do, if anything. A coroutine for each message would be a third of its cost."""
         window, sender = self.window, self._sender
-        added = self._is_open() and not window.blocked and window.add(line)
+        added = self._is_open() and not window.blocked and window.add(message)
         if added and (sender.starting or sender.running.locked()) and self._is_open() and _exit_began == math.inf:
             return None
-        return self._finish_send(None if added else line, until)
+        return self._finish_send(None if added else message, until)
 
-    async def _finish_send(self, waiting: str | None, until: float) -> None:
+    async def _finish_send(self, waiting: Encoded | None, until: float) -> None:
         if waiting:
             await self._wait_for_room(waiting, until)
         await self._resume()
@@ -109,7 +110,7 @@ class Producing:
         window = self.window
         if window.batches:
             window.abort(UncertainError(f"a batch may or may not be stored: {why}"))
-        elif window.lines or window.failed:
+        elif window.queued or window.failed:
             window.abort(ClosedError(why))
         self._log_stop()
 
@@ -118,18 +119,18 @@ class Producing:
     def _is_open(self) -> bool:
         return not (self.window.causes or self.window.closed or self.transport.closing.is_set)
 
-    async def _wait_for_room(self, line: str, until: float) -> None:
+    async def _wait_for_room(self, message: Encoded, until: float) -> None:
         """The calls of tasks have an order to keep, as in asyncio.gather. Those of threads have none."""
 
         def is_over() -> bool:
-            if not (in_turn or added.is_set) and self._is_open() and window.add(line, for_handler):
+            if not (in_turn or added.is_set) and self._is_open() and window.add(message, for_handler):
                 added.set()
             return added.is_set or not self._is_open()
 
         window, added = self.window, Signal()
         for_handler = _handler_of.get() is window
         if in_turn := not (for_handler or isinstance(self.transport.io, Threads)):
-            window.blocked[added] = line
+            window.blocked[added] = message
         try:
             why = await self._wait(is_over, until)
         finally:
@@ -202,7 +203,7 @@ class Producing:
         if self._reporter.task and self._reporter.task.suspended:
             self._reporter = Runner()
         # There may be no thread, as while Python 3.12 exits.
-        if self.window.lines and not self._start(self._sender, self._send_all):
+        if self.window.queued and not self._start(self._sender, self._send_all):
             await self._send_all(self._sender)
         if not self._start_reporter():
             await self._report_all(self._reporter)
@@ -243,7 +244,7 @@ class Producing:
         return True
 
     async def _send_all(self, runner: Runner) -> None:
-        while self.window.lines and runner.running.acquire(blocking=False):
+        while self.window.queued and runner.running.acquire(blocking=False):
             try:
                 await self.window.run(self._start_reporter)
             except BaseException as interruption:
@@ -275,7 +276,7 @@ class Producing:
                 with suppress(ValueError):  # A task that was never resumed is closed in another context.
                     _handler_of.reset(outside)
             window.note_room()
-            if window.lines:  # They may be of tasks that were admitted just now, and are cancelled before they go on.
+            if window.queued:  # They may be of tasks that were admitted just now, and are cancelled before they go on.
                 self._start(self._sender, self._send_all)
 
     async def _report(self, handler: Callable[[Failure], object], failure: Failure) -> None:
@@ -356,7 +357,7 @@ class Sender:
 
         It raises StoppedError, or UnavailableError if it finds no room in time. This message is then not sent.
         """
-        if rest := self._producing.send(envelope(value, key, headers, delay), time_of(deadline)):
+        if rest := self._producing.send(encode(value, key, headers, delay), time_of(deadline)):
             await rest
 
     async def submit(
@@ -369,11 +370,11 @@ class Sender:
         deadline: float | None = None,
     ) -> AsyncSubmission:
         """Is like send, and lets the caller wait for the message's outcome."""
-        producing, line = self._producing, SubmittedLine(envelope(value, key, headers, delay))
-        line.result, producing.window.has_results = Result(), True
-        if rest := producing.send(line, time_of(deadline)):
+        producing, message = self._producing, Submitted(encode(value, key, headers, delay))
+        message.result, producing.window.has_results = Result(), True
+        if rest := producing.send(message, time_of(deadline)):
             await rest
-        return AsyncSubmission(producing, line.result)
+        return AsyncSubmission(producing, message.result)
 
     async def flush(self, *, deadline: float | None = None) -> None:
         """Waits until each message so far is durable, or has been given to on_failure.

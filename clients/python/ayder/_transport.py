@@ -23,6 +23,7 @@ from ._quota import Quota
 from ._routes import Destination, Routes
 from ._sessions import Session, Sessions
 from ._tokens import NoTokenError, Tokens, headers_with
+from ._upload import Upload, Uploads
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
@@ -66,6 +67,7 @@ class Call:
     fetches: bool = False  # It asks for more work.
     in_session: bool = False  # Its idempotency key is a session's.
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
+    upload: Upload | None = None  # It makes the headers and the body of each attempt.
     # Only a producer's batches have the rest.
     single_attempt: bool = False  # Its caller decides when it goes again.
     on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, an outage has no time limit.
@@ -96,12 +98,6 @@ class Doubt:
     def seconds(self) -> float:
         """The wall clock also runs while this machine sleeps, and the monotonic one is never set back."""
         return max(monotonic() - self._sent_at[0], time() - self._sent_at[1])
-
-
-def produce_call(topic: str, partition: int | None, lines: bytes, until: float = math.inf) -> Call:
-    query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
-    path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
-    return Call("POST", path, query, lines, write=True, deadline=until)
 
 
 def time_of(deadline: float | None) -> float:
@@ -142,6 +138,7 @@ class Transport:
         self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
         self.failed_producers = deque[Callable[[], None]](maxlen=FAILED_PRODUCERS_MAX)  # Each raises an untold error.
         self.sessions = Sessions()
+        self.uploads = Uploads(io)
         self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
         self.tokens = tokens
@@ -155,6 +152,11 @@ class Transport:
     async def end_loops(self) -> None:
         for loop in self.loops.copy():
             await loop.close()
+
+    def produce_call(self, topic: str, partition: int | None, batch: bytes, until: float = math.inf) -> Call:
+        query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
+        path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
+        return Call("POST", path, query, write=True, deadline=until, upload=Upload(self.uploads, batch))
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""
@@ -253,6 +255,8 @@ class Attempts:
         self._token = await transport.tokens.get(self._stop, call.deadline)
         self._cluster = to.way() if to else transport.routes.given
         self._server = server = await self._cluster.choose(self._stop, call.deadline)
+        if call.upload:
+            call.query["format"], call.headers, call.body = await call.upload.prepare()
         request = self._encode()
         if monotonic() >= call.deadline:  # On an open connection it would still leave, and be in doubt.
             raise self._give_up(self._unavailable(late=True), late=True) from self._last_error
@@ -284,6 +288,8 @@ class Attempts:
             self._transport.routes.learn_from(self._server, self._transport.tokens.headers)
         if status < 300:
             self._transport.tokens.note_accepted()
+            if self._call.upload:
+                self._call.upload.note_stored(headers.get("accept-post", ""))
             return conn
         # The Retry-After of a 503 is about one node, and is longer than an election.
         if status == 429 and (after := headers.get("retry-after", "")).isdecimal():
@@ -305,6 +311,9 @@ class Attempts:
     async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
         call, budget = self._call, self._budget
+        if call.upload and call.upload.falls_back(error):
+            self._sent = False
+            return
         again = self._classify(error)
         try:
             self._renewed = isinstance(error, ServerError) and error.status == 401 and await self._renew_token()

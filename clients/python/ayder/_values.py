@@ -289,24 +289,6 @@ def to_message(message: Message | bytes | str) -> Message:
     return message if isinstance(message, Message) else Message(to_bytes(message, "a message that is no Message"))
 
 
-def envelope(
-    value: bytes | str | None, key: bytes | str | None, headers: Mapping[str, bytes | str] | None, delay: float | None
-) -> str:
-    """Returns a message's line in a batch, which is ASCII."""
-    if value is None or headers or delay:
-        return json.dumps(envelope_fields(Message(value, key=key, headers=headers, delay=delay)))
-    # This is the usual message, for which json.dumps would take most of a batch's time.
-    key_field = "" if key is None else f',"key_b64":"{to_base64(key, "a key")}"'
-    return f'{{"value_b64":"{to_base64(value)}"{key_field}}}'
-
-
-def message_in(line: bytes) -> Message:
-    """Undoes `envelope`."""
-    fields = json.loads(line)
-    value, key = bytes_field(fields, "value"), bytes_field(fields, "key")
-    return Message(value, key=key, headers=headers_in(fields) or None, delay=fields.get("delay_ms", 0) / 1000 or None)
-
-
 def positions_in(stored: Any, count: int, position: type[Position] = Position) -> list[Position]:
     """Reads the response to a batch of so many messages."""
     if "offsets" in stored:

@@ -19,6 +19,7 @@ from ._classify import is_gateway_error
 from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
+from ._rows import SHORT_LINE_BYTES, Encoded
 from ._sessions import Session
 from ._transport import (
     KEY_SECONDS,
@@ -29,7 +30,6 @@ from ._transport import (
     Refusals,
     Request,
     Transport,
-    produce_call,
 )
 
 IN_FLIGHT_DEFAULT = 16
@@ -59,7 +59,7 @@ class Outage(NamedTuple):
 
 
 class Window:
-    """Senders only append to `lines`. The one task that is in `run` makes batches of them, and owns those.
+    """Senders only append to `queued`. The one task that is in `run` makes batches of them, and owns those.
 
     That task takes no lock which a sender's thread could hold, so a signal handler that has interrupted a send can
     still wait for it. Places in the producer's messages are counted in bytes.
@@ -70,10 +70,10 @@ class Window:
         self.changes = Changes(transport.io)
 
         self._adding = threading.RLock()  # Senders change these under it.
-        self.lines = deque[str]()
+        self.queued = deque[Encoded]()
         self.accepted = 0
         self.has_results = False  # Some message was submitted.
-        self.blocked = OrderedDict[Signal, str]()  # Tasks wait for room for these lines. Threads never do that here.
+        self.blocked = OrderedDict[Signal, Encoded]()  # Tasks wait for room for these. Threads never do that here.
 
         self.closed = False  # Anybody sets these.
         self.causes: list[Exception] = []  # The first has stopped it, and no batch leaves then.
@@ -101,16 +101,16 @@ class Window:
 
     # For senders
 
-    def add(self, line: str, for_handler: bool = False) -> bool:
+    def add(self, message: Encoded, for_handler: bool = False) -> bool:
         """Tells whether there was room. Failed batches take room until they are reported, but not the handler's."""
-        size, settings = len(line) + 1, self._settings
+        size, settings = message[2], self._settings
         with self._adding:
             failed = self.failed[:1] if self.failed and not for_handler else None
             held = self.accepted - (failed[0].start if failed else self._ended)
-            if held + size > (settings.in_flight + 1) * settings.batch_bytes and (self.lines or failed):
+            if held + size > (settings.in_flight + 1) * settings.batch_bytes and (self.queued or failed):
                 return False
             self.accepted += size
-            self.lines.append(line)
+            self.queued.append(message)
         if self.accepted >= self._wake_at:
             self._wake_at = math.inf
             self._wake.set()
@@ -118,14 +118,14 @@ class Window:
 
     def has_settled(self, place: int, for_handler: bool) -> bool:
         """Tells whether all messages before a place have ended, and on_failure has had those that it gets."""
-        # An interrupted send may have counted a line that it has not added.
-        if self._ended < place and (self.lines or self.batches):
+        # An interrupted send may have counted a message that it has not added.
+        if self._ended < place and (self.queued or self.batches):
             return False
         unreported = self.failed[:1] if self._settings.on_failure and not for_handler else None
         return not (unreported and unreported[0].start < place)
 
     def note_room(self) -> None:
-        """Adds the blocked lines for which there is room, in their order, and wakes those who wait."""
+        """Adds the blocked messages for which there is room, in their order, and wakes those who wait."""
         while self.blocked and not (self.closed or self.causes or self._transport.closing.is_set):
             if not self.add(next(iter(self.blocked.values()))):
                 break
@@ -157,7 +157,7 @@ class Window:
                 self._advance()
                 if self.failed:
                     on_failed()
-                if not (self.batches or self.lines):
+                if not (self.batches or self.queued):
                     return
                 await exchanges.wait(self._wake, min(self._send_allowed(exchanges), self._check_stall()))
         finally:
@@ -174,7 +174,7 @@ class Window:
 
     def _advance(self) -> None:
         """Ends the batches that the last event allows."""
-        while self.batches or (self.causes and self.lines):
+        while self.batches or (self.causes and self.queued):
             oldest = self.batches[0] if self.batches else self._cut()
             if oldest.state is State.STORED:
                 limit = self._limit // 2 if self._is_slow(oldest) else self._limit + 1
@@ -197,7 +197,7 @@ class Window:
                 break
             if index == len(self.batches):
                 self._wake_at = 0  # Senders append first and look at this second, so this does the reverse.
-                if not self.lines:
+                if not self.queued:
                     break
                 self._wake_at = self._taken + self._settings.batch_bytes
                 wait = self._left_at + max(TURN_SECONDS_MIN, self._round_trip / self._settings.in_flight) - monotonic()
@@ -217,7 +217,7 @@ class Window:
     def _unfilled_limit(self) -> int:
         """Is the limit for a batch that is not full. Sending it early only helps while the server keeps up."""
         limit = self._settings.in_flight - self._slowed
-        if len(self.batches[-1].body) > self._settings.batch_bytes / 2:
+        if self.batches[-1].size > self._settings.batch_bytes / 2:
             return limit  # The end of a burst would wait for a whole round trip.
         if not self._fastest:
             return min(limit, IN_FLIGHT_FIRST)
@@ -238,16 +238,18 @@ class Window:
         return math.inf
 
     def _cut(self) -> Batch:
-        """Makes a batch of the next lines. It is listed first, so that the window never seems to be empty."""
+        """Makes a batch of the next messages. It is listed first, so that the window never seems to be empty."""
         self.batches.append(batch := Batch(self._taken))
-        waiting = self.lines
-        lines = [waiting.popleft()]
-        room = self._settings.batch_bytes - len(lines[0]) - 1
+        waiting = self.queued
+        messages = [waiting.popleft()]
+        least = SHORT_LINE_BYTES if self._transport.uploads.binary else 0
+        room = self._settings.batch_bytes - max(messages[0][2], least)
         for _ in range(min(len(waiting), BATCH_MESSAGES_MAX - 1)):
-            if (room := room - len(waiting[0]) - 1) < 0:
+            size = waiting[0][2]
+            if (room := room - (size if size > least else least)) < 0:
                 break
-            lines.append(waiting.popleft())
-        batch.fill(lines, self.has_results)
+            messages.append(waiting.popleft())
+        batch.fill(messages, self.has_results)
         self._taken = batch.end
         self.note_room()
         return batch
@@ -260,7 +262,7 @@ class Window:
             batch.key = batch.session.next_key()
         batch.state, batch.call_back, self._left_at = State.UNDER_WAY, Signal(), monotonic()
         batch.left_at = self._left_at
-        call = produce_call(topic, self._settings.partition, batch.body)
+        call = self._transport.produce_call(topic, self._settings.partition, batch.body)
         call.query |= {"idempotency_key": batch.key, "after": after}
         call.idempotent = call.in_session = bool(batch.key)
         call.stop, call.ready, call.logs_aside = batch.call_back, exchanges.ready, True

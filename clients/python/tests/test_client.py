@@ -17,10 +17,12 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property
 from itertools import count, islice
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
 import ayder
+from ayder._compression import expand
 from ayder._membership import GroupPartition, Membership
 
 SERVER = os.environ["AYDER_SERVER"]
@@ -65,6 +67,7 @@ class ClientTest(unittest.TestCase):
         sent: list[tuple[bytes | None, bytes | None, dict[str, bytes]]] = [
             (BINARY * 2000, BINARY, {"raw": BINARY, "text": b"a"}),
             ("\ufeffä\n\n\u2028".encode(), b"k", {"own_b64": b"YQ=="}),
+            *((b"", BINARY, {"a": a, name: b}) for a in (b"1", b"2") for name in "bc" for b in (b"3", b"4")),
             (b"", None, {}),
             (None, b"gone", {}),
         ]
@@ -73,6 +76,41 @@ class ClientTest(unittest.TestCase):
             got = {(r.partition, r.offset): (r.value, r.key, r.headers) for r in islice(records, len(sent))}
             self.assertEqual([got[p] for p in positions], sent)
         self.assertEqual(next(self.client.follow("values", key=BINARY)).key, BINARY)
+
+    def test_lines_and_binary_batches_store_the_same(self) -> None:
+        repeated: Any = SimpleNamespace(items=lambda: [("a", "1"), ("a", "2")])
+        batch = [
+            ayder.Message(BINARY, key=BINARY, headers={"raw": BINARY, 'ä"\ud83d': ""}, delay=60),
+            ayder.Message(None, key=""),
+            ayder.Message("", delay=-1),
+            ayder.Message("ä", headers=repeated),
+        ]
+        for _ in range(2):
+            self.client.produce_batch("forms", batch, partition=0)
+        self.assertTrue(self.client._calls._transport.uploads.binary)
+        stored = self.client.request("GET", "/broker/consume/forms/g/0?encoding=b64")["messages"]
+        for message in stored:
+            message["offset"] %= len(batch)
+            message["deliver_at_ms"] = message.get("deliver_at_ms", message["ts_ms"]) - message.pop("ts_ms")
+        self.assertEqual(stored[: len(batch)], stored[len(batch) :])
+        self.assertEqual(stored[0]["deliver_at_ms"], 60_000)
+
+    def test_a_slow_link_carries_compressed_batches_and_pages(self) -> None:
+        async def round_trip() -> list[bytes | None]:
+            async with connect_async() as client:
+                for part in values[:1], values[1:]:
+                    await client.produce_batch("compressed", part, partition=0)
+                async with client.consume("compressed", "g") as records:
+                    loop = aiter(records)
+                    return [(await anext(loop)).value for _ in values]
+
+        values = [os.urandom(250).hex().encode() * 2 for _ in range(600)]
+        self.enterContext(patch.multiple("ayder._compression", LATENCY_SECONDS=-1, SLOW_SECONDS=0, SLOW_TRANSFERS=1))
+        with patch("ayder._compression.COMPRESSED_BYTES_MIN", 1000), patch("ayder._feed.expand", wraps=expand) as pages:
+            self.assertEqual(asyncio.run(round_trip()), values)
+            self.assertEqual([r.value for r in self.client.consume("compressed", "polls", until_end=True)], values)
+        self.assertEqual(self.requests(values[-1].decode()), 0)
+        self.assertFalse(any(values[-1] in call.args[1] for call in pages.call_args_list))
 
     def test_a_retried_message_is_stored_once(self) -> None:
         with connect(timeout=0.5) as client:

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import logging
+import os
 import pickle
 import socket
 import threading
@@ -19,6 +20,8 @@ from unittest.mock import patch
 from urllib.parse import parse_qsl
 
 import ayder
+from ayder._compression import Bandwidth, compress
+from ayder._io import Asyncio
 
 STORED = {"partition": 0, "first_offset": 7, "count": 1, "sealed": False, "batch_id": 1, "duplicate": False}
 LINE_BYTES = len('{"value_b64":"YQ=="}\n')
@@ -41,6 +44,11 @@ class Asked(NamedTuple):
     def answer(self, status: int = 200, **fields: object) -> "Asked":
         body = STORED | fields if status == 200 else fields
         self.response.put(b"HTTP/1.0 %d \r\n\r\n%s" % (status, json.dumps(body).encode()))
+        return self
+
+    def offer(self) -> "Asked":
+        head = b"HTTP/1.0 200 \r\nAccept-Post: application/vnd.ayder.batch\r\n\r\n"
+        self.response.put(head + json.dumps(STORED).encode())
         return self
 
     def lose(self) -> "Asked":
@@ -289,6 +297,78 @@ class DeadlineTest(Scripted):
         self.enterContext(patch("socket.getaddrinfo", hang))
         call = self.threads.submit(self.client.get, "n", "k", deadline=0.02)
         self.assertRaisesRegex(ayder.UnavailableError, "before the deadline", call.result, 120)
+
+
+class FormatTest(Scripted):
+    def produce(self, value: bytes = b"x") -> Any:
+        return self.threads.submit(self.client.produce, "t", value)
+
+    def once(self, value: bytes = b"x") -> Asked:
+        call, asked = self.produce(value), self.next().offer()
+        call.result()
+        return asked
+
+    def test_a_refused_binary_batch_goes_again_as_lines_with_its_key_and_its_doubt(self) -> None:
+        for status, code in (400, "unknown_parameter"), (400, "bad_parameter"), (415, "x"), (413, "x"), (400, ""):
+            self.client = self.enterContext(ayder.Client(self.url, timeout=120, retry_for=120))
+            self.assertEqual(self.once().values, "x")
+            call = self.threads.submit(self.client.produce_batch, "t", ["x", "y"])
+            asked = [self.next().lose(), self.next().answer(status, error=code), self.next().offer()]
+            call.result()
+            self.assertEqual([one.query.get("format") for one in asked], ["batch", "batch", None])
+            self.assertEqual((asked[2].key, asked[2].values), (asked[0].key, "xy"))
+            self.assertIn("retry_ms", asked[2].header or "")
+            self.assertEqual(self.once().values, "x")
+            with patch("ayder._fallback.monotonic", lambda: time.monotonic() + 60):
+                self.assertIn("format", self.once().query)
+
+    def test_a_refusal_of_the_message_keeps_the_format(self) -> None:
+        self.once()
+        for status, code, attempts in (400, "bad_ndjson", 2), (403, "forbidden", 1), (413, "too_large", 1):
+            call = self.produce(bytes(100))
+            for _ in range(attempts):
+                self.next().answer(status, error=code)
+            self.assertRaisesRegex(ayder.ServerError, code, call.result, 120)
+            self.assertIn("format", self.once().query)
+
+    def test_batch_bytes_limits_a_binary_batch_of_short_messages(self) -> None:
+        self.once()
+        producer = self.client.producer("t", in_flight=1, batch_bytes=20 * LINE_BYTES)
+        for _ in range(left := 30):
+            producer.send("a")
+        while left:
+            body = self.next().offer().body
+            self.assertLessEqual(len(body), 20 * LINE_BYTES)
+            left -= body[0]
+
+    def test_a_link_is_slow_only_after_several_slow_transfers(self) -> None:
+        def after(*transfers: tuple[int, float, int]) -> bool:
+            for size, seconds, beside in transfers:
+                now[0] += seconds
+                bandwidth.note(size, seconds, beside)
+            return bandwidth.is_low
+
+        bandwidth, now = Bandwidth(), [0.0]
+        self.enterContext(patch("ayder._compression.monotonic", lambda: now[0]))
+        slow, shared, small = (10**6, 0.1, 0), (10**6, 0.1, 10**7), (100, 1, 0)
+        self.assertFalse(after(slow, slow, shared, slow, slow, small))
+        self.assertTrue(after(slow, shared))
+        self.assertFalse(after(*[small] * 30))
+
+    def test_a_slow_link_gets_compressed_what_shrinks(self) -> None:
+        self.enterContext(patch.multiple("ayder._compression", LATENCY_SECONDS=-1, SLOW_SECONDS=0))
+        values = [bytes(50_000)] * 4 + [bytes(1000), os.urandom(5000), os.urandom(50_000)]
+        self.assertEqual([i for i, value in enumerate(values) if len(self.once(value).body) < len(value)], [3])
+
+    def test_an_event_loop_compresses_only_a_sample_itself(self) -> None:
+        def shrink(data: bytes, **_: int) -> bytes:
+            on_loop[len(data)] = threading.current_thread() is threading.main_thread()
+            return b"z"
+
+        on_loop: dict[int, bool] = {}
+        with patch("zlib.compress", shrink), patch("ayder._compression._zstd", lambda: None):
+            asyncio.run(compress(Asyncio(), bytes(50_000)))
+        self.assertEqual(on_loop, {4096: True, 50_000: False})
 
 
 class ProducerTest(Scripted):

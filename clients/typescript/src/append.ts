@@ -1,7 +1,15 @@
+import { isGatewayError, mayHaveEffect } from "./classify.js";
+import { Bandwidth, compress } from "./compression.js";
+import { hasCode, refusalIn, ServerError } from "./errors.js";
+import { Fallback } from "./fallback.js";
+import type { Reply } from "./http.js";
 import { Quota } from "./quota.js";
+import type { Rows } from "./rows.js";
 import { Sessions } from "./sessions.js";
 import { type Call, pathOf, type Transport } from "./transport.js";
 import type { Int64 } from "./values.js";
+
+const batchType = "application/vnd.ayder.batch";
 
 /** The response to a produce. */
 export interface Stored {
@@ -34,6 +42,16 @@ interface Append extends Pick<Call, "signal" | "deadline" | "session" | "doubt" 
   after?: string;
 }
 
+/** Tells whether the last attempt of a binary batch has stored nothing, and NDJSON could succeed. */
+function mayRefuseFormat(refusal: unknown, rows: Rows): boolean {
+  if (!(refusal instanceof ServerError) || mayHaveEffect(refusal)) return false;
+  // Many short messages are smaller as lines.
+  if (refusal.status === 413) return rows.count > 1 && rows.toLines().length < rows.length;
+  if (refusal.status === 415 || (isGatewayError(refusal) && refusal.status === 400)) return true;
+  // A proxy, or the program's fetch, can cause the last two.
+  return hasCode(refusal, "unknown_parameter", "bad_parameter", "bad_ndjson", "bad_gzip");
+}
+
 /** Makes the produces of a client and of its producers. */
 export class Appender {
   readonly sessions = new Sessions();
@@ -44,17 +62,49 @@ export class Appender {
   isClosed = false;
   /** It is the first that has stopped. Its flush throws why. */
   stoppedProducer?: { flush(): Promise<void> };
+  readonly #bandwidth = new Bandwidth();
+  #isOffered = false;
+  /** An old follower relays a new leader's offer, and yet refuses binary batches. */
+  readonly #onlyLines = new Fallback();
 
   constructor(readonly transport: Transport) {
     this.quota = new Quota(transport);
   }
 
-  async append(topic: string, body: Uint8Array<ArrayBuffer>, append: Append): Promise<Stored> {
+  /** Batches are binary once the server has offered that, and otherwise NDJSON. */
+  get isBinary(): boolean {
+    return this.#isOffered && !this.#onlyLines.isActive;
+  }
+
+  /** A retry may have another format, because deduplication looks only at the key. */
+  async append(topic: string, rows: Rows, append: Append): Promise<Stored> {
+    if (!this.isBinary) return this.#post(topic, rows.toLines(), append);
+    const shared = { doubt: {}, ...append };
+    try {
+      return await this.#post(topic, rows.pack(), shared, "batch");
+    } catch (error) {
+      if (!mayRefuseFormat(refusalIn(error), rows)) throw error;
+    }
+    const stored = await this.#post(topic, rows.toLines(), shared);
+    this.#onlyLines.begin();
+    return stored;
+  }
+
+  async #post(topic: string, plain: Uint8Array<ArrayBuffer>, append: Append, format?: "batch"): Promise<Stored> {
     const { partition, key, after, ...rest } = append;
     const route = partition === undefined ? "key" : undefined;
-    const query = { envelope: 1, partition, route, idempotency_key: key, after };
+    const query = { envelope: 1, partition, route, idempotency_key: key, after, format };
     const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
-    const call = { method: "POST", path, body, write: true, once: !key, direct: true, ...rest };
+    const bandwidth = this.#bandwidth;
+    const packed = format && bandwidth.needsCompression ? await compress(plain) : undefined;
+    const headers = packed && { "Content-Encoding": "gzip" };
+    const [began, transferred] = [performance.now(), bandwidth.transferred];
+    const onReply = (reply: Reply) => {
+      bandwidth.note(plain.length, performance.now() - began, bandwidth.transferred - transferred);
+      this.#isOffered = Boolean(reply.header("accept-post")?.includes(batchType));
+    };
+    const body = packed ?? plain;
+    const call = { method: "POST", path, headers, body, write: true, once: !key, direct: true, onReply, ...rest };
     const stored = await this.transport.do(call, toStored);
     if (stored.sealed && !key) this.rocketTopics.delete(topic); // It has been made anew.
     return stored;

@@ -2,10 +2,10 @@ import { abortable } from "./abort.js";
 import { placeIn, type Stored } from "./append.js";
 import { type CallOptions, limitsOf, within } from "./deadline.js";
 import { AyderError, UncertainError } from "./errors.js";
-import { type EncodedMessage, type Line, messageOf, toLine } from "./lines.js";
+import { type EncodedMessage, Row, Rows, rowBytes } from "./rows.js";
 import type { Session } from "./sessions.js";
 import type { Doubt } from "./transport.js";
-import { type Position, toBytes, toProduced } from "./values.js";
+import { type Position, toProduced } from "./values.js";
 
 /** This is the server's limit for a batch that is routed by key. */
 const batchMessagesMax = 100_000;
@@ -68,14 +68,14 @@ export class PendingOutcome implements Submission {
   }
 }
 
-/** The lines of one request, and what has become of them. */
+/** The messages of one request, and what has become of them. */
 export class Batch {
   bytes = 0;
   /** None of its messages comes from a call of the producer with a lower number. */
   first = Infinity;
-  /** It takes no more lines. */
+  /** It takes no more messages. */
   isSealed = false;
-  readonly #lines: string[] = [];
+  readonly rows = new Rows();
   /** Those messages that were submitted have one, under their index. */
   readonly #outcomes = new Map<number, PendingOutcome>();
 
@@ -94,29 +94,32 @@ export class Batch {
   hasNewSession = false;
 
   get count(): number {
-    return this.#lines.length;
+    return this.rows.count;
   }
 
-  body(): Uint8Array<ArrayBuffer> {
-    return toBytes(this.#lines.join(""));
+  /** Short messages are larger in a binary batch than in NDJSON. */
+  fits(row: Row, bytesMax: number, isBinary: boolean): boolean {
+    if (isBinary && this.rows.length + rowBytes + row.length > bytesMax) return false;
+    return !this.isSealed && this.count < batchMessagesMax && this.bytes + row.bytes <= bytesMax;
   }
 
-  fits(line: Line, bytesMax: number): boolean {
-    return !this.isSealed && this.count < batchMessagesMax && this.bytes + line.bytes <= bytesMax;
-  }
-
-  add(line: Line, number: number, outcome?: PendingOutcome): void {
+  add(row: Row, number: number, outcome?: PendingOutcome): void {
     if (outcome) this.#outcomes.set(this.count, outcome);
-    this.#lines.push(line.text);
-    this.bytes += line.bytes;
+    this.rows.add(row);
+    this.bytes += row.bytes;
     this.first = Math.min(this.first, number);
   }
 
   /** Returns two new batches with its messages. */
   halves(): Batch[] {
     const [front, back] = [new Batch(), new Batch()];
-    for (const [index, text] of this.#lines.entries()) {
-      (index < this.count >> 1 ? front : back).add(toLine(text), this.first, this.#outcomes.get(index));
+    for (let index = 0; index < this.count; index++) {
+      const message = this.rows.at(index);
+      (index < this.count >> 1 ? front : back).add(
+        new Row(message.value, message),
+        this.first,
+        this.#outcomes.get(index),
+      );
     }
     front.isSealed = back.isSealed = true;
     return [front, back];
@@ -131,10 +134,10 @@ export class Batch {
 
   /** Yields the messages of a batch that has failed. */
   *failures(): Generator<Failure> {
-    for (const index of this.#lines.keys()) yield this.#failureAt(index);
+    for (let index = 0; index < this.count; index++) yield this.#failureAt(index);
   }
 
   #failureAt(index: number): Failure {
-    return new Failure(messageOf(this.#lines[index] as string), this.error as Error);
+    return new Failure(this.rows.copyAt(index), this.error as Error);
   }
 }

@@ -14,6 +14,7 @@ import type { Op } from "./op.js";
 import { BatchingProducer, type ProducerOptions, type TopicProducer } from "./producer.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
+import { Rows } from "./rows.js";
 import { type GetTicket, Tickets } from "./tickets.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
@@ -95,21 +96,23 @@ export class Client {
     options: Omit<Message, "value"> & ProduceOptions = {},
   ): Promise<Produced> {
     if (typeof options !== "object") throw wire.wrongType("the options", "an object such as { key }", options);
-    const stored = await this.#append(topic, wire.envelope({ ...options, value }), options);
+    const stored = await this.#append(topic, Rows.of([{ ...options, value }]), options);
     return wire.toProduced(stored.partition, stored.first_offset, isDuplicate(stored, options));
   }
 
   /** Stores messages with one request, each in its key's partition. They are stored all or none. */
   async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Produced[]> {
     if (!Array.isArray(messages)) throw wire.wrongType("the messages", "an array", messages);
-    const lines = messages.map(wire.envelope);
-    if (lines.length === 0) return [];
-    const stored = await this.#append(topic, lines.join("\n"), options);
-    if (stored.duplicate && stored.count !== lines.length) {
-      const counts = `its count was ${stored.count}, not ${lines.length}`;
+    const rows = Rows.of(messages);
+    if (rows.count === 0) return [];
+    const stored = await this.#append(topic, rows, options);
+    if (stored.duplicate && stored.count !== rows.count) {
+      const counts = `its count was ${stored.count}, not ${rows.count}`;
       throw new AyderError(`the idempotency key was used for another batch: ${counts}`);
     }
-    return lines.map((_, i) => wire.toProduced(...placeIn(stored, i), isDuplicate(stored, options)));
+    return Array.from({ length: rows.count }, (_, i) =>
+      wire.toProduced(...placeIn(stored, i), isDuplicate(stored, options)),
+    );
   }
 
   /** Returns a producer that sends messages to a topic in batches, in the background. */
@@ -127,13 +130,12 @@ export class Client {
     return BatchingProducer.closeAll(this.#appender, options);
   }
 
-  async #append(topic: string, lines: string, options: ProduceOptions): Promise<Stored> {
+  async #append(topic: string, rows: Rows, options: ProduceOptions): Promise<Stored> {
     const { partition, idempotencyKey } = options;
     const { sessions, rocketTopics } = this.#appender;
     const limits = limitsOf(options);
-    const body = wire.toBytes(lines);
     const send = (key?: string) =>
-      this.#appender.append(topic, body, { partition, key, session: Boolean(key) && !idempotencyKey, ...limits });
+      this.#appender.append(topic, rows, { partition, key, session: Boolean(key) && !idempotencyKey, ...limits });
     if (idempotencyKey) return send(idempotencyKey);
     try {
       if (!rocketTopics.has(topic)) return await sessions.run(send);

@@ -1,7 +1,9 @@
 import { isOutage } from "./classify.js";
+import { Bandwidth } from "./compression.js";
 import { Fallback } from "./fallback.js";
 import { type Pace, pageMessages } from "./pace.js";
 import { framesIn, isStream, type Page, pageTypes, toPage } from "./page.js";
+import { lengthOf } from "./pieces.js";
 import { type Call, pathOf, type Query, type Transport } from "./transport.js";
 import { Waker } from "./waker.js";
 
@@ -64,6 +66,9 @@ export class Feed {
   #streamMs = streamMsFirst;
   #bufferedMs = bufferedMsFirst;
   readonly #onlyPolls = new Fallback();
+  readonly #bandwidth = new Bandwidth();
+  /** The last page has expanded by this factor. */
+  #ratio = 1;
 
   constructor(
     readonly transport: Transport,
@@ -159,12 +164,21 @@ export class Feed {
       get path() {
         return pathOf(segments, { ...query, max_bytes: pace.bytes }); // A retry may ask for less.
       },
-      headers: { ...rest.headers, Accept: pageTypes },
+      headers: {
+        ...rest.headers,
+        Accept: pageTypes,
+        ...(this.#bandwidth.needsCompression && { "Ayder-Compress": "gzip" }),
+      },
       signal: supply.abort.signal,
-      onBody: (bytes, ms, isWhole, type) => pace.measure(bytes, ms, isWhole, isStream(type)),
+      // The next page may not shrink, so the pace is that at which this response would have come plain.
+      onBody: (bytes, ms, isWhole, type) =>
+        pace.measure(bytes * this.#ratio, ms * this.#ratio, isWhole, isStream(type)),
     };
     for await (const frame of this.transport.parts(call, framesIn)) {
       const page = toPage(frame);
+      const bytes = lengthOf(frame.pieces);
+      this.#bandwidth.note(bytes, frame.wireMs);
+      this.#ratio = bytes / frame.wireBytes;
       arrivals.note(page);
       supply.pages.push(page);
       this.waker.wake();

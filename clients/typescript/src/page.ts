@@ -1,20 +1,30 @@
-import { between, join, Pieces } from "./pieces.js";
+import { expand, isCompressed } from "./compression.js";
+import { between, join, lengthOf, Pieces } from "./pieces.js";
 import { nameOf, type Offset, type TopicPartition } from "./progress.js";
 import type { WireResets } from "./resets.js";
+import {
+  extraLengthAt,
+  flagsAt,
+  hasBinaryExtra,
+  hasKey,
+  headBytes,
+  headersIn,
+  isNull,
+  keyLengthAt,
+  rowBytes,
+  tsAt,
+  valueLengthAt,
+} from "./rows.js";
 import { type Int64, parseBytes, recordOf, type StoredRecord, toHeaders, toRecord, type WireRecord } from "./values.js";
 
 const binaryType = "application/vnd.ayder.page";
 /** The Accept header of a poll. Older servers answer JSON. */
-export const pageTypes = `${binaryType}, application/json;q=0.9`;
+export const pageTypes = `${binaryType};extra=binary, application/json;q=0.9`;
 
 /** In a stream, each page follows its size and when it was sent. */
 const frameHeadBytes = 8;
-
-// A binary page has a head, the messages' bytes, a row for each message, and then JSON.
-const headBytes = 8;
-const rowBytes = 32;
-const [tsAt, keyLengthAt, valueLengthAt, extraLengthAt, flagsAt] = [8, 16, 20, 24, 28];
-const [hasKey, isNull] = [1, 2];
+/** The byte above names the codec. */
+const sentMsMask = 0xffffff;
 
 /** The bytes of a page. */
 interface Frame {
@@ -22,6 +32,9 @@ interface Frame {
   pieces: Uint8Array[];
   /** The server has sent it this long after the first page of its response. */
   sentMs: number;
+  /** So many bytes have come for it, and the last this long after the first. */
+  wireBytes: number;
+  wireMs: number;
 }
 
 /** One partition's part of a page. */
@@ -102,21 +115,33 @@ export function isStream(type: string | null): boolean {
 /** Yields the pages of a response as they arrive. It yields at least one, or throws. */
 export async function* framesIn(body: AsyncIterable<Uint8Array>, type: () => string | null): AsyncGenerator<Frame> {
   let pieces: Uint8Array[] = [];
-  let [bytes, count] = [0, 0];
+  let [bytes, count, beganAt] = [0, 0, 0];
+  const toFrame = async (type: string | null, page: Uint8Array[], sentMs: number): Promise<Frame> => {
+    const wireMs = performance.now() - beganAt;
+    return {
+      type,
+      pieces: isCompressed(page) ? [await expand(page)] : page,
+      sentMs,
+      wireBytes: lengthOf(page),
+      wireMs,
+    };
+  };
   for await (const piece of body) {
+    if (bytes === 0) beganAt = performance.now();
     pieces.push(piece);
     bytes += piece.length;
     while (bytes >= frameHeadBytes && isStream(type())) {
       const head = new DataView(new Pieces(pieces).copy(frameHeadBytes).buffer);
       const end = frameHeadBytes + head.getUint32(0, true);
       if (bytes < end) break;
-      yield { type: binaryType, pieces: between(pieces, frameHeadBytes, end), sentMs: head.getUint32(4, true) };
+      yield toFrame(binaryType, between(pieces, frameHeadBytes, end), head.getUint32(4, true) & sentMsMask);
+      beganAt = performance.now();
       pieces = between(pieces, end, bytes);
       bytes -= end;
       count++;
     }
   }
-  if (!isStream(type())) yield { type: type(), pieces, sentMs: 0 };
+  if (!isStream(type())) yield toFrame(type(), pieces, 0);
   else if (bytes > 0 || count === 0) throw new Error("the response is cut short");
 }
 
@@ -188,6 +213,11 @@ function fromBinary(pieces: Uint8Array[], sentMs: number): Page {
   return new Page(wire, runs, true, sentMs);
 }
 
+/** Older servers write them in JSON. */
+function headersOf(extra: Uint8Array, flags: number): Record<string, Uint8Array> {
+  return flags & hasBinaryExtra ? headersIn(extra, flags) : toHeaders(parseBytes(extra));
+}
+
 /** It makes each record only when that is yielded, so that the garbage collector seldom has to move one. */
 class BinaryRun implements Run {
   readonly next: Offset;
@@ -217,7 +247,7 @@ class BinaryRun implements Run {
     const key = flags & hasKey ? this.#bytes.copy(rows.getUint32(row + keyLengthAt, true)) : null;
     const value = flags & isNull ? null : this.#bytes.copy(rows.getUint32(row + valueLengthAt, true));
     const extraLength = rows.getUint32(row + extraLengthAt, true);
-    const headers = extraLength > 0 ? toHeaders(parseBytes(this.#bytes.copy(extraLength))) : {};
+    const headers = extraLength > 0 ? headersOf(this.#bytes.view(extraLength), flags) : {};
     const tsMs = rows.getUint32(row + tsAt, true) + rows.getUint32(row + tsAt + 4, true) * 2 ** 32;
     return recordOf(this.next, rows.getBigUint64(row, true), tsMs, key, value, headers);
   }

@@ -36,11 +36,22 @@ export class Pieces {
     }
     return bytes;
   }
+
+  /** Is like `copy`, for bytes that nobody keeps. */
+  view(length: number): Uint8Array {
+    if (this.#at + length > this.#piece.length) return this.copy(length);
+    this.#at += length;
+    return this.#piece.subarray(this.#at - length, this.#at);
+  }
+}
+
+export function lengthOf(pieces: Uint8Array[]): number {
+  return pieces.reduce((sum, piece) => sum + piece.length, 0);
 }
 
 /** Returns all bytes from a position on. */
 export function join(pieces: Uint8Array[], from = 0): Uint8Array {
-  return new Pieces(pieces, from).copy(pieces.reduce((sum, piece) => sum + piece.length, 0) - from);
+  return new Pieces(pieces, from).copy(lengthOf(pieces) - from);
 }
 
 /** Returns the bytes from one position up to another, without a copy. */

@@ -4,7 +4,7 @@ import type { Appender } from "./append.js";
 import { type Failure, PendingOutcome, type Submission } from "./batch.js";
 import { type CallOptions, type Limits, limitsOf, within } from "./deadline.js";
 import { AyderError, toError, UnavailableError, UncertainError } from "./errors.js";
-import { type Line, lineOf } from "./lines.js";
+import { Row } from "./rows.js";
 import { Turns } from "./turns.js";
 import { asyncDispose, type Data, type Message, positive, wrongType } from "./values.js";
 import { Window } from "./window.js";
@@ -14,6 +14,8 @@ const batchBytesDefault = 512 << 10;
 const waitingBytesDefault = 64 << 20;
 /** A call of `send` that waits takes about this much memory besides its message. */
 const blockedBytes = 1 << 10;
+/** An older server reads base64 many times faster. Long text stays text, or a third more could exceed its limit. */
+const textLengthMin = 4097;
 
 export interface ProducerOptions {
   /**
@@ -127,7 +129,7 @@ interface Waiter {
 interface Send {
   /** Numbers count the calls of `send`. */
   readonly number: number;
-  readonly line: Line;
+  readonly row: Row;
   readonly outcome?: PendingOutcome;
 }
 
@@ -246,12 +248,12 @@ export class BatchingProducer implements TopicProducer {
     if (this.#closedAt !== undefined || window.appender.isClosed) throw new AyderError("the producer is closed");
     const limits = limitsOf(options);
     limits.signal?.throwIfAborted();
-    const line = lineOf(value, options);
+    const row = new Row(value, options, textLengthMin);
     const number = this.#calls++;
     // A small message must not overtake a large one that waits. The handler must not wait for the room that it takes.
-    const hasRoom = window.isInHandler || (this.#sends.size === 0 && window.hasRoom(line));
-    if (!hasRoom) return this.#waitForRoom({ line, number, outcome }, limits);
-    window.add(line, number, outcome);
+    const hasRoom = window.isInHandler || (this.#sends.size === 0 && window.hasRoom(row));
+    if (!hasRoom) return this.#waitForRoom({ row: row.detach(), number, outcome }, limits);
+    window.add(row, number, outcome);
     if (!this.#forgetSignal) this.#becomeBusy();
     else if (performance.now() >= this.#turns.dueAt) return this.#giveTurns();
     return undefined;
@@ -272,7 +274,7 @@ export class BatchingProducer implements TopicProducer {
   }
 
   async #waitForRoom(send: Send, limits: Limits): Promise<void> {
-    const bytes = send.line.bytes + blockedBytes;
+    const bytes = send.row.bytes + blockedBytes;
     if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > this.#waitingBytesMax) {
       throw new UnavailableError("the message is not sent: await each send, or raise waitingBytes");
     }
@@ -323,8 +325,8 @@ export class BatchingProducer implements TopicProducer {
     const window = this.#window;
     const hasStopped = window.stopCause !== undefined;
     for (const send of this.#sends) {
-      if (!hasStopped && !window.hasRoom(send.line)) break;
-      if (!hasStopped) window.add(send.line, send.number, send.outcome);
+      if (!hasStopped && !window.hasRoom(send.row)) break;
+      if (!hasStopped) window.add(send.row, send.number, send.outcome);
       send.resolve(hasStopped);
     }
     for (const flush of this.#flushes) if (!this.#isPending(flush)) flush.resolve(hasStopped);

@@ -106,7 +106,7 @@ export interface Call extends Limits {
   once?: boolean;
   /** The caller must hear of an unknown outcome. */
   write?: boolean;
-  /** Its idempotency key is a session's. It has no `headers`. */
+  /** Its idempotency key is a session's. */
   session?: boolean;
   /** A topic or namespace in the body tells the cluster. */
   name?: string;
@@ -120,6 +120,8 @@ export interface Call extends Limits {
   refusals?: Refusals;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
+  /** Is told of the head of a successful response. */
+  onReply?: (reply: Reply) => void;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
   onBody?: (bytes: number, ms: number, whole: boolean, type: string | null) => void;
 }
@@ -441,7 +443,7 @@ export class Transport {
     const unchanging = call.session ? undefined : this.#sender(call, call.headers);
     for (;;) {
       const server = await attempts.choose();
-      const send = unchanging ?? this.#sender(call, { "Ayder-Session": attempts.sessionHeader() });
+      const send = unchanging ?? this.#sender(call, { ...call.headers, "Ayder-Session": attempts.sessionHeader() });
       const pieces: Uint8Array[] = [];
       try {
         for await (const piece of this.#attempt(server, send, attempts)) pieces.push(piece);
@@ -569,6 +571,7 @@ export class Transport {
       // A browser shows a redirect as status 0.
       if (reply.status < 200 || reply.status > 299) throw refusal(reply.status || 307, await wait(textOf(reply)));
       attempts.tokens.noteAccepted();
+      attempts.call.onReply?.(reply);
       attempts.type = reply.header("content-type");
       headAt = performance.now();
       for (;;) {

@@ -217,11 +217,10 @@ function bytesField(text?: string | null, base64?: string): Uint8Array | null {
   return text == null ? null : toBytes(text);
 }
 
-export function envelope(message: Message): string {
-  if (typeof message !== "object" || message === null || ArrayBuffer.isView(message)) {
-    throw wrongType("a message", "an object such as { value }", message);
-  }
-  return JSON.stringify(envelopeFields(message));
+export function headerEntries(headers: Record<string, Data>): [string, Data][] {
+  // A Map, and fetch's Headers, would seem to be empty.
+  if (Symbol.iterator in Object(headers)) throw wrongType("headers", "a plain object", headers);
+  return Object.keys(headers).map((name) => [name, headers[name] as Data]);
 }
 
 export function envelopeFields({ value, key, headers, delayMs }: Message): Record<string, unknown> {
@@ -232,9 +231,7 @@ export function envelopeFields({ value, key, headers, delayMs }: Message): Recor
   if (fitsJSON(key)) fields.key = key;
   else if (key != null) fields.key_b64 = toBase64(key, "a key");
   if (headers) {
-    // A Map, and fetch's Headers, would seem to be empty.
-    if (Symbol.iterator in Object(headers)) throw wrongType("headers", "a plain object", headers);
-    fields.header_pairs = Object.entries(headers).map(([name, data]) => [name, toBase64(data, `the header ${name}`)]);
+    fields.header_pairs = headerEntries(headers).map(([name, data]) => [name, toBase64(data, `the header ${name}`)]);
   }
   if (delayMs) fields.delay_ms = Math.ceil(delayMs);
   return fields;

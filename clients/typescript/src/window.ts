@@ -4,7 +4,7 @@ import { hasStatus, isGatewayError } from "./classify.js";
 import { timerMsMax } from "./deadline.js";
 import { hasCode, refusalIn, toError, UnavailableError, UncertainError } from "./errors.js";
 import { Fallback } from "./fallback.js";
-import type { Line } from "./lines.js";
+import type { Row } from "./rows.js";
 import { Session } from "./sessions.js";
 import { isTooOld, momentNow, outageWarnAfterMs, type Refusals, warnEveryMs } from "./transport.js";
 
@@ -133,18 +133,18 @@ export class Window {
   }
 
   /** Failed batches take room until they are reported. One batch may always fill while another is under way. */
-  hasRoom(line: Line): boolean {
+  hasRoom(row: Row): boolean {
     const { batchBytes, inFlight } = this.options;
-    if (this.#batches.at(-1)?.fits(line, batchBytes)) return true;
+    if (this.#batches.at(-1)?.fits(row, batchBytes, this.appender.isBinary)) return true;
     const held = [...this.#batches, ...this.#failed];
     return held.length <= 1 || held.reduce((sum, batch) => sum + batch.bytes, 0) < inFlight * batchBytes;
   }
 
   /** `number` counts the producer's calls. */
-  add(line: Line, number: number, outcome?: PendingOutcome): void {
+  add(row: Row, number: number, outcome?: PendingOutcome): void {
     const last = this.#batches.at(-1);
-    const batch = last?.fits(line, this.options.batchBytes) ? last : new Batch();
-    batch.add(line, number, outcome);
+    const batch = last?.fits(row, this.options.batchBytes, this.appender.isBinary) ? last : new Batch();
+    batch.add(row, number, outcome);
     if (batch === last) return;
     this.#batches.push(batch);
     this.#sendAllowed();
@@ -280,7 +280,7 @@ export class Window {
     const onFailure = (error: Error) => this.#attemptFailed(batch, error);
     const retries = after ? { single: true } : { onFailure, refusals: this.#refusals };
     const append = { partition, key: session?.key, session: Boolean(session), after, doubt, signal, ...retries };
-    return this.appender.append(topic, batch.body(), append);
+    return this.appender.append(topic, batch.rows, append);
   }
 
   #noteFailure(batch: Batch, after: string | undefined, error: Error): void {

@@ -23,6 +23,7 @@ import {
   UnavailableError,
   UncertainError,
 } from "ayder";
+import "./formats.test.mjs";
 import "./produce.test.mjs";
 import "./tokens.test.mjs";
 

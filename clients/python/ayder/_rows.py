@@ -1,0 +1,121 @@
+"""The binary layout of batches and pages: a head, each message's key, value and extra, and then a row for each."""
+
+import json
+import struct
+from binascii import b2a_base64
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from operator import itemgetter
+
+from ._values import Message, to_base64, to_bytes, to_ms
+
+HEAD = struct.Struct("<II")  # It has the number of messages, and the size of their keys, values and extras.
+ROW = struct.Struct("<16xIIII")  # The offset and the time come before those three sizes and the flags.
+DELAY = struct.Struct("<Q")
+HEADER = struct.Struct("<HI")  # It has the sizes of the name and the value that follow.
+HAS_KEY, IS_NULL, BINARY_EXTRA, HAS_DELIVERY_TIME, HAS_DELAY, SERVER_TIME = 1, 2, 4, 8, 16, 32
+USUAL_FLAGS = BINARY_EXTRA | SERVER_TIME
+NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more. The server refuses much less.
+LINE_BYTES, KEY_BYTES, FIELD_BYTES = 17, 13, 20  # JSON needs these around a value, a key, and headers or a delay.
+SHORT_LINE_BYTES = 77  # Only a message with a shorter line can be larger in binary, and then no larger than this.
+
+# A message's row, its data, and the size of its line. Limits count that size, so that they hold with an older server.
+Encoded = tuple[bytes, bytes, int]
+Pairs = list[tuple[str, bytes]]
+
+
+def encode(
+    value: bytes | str | None, key: bytes | str | None, headers: Mapping[str, bytes | str] | None, delay: float | None
+) -> Encoded:
+    flags, key_size, extra = USUAL_FLAGS, 0, b""
+    if value is None:
+        data, flags = b"", flags | IS_NULL
+    else:
+        data = value if type(value) is bytes else to_bytes(value)
+    value_size = len(data)
+    size = LINE_BYTES + (value_size + 2) // 3 * 4
+    if key is not None:
+        key = key if type(key) is bytes else to_bytes(key, "a key")
+        data, key_size, flags = key + data, len(key), flags | HAS_KEY
+        size += KEY_BYTES + (key_size + 2) // 3 * 4
+    if delay:
+        extra, flags = DELAY.pack(max(0, min(to_ms(delay) or 0, DELAY_MS_MAX))), flags | HAS_DELAY
+        size += FIELD_BYTES
+    if headers:
+        if not hasattr(headers, "items"):
+            raise TypeError("headers must be a dict whose keys are str")
+        for name, given in headers.items():
+            content = given.encode() if type(given) is str else to_bytes(given, f"the header {name}")
+            extra += _header_start(name, len(content)) + content
+        size += FIELD_BYTES
+    if extra:
+        data += extra
+        size += len(extra) * 4 // 3
+    return ROW.pack(key_size, value_size, len(extra), flags), data, size
+
+
+@lru_cache(256)
+def _header_start(name: str, value_size: int) -> bytes:
+    """Half of a surrogate pair is replaced, as the server does in JSON."""
+    if not isinstance(name, str):
+        raise TypeError("headers must be a dict whose keys are str")
+    encoded = name.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()[:NAME_BYTES_MAX]
+    return HEADER.pack(len(encoded), value_size) + encoded
+
+
+def pack(messages: Sequence[Encoded]) -> bytes:
+    data = list(map(itemgetter(1), messages))
+    return b"".join([HEAD.pack(len(data), sum(map(len, data))), *data, *map(itemgetter(0), messages)])
+
+
+def split(batch: bytes, sizes: Iterable[int]) -> Iterator[Encoded]:
+    """Undoes `pack`."""
+    at = HEAD.size
+    for row, size in zip(_rows_of(batch), sizes, strict=True):
+        yield ROW.pack(*row), batch[at : (at := at + sum(row[:3]))], size
+
+
+def _rows_of(batch: bytes) -> Iterator[tuple[int, ...]]:
+    return ROW.iter_unpack(batch[HEAD.size + HEAD.unpack_from(batch)[1] :])
+
+
+def header_pairs(extra: bytes, flags: int) -> Pairs:
+    pairs = []
+    at = DELAY.size if flags & (HAS_DELIVERY_TIME | HAS_DELAY) else 0
+    while at < len(extra):
+        name_size, value_size = HEADER.unpack_from(extra, at)
+        middle = at + HEADER.size + name_size
+        at = middle + value_size
+        pairs.append((extra[middle - name_size : middle].decode("utf-8", "replace"), extra[middle:at]))
+    return pairs
+
+
+def _unpack(batch: bytes) -> Iterator[tuple[bytes | None, bytes | None, Pairs, int]]:
+    """Yields each message's value, key, headers and delay in milliseconds."""
+    at = HEAD.size
+    for key_size, value_size, extra_size, flags in _rows_of(batch):
+        key = batch[at : (at := at + key_size)] if flags & HAS_KEY else None
+        value = None if flags & IS_NULL else batch[at : (at := at + value_size)]
+        delay_ms = DELAY.unpack_from(batch, at)[0] if flags & HAS_DELAY else 0
+        yield value, key, header_pairs(batch[at : (at := at + extra_size)], flags) if extra_size else [], delay_ms
+
+
+def messages_in(batch: bytes) -> Iterator[Message]:
+    for value, key, headers, delay_ms in _unpack(batch):
+        yield Message(value, key=key, headers=dict(headers) or None, delay=delay_ms / 1000 or None)
+
+
+def to_lines(batch: bytes) -> bytes:
+    """Returns the same messages as NDJSON, which every server takes."""
+    lines = []
+    for value, key, headers, delay_ms in _unpack(batch):
+        line = b'{"null":true' if value is None else b'{"value_b64":"%s"' % b2a_base64(value, newline=False)
+        if key is not None:
+            line += b',"key_b64":"%s"' % b2a_base64(key, newline=False)
+        if headers:
+            pairs = ",".join([f'[{json.dumps(name)},"{to_base64(data)}"]' for name, data in headers])
+            line += b',"header_pairs":[%s]' % pairs.encode()
+        if delay_ms:
+            line += b',"delay_ms":%d' % delay_ms
+        lines.append(line)
+    return b"}\n".join(lines) + b"}"

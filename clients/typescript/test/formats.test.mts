@@ -1,0 +1,127 @@
+// Tests binary batches, their fallback and compression. It runs as a part of client.test.mts.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import zlib from "node:zlib";
+import { Client, type Message } from "ayder";
+
+const { AYDER_SERVER = "" } = process.env;
+const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
+const client = new Client(AYDER_SERVER, options);
+
+/** Makes a client that keeps its requests. `answer` gets their count so far, and a way to the real server. */
+function recording(answer = (_: number, send: () => Promise<Response>): Response | Promise<Response> => send()) {
+  const sent: { isBinary: boolean; headers: Headers; bytes: number }[] = [];
+  const own = new Client(AYDER_SERVER, {
+    ...options,
+    fetch: async (url, { headers, body, ...rest } = {}) => {
+      const bytes = body instanceof Uint8Array ? body.length : 0;
+      sent.push({ isBinary: String(url).includes("format=batch"), headers: new Headers(headers), bytes });
+      return answer(sent.length, () => fetch(url, { headers, body, ...rest }));
+    },
+  });
+  return { own, sent, formats: () => sent.map(({ isBinary }) => (isBinary ? "binary" : "lines")).join(" ") };
+}
+
+test("lines and binary batches store the same", async () => {
+  const { own, formats } = recording();
+  const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
+  const batch: Message[] = [
+    { value: bytes, key: bytes.subarray(9), headers: { raw: bytes, 'ä"\ud83d': "", ["__proto__"]: "p" }, delayMs: 60 },
+    { value: null, key: "" },
+    { value: "", delayMs: -1, headers: {} },
+    { value: "\ufeffä\n\ud83d", headers: { war: "😀" } },
+  ];
+  for (let i = 0; i < 2; i++) await own.produceBatch("forms", batch, { partition: 0 });
+  assert.equal(formats(), "lines binary");
+  type Page = { messages: { offset: number; ts_ms: number; deliver_at_ms?: number }[] };
+  const { messages } = await client.request<Page>("GET", "/broker/consume/forms/g/0?encoding=b64");
+  const stored = messages.map(({ offset, ts_ms, deliver_at_ms = ts_ms, ...rest }) => [deliver_at_ms - ts_ms, rest]);
+  assert.deepEqual(stored.slice(0, 4), stored.slice(4));
+  assert.equal(stored[0]?.[0], 60);
+  const names: string[] = [];
+  for await (const { headers } of client.consume("forms", "h", { untilEnd: true })) names.push(...Object.keys(headers));
+  assert.deepEqual(names.slice(4), ["raw", 'ä"\ufffd', "__proto__", "war"]);
+});
+
+test("a refused binary batch goes again as lines, and is stored once", async () => {
+  const refusals = [
+    [400, "unknown_parameter"],
+    [400, "bad_parameter"],
+    [415, "x"],
+    [413, "x"],
+    [400, ""],
+  ] as const;
+  let offset = 0n;
+  for (const [status, error] of refusals) {
+    const { own, sent, formats } = recording((count, send) => {
+      if (count === 2) return send().then(() => Promise.reject(new TypeError("fetch failed")));
+      return count === 3 ? Response.json({ error }, { status }) : send();
+    });
+    for (const value of "abc") {
+      const positions = await own.produceBatch("rollback", [{ value }, { value }], { partition: 0 });
+      for (const position of positions) assert.equal(position.offset, offset++);
+    }
+    assert.equal(formats(), "lines binary binary lines lines");
+    assert.match(sent[3]?.headers.get("Ayder-Session") ?? "", /retry_ms/);
+  }
+});
+
+test("a refusal of the message keeps the format", async () => {
+  const { own, formats } = recording();
+  await own.produce("kept-format", "a");
+  await assert.rejects(own.produce("kept-format", "b", { delayMs: 1e30 }), { code: "bad_ndjson" });
+  await own.produce("kept-format", "c");
+  assert.equal(formats(), "lines binary lines binary");
+});
+
+test("binary batches keep to batchBytes, and a send that waits has copied its message", async () => {
+  const { own, sent } = recording();
+  await own.produce("reused", Uint8Array.of(0), { partition: 0 });
+  const producer = own.producer("reused", { inFlight: 1, batchBytes: 210, partition: 0 });
+  const bytes = new Uint8Array(1);
+  await Promise.all([...Array.from({ length: 29 }, (_, i) => producer.send(bytes.fill(i + 1))), producer.close()]);
+  assert.ok(sent.every(({ bytes }) => bytes <= 210));
+  let count = 0;
+  for await (const { value } of client.consume("reused", "g", { untilEnd: true })) assert.equal(value?.[0], count++);
+  assert.equal(count, 30);
+});
+
+test("only a slow link carries compressed batches and pages", { skip: !process.getBuiltinModule }, async (t) => {
+  let [now, stepMs] = [performance.now(), 0];
+  t.mock.method(performance, "now", () => (now += stepMs));
+  const { own, sent } = recording();
+  const values: string[] = [];
+  const produce = async (value: string | Uint8Array = randomBytes(20).toString("hex").repeat(1000)) => {
+    await own.produce("compressed", value, { partition: 0 });
+    values.push(Buffer.from(value).toString("hex"));
+    return sent.at(-1)?.headers.get("Content-Encoding");
+  };
+  for (let i = 0; i < 5; i++) assert.equal(await produce(), null);
+  stepMs = 100;
+  for (let i = 0; i < 3; i++) await produce();
+  assert.deepEqual([await produce(randomBytes(40_000)), await produce("a".repeat(1000))], [null, null]);
+  for (let i = 0; i < 3; i++) assert.equal(await produce(), "gzip");
+
+  // Small pages make enough transfers. Fetch expands a poll's page itself, and the dispatcher does not.
+  stepMs = 10;
+  const gunzip = t.mock.method(zlib, "gunzip");
+  const dispatcher = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatch = dispatcher.dispatch.bind(dispatcher);
+  let asked = 0;
+  t.mock.method(dispatcher, "dispatch", (request: { path: string; headers: object }, handler: object) => {
+    asked += Number(JSON.stringify(request.headers).toLowerCase().includes("ayder-compress"));
+    return dispatch({ ...request, path: request.path.replace(/max_bytes=\d+/, "max_bytes=8192") }, handler);
+  });
+  for (const [i, reader] of [client, client, own].entries()) {
+    const got: string[] = [];
+    asked = 0;
+    gunzip.mock.resetCalls();
+    for await (const { value } of reader.consume("compressed", `g${i}`, { untilEnd: i > 0, sessionMs: 300_000 })) {
+      if (got.push(Buffer.from(value ?? []).toString("hex")) === values.length) break;
+    }
+    assert.deepEqual(got, values);
+    assert.ok(asked > 0);
+    assert.equal(gunzip.mock.callCount() > 0, reader === client);
+  }
+});
