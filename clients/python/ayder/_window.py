@@ -146,7 +146,8 @@ class Window:
         """Returns when it holds nothing. It calls `on_failed` while batches wait to be reported."""
 
         def on_close() -> None:
-            self.stop(ClosedError("the client is closed"))
+            if not self.has_settled(self.accepted, for_handler=True):  # A close can overtake the return below.
+                self.stop(ClosedError("the client is closed"))
 
         io = self._transport.io
         exchanges = io.exchanges()

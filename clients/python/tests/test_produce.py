@@ -22,6 +22,7 @@ from urllib.parse import parse_qsl
 import ayder
 from ayder._compression import Bandwidth, compress
 from ayder._io import Asyncio
+from ayder._window import Window
 
 STORED = {"partition": 0, "first_offset": 7, "count": 1, "sealed": False, "batch_id": 1, "duplicate": False}
 LINE_BYTES = len('{"value_b64":"YQ=="}\n')
@@ -595,6 +596,19 @@ class ProducerTest(Scripted):
         producer.send("e")
         self.assertRaises(ayder.UncertainError, producer.flush, deadline=0)
         self.next().answer()
+
+    def test_a_close_just_after_the_last_batch_is_no_failure(self) -> None:
+        def end_and_close(window: Window, batch: Any) -> None:
+            end(window, batch)
+            window._transport.io.closed.set()
+            closed.set()
+
+        end, closed = Window._end, threading.Event()
+        self.enterContext(patch.object(Window, "_end", end_and_close))
+        producer, first = self.begin()
+        first.answer()
+        closed.wait(120)
+        producer.flush()
 
     def test_an_idle_producer_has_no_thread(self) -> None:
         before = set(threading.enumerate())
