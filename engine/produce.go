@@ -101,7 +101,7 @@ func (s *Shard) BeginProduce(
 		if opt.First.Duplicate {
 			return BatchProduce{}, opt.First, nil
 		}
-		m.hash = dedupe.Sum(key)
+		m.hash = s.keys.hash(key)
 		dup, ok := s.keys.find(p, m.hash, s.now(b))
 		if !ok && !opt.InSession {
 			dup, ok = s.engine.storedCall(p.stream, key, m.hash)

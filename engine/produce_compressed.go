@@ -59,7 +59,7 @@ func (p *Partition) applyCompressed(sec section) error {
 	if !ok || count > sec.Count {
 		return fmt.Errorf("idempotency key at offset %d: %w", sec.Base, record.ErrMalformed)
 	}
-	k := dedupe.Entry{Hash: dedupe.Sum(key), First: sec.Base, TimeMs: sec.timeMs, Count: count}
+	k := dedupe.Entry{Hash: p.owner.keys.hash(key), First: sec.Base, TimeMs: sec.timeMs, Count: count}
 	if e.putCall(key, c.IsCall, k, &sec) {
 		p.owner.keys.removePending(pendingKey{p.stream, k.Hash})
 	} else {

@@ -21,6 +21,17 @@ type idempotencyKeys struct {
 	pending map[pendingKey]pendingProduce
 	windows *dedupe.Set
 	encoded [idemPrefixBytes + idemKeyBytesMax]byte
+
+	lastKey  []byte // see hash
+	lastHash dedupe.Hash
+}
+
+// hash is dedupe.Sum for the shard's own loop. A batch for many partitions brings the same key to each.
+func (ks *idempotencyKeys) hash(key []byte) dedupe.Hash {
+	if len(key) == 0 || string(key) != string(ks.lastKey) {
+		ks.lastKey, ks.lastHash = append(ks.lastKey[:0], key...), dedupe.Sum(key)
+	}
+	return ks.lastHash
 }
 
 // pendingKey names an idempotency key among all partitions of a shard.
@@ -92,7 +103,7 @@ func (p *Partition) applyKeys(sec section) error {
 			if !ok || uint64(count) > end-offset {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
-			k := dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count}
+			k := dedupe.Entry{Hash: p.owner.keys.hash(key), First: offset, TimeMs: sec.timeMs, Count: count}
 			if p.owner.engine.putCall(key, r.IsCall, k, &sec) {
 				p.owner.keys.removePending(pendingKey{p.stream, k.Hash})
 			} else {

@@ -69,7 +69,7 @@ type Attempt struct {
 // may find less: pass First on in the ProduceOptions. Errors: ErrSuperseded.
 func (s *Shard) FindCall(p *Partition, key []byte, nowMs uint64) (Attempt, error) {
 	s.mustOwn(p)
-	h := dedupe.Sum(key)
+	h := s.keys.hash(key)
 	if first, ok := s.keys.find(p, h, nowMs); ok {
 		return Attempt{First: first}, nil
 	}
