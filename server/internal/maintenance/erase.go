@@ -213,7 +213,8 @@ func unerasedReason(err error) string {
 	if aof.NoSpace(err) {
 		return "there is not enough disk space to rewrite it: add space or delete more"
 	}
-	return "it is damaged: wait until it is refilled, or run ayder repair"
+	return "it is damaged: wait until it is refilled, or run ayder repair; " +
+		"or it is too large to rewrite, if the server's log says so"
 }
 
 func (e *eraser) reportRetained(r broker.Retained) {
