@@ -41,7 +41,7 @@ func (z *zeroer) step() (again time.Duration) {
 	if !z.due() {
 		return 0
 	}
-	zeros, free, err := disk.AnonBlocks(zeroChunkBytes / BlockBytes)
+	zeros, free, err := disk.AnonBlocks(spareChunkBytes / BlockBytes)
 	if err != nil {
 		return allocatorRetry
 	}
@@ -49,8 +49,12 @@ func (z *zeroer) step() (again time.Duration) {
 	job := z.l.budget.Begin(slow.NewSegment)
 	defer job.End()
 	for err == nil && z.due() {
+		chunk := zeros[:zeroChunkBytes]
+		if z.l.budget.Idle() {
+			chunk = zeros
+		}
 		// The blocks are chosen only after the rest, because commits to them have to wait.
-		err = job.Piece(zeroChunkBytes, func() error { return z.write(zeros) })
+		err = job.Piece(int64(len(chunk)), func() error { return z.write(chunk) })
 	}
 	return 0
 }
@@ -59,7 +63,7 @@ func (z *zeroer) due() bool {
 	l := z.l
 	l.maintenance.Lock()
 	l.mu.Lock()
-	s, _, _ := z.next()
+	s, _ := z.next()
 	l.mu.Unlock()
 	l.maintenance.Unlock()
 	// With copy-on-write, zeros could find the disk full.
@@ -73,7 +77,7 @@ func (z *zeroer) write(zeros []byte) error {
 	l.maintenance.Lock() // keeps the file open
 	defer l.maintenance.Unlock()
 	l.mu.Lock()
-	s, from, to := z.next()
+	s, from := z.next()
 	l.queue.zeroing, l.queue.zeroingFrom = s, from
 	spare := s != l.active
 	l.mu.Unlock()
@@ -81,6 +85,7 @@ func (z *zeroer) write(zeros []byte) error {
 		return nil
 	}
 	defer z.endWrite()
+	to := min(from+int64(len(zeros)), s.Size)
 	file, before := s.file, l.growth()
 	if spare {
 		// Each sync would commit the file system's journal, and commits that update their file's time wait for that.
@@ -105,7 +110,7 @@ func (z *zeroer) write(zeros []byte) error {
 
 // next chooses the next blocks to zero, so far ahead of the log's end that no commit should reach them during the
 // write. Under Log.maintenance and Log.mu.
-func (z *zeroer) next() (s *segment, from, to int64) {
+func (z *zeroer) next() (s *segment, from int64) {
 	l := z.l
 	lead := l.o.largeCommitBytes + 2*z.grown
 	for _, s := range append([]*segment{l.active}, l.ready...) {
@@ -122,9 +127,9 @@ func (z *zeroer) next() (s *segment, from, to int64) {
 		if z.pending = z.largeCommitExcess > 0; z.pending {
 			break
 		}
-		return s, from, min(from+zeroChunkBytes, s.Size)
+		return s, from
 	}
-	return nil, 0, 0
+	return nil, 0
 }
 
 // endWrite starts the commit that has waited for the zeros, if there is one.
