@@ -25,13 +25,13 @@ func batchValue(s record.Stream, offset uint64) []byte {
 }
 
 // withBatches returns a log with compressed batches in each of some partitions, and a reader.
-func withBatches(t *testing.T, cacheBytes int) (*aof.Log, *aof.Reader) {
+func withBatches(t *testing.T, each, cacheBytes int) (*aof.Log, *aof.Reader) {
 	r := newRig(t, func(o *aof.Options) {
 		o.SegmentBytes, o.TailBytes = 1<<20, 2<<20
 		o.FrameBytesMax, o.ExpandedBytes = 32<<10, cacheBytes
 	})
 	l := r.loops[0]
-	for n := range uint32(batchStreams * batchesEach) {
+	for n := range uint32(batchStreams * each) {
 		s, base := record.Stream{Topic: 1, Partition: n % batchStreams}, uint64(n/batchStreams*batchRecords)
 		c, _ := recordbatch.Compress(recordbatch.Snappy, batchRecords, func(i int) *record.Record {
 			return &record.Record{Value: batchValue(s, base+uint64(i))}
@@ -70,7 +70,7 @@ func readBatches(t *testing.T, r *aof.Reader, partition uint32, from, count uint
 }
 
 func TestSmallPagesOfMoreBatchesThanTheCacheHolds(t *testing.T) {
-	log, r := withBatches(t, batchStreams*batchBytes*2/3)
+	log, r := withBatches(t, batchesEach, batchStreams*batchBytes*2/3)
 	for offset := range uint64(batchesEach * batchRecords) {
 		for p := range uint32(batchStreams) {
 			mustBe(t, readBatches(t, r, p, offset, 1, true), nil)
@@ -87,7 +87,7 @@ func TestSmallPagesOfMoreBatchesThanTheCacheHolds(t *testing.T) {
 
 func TestALoopDecompressesLittleForAllPartitionsTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, r := withBatches(t, 0)
+		_, r := withBatches(t, batchesEach, 0)
 		mustBe(t, readBatches(t, r, 0, 0, 1, false), nil)
 		mustBe(t, readBatches(t, r, 1, 0, 1, false), aof.ErrCold)
 		mustBe(t, readBatches(t, r, 0, 1, 1, false), nil)
@@ -96,4 +96,25 @@ func TestALoopDecompressesLittleForAllPartitionsTogether(t *testing.T) {
 		r.OffLoop = true
 		mustBe(t, readBatches(t, r, 2, 0, 2*batchRecords, false), nil)
 	})
+}
+
+// A consumer has left a cropped batch in the cache, at whose end the sweep pauses.
+func TestASweepVisitsEachRecordOfABatchOnce(t *testing.T) {
+	const each, last = 4, 3 * batchRecords
+	log, r := withBatches(t, each, batchStreams*batchBytes*2/3)
+	for p := range uint32(batchStreams) {
+		s := record.Stream{Topic: 1, Partition: p}
+		_, err := r.Read(s, last, last+1, true, func(record.Section) bool { return false })
+		mustBe(t, err, nil)
+	}
+	s, at := record.Stream{Topic: 1}, uint64(0)
+	c := &aof.Cursor{End: each * batchRecords, Visit: func(sec record.Section) {
+		mustEqual(t, sec.Base, at)
+		var m record.Record
+		for it := sec.Records(); it.Read(&m); at++ {
+			mustEqual(t, string(m.Value), string(batchValue(s, at)))
+		}
+	}}
+	log.Sweep(map[record.Stream]*aof.Cursor{s: c}, true)
+	mustEqual(t, at, c.End)
 }

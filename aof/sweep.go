@@ -114,7 +114,7 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 	for c, more := w.cursors[s], true; more && c.wants(0, end); {
 		bytes := 0
 		c.Next, c.Err = w.reader.Read(s, c.Next, min(end, c.End), true, func(sec record.Section) bool {
-			c.Visit(sec)
+			c.Visit(withoutRecordsBefore(sec, c.Next))
 			bytes += len(sec.Body)
 			return bytes < sweepStepBytes && c.wants(0, end)
 		})
@@ -123,6 +123,17 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 			c.Err = w.step(bytes)
 		}
 	}
+}
+
+// withoutRecordsBefore keeps records from being visited twice: a read may stop inside a compressed section, and the
+// next may show all of it. A malformed section is left for the visitor to report.
+func withoutRecordsBefore(sec record.Section, offset uint64) record.Section {
+	skipped := offset - min(offset, sec.Base)
+	if size, ok := record.SkipRecords(sec.Body, skipped); ok {
+		sec.Base, sec.Count = sec.Base+skipped, sec.Count-uint32(skipped)
+		sec.Body = sec.Body[size:]
+	}
+	return sec
 }
 
 // step counts bytes that were read, and pauses if they are enough. It returns an error if the log has stopped.
