@@ -54,6 +54,9 @@ func (f *fixture) wantCoded(codec, path, more string, header ...string) {
 	if !bytes.Equal(expanded(f.t, codec, body), want) || (codec != "" && len(body) > len(want)/4+64) {
 		f.t.Errorf("%s%s %q: %d bytes do not stand for these %d", path, more, header, len(body), len(want))
 	}
+	if codec != "" && more == "" && h.Get("Vary") != "Ayder-Compress" {
+		f.t.Errorf("%s %q: a cache would give this to any client: %v", path, header, h)
+	}
 	if tag := plain.Get("ETag"); codec != "" && tag != "" && h.Get("ETag") != "W/"+tag {
 		f.t.Errorf("the tag of %s is %s", tag, h.Get("ETag"))
 	}
@@ -118,6 +121,7 @@ func TestCompressedExports(t *testing.T) {
 			f.wantCoded("gzip", "/broker/consume?pattern=t*&until=end", "&compress=gzip")
 			f.wantCoded("", export, "", "Ayder-Compress", "gzip")
 			f.wantCoded("zstd", "/broker/consume/t/g?consistency=leader", "&compress=zstd")
+			f.wantCoded("snappy", "/broker/consume/t/g?consistency=leader", "", "Ayder-Compress", "snappy")
 			f.awaitMemoryReleased()
 		}
 	})
@@ -159,4 +163,24 @@ func TestCompressionWaitsForAWorkerWithinTheBudget(t *testing.T) {
 		t.Errorf("an export that cannot be completed ends with %v after %d bytes", err, len(text))
 	}
 	f.awaitMemoryReleased()
+}
+
+func TestHeartbeatMovesTheIDOfACompressedStream(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	f.put(0, "a", "b")
+	request := withHeader(get("/broker/consume/t/g/0?key=k&compress=gzip"), "Accept: "+wire.EventsType)
+	body := f.askForPages(request).begins(wire.EventsType).response.Body
+	waitFor(t, "an idle stream", func() (idle bool) {
+		f.eachStream(func(s *eventStream) {
+			if idle = s.ready(); idle {
+				s.heartbeat(s.conn.loop)
+				s.end()
+			}
+		})
+		return idle
+	})
+	if text, err := io.ReadAll(expanding(t, "gzip", body)); !strings.Contains(withoutHistories(text), "id:1-0-2\n") {
+		t.Errorf("%q %v", text, err)
+	}
 }

@@ -326,18 +326,22 @@ func (s *eventStream) tick(at int64) {
 func (s *eventStream) heartbeat(l *loop) {
 	s.wroteAt = l.net.Now()
 	if s.sse {
+		id := s.movedID(l) // first, because any write makes a compressed stream full
 		s.write(comment)
-		s.moveID(l)
+		s.write(id)
 	} else if source, ok := s.source.(lineSource); ok {
 		source.heartbeat(l)
 	}
 }
 
 // moveID tells the client how far its filter has come. Besides heartbeats, an end does so if the client will resume.
-func (s *eventStream) moveID(l *loop) {
+func (s *eventStream) moveID(l *loop) { s.write(s.movedID(l)) }
+
+func (s *eventStream) movedID(l *loop) []byte {
 	if source, ok := s.source.(filteringSource); ok && s.sse && !s.full() {
-		s.write(source.skippedTo(l))
+		return source.skippedTo(l)
 	}
+	return nil
 }
 
 // endStreams ends this loop's streams for which ended returns true.

@@ -156,9 +156,11 @@ func answerOf(r *http.Response) *Answer {
 	a.BatchID, _ = strconv.ParseUint(index, 10, 63)
 	for name, values := range r.Header {
 		switch {
-		case name == "Date", name == "Server-Timing", name == "Connection", name == "Vary", name == "Content-Type",
+		case name == "Date", name == "Server-Timing", name == "Connection", name == "Content-Type",
 			name == "Content-Length", name == "X-Accel-Buffering", strings.HasPrefix(name, "Access-Control-"):
 			continue
+		case name == "Vary":
+			values = slices.DeleteFunc(values, func(v string) bool { return v == "Origin" })
 		case respell[name] != "":
 			name = respell[name]
 		}
