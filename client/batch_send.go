@@ -69,8 +69,10 @@ func (q *Request) formRefusal(err error) *Error {
 		return nil
 	}
 	_, partlyStored := classify(e)
-	if !partlyStored && (e.Status == http.StatusUnsupportedMediaType ||
-		hasCode(e, errUnknownParameter, "bad_parameter") || (e.Status == http.StatusBadRequest && isGatewayError(e))) {
+	tooOld := e.Status == http.StatusUnsupportedMediaType || hasCode(e, errUnknownParameter, "bad_parameter")
+	blocked := isGatewayError(e) && e.Status == http.StatusBadRequest
+	altered := hasCode(e, "bad_ndjson", "bad_gzip") // A gateway may treat bodies as text, or drop Content-Encoding.
+	if !partlyStored && (tooOld || blocked || altered) {
 		return e
 	}
 	return nil

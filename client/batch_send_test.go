@@ -72,9 +72,12 @@ func TestARefusedBinaryBatchGoesAsLines(t *testing.T) {
 		{400, `{"error":"bad_parameter"}`, pauses, false},
 		{415, `{"error":"unsupported_encoding"}`, pauses, false},
 		{400, "a gateway", pauses, false},
+		{400, `{"error":"bad_ndjson"}`, pauses, false},
+		{400, `{"error":"bad_gzip"}`, pauses, false},
 		{0, "it hangs up", "lines batch+lines batch+lines batch+lines", false},
 		{400, `{"error":"bad_parameter"}`, "lines batch+lines batch+lines batch+lines", true},
-		{400, `{"error":"bad_ndjson"}`, "lines batch batch batch", true},
+		{400, `{"error":"bad_ndjson"}`, "lines batch+lines batch+lines batch+lines", true},
+		{403, `{"error":"forbidden"}`, "lines batch batch batch", true},
 	} {
 		var l formLog
 		simulate(t, "a", Options{}, l.serve, func(t *testing.T, c *Client) {
