@@ -83,8 +83,8 @@ func (p *pageSize) measure(resp *http.Response, read func(*http.Response) error)
 	} else if body.bytes >= pageBytesFirst/2 {
 		p.slow = float64(body.bytes) < fastLineRate*time.Since(start).Seconds()
 	}
-	body.bytes += p.saved
-	if took := time.Since(start); body.bytes >= p.bytes/2 || took > p.within { // A short page shows no spare speed.
+	// A short page shows no spare speed. The next may not shrink, so the speed is that of the bytes as they were sent.
+	if took := time.Since(start); body.bytes+p.saved >= p.bytes/2 || took > p.within {
 		fits := float64(body.bytes) * float64(p.within) / float64(max(took, 1))
 		p.bytes = max(least, int(min(fits, float64(p.bytes*pageGrowth), float64(p.most))))
 	}
