@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"unsafe"
 
 	"ayder/broker"
@@ -167,8 +168,11 @@ func (r *forwardedRequest) detach() {
 	r.detached = true
 	if r.queued {
 		r.x.conn.forwardQueue.halted = true
-	} else {
-		r.x.forwarded = nil
+	} else if x := &r.x; x.forwarded != nil {
+		x.forwarded, x.head = nil, bytes.Clone(x.head)
+		if len(x.body) <= len(r.bytes) { // A longer one cannot be a part of them.
+			x.body = bytes.Clone(x.body)
+		}
 	}
 }
 

@@ -343,3 +343,30 @@ func TestStopAnswersForwardedRequests(t *testing.T) {
 	f.log.Release()
 	expect(t, r, `200 "offset":0`, `200 "offset":1`, `200 "offset":2`)
 }
+
+// That memory may have grown for a large produce, and no limit counts it once it has left the pool.
+func TestALongPollKeepsNoMemoryOfItsForwarding(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	c, r := f.dialAfar()
+	connLoop, pooled := f.connLoop(c), make([]byte, 64<<10)
+	f.onLoops(func(l *loop) {
+		if l == connLoop {
+			fw := &l.forwarder
+			large := fw.take()
+			large.bytes = pooled
+			fw.idle, fw.idleBytes = append(fw.idle, large), fw.idleBytes+large.memory()
+		}
+	})
+	fmt.Fprint(c, get("/broker/consume/t/g/0?wait_ms=30000"))
+	f.awaitWaiting(1)
+	f.onLoops(func(l *loop) {
+		for lp := range l.longPolls.waiting {
+			if &lp.head[0] == &pooled[0] {
+				t.Errorf("a head of %d bytes keeps %d", len(lp.head), len(pooled))
+			}
+		}
+	})
+	f.put(0, "a")
+	expect(t, r, `200 "count":1`)
+}
