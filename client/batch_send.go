@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -62,6 +63,11 @@ func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response
 	return resp, err
 }
 
+// firewallStatuses are those with which gateways refuse a body for its content.
+var firewallStatuses = []int{
+	http.StatusBadRequest, http.StatusForbidden, http.StatusNotAcceptable, http.StatusUnprocessableEntity,
+}
+
 // formRefusal returns err if it may be how an older server or a gateway refuses a binary batch.
 func (q *Request) formRefusal(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
@@ -70,7 +76,7 @@ func (q *Request) formRefusal(err error) *Error {
 	}
 	_, partlyStored := classify(e)
 	tooOld := e.Status == http.StatusUnsupportedMediaType || hasCode(e, errUnknownParameter, "bad_parameter")
-	blocked := isGatewayError(e) && e.Status == http.StatusBadRequest
+	blocked := isGatewayError(e) && slices.Contains(firewallStatuses, e.Status)
 	altered := hasCode(e, "bad_ndjson", "bad_gzip") // A gateway may treat bodies as text, or drop Content-Encoding.
 	if !partlyStored && (tooOld || blocked || altered) {
 		return e

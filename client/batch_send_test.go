@@ -72,6 +72,7 @@ func TestARefusedBinaryBatchGoesAsLines(t *testing.T) {
 		{400, `{"error":"bad_parameter"}`, pauses, false},
 		{415, `{"error":"unsupported_encoding"}`, pauses, false},
 		{400, "a gateway", pauses, false},
+		{403, "a firewall", pauses, false},
 		{400, `{"error":"bad_ndjson"}`, pauses, false},
 		{400, `{"error":"bad_gzip"}`, pauses, false},
 		{0, "it hangs up", "lines batch+lines batch+lines batch+lines", false},

@@ -113,7 +113,8 @@ func TestProducersShareOneErrorTable(t *testing.T) {
 		var back []string
 		for _, row := range errorTable {
 			g.handle(func(w http.ResponseWriter, r *http.Request, number int) {
-				if number > 0 {
+				bothForms := row.status == http.StatusForbidden && row.code == "" // or it would pass as NDJSON
+				if number > 0 && (!bothForms || number > 1) {
 					g.server.ServeHTTP(w, r)
 					return
 				}
@@ -148,6 +149,23 @@ func TestProducersShareOneErrorTable(t *testing.T) {
 	})
 }
 
+func TestProducersPassAFirewallThatRefusesBinaryBodies(t *testing.T) {
+	behindGateway(t, "", func(t *testing.T, g *gatewayRun) {
+		g.handle(func(w http.ResponseWriter, r *http.Request, _ int) {
+			if r.URL.Query().Get("format") == "batch" {
+				http.Error(w, "<html>", http.StatusForbidden)
+			} else {
+				g.server.ServeHTTP(w, r)
+			}
+		})
+		g.send(1)
+		g.mustFlush("ok")
+		if _, stored := g.ends(); stored != g.sent {
+			t.Errorf("%d of %d are stored", stored, g.sent)
+		}
+	})
+}
+
 func TestProducersDoubleNothingAfterAGatewaysRefusal(t *testing.T) {
 	behindGateway(t, "", func(t *testing.T, g *gatewayRun) {
 		laterStored := make(chan struct{}, producerRound)
@@ -169,7 +187,7 @@ func TestProducersDoubleNothingAfterAGatewaysRefusal(t *testing.T) {
 			case <-laterStored:
 			case <-r.Context().Done():
 			}
-			http.Error(w, "<html>", http.StatusForbidden)
+			http.Error(w, "<html>", http.StatusGone)
 		})
 		g.send(producerRound / 2)
 		g.flushWhenStored(g.sent)

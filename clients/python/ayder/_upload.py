@@ -11,6 +11,7 @@ from ._io import IO
 from ._rows import HEAD, to_lines
 
 BATCH_TYPE = "application/vnd.ayder.batch"
+FIREWALL_STATUSES = (400, 403, 406, 422)  # With these, gateways refuse a body for its content.
 FORMAT_CODES = ("unknown_parameter", "bad_parameter", "bad_ndjson", "bad_gzip")  # A proxy can cause the last two.
 
 
@@ -67,6 +68,6 @@ class Upload:
         if error.status == 413:  # Many short messages are smaller as lines.
             self._refused = HEAD.unpack_from(self._batch)[0] > 1 and len(self._lines) < len(self._batch)
         else:
-            by_gateway = is_gateway_error(error) and error.status == 400
+            by_gateway = is_gateway_error(error) and error.status in FIREWALL_STATUSES
             self._refused = by_gateway or error.status == 415 or error.code in FORMAT_CODES
         return self._refused

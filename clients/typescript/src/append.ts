@@ -42,12 +42,15 @@ interface Append extends Pick<Call, "signal" | "deadline" | "session" | "doubt" 
   after?: string;
 }
 
+/** With these, gateways refuse a body for its content. */
+const firewallStatuses = [400, 403, 406, 422];
+
 /** Tells whether the last attempt of a binary batch has stored nothing, and NDJSON could succeed. */
 function mayRefuseFormat(refusal: unknown, rows: Rows): boolean {
   if (!(refusal instanceof ServerError) || mayHaveEffect(refusal)) return false;
   // Many short messages are smaller as lines.
   if (refusal.status === 413) return rows.count > 1 && rows.toLines().length < rows.length;
-  if (refusal.status === 415 || (isGatewayError(refusal) && refusal.status === 400)) return true;
+  if (refusal.status === 415 || (isGatewayError(refusal) && firewallStatuses.includes(refusal.status))) return true;
   // A proxy, or the program's fetch, can cause the last two.
   return hasCode(refusal, "unknown_parameter", "bad_parameter", "bad_ndjson", "bad_gzip");
 }
