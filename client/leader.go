@@ -147,20 +147,32 @@ func (c *Client) probe(s *server) (leader *server, silent bool) {
 	}
 }
 
-// leaderStatus returns the status of GET /leader, or 0 without an answer. Callers share the request that is in flight:
-// each new one would leave another connection in a frozen server's accept queue.
+// leaderStatus returns the status of GET /leader, or 0 without an answer in time.
 func (c *Client) leaderStatus(s *server) int {
+	r := c.askLeader(s)
+	select {
+	case <-r.done:
+		return r.status
+	case <-time.After(probeTimeout):
+		return 0
+	}
+}
+
+// askLeader returns the request that is in flight, or a new one. It outlives its callers' patience, because each new
+// one would leave another connection in a frozen server's accept queue.
+func (c *Client) askLeader(s *server) *leaderRequest {
 	r := &leaderRequest{done: make(chan struct{})}
 	for !s.asking.CompareAndSwap(nil, r) {
 		if other := s.asking.Load(); other != nil {
-			<-other.done
-			return other.status
+			return other
 		}
 	}
-	defer close(r.done)
-	defer s.asking.Store(nil)
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
-	r.status, _ = c.status(ctx, s, "/leader")
-	return r.status
+	go func() {
+		defer close(r.done)
+		defer s.asking.Store(nil)
+		ctx, cancel := context.WithTimeout(context.Background(), probeLifetime)
+		defer cancel()
+		r.status, _ = c.status(ctx, s, "/leader")
+	}()
+	return r
 }

@@ -17,11 +17,12 @@ const (
 	tokenEvery = time.Minute            // a client in use asks the program for its token
 	tokenGrace = 100 * time.Millisecond // for which requests then wait, before they go on with the last one
 
-	suspectAfter = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
-	probeGrace   = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's
-	probeTimeout = time.Second
-	leaderEvery  = 10 * time.Second // a client that writes checks that its server leads
-	routesEvery  = 5 * time.Second  // at most, routes are fetched, and a cluster in use is checked
+	suspectAfter  = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
+	probeGrace    = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's
+	probeTimeout  = time.Second
+	probeLifetime = 4 * probeTimeout
+	leaderEvery   = 10 * time.Second // a client that writes checks that its server leads
+	routesEvery   = 5 * time.Second  // at most, routes are fetched, and a cluster in use is checked
 
 	redirectsMax     = 5
 	idleConnsMax     = 256                    // per server

@@ -341,3 +341,20 @@ func TestAWatchResumesOnlyFromACompleteState(t *testing.T) {
 		}
 	})
 }
+
+func TestAFrozenServerGetsFewProbes(t *testing.T) {
+	var probes atomic.Int32
+	simulate(t, "a,b", Options{}, func(r *http.Request) (*http.Response, error) {
+		probes.Add(1)
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}, func(t *testing.T, c *Client) {
+		began := time.Now()
+		for range 3 {
+			c.leaderStatus(c.servers[0])
+		}
+		if took := time.Since(began); probes.Load() != 1 || took != 3*probeTimeout {
+			t.Errorf("%d requests in %v", probes.Load(), took)
+		}
+	})
+}
