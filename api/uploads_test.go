@@ -192,7 +192,8 @@ func TestKeyedLinesAreRefusedBeforeTheyTakeMemory(t *testing.T) {
 func TestAWaitingPollCountsItsOffsets(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(1)
-		generation := f.must("POST", "/broker/groups/g/join", `{"member":"a","pattern":"t*"}`).Generation
+		const join = `{"member":"a","pattern":"t*","session_ms":300000}` // a poll waits a third of that at most
+		generation := f.must("POST", "/broker/groups/g/join", join).Generation
 		const offset = `{"topic":"t","partition":0,"offset":0}`
 		count := pollBytesMax / len(offset)
 		body := `{"offsets":[` + strings.Repeat(offset+",", count) + offset + "]}"
