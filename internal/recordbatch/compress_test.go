@@ -115,6 +115,7 @@ func TestBatchesThatOtherDecodersRefuseAreNotKept(t *testing.T) {
 	_ = w.Apply(lz4.LegacyOption(true))
 	_, _ = w.Write(records)
 	_ = w.Close()
+	//lint:ignore SA1019 This is what such producers call.
 	block := s2.Encode(nil, records)
 	framed := append(binary.BigEndian.AppendUint32([]byte(xerialHeader), uint32(len(block))), block...)
 	for name, c := range map[string]struct {
