@@ -164,7 +164,7 @@ func TestSustainedWritesDoNotStallInAFullTransfer(t *testing.T) {
 	l.idleOn(gp3) // retention removes what the follower lacks
 	away.release()
 	started := away.process
-	l.mustNotStall(10, burstBytes/2, 50*ms)
+	l.mustNotStall(10, 3*burstBytes/4, 50*ms) // long enough for Raft's backoff after the follower's restart
 	time.Sleep(100 * ms)
 	if away.process == started {
 		t.Error("the follower has not restarted to install the leader's files")
