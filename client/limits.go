@@ -47,8 +47,8 @@ const (
 	binaryPageMessages = 16384    // The oldest servers refuse it, so it is only for those that are known to be new.
 	pageBytesFirst     = 32 << 10 // before the speed of the line is known
 	pageBytesMin       = 8 << 10
-	pageBytesMax       = 12 << 20 // A consumer keeps up only with more than a producer has in flight.
-	fastLineRate       = 100e6    // bytes a second; on a faster line, compressing a page takes longer than it saves
+	pageBytesMax       = 4 << 20 // With less, requests and garbage collections are most of the work.
+	fastLineRate       = 100e6   // bytes a second; on a faster line, compressing a page takes longer than it saves
 	takeBytesMax       = 1 << 20
 	pageGrowth         = 4                      // from one response to the next, at most
 	pageShare          = 4                      // a page is to arrive within this fraction of a session or lease,
