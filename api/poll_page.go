@@ -110,12 +110,13 @@ func (pp *pollPage) readPartitions(r broker.Reader, block bool) error {
 		pg.Bytes = pg.Size() + (pp.bytes-pg.Size()+left-1)/left
 		left--
 		before := pg.Count
-		if err := pg.Read(r, block); err != nil {
+		err := pg.Read(r, block)
+		pg.Bytes = pp.bytes // After ErrCold too, because the worker sizes its buffer by it.
+		if err != nil {
 			return err
 		}
 		p.next, p.count = pg.Next, int32(pg.Count-before)
 	}
-	pg.Bytes = pp.bytes
 	if !block && pp.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
 		return broker.ErrCold // only a read that may block can tell that a message is missing
 	}
