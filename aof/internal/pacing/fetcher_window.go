@@ -28,7 +28,8 @@ const (
 	oftenEvery  = 50 * time.Millisecond
 
 	delayDivisor = 3                      // an operation may take 1/n longer than usual,
-	delayMin     = 300 * time.Microsecond // or this much, which a busy core adds as well
+	delayMin     = 300 * time.Microsecond // or this much, which a busy core adds as well,
+	jitterFactor = 3                      // or so many times its jitter, since reading less does not cure that
 )
 
 // Operations are compared with their own kind: short reads, or commits of about the same size.
@@ -49,6 +50,7 @@ type window struct {
 	mu        sync.Mutex
 	bytes     int64
 	usual     [kindCount]time.Duration // of operations that found no read of the Fetcher at the disk; 0: unknown
+	jitter    [kindCount]time.Duration // their mean deviation from usual
 	notedAt   time.Time                // the last operation
 	resizedAt time.Time
 	fullAt    time.Time // when a read last had to wait for room
@@ -112,7 +114,7 @@ func (w *window) note(kind int, took time.Duration) {
 	if usual == 0 && kind == readKind { // a replay's own first reads must not slow it down
 		usual = w.usual[commitKind(0)]
 	}
-	switch allowed := max(usual/delayDivisor, delayMin); {
+	switch allowed := max(usual/delayDivisor, delayMin, jitterFactor*w.jitter[kind]); {
 	case usual == 0 && kind == readKind:
 	case usual == 0: // until one meets no read
 		w.resize(now, w.bytes/2)
@@ -126,13 +128,15 @@ func (w *window) note(kind int, took time.Duration) {
 
 // learn moves the usual time towards took. A stall counts for little, also if it was the first sample.
 func (w *window) learn(kind int, took time.Duration) {
-	switch usual := &w.usual[kind]; {
+	switch usual, jitter := &w.usual[kind], &w.jitter[kind]; {
 	case *usual == 0:
 		*usual = max(took, 1)
-	case took < *usual/2:
+	case took < *usual/2-*jitter:
 		*usual -= (*usual - took) / 2
 	default:
-		*usual += (min(took, 2**usual+delayMin) - *usual) / averageOver
+		deviation := min(took-*usual, *usual+*jitter+delayMin)
+		*usual += deviation / averageOver
+		*jitter += (deviation.Abs() - *jitter) / averageOver
 	}
 }
 
