@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -75,4 +76,21 @@ func TestABadBinaryBatchStoresNothing(t *testing.T) {
 		t.Error("a refused batch has created its topic")
 	}
 	f.expect(200, "POST", batchPath, binaryBatch(largest))
+}
+
+// A library that changes to binary batches must not be throttled at a rate that passes as lines.
+func TestABinaryBatchUsesNoMoreQuotaThanItsLines(t *testing.T) {
+	const value, bytesPerSecond = "12345678", 10
+	for _, count := range []int{100, inlineInflateBytes / binarypage.RowBytes} {
+		body := binaryBatch(slices.Repeat([]string{value}, count)...)
+		most := count * len(`{"value":"`+value+`"}`) / bytesPerSecond
+		for coding, sent := range map[string]string{"identity": body, "gzip": compress(t, body)} {
+			f, app := limited(t, "bytes=10/s")
+			f.expect(200, "POST", batchPath, sent, append(app, "Content-Encoding", coding)...)
+			_, _, header := f.raw("POST", batchPath, body, app...)
+			if after, _ := strconv.Atoi(header.Get("Retry-After")); after < most/2 || after > most {
+				t.Errorf("%d messages in %s: a wait of %d s, and %d s as lines", count, coding, after, most)
+			}
+		}
+	}
 }

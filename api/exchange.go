@@ -162,6 +162,9 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		x.flags |= wantsTiming
 	}
 	if !x.owned {
+		if x.args.binary && codingNamed(x.req.ContentEncoding) == nil { // here, because a follower charges it too
+			refundRows(x.Scope.Limit(), x.body)
+		}
 		if err := x.readClusterFields(); err != nil {
 			return nil, err
 		}

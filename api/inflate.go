@@ -148,6 +148,9 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		l.inflated, err = coding.inflate(l.inflater, l.inflated[:0], x.body, inlineInflateBytes)
 		if err != errInflated {
 			x.Scope.Limit().Charge(x.started, len(l.inflated)-len(x.body))
+			if x.args.binary {
+				refundRows(x.Scope.Limit(), l.inflated)
+			}
 			x.body = l.inflated
 			x.inflated = true
 			if x.owned {
@@ -156,13 +159,16 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 			return reply{}, codingError(coding.name, err)
 		}
 	}
-	most := int(l.server.bodyMax(x.req))
+	most, binary := int(l.server.bodyMax(x.req)), x.args.binary
 	return l.prepare(x, func(k detachedRequest) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
 		sent := len(k.body)
 		k.body, err = coding.inflate(f, nil, k.body, most)
 		k.Scope.Limit().Charge(now(), len(k.body)-sent)
+		if binary {
+			refundRows(k.Scope.Limit(), k.body)
+		}
 		if err == errInflated {
 			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}

@@ -3,6 +3,7 @@ package api
 import (
 	"ayder/api/ndjson"
 	"ayder/api/wire"
+	"ayder/internal/auth"
 	"ayder/internal/binarypage"
 	"ayder/internal/fileformat"
 )
@@ -15,6 +16,14 @@ func (a *args) checkBinary() error {
 		return wire.ErrBadParameter.With("format=batch needs envelope=1, and takes no parameters for text or CSV")
 	}
 	return nil
+}
+
+// refundRows makes a binary batch, once it is decompressed, use no more of its token's quota than the shortest lines
+// would. The libraries choose the form, and short messages are larger as rows.
+func refundRows(limit *auth.Limit, batch []byte) {
+	if count := binarypage.Count(batch); count > 0 {
+		limit.Refund(binarypage.HeadBytes + count*(binarypage.RowBytes-len(`{"value":""}`)))
+	}
 }
 
 // readLines checks a body that needs no conversion. It may run on a worker.

@@ -64,6 +64,13 @@ func (m *Limit) Charge(now int64, grown int) {
 	}
 }
 
+// Refund returns some of the bytes that a body has just been charged.
+func (m *Limit) Refund(size int) {
+	if m != nil && m.bytes.perPeriod != 0 {
+		m.state.bytes.Add(-m.bytes.cost(uint64(size)))
+	}
+}
+
 // upkeep is what every token may use besides its limits, in requests of up to upkeepUnitBytes.
 var upkeep = rate{perPeriod: upkeepPerSecond, period: time.Second, burstNs: int64(upkeepBurst)}
 

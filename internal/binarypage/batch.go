@@ -41,6 +41,14 @@ func (b *Batch) Bytes() []byte {
 	return b.data[:b.Size()]
 }
 
+// Count returns the number of rows that the head of a batch names, or 0 if the batch is too short for them.
+func Count(batch []byte) int {
+	if len(batch) < HeadBytes || HeadBytes+uint32At(batch, 0)*RowBytes > uint64(len(batch)) {
+		return 0
+	}
+	return int(uint32At(batch, 0))
+}
+
 // PutHead fills in the head, which is at the start of data.
 func PutHead(data, rows []byte) {
 	binary.LittleEndian.PutUint32(data, uint32(len(rows)/RowBytes))
