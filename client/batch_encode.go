@@ -125,7 +125,7 @@ func (b *encodedBatch) lines() []byte {
 	return lines
 }
 
-// lineSize is at least what appendLine appends. It is exact for a key and a value.
+// lineSize is at least what appendLine appends. It is exact for a key, a value and a delay.
 func (m *Message) lineSize() int {
 	const numberBytes = 20
 	encoded := func(n int) int { return base64.StdEncoding.EncodedLen(n) }
@@ -146,7 +146,7 @@ func (m *Message) lineSize() int {
 		size += len(`,"ts_ms":`) + numberBytes
 	}
 	if m.Delay > 0 {
-		size += len(`,"delay_ms":`) + numberBytes
+		size += len(`,"delay_ms":`) + len(millis(m.Delay))
 	}
 	return size
 }

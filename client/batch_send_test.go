@@ -49,14 +49,14 @@ func TestABatchTakesTheFormThatPays(t *testing.T) {
 	simulate(t, "a", Options{}, l.serve, func(t *testing.T, c *Client) {
 		for _, messages := range [][]Message{
 			zeros(9, 500), zeros(9, 500), zeros(200, 500), noise, noise[:9],
-			zeros(1, 9000), zeros(99, 64), zeros(99, 8),
+			zeros(1, 9000), zeros(99, 64), zeros(99, 8), slices.Repeat([]Message{{Delay: time.Second}}, 99),
 		} {
 			if _, err := c.ProduceBatch(t.Context(), "t", messages); err != nil {
 				t.Fatal(err)
 			}
 		}
 	})
-	if want := " lines snappy snappy batch batch batch batch lines"; l.forms != want {
+	if want := " lines snappy snappy batch batch batch batch lines lines"; l.forms != want {
 		t.Errorf("%s, want%s", l.forms, want)
 	}
 }
