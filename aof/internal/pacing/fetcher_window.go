@@ -30,6 +30,9 @@ const (
 	delayDivisor = 3                      // an operation may take 1/n longer than usual,
 	delayMin     = 300 * time.Microsecond // or this much, which a busy core adds as well,
 	jitterFactor = 3                      // or so many times its jitter, since reading less does not cure that
+
+	fastToHold   = 4  // fast operations in a row, from which on the window does not grow
+	fastToForget = 32 // and after which their usual time is unknown; jitter alone seldom makes so many
 )
 
 // Operations are compared with their own kind: short reads, or commits of about the same size.
@@ -51,6 +54,7 @@ type window struct {
 	bytes     int64
 	usual     [kindCount]time.Duration // of operations that found no read of the Fetcher at the disk; 0: unknown
 	jitter    [kindCount]time.Duration // their mean deviation from usual
+	fast      [kindCount]int           // operations in a row that took less than half of usual
 	notedAt   time.Time                // the last operation
 	resizedAt time.Time
 	fullAt    time.Time // when a read last had to wait for room
@@ -103,6 +107,7 @@ func (w *window) note(kind int, took time.Duration) {
 		w.bytes = max(w.bytes*7/8, windowStart)
 	}
 	w.notedAt = now
+	w.forgetSlowPeriod(kind, took)
 	alone := !began.Before(w.idleFrom) && (w.idle || began.Before(w.idleTo))
 	if began.Before(w.resizedAt) && !alone {
 		return // it says nothing of this size
@@ -114,13 +119,14 @@ func (w *window) note(kind int, took time.Duration) {
 	if usual == 0 && kind == readKind { // a replay's own first reads must not slow it down
 		usual = w.usual[commitKind(0)]
 	}
-	switch allowed := max(usual/delayDivisor, delayMin, jitterFactor*w.jitter[kind]); {
+	switch allowed := max(usual/delayDivisor, delayMin, jitterFactor*min(w.jitter[kind], usual)); {
 	case usual == 0 && kind == readKind:
 	case usual == 0: // until one meets no read
 		w.resize(now, w.bytes/2)
 	case took > usual+allowed && !alone:
 		fitting := int64(float64(w.bytes) * float64(usual+allowed) / float64(took))
 		w.resize(now, min(max(fitting, w.bytes/4), w.bytes*3/4)) // any disk stalls now and then
+	case w.fast[kind] >= fastToHold: // more reads would hide that usual is out of date
 	case took <= usual+allowed/2 && w.fullAt.After(w.resizedAt) && !began.Before(w.resizedAt):
 		w.resize(now, w.bytes*5/4)
 	}
@@ -136,7 +142,21 @@ func (w *window) learn(kind int, took time.Duration) {
 	default:
 		deviation := min(took-*usual, *usual+*jitter+delayMin)
 		*usual += deviation / averageOver
-		*jitter += (deviation.Abs() - *jitter) / averageOver
+		// Reads that began meanwhile may have delayed it, and as jitter that would allow ever more of them.
+		if w.idle || w.bytes == windowMin {
+			*jitter += (deviation.Abs() - *jitter) / averageOver
+		}
+	}
+}
+
+// forgetSlowPeriod has the usual time measured again once operations stay much faster than it. A replay that keeps the
+// disk busy gives learn no samples, and would keep commits as slow as they were in that period.
+func (w *window) forgetSlowPeriod(kind int, took time.Duration) {
+	w.fast[kind]++
+	if took >= w.usual[kind]/2 {
+		w.fast[kind] = 0
+	} else if w.fast[kind] == fastToForget {
+		w.usual[kind], w.jitter[kind] = 0, 0
 	}
 }
 

@@ -52,3 +52,57 @@ func TestTheWindowDelaysCommitsByAboutTheirJitter(t *testing.T) {
 		}
 	}
 }
+
+// replay has commits of 1 ms beside reads that keep a disk of 125 MB/s busy.
+type replay struct{ window }
+
+func beginReplay() *replay {
+	r := new(replay)
+	r.init()
+	for range 100 {
+		r.commit(0)
+	}
+	r.noteBusy()
+	return r
+}
+
+func (r *replay) delay() time.Duration { return time.Duration(r.size()) * time.Second / 125e6 }
+
+func (r *replay) commit(delay time.Duration) {
+	time.Sleep(time.Millisecond + delay)
+	r.noteFull()
+	r.note(commitKind(0), time.Millisecond+delay)
+}
+
+func TestASlowPeriodDoesNotOpenTheWindowForTheRestOfAReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := beginReplay()
+		for range 30 {
+			r.commit(40 * time.Millisecond)
+		}
+		for range 1000 {
+			r.commit(r.delay())
+		}
+		if r.delay() > 3*time.Millisecond {
+			t.Errorf("commits wait %v for reads", r.delay())
+		}
+	})
+}
+
+// A commit may be several requests to the disk, so reads can delay one that has begun before them.
+func TestAReplaysOwnDelaysAreNotJitter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := beginReplay()
+		for i := range 200 {
+			r.noteIdle()
+			time.AfterFunc(time.Microsecond, r.noteBusy)
+			r.commit(time.Duration(i%2) * r.delay())
+			for range 10 {
+				r.commit(r.delay())
+			}
+		}
+		if r.delay() > 3*time.Millisecond {
+			t.Errorf("commits wait %v for reads", r.delay())
+		}
+	})
+}
