@@ -43,7 +43,7 @@ func (b *batch) addWithin(m *Message, bytesMax int) bool {
 	}
 	before := b.encodedBatch
 	b.add(m)
-	if b.size() > bytesMax {
+	if b.lineBytes > bytesMax {
 		b.encodedBatch = before
 		b.sealed = true
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -15,12 +16,9 @@ import (
 type encodedBatch struct {
 	binary    binarypage.Batch
 	count     int
-	lineBytes int // that the envelopes take at most
+	lineBytes int // that the envelopes take at most; limits count these, as a larger binary form is not sent
 	keyed     bool
 }
-
-// size bounds the request in either form.
-func (b *encodedBatch) size() int { return max(b.binary.Size(), b.lineBytes) }
 
 func encodeBatch(messages ...Message) *encodedBatch {
 	size := binarypage.HeadBytes
@@ -51,7 +49,7 @@ func (b *encodedBatch) add(m *Message) {
 		extra := make([]byte, 0, 256)
 		if m.Delay > 0 {
 			row.Flags |= binarypage.HasDelay
-			extra = binary.LittleEndian.AppendUint64(extra, uint64((m.Delay-1).Milliseconds()+1))
+			extra = binary.LittleEndian.AppendUint64(extra, uint64(m.delayMs()))
 		}
 		row.Extra = appendHeaders(extra, m.Headers)
 	}
@@ -60,6 +58,8 @@ func (b *encodedBatch) add(m *Message) {
 	b.lineBytes += m.lineSize()
 	b.keyed = b.keyed || m.Key != nil
 }
+
+func (m *Message) delayMs() int64 { return (m.Delay - 1).Milliseconds() + 1 }
 
 func appendHeaders(b []byte, headers map[string]string) []byte {
 	names := make([]string, 0, 8)
@@ -125,9 +125,9 @@ func (b *encodedBatch) lines() []byte {
 	return lines
 }
 
-// lineSize is at least what appendLine appends. It is exact for a key, a value and a delay.
+// lineSize is at least what appendLine appends. It is exact except for unusual header names.
 func (m *Message) lineSize() int {
-	const numberBytes = 20
+	digits := func(n int64) int { return len(strconv.AppendInt(make([]byte, 0, 20), n, 10)) }
 	encoded := func(n int) int { return base64.StdEncoding.EncodedLen(n) }
 	size := len(`{"null":true}` + "\n")
 	if !m.Null {
@@ -143,10 +143,10 @@ func (m *Message) lineSize() int {
 		}
 	}
 	if !m.Time.IsZero() {
-		size += len(`,"ts_ms":`) + numberBytes
+		size += len(`,"ts_ms":`) + digits(m.Time.UnixMilli())
 	}
 	if m.Delay > 0 {
-		size += len(`,"delay_ms":`) + len(millis(m.Delay))
+		size += len(`,"delay_ms":`) + digits(m.delayMs())
 	}
 	return size
 }

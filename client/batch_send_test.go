@@ -102,3 +102,15 @@ func TestARefusedBinaryBatchGoesAsLines(t *testing.T) {
 		}
 	}
 }
+
+// A token's quota counts requests, so a batch must not get shorter because rows are longer than lines.
+func TestABatchHoldsAsManyTinyMessagesAsItsLinesAllow(t *testing.T) {
+	for _, m := range []Message{{Value: []byte("a")}, {Time: time.UnixMilli(1e12)}, {Delay: time.Second}} {
+		var b batch
+		for b.addWithin(&m, 100*len(m.appendLine(nil))) {
+		}
+		if b.count != 100 {
+			t.Errorf("%+v: %d messages", m, b.count)
+		}
+	}
+}

@@ -15,7 +15,7 @@ type ProducerOptions struct {
 	// or an older server gets one at a time, and a slow server gets fewer.
 	InFlight int
 	// BatchBytes limits the size of a request before compression, unless a single message is larger. The default is
-	// 512 KiB. The producer holds InFlight times as much, and one batch more.
+	// 512 KiB. The producer holds InFlight times as much, and one batch more; with tiny messages, up to twice that.
 	BatchBytes int
 	// Partition, if set, gets all messages.
 	Partition *int

@@ -90,7 +90,7 @@ func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
 func (w *window) full(batches, failed []*batch) bool {
 	size := 0
 	for _, b := range slices.Concat(batches, failed) {
-		size += b.size()
+		size += b.lineBytes
 	}
 	return len(batches)+len(failed) > 1 && size/w.options.InFlight >= w.options.BatchBytes
 }
@@ -151,7 +151,7 @@ func (w *window) sendAllowed() {
 func (w *window) unfilledLimit(before *batch) int {
 	limit := w.options.InFlight - w.slowed
 	switch {
-	case before.size() > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
+	case before.lineBytes > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
 	case w.fastest == 0:
 		return min(limit, inFlightFirst)
 	case time.Since(w.batches[0].leftAt) > 2*w.fastest:

@@ -17,7 +17,6 @@ HAS_KEY, IS_NULL, BINARY_EXTRA, HAS_DELIVERY_TIME, HAS_DELAY, SERVER_TIME = 1, 2
 USUAL_FLAGS = BINARY_EXTRA | SERVER_TIME
 NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more. The server refuses much less.
 LINE_BYTES, KEY_BYTES, FIELD_BYTES = 17, 13, 20  # JSON needs these around a value, a key, and headers or a delay.
-SHORT_LINE_BYTES = 77  # Only a message with a shorter line can be larger in binary, and then no larger than this.
 
 # A message's row, its data, and the size of its line. Limits count that size, so that they hold with an older server.
 Encoded = tuple[bytes, bytes, int]

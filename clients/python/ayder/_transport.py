@@ -153,10 +153,12 @@ class Transport:
         for loop in self.loops.copy():
             await loop.close()
 
-    def produce_call(self, topic: str, partition: int | None, batch: bytes, until: float = math.inf) -> Call:
+    def produce_call(
+        self, topic: str, partition: int | None, batch: bytes, until: float = math.inf, bytes_max: float = math.inf
+    ) -> Call:
         query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
         path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
-        return Call("POST", path, query, write=True, deadline=until, upload=Upload(self.uploads, batch))
+        return Call("POST", path, query, write=True, deadline=until, upload=Upload(self.uploads, batch, bytes_max))
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""

@@ -31,8 +31,9 @@ class Uploads:
 class Upload:
     """The body of one call. Its attempts may differ in form, because deduplication looks only at the key."""
 
-    def __init__(self, uploads: Uploads, batch: bytes) -> None:
+    def __init__(self, uploads: Uploads, batch: bytes, bytes_max: float) -> None:
         self._uploads, self._batch = uploads, batch
+        self._bytes_max = bytes_max  # Its lines fit into this. Tiny messages take more in binary, unless compressed.
         self._binary = self._refused = False
         self._size, self._began, self._cpu, self._transferred = 0, 0.0, 0.0, 0  # These are of the current attempt.
 
@@ -43,10 +44,13 @@ class Upload:
     async def prepare(self) -> tuple[str | None, dict[str, str], bytes]:
         """Returns the parameter `format`, the headers and the body of the next attempt."""
         uploads = self._uploads
-        self._binary = uploads.binary and not self._refused
+        binary, packed = uploads.binary and not self._refused, None
+        if binary and (uploads.bandwidth.is_low or len(self._batch) > self._bytes_max):
+            packed = await compress(uploads.io, self._batch)
+        self._binary = binary and len(packed or self._batch) <= self._bytes_max
         body, headers = self._batch if self._binary else self._lines, dict[str, str]()
         self._size = len(body)
-        if self._binary and uploads.bandwidth.is_low and (packed := await compress(uploads.io, body)):
+        if self._binary and packed:
             body, headers["Content-Encoding"] = packed, codec()
         self._began, self._cpu, self._transferred = monotonic(), process_time(), uploads.bandwidth.transferred
         return "batch" if self._binary else None, headers, body

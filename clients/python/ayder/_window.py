@@ -19,7 +19,7 @@ from ._classify import is_gateway_error
 from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
-from ._rows import SHORT_LINE_BYTES, Encoded
+from ._rows import Encoded
 from ._sessions import Session
 from ._transport import (
     KEY_SECONDS,
@@ -243,11 +243,9 @@ class Window:
         self.batches.append(batch := Batch(self._taken))
         waiting = self.queued
         messages = [waiting.popleft()]
-        least = SHORT_LINE_BYTES if self._transport.uploads.binary else 0
-        room = self._settings.batch_bytes - max(messages[0][2], least)
+        room = self._settings.batch_bytes - messages[0][2]
         for _ in range(min(len(waiting), BATCH_MESSAGES_MAX - 1)):
-            size = waiting[0][2]
-            if (room := room - (size if size > least else least)) < 0:
+            if (room := room - waiting[0][2]) < 0:
                 break
             messages.append(waiting.popleft())
         batch.fill(messages, self.has_results)
@@ -263,7 +261,8 @@ class Window:
             batch.key = batch.session.next_key()
         batch.state, batch.call_back, self._left_at = State.UNDER_WAY, Signal(), monotonic()
         batch.left_at = self._left_at
-        call = self._transport.produce_call(topic, self._settings.partition, batch.body)
+        bytes_max = self._settings.batch_bytes if batch.count > 1 else math.inf
+        call = self._transport.produce_call(topic, self._settings.partition, batch.body, bytes_max=bytes_max)
         call.query |= {"idempotency_key": batch.key, "after": after}
         call.idempotent = call.in_session = bool(batch.key)
         call.stop, call.ready, call.logs_aside = batch.call_back, exchanges.ready, True

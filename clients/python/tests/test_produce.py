@@ -332,15 +332,19 @@ class FormatTest(Scripted):
             self.assertRaisesRegex(ayder.ServerError, code, call.result, 120)
             self.assertIn("format", self.once().query)
 
-    def test_batch_bytes_limits_a_binary_batch_of_short_messages(self) -> None:
+    def test_a_batch_holds_as_many_tiny_messages_as_lines_and_keeps_to_batch_bytes(self) -> None:
         self.once()
-        producer = self.client.producer("t", in_flight=1, batch_bytes=20 * LINE_BYTES)
-        for _ in range(left := 30):
+        for count, form in (20, None), (2000, "batch"):
+            producer = self.client.producer("t", in_flight=1, batch_bytes=count * LINE_BYTES)
             producer.send("a")
-        while left:
-            body = self.next().offer().body
-            self.assertLessEqual(len(body), 20 * LINE_BYTES)
-            left -= body[0]
+            first = self.next()
+            for _ in range(count):
+                producer.send("a")
+            first.offer()
+            full = self.next().offer()
+            producer.flush(deadline=60)
+            self.assertLessEqual(len(full.body), count * LINE_BYTES)
+            self.assertEqual(full.query.get("format"), form)
 
     def test_a_link_is_slow_only_after_several_slow_transfers(self) -> None:
         def after(*transfers: tuple[int, float, int]) -> bool:

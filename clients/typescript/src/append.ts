@@ -1,5 +1,5 @@
 import { isGatewayError, mayHaveEffect } from "./classify.js";
-import { Bandwidth, compress } from "./compression.js";
+import { Bandwidth, type Bytes, compress, mayCompress } from "./compression.js";
 import { hasCode, refusalIn, ServerError } from "./errors.js";
 import { Fallback } from "./fallback.js";
 import type { Reply } from "./http.js";
@@ -74,17 +74,18 @@ export class Appender {
     this.quota = new Quota(transport);
   }
 
-  /** Batches are binary once the server has offered that, and otherwise NDJSON. */
-  get isBinary(): boolean {
-    return this.#isOffered && !this.#onlyLines.isActive;
-  }
-
-  /** A retry may have another format, because deduplication looks only at the key. */
-  async append(topic: string, rows: Rows, append: Append): Promise<Stored> {
-    if (!this.isBinary) return this.#post(topic, rows.toLines(), append);
+  /**
+   * Sends a binary batch once the server has offered that, and otherwise NDJSON. A retry may have another format,
+   * because deduplication looks only at the key. The lines fit into `bytesMax`; tiny messages take more in binary.
+   */
+  async append(topic: string, rows: Rows, append: Append, bytesMax = Infinity): Promise<Stored> {
+    const isBinary = this.#isOffered && !this.#onlyLines.isActive;
+    const shrinks = this.#bandwidth.needsCompression || (rows.length > bytesMax && mayCompress());
+    const packed = isBinary && shrinks ? await compress(rows.pack()) : undefined;
+    if (!isBinary || (packed ?? rows).length > bytesMax) return this.#post(topic, rows.toLines(), append);
     const shared = { doubt: {}, ...append };
     try {
-      return await this.#post(topic, rows.pack(), shared, "batch");
+      return await this.#post(topic, rows.pack(), shared, "batch", packed);
     } catch (error) {
       if (!mayRefuseFormat(refusalIn(error), rows)) throw error;
     }
@@ -93,13 +94,12 @@ export class Appender {
     return stored;
   }
 
-  async #post(topic: string, plain: Uint8Array<ArrayBuffer>, append: Append, format?: "batch"): Promise<Stored> {
+  async #post(topic: string, plain: Bytes, append: Append, format?: "batch", packed?: Bytes): Promise<Stored> {
     const { partition, key, after, ...rest } = append;
     const route = partition === undefined ? "key" : undefined;
     const query = { envelope: 1, partition, route, idempotency_key: key, after, format };
     const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
     const bandwidth = this.#bandwidth;
-    const packed = format && bandwidth.needsCompression ? await compress(plain) : undefined;
     const headers = packed && { "Content-Encoding": "gzip" };
     const [began, transferred] = [performance.now(), bandwidth.transferred];
     const onReply = (reply: Reply) => {

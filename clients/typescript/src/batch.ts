@@ -2,7 +2,7 @@ import { abortable } from "./abort.js";
 import { placeIn, type Stored } from "./append.js";
 import { type CallOptions, limitsOf, within } from "./deadline.js";
 import { AyderError, UncertainError } from "./errors.js";
-import { type EncodedMessage, Row, Rows, rowBytes } from "./rows.js";
+import { type EncodedMessage, Row, Rows } from "./rows.js";
 import type { Session } from "./sessions.js";
 import type { Doubt } from "./transport.js";
 import { type Position, toProduced } from "./values.js";
@@ -97,9 +97,7 @@ export class Batch {
     return this.rows.count;
   }
 
-  /** Short messages are larger in a binary batch than in NDJSON. */
-  fits(row: Row, bytesMax: number, isBinary: boolean): boolean {
-    if (isBinary && this.rows.length + rowBytes + row.length > bytesMax) return false;
+  fits(row: Row, bytesMax: number): boolean {
     return !this.isSealed && this.count < batchMessagesMax && this.bytes + row.bytes <= bytesMax;
   }
 

@@ -15,7 +15,7 @@ const compressMs = 30_000;
 const gzipMagic = [0x1f, 0x8b, 8];
 const gzipLevel = 4;
 
-type Bytes = Uint8Array<ArrayBuffer>;
+export type Bytes = Uint8Array<ArrayBuffer>;
 type Codec = (data: Uint8Array, options: object, done: (error: Error | null, result: Bytes) => void) => void;
 
 const { process } = globalThis as { process?: { getBuiltinModule?(name: "zlib"): Record<"gzip" | "gunzip", Codec> } };
@@ -32,6 +32,9 @@ function run(codec: "gzip" | "gunzip", data: Uint8Array, chunkSize: number): Pro
   });
 }
 
+/** A browser never does, because a gateway's CORS rules may forbid the further headers. */
+export const mayCompress = (): boolean => process?.getBuiltinModule !== undefined;
+
 /** Finds out whether one direction of a link is slow. */
 export class Bandwidth {
   transferred = 0;
@@ -39,9 +42,8 @@ export class Bandwidth {
   #slowSince = 0;
   #until = -Infinity;
 
-  /** It never does in a browser, where a gateway's CORS rules may forbid the further headers. */
   get needsCompression(): boolean {
-    return performance.now() < this.#until && process?.getBuiltinModule !== undefined;
+    return performance.now() < this.#until && mayCompress();
   }
 
   /** Is told of a transfer, and how much others have carried `beside` it. Both count expanded bytes. */

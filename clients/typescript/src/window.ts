@@ -135,7 +135,7 @@ export class Window {
   /** Failed batches take room until they are reported. One batch may always fill while another is under way. */
   hasRoom(row: Row): boolean {
     const { batchBytes, inFlight } = this.options;
-    if (this.#batches.at(-1)?.fits(row, batchBytes, this.appender.isBinary)) return true;
+    if (this.#batches.at(-1)?.fits(row, batchBytes)) return true;
     const held = [...this.#batches, ...this.#failed];
     return held.length <= 1 || held.reduce((sum, batch) => sum + batch.bytes, 0) < inFlight * batchBytes;
   }
@@ -143,7 +143,7 @@ export class Window {
   /** `number` counts the producer's calls. */
   add(row: Row, number: number, outcome?: PendingOutcome): void {
     const last = this.#batches.at(-1);
-    const batch = last?.fits(row, this.options.batchBytes, this.appender.isBinary) ? last : new Batch();
+    const batch = last?.fits(row, this.options.batchBytes) ? last : new Batch();
     batch.add(row, number, outcome);
     if (batch === last) return;
     this.#batches.push(batch);
@@ -280,7 +280,7 @@ export class Window {
     const onFailure = (error: Error) => this.#attemptFailed(batch, error);
     const retries = after ? { single: true } : { onFailure, refusals: this.#refusals };
     const append = { partition, key: session?.key, session: Boolean(session), after, doubt, signal, ...retries };
-    return this.appender.append(topic, batch.rows, append);
+    return this.appender.append(topic, batch.rows, append, batch.count > 1 ? this.options.batchBytes : Infinity);
   }
 
   #noteFailure(batch: Batch, after: string | undefined, error: Error): void {

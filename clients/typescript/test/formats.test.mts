@@ -87,6 +87,19 @@ test("binary batches keep to batchBytes, and a send that waits has copied its me
   assert.equal(count, 30);
 });
 
+test("a batch holds as many tiny messages as lines", async () => {
+  for (const count of [20, 2000]) {
+    const { own, sent } = recording();
+    await own.produce("tiny", "a");
+    const batchBytes = count * '{"value_b64":"YQ=="}\n'.length;
+    const producer = own.producer("tiny", { inFlight: 1, batchBytes });
+    await Promise.all([...Array.from({ length: count }, () => producer.send("a")), producer.close()]);
+    assert.equal(sent.length, 2);
+    assert.ok(sent.every(({ bytes }) => bytes <= batchBytes));
+    assert.equal(sent[1]?.isBinary, count > 20 && Boolean(process.getBuiltinModule));
+  }
+});
+
 test("only a slow link carries compressed batches and pages", { skip: !process.getBuiltinModule }, async (t) => {
   let [now, stepMs] = [performance.now(), 0];
   t.mock.method(performance, "now", () => (now += stepMs));
