@@ -16,7 +16,8 @@ HEADER = struct.Struct("<HI")  # It has the sizes of the name and the value that
 HAS_KEY, IS_NULL, BINARY_EXTRA, HAS_DELIVERY_TIME, HAS_DELAY, SERVER_TIME = 1, 2, 4, 8, 16, 32
 USUAL_FLAGS = BINARY_EXTRA | SERVER_TIME
 NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more. The server refuses much less.
-LINE_BYTES, KEY_BYTES, FIELD_BYTES = 17, 13, 20  # JSON needs these around a value, a key, and headers or a delay.
+# JSON needs these around the parts of a message.
+LINE_BYTES, NULL_LINE_BYTES, KEY_BYTES, DELAY_BYTES, HEADERS_BYTES, PAIR_BYTES = 17, 14, 13, 12, 17, 6
 
 # A message's row, its data, and the size of its line. Limits count that size, so that they hold with an older server.
 Encoded = tuple[bytes, bytes, int]
@@ -28,38 +29,41 @@ def encode(
 ) -> Encoded:
     flags, key_size, extra = USUAL_FLAGS, 0, b""
     if value is None:
-        data, flags = b"", flags | IS_NULL
+        data, value_size, size, flags = b"", 0, NULL_LINE_BYTES, flags | IS_NULL
     else:
         data = value if type(value) is bytes else to_bytes(value)
-    value_size = len(data)
-    size = LINE_BYTES + (value_size + 2) // 3 * 4
+        value_size = len(data)
+        size = LINE_BYTES + (value_size + 2) // 3 * 4
     if key is not None:
         key = key if type(key) is bytes else to_bytes(key, "a key")
         data, key_size, flags = key + data, len(key), flags | HAS_KEY
         size += KEY_BYTES + (key_size + 2) // 3 * 4
     if delay:
-        extra, flags = DELAY.pack(max(0, min(to_ms(delay) or 0, DELAY_MS_MAX))), flags | HAS_DELAY
-        size += FIELD_BYTES
+        delay_ms = max(0, min(to_ms(delay) or 0, DELAY_MS_MAX))
+        extra, flags = DELAY.pack(delay_ms), flags | HAS_DELAY
+        size += DELAY_BYTES + len(str(delay_ms))
     if headers:
         if not hasattr(headers, "items"):
             raise TypeError("headers must be a dict whose keys are str")
         for name, given in headers.items():
             content = given.encode() if type(given) is str else to_bytes(given, f"the header {name}")
-            extra += _header_start(name, len(content)) + content
-        size += FIELD_BYTES
+            start, pair_size = _header_start(name, len(content))
+            extra += start + content
+            size += pair_size
+        size += HEADERS_BYTES
     if extra:
         data += extra
-        size += len(extra) * 4 // 3
     return ROW.pack(key_size, value_size, len(extra), flags), data, size
 
 
 @lru_cache(256)
-def _header_start(name: str, value_size: int) -> bytes:
-    """Half of a surrogate pair is replaced, as the server does in JSON."""
+def _header_start(name: str, value_size: int) -> tuple[bytes, int]:
+    """Also returns the header's size in a line. Half of a surrogate pair is replaced, as the server does in JSON."""
     if not isinstance(name, str):
         raise TypeError("headers must be a dict whose keys are str")
     encoded = name.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()[:NAME_BYTES_MAX]
-    return HEADER.pack(len(encoded), value_size) + encoded
+    pair_size = PAIR_BYTES + len(json.dumps(name)) + (value_size + 2) // 3 * 4
+    return HEADER.pack(len(encoded), value_size) + encoded, pair_size
 
 
 def pack(messages: Sequence[Encoded]) -> bytes:

@@ -22,6 +22,7 @@ from urllib.parse import parse_qsl
 import ayder
 from ayder._compression import Bandwidth, compress
 from ayder._io import Asyncio
+from ayder._rows import encode, pack, to_lines
 from ayder._window import Window
 
 STORED = {"partition": 0, "first_offset": 7, "count": 1, "sealed": False, "batch_id": 1, "duplicate": False}
@@ -345,6 +346,17 @@ class FormatTest(Scripted):
             producer.flush(deadline=60)
             self.assertLessEqual(len(full.body), count * LINE_BYTES)
             self.assertEqual(full.query.get("format"), form)
+
+    def test_a_message_counts_as_much_as_its_line(self) -> None:
+        for message in (
+            encode(None, "k", None, None),
+            encode("a", None, None, 1),
+            encode("a", None, dict.fromkeys("abcdef", "1"), None),
+            encode("", None, {"имя": "", "a-rather-long-name": "12"}, None),
+        ):
+            line = to_lines(pack([message])) + b"\n"
+            with self.subTest(line):
+                self.assertEqual(message[2], len(line))
 
     def test_a_link_is_slow_only_after_several_slow_transfers(self) -> None:
         def after(*transfers: tuple[int, float, int]) -> bool:

@@ -249,6 +249,7 @@ export class BatchingProducer implements TopicProducer {
     const limits = limitsOf(options);
     limits.signal?.throwIfAborted();
     const row = new Row(value, options, textLengthMin);
+    if (!window.appender.isBinary) row.countEscapes(value);
     const number = this.#calls++;
     // A small message must not overtake a large one that waits. The handler must not wait for the room that it takes.
     const hasRoom = window.isInHandler || (this.#sends.size === 0 && window.hasRoom(row));

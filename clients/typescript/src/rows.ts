@@ -11,8 +11,8 @@ const [isTextKey, isTextValue, hasHeaders] = [1 << 16, 1 << 17, 1 << 18];
 const [delayBytes, headerHeadBytes] = [8, 6];
 /** The layout holds no more. The server refuses much less. */
 const [nameLengthMax, delayMsMax] = [0xffff / 3, 2 ** 62];
-/** JSON needs these around a value, a key, and headers or a delay. */
-const [lineBytes, keyBytes, fieldBytes] = [17, 13, 20];
+/** JSON needs these around the parts of a message. */
+const [lineBytes, nullLineBytes, keyBytes, delayFieldBytes, headersBytes, pairBytes] = [17, 14, 13, 12, 18, 8];
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 type Writable = Uint8Array & { write?(text: string, at: number): number };
@@ -43,8 +43,10 @@ export class Row {
 
   /** In NDJSON, a string that is shorter than `textLengthMin` is in base64. */
   constructor(value: Data | null, { key, headers, delayMs }: Omit<Message, "value">, textLengthMin = 0) {
-    if (value === null) this.flags |= isNull;
-    else this.value = this.#count(value, "a value", isTextValue, textLengthMin);
+    if (value === null) {
+      this.flags |= isNull;
+      this.bytes = nullLineBytes;
+    } else this.value = this.#count(value, "a value", isTextValue, textLengthMin);
     if (key != null) {
       this.key = this.#count(key, "a key", isTextKey, textLengthMin);
       this.flags |= hasKey;
@@ -54,8 +56,15 @@ export class Row {
     if (delayMs && Number.isFinite(Math.ceil(delayMs))) {
       this.delayMs = Math.max(0, Math.min(Math.ceil(delayMs), delayMsMax));
       this.flags |= hasDelay;
-      this.#countExtra(delayBytes);
+      this.length += delayBytes;
+      this.bytes += delayFieldBytes + String(this.delayMs).length;
     }
+  }
+
+  /** Adds what JSON needs to escape a text value. That is slow, so it is only for a message that will go as a line. */
+  countEscapes(value: Data | null): void {
+    if (!(this.flags & isTextValue)) return;
+    this.bytes += lengthOf(checked(JSON.stringify(envelopeFields({ value })))) - lengthOf(this.value);
   }
 
   #count(given: Data, what: string, textFlag: number, textLengthMin: number): Data {
@@ -64,24 +73,22 @@ export class Row {
     const isText = typeof given === "string" && given.length >= textLengthMin;
     if (isText) this.flags |= textFlag;
     this.length += length;
-    this.bytes += isText ? length : inBase64(length);
+    // Text counts with its row, so that a full batch of it fits in binary. Its lines may be much longer.
+    this.bytes += isText ? length + rowBytes : inBase64(length);
     return data;
   }
 
   #addHeaders(headers: Record<string, Data>): void {
-    let length = 0;
     this.headers = headerEntries(headers).map(([name, data]) => {
       const pair: [Data, Data] = [checked(name.slice(0, nameLengthMax)), checked(data, `the header ${name}`)];
-      length += headerHeadBytes + lengthOf(pair[0]) + lengthOf(pair[1]);
+      const nameLength = lengthOf(pair[0]);
+      const valueLength = lengthOf(pair[1]);
+      this.length += headerHeadBytes + nameLength + valueLength;
+      this.bytes += pairBytes + nameLength + inBase64(valueLength);
       return pair;
     });
     this.flags |= hasHeaders;
-    this.#countExtra(length);
-  }
-
-  #countExtra(length: number): void {
-    this.length += length;
-    this.bytes += fieldBytes + inBase64(length);
+    this.bytes += headersBytes;
   }
 
   /** Copies the program's arrays, which it may change while this waits. */

@@ -100,6 +100,26 @@ test("a batch holds as many tiny messages as lines", async () => {
   }
 });
 
+test("batches of any kind of message are full, and keep to batchBytes", async () => {
+  const quoted = '"a"'.repeat(1400);
+  const cases: [Message, lineBytes: number, isOffered: boolean, requests: number][] = [
+    [{ value: "a", delayMs: 1000 }, 37, true, 1],
+    [{ value: null }, 14, true, 1],
+    [{ value: "a", headers: Object.fromEntries([..."abcdef"].map((name) => [name, "1"])) }, 110, false, 2],
+    [{ value: quoted }, quoted.length + 20, true, 2],
+    [{ value: quoted }, quoted.length + 100, false, 2],
+  ];
+  for (const [message, lineBytes, isOffered, requests] of cases) {
+    const { own, sent } = recording();
+    if (isOffered) await own.produce("full", "a");
+    sent.length = 0;
+    const producer = own.producer("full", { inFlight: 1, batchBytes: 10 * lineBytes });
+    await Promise.all([...Array.from({ length: 10 }, () => producer.send(message.value, message)), producer.close()]);
+    assert.equal(sent.length, requests, `lines of ${lineBytes} bytes`);
+    assert.ok(sent.every(({ bytes }) => bytes <= 10 * lineBytes));
+  }
+});
+
 test("only a slow link carries compressed batches and pages", { skip: !process.getBuiltinModule }, async (t) => {
   let [now, stepMs] = [performance.now(), 0];
   t.mock.method(performance, "now", () => (now += stepMs));
