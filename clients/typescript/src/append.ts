@@ -74,16 +74,12 @@ export class Appender {
     this.quota = new Quota(transport);
   }
 
-  get isBinary(): boolean {
-    return this.#isOffered && !this.#onlyLines.isActive;
-  }
-
   /**
    * Sends a binary batch once the server has offered that, and otherwise NDJSON. A retry may have another format,
    * because deduplication looks only at the key. The lines fit into `bytesMax`; tiny messages take more in binary.
    */
   async append(topic: string, rows: Rows, append: Append, bytesMax = Infinity): Promise<Stored> {
-    const { isBinary } = this;
+    const isBinary = this.#isOffered && !this.#onlyLines.isActive;
     const shrinks = this.#bandwidth.needsCompression || (rows.length > bytesMax && mayCompress());
     const packed = isBinary && shrinks ? await compress(rows.pack()) : undefined;
     if (!isBinary || (packed ?? rows).length > bytesMax) return this.#post(topic, rows.toLines(), append);

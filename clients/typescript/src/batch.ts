@@ -114,7 +114,7 @@ export class Batch {
     for (let index = 0; index < this.count; index++) {
       const message = this.rows.at(index);
       (index < this.count >> 1 ? front : back).add(
-        new Row(message.value, message),
+        new Row(message.value, message, true),
         this.first,
         this.#outcomes.get(index),
       );

@@ -14,8 +14,6 @@ const batchBytesDefault = 512 << 10;
 const waitingBytesDefault = 64 << 20;
 /** A call of `send` that waits takes about this much memory besides its message. */
 const blockedBytes = 1 << 10;
-/** An older server reads base64 many times faster. Long text stays text, or a third more could exceed its limit. */
-const textLengthMin = 4097;
 
 export interface ProducerOptions {
   /**
@@ -248,8 +246,7 @@ export class BatchingProducer implements TopicProducer {
     if (this.#closedAt !== undefined || window.appender.isClosed) throw new AyderError("the producer is closed");
     const limits = limitsOf(options);
     limits.signal?.throwIfAborted();
-    const row = new Row(value, options, textLengthMin);
-    if (!window.appender.isBinary) row.countEscapes(value);
+    const row = new Row(value, options, true);
     const number = this.#calls++;
     // A small message must not overtake a large one that waits. The handler must not wait for the room that it takes.
     const hasRoom = window.isInHandler || (this.#sends.size === 0 && window.hasRoom(row));

@@ -1,5 +1,5 @@
 // The binary layout of batches and pages: a head, each message's key, value and extra, and then a row for each.
-import { type Data, envelopeFields, headerEntries, type Message, toBytes, wrongType } from "./values.js";
+import { type Data, envelopeFields, fitsJSON, headerEntries, type Message, toBytes, wrongType } from "./values.js";
 
 export const headBytes = 8;
 export const rowBytes = 32;
@@ -13,6 +13,8 @@ const [delayBytes, headerHeadBytes] = [8, 6];
 const [nameLengthMax, delayMsMax] = [0xffff / 3, 2 ** 62];
 /** JSON needs these around the parts of a message. */
 const [lineBytes, nullLineBytes, keyBytes, delayFieldBytes, headersBytes, pairBytes] = [17, 14, 13, 12, 18, 8];
+/** Longer text stays text, or a third more could exceed an older server's limit. */
+const shortLengthMax = 4096;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 type Writable = Uint8Array & { write?(text: string, at: number): number };
@@ -29,6 +31,12 @@ const lengthOf = (data: Data) => (Buffer && typeof data === "string" ? Buffer.by
 const inBase64 = (length: number) => 4 * Math.ceil(length / 3);
 const copyOf = (data: Data) => (typeof data === "string" ? data : toBytes(data));
 
+/** Is like inBase64 for a field of text. A long one counts its row too, so that a full batch also fits in binary. */
+function textBytes(text: string, length: number): number {
+  const escapes = JSON.stringify(text).length - text.length - '""'.length;
+  return length + escapes - "_b64".length + (text.length > shortLengthMax ? rowBytes : 0);
+}
+
 /** A message that is checked and measured. It refers to the program's arrays until it is added or detached. */
 export class Row {
   flags = hasBinaryExtra | hasServerTime;
@@ -41,14 +49,20 @@ export class Row {
   /** It is about the size of its line. Limits count this, so that they hold with an older server. */
   bytes = lineBytes;
 
-  /** In NDJSON, a string that is shorter than `textLengthMin` is in base64. */
-  constructor(value: Data | null, { key, headers, delayMs }: Omit<Message, "value">, textLengthMin = 0) {
+  /** Counting the escapes of a text takes time, so that is done only if its batch `isLimited`. */
+  constructor(
+    value: Data | null,
+    { key, headers, delayMs }: Omit<Message, "value">,
+    readonly isLimited = false,
+  ) {
+    // An older server reads short values and keys many times faster in base64, if their lines have nothing else.
+    const keepsText = !isLimited || value === null || Boolean(headers || delayMs);
     if (value === null) {
       this.flags |= isNull;
       this.bytes = nullLineBytes;
-    } else this.value = this.#count(value, "a value", isTextValue, textLengthMin);
+    } else this.value = this.#count(value, "a value", isTextValue, keepsText);
     if (key != null) {
-      this.key = this.#count(key, "a key", isTextKey, textLengthMin);
+      this.key = this.#count(key, "a key", isTextKey, keepsText);
       this.flags |= hasKey;
       this.bytes += keyBytes;
     }
@@ -61,20 +75,13 @@ export class Row {
     }
   }
 
-  /** Adds what JSON needs to escape a text value. That is slow, so it is only for a message that will go as a line. */
-  countEscapes(value: Data | null): void {
-    if (!(this.flags & isTextValue)) return;
-    this.bytes += lengthOf(checked(JSON.stringify(envelopeFields({ value })))) - lengthOf(this.value);
-  }
-
-  #count(given: Data, what: string, textFlag: number, textLengthMin: number): Data {
+  #count(given: Data, what: string, textFlag: number, keepsText: boolean): Data {
     const data = checked(given, what);
     const length = lengthOf(data);
-    const isText = typeof given === "string" && given.length >= textLengthMin;
+    const isText = typeof given === "string" && (keepsText || given.length > shortLengthMax);
     if (isText) this.flags |= textFlag;
     this.length += length;
-    // Text counts with its row, so that a full batch of it fits in binary. Its lines may be much longer.
-    this.bytes += isText ? length + rowBytes : inBase64(length);
+    this.bytes += isText && this.isLimited && fitsJSON(given) ? textBytes(given, length) : inBase64(length);
     return data;
   }
 
@@ -88,7 +95,7 @@ export class Row {
       return pair;
     });
     this.flags |= hasHeaders;
-    this.bytes += headersBytes;
+    this.bytes += headersBytes - Math.min(this.headers.length, 1); // The last pair has no comma.
   }
 
   /** Copies the program's arrays, which it may change while this waits. */

@@ -237,7 +237,7 @@ export function envelopeFields({ value, key, headers, delayMs }: Message): Recor
   return fields;
 }
 
-function fitsJSON(data: unknown): data is string {
+export function fitsJSON(data: unknown): data is string {
   return typeof data === "string" && !unfitForJSON.test(data);
 }
 

@@ -105,7 +105,7 @@ test("batches of any kind of message are full, and keep to batchBytes", async ()
   const cases: [Message, lineBytes: number, isOffered: boolean, requests: number][] = [
     [{ value: "a", delayMs: 1000 }, 37, true, 1],
     [{ value: null }, 14, true, 1],
-    [{ value: "a", headers: Object.fromEntries([..."abcdef"].map((name) => [name, "1"])) }, 110, false, 2],
+    [{ value: "a", headers: Object.fromEntries([..."abcdef"].map((name) => [name, "1"])) }, 108, false, 2],
     [{ value: quoted }, quoted.length + 20, true, 2],
     [{ value: quoted }, quoted.length + 100, false, 2],
   ];
@@ -117,6 +117,23 @@ test("batches of any kind of message are full, and keep to batchBytes", async ()
     await Promise.all([...Array.from({ length: 10 }, () => producer.send(message.value, message)), producer.close()]);
     assert.equal(sent.length, requests, `lines of ${lineBytes} bytes`);
     assert.ok(sent.every(({ bytes }) => bytes <= 10 * lineBytes));
+  }
+});
+
+test("text with a header or a delay, and a tombstone's key, count as text", async () => {
+  const text = '"ä'.padEnd(300, "x");
+  for (const [value, more, line] of [
+    [text, { headers: { h: "" } }, { value: text, header_pairs: [["h", ""]] }],
+    [text, { delayMs: 5 }, { value: text, delay_ms: 5 }],
+    [null, { key: text }, { null: true, key: text }],
+  ] as const) {
+    const { own, sent } = recording();
+    await own.produce("texts", "a");
+    const batchBytes = 20 * Buffer.byteLength(`${JSON.stringify(line)}\n`);
+    const producer = own.producer("texts", { inFlight: 1, batchBytes });
+    await Promise.all([...Array.from({ length: 20 }, () => producer.send(value, more)), producer.close()]);
+    assert.equal(sent.length, 2);
+    assert.ok(sent.every(({ bytes }) => bytes <= batchBytes));
   }
 });
 
