@@ -107,7 +107,7 @@ giouring: ## run the quick tests of everything that touches a ring, over giourin
 
 arm64: ## run the portable packages' tests for arm64 under qemu-user
 	@command -v qemu-aarch64-static >/dev/null || { echo "skipped: there is no qemu-aarch64-static"; exit 0; }; \
-		$(ARM64_ENV) $(GO) test -vet=off -short -exec qemu-aarch64-static $(ARM64_PACKAGES)
+		$(ARM64_ENV) $(GO) test -vet=off -timeout $(TEST_MAX) -short -exec qemu-aarch64-static $(ARM64_PACKAGES)
 
 arm64-all: ## run every package's quick tests for arm64 under qemu-user, one after the other; an hour
 	@command -v qemu-aarch64-static >/dev/null || { echo "skipped: there is no qemu-aarch64-static"; exit 0; }; \
