@@ -236,7 +236,7 @@ step_giouring() {
 step_race-rest() {
 	local slow
 	slow=$(slow_names) || return
-	AYDER_TEST_ALL=1 raced -run "$(exactly "$slow $(resting_tests)")" -skip "$own_step_tests"
+	AYDER_TEST_ALL=1 TEST_MAX=60m raced -run "$(exactly "$slow $(resting_tests)")" -skip "$own_step_tests"
 }
 
 step_long() {

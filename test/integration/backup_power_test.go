@@ -191,6 +191,7 @@ func TestABackupThatIsCutOffIsTheOldOneOrTheNewOne(t *testing.T) {
 
 func TestARestoreThatIsCutOffIsRefusedUntilItHasRunAgain(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.New(t, servertest.Options{Args: toMemory})
 	addMessages(t, s, 0, messagesLater)
@@ -248,6 +249,7 @@ func mustRefuseToStart(t *testing.T, disk *aoftest.MemFS, reason string) {
 // Whatever its next start has, it must go on with the same backup.
 func TestAStartThatRestoresGoesOnWhereverItIsCutOff(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	machine := func(t *testing.T, backupDisk *aoftest.MemFS) *servertest.Server {
 		s := servertest.New(t, servertest.Options{Args: onlyCopy})

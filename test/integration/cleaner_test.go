@@ -375,6 +375,7 @@ func TestTheLagsOfCompaction(t *testing.T) {
 // Neither the keys nor the list of their offsets fit.
 func TestCompactionWithMoreKeysThanMemory(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	const keys, batch = 140_000, 10_000
 	s, k := startKeyTable(t, "--memory-limit=32MiB")
 	for first := 0; first < keys+batch; first += batch {

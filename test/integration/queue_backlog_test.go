@@ -166,6 +166,7 @@ func TestFiguresAreTrueWithoutWorkers(t *testing.T) {
 
 func TestAColdBacklogIsReadOnce(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	o := servertest.Options{Args: []string{"--tail-bytes", "8MiB", "--compress-after", "off"}}
 	s, u := startBigQueue(t, o, `"partitions":8`)

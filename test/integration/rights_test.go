@@ -26,6 +26,7 @@ import (
 // TestRightsOfEveryCall walks the rows of rights_table_test.go. See walk.rowOnce for what each must show.
 func TestRightsOfEveryCall(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	issuer := jwttest.New(t, "walk")
 	o := servertest.Options{Env: tokensOfTheWalk(t, issuer), Args: remotesOfTheWalk(t)}
@@ -49,6 +50,7 @@ func TestRightsOfEveryCall(t *testing.T) {
 // A follower serves some calls itself, and has the leader serve the others.
 func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	issuer := jwttest.New(t, "walk")
 	c := servertest.NewCluster(t, 2, servertest.Options{Env: tokensOfTheWalk(t, issuer), Args: remotesOfTheWalk(t)})
