@@ -217,7 +217,7 @@ func (m *MemFS) Clone() *MemFS {
 		c.changes = append(c.changes, nameChange{change.from, change.to, files.of(change.node)})
 	}
 	c.dirs, c.touches = maps.Clone(m.dirs), m.touches
-	c.life = m.life
+	c.life = m.life + 1 // Nobody would finish its writes in flight, so they land as after Kill.
 	c.capacity, c.volume = m.capacity, m.volume
 	c.speed = m.speed
 	c.traffic = m.traffic

@@ -238,6 +238,17 @@ func TestFilesOfAnEarlierLifeAreDead(t *testing.T) {
 	}
 }
 
+func TestWritesInFlightLandInAClone(t *testing.T) {
+	m := NewMemFS(1)
+	_, err := named(t, m, "/d/a", 4).Begin(blocks(t, 1, 'x'), 0)
+	must(t, err)
+	clone := m.Clone()
+	must(t, clone.AwaitWrites("/d/a"))
+	if whole, _ := sectors(t, clone, "/d/a", 'x'); whole != 8 {
+		t.Errorf("%d sectors have landed", whole)
+	}
+}
+
 // After a kill the writes in flight land, without their sync.
 func TestKilledProcessesWritesLand(t *testing.T) {
 	kept := map[bool]bool{}
