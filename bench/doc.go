@@ -11,8 +11,7 @@
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
-//	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
-//	goclients/     each system through its Go library: delivery, and a backlog; a module of its own
+//	goclients/     each system through its Go library: shapes of traffic, delivery, a backlog; a module of its own
 //	cloud/         writes and replays with a real round trip and a slow or limited disk; the suite's zones
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Publishes a run of bench/run.sh. It replaces BENCHMARKS.md, bench/features.md, bench/pictures and bench/results as a
-# whole, and the figures in README.md. A run that lacks one of the default parts is refused.
+# whole, and the table in README.md. A run that lacks one of the default parts is refused.
 #
 #   bench/publish.sh [DIR]           the run in DIR (default: OUT, or bench/out)
 #   bench/publish.sh bench/results   the published run again, after a change to the pages' text in bench/suite

@@ -1,26 +1,29 @@
 #!/bin/sh
 # Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   bench/run.sh                                             all that is published, in about an hour on two cores
+#   bench/run.sh                                             all that is published, in about 45 minutes on two cores
+#   QUICK=1 bench/run.sh                                     a trial of all that, published only into OUT/trial
 #   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it
 # measures. With other programs it starts anew, and the earlier run.json becomes run.json.old.
 #
 #   PARTS     by default those of BENCHMARKS.md:
-#               from producer to consumer, in three emulated zones, as root and with libfuse3-dev: zones overlap
-#               the same on one node, without delays: delivery
-#               throughput: produce cluster iggy kafka kafka3
-#               bytes: writes writes3 batches
-#               three nodes in network namespaces, as root: pauses
+#               single writes: http produce cluster
+#               realistic traffic: shapes (or clients)
+#               on emulated disks, as root and with libfuse3-dev: load zones
+#               failovers, as root: pauses
 #             and then those of bench/features.md:
-#               libraries clients queues push links restart scale
+#               libraries queues push links restart scale
 #               with MinIO, from the PATH or from bin/minio, where .ci/run installs it: backup
+#             only in the report: delivery overlap iggy kafka kafka3 writes writes3 batches
 #             for the builds of COMPARE: compare compare3 tails tails3 retention costs3
 #               with a DUR of some minutes: housekeeping housekeeping3
 #   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go)
-#   DUR       the length of a measurement (1s; wrk takes whole seconds); a turn of delivery is five times as long
+#   DUR       the length of a measurement (1s; wrk takes whole seconds); http takes 60 times as long, load 15,
+#             zones and delivery 5, and shapes 3
+#   REPEAT_FOR  the time for repeating measurements that the host has disturbed (3m)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the part restart (8000000)
@@ -35,13 +38,17 @@
 #   PEERS     those to look for or build (redis nats kafka floor)
 #             Kafka needs Maven and Java 17 or later
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (200s; at most 60s in
-#             the part libraries); before that, zones and delivery give it a high rate, for a fifth as long for each node
+#             the part libraries); load and shapes warm it up for half as long
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   REDIS, NATS, KAFKA (its jars)  to use instead of those that are found or built
 #
 # A peer that is not available is left out with a message.
 set -eu
 cd "$(dirname "$0")/.."
+if [ -n "${QUICK:-}" ]; then
+	: "${OUT:=bench/out/quick}" "${ROUNDS:=1}" "${DUR:=50ms}" "${WARMUP:=20ms}" "${CALM:=0s}" "${SHRINK:=100}"
+	: "${MESSAGES:=80000}" "${KILLS:=1}" "${KAFKA_WARMUP:=1s}" "${REPEAT_FOR:=1s}"
+fi
 OUT=${OUT:-bench/out}
 BIN=${BIN:-bench/out/bin}
 AYDER=${AYDER:-bin/ayder}
@@ -94,12 +101,11 @@ get_floor() {
 
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/suite ./bench/scale ./bench/queues ./bench/links
-parts=" ${PARTS:-delivery pauses libraries clients produce backup} " # Of the default parts, only these need more.
+parts=" ${PARTS:-pauses libraries produce backup} " # Of the default parts, only these need more.
 case $parts in
-*" zones "* | *" overlap "* | *" delivery "*) go build -C bench/goclients -buildvcs=false -o "$BIN/" ./delivery ;;
-esac
-case $parts in
-*" clients "* | *" pauses "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;;
+*" zones "* | *" overlap "* | *" delivery "* | *" load "* | *" shapes "* | *" clients "* | *" pauses "*)
+	go build -C bench/goclients -buildvcs=false -o "$BIN/" ./delivery ./shapes ./lines
+	;;
 esac
 case $parts in
 *" libraries "*) get_library_loads ;;
@@ -117,11 +123,17 @@ for peer in ${PEERS-redis nats kafka floor}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2
 done
 
-exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUNDS"} ${DUR:+-d "$DUR"} \
-	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" \
+set -- "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUNDS"} ${DUR:+-d "$DUR"} \
+	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" ${REPEAT_FOR:+-repeat-for "$REPEAT_FOR"} \
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
 	${MESSAGES:+-messages "$MESSAGES"} ${KILLS:+-kills "$KILLS"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
 	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
 	-iggy "${IGGY:-}" \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}"
+[ -n "${QUICK:-}" ] || exec "$@"
+"$@" -quick
+[ -z "${PARTS:-}" ] || exit 0
+mkdir -p "$OUT/trial"
+cp README.md "$OUT/trial"
+exec "$BIN/suite" -quick -publish "$OUT/run.json" -out "$OUT/trial"

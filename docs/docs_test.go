@@ -184,6 +184,10 @@ func TestGuideIsWhole(t *testing.T) {
 		if pagesByFile[file] == nil {
 			t.Errorf("%s is not in the list of pages", file)
 		}
+		link := "(" + strings.TrimPrefix(file, "docs/") + ")"
+		if !slices.Contains(divided, pagesByFile[file]) && !strings.Contains(textOf(t, "docs/README.md"), link) {
+			t.Errorf("%s is not in docs/README.md", file)
+		}
 	}
 	for _, name := range Names() {
 		a := Page(name)

@@ -10,7 +10,7 @@ import (
 
 // A figure that is copied goes stale. Measurements stand on two generated pages, with their method and date:
 // BENCHMARKS.md and bench/features.md, which are of the same run. Other pages link to them, and only the README's
-// headline repeats some, which bench/publish.sh writes too.
+// table repeats some, which bench/publish.sh writes too.
 
 // measurement matches what only a benchmark can tell: rates, fine-grained times and sizes, and ratios of speed.
 var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99)[^ ]* \d|` +
@@ -24,9 +24,6 @@ func TestMeasurementsStayInBenchmarks(t *testing.T) {
 	benchmarks := withUnits(textOf(t, "BENCHMARKS.md") + textOf(t, "bench/features.md"))
 	for _, file := range append(markdownFiles(t), "docs/openapi.yaml") {
 		text := withoutCode(textOf(t, file))
-		if file == "README.md" {
-			text = strings.Replace(text, headline(t), "", 1)
-		}
 		if file == "BENCHMARKS.md" {
 			continue
 		}
@@ -53,7 +50,7 @@ func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
 }
 
 // bareNumber matches a cell with a number, and perhaps its spread.
-var bareNumber = regexp.MustCompile(`^ ([\d,.]+)[↑↓]? (\(.+\) )?$`)
+var bareNumber = regexp.MustCompile(`^ ([\d,.]+) (\(.+\) )?$`)
 
 // withUnits gives the bare numbers of a table the unit of its first heading, if that ends in ", ms".
 func withUnits(page string) string {
@@ -85,13 +82,6 @@ func strayFigures(text, benchmarks string) []string {
 		}
 	}
 	return found
-}
-
-// headline is what the README says before its first section.
-func headline(t *testing.T) string {
-	t.Helper()
-	text, _, _ := strings.Cut(withoutCode(textOf(t, "README.md")), "\n## ")
-	return text
 }
 
 func TestPlantedFiguresAreFound(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package chart draws latencies as SVG: whole distributions, or some percentiles with their spread.
+// Package chart draws latencies as SVG: whole distributions, or p50 and p99 against throughput.
 //
 // A distribution's horizontal axis counts nines: 90 %, 99 %, 99.9 % … are equally far apart, since each step leaves a
 // tenth of the requests of the one before. Times are usually logarithmic too, because servers differ by factors.
@@ -94,7 +94,7 @@ func (c *chart) svg() string {
 	c.grid(&b)
 	for i, l := range c.lines {
 		c.draw(&b, l, colours[i])
-		c.legend(&b, i, l.Name)
+		legend(&b, i, l.Name)
 	}
 	b.WriteString("</svg>\n")
 	return b.String()
@@ -132,7 +132,7 @@ func (c *chart) draw(b *strings.Builder, l Line, colour string) {
 }
 
 // legend is the name below the picture.
-func (c *chart) legend(b *strings.Builder, index int, name string) {
+func legend(b *strings.Builder, index int, name string) {
 	x := float64(left + legendColumn*(index%legendColumns))
 	y := float64(height - 32 + 20*(index/legendColumns))
 	bar(b, colours[index], x, x+22, y-4)

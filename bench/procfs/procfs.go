@@ -72,6 +72,12 @@ func DiskBytes(pid int) (read, written int64) {
 	return parseField(text, "read_bytes:"), parseField(text, "write_bytes:")
 }
 
+// OwnIO returns the bytes that this process has read and written, those of sockets included.
+func OwnIO() (read, written int64) {
+	text, _ := os.ReadFile("/proc/self/io")
+	return parseField(text, "rchar:"), parseField(text, "wchar:")
+}
+
 // Switches adds up how often the living threads have left a core, of their own accord or not.
 func Switches(pid int) (sum int64) {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
@@ -86,7 +92,7 @@ func Switches(pid int) (sum int64) {
 func parseKiB(text []byte, name string) int64 { return parseField(text, name) << 10 }
 
 func parseField(text []byte, name string) int64 {
-	_, after, ok := strings.Cut(string(text), "\n"+name)
+	_, after, ok := strings.Cut("\n"+string(text), "\n"+name)
 	fields := strings.Fields(after)
 	if !ok || len(fields) == 0 {
 		return 0

@@ -31,6 +31,12 @@ func parseMachineTicks(text string) (t machineTicks) {
 	return t
 }
 
+// WatchSteal returns a function that tells what percentage of the cores' time the host has taken since this call.
+func WatchSteal() func() float64 {
+	before := readMachineTicks()
+	return func() float64 { return readMachineTicks().stolenPercentSince(before) }
+}
+
 func (t machineTicks) stolenPercentSince(before machineTicks) float64 {
 	return 100 * float64(t.stolen-before.stolen) / float64(max(t.all-before.all, 1))
 }

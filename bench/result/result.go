@@ -37,13 +37,16 @@ type Result struct {
 	Latency Percentiles  `json:"latency"`
 	SendLag *Percentiles `json:"send_lag,omitempty"`
 
-	Delivery *Delivery `json:"delivery,omitempty"` // only if there was a consumer
+	Delivery *Percentiles `json:"delivery,omitempty"` // until a consumer had the messages
 
 	// DiskWrites are those of the busiest device, where each node has its own.
 	DiskWrites int64 `json:"disk_writes,omitempty"`
 
 	// StolenPercent is the share of all cores' time for which the host paused this virtual machine.
 	StolenPercent float64 `json:"stolen_percent,omitempty"`
+	Repeats       int     `json:"repeats,omitempty"` // of the measurement, because of that
+
+	CompilerS float64 `json:"compiler_s,omitempty"` // the part of a JVM's CPU time that its JIT compilers took
 
 	ClientCPU CPU     `json:"client_cpu"`
 	Server    *Server `json:"server,omitempty"`

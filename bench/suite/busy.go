@@ -3,10 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -105,61 +103,4 @@ func (l *lab) besideLoads(others []cell, measure func() error) error {
 		err = errors.Join(err, <-ended)
 	}
 	return err
-}
-
-// noteHousekeeping keeps what a server's tasks do until end is called.
-func noteHousekeeping(l *lab, partName, server string) (end func()) {
-	return l.noteIncrease(partName, func() map[string]float64 { return housekeepingCounts(l, server) })
-}
-
-// housekeepingCounts adds up the bytes of the nodes' messages, those that their tasks have moved, and the scans of
-// compaction, which moves none if it finds its messages in memory.
-func housekeepingCounts(l *lab, server string) map[string]float64 {
-	counts, nodes := map[string]float64{}, float64(len(l.addrs(server)))
-	for _, addr := range l.addrs(server) {
-		metrics, _ := scrape(addr) // a task without a figure counts as idle, and the page says so
-		counts[" scans"] += metrics["ayder_cleaner_scans_total"]
-		counts[" message bytes"] += metrics["ayder_appended_bytes_total"] * nodes // only the leader counts them
-		for name, count := range metrics {
-			if task, ok := strings.CutPrefix(name, `ayder_housekeeping_bytes_total{task="`); ok {
-				counts[" task "+strings.TrimSuffix(task, `"}`)] += count
-			}
-		}
-	}
-	return counts
-}
-
-// idleTasks names the housekeeping that was switched on, but found nothing to do during a part.
-func idleTasks(l *lab, partName string) (idle []string) {
-	moved := func(task string) float64 { return l.median(partName + " task " + task) }
-	if moved("delete")+moved("rewrite") == 0 {
-		idle = append(idle, "retention")
-	}
-	if l.median(partName+" scans") == 0 {
-		idle = append(idle, "compaction")
-	}
-	for _, task := range []string{"compression", "backup"} {
-		if moved(task) == 0 {
-			idle = append(idle, task)
-		}
-	}
-	return idle
-}
-
-func reportMovedBytes(l *lab, b *strings.Builder, partName string) {
-	var tasks []string
-	moved := 0.0
-	for _, name := range slices.Sorted(maps.Keys(l.facts)) {
-		if task, ok := strings.CutPrefix(name, partName+" task "); ok {
-			tasks = append(tasks, fmt.Sprintf("%s %.0f", task, l.median(name)/mib))
-			moved += l.median(name)
-		}
-	}
-	if len(tasks) > 0 {
-		fmt.Fprintf(b, "MiB that housekeeping read, wrote or freed on all nodes: %s. ", strings.Join(tasks, ", "))
-		fmt.Fprintf(b, "Scans of the compacted topic: %.0f.\n\n", l.median(partName+" scans"))
-	}
-	if sent := l.median(partName + " message bytes"); sent > 0 {
-		fmt.Fprintf(b, "For each byte of messages, it moved %.2f.\n\n", moved/sent)
-	}
 }

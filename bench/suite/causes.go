@@ -28,11 +28,7 @@ func slowCauses(l *lab, server string) map[string]float64 {
 				Count float64
 			}
 		}
-		var r testkit.Response
-		err := l.at(nearClient).do(func() (err error) {
-			r, err = testkit.Ask(addr, "GET", "/admin/slow", nil)
-			return err
-		})
+		r, err := testkit.Ask(addr, "GET", "/admin/slow", nil)
 		if err != nil || r.JSON(&log) != nil {
 			continue
 		}

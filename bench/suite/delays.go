@@ -4,35 +4,22 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"time"
 
-	"ayder/bench/procfs"
 	"ayder/bench/result"
 	"ayder/test/testkit"
 )
 
 // The facts that tell what a part's lines and disks took, measured before any server runs.
 const (
-	clientTripFact   = " client's round trip ms"
-	nodeTripFact     = " nodes' round trip ms"
-	syncedWriteFact  = " synced write ms"
-	appendFact       = " append ms"
-	appendWritesFact = " disk writes of an append"
+	clientTripFact  = " client's round trip ms"
+	nodeTripFact    = " nodes' round trip ms"
+	syncedWriteFact = " synced write ms"
 )
 
-// delays are in ms, and 0 where there are none or the run has not measured them.
-type delays struct{ ClientTrip, NodeTrip, SyncedWrite float64 }
-
-// Least is the formula of docs/guide/machines.md. No producer, and no consumer, of a synced message can wait less.
-func (d delays) Least() float64 { return d.ClientTrip + d.NodeTrip + d.SyncedWrite }
-
-func (d delivery) delays(l *lab) delays {
-	return delays{
-		l.median(d.part + " " + d.load + clientTripFact), l.median(d.part + nodeTripFact),
-		l.median(d.part + syncedWriteFact),
-	}
+// lowerBoundMs is the formula of docs/guide/machines.md.
+func (d delivery) lowerBoundMs(l *lab) float64 {
+	return l.median(d.part+" "+d.load+clientTripFact) + l.median(d.part+nodeTripFact) + l.median(d.part+syncedWriteFact)
 }
 
 // measureDelays times the disk under dir, and the way of each delivery's clients.
@@ -70,45 +57,24 @@ func (l *lab) measureRoundTrip(fact string, from, to netHost) error {
 			return err
 		}
 		defer c.Close()
-		_, err = l.timeRepeatedly(fact, func() error {
+		return l.timeRepeatedly(fact, func() error {
 			_, sendErr := c.Write([]byte{0})
 			_, err := c.Read([]byte{0})
 			return errors.Join(sendErr, err)
 		})
-		return err
 	})
-}
-
-// measureAppends times a write that makes its file longer, for which a sync also has to write the journal.
-func measureAppends(l *lab, part, dir string) error {
-	f, err := os.Create(filepath.Join(dir, "appends"))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	before, beforeErr := procfs.DeviceWrites(dir)
-	appends, err := l.timeRepeatedly(part+appendFact, func() error {
-		_, err := f.Write(make([]byte, kib))
-		return errors.Join(err, f.Sync())
-	})
-	after, afterErr := procfs.DeviceWrites(dir)
-	if err := errors.Join(beforeErr, err, afterErr); err != nil {
-		return err
-	}
-	l.fact(part+appendWritesFact, float64(after-before)/float64(appends))
-	return nil
 }
 
 // timeRepeatedly calls f for the length of a measurement, and keeps its median time as a fact.
-func (l *lab) timeRepeatedly(fact string, f func() error) (calls int, err error) {
+func (l *lab) timeRepeatedly(fact string, f func() error) error {
 	var took []float64
 	for end := time.Now().Add(l.duration); len(took) == 0 || time.Now().Before(end); {
 		begin := time.Now()
 		if err := f(); err != nil {
-			return 0, err
+			return err
 		}
 		took = append(took, 1000*time.Since(begin).Seconds())
 	}
 	l.fact(fact, result.Median(took))
-	return len(took), nil
+	return nil
 }

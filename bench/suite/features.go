@@ -9,7 +9,7 @@ import (
 const featuresHead = "# Figures of single features\n\n%s.\n\n" +
 	"All sections are of this one run. " +
 	"The client and all servers share the machine, and writes are synced unless a row says otherwise. " +
-	"[Benchmarks](../BENCHMARKS.md) has delivery and throughput, and [the guide](../docs/guide/benchmarks.md) has " +
+	"[Benchmarks](../BENCHMARKS.md) has latency and throughput, and [the guide](../docs/guide/benchmarks.md) has " +
 	"the method. `bench/publish.sh` writes this page.\n\n"
 
 func isFeature(part string) bool { return slices.Contains(namesOf(featurePlan), part) }
@@ -34,6 +34,9 @@ func (r *record) writeFeature(b *strings.Builder, name string) {
 	if !measured.hasFigures() {
 		b.WriteString("This was **not measured**.\n\n")
 		return
+	}
+	if measured.Stolen > stealPercentMax {
+		fmt.Fprintf(b, "The host **disturbed** this part: it took %.0f%% of the cores' time.\n\n", measured.Stolen)
 	}
 	b.WriteString(p.about + "\n\n")
 	p.report(r.figures(), b)

@@ -38,6 +38,8 @@ type lab struct {
 	runs    []sample
 	facts   result.Facts
 	printed map[string]string // the tables of the tools, by part
+
+	repeated time.Duration // spent on repeating disturbed measurements
 }
 
 // sample is one measurement, as it is kept in run.json.
@@ -274,13 +276,16 @@ func (l *lab) interleave(partName string, cells []cell) error {
 
 // measureAndRecord measures one cell and keeps the result.
 func (l *lab) measureAndRecord(partName string, c cell, round int) error {
-	r, err := l.measure(c)
+	r, err := l.undisturbed(partName, func() (*result.Result, error) {
+		r, err := l.measure(c)
+		time.Sleep(l.pause)
+		return r, errors.Join(err, l.syncIfUnsynced(c.server))
+	})
 	if err != nil {
 		return fmt.Errorf("%s, %s: %w", c.server, c.load, err)
 	}
 	l.addSample(partName, c, round, r)
-	time.Sleep(l.pause)
-	return l.syncIfUnsynced(c.server)
+	return nil
 }
 
 func (l *lab) syncIfUnsynced(server string) error {
@@ -292,8 +297,9 @@ func (l *lab) syncIfUnsynced(server string) error {
 
 func (l *lab) addSample(partName string, c cell, round int, r *result.Result) {
 	l.runs = append(l.runs, sample{partName, c.server, c.load, round, r})
-	fmt.Fprintf(l.log, "round %d  %-14s %-18s %9.0f/s  p50 %s  p99 %s  errors %d\n", round+1, c.server, c.load,
-		r.RequestsPerS, result.FormatMicros(r.Latency.P50), result.FormatMicros(r.Latency.P99), r.ErrorCount())
+	fmt.Fprintf(l.log, "round %d  %-14s %-18s %9.0f/s  p50 %s  p99 %s  errors %d  steal %.1f %%\n",
+		round+1, c.server, c.load, r.RequestsPerS,
+		result.FormatMicros(r.Latency.P50), result.FormatMicros(r.Latency.P99), r.ErrorCount(), r.StolenPercent)
 }
 
 // measure runs the cell's client once.

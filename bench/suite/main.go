@@ -14,12 +14,13 @@
 //	fetch.go    a third, for Kafka's fetch
 //	machine.go  the limit of the disk
 //	busy.go     a server with every kind of housekeeping; causes.go reads its slow log
-//	summary.go  medians
+//	traffic.go  the servers that get realistic traffic
+//	summary.go  medians; disturbed.go repeats what the host has disturbed
 //	part_*.go   what each part measures, and its tables in the report
 //	libraries/  the programs in Python and JavaScript that the part libraries runs
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone
-//	peers.go    the other systems in the page's table of throughput; delivery_table.go has its first tables
+//	peers.go    its tables of other systems' single writes; losses.go finds where they are better
 //	features.go bench/features.md, from the same run.json
 //	publish.go  puts a run into the repository
 //	markdown.go tables
@@ -67,7 +68,9 @@ type settings struct {
 	out      string
 	messages int64 // of the restart part
 
-	calm time.Duration // files at rest for so long before a cluster is measured
+	quick     bool          // a trial of the suite, whose figures mean nothing
+	repeatFor time.Duration // for all repeats of disturbed measurements
+	calm      time.Duration // files at rest for so long before a cluster is measured
 
 	kills     int      // of the part pauses
 	nodeFlags []string // of every node of a cluster of ayder, and of builds
@@ -96,10 +99,12 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of keys, topics, jobs and records by this")
 	f.StringVar(&s.publish, "publish", "", "measure nothing, and publish this run.json `file` in the repository -out")
-	f.StringVar(&s.tools, "tools", "", "`directory` with delivery, scale, queues, links, kafka-clients and libraries")
+	f.StringVar(&s.tools, "tools", "", "`directory` with the other programs that bench/run.sh builds")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
+	f.DurationVar(&s.repeatFor, "repeat-for", 3*time.Minute, "time for repeating what the host has disturbed")
+	f.BoolVar(&s.quick, "quick", false, "mark the run as a trial; with -publish, accept such a run")
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
 	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart part")
@@ -117,6 +122,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
+	*names = strings.ReplaceAll(*names, "clients", shapesPart) // its former name
 	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
 	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
@@ -158,7 +164,7 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 		return err
 	}
 	if s.publish != "" {
-		return publish(s.publish, s.out, log)
+		return publish(s.publish, s.out, s.quick, log)
 	}
 	l, err := newLab(ctx, s, log)
 	if err != nil {

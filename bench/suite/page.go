@@ -34,32 +34,31 @@ func versionOf(description string) string {
 // render writes the page. A figure that was not measured is 0 on its way through the template, and a dash in the end.
 func (r record) render(w io.Writer) error {
 	l := r.figures()
+	text := func(report func(*lab, *strings.Builder)) string {
+		var b strings.Builder
+		report(l, &b)
+		return strings.TrimSpace(b.String())
+	}
+	durations := map[string]float64{httpPart: httpDurations, loadPart: loadDurations, shapesPart: shapesDurations}
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"ayder":     func() string { return versionOf(r.Host["ayder"]) },
-		"commit":    r.commit,
-		"version":   func(program string) string { return versionPattern.FindString(r.Host[program]) },
-		"programs":  r.programs,
-		"minutes":   r.minutes,
-		"current":   l.current,
-		"list":      func(items ...string) []string { return items },
-		"problems":  r.problems,
-		"tables":    func() []deliveryTable { return deliveryTables(l) },
-		"emulation": func() any { return emulation },
-		"rates":     func() string { return ratesTable(l) },
-		"peers":     func(nodes string) []peer { return measuredPeers(l, nodes) },
-		"percent":   func(p peer, load string) string { return p.percentText(l, load) },
-		"faster":    func(nodes string) string { return fasterPeers(l, nodes) },
-		"libraries": func(load string) string { return fasterLibraries(l, load) },
-		"slower":    slower,
-		"fact":      l.median,
-		"most":      l.most,
-		"times":     func(name string) int { return len(l.facts[name]) },
-		"rate":      func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
-		"mb":        func(part, server, load string) float64 { return l.find(part, server, load).mbPerS },
-		"p50":       func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
-		"n":         number,
-		"ms":        func(micros float64) string { return number(micros / 1000) },
-		"k":         func(v float64) string { return withUnit(number(v/1000), " k") },
+		"origin":       r.origin,
+		"version":      func(of string) string { return cmp.Or(versionPattern.FindString(r.Host[of]), missing) },
+		"minutes":      r.minutes,
+		"seconds":      func(of string) string { return fmt.Sprintf("%.4g", durations[of]*r.Parts[of].DurationS) },
+		"problems":     r.problems,
+		"report":       func(name string) string { p, _ := findPart(name); return text(p.report) },
+		"peers":        func() string { return text(reportPeers) },
+		"losses":       func() string { return text(reportLosses) },
+		"disturbances": func() string { return text(r.disturbanceTable) },
+		"emulation":    func() any { return emulation },
+		"stealMax":     func() int { return stealPercentMax },
+		"compilingMax": func() int { return compilingPercentMax },
+		"clients":      func() []string { return pausesClients },
+		"pause":        func(fault, client string) string { return number(l.median(pauseFact(fault, client))) },
+		"fsync":        func() string { return millis(l.find("produce", disk, diskLoad).latency.P50) },
+		"most":         l.most,
+		"times":        func(name string) int { return len(l.facts[name]) },
+		"n":            number,
 	}).Parse(pageTemplate)
 	if err != nil {
 		return err
@@ -79,6 +78,8 @@ func number(v float64) string {
 	}
 	return whole(v)
 }
+
+func millis(micros float64) string { return number(micros / 1000) }
 
 // whole shows no fraction.
 func whole(v float64) string {
@@ -116,53 +117,22 @@ func (r record) minutes() (all float64) {
 	return all
 }
 
-// programs names the other servers that were measured, with their versions.
-func (r record) programs() string {
-	l := r.figures()
-	var list []string
-	for _, p := range [][2]string{
-		{"Redis", r.Host["redis"]},
-		{"NATS", r.Host["nats"]},
-		{"Kafka", r.Host["kafka"]},
-		{"Iggy", l.printed["iggy"]},
-	} {
-		isOfIt := func(s sample) bool { return strings.HasPrefix(s.Server, strings.ToLower(p[0])) }
-		if slices.ContainsFunc(l.runs, isOfIt) {
-			list = append(list, strings.TrimSpace(p[0]+" "+versionPattern.FindString(p[1])))
-		}
-	}
-	return strings.Join(list, ", ")
-}
-
-const coldJVM = "Kafka's JVM was **not fully warm**, so it can do better."
-
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
-	l := r.figures()
-	var cold []string
 	for _, name := range namesOf(pagePlan) {
 		p := r.Parts[name]
-		if !l.warm(name) {
-			cold = append(cold, "`"+name+"`")
-		}
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
 		}
 		failed := map[string]int64{}
 		for _, run := range p.Runs {
 			if n := run.Result.ErrorCount(); n > 0 {
-				failed[strings.Replace(run.Server, l.current(), "Ayder", 1)] += n
+				failed[run.Server] += n
 			}
 		}
 		for _, server := range slices.Sorted(maps.Keys(failed)) {
 			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.", name, failed[server], server))
 		}
 	}
-	if len(cold) > 0 {
-		list = append(list, "In the rounds of "+inWords(cold)+", "+coldJVM)
-	}
 	return list
 }
-
-// slower compares two rates. It takes for a tie what the tables round to a ratio of 1.00.
-func slower(ours, theirs float64) bool { return ratio(theirs, ours) >= 1.005 }

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/bench/result"
+	"ayder/test/testkit"
 )
 
 // pageOf returns the page, followed by the report.
@@ -22,7 +24,7 @@ func pageOf(t *testing.T, r *record) string {
 	return b.String()
 }
 
-// madeUpRun has every part, and figures for the page. Only the floor, and Kafka's fetch, are faster than Ayder.
+// madeUpRun has every part, and figures for the page.
 func madeUpRun() *record {
 	const server = "ayder 0.4.0 (0123456789012345678901234567890123456789)"
 	r := &record{Date: "2001-02-03", Parts: map[string]partRecord{}, Host: map[string]string{
@@ -30,30 +32,21 @@ func madeUpRun() *record {
 		"file system": "ext4", "redis": "v=7.0.15", "nats": "v2.15.2", "kafka": "4.4.0",
 	}}
 	l := &lab{log: io.Discard, facts: result.Facts{}}
-	addMadeUpDeliveries(l)
-	add := func(part, server, load string, rate float64) {
-		l.addSample(part, cell{server: server, load: load}, 0, &result.Result{MessagesPerS: rate, MessageBytes: kib})
+	add := func(part, server, load string, rate, micros float64) {
+		l.addSample(part, cell{server: server, load: load}, 0, &result.Result{
+			Requests: 1e6, Messages: 1e6, MessageBytes: 100, ElapsedS: 10, BytesSent: 25e6,
+			RequestsPerS: rate, MessagesPerS: rate, Latency: result.Percentiles{Count: 1, P50: micros, P99: 9000},
+			Server: &result.Server{CPU: result.CPU{PerMillionS: 8}},
+		})
 	}
-	for _, p := range allPeers {
-		ours := map[string]string{"one": uring, "three": threePlain}[p.Nodes]
-		share := 0.5
-		if p.Name == "the floor" {
-			share = 1.2
-		}
-		for i, load := range []string{"1", "64", "400", smallBatches} {
-			rate := []float64{4000, 60_000, 80_000, 1e6}[i]
-			if p.part != "iggy" {
-				add(p.part, ours, load, rate)
-				add(p.part, p.server, load+p.suffix, rate*share)
-			}
-		}
+	add(httpPart, threePlain, flatOut, 60_000, 6000)
+	for server, rate := range map[string]float64{uring: 1000, floor: 1200, redis: 1050, nats: 500} {
+		add("produce", server, "64", rate, 0)
 	}
-	for _, load := range []string{batchesLoad, fetchLoad, perfLoad} {
-		add("batches", "ayder A", load, 400_000)
+	for system, micros := range map[string]float64{ayderNative: 2000, ayderFranz: 6000, kafkaFranz: 4000} {
+		add(loadPart, system, offered(headlineRate), headlineRate, micros)
+		add(shapesPart, system, shapes[0].name, 20_000, micros)
 	}
-	add("batches", kafka, fetchLoad, 500_000)
-	add("writes", "ayder A", largeLoad, 250_000)
-	l.fact("writes"+diskWrites, 274)
 	for _, client := range pausesClients {
 		l.fact(pauseFact("kill", client), 212)
 		l.fact(pauseFact("cut", client), 1205)
@@ -84,27 +77,13 @@ func TestPageOfAWholeRun(t *testing.T) {
 	}
 	page := string(files[pageFile])
 	checkText(t, page, true,
-		"- On three nodes, throughput is higher with the floor (1, 64 and 400 connections, batches).",
-		"took 40 minutes",
-		"| Redis | 50 % (50–50) |",
-		"- Kafka serves fetches faster.", "a node lacked afterwards: 0.", "Ayder 0.4.0 (01234567)")
-	checkText(t, page, false, "| Iggy", "our library", "not fully warm", "no work", "not kept", "large batches",
-		"wrk")
+		"| flat out | 60,000 | 6.0 | 9.0 |", "took 28 minutes", "a node lacked afterwards: 0.",
+		"Ayder 0.4.0 (01234567)", "| 20,000/s | Ayder, Go library | 20,000 | 8.0 | – | – | 0.25 |",
+		"--- |\n| single writes, one node | minimal C server | 64 connections (1.2×) |\n"+
+			"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |\n\n")
 	if words := len(strings.Fields(regexp.MustCompile(`(?m)^\|.*`).ReplaceAllString(page, ""))); words > 1050 {
 		t.Errorf("the page has %d words beside its tables; move some to the report", words)
 	}
-}
-
-func TestPageShowsSlowerLibraries(t *testing.T) {
-	consumes := func(name string, rate float64) sample {
-		return sample{librariesPart, name, "consume", 0, &result.Result{MessagesPerS: rate}}
-	}
-	text := pageOf(t, &record{Parts: map[string]partRecord{librariesPart: {Runs: []sample{
-		consumes("Python, ayder", 10), consumes("Python, nats.py", 20),
-		consumes("Node, ayder", 50), consumes("Node, kafkajs", 40),
-	}}}})
-	checkText(t, text, true, "- Consuming small batches is faster with nats.py in Python than with [our library]")
-	checkText(t, text, false, "Producing is", "a backlog")
 }
 
 func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
@@ -118,7 +97,7 @@ func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 			reads("Node, ayder", 30), reads("Node, kafkajs", 10), reads("Node, nats.js", 30.1),
 		},
 	}}}
-	checkText(t, pageOf(t, r), true, "- Consuming a backlog is faster with franz-go in Go than with")
+	checkText(t, pageOf(t, r), true, "| Go, franz-go | backlog (2.0×) |\n\n")
 	checkText(t, r.figures().report(), true,
 		"| Go, nats.go | 50 | – | – | 2.00 |", "| Go, franz-go | 200 | – | – | 0.50 |",
 		"| Python, nats.py | – | – | – | – |", "| Node, nats.js | 30 | – | – | 1.00 |",
@@ -127,51 +106,62 @@ func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
-	for _, claim := range []string{"NaN", "Inf", "<no value>", "is higher", "es faster", "## Delivery"} {
+	for _, claim := range []string{"NaN", "Inf", "<no value>", "×)", "† |"} {
 		if strings.Contains(text, claim) {
 			t.Errorf("%q in\n%s", claim, text)
 		}
 	}
 }
 
-func TestPageShowsLosses(t *testing.T) {
-	run := func(part, server, load string, rate float64, errs map[string]int64) sample {
-		return sample{part, server, load, 0, &result.Result{RequestsPerS: rate, MessagesPerS: rate, Errors: errs}}
+func TestPageShowsDoubtfulFigures(t *testing.T) {
+	r := madeUpRun()
+	http := r.Parts[httpPart].Runs[0].Result
+	http.StolenPercent, http.Repeats = 50, 2
+	http.Errors = map[string]int64{"503": 7}
+	r.figures().results(loadPart, kafkaFranz, offered(headlineRate))[0].CompilerS = 5
+	r.figures().results(shapesPart, kafkaFranz, shapes[0].name)[0].CompilerS = 4
+	checkText(t, pageOf(t, r), true,
+		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed**",
+		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
+	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {
+		t.Errorf("the chart has %d dots, want Ayder's four", dots)
 	}
-	r := &record{
-		Host: map[string]string{
-			"wrk": "4", "ayder": "ayder v0.3.0 (abc)", "ayder A": "`ayder`, ayder v0.3.0 (abc)",
-		},
-		Parts: map[string]partRecord{
-			"produce": {Runs: []sample{run("produce", uring, "64", 1000, nil)}},
-			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
-				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
-				run("kafka", kafka, "1"+kafkaDefaults, 150, nil), run("kafka", kafka, "64"+kafkaDefaults, 500, nil),
-			}},
-		},
-	}
-	text := pageOf(t, r)
-	for _, want := range []string{
-		"| unsynced Kafka | 150 % (150–150) | 50 % (50–50) | – | – |", "7 requests to ayder uring **failed**",
-		"higher with unsynced Kafka (1 connection).", "`kafka`, Kafka's JVM was **not fully warm**",
+}
+
+func TestOnlyStealTimeSelectsAnAttempt(t *testing.T) {
+	for _, c := range []struct {
+		repeatFor time.Duration
+		steal     []float64 // of each attempt that must be made
+		kept      int64
+	}{
+		{time.Hour, []float64{1}, 1},
+		{time.Hour, []float64{20, 1}, 2},
+		{time.Hour, []float64{30, 20, 40}, 2},
+		{0, []float64{20}, 1},
 	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
+		l, made := &lab{log: io.Discard, settings: settings{repeatFor: c.repeatFor}}, int64(0)
+		r, err := l.undisturbed(httpPart, func() (*result.Result, error) {
+			made++
+			return &result.Result{Requests: made, StolenPercent: c.steal[made-1], Errors: map[string]int64{"": 1}}, nil
+		})
+		if err != nil || r.Requests != c.kept || r.Repeats != len(c.steal)-1 || r.ErrorCount() != made {
+			t.Errorf("%+v: kept %+v, %v", c, r, err)
 		}
 	}
 }
 
-func TestThroughputIsComparedInTheSameRound(t *testing.T) {
-	l := &lab{log: io.Discard}
-	rates := map[string][]float64{threePlain: {300, 100, 1000, 10}, natsR3: {0, 50, 400, 9}} // 0: it has failed
-	for server, rounds := range rates {
-		for round, rate := range rounds {
-			if rate > 0 {
-				l.addSample("cluster", cell{server: server, load: "64"}, round, &result.Result{MessagesPerS: rate})
+func TestThePublishedLatencyFollowsTheFormula(t *testing.T) {
+	const workMaxMs = 4 // On two cores that nodes, clients and emulators share, CPU time adds about half of this.
+	r, err := readRecord("../results/" + recordFile)
+	testkit.Must(t, err)
+	for _, d := range []delivery{threeZones, distantZones} {
+		s, least := d.find(r.figures(), threePlain), d.lowerBoundMs(r.figures())
+		for _, ms := range []float64{s.latency.P50 / 1000, s.delivery.P50 / 1000} {
+			if ms <= 0.9*least || ms > least+workMaxMs {
+				t.Errorf("%s: %.2f ms, where docs/guide/machines.md gives %.2f", d.name, ms, least)
 			}
 		}
 	}
-	checkText(t, measuredPeers(l, "three")[0].percentText(l, "64"), true, "50 % (40–90)")
 }
 
 func TestNumber(t *testing.T) {

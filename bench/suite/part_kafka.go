@@ -98,8 +98,8 @@ func withKafka(l *lab, server string, use func() error) error {
 }
 
 // writeDirtyPages keeps one server's unsynced writes out of the next one's measurement.
-func (l *lab) writeDirtyPages() error {
-	args := []string{"-f", l.work}
+func (l *lab) writeDirtyPages(otherDirs ...string) error {
+	args := append([]string{"-f", l.work}, otherDirs...)
 	for _, g := range l.groups {
 		args = append(args, g.disks...)
 	}

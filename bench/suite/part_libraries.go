@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,13 +20,13 @@ const (
 	librariesBatch = 100
 	// librariesMax ends a program that waits for a message which never comes.
 	librariesMax = 5 * time.Minute
-	// librariesWarmupMax bounds each of the two times that Kafka warms up: for the batches, and for the backlog.
+	// librariesWarmupMax bounds the time in which Kafka warms up for the backlog.
 	librariesWarmupMax = time.Minute
 )
 
 const librariesAbout = "One program writes 64-byte messages to one partition, and waits until each batch of 100 is " +
 	"synced. It then reads them in a group, checks that each comes once and in order, and waits for a commit after " +
-	"every 100. Kafka syncs each request and each commit. NATS has `sync_interval: always`, but confirms an " +
+	"every 100. NATS has `sync_interval: always`, but confirms an " +
 	"acknowledgement before it is on disk. Its messages are published all at once, or as an atomic batch. All " +
 	"clients but nats.py fetch ahead. CPU is the program's µs for a message."
 
@@ -58,36 +57,27 @@ var (
 		{"Python, ayder", "load.py", "ayder", uring, librariesBatch},
 		{"Python, nats.py", "load.py", "nats", nats, librariesBatch},
 		{"Python, nats.py, atomic", "load.py", "nats-atomic", nats, librariesBatch},
-		{"Python, confluent-kafka", "load.py", "kafka", kafkaSyncing, librariesBatch},
 		{"Node, ayder", "load.mjs", "ayder", uring, librariesBatch},
 		{"Node, nats.js", "load.mjs", "nats", nats, librariesBatch},
 		{"Node, nats.js, atomic", "load.mjs", "nats-atomic", nats, librariesBatch},
-		{"Node, kafkajs", "load.mjs", "kafka", kafkaSyncing, librariesBatch},
 	}
 )
 
+// runLibraries leaves Kafka out of the small batches. There the server's latency decides, and so few requests do not
+// warm up a JVM.
 func runLibraries(l *lab) error {
-	fresh := func(round int) error {
-		return errors.Join(
-			l.withFresh(uring, func() error { return l.runLibrariesOn(uring, round) }),
-			l.withFresh(nats, func() error { return l.runLibrariesOn(nats, round) }),
-		)
-	}
-	all := func() error {
-		if err := l.libraryRounds(librariesPart, l.runLibrariesOn, fresh); err != nil {
-			return err
+	for round := range l.rounds {
+		for _, server := range []string{uring, nats} {
+			if err := l.withFresh(server, func() error { return l.runLibrariesOn(server, round) }); err != nil {
+				return err
+			}
 		}
-		return l.runBacklogs()
 	}
 	if l.kafka == "" {
-		return all()
+		return l.runBacklogs()
 	}
 	l.kafkaWarmup = min(l.kafkaWarmup, librariesWarmupMax)
-	return withKafka(l, kafkaSyncing, all)
-}
-
-func (l *lab) libraryRounds(facts string, on func(server string, round int) error, others func(round int) error) error {
-	return warmRounds(l, facts, kafkaSyncing, func(round int) error { return on(kafkaSyncing, round) }, others)
+	return withKafka(l, kafkaSyncing, l.runBacklogs)
 }
 
 // runLibrariesOn runs a server's loads, backwards in every other round.
@@ -167,26 +157,6 @@ func (f libraryFigure) result() *result.Result {
 	}
 }
 
-// fasterLibraries names the other clients that have a higher rate than ours of the same language.
-func fasterLibraries(l *lab, load string) string {
-	var names []string
-	ours, loads := 0.0, batchLoads
-	if load == backlogLoad {
-		loads = backlogReaders
-	}
-	for _, c := range loads {
-		rate := l.find(librariesPart, c.name, load).messagesPerS
-		words := strings.Split(c.name, ", ")
-		name := words[1] + " in " + words[0]
-		if c.server == uring {
-			ours = rate
-		} else if slower(ours, rate) && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return inWords(names)
-}
-
 func reportLibraries(l *lab, b *strings.Builder) {
 	find := func(c libraryLoad, load string) summary { return l.find(librariesPart, c.name, load) }
 	var rows [][]string
@@ -204,7 +174,6 @@ func reportLibraries(l *lab, b *strings.Builder) {
 		rows = append(rows, row)
 	}
 	table(b, []string{"in batches", "produced/s", "ayder ÷ it", "CPU", "consumed/s", "ayder ÷ it", "CPU"}, rows)
-	warmNote(l, b, librariesPart)
 
 	lone := find(loneProduce, "produce")
 	table(b, []string{"a lone, blocking produce", "µs", "CPU"},

@@ -60,7 +60,8 @@ func (l *lab) runBacklogs() error {
 	if err := errors.Join(l.writeDirtyPages(), l.awaitIdleFiles(l.dirs[uring])); err != nil {
 		return err
 	}
-	return l.libraryRounds(backlogFacts, l.readBacklog, func(round int) error {
+	theirs := func(round int) error { return l.readBacklog(kafkaSyncing, round) }
+	return warmRounds(l, backlogFacts, kafkaSyncing, theirs, func(round int) error {
 		return errors.Join(l.readBacklog(uring, round), l.readBacklog(nats, round))
 	})
 }

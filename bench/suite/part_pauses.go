@@ -61,13 +61,13 @@ func (l *lab) pausesCommand(a *netnsCluster, c *lineClient) []string {
 	case c.name == "ayder produce":
 		return []string{l.ayder, "produce", c.topic, "--server", servers, "--token", "dev", "--json-answer"}
 	case c.name == "Go":
-		return []string{filepath.Join(l.tools, "kafka-clients"), "go-lines", servers, c.topic}
+		return []string{filepath.Join(l.tools, "lines"), "go", servers, c.topic}
 	case c.name == "Python":
 		return script("python3", "lines.py")
 	case c.name == "TypeScript":
 		return script("node", "lines.mjs")
 	case c.name == "franz-go":
-		return []string{filepath.Join(l.tools, "kafka-clients"), "lines", brokers, c.topic}
+		return []string{filepath.Join(l.tools, "lines"), "franz-go", brokers, c.topic}
 	case l.kafka != "":
 		jars, source := filepath.Join(l.kafka, "*"), filepath.Join(l.work, "Lines.java")
 		return []string{"java", "-cp", jars, source, brokers, c.topic}

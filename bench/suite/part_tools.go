@@ -33,7 +33,6 @@ var toolAbouts = map[string]string{
 		"them.",
 	"links": "An edge's backlog of sensor readings goes to a centre, by a link or by a NATS leaf node. A proxy " +
 		"between them counts bytes and can add a round trip of 100 ms.",
-	"clients": "Records of 100 bytes through Ayder's Kafka port, beside its HTTP port and beside Kafka.",
 }
 
 func toolParts() (list []part) {
@@ -51,10 +50,6 @@ func toolParts() (list []part) {
 		{"links", "Links", "links", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-readings", 3_000_000/l.shrink, "-edges", 1000/l.shrink,
 				"-ayder", l.ayder, "-bench", l.bench, "-nats", l.nats)
-		}},
-		{"clients", "Kafka clients, one node", "kafka-clients", func(l *lab) []string {
-			return words("-rounds", l.rounds, "-d", l.duration, "-records", 1_000_000/l.shrink,
-				"-ayder", l.ayder, "-bench", l.bench, "-kafka", l.kafka)
 		}},
 	} {
 		list = append(list, part{t.part, t.title, toolAbouts[t.part], t.run, t.report})

@@ -19,9 +19,12 @@ type part struct {
 // parts lists all of them in the report's order.
 func parts() []part {
 	return slices.Concat([]part{
+		{httpPart, "Single HTTP writes", httpAbout, runHTTP, reportHTTP},
+		{loadPart, "Latency under load", loadAbout, runLoad, reportLoad},
+		{shapesPart, "Shapes of traffic", shapesAbout, runShapes, reportShapes},
 		{threeZones.part, "Delivery, three emulated zones", deliveryAbout, runZones, reportZones},
 		{overlap.part, "What overlapping commits cost", overlapAbout, runOverlap, overlap.report},
-		{oneNode.part, "Delivery, one node", deliveryAbout, runOneNode, reportOneNode},
+		{oneNode.part, "Delivery, one node", deliveryAbout, runOneNode, oneNode.report},
 		{"produce", "Synced produce", produceAbout, runProduce, reportProduce},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
 		{"backup", "Continuous backup", backupAbout, runBackup, reportBackup},
@@ -42,28 +45,22 @@ type step struct {
 
 // pagePlan measures BENCHMARKS.md.
 var pagePlan = []step{
-	{threeZones.part, 9},
-	{overlap.part, 3},
-	{oneNode.part, 9},
+	{httpPart, 1},
+	{loadPart, 1},
+	{shapesPart, 3},
+	{threeZones.part, 3},
 	{"produce", 3},
 	{"cluster", 3},
 	{"pauses", 1},
-	{"writes", 3},
-	{"writes3", 3},
-	{"batches", 3},
-	{"iggy", 3},
-	{"kafka", 3},
-	{"kafka3", 3},
 }
 
 // featurePlan has the sections of bench/features.md, in their order.
 var featurePlan = []step{
 	{librariesPart, 3},
-	{"clients", 3},
 	{"queues", 3},
 	{"push", 3},
 	{"links", 3},
-	{"backup", 4},
+	{"backup", 2},
 	{"restart", 3},
 	{"scale", 3},
 }
@@ -73,6 +70,7 @@ var releasePlan = slices.Concat(pagePlan, featurePlan)
 
 // plan gives parts their rounds.
 var plan = slices.Concat(releasePlan, []step{
+	{oneNode.part, 9},
 	{"compare", 5},
 	{"compare3", 5},
 	{"tails", 5},

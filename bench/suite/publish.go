@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -22,14 +23,14 @@ const (
 
 // publish puts a run into the repository at root, in place of all that the last one left. Nothing is written if the run
 // is refused.
-func publish(file, root string, log io.Writer) error {
+func publish(file, root string, quick bool, log io.Writer) error {
 	r, err := readRecord(file)
 	if err != nil {
 		return err
 	}
 	// The published run was complete by the plan of its day, and its pages can always be made again.
 	if contents(file) != contents(filepath.Join(root, resultsDir, recordFile)) {
-		if err := errors.Join(r.checkOneCommit(), r.checkComplete()); err != nil {
+		if err := errors.Join(r.checkOneCommit(), r.checkComplete(quick)); err != nil {
 			return err
 		}
 	}
@@ -76,15 +77,42 @@ func (r *record) checkOneCommit() error {
 }
 
 // checkComplete refuses a run that lacks a part, because nothing is ever filled up from another run.
-func (r *record) checkComplete() error {
-	lacking := slices.DeleteFunc(namesOf(releasePlan), func(name string) bool { return r.Parts[name].Rounds > 0 })
+// What a quick run has measured does not count.
+func (r *record) checkComplete(quick bool) error {
+	lacking := slices.DeleteFunc(namesOf(releasePlan), func(name string) bool {
+		return r.Parts[name].Rounds > 0 && r.Parts[name].Quick == quick
+	})
 	if len(lacking) > 0 {
 		return fmt.Errorf("the run lacks parts: measure PARTS=%q into the same OUT", strings.Join(lacking, " "))
 	}
-	if len(deliveryTables(r.figures())) < len(deliveries) {
-		return fmt.Errorf("the run lacks Ayder's deliveries, which the README quotes: %s says why", reportFile)
+	l := r.figures()
+	if l.find(httpPart, threePlain, flatOut).rounds == 0 || peakRate(l, ayderNative) == 0 {
+		return fmt.Errorf("the run lacks the figures that the README quotes: %s says why", reportFile)
 	}
 	return nil
+}
+
+// headlinePattern matches the README's table of figures.
+var headlinePattern = regexp.MustCompile(`(?m)^\| Benchmark \|.*\n(\|.*\n)*\n`)
+
+// renewHeadline returns the README with this run's table.
+func (r *record) renewHeadline(readme string) ([]byte, error) {
+	text := contents(readme)
+	if !headlinePattern.MatchString(text) {
+		return nil, fmt.Errorf("%s has no table that matches %s", readme, headlinePattern)
+	}
+	l := r.figures()
+	rows := [][]string{
+		l.find(httpPart, threePlain, flatOut).latencyRow("Single HTTP writes, three nodes, flat out"),
+		l.find(httpPart, threePlain, offered(headlineRate)).latencyRow("The same at a fixed rate"),
+	}
+	for _, system := range trafficSystems {
+		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow("End to end, fixed rate: "+system))
+	}
+	var b strings.Builder
+	table(&b, []string{"Benchmark", "Messages/s", "p50 ms", "p99 ms"}, rows)
+	text = headlinePattern.ReplaceAllLiteralString(text, strings.ReplaceAll(b.String(), "†", "(noisy host)"))
+	return []byte(text), nil
 }
 
 // publishedFiles are the record's files, by their paths in the repository.

@@ -10,7 +10,7 @@ import (
 	"ayder/test/testkit"
 )
 
-const oldReadme = "Before. On one node without delays, 1 (p99 1 ms). After."
+const oldReadme = "Before.\n\n| Benchmark |\n| old |\n\nAfter."
 
 // newRepository has only a README.
 func newRepository(t *testing.T) string {
@@ -58,16 +58,14 @@ func TestPublishReplacesTheWholePage(t *testing.T) {
 	root, r := newRepository(t), madeUpRun()
 	testkit.Must(t, publishRun(t, r, root))
 	files := publishedIn(t, root)
-	checkText(t, files[picturesDir+"/"+deliveryChartFile], true, "<svg")
+	checkText(t, files[picturesDir+"/"+loadChartFile], true, "<svg")
 	readme := files[readmeFile]
-	checkText(t, readme, true, "Before. In three emulated zones of a cloud, at 500 messages a second",
-		"network and disk take 0.50 ms. It is 1.2 ms with NATS, 3.6 ms with Kafka, ",
-		"\n  On one node without delays", "is 1.2 ms (p99 3.6 ms). After.")
+	checkText(t, readme, true, "Before.\n\n| Benchmark |", "flat out | 60,000 | 6.0 | 9.0 |", "| 4.0 | 9.0 |\n\nAfter.")
 	testkit.Must(t, os.WriteFile(filepath.Join(root, picturesDir, "old.svg"), []byte("<svg"), 0o644))
-	r.Parts["batches"] = partRecord{Rounds: 1}
+	r.Parts["produce"] = partRecord{Rounds: 1}
 	testkit.Must(t, publishRun(t, r, root))
 	files = publishedIn(t, root)
-	checkText(t, files[publishedPage], false, "fetch")
+	checkText(t, files[publishedPage], false, "1.2 k")
 	if files[readmeFile] != readme {
 		t.Errorf("the same waits have made\n%s\nof\n%s", files[readmeFile], readme)
 	}
@@ -79,12 +77,13 @@ func TestPublishReplacesTheWholePage(t *testing.T) {
 func TestPublishRefusesBeforeItWrites(t *testing.T) {
 	testkit.Slow(t)
 	for name, spoil := range map[string]func(*record){
-		"local changes":             func(r *record) { r.Host["ayder"] += "-dirty" },
-		"no commit":                 func(r *record) { r.Host["ayder"] = "ayder devel" },
-		"two builds":                func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
-		"a part of the page lacks":  func(r *record) { delete(r.Parts, "batches") },
-		"the zones have no figures": func(r *record) { r.Parts["zones"] = partRecord{Rounds: 1} },
-		"a feature lacks":           func(r *record) { delete(r.Parts, "push") },
+		"local changes":            func(r *record) { r.Host["ayder"] += "-dirty" },
+		"no commit":                func(r *record) { r.Host["ayder"] = "ayder devel" },
+		"two builds":               func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
+		"a part of the page lacks": func(r *record) { delete(r.Parts, "cluster") },
+		"no headline":              func(r *record) { r.Parts[loadPart] = partRecord{Rounds: 1} },
+		"a quick run":              func(r *record) { r.Parts["push"] = partRecord{Rounds: 1, Quick: true} },
+		"a feature lacks":          func(r *record) { delete(r.Parts, "push") },
 	} {
 		root, r := newRepository(t), madeUpRun()
 		spoil(r)

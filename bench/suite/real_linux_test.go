@@ -25,7 +25,7 @@ func TestRealCluster(t *testing.T) {
 	} else {
 		testkit.Must(t, network.Close())
 		names = append(names, "pauses")
-		build(t, "go", "build", "-C", "../kafka", "-buildvcs=false", "-o", bin+"/kafka-clients")
+		build(t, "go", "build", "-C", "../goclients/lines", "-buildvcs=false", "-o", bin+"/")
 	}
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"),
@@ -97,7 +97,7 @@ func deliveryLab(t *testing.T, rounds int) *lab {
 	testkit.LongOnly(t)
 	bin := t.TempDir()
 	build(t, "go", "build", "-o", bin+"/", "../ayder-bench", "../../cmd/ayder")
-	build(t, "go", "build", "-C", "../goclients/delivery", "-buildvcs=false", "-o", bin+"/")
+	build(t, "go", "build", "-C", "../goclients", "-buildvcs=false", "-o", bin+"/", "./delivery", "./shapes")
 	return testLab(t, settings{
 		ayder: bin + "/ayder", builds: []string{bin + "/ayder"}, bench: bin + "/ayder-bench", tools: bin,
 		zonesScript: "../cloud/zones.py", nodeFlags: testkit.SmallLog,
@@ -119,9 +119,18 @@ func TestRealDelivery(t *testing.T) {
 			t.Errorf("%s delivered %d messages in a quarter of a second, at %d a second", s.Server, got, oneNode.rate)
 		}
 	}
-	busy := l.current()
-	if want := []string{uring, floor, busy, busy, busy, busy, floor, uring}; !slices.Equal(order, want) {
+	if want := []string{uring, floor, floor, uring}; !slices.Equal(order, want) {
 		t.Errorf("the turns were %q, want %q", order, want)
+	}
+}
+
+// TestRealShapes relies on the load generator, which fails unless all messages arrive.
+func TestRealShapes(t *testing.T) {
+	l := deliveryLab(t, 1)
+	p, _ := findPart(shapesPart)
+	testkit.Must(t, l.runPart(p))
+	if len(l.runs) != 2*len(shapes) {
+		t.Errorf("%d measurements, want each shape with both clients", len(l.runs))
 	}
 }
 
@@ -135,19 +144,23 @@ func TestRealZones(t *testing.T) {
 	l := deliveryLab(t, 1)
 	rigs := t.TempDir()
 	t.Setenv("TMPDIR", rigs)
-	for _, name := range []string{threeZones.part, overlap.part} {
+	for _, name := range []string{threeZones.part, overlap.part, loadPart} {
 		p, _ := findPart(name)
 		testkit.Must(t, l.runPart(p))
 	}
 	e := emulation
 	for d, trip := range map[delivery]float64{threeZones: e.ZoneTripMs, distantZones: e.DistantTripMs} {
-		table, least := d.table(l), trip+e.ZoneTripMs+e.DiskMs
-		if table.Delays.Least() < least || slices.Min(table.Medians()) < least || table.Rows[0].writesPerS() == 0 {
-			t.Errorf("%s: the delays are %+v, the waits %v, and the IOPS %s",
-				d.Name, table.Delays, table.Medians(), table.Rows[0].iops())
+		s, least := d.find(l, threePlain), trip+e.ZoneTripMs+e.DiskMs
+		writes := l.results(d.part, threePlain, d.load)[0].DiskWrites
+		if min(d.lowerBoundMs(l), s.latency.P50/1000, s.delivery.P50/1000) < least || writes == 0 {
+			t.Errorf("%s: lower bound %v ms, %d disk writes, %+v", d.name, d.lowerBoundMs(l), writes, s)
 		}
 	}
-	checkText(t, ratesTable(l), true, "| Ayder | 200", "| Ayder | 400", "| Ayder, `--commits-in-flight 2` | 400")
+	for _, s := range []summary{overlap.find(l, threeTwoCommits), loadPoint(l, ayderNative, loadRates[0])} {
+		if s.latency.P50/1000 < e.DiskMs {
+			t.Errorf("quicker than the disk: %+v", s)
+		}
+	}
 	if left, _ := filepath.Glob(rigs + "/cloud.*"); len(left) > 0 {
 		t.Errorf("the zones have left %q", left)
 	}

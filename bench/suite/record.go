@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -38,6 +39,8 @@ type partRecord struct {
 	DurationS float64      `json:"duration_s"`      // of one measurement
 	ElapsedS  float64      `json:"elapsed_s"`       // of the whole part
 	Ended     string       `json:"ended,omitempty"` // in UTC, as RFC 3339
+	Stolen    float64      `json:"stolen_percent,omitempty"`
+	Quick     bool         `json:"quick,omitempty"`
 	Error     string       `json:"error,omitempty"`
 	Printed   string       `json:"printed,omitempty"` // by a tool
 	Facts     result.Facts `json:"facts,omitempty"`
@@ -79,16 +82,17 @@ func (l *lab) recordPart(p part) partRecord {
 	defer func() { l.settings = chosen }()
 	l.rounds = cmp.Or(l.rounds, planned(p.name).rounds)
 	l.runs, l.facts = nil, result.Facts{}
-	begin := time.Now()
+	begin, stolen := time.Now(), procfs.WatchSteal()
 	err := l.runPart(p)
 	r := partRecord{
 		Rounds: l.rounds, DurationS: l.duration.Seconds(), ElapsedS: time.Since(begin).Round(time.Second).Seconds(),
 		Ended: time.Now().UTC().Format(time.RFC3339), Printed: l.printed[p.name], Facts: l.facts, Runs: l.runs,
+		Stolen: stolen(), Quick: l.quick,
 	}
 	if err != nil {
 		r.Error = strings.ReplaceAll(err.Error(), l.out, "OUT")
 	}
-	fmt.Fprintf(l.log, "== %s took %.0f s\n", p.name, r.ElapsedS)
+	fmt.Fprintf(l.log, "== %s took %.0f s, steal %.1f %%\n", p.name, r.ElapsedS, r.Stolen)
 	return r
 }
 
@@ -124,10 +128,7 @@ func (r *record) files() (map[string][]byte, error) {
 	var report, page bytes.Buffer
 	text, err := marshal(r)
 	err = errors.Join(err, r.writeReport(&report), r.render(&page))
-	files := map[string][]byte{}
-	if svg := deliveryChart(r.figures()); svg != nil {
-		files[deliveryChartFile] = svg
-	}
+	files := map[string][]byte{loadChartFile: loadChart(r.figures())}
 	files[recordFile] = text
 	files[reportFile] = append(bytes.TrimSpace(report.Bytes()), '\n')
 	files[pageFile] = page.Bytes()

@@ -20,8 +20,10 @@ type summary struct {
 	written      float64 // bytes that the server wrote to disk, for each byte of messages
 	read         float64
 	latency      result.Percentiles
-	serverCPU    float64 // s per million requests; of a cluster, the leader's
-	followerCPU  float64 // of a follower on average; 0: there is none
+	delivery     result.Percentiles // end to end
+	dagger       string             // if the host disturbed it
+	serverCPU    float64            // s per million requests; of a cluster, the leader's
+	followerCPU  float64            // of a follower on average; 0: there is none
 	clientCPU    float64
 	rssMiB       float64
 	switches     float64 // of all nodes' threads, for a request
@@ -30,37 +32,21 @@ type summary struct {
 // totalCPU is that of all nodes together.
 func (s summary) totalCPU() float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
 
-// samplesOf are all rounds of a cell.
-func (l *lab) samplesOf(partName, server, load string) (list []sample) {
+// results are all rounds of a cell.
+func (l *lab) results(partName, server, load string) (list []*result.Result) {
 	for _, r := range l.runs {
 		if r.Part == partName && r.Server == server && r.Load == load {
-			list = append(list, r)
+			list = append(list, r.Result)
 		}
 	}
 	return list
-}
-
-func (l *lab) results(partName, server, load string) (list []*result.Result) {
-	for _, r := range l.samplesOf(partName, server, load) {
-		list = append(list, r.Result)
-	}
-	return list
-}
-
-// ratesByRound are a cell's messages a second. A cluster that has failed in a round lacks it.
-func (l *lab) ratesByRound(partName, server, load string) map[int]float64 {
-	rates := map[int]float64{}
-	for _, r := range l.samplesOf(partName, server, load) {
-		rates[r.Round] = r.Result.MessagesPerS
-	}
-	return rates
 }
 
 // find takes the median of what was measured for a cell; rounds is 0 if nothing was.
 func (l *lab) find(partName, server, load string) summary {
 	list := l.results(partName, server, load)
 	var rates []float64
-	s := summary{}
+	s := summary{dagger: dagger(list)}
 	for _, r := range list {
 		rates = append(rates, r.RequestsPerS)
 		s.errors += r.ErrorCount()
@@ -75,6 +61,9 @@ func (l *lab) find(partName, server, load string) summary {
 	s.mbPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS * float64(r.MessageBytes) / 1e6 })
 	s.clientCPU = middle(list, func(r *result.Result) float64 { return r.ClientCPU.PerMillionS })
 	s.latency = medianPercentiles(list, func(r *result.Result) result.Percentiles { return r.Latency })
+	if s.rounds > 0 && list[0].Delivery != nil {
+		s.delivery = medianPercentiles(list, func(r *result.Result) result.Percentiles { return *r.Delivery })
+	}
 	if s.rounds > 0 && list[0].Server != nil {
 		s.serverCPU = middle(list, func(r *result.Result) float64 { return r.Server.CPU.PerMillionS })
 		s.written = middle(list, func(r *result.Result) float64 { return perByte(r.Server.WrittenBytes, r) })

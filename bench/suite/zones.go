@@ -18,7 +18,7 @@ import (
 )
 
 // emulation is what the zones are set to. The page prints it beside what was measured of it.
-var emulation = struct{ ZoneTripMs, DistantTripMs, DiskMs, IOPS float64 }{1, 20, 1, 3000}
+var emulation = struct{ ZoneTripMs, DistantTripMs, DiskMs, IOPS, MBPerS float64 }{1, 20, 1, 3000, 125}
 
 // The nodes have the first hosts of the zones, and the clients these.
 const (
@@ -72,7 +72,7 @@ func (h netHost) dial(addr string) (c *testkit.Client, err error) {
 func (l *lab) withZones(use func() error) (err error) {
 	e := emulation
 	trips := words(e.ZoneTripMs, e.ZoneTripMs, e.ZoneTripMs, e.ZoneTripMs, e.DistantTripMs)
-	cmd := exec.Command("python3", append(words("-B", l.zonesScript, e.DiskMs, e.IOPS), trips...)...)
+	cmd := exec.Command("python3", append(words("-B", l.zonesScript, "--mb", e.MBPerS, e.DiskMs, e.IOPS), trips...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that ^C takes no disk from under a running node
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -220,7 +220,7 @@ var modules = map[string][]string{
 	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
 	"google.golang.org/protobuf":       {"broker/internal/schema"},
 	"github.com/yuin/goldmark":         {"docs"},                               // the guide
-	"github.com/twmb/franz-go":         {"bench/kafka", "bench/goclients/..."}, // and the simulation's test files
+	"github.com/twmb/franz-go":         {"bench/goclients/..."}, // and the simulation's test files
 	"github.com/nats-io/nats.go":       {"bench/goclients/..."},
 	"github.com/redis/go-redis/v9":     {"bench/goclients/..."},
 	"github.com/IBM/sarama":            {},

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -70,8 +69,8 @@ func (t turn) measure(s system, consume consumer, w watched) (*result.Result, er
 	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
-	r, err := p.result(delivered)
-	return r, errors.Join(err, watch.End(r))
+	r := p.result(delivered)
+	return r, watch.End(r)
 }
 
 func (p *producer) probeUntil(ctx context.Context, joined <-chan struct{}) {
@@ -142,17 +141,16 @@ func (p *producer) sinceDue(times []time.Duration) (waits []time.Duration) {
 	return waits
 }
 
-func (p *producer) result(delivered []time.Duration) (*result.Result, error) {
+func (p *producer) result(delivered []time.Duration) *result.Result {
 	count := int64(p.messagesIn(p.duration))
 	end := max(slices.Max(p.acked), slices.Max(delivered))
 	elapsed := max(end-p.start-p.warmup, p.duration).Seconds()
-	delivery, err := result.NewDelivery(p.sinceDue(delivered))
 	return &result.Result{
 		Workload: "delivery", RatePerS: float64(p.rate), MessageBytes: messageBytes, ElapsedS: elapsed,
 		Requests: count, RequestsPerS: float64(count) / elapsed,
 		Messages: count, MessagesPerS: float64(count) / elapsed,
 		SendLag:  new(result.OfWaits(p.sinceDue(p.sent))),
 		Latency:  result.OfWaits(p.sinceDue(p.acked)),
-		Delivery: delivery,
-	}, err
+		Delivery: new(result.OfWaits(p.sinceDue(delivered))),
+	}
 }

@@ -60,7 +60,7 @@ func TestAStallShowsInTheWaitsAndTheRate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.Delivery.Count != 100 || r.Latency.Count != 100 || r.Delivery.Max < 300_000 || r.RequestsPerS > 400 {
-		t.Errorf("delivery %+v in %+v", r.Delivery.Percentiles, r)
+		t.Errorf("delivery %+v in %+v", *r.Delivery, r)
 	}
 }
 

@@ -64,34 +64,6 @@ async function withAyder(tally) {
   tally.finish();
 }
 
-async function withKafka(tally) {
-  const { Kafka, logLevel, Partitioners } = (await import("kafkajs")).default;
-  const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
-  const admin = kafka.admin();
-  const producer = kafka.producer({ idempotent: true, createPartitioner: Partitioners.DefaultPartitioner });
-  // Its last fetch would hold up the end for five seconds.
-  const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
-  const all = [admin, producer, consumer];
-  for (const each of all) await each.connect();
-  await admin.createTopics({ topics: [{ topic, numPartitions: 1, replicationFactor: 1 }], waitForLeaders: false });
-  for (const values of tally.batches()) {
-    await producer.send({ topic, acks: -1, messages: values.map((value) => ({ value })) });
-  }
-  await consumer.subscribe({ topic, fromBeginning: true });
-  await new Promise((resolve, reject) => {
-    const handle = async ({ batch: { messages } }) => {
-      for (let i = 0; i < messages.length; i += size) {
-        tally.count(messages.slice(i, i + size).map((message) => message.value.toString()));
-        await consumer.commitOffsets([{ topic, partition: 0, offset: String(tally.consumed) }]);
-      }
-      if (tally.consumed >= tally.produced) resolve();
-    };
-    consumer.run({ autoCommit: false, eachBatch: (fetched) => handle(fetched).catch(reject) }).catch(reject);
-  });
-  tally.finish();
-  for (const each of all) await each.disconnect();
-}
-
 async function withNats(tally) {
   const { connect } = await import("@nats-io/transport-node");
   const { AckPolicy, jetstream, jetstreamManager } = await import("@nats-io/jetstream");
@@ -122,4 +94,4 @@ async function withNats(tally) {
   await connection.close();
 }
 
-await { ayder: withAyder, kafka: withKafka, nats: withNats, "nats-atomic": withNats }[way](new Tally());
+await { ayder: withAyder, nats: withNats, "nats-atomic": withNats }[way](new Tally());

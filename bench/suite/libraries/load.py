@@ -72,30 +72,6 @@ def with_ayder(tally):
         tally.finish()
 
 
-def with_kafka(tally):
-    from confluent_kafka import Consumer, Producer
-    from confluent_kafka.admin import AdminClient, NewTopic
-
-    common = {"bootstrap.servers": address}
-    admin = AdminClient(common)
-    admin.create_topics([NewTopic(topic, 1, 1)])[topic].result()
-    producer = Producer(common | {"acks": "all", "enable.idempotence": True, "batch.num.messages": size})
-    producer.list_topics(topic)
-    for values in tally.batches():
-        for value in values:
-            producer.produce(topic, value)
-        producer.flush()
-    # By default it would pause for a second whenever it has fetched enough.
-    reading = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "fetch.queue.backoff.ms": 10}
-    consumer = Consumer(common | reading | {"group.id": topic})
-    consumer.subscribe([topic])
-    while tally.consumed < tally.produced and (batch := consumer.consume(size, 60)):
-        tally.count([message.value() for message in batch])
-        consumer.commit(batch[-1], asynchronous=False)
-    tally.finish()
-    consumer.close()
-
-
 async def with_nats(tally):
     import nats
     from nats.js.api import AckPolicy, ConsumerConfig
@@ -124,4 +100,4 @@ async def with_nats(tally):
 if way.startswith("nats"):
     asyncio.run(with_nats(Tally()))
 else:
-    {"ayder": with_ayder, "kafka": with_kafka}[way](Tally())
+    with_ayder(Tally())

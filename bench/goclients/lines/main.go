@@ -1,8 +1,11 @@
+// Command lines is a producer for the suite's part pauses: lines go|franz-go SERVERS TOPIC.
 package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
+	"log"
 	"os"
 	"strings"
 
@@ -12,8 +15,18 @@ import (
 	"ayder/client"
 )
 
+func main() {
+	produce := produceLines
+	if os.Args[1] == "go" {
+		produce = produceLinesOverHTTP
+	}
+	if err := produce(context.Background(), os.Args[2], os.Args[3]); err != nil {
+		log.Fatal(err)
+	}
+}
+
 // produceLines writes each line of the input with franz-go's default settings, and prints its offset.
-func produceLines(brokers, topic string) error {
+func produceLines(ctx context.Context, brokers, topic string) error {
 	c, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.DefaultProduceTopic(topic),
 		kgo.SASL(plain.Auth{User: "bench", Pass: "dev"}.AsMechanism()))
 	if err != nil {
@@ -31,7 +44,7 @@ func produceLines(brokers, topic string) error {
 	return input.Err()
 }
 
-func produceLinesOverHTTP(servers, topic string) error {
+func produceLinesOverHTTP(ctx context.Context, servers, topic string) error {
 	c, err := client.New(servers, client.Options{Token: "dev"})
 	if err != nil {
 		return err

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ayder/bench/result"
+)
+
+const (
+	// stealPercentMax is the share of the cores' time that the host may take from an undisturbed measurement.
+	stealPercentMax = 2
+	repeatsMax      = 2
+)
+
+func isDisturbed(r *result.Result) bool { return r.StolenPercent > stealPercentMax }
+
+// undisturbed repeats a measurement that the host has disturbed, while there is time for that, and keeps the attempt
+// with the least steal time. It must not look at any other figure, or it would select good results.
+func (l *lab) undisturbed(part string, measure func() (*result.Result, error)) (*result.Result, error) {
+	kept, err := measure()
+	// Some other parts measure beside background loads, which a repeat would outlast.
+	if err != nil || !slices.Contains(namesOf(pagePlan), part) {
+		return kept, err
+	}
+	for repeats := 1; repeats <= repeatsMax && isDisturbed(kept) && l.repeated < l.repeatFor; repeats++ {
+		fmt.Fprintf(l.log, "repeating, because the host took %.1f %% of the time\n", kept.StolenPercent)
+		begin := time.Now()
+		r, err := measure()
+		if err != nil {
+			return nil, err
+		}
+		l.repeated += time.Since(begin)
+		if r.StolenPercent < kept.StolenPercent {
+			r, kept = kept, r
+		}
+		if r.ErrorCount() > 0 { // A repeat must not hide failed requests.
+			kept.Errors = map[string]int64{"in all attempts": kept.ErrorCount() + r.ErrorCount()}
+		}
+		kept.Repeats = repeats
+	}
+	return kept, nil
+}
+
+// dagger marks a figure if at least half of its rounds stayed disturbed, which a median cannot make up for.
+func dagger(rounds []*result.Result) string {
+	if disturbed := count(rounds, isDisturbed); disturbed > 0 && 2*disturbed >= len(rounds) {
+		return " †"
+	}
+	return ""
+}
+
+func count[T any](list []T, is func(T) bool) int {
+	return len(list) - len(slices.DeleteFunc(slices.Clone(list), is))
+}
+
+func (r *record) disturbanceTable(_ *lab, b *strings.Builder) {
+	var rows [][]string
+	for _, name := range namesOf(pagePlan) {
+		if runs := r.Parts[name].Runs; len(runs) > 0 {
+			rows = append(rows, words("`"+name+"`", r.Parts[name].Rounds, len(runs),
+				count(runs, func(s sample) bool { return s.Result.Repeats > 0 }),
+				count(runs, func(s sample) bool { return isDisturbed(s.Result) })))
+		}
+	}
+	table(b, []string{"part", "rounds", "measurements", "repeated", "still disturbed"}, rows)
+}

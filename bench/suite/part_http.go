@@ -1,0 +1,54 @@
+package main
+
+import (
+	"errors"
+	"strings"
+)
+
+const httpAbout = "Three nodes, 400 connections, and one 64-byte message per request, flat out and at fixed rates. " +
+	"Each load gets a new cluster."
+
+const (
+	httpPart      = "http"
+	httpDurations = 60
+	flatOut       = "flat out"
+
+	// keptShare of an offered rate counts as all of it, since messages come at random times and the last ones late.
+	keptShare = 0.97
+)
+
+// httpRates are requests a second, and 0 is a closed loop.
+var httpRates = []int{10_000, 30_000, headlineRate, 0}
+
+func offered(rate int) string {
+	if rate == 0 {
+		return flatOut
+	}
+	return whole(float64(rate))
+}
+
+func runHTTP(l *lab) (err error) {
+	for round := range l.rounds {
+		for _, rate := range httpRates {
+			c := closedCell(threePlain, benchClient, 400)
+			c.load, c.args = offered(rate), append(c.args, words("-rate", rate, "-d", httpDurations*l.duration)...)
+			measure := func() error { return l.measureWhenIdle(httpPart, []cell{c}, round) }
+			err = errors.Join(err, l.withFresh(threePlain, measure))
+		}
+	}
+	return err
+}
+
+func reportHTTP(l *lab, b *strings.Builder) {
+	var rows [][]string
+	for _, rate := range httpRates {
+		s := l.find(httpPart, threePlain, offered(rate))
+		rows = append(rows, append(s.latencyRow(offered(rate)),
+			millis(s.latency.P999), millis(s.latency.Max), number(s.totalCPU())))
+	}
+	table(b, []string{"offered/s", "achieved/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "CPU µs per write"}, rows)
+}
+
+func (s summary) latencyRow(name string) []string {
+	return []string{name + s.dagger, whole(s.messagesPerS), millis(s.latency.P50), millis(s.latency.P99)}
+}
