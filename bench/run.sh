@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   bench/run.sh                                             all that is published, in about 45 minutes on two cores
+#   bench/run.sh                                             all that is published, in about 50 minutes on two cores
 #   QUICK=1 bench/run.sh                                     a trial of all that, published only into OUT/trial
 #   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #
@@ -23,7 +23,7 @@
 #   ROUNDS    rounds (as planned in bench/suite/parts.go)
 #   DUR       the length of a measurement (1s; wrk takes whole seconds); http takes 60 times as long, load 15,
 #             zones and delivery 5, and shapes 3
-#   REPEAT_FOR  the time for repeating measurements that the host has disturbed (3m)
+#   REPEAT_FOR  each part's time for repeating measurements that the host has disturbed (1m)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the part restart (8000000)
@@ -57,7 +57,7 @@ mkdir -p "$BIN"
 BIN=$(cd "$BIN" && pwd)
 
 get_redis() {
-	REDIS=${REDIS:-$(command -v redis-server)}
+	REDIS=${REDIS:-$(command -v redis-server || command -v "$BIN/redis-server")}
 }
 
 get_nats() {

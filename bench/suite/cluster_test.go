@@ -149,6 +149,19 @@ func TestAwaitIdleFiles(t *testing.T) {
 	}
 }
 
+func TestTrafficWaitsForANewServersSpares(t *testing.T) {
+	t.Parallel()
+	l, dir := testLab(t, settings{ayder: role(t, "serve-role"), calm: time.Millisecond}), t.TempDir()
+	spare := filepath.Join(dir, "spare-1.tmp")
+	testkit.Must(t, os.WriteFile(spare, nil, 0o600))
+	time.AfterFunc(5*idlePollInterval, func() { _ = os.Remove(spare) })
+	_, err := startTraffic(l, loadPart, func() (string, error) { return dir, nil })
+	if _, busy, _ := filesOf(dir); busy || err != nil {
+		t.Errorf("a spare is being made: %t; %v", busy, err)
+	}
+	testkit.Must(t, l.stopAll())
+}
+
 // TestClusterRounds plays the part with everything faked but the orchestration.
 func TestClusterRounds(t *testing.T) {
 	testkit.Slow(t)

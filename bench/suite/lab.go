@@ -39,7 +39,7 @@ type lab struct {
 	facts   result.Facts
 	printed map[string]string // the tables of the tools, by part
 
-	repeated time.Duration // spent on repeating disturbed measurements
+	repeated time.Duration // what this part has spent on repeating disturbed measurements
 }
 
 // sample is one measurement, as it is kept in run.json.

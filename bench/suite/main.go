@@ -69,7 +69,7 @@ type settings struct {
 	messages int64 // of the restart part
 
 	quick     bool          // a trial of the suite, whose figures mean nothing
-	repeatFor time.Duration // for all repeats of disturbed measurements
+	repeatFor time.Duration // for one part's repeats of disturbed measurements
 	calm      time.Duration // files at rest for so long before a cluster is measured
 
 	kills     int      // of the part pauses
@@ -103,7 +103,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
-	f.DurationVar(&s.repeatFor, "repeat-for", 3*time.Minute, "time for repeating what the host has disturbed")
+	f.DurationVar(&s.repeatFor, "repeat-for", time.Minute, "each part's time for repeating what the host has disturbed")
 	f.BoolVar(&s.quick, "quick", false, "mark the run as a trial; with -publish, accept such a run")
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")

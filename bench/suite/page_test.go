@@ -122,6 +122,7 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	r.figures().results(shapesPart, kafkaFranz, shapes[0].name)[0].CompilerS = 4
 	checkText(t, pageOf(t, r), true,
 		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed**",
+		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |",
 		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
 	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {
 		t.Errorf("the chart has %d dots, want Ayder's four", dots)
@@ -147,6 +148,21 @@ func TestOnlyStealTimeSelectsAnAttempt(t *testing.T) {
 		if err != nil || r.Requests != c.kept || r.Repeats != len(c.steal)-1 || r.ErrorCount() != made {
 			t.Errorf("%+v: kept %+v, %v", c, r, err)
 		}
+	}
+}
+
+func TestEachPartHasTimeForRepeats(t *testing.T) {
+	l, attempts := testLab(t, settings{repeatFor: time.Nanosecond}), 0
+	disturbed := func() (*result.Result, error) {
+		attempts++
+		time.Sleep(time.Microsecond)
+		return &result.Result{StolenPercent: 50}, nil
+	}
+	for _, name := range []string{httpPart, loadPart} {
+		l.recordPart(part{name: name, run: func(l *lab) error { _, err := l.undisturbed(name, disturbed); return err }})
+	}
+	if attempts != 4 {
+		t.Errorf("%d attempts, want two in each part", attempts)
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"strings"
 )
 
@@ -12,9 +13,6 @@ const (
 	httpPart      = "http"
 	httpDurations = 60
 	flatOut       = "flat out"
-
-	// keptShare of an offered rate counts as all of it, since messages come at random times and the last ones late.
-	keptShare = 0.97
 )
 
 // httpRates are requests a second, and 0 is a closed loop.
@@ -29,7 +27,7 @@ func offered(rate int) string {
 
 func runHTTP(l *lab) (err error) {
 	for round := range l.rounds {
-		for _, rate := range httpRates {
+		for _, rate := range slices.Backward(httpRates) { // The headline figures get the time for repeats first.
 			c := closedCell(threePlain, benchClient, 400)
 			c.load, c.args = offered(rate), append(c.args, words("-rate", rate, "-d", httpDurations*l.duration)...)
 			measure := func() error { return l.measureWhenIdle(httpPart, []cell{c}, round) }

@@ -18,7 +18,10 @@ const (
 	loadDurations = 15
 	headlineRate  = 50_000
 
-	// compilingPercentMax is the share of one core that a JVM's compilers may take while its latency is measured.
+	// keptShare of an offered rate counts as all of it, since messages come at random times and the last ones late.
+	keptShare = 0.97
+
+	// compilingPercentMax is the share of one core that a warm JVM's compilers may take.
 	compilingPercentMax = 10
 )
 
@@ -45,11 +48,15 @@ func runLoad(l *lab) error {
 	})
 }
 
+func isCompiling(rounds []*result.Result) bool {
+	percent := func(r *result.Result) float64 { return 100 * ratio(r.CompilerS, r.ElapsedS) }
+	return middle(rounds, percent) > compilingPercentMax
+}
+
 // loadPoint has no latency if the JVM was still compiling, because on few cores that delays its requests.
 func loadPoint(l *lab, system string, rate int) summary {
 	s := l.find(loadPart, system, offered(rate))
-	compiling := func(r *result.Result) float64 { return 100 * ratio(r.CompilerS, r.ElapsedS) }
-	if middle(l.results(loadPart, system, offered(rate)), compiling) > compilingPercentMax {
+	if isCompiling(l.results(loadPart, system, offered(rate))) {
 		s.latency = result.Percentiles{}
 	}
 	return s

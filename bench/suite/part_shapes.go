@@ -64,10 +64,13 @@ func reportShapes(l *lab, b *strings.Builder) {
 	for _, shape := range shapes {
 		title := shape.name
 		for _, system := range trafficSystems {
-			s := l.find(shapesPart, system, shape.name)
+			s, rounds := l.find(shapesPart, system, shape.name), l.results(shapesPart, system, shape.name)
 			row := []string{title, system + s.dagger, whole(s.messagesPerS)}
+			if isCompiling(rounds) {
+				row[1] += " (JIT busy)"
+			}
 			for _, cost := range shapeCosts {
-				row = append(row, number(middle(l.results(shapesPart, system, shape.name), cost.of)))
+				row = append(row, number(middle(rounds, cost.of)))
 			}
 			rows, title = append(rows, row), ""
 		}

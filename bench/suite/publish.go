@@ -102,12 +102,13 @@ func (r *record) renewHeadline(readme string) ([]byte, error) {
 		return nil, fmt.Errorf("%s has no table that matches %s", readme, headlinePattern)
 	}
 	l := r.figures()
+	fixed := offered(headlineRate) + " offered"
 	rows := [][]string{
 		l.find(httpPart, threePlain, flatOut).latencyRow("Single HTTP writes, three nodes, flat out"),
-		l.find(httpPart, threePlain, offered(headlineRate)).latencyRow("The same at a fixed rate"),
+		l.find(httpPart, threePlain, offered(headlineRate)).latencyRow("The same, " + fixed),
 	}
 	for _, system := range trafficSystems {
-		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow("End to end, fixed rate: "+system))
+		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow("End to end, "+fixed+": "+system))
 	}
 	var b strings.Builder
 	table(&b, []string{"Benchmark", "Messages/s", "p50 ms", "p99 ms"}, rows)

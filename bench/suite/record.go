@@ -82,6 +82,7 @@ func (l *lab) recordPart(p part) partRecord {
 	defer func() { l.settings = chosen }()
 	l.rounds = cmp.Or(l.rounds, planned(p.name).rounds)
 	l.runs, l.facts = nil, result.Facts{}
+	l.repeated = 0
 	begin, stolen := time.Now(), procfs.WatchSteal()
 	err := l.runPart(p)
 	r := partRecord{

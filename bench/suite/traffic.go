@@ -68,6 +68,7 @@ func (t *traffic) startSystem(system, dir string) error {
 	}
 	t.servers[system] = p
 	t.targets[system] = words("-addr", addr, "-pid", p.Pid(), fmt.Sprint("-franz=", system != ayderNative))
+	err = t.awaitIdleFiles(dir)
 	for i := 0; system == kafkaFranz && i < len(kafkaWarmups) && err == nil; i++ {
 		_, err = t.send(system, kafkaWarmups[i], t.kafkaWarmup/time.Duration(2*len(kafkaWarmups)))
 	}
@@ -77,7 +78,8 @@ func (t *traffic) startSystem(system, dir string) error {
 // systemSpec also returns the address for the system's client.
 func (t *traffic) systemSpec(system, dir string) (peers.Spec, string, error) {
 	if system == kafkaFranz {
-		specs, err := peers.Kafka(t.kafka, dir, 1, "group.initial.rebalance.delay.ms="+joinDelayMs)
+		specs, err := peers.Kafka(t.kafka, dir, 1, "group.initial.rebalance.delay.ms="+joinDelayMs,
+			"log.retention.check.interval.ms=300000") // its default, since each check visits every partition
 		if err != nil {
 			return peers.Spec{}, "", err
 		}

@@ -219,7 +219,7 @@ var modules = map[string][]string{
 	"github.com/twmb/avro":             {"broker/internal/schema"},
 	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
 	"google.golang.org/protobuf":       {"broker/internal/schema"},
-	"github.com/yuin/goldmark":         {"docs"},                               // the guide
+	"github.com/yuin/goldmark":         {"docs"},                // the guide
 	"github.com/twmb/franz-go":         {"bench/goclients/..."}, // and the simulation's test files
 	"github.com/nats-io/nats.go":       {"bench/goclients/..."},
 	"github.com/redis/go-redis/v9":     {"bench/goclients/..."},
