@@ -45,10 +45,17 @@ func runMonth(t *testing.T, workload func(m *month)) {
 	if !testkit.OwnProcess(t) {
 		return
 	}
-	m := &month{t: t, heapBefore: liveHeap(), s: servertest.Start(t, servertest.Options{})}
+	// The budgets count plain bytes, and the cache of decompressed batches expires in real time.
+	m := &month{t: t, heapBefore: liveHeap(), s: servertest.Start(t, withPlainBatches(servertest.Options{}))}
 	m.s.HoldBackground()
 	m.c, m.writtenFirst = m.s.Connect(t), m.s.Disk().Traffic().WrittenBytes
 	workload(m)
+}
+
+// withPlainBatches is for tests whose repetitive messages must take their full size in the log.
+func withPlainBatches(o servertest.Options) servertest.Options {
+	o.Env = append([]string{"AYDER_COMPRESS_BATCHES=off"}, o.Env...)
+	return o
 }
 
 func liveHeap() int64 {

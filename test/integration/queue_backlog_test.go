@@ -71,7 +71,7 @@ func startBigQueue(t *testing.T, o servertest.Options, settings string) (*server
 func TestSpaceOfFinishedJobsComesBack(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	s, u := startBigQueue(t, oneLoop, `"retain":"unfinished"`)
+	s, u := startBigQueue(t, withPlainBatches(oneLoop), `"retain":"unfinished"`)
 	jobs := testkit.BriefOrLong(100_000, 1_000_000)
 	thousand := strings.Repeat(hundredLines, 10)
 	for i := range jobs / 1000 {

@@ -64,7 +64,8 @@ func holdDisk(s *servertest.Server) (begun <-chan struct{}, release func()) {
 func TestAnImportIsNamedToThoseWhoMaySeeIt(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	s := servertest.Start(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev:looks@read:own@read/t:far@read/z"}})
+	tokens := servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev:looks@read:own@read/t:far@read/z"}}
+	s := servertest.Start(t, withPlainBatches(tokens))
 	small, large := newSlowNode(t, s), newSlowNode(t, s)
 	lines := strings.Repeat(`{"line":"`+strings.Repeat("x", 200)+`"}`+"\n", 1000)
 	large.client.MustDo(t, "POST", "/broker/topics/imports/produce-ndjson?partition=0", "1")

@@ -57,7 +57,7 @@ func TestManualSearchAnswersRealQuestions(t *testing.T) {
 	for query, want := range map[string]string{
 		"troublesh":                     "/docs/problems",
 		"kafka limits":                  "/docs/reference-kafka#limits",
-		"compressing":                   "/docs/operations#compression",
+		"compressing":                   "/docs/reference-storage#compressed-batches",
 		"nonesuch maximum message size": "/docs/reference-producing#maximum-message-size",
 	} {
 		if found := p.firstResults(query); !slices.Contains(found, want) {
