@@ -444,11 +444,11 @@ func produceRequest(topic, producer string, epoch int16) kmsg.Request {
 	}}
 }
 
-// joinRequest is that of a static member, which needs no id first. Its new group does not wait for others.
+// joinRequest is that of a static member, which needs no id first. It must not time out, which would move the log.
 func joinRequest(group string, topics ...string) kmsg.Request {
 	subscription := (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)
 	return &kmsg.JoinGroupRequest{
-		Group: group, InstanceID: new("i"), SessionTimeoutMillis: 1_800_000, RebalanceTimeoutMillis: 1,
+		Group: group, InstanceID: new("i"), SessionTimeoutMillis: 1_800_000, RebalanceTimeoutMillis: 1_800_000,
 		ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription}},
 	}
 }

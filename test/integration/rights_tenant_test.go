@@ -161,27 +161,22 @@ func makeGroup(t *party, name string) string {
 	return name
 }
 
-// makeKafkaGroup tries again if its member, which has a millisecond for it, is too late with its assignment.
 func makeKafkaGroup(t *party, name string) string {
-	for range 1000 {
-		got := t.asRoot(request("", 0, func(n names) kmsg.Request { return joinRequest(name, n("topic")) }), t.get)
-		member, generation := got.find(`"MemberID":"(.*?)"`), got.find(`"Generation":(\d+)`)
-		t.made["kafkaMember"], t.made["kafkaGeneration"] = member, generation
-		if t.send(root, request("", 0, func(n names) kmsg.Request {
-			assignment := (&kmsg.ConsumerMemberAssignment{
-				Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: n("topic"), Partitions: []int32{0}}},
-			}).AppendTo(nil)
-			return &kmsg.SyncGroupRequest{
-				Group: name, MemberID: member, Generation: generationOf(n),
-				GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
-					{MemberID: member, MemberAssignment: assignment},
-				},
-			}
-		}), t.get).outcome == served {
-			return name
+	got := t.asRoot(request("", 0, func(n names) kmsg.Request { return joinRequest(name, n("topic")) }), t.get)
+	member, generation := got.find(`"MemberID":"(.*?)"`), got.find(`"Generation":(\d+)`)
+	t.made["kafkaMember"], t.made["kafkaGeneration"] = member, generation
+	t.asRoot(request("", 0, func(n names) kmsg.Request {
+		assignment := (&kmsg.ConsumerMemberAssignment{
+			Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: n("topic"), Partitions: []int32{0}}},
+		}).AppendTo(nil)
+		return &kmsg.SyncGroupRequest{
+			Group: name, MemberID: member, Generation: generationOf(n),
+			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
+				{MemberID: member, MemberAssignment: assignment},
+			},
 		}
-	}
-	panic(failure{"no Kafka group became stable"})
+	}), t.get)
+	return name
 }
 
 // makeConsumerGroup makes one of Kafka's newer protocol.

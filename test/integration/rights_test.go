@@ -83,7 +83,7 @@ func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 
 func listenForKafka(t *testing.T, args *[]string) string {
 	addr := testkit.MustFreeAddr(t)
-	*args = append(*args, "--kafka-listen", addr, "--head-timeout=1h", "--kafka-session=30m")
+	*args = append(*args, "--kafka-listen", addr, "--head-timeout=1h", "--kafka-session=30m", "--kafka-join-delay=0")
 	return addr
 }
 
