@@ -15,6 +15,7 @@ const [nameLengthMax, delayMsMax] = [0xffff / 3, 2 ** 62];
 const [lineBytes, nullLineBytes, keyBytes, delayFieldBytes, headersBytes, pairBytes] = [17, 14, 13, 12, 18, 8];
 /** Longer text stays text, or a third more could exceed an older server's limit. */
 const shortLengthMax = 4096;
+const [space, quote, backslash, tilde] = [0x20, 0x22, 0x5c, 0x7e];
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 type Writable = Uint8Array & { write?(text: string, at: number): number };
@@ -33,7 +34,14 @@ const copyOf = (data: Data) => (typeof data === "string" ? data : toBytes(data))
 
 /** Is like inBase64 for a field of text. A long one counts its row too, so that a full batch also fits in binary. */
 function textBytes(text: string, length: number): number {
-  const escapes = JSON.stringify(text).length - text.length - '""'.length;
+  let escapes = 0;
+  let isPrintable = true; // This spares most texts a second, slower pass.
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code === quote || code === backslash) escapes++;
+    else if (code < space || code > tilde) isPrintable = false;
+  }
+  if (!isPrintable && !fitsJSON(text)) return inBase64(length);
   return length + escapes - "_b64".length + (text.length > shortLengthMax ? rowBytes : 0);
 }
 
@@ -81,7 +89,7 @@ export class Row {
     const isText = typeof given === "string" && (keepsText || given.length > shortLengthMax);
     if (isText) this.flags |= textFlag;
     this.length += length;
-    this.bytes += isText && this.isLimited && fitsJSON(given) ? textBytes(given, length) : inBase64(length);
+    this.bytes += isText && this.isLimited ? textBytes(given, length) : inBase64(length);
     return data;
   }
 
