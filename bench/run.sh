@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds the tools and peers, and measures. `make bench` runs this, and bench/publish.sh publishes the result.
 #
-#   bench/run.sh                                             all that is published, in about 50 minutes on two cores
+#   bench/run.sh                                             all that is published, in about an hour on two cores
 #   QUICK=1 bench/run.sh                                     a trial of all that, published only into OUT/trial
 #   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh     some parts
 #

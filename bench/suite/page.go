@@ -126,12 +126,14 @@ func (r record) problems() (list []string) {
 		}
 		failed := map[string]int64{}
 		for _, run := range p.Runs {
-			if n := run.Result.ErrorCount(); n > 0 {
-				failed[run.Server] += n
+			for cause, n := range run.Result.Errors {
+				if n > 0 { // wrk lists every cause
+					failed[fmt.Sprintf("to %s **failed** (%s; load: %s)", run.Server, cause, run.Load)] += n
+				}
 			}
 		}
-		for _, server := range slices.Sorted(maps.Keys(failed)) {
-			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.", name, failed[server], server))
+		for _, how := range slices.Sorted(maps.Keys(failed)) {
+			list = append(list, fmt.Sprintf("Part `%s`: %d requests %s.", name, failed[how], how))
 		}
 	}
 	return list

@@ -86,6 +86,18 @@ func TestPageOfAWholeRun(t *testing.T) {
 	}
 }
 
+func TestSingleWritesShowTheirMedianAndRange(t *testing.T) {
+	l := &lab{log: io.Discard}
+	for round, rate := range []float64{60_000, 35_000, 40_000} {
+		l.addSample(httpPart, cell{server: threePlain, load: flatOut}, round,
+			&result.Result{RequestsPerS: rate, MessagesPerS: rate})
+	}
+	var b strings.Builder
+	reportHTTP(l, &b)
+	checkText(t, b.String(), true, "| flat out | 40,000 |", "| 35 k to 60 k |")
+	checkText(t, b.String(), false, missing+" to")
+}
+
 func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 	reads := func(name string, rate float64) sample {
 		return sample{librariesPart, name, backlogLoad, 0, &result.Result{MessagesPerS: rate}}
@@ -117,11 +129,12 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	r := madeUpRun()
 	http := r.Parts[httpPart].Runs[0].Result
 	http.StolenPercent, http.Repeats = 50, 2
-	http.Errors = map[string]int64{"503": 7}
+	http.Errors = map[string]int64{"503": 7, "socket": 0}
+	checkText(t, pageOf(t, r), false, "(socket;")
 	r.figures().results(loadPart, kafkaFranz, offered(headlineRate))[0].CompilerS = 5
 	r.figures().results(shapesPart, kafkaFranz, shapes[0].name)[0].CompilerS = 4
 	checkText(t, pageOf(t, r), true,
-		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed**",
+		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed** (503; load: flat out)",
 		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |",
 		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
 	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {

@@ -42,9 +42,12 @@ func reportHTTP(l *lab, b *strings.Builder) {
 	for _, rate := range httpRates {
 		s := l.find(httpPart, threePlain, offered(rate))
 		rows = append(rows, append(s.latencyRow(offered(rate)),
-			millis(s.latency.P999), millis(s.latency.Max), number(s.totalCPU())))
+			millis(s.latency.P999), millis(s.latency.Max), number(s.totalCPU()),
+			withUnit(perSecond(s.slowestPerS), " to "+perSecond(s.fastestPerS))))
 	}
-	table(b, []string{"offered/s", "achieved/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "CPU µs per write"}, rows)
+	table(b, []string{
+		"offered/s", "achieved/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "CPU µs per write", "range of achieved/s",
+	}, rows)
 }
 
 func (s summary) latencyRow(name string) []string {

@@ -45,7 +45,7 @@ type step struct {
 
 // pagePlan measures BENCHMARKS.md.
 var pagePlan = []step{
-	{httpPart, 1},
+	{httpPart, 3},
 	{loadPart, 1},
 	{shapesPart, 3},
 	{threeZones.part, 3},
