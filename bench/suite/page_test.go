@@ -200,3 +200,17 @@ func TestNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatsKeepTheCausesOfFailures(t *testing.T) {
+	attempts := []*result.Result{{StolenPercent: 9, Errors: map[string]int64{"503": 7}}, {}}
+	l := &lab{log: io.Discard, settings: settings{repeatFor: time.Hour}}
+	kept, err := l.undisturbed(httpPart, func() (r *result.Result, _ error) {
+		r, attempts = attempts[0], attempts[1:]
+		return r, nil
+	})
+	testkit.Must(t, err)
+	r := record{Parts: map[string]partRecord{httpPart: {Runs: []sample{{httpPart, threePlain, flatOut, 0, kept}}}}}
+	if got := strings.Join(r.problems(), "\n"); !strings.Contains(got, "503") {
+		t.Errorf("the cause is missing: %s", got)
+	}
+}

@@ -180,3 +180,27 @@ test("only a slow link carries compressed batches and pages", { skip: !process.g
     assert.equal(gunzip.mock.callCount() > 0, reader === client);
   }
 });
+
+for (const [name, message] of Object.entries<Message>({
+  "a lone surrogate": { value: `${'"a",'.repeat(1100)}\ud83d` },
+  "a quoted header name": { value: "a", headers: { '"a"': "1" } },
+})) {
+  test(`lines with ${name} keep to batchBytes`, async () => {
+    const { own, sent } = recording();
+    const batchBytes = 64 << 10;
+    const producer = own.producer("escapes", { inFlight: 1, batchBytes });
+    const length = message.headers ? 1500 : 15;
+    await Promise.all([...Array.from({ length }, () => producer.send(message.value, message)), producer.close()]);
+    for (const { bytes } of sent) assert.ok(bytes <= batchBytes, `${bytes} bytes`);
+  });
+}
+
+test("the key of a long value counts as text", async () => {
+  const [value, key] = ["v".repeat(5000), "k".repeat(900)];
+  const { own, sent } = recording();
+  const rowBytes = 32;
+  const batchBytes = 20 * (`${JSON.stringify({ value, key })}\n`.length + rowBytes);
+  const producer = own.producer("long", { inFlight: 1, batchBytes });
+  await Promise.all([...Array.from({ length: 20 }, () => producer.send(value, { key })), producer.close()]);
+  assert.equal(sent.length, 1);
+});
