@@ -30,10 +30,11 @@ function checked(data: Data, what?: string): Data {
 
 const lengthOf = (data: Data) => (Buffer && typeof data === "string" ? Buffer.byteLength(data) : data.length);
 const inBase64 = (length: number) => 4 * Math.ceil(length / 3);
+const isLong = (data?: Data | null) => data != null && data.length > shortLengthMax;
 const copyOf = (data: Data) => (typeof data === "string" ? data : toBytes(data));
 
-/** Is like inBase64 for a field of text. A long one counts its row too, so that a full batch also fits in binary. */
-function textBytes(text: string, length: number): number {
+/** Returns how many bytes JSON adds to a text, or undefined if the text does not fit JSON. */
+function escapesIn(text: string): number | undefined {
   let escapes = 0;
   let isPrintable = true; // This spares most texts a second, slower pass.
   for (let i = 0; i < text.length; i++) {
@@ -41,8 +42,7 @@ function textBytes(text: string, length: number): number {
     if (code === quote || code === backslash) escapes++;
     else if (code < space || code > tilde) isPrintable = false;
   }
-  if (!isPrintable && !fitsJSON(text)) return inBase64(length);
-  return length + escapes - "_b64".length + (text.length > shortLengthMax ? rowBytes : 0);
+  return isPrintable || fitsJSON(text) ? escapes : undefined;
 }
 
 /** A message that is checked and measured. It refers to the program's arrays until it is added or detached. */
@@ -64,7 +64,7 @@ export class Row {
     readonly isLimited = false,
   ) {
     // An older server reads short values and keys many times faster in base64, if their lines have nothing else.
-    const keepsText = !isLimited || value === null || Boolean(headers || delayMs);
+    const keepsText = !isLimited || value === null || isLong(value) || isLong(key) || Boolean(headers || delayMs);
     if (value === null) {
       this.flags |= isNull;
       this.bytes = nullLineBytes;
@@ -86,10 +86,15 @@ export class Row {
   #count(given: Data, what: string, textFlag: number, keepsText: boolean): Data {
     const data = checked(given, what);
     const length = lengthOf(data);
-    const isText = typeof given === "string" && (keepsText || given.length > shortLengthMax);
-    if (isText) this.flags |= textFlag;
+    let escapes: number | undefined;
+    if (typeof given === "string" && keepsText) escapes = this.isLimited ? escapesIn(given) : 0;
     this.length += length;
-    this.bytes += isText && this.isLimited ? textBytes(given, length) : inBase64(length);
+    if (escapes === undefined) this.bytes += inBase64(length);
+    else {
+      this.flags |= textFlag;
+      // A long text counts its row too, so that a full batch also fits in binary.
+      this.bytes += length + escapes - "_b64".length + (isLong(given) ? rowBytes : 0);
+    }
     return data;
   }
 
@@ -99,7 +104,8 @@ export class Row {
       const nameLength = lengthOf(pair[0]);
       const valueLength = lengthOf(pair[1]);
       this.length += headerHeadBytes + nameLength + valueLength;
-      this.bytes += pairBytes + nameLength + inBase64(valueLength);
+      const escapes = escapesIn(name) ?? JSON.stringify(decoder.decode(toBytes(name))).length - `"${name}"`.length;
+      this.bytes += pairBytes + nameLength + escapes + inBase64(valueLength);
       return pair;
     });
     this.flags |= hasHeaders;

@@ -204,3 +204,20 @@ test("the key of a long value counts as text", async () => {
   await Promise.all([...Array.from({ length: 20 }, () => producer.send(value, { key })), producer.close()]);
   assert.equal(sent.length, 1);
 });
+
+test("every combination of fields counts as its line does", async () => {
+  const { Row, Rows, rowBytes } = await import(new URL("rows.js", import.meta.resolve("ayder")).href);
+  const texts = ["", "a", '"\\', "é😀", "\n\0", '"\ud83d'];
+  const fields = [null, ...texts, ...texts.map((text) => text.repeat(4097)), randomBytes(2), randomBytes(4097)];
+  const rests = [{}, { delayMs: 12 }, { headers: {} }, ...texts.map((text) => ({ headers: { [text]: text, b: "" } }))];
+  for (const message of fields.flatMap((value) => fields.map((key) => ({ value, key })))) {
+    for (const rest of rests) {
+      const [row, rows] = [new Row(message.value, { ...message, ...rest }, true), new Rows()];
+      rows.add(row);
+      const line = `${Buffer.from(rows.toLines())}\n`;
+      const { value = "", key = "" } = JSON.parse(line);
+      const longTexts = [value, key].filter((text) => text.length > 4096).length;
+      assert.equal(row.bytes, Buffer.byteLength(line) + longTexts * rowBytes, line.slice(-100));
+    }
+  }
+});
