@@ -36,8 +36,11 @@ func (l *lab) undisturbed(part string, measure func() (*result.Result, error)) (
 		if r.StolenPercent < kept.StolenPercent {
 			r, kept = kept, r
 		}
-		if r.ErrorCount() > 0 { // A repeat must not hide failed requests.
-			kept.Errors = map[string]int64{"in all attempts": kept.ErrorCount() + r.ErrorCount()}
+		if kept.Errors == nil {
+			kept.Errors = map[string]int64{}
+		}
+		for cause, n := range r.Errors { // A repeat must not hide failed requests.
+			kept.Errors[cause] += n
 		}
 		kept.Repeats = repeats
 	}

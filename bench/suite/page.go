@@ -133,7 +133,7 @@ func (r record) problems() (list []string) {
 			}
 		}
 		for _, how := range slices.Sorted(maps.Keys(failed)) {
-			list = append(list, fmt.Sprintf("Part `%s`: %d requests %s.", name, failed[how], how))
+			list = append(list, fmt.Sprintf("Part `%s`: %s requests %s.", name, whole(float64(failed[how])), how))
 		}
 	}
 	return list
