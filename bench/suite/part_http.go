@@ -27,7 +27,7 @@ func offered(rate int) string {
 
 func runHTTP(l *lab) (err error) {
 	for round := range l.rounds {
-		for _, rate := range slices.Backward(httpRates) { // Time for repeats is short, so the headline figures go first.
+		for _, rate := range slices.Backward(httpRates) { // Repeats are limited, so the headline figures go first.
 			c := closedCell(threePlain, benchClient, 400)
 			c.load, c.args = offered(rate), append(c.args, words("-rate", rate, "-d", httpDurations*l.duration)...)
 			measure := func() error { return l.measureWhenIdle(httpPart, []cell{c}, round) }
