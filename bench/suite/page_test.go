@@ -98,6 +98,19 @@ func TestSingleWritesShowTheirMedianAndRange(t *testing.T) {
 	checkText(t, b.String(), false, missing+" to")
 }
 
+func TestTheHeadlineHasARateThatEveryRoundHeld(t *testing.T) {
+	l := &lab{log: io.Discard}
+	for rate, rounds := range map[int][]float64{10_000: {10_000}, 30_000: {29_990}, 50_000: {50_000, 50_000, 40_000}} {
+		for round, achieved := range rounds {
+			l.addSample(httpPart, cell{server: threePlain, load: offered(rate)}, round,
+				&result.Result{RequestsPerS: achieved})
+		}
+	}
+	if got := heldRate(l); got != 30_000 {
+		t.Error(got)
+	}
+}
+
 func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 	reads := func(name string, rate float64) sample {
 		return sample{librariesPart, name, backlogLoad, 0, &result.Result{MessagesPerS: rate}}

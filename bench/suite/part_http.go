@@ -50,6 +50,18 @@ func reportHTTP(l *lab, b *strings.Builder) {
 	}, rows)
 }
 
+// heldRate is the highest fixed rate that every round has kept, or else the lowest. Beyond it, latency only shows how
+// long the run was.
+func heldRate(l *lab) int {
+	held := httpRates[0]
+	for _, rate := range httpRates {
+		if rate > held && l.find(httpPart, threePlain, offered(rate)).slowestPerS >= keptShare*float64(rate) {
+			held = rate
+		}
+	}
+	return held
+}
+
 func (s summary) latencyRow(name string) []string {
 	return []string{name + s.dagger, whole(s.messagesPerS), millis(s.latency.P50), millis(s.latency.P99)}
 }

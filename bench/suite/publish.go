@@ -102,10 +102,10 @@ func (r *record) renewHeadline(readme string) ([]byte, error) {
 		return nil, fmt.Errorf("%s has no table that matches %s", readme, headlinePattern)
 	}
 	l := r.figures()
-	fixed := offered(headlineRate) + " offered"
+	fixed, held := offered(headlineRate)+" offered", offered(heldRate(l))
 	rows := [][]string{
 		l.find(httpPart, threePlain, flatOut).latencyRow("Single HTTP writes, three nodes, flat out"),
-		l.find(httpPart, threePlain, offered(headlineRate)).latencyRow("The same, " + fixed),
+		l.find(httpPart, threePlain, held).latencyRow("The same, " + held + " offered"),
 	}
 	for _, system := range trafficSystems {
 		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow("End to end, "+fixed+": "+system))
