@@ -4,6 +4,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -92,6 +93,21 @@ func TestPublishRefusesBeforeItWrites(t *testing.T) {
 			t.Errorf("%s: error %v, %d files", name, err, len(files))
 		}
 	}
+}
+
+func TestABuildOfChangedFilesSaysSo(t *testing.T) {
+	testkit.Slow(t)
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip(err)
+	}
+	makefile, err := filepath.Abs("../../Makefile")
+	testkit.Must(t, err)
+	cmd := exec.Command("sh", "-c", `git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm a &&
+		echo >>README.md && make -n -f "$0" build`, makefile)
+	cmd.Dir = newRepository(t)
+	said, err := cmd.CombinedOutput()
+	testkit.Must(t, err)
+	checkText(t, string(said), true, "-dirty")
 }
 
 func TestFeaturesAreOfTheLastRunAlone(t *testing.T) {
