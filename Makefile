@@ -12,7 +12,7 @@ SOAK      ?= -duration 1h # and other flags of tools/soak: make soak SOAK='-dura
 SIM       ?= # flags of tools/simulate: make simulate SIM='-run Random -seeds 17'
 VM        ?= # flags of tools/vm: make arm64-vm VM='-suite trixie -package linux-image-arm64-16k'
 VERSION   ?= $(shell sed -n 's/^[[:space:]]*version *= "\(.*\)"/\1/p' cmd/ayder/main.go)
-REVISION  ?= $(shell git rev-parse HEAD 2>/dev/null)
+REVISION  ?= $(shell git describe --always --abbrev=40 --dirty --exclude='*' 2>/dev/null)
 
 # giouring exists on Linux only.
 RING_TAGS := $(if $(filter linux,$(shell $(GO) env GOOS)),giouring)
