@@ -162,6 +162,18 @@ func TestTrafficWaitsForANewServersSpares(t *testing.T) {
 	testkit.Must(t, l.stopAll())
 }
 
+func TestARepeatAlsoWaitsForIdleFiles(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	l := testLab(t, settings{bench: role(t, "bench-role"), calm: time.Second / 2, repeatFor: time.Hour})
+	l.dirs[disk] = t.TempDir()
+	begin := time.Now()
+	testkit.Must(t, l.measureWhenIdle("cluster", []cell{newCell(disk, "a", "disturbed")}, 0))
+	if took := time.Since(begin); took < (1+repeatsMax)*l.calm {
+		t.Errorf("all attempts took %v, so some did not wait", took)
+	}
+}
+
 // TestClusterRounds plays the part with everything faked but the orchestration.
 func TestClusterRounds(t *testing.T) {
 	testkit.Slow(t)

@@ -41,6 +41,7 @@ func playBench(args []string) int {
 		return 2
 	}
 	r := result.Result{Workload: text, Requests: 1000, RequestsPerS: 1000, Errors: map[string]int64{}}
+	r.StolenPercent = 50 * float64(strings.Count(text, "disturbed"))
 	r.Latency = result.Percentiles{Count: 1000, P50: 200, P99: 400, P999: 900, Max: 1000}
 	if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
 		return 1
