@@ -17,10 +17,8 @@ const (
 // measureWhenIdle measures each cell once, after its server's files have become idle.
 func (l *lab) measureWhenIdle(partName string, cells []cell, round int) error {
 	for _, c := range cells {
-		if err := l.awaitIdleFiles(l.dirs[c.server]); err != nil {
-			return err
-		}
-		if err := l.measureAndRecord(partName, c, round); err != nil {
+		idle := func() error { return l.awaitIdleFiles(l.dirs[c.server]) }
+		if err := l.measureAfter(idle, partName, c, round); err != nil {
 			return err
 		}
 	}

@@ -276,7 +276,15 @@ func (l *lab) interleave(partName string, cells []cell) error {
 
 // measureAndRecord measures one cell and keeps the result.
 func (l *lab) measureAndRecord(partName string, c cell, round int) error {
+	return l.measureAfter(func() error { return nil }, partName, c, round)
+}
+
+// measureAfter calls prepare before each attempt, so that a repeat begins as the first attempt did.
+func (l *lab) measureAfter(prepare func() error, partName string, c cell, round int) error {
 	r, err := l.undisturbed(partName, func() (*result.Result, error) {
+		if err := prepare(); err != nil {
+			return nil, err
+		}
 		r, err := l.measure(c)
 		time.Sleep(l.pause)
 		return r, errors.Join(err, l.syncIfUnsynced(c.server))
