@@ -69,4 +69,13 @@ func (r *record) disturbanceTable(_ *lab, b *strings.Builder) {
 		}
 	}
 	table(b, []string{"part", "rounds", "measurements", "repeated", "still disturbed"}, rows)
+	var again []string
+	for _, name := range namesOf(releasePlan) {
+		if n := r.Parts[name].Replaced; n > 0 {
+			again = append(again, fmt.Sprintf("`%s` (%d times)", name, n+1))
+		}
+	}
+	if len(again) > 0 {
+		fmt.Fprintf(b, "Parts run more than once, of which the last run counts: %s.\n", strings.Join(again, ", "))
+	}
 }

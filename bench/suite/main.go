@@ -185,6 +185,9 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 		if ctx.Err() != nil {
 			return errors.Join(append(failed, fmt.Errorf("interrupted in part %s", name))...)
 		}
+		if old, ok := r.Parts[name]; ok {
+			measured.Replaced = old.Replaced + 1
+		}
 		r.Parts[name] = measured
 		if measured.Error != "" {
 			failed = append(failed, fmt.Errorf("part %s: %s", name, measured.Error))

@@ -41,6 +41,7 @@ type partRecord struct {
 	Ended     string       `json:"ended,omitempty"` // in UTC, as RFC 3339
 	Stolen    float64      `json:"stolen_percent,omitempty"`
 	Quick     bool         `json:"quick,omitempty"`
+	Replaced  int          `json:"replaced,omitempty"` // earlier runs of the part
 	Error     string       `json:"error,omitempty"`
 	Printed   string       `json:"printed,omitempty"` // by a tool
 	Facts     result.Facts `json:"facts,omitempty"`
