@@ -79,6 +79,7 @@ func TestPublishRefusesBeforeItWrites(t *testing.T) {
 	testkit.Slow(t)
 	for name, spoil := range map[string]func(*record){
 		"local changes":            func(r *record) { r.Host["ayder"] += "-dirty" },
+		"not the defaults":         func(r *record) { r.Host["node flags"] = "--backend uring --loops 1" },
 		"no commit":                func(r *record) { r.Host["ayder"] = "ayder devel" },
 		"two builds":               func(r *record) { r.Host["ayder A"] = "`old`, ayder 0.2.0" },
 		"a part of the page lacks": func(r *record) { delete(r.Parts, "cluster") },
