@@ -55,6 +55,9 @@ func main() {
 	}
 }
 
+// usualNodeFlags make a server fail where it would fall back to another backend.
+const usualNodeFlags = "--backend uring"
+
 // settings is what the command line chose.
 type settings struct {
 	parts    []string
@@ -123,7 +126,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 		return s, err
 	}
 	*names = strings.ReplaceAll(*names, "clients", shapesPart) // its former name
-	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
+	s.parts, s.nodeFlags = strings.Fields(*names), strings.Fields(usualNodeFlags+" "+*nodeFlags)
 	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
 		s.parts = namesOf(releasePlan)
@@ -175,7 +178,7 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkOneCommit(); err != nil {
+	if err := r.checkServer(); err != nil {
 		fmt.Fprintln(log, "suite: this run cannot be published:", err)
 	}
 	var failed []error

@@ -30,7 +30,7 @@ func publish(file, root string, quick bool, log io.Writer) error {
 	}
 	// The published run was complete by the plan of its day, and its pages can always be made again.
 	if contents(file) != contents(filepath.Join(root, resultsDir, recordFile)) {
-		if err := errors.Join(r.checkOneCommit(), r.checkComplete(quick)); err != nil {
+		if err := errors.Join(r.checkServer(), r.checkComplete(quick)); err != nil {
 			return err
 		}
 	}
@@ -65,10 +65,13 @@ func publish(file, root string, quick bool, log io.Writer) error {
 	return nil
 }
 
-func (r *record) checkOneCommit() error {
+func (r *record) checkServer() error {
 	server := r.Host["ayder"]
 	if r.commit() == "" || strings.Contains(server, "dirty") {
 		return errors.New("the server was not built from a commit: commit, run make build, and measure again")
+	}
+	if flags := strings.TrimPrefix(r.Host["node flags"], usualNodeFlags); flags != "" {
+		return fmt.Errorf("the page says that Ayder has its defaults, but it ran with%s", flags)
 	}
 	if last := r.Host[r.figures().current()]; !strings.HasSuffix(last, server) {
 		return fmt.Errorf("the run mixes two builds: %s, and %s", server, last)
