@@ -94,7 +94,7 @@ func (c *config) report(out io.Writer, systems []system) {
 		}
 	}
 	fmt.Fprintf(out, "\n\nAyder drains %d readings of one partition, and unsynced NATS a fifth as many.\n", c.readings)
-	fmt.Fprintf(out, "The other rates are over %v. NATS compresses with s2_fast.\n", c.duration)
+	fmt.Fprintf(out, "The other rates are over %g s. NATS compresses with s2_fast.\n", c.duration.Seconds())
 	fmt.Fprintf(out, "The p99 is that of %d writes a second to another topic of the edge.\n", producerRate)
 	fmt.Fprintf(out, "Drained ÷ NDJSON batches of %d on %d connections (%.0f k/s): %.2f.\n",
 		batchLines, batchWriters, median(written), median("Ayder "+drained)/median(written))

@@ -70,7 +70,7 @@ func rate(c *config) (err error) {
 		}
 	}
 	fmt.Fprintf(c.out,
-		"| %d connections | median jobs/s | lowest | highest | of produce |\n|---|--:|--:|--:|--:|\n", c.connections)
+		"| %d connections | median jobs/s | lowest | highest | ÷ produce |\n|---|--:|--:|--:|--:|\n", c.connections)
 	for _, who := range all {
 		c.facts.Add(who.name, who.rates...)
 		median := quantile(who.rates, 0.5)

@@ -7,7 +7,6 @@ import (
 )
 
 const featuresHead = "# Figures of single features\n\n%s.\n\n" +
-	"All sections are of this one run. " +
 	"The client and all servers share the machine, and writes are synced unless a row says otherwise. " +
 	"[Benchmarks](../BENCHMARKS.md) has latency and throughput, and [the guide](../docs/guide/benchmarks.md) has " +
 	"the method. `bench/publish.sh` writes this page.\n\n"

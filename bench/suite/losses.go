@@ -68,8 +68,8 @@ func (rows *losses) addTraffic(l *lab, ours string) {
 	const winner = "Kafka (no fsync)"
 	with := strings.TrimPrefix(ours, "Ayder")
 	for _, rate := range loadRates {
-		rows.addLatency("latency"+with, winner, offered(rate)+"/s",
-			loadPoint(l, ours, rate).latency, loadPoint(l, kafkaFranz, rate).latency)
+		rows.addLatency("latency"+with, winner, offered(rate)+"/s", // A loss to a cold JVM is a loss all the more.
+			loadPoint(l, ours, rate).latency, l.find(loadPart, kafkaFranz, offered(rate)).latency)
 	}
 	rows.add("throughput"+with, winner, "cloud disk", peakRate(l, kafkaFranz), peakRate(l, ours))
 	for _, shape := range shapes {

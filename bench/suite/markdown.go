@@ -36,9 +36,9 @@ func perSecond(v float64) string {
 	switch {
 	case v == 0:
 		return missing
-	case v < 1000:
+	case v < 999.5:
 		return fmt.Sprintf("%.0f", v)
-	case v < 10_000:
+	case v < 9950:
 		return fmt.Sprintf("%.1f k", v/1e3)
 	case v < 1e6:
 		return fmt.Sprintf("%.0f k", v/1e3)

@@ -39,7 +39,13 @@ func (r record) render(w io.Writer) error {
 		report(l, &b)
 		return strings.TrimSpace(b.String())
 	}
-	durations := map[string]float64{httpPart: httpDurations, loadPart: loadDurations, shapesPart: shapesDurations}
+	durations := map[string]float64{
+		httpPart: httpDurations, loadPart: loadDurations, shapesPart: shapesDurations, "cluster": 1,
+	}
+	pause := func(fault, client string) string {
+		name := pauseFact(fault, client)
+		return withUnit(number(l.median(name)), " ("+number(l.most(name))+")")
+	}
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"origin":       r.origin,
 		"version":      func(of string) string { return cmp.Or(versionPattern.FindString(r.Host[of]), missing) },
@@ -54,7 +60,7 @@ func (r record) render(w io.Writer) error {
 		"stealMax":     func() int { return stealPercentMax },
 		"compilingMax": func() int { return compilingPercentMax },
 		"clients":      func() []string { return pausesClients },
-		"pause":        func(fault, client string) string { return number(l.median(pauseFact(fault, client))) },
+		"pause":        pause,
 		"fsync":        func() string { return millis(l.find("produce", disk, diskLoad).latency.P50) },
 		"most":         l.most,
 		"times":        func(name string) int { return len(l.facts[name]) },
@@ -119,13 +125,16 @@ func (r record) minutes() (all float64) {
 
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
-	for _, name := range namesOf(pagePlan) {
+	for _, name := range append(namesOf(pagePlan), librariesPart) { // Its figures are among the losses.
 		p := r.Parts[name]
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
 		}
 		failed := map[string]int64{}
 		for _, run := range p.Runs {
+			if run.Result.LeaderMoved {
+				list = append(list, fmt.Sprintf("Part `%s`: the **leader changed** (load: %s).", name, run.Load))
+			}
 			for cause, n := range run.Result.Errors {
 				if n > 0 { // wrk lists every cause
 					failed[fmt.Sprintf("to %s **failed** (%s; load: %s)", run.Server, cause, run.Load)] += n

@@ -78,6 +78,7 @@ func TestPageOfAWholeRun(t *testing.T) {
 	page := string(files[pageFile])
 	checkText(t, page, true,
 		"| flat out | 60,000 | 6.0 | 9.0 |", "took 28 minutes", "a node lacked afterwards: 0.",
+		"| Java | 212 (212) | 1,205 (1,205) |",
 		"Ayder 0.4.0 (01234567)", "| 20,000/s | Ayder, Go library | 20,000 | 8.0 | – | – | 0.25 |",
 		"--- |\n| single writes, one node | minimal C server | 64 connections (1.2×) |\n"+
 			"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |\n\n")
@@ -127,6 +128,11 @@ func TestBacklogsAreComparedInEachLanguage(t *testing.T) {
 		"| Go, nats.go | 50 | – | – | 2.00 |", "| Go, franz-go | 200 | – | – | 0.50 |",
 		"| Python, nats.py | – | – | – | – |", "| Node, nats.js | 30 | – | – | 1.00 |",
 		"| Node, kafkajs | 10 | – | – | 3.00 |")
+
+	r.Parts[librariesPart].Facts.Add(backlogFacts+" compiler percent", 50)
+	checkText(t, pageOf(t, r), true, "| Go, franz-go | backlog (2.0×) |\n\n")
+	checkText(t, r.figures().report(), true, "Kafka is left out")
+	checkText(t, r.figures().report(), false, "| Node, kafkajs |")
 }
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
@@ -142,13 +148,16 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	r := madeUpRun()
 	http := r.Parts[httpPart].Runs[0].Result
 	http.StolenPercent, http.Repeats = 50, 2
+	http.LeaderMoved = true
+	r.Parts[librariesPart] = partRecord{Error: "no npm"}
 	http.Errors = map[string]int64{"503": 7, "socket": 0}
 	checkText(t, pageOf(t, r), false, "(socket;")
 	r.figures().results(loadPart, kafkaFranz, offered(headlineRate))[0].CompilerS = 5
 	r.figures().results(shapesPart, kafkaFranz, shapes[0].name)[0].CompilerS = 4
 	checkText(t, pageOf(t, r), true,
 		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed** (503; load: flat out)",
-		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |",
+		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |", "**leader changed** (load: flat out)", "`libraries` **failed**",
+		"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |",
 		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
 	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {
 		t.Errorf("the chart has %d dots, want Ayder's four", dots)

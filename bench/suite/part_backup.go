@@ -33,8 +33,11 @@ const (
 )
 
 var (
-	backupLoads = [][2]string{{"64", "-c 64"}, {"5 k/s", "-c 64 -rate 5000 -size 1024"}}
-	backupDays  = []struct {
+	backupLoads = [][2]string{
+		{"64 connections, flat out", "-c 64"},
+		{"5,000/s of 1 KiB", "-c 64 -rate 5000 -size 1024"},
+	}
+	backupDays = []struct {
 		name            string
 		every, messages int // so many in every so many intervals
 	}{{"idle", 8640, 1}, {"quiet", 6, 1}, {"busy", 1, 1000}}
@@ -169,7 +172,8 @@ func reportBackup(l *lab, b *strings.Builder) {
 			number(without.totalCPU()), number(with.totalCPU()),
 		})
 	}
-	table(b, []string{"load", "rate", "with the backup", "p99 ms", "with it", "CPU µs a message", "with it"}, rows)
+	const with = "with a backup"
+	table(b, []string{"load", "writes/s", with, "p99 ms", with, "CPU µs per write", with}, rows)
 	for _, day := range backupDays {
 		if len(l.facts["backup requests, "+day.name]) == 0 {
 			continue

@@ -156,7 +156,10 @@ func compilerPercent(g *group, load func() error) (float64, error) {
 	return 100 * ratio(compilers.Seconds(), all.Seconds()), err
 }
 
-var brokerHeading = []string{"connections", "server", "messages/s", "ayder ÷ it", "p50", "p99", "CPU", "RSS MiB"}
+// speedup heads a column of Ayder's rate divided by that of the row.
+const speedup = "Ayder's speedup"
+
+var brokerHeading = []string{"connections", "server", "messages/s", speedup, "p50", "p99", "CPU", "RSS MiB"}
 
 func brokerRow(load, server string, s, ours summary) []string {
 	return []string{

@@ -173,7 +173,7 @@ func reportLibraries(l *lab, b *strings.Builder) {
 		}
 		rows = append(rows, row)
 	}
-	table(b, []string{"in batches", "produced/s", "ayder ÷ it", "CPU", "consumed/s", "ayder ÷ it", "CPU"}, rows)
+	table(b, []string{"in batches", "produced/s", speedup, "CPU", "consumed/s", speedup, "CPU"}, rows)
 
 	lone := find(loneProduce, "produce")
 	table(b, []string{"a lone, blocking produce", "µs", "CPU"},

@@ -16,9 +16,9 @@ const (
 
 const backlogAbout = "**With a backlog**, each program reads %s such messages (from NATS %s) as the member of a new " +
 	"group, and checks them in the same way. The time runs from the first message to the last, and a slow reader " +
-	"stops early. Ours are the plain loops over records, with their defaults. The others read in their fastest usual " +
-	"way. Kafka's clients take whole batches, which are not compressed, and commit as they do by default; " +
-	"confluent-kafka has `fetch.queue.backoff.ms=10`. The clients of NATS have a callback, get at least 10,000 " +
+	"stops early. Ayder's libraries use their plain loops and defaults. The others read from NATS or Kafka, in their " +
+	"fastest usual way. Kafka clients take whole batches, uncompressed, and commit as they do by default; " +
+	"confluent-kafka has `fetch.queue.backoff.ms=10`. NATS clients have a callback, get at least 10,000 " +
 	"messages ahead, and send one acknowledgement for 1,000 without waiting for it.\n\n"
 
 // backlogSizes last each server's fastest reader about a second or more.
@@ -98,6 +98,8 @@ func reportBacklogs(l *lab, b *strings.Builder) {
 		s := l.find(librariesPart, c.name, backlogLoad)
 		if c.server == uring {
 			ours = s
+		} else if c.server == kafkaSyncing && !l.warm(backlogFacts) {
+			continue
 		}
 		rows = append(rows, []string{
 			c.name, perSecond(s.messagesPerS), perSecond(s.slowestPerS), perSecond(s.fastestPerS),
@@ -105,6 +107,8 @@ func reportBacklogs(l *lab, b *strings.Builder) {
 		})
 	}
 	fmt.Fprintf(b, backlogAbout, whole(size(uring)), whole(size(nats)))
-	table(b, []string{"with a backlog", "consumed/s", "least", "most", "ayder ÷ it", "CPU"}, rows)
-	warmNote(l, b, backlogFacts)
+	table(b, []string{"with a backlog", "consumed/s", "lowest", "highest", speedup, "CPU"}, rows)
+	if !l.warm(backlogFacts) {
+		b.WriteString("Kafka is left out, because its JVM did not warm up.\n\n")
+	}
 }

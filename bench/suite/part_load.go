@@ -70,17 +70,20 @@ func peakRate(l *lab, system string) (peak float64) {
 }
 
 func reportLoad(l *lab, b *strings.Builder) {
-	written := func(r *result.Result) float64 { return float64(r.Server.WrittenBytes) / mib }
+	written := func(r *result.Result) float64 { return ratio(float64(r.Server.WrittenBytes)/1e6, r.ElapsedS) }
 	var rows [][]string
 	for _, rate := range loadRates {
 		for _, system := range trafficSystems {
 			if s := loadPoint(l, system, rate); s.rounds > 0 {
 				rows = append(rows, append(s.latencyRow(offered(rate)+": "+system), millis(s.latency.Max),
-					whole(middle(l.results(loadPart, system, offered(rate)), written))))
+					whole(middle(l.results(loadPart, system, offered(rate)), written)),
+					number(s.serverCPU*s.requestsPerS/1e6), number(s.clientCPU*s.requestsPerS/1e6)))
 			}
 		}
 	}
-	table(b, []string{"offered/s", "delivered/s", "p50 ms", "p99 ms", "max ms", "MiB written"}, rows)
+	table(b, []string{
+		"offered/s", "delivered/s", "p50 ms", "p99 ms", "max ms", "disk MB/s", "server cores", "client cores",
+	}, rows)
 }
 
 func loadChart(l *lab) []byte {

@@ -30,7 +30,8 @@ func publish(file, root string, quick bool, log io.Writer) error {
 	}
 	// The published run was complete by the plan of its day, and its pages can always be made again.
 	if contents(file) != contents(filepath.Join(root, resultsDir, recordFile)) {
-		if err = r.checkComplete(quick); !quick { // A trial may be of uncommitted changes.
+		err := r.checkComplete(quick)
+		if !quick { // A trial may be of uncommitted changes.
 			err = errors.Join(r.checkServer(), err)
 		}
 		if err != nil {
