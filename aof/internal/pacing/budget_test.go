@@ -262,3 +262,38 @@ func TestAScanLeavesLittleInTheCache(t *testing.T) {
 		}
 	}
 }
+
+// distantFile is on a disk of 500 MB/s with a high latency. A commit ends during each read.
+type distantFile struct {
+	disk.File
+	r *rig
+}
+
+const distantLatency = 4 * time.Millisecond
+
+func (f distantFile) ReadAt(p []byte, _ int64) (int, error) {
+	took := distantLatency + time.Duration(len(p))*time.Second/500e6
+	f.r.pass(took)
+	f.r.NoteCommit(took, f.r.commitBytes)
+	return len(p), nil
+}
+
+// Many small commits overlap on such a disk, while a task has one read in flight and the kernel reads nothing ahead.
+func TestReadsKeepUpWithCommitsThatOverlap(t *testing.T) {
+	for _, task := range []slow.Task{slow.Backup, slow.CatchUp} {
+		r := newRig(t)
+		r.bytesPerSecond, r.commitBytes = 75e6, 32<<10
+		for range 100 {
+			r.pass(distantLatency)
+			r.NoteCommit(distantLatency, r.commitBytes)
+		}
+		before, p := r.growth.Load(), make([]byte, 2<<20)
+		for range 100 { // with a job for each chunk, as the backup has
+			_, err := r.Job(task).Reading(distantFile{r: r}).ReadAt(p, 0)
+			testkit.Must(t, err)
+		}
+		if read, grown := int64(r.Usage()[task].Bytes), r.growth.Load()-before; read < grown*5/4 {
+			t.Errorf("%v has read %d bytes while the log has grown by %d", task, read, grown)
+		}
+	}
+}
