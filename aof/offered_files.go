@@ -95,7 +95,7 @@ func (l *Log) OpenFile(name, id string) (*OfferedFile, error) {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotFound, name, err)
 	}
 	job := l.budget.Begin(slow.CatchUp)
-	prefix := &segmentPrefix{s, s.Plain(job.Reading(file)), header.Block(), end}
+	prefix := &segmentPrefix{s, s.Plain(job.ReadingAhead(file)), header.Block(), end}
 	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file, job}, nil
 }
 
@@ -110,7 +110,7 @@ func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {
 		return nil, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
 	}
 	job := c.l.budget.Begin(slow.CatchUp)
-	return &OfferedFile{io.NewSectionReader(job.Reading(f), 0, h.FileBytes()), f, job}, nil
+	return &OfferedFile{io.NewSectionReader(job.ReadingAhead(f), 0, h.FileBytes()), f, job}, nil
 }
 
 // segmentPrefix reads as a segment with another header, the frames up to end, and zeros after them.

@@ -55,6 +55,7 @@ type account struct {
 	owed   int64         // bytes
 	growth int64         // Options.Growth when owed was last brought up to date
 	seenAt time.Duration // the same time
+	ahead  int64         // bytes that one read needs to keep up (ahead.go)
 }
 
 func (a *account) pay(bytes int64) { a.owed = max(a.owed-bytes, 0) }
@@ -191,10 +192,13 @@ func (b *Budget) CheckMayWait(task slow.Task) {
 func (b *Budget) behind(j *Job, bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return j.Quota == AtOnce || b.accountOf(j).owed >= min(max(bytes, 1), b.owedBytesMax())
+	return j.Quota == AtOnce || b.accountOf(j).owed >= min(max(bytes, 1), b.owedBytesMax(j))
 }
 
-func (b *Budget) owedBytesMax() int64 { return OwedPiecesMax * b.pieceBytes() }
+// owedBytesMax still covers a long read when the one before it has been paid for. Under mu.
+func (b *Budget) owedBytesMax(j *Job) int64 {
+	return max(OwedPiecesMax*b.pieceBytes(), 2*b.tasks[j.task].ahead)
+}
 
 // count notes work that is done. Under mu.
 func (b *Budget) count(j *Job, bytes int64, urgent bool) {
@@ -211,7 +215,7 @@ func (b *Budget) accountOf(j *Job) *account {
 	a := &b.tasks[j.task]
 	growth := b.o.Growth()
 	now := b.now()
-	a.owed = min(a.owed+max(j.Quota, 0)*(growth-a.growth), b.owedBytesMax())
+	a.owed = min(a.owed+max(j.Quota, 0)*(growth-a.growth), b.owedBytesMax(j))
 	if now-a.seenAt > owedFor || a.seenAt == 0 {
 		a.owed = 0
 	}

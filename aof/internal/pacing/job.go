@@ -128,7 +128,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 		f.exact = true
 		disk.NoReadAhead(f.File)
 	}
-	n, err := f.inParts(p, off, f.paced(f.File.ReadAt))
+	n, err := inParts(p, off, f.readBytes, f.paced(f.readPiece))
 	f.dropBehind(off, n)
 	return n, err
 }
@@ -146,18 +146,18 @@ func (f *file) dropBehind(off int64, n int) {
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if f.cached {
-		return f.inParts(p, off, f.writeToCache)
+		return inParts(p, off, f.job.budget.pieceBytes, f.writeToCache)
 	}
-	return f.inParts(p, off, f.paced(f.File.WriteAt))
+	return inParts(p, off, f.job.budget.pieceBytes, f.paced(f.File.WriteAt))
 }
 
 // transfer is ReadAt or WriteAt.
 type transfer func(p []byte, off int64) (int, error)
 
 // inParts transfers p in parts of a piece's size, until one is short.
-func (f *file) inParts(p []byte, off int64, part transfer) (done int, err error) {
+func inParts(p []byte, off int64, pieceBytes func() int64, part transfer) (done int, err error) {
 	for {
-		size := int(min(int64(len(p)-done), f.job.budget.pieceBytes()))
+		size := int(min(int64(len(p)-done), pieceBytes()))
 		n, err := part(p[done:done+size], off+int64(done))
 		done += n
 		if err != nil || n < size || done == len(p) {

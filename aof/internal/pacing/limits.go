@@ -12,6 +12,7 @@ const (
 	PieceBytesMin   = 128 << 10
 	pieceBytesMax   = 8 << 20
 	quietPieceBytes = 1 << 20 // without commits, because a producer may come at any time
+	aheadBytesMax   = 1 << 20 // to which a read is lengthened
 	// ShrinkFactor is how many times as much is freed at once. A discard takes less time than a write.
 	ShrinkFactor = 2
 
