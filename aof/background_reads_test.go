@@ -75,3 +75,25 @@ func TestAnOfferedFileIsReadInWholePieces(t *testing.T) {
 		mustEqual(t, bytes.Equal(sent[aof.BlockBytes:], stored[aof.BlockBytes:len(sent)]), true)
 	})
 }
+
+// An open file keeps its space, which the next spare may need, and scrubbing never stops resting.
+func TestScrubbingLetsGoOfARemovedSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var fs watchedFS
+		r := newRig(t, fs.wrap)
+		r.fill(2, 8000)
+		r.cover()
+		reads := 0
+		fs.atRead = func() {
+			reads++
+			if reads == 1 {
+				testkit.Must(t, r.log.DropBefore(r.log.Durable()))
+			}
+		}
+		testkit.Must(t, r.log.Verify(1))
+		mustEqual(t, r.log.Segments(), int64(1))
+		if reads > 3 { // the header, the last byte, and the first frames
+			t.Errorf("%d reads of a segment that has gone", reads)
+		}
+	})
+}
