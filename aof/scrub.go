@@ -104,7 +104,13 @@ func (l *Log) verify(s *segment) error {
 		job.Pause(0)
 		return nil
 	})
-	if err := s.ScanAll(walker, format.CheckSections); err != nil {
+	err = s.ScanAll(walker, func(f *format.Frame) error {
+		if s.removed.Load() { // the open file keeps its space, which the next spare may need
+			return format.ErrGone
+		}
+		return format.CheckSections(f)
+	})
+	if err != nil {
 		return err
 	}
 	return s.VerifyStored(f, s.Path())
