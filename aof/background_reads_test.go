@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"io"
 	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,4 +99,41 @@ func TestScrubbingLetsGoOfARemovedSegment(t *testing.T) {
 			t.Errorf("%d reads of a segment that has gone", reads)
 		}
 	})
+}
+
+// A commit may be waiting for that follower, and so may all who need Log.lookupMu.
+func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
+	t.Parallel()
+	var fs watchedFS
+	r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
+	for r.log.Segments() < 3 {
+		r.events(one, two)
+	}
+	r.cover()
+	r.compress()
+	c, err := r.log.Contents(nil)
+	testkit.Must(t, err)
+	piece := c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })]
+	mustEqual(t, []any{r.coldBytes() > 0, piece.Rewritten}, []any{true, false})
+
+	var follower sync.WaitGroup
+	var asked, served atomic.Bool
+	fs.atRead = func() {
+		if asked.Swap(true) {
+			return
+		}
+		follower.Go(func() {
+			defer served.Store(true)
+			if _, _, err := r.log.Entry(piece.First, nil); err != nil {
+				t.Error(err)
+			}
+		})
+		if !testkit.Within(testkit.HangGuard, served.Load) {
+			t.Error("the follower's entry waits for a throttled read")
+		}
+	}
+	_, err = r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), aof.BlockBytes, c.Index)
+	follower.Wait()
+	testkit.Must(t, err)
+	mustEqual(t, asked.Load(), true)
 }
