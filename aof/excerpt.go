@@ -49,7 +49,7 @@ func (l *Log) Excerpt(from, to uint64) (*Excerpt, error) {
 		return nil, l.reportDamage(s, err)
 	}
 	defer f.Close()
-	w := format.NewWalker(zeroFilled{l.files.stripes.plain(s, f)}, end, s.Seed)
+	w := format.NewWalker(zeroFilled{l.files.pacedStripes.plain(s, f)}, end, s.Seed)
 	x, err := s.excerpt(w, l.files.positionBefore(s, from), from, to)
 	return x, l.reportDamage(s, err)
 }

@@ -25,7 +25,8 @@ type segmentFiles struct {
 	// taken before a segment's loading, and after Log.lookupMu.
 	renameMu invariant.CriticalLock
 
-	stripes stripeCache
+	// A cache is locked while it reads, so throttled work has its own: a commit may be waiting for a follower.
+	stripes, pacedStripes stripeCache
 
 	readersMu sync.Mutex
 	readers   map[*Reader]struct{} // those that have a file open
@@ -109,7 +110,7 @@ func (sf *segmentFiles) readAt(job *pacing.Job, s *segment, p []byte, off int64)
 		return 0, err
 	}
 	defer f.Close()
-	return disk.ReadTolerantly(sf.stripes.plain(s, job.Reading(f)), p, off)
+	return disk.ReadTolerantly(sf.pacedStripes.plain(s, job.Reading(f)), p, off)
 }
 
 // remove closes and removes a segment, its sidecar first.
