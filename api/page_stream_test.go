@@ -422,6 +422,11 @@ func TestNoPageIsMadeBehindOneThatIsQueued(t *testing.T) {
 			t.Errorf("%d pages, and %d open responses", pages, open)
 		}
 		f.broker.AdvanceTimers(30 * time.Second)
+		// The last run may still be on the partition's loop, and rightly sends a page if this one is taken by then.
+		waitFor(t, "the end of the response", func() bool {
+			_, open := f.streamed()
+			return open == 0
+		})
 		s.want("a " + large)
 		s.wantEnd()
 	})
