@@ -12,10 +12,17 @@ import (
 const (
 	// stealPercentMax is the share of the cores' time that the host may take from an undisturbed measurement.
 	stealPercentMax = 2
-	repeatsMax      = 2
+	// ownDiskStealPercentMax is higher, because the host's work for a server's own fsyncs counts as steal time too.
+	ownDiskStealPercentMax = 8
+	repeatsMax             = 2
 )
 
-func isDisturbed(r *result.Result) bool { return r.StolenPercent > stealPercentMax }
+func isDisturbed(part string, stolenPercent float64) bool {
+	if part == loadPart || part == threeZones.part {
+		return stolenPercent > stealPercentMax
+	}
+	return stolenPercent > ownDiskStealPercentMax
+}
 
 // undisturbed repeats a measurement that the host has disturbed, while there is time for that, and keeps the attempt
 // with the least steal time. It must not look at any other figure, or it would select good results.
@@ -25,7 +32,10 @@ func (l *lab) undisturbed(part string, measure func() (*result.Result, error)) (
 	if err != nil || !slices.Contains(namesOf(pagePlan), part) {
 		return kept, err
 	}
-	for repeats := 1; repeats <= repeatsMax && isDisturbed(kept) && l.repeated < l.repeatFor; repeats++ {
+	for repeats := 1; repeats <= repeatsMax && isDisturbed(part, kept.StolenPercent); repeats++ {
+		if l.repeated >= l.repeatFor {
+			break
+		}
 		fmt.Fprintf(l.log, "repeating, because the host took %.1f %% of the time\n", kept.StolenPercent)
 		begin := time.Now()
 		r, err := measure()
@@ -48,8 +58,9 @@ func (l *lab) undisturbed(part string, measure func() (*result.Result, error)) (
 }
 
 // dagger marks a figure if at least half of its rounds stayed disturbed, which a median cannot make up for.
-func dagger(rounds []*result.Result) string {
-	if disturbed := count(rounds, isDisturbed); disturbed > 0 && 2*disturbed >= len(rounds) {
+func dagger(part string, rounds []*result.Result) string {
+	disturbed := count(rounds, func(r *result.Result) bool { return isDisturbed(part, r.StolenPercent) })
+	if disturbed > 0 && 2*disturbed >= len(rounds) {
 		return " †"
 	}
 	return ""
@@ -65,7 +76,7 @@ func (r *record) disturbanceTable(_ *lab, b *strings.Builder) {
 		if runs := r.Parts[name].Runs; len(runs) > 0 {
 			rows = append(rows, words("`"+name+"`", r.Parts[name].Rounds, len(runs),
 				count(runs, func(s sample) bool { return s.Result.Repeats > 0 }),
-				count(runs, func(s sample) bool { return isDisturbed(s.Result) })))
+				count(runs, func(s sample) bool { return isDisturbed(name, s.Result.StolenPercent) })))
 		}
 	}
 	table(b, []string{"part", "rounds", "measurements", "repeated", "still disturbed"}, rows)

@@ -34,7 +34,7 @@ func (r *record) writeFeature(b *strings.Builder, name string) {
 		b.WriteString("This was **not measured**.\n\n")
 		return
 	}
-	if measured.Stolen > stealPercentMax {
+	if isDisturbed(name, measured.Stolen) {
 		fmt.Fprintf(b, "The host **disturbed** this part: it took %.0f%% of the cores' time.\n\n", measured.Stolen)
 	}
 	b.WriteString(p.about + "\n\n")

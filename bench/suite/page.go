@@ -58,6 +58,7 @@ func (r record) render(w io.Writer) error {
 		"disturbances": func() string { return text(r.disturbanceTable) },
 		"emulation":    func() any { return emulation },
 		"stealMax":     func() int { return stealPercentMax },
+		"ownStealMax":  func() int { return ownDiskStealPercentMax },
 		"compilingMax": func() int { return compilingPercentMax },
 		"clients":      func() []string { return pausesClients },
 		"pause":        pause,

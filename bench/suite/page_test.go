@@ -186,6 +186,12 @@ func TestOnlyStealTimeSelectsAnAttempt(t *testing.T) {
 	}
 }
 
+func TestAServersOwnSyncsAreNoDisturbance(t *testing.T) {
+	if isDisturbed(httpPart, 5) || !isDisturbed(loadPart, 5) || !isDisturbed(httpPart, 10) {
+		t.Error("5% of steal time must count only with emulated disks, and 10% everywhere")
+	}
+}
+
 func TestEachPartHasTimeForRepeats(t *testing.T) {
 	l, attempts := testLab(t, settings{repeatFor: time.Nanosecond}), 0
 	disturbed := func() (*result.Result, error) {

@@ -46,7 +46,7 @@ func (l *lab) results(partName, server, load string) (list []*result.Result) {
 func (l *lab) find(partName, server, load string) summary {
 	list := l.results(partName, server, load)
 	var rates []float64
-	s := summary{dagger: dagger(list)}
+	s := summary{dagger: dagger(partName, list)}
 	for _, r := range list {
 		rates = append(rates, r.RequestsPerS)
 		s.errors += r.ErrorCount()
