@@ -50,8 +50,8 @@ func (z *zeroer) step() (again time.Duration) {
 	defer job.End()
 	for err == nil && z.due() {
 		chunk := zeros[:zeroChunkBytes]
-		if z.l.budget.Idle() {
-			chunk = zeros
+		if b := z.l.budget; b.Idle() {
+			chunk = zeros[:min(b.PieceBytes(), spareChunkBytes)]
 		}
 		// The blocks are chosen only after the rest, because commits to them have to wait.
 		err = job.Piece(int64(len(chunk)), func() error { return z.write(chunk) })

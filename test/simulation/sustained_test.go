@@ -149,6 +149,13 @@ func TestSustainedWritesDoNotStallInLittleMemory(t *testing.T) {
 	}
 }
 
+// The pauses between its writes are so long that background work takes the log for idle.
+func TestSparseWritesDoNotStallOnASlowDisk(t *testing.T) {
+	l := newSustainedLoad(t, setup{nodes: 1, flags: smallMachine})
+	l.idleOn(cloudDisk(ms, 20))
+	l.mustNotStall(1, burstBytes/4, 30*ms)
+}
+
 func TestSustainedWritesDoNotStallACluster(t *testing.T) {
 	l := newSustainedLoad(t, setup{nodes: 3, flags: largeMachine})
 	l.idleOn(cloudDisk(4*ms, 125))

@@ -9,7 +9,7 @@ import (
 // readBytes is the size of the next piece that is read.
 func (f *file) readBytes() int64 {
 	b := f.job.budget
-	piece := b.pieceBytes()
+	piece := b.PieceBytes()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return max(piece, b.tasks[f.job.task].ahead)

@@ -43,6 +43,7 @@ type Budget struct {
 	delayPercent average      // by which the others took longer
 	atDisk       atomic.Int32 // pieces
 	pieceAt      atomic.Int64 // when the last one ended
+	quietBytes   atomic.Int64 // the size of a piece while there are no commits
 
 	mu     sync.Mutex
 	nextAt time.Duration // when the rests of all pieces so far are over
@@ -78,6 +79,7 @@ func (a *average) add(sample int64) {
 func New(o Options) *Budget {
 	began := time.Now()
 	b := &Budget{o: o, now: func() time.Duration { return time.Since(began) }, sleep: time.Sleep}
+	b.quietBytes.Store(quietPieceBytesMax)
 	b.shrinker.init(b)
 	return b
 }
@@ -121,12 +123,20 @@ func (b *Budget) Idle() bool {
 	return b.lifted.Load() || last == 0 || (b.now()-last >= QuietAfter && !b.o.Writing())
 }
 
-// pieceBytes is the size of the next piece, in whole blocks.
-func (b *Budget) pieceBytes() int64 {
+// PieceBytes is the size of the next piece, in whole blocks.
+func (b *Budget) PieceBytes() int64 {
 	if b.Idle() {
-		return quietPieceBytes
+		return b.quietBytes.Load()
 	}
 	return min(max(disk.BlockUp(b.commitBytes.Load()), PieceBytesMin), pieceBytesMax)
+}
+
+// noteSpeed fits quietBytes to the disk. It grows slowly, because the system's cache may have served the piece.
+func (b *Budget) noteSpeed(bytes int64, took time.Duration) {
+	if bytes >= PieceBytesMin { // A shorter one shows only the latency.
+		fits := min(bytes*int64(quietPieceTime)/int64(max(took, 1)), b.quietBytes.Load()*5/4, quietPieceBytesMax)
+		b.quietBytes.Store(max(disk.BlockDown(fits), PieceBytesMin))
+	}
 }
 
 // restFactor is how many times as long as a piece the rest after it is.
@@ -136,7 +146,7 @@ func (b *Budget) restFactor() time.Duration {
 
 // piece runs work, which moves so many bytes, when its turn has come.
 func (b *Budget) piece(j *Job, bytes int64, work func() error) error {
-	least := PieceInterval * time.Duration(bytes) / time.Duration(max(b.pieceBytes(), bytes))
+	least := PieceInterval * time.Duration(bytes) / time.Duration(max(b.PieceBytes(), bytes))
 	urgent := b.rest(j, bytes, b.schedule(least))
 	if urgent {
 		defer b.o.Slow.Begin(slow.Urgent).End()
@@ -148,6 +158,7 @@ func (b *Budget) piece(j *Job, bytes int64, work func() error) error {
 	b.pieceAt.Store(int64(ended))
 	b.atDisk.Add(-1)
 	took := ended - began
+	b.noteSpeed(bytes, took)
 	cost := max(took+min(took*b.restFactor(), restMax), least)
 
 	b.mu.Lock()
@@ -197,7 +208,7 @@ func (b *Budget) behind(j *Job, bytes int64) bool {
 
 // owedBytesMax still covers a long read when the one before it has been paid for. Under mu.
 func (b *Budget) owedBytesMax(j *Job) int64 {
-	return max(OwedPiecesMax*b.pieceBytes(), 2*b.tasks[j.task].ahead)
+	return max(OwedPiecesMax*b.PieceBytes(), 2*b.tasks[j.task].ahead)
 }
 
 // count notes work that is done. Under mu.

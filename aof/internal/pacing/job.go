@@ -146,9 +146,9 @@ func (f *file) dropBehind(off int64, n int) {
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if f.cached {
-		return inParts(p, off, f.job.budget.pieceBytes, f.writeToCache)
+		return inParts(p, off, f.job.budget.PieceBytes, f.writeToCache)
 	}
-	return inParts(p, off, f.job.budget.pieceBytes, f.paced(f.File.WriteAt))
+	return inParts(p, off, f.job.budget.PieceBytes, f.paced(f.File.WriteAt))
 }
 
 // transfer is ReadAt or WriteAt.
@@ -180,7 +180,7 @@ func (f *file) paced(t transfer) transfer {
 func (f *file) writeToCache(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
 	f.dirty += int64(n)
-	if err == nil && f.dirty >= f.job.budget.pieceBytes() {
+	if err == nil && f.dirty >= f.job.budget.PieceBytes() {
 		err = f.flush(disk.WriteBack)
 	}
 	if task := f.job.task; task == slow.Checkpoint || task == slow.Backup { // other files are about to be read

@@ -9,10 +9,12 @@ import (
 const (
 	// PieceBytesMin is what is read or written at once beside small commits. Beside large ones, pieces are as large
 	// as they are.
-	PieceBytesMin   = 128 << 10
-	pieceBytesMax   = 8 << 20
-	quietPieceBytes = 1 << 20 // without commits, because a producer may come at any time
-	aheadBytesMax   = 1 << 20 // to which a read is lengthened
+	PieceBytesMin = 128 << 10
+	pieceBytesMax = 8 << 20
+	aheadBytesMax = 1 << 20 // to which a read is lengthened
+	// Without commits, pieces are as large as both of these allow, because a producer may come at any time.
+	quietPieceBytesMax = 1 << 20
+	quietPieceTime     = 10 * time.Millisecond
 	// ShrinkFactor is how many times as much is freed at once. A discard takes less time than a write.
 	ShrinkFactor = 2
 

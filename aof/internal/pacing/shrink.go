@@ -177,7 +177,7 @@ func (s *shrinker) shrink(f *unlinkedFile) error {
 	// On a saturated disk each sync waits behind several commits, so a step must free more than those have added.
 	growth := s.budget.o.Growth
 	for err == nil && f.size > 0 && s.mayFreeInSteps() {
-		step := min(ShrinkFactor*max(s.budget.pieceBytes(), disk.BlockUp(s.grown)), f.size)
+		step := min(ShrinkFactor*max(s.budget.PieceBytes(), disk.BlockUp(s.grown)), f.size)
 		err = j.Piece(step, func() error {
 			defer func(before int64) { s.grown = growth() - before }(growth())
 			if err := f.Truncate(f.size - step); err != nil {
