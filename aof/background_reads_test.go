@@ -137,3 +137,34 @@ func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
 	testkit.Must(t, err)
 	mustEqual(t, asked.Load(), true)
 }
+
+// A compressed file is read twice: for its frames, and then for the checksum of all its bytes.
+func TestScrubbingLetsGoOfARemovedCompressedSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var fs watchedFS
+		r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
+		for r.log.Segments() < 3 {
+			r.events(one, two)
+		}
+		r.cover()
+		r.compress()
+		first, reads := r.log.Verifiable()[0], 0
+		fs.atRead = func() { reads++ }
+		testkit.Must(t, r.log.Verify(first))
+
+		const checksumReads = 3 // the table, the content, and the table's copy
+		removedAt := reads - checksumReads + 1
+		reads = 0
+		fs.atRead = func() {
+			reads++
+			if reads == removedAt {
+				testkit.Must(t, r.log.DropBefore(r.log.Durable()))
+			}
+		}
+		testkit.Must(t, r.log.Verify(first))
+		mustEqual(t, []any{slices.Contains(r.log.Verifiable(), first), len(r.log.Damaged())}, []any{false, 0})
+		if reads > removedAt {
+			t.Errorf("%d reads of a segment that has gone", reads-removedAt)
+		}
+	})
+}
