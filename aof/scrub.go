@@ -88,12 +88,13 @@ func (l *Log) sealedAt(first uint64) *segment {
 func (l *Log) verify(s *segment) error {
 	job := l.budget.Begin(slow.Scrub)
 	defer job.End()
-	f, err := l.openFor(job, s)
+	file, err := l.openFor(job, s)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	defer disk.DropCache(f)
+	defer file.Close()
+	defer disk.DropCache(file)
+	f := untilRemoved{file, s}
 	if _, err := format.ReadSegmentHeader(f, s.Path()); err != nil {
 		return err
 	}
@@ -104,16 +105,23 @@ func (l *Log) verify(s *segment) error {
 		job.Pause(0)
 		return nil
 	})
-	err = s.ScanAll(walker, func(f *format.Frame) error {
-		if s.removed.Load() { // the open file keeps its space, which the next spare may need
-			return format.ErrGone
-		}
-		return format.CheckSections(f)
-	})
-	if err != nil {
+	if err := s.ScanAll(walker, format.CheckSections); err != nil {
 		return err
 	}
 	return s.VerifyStored(f, s.Path())
+}
+
+// untilRemoved fails once its segment has gone, because the open file keeps its space, which the next spare may need.
+type untilRemoved struct {
+	File
+	s *segment
+}
+
+func (f untilRemoved) ReadAt(p []byte, off int64) (int, error) {
+	if f.s.removed.Load() {
+		return 0, format.ErrGone
+	}
+	return f.File.ReadAt(p, off)
 }
 
 // VerifyCheckpoints reads the checkpoints, and returns the indexes of the damaged ones. Those no longer count when
