@@ -37,15 +37,20 @@ func (j *Job) ReadingAhead(f disk.File) disk.File { return &aheadFile{file: file
 
 type aheadFile struct {
 	file
-	held   []byte
-	heldAt int64 // its position in the file
+	held    []byte
+	heldAt  int64 // its position in the file
+	exactTo int64 // the end of a read ahead that has failed; a disk may take seconds for each further failure
 }
 
 func (f *aheadFile) ReadAt(p []byte, off int64) (int, error) {
 	done := f.copyHeld(p, off)
-	if size := int(min(f.readBytes(), aheadBytesMax)); done < len(p) && len(p)-done < size {
-		f.held, f.heldAt = slices.Grow(f.held[:0], size)[:size], off+int64(done)
-		n, _ := f.file.ReadAt(f.held, f.heldAt) // If the error concerns p, the read below meets it again.
+	at, size := off+int64(done), int(min(f.readBytes(), aheadBytesMax))
+	if done < len(p) && len(p)-done < size && at >= f.exactTo {
+		f.held, f.heldAt = slices.Grow(f.held[:0], size)[:size], at
+		n, err := f.file.ReadAt(f.held, at)
+		if err != nil { // If it concerns p, the read below meets it again.
+			f.exactTo = at + int64(size)
+		}
 		f.held = f.held[:n]
 		done += f.copyHeld(p[done:], f.heldAt)
 	}
