@@ -179,12 +179,20 @@ func commit() string {
 	if revision != "" {
 		return revision
 	}
+	settings := map[string]string{}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				return s.Value
-			}
+			settings[s.Key] = s.Value
 		}
 	}
-	return "unknown revision"
+	return stampedRevision(settings)
+}
+
+// stampedRevision is the one that a plain go build has noted in its settings.
+func stampedRevision(settings map[string]string) string {
+	hash := settings["vcs.revision"]
+	if hash == "" {
+		return "unknown revision"
+	}
+	return hash
 }

@@ -13,3 +13,16 @@ func TestMistypedCommandsGetASuggestion(t *testing.T) {
 		}
 	}
 }
+
+// bench/run.sh builds a missing server without the Makefile, and publishing goes by this mark.
+func TestAPlainBuildOfChangedFilesSaysSo(t *testing.T) {
+	for want, settings := range map[string]map[string]string{
+		"abc":              {"vcs.revision": "abc", "vcs.modified": "false"},
+		"abc-dirty":        {"vcs.revision": "abc", "vcs.modified": "true"},
+		"unknown revision": {"vcs.modified": "true"},
+	} {
+		if got := stampedRevision(settings); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
