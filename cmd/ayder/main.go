@@ -194,5 +194,8 @@ func stampedRevision(settings map[string]string) string {
 	if hash == "" {
 		return "unknown revision"
 	}
+	if settings["vcs.modified"] == "true" {
+		return hash + "-dirty" // as the Makefile marks it
+	}
 	return hash
 }
