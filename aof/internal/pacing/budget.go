@@ -134,7 +134,8 @@ func (b *Budget) PieceBytes() int64 {
 // noteSpeed fits quietBytes to the disk. It grows slowly, because the system's cache may have served the piece.
 func (b *Budget) noteSpeed(bytes int64, took time.Duration) {
 	if bytes >= PieceBytesMin { // A shorter one shows only the latency.
-		fits := min(bytes*int64(quietPieceTime)/int64(max(took, 1)), b.quietBytes.Load()*5/4, quietPieceBytesMax)
+		allowed := max(int64(quietPieceTime), 2*b.usualNs.Load()) // or a high latency would pass for a low bandwidth
+		fits := min(bytes*allowed/int64(max(took, 1)), b.quietBytes.Load()*5/4, quietPieceBytesMax)
 		b.quietBytes.Store(max(disk.BlockDown(fits), PieceBytesMin))
 	}
 }

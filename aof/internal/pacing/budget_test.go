@@ -297,3 +297,32 @@ func TestReadsKeepUpWithCommitsThatOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
+	for _, c := range []struct {
+		latency        time.Duration
+		bytesPerSecond int64
+		least, most    int64
+	}{
+		{time.Millisecond, 20e6, piece, 2 * piece},
+		{time.Millisecond, 125e6, 1 << 20, 1 << 20},
+		{25 * time.Millisecond, 125e6, 1 << 20, 1 << 20}, // smaller ones would be hardly quicker
+	} {
+		r := newRig(t)
+		for range 100 {
+			r.pass(c.latency)
+			r.NoteCommit(c.latency, r.commitBytes)
+		}
+		r.pass(pacing.QuietAfter)
+		for range 20 {
+			bytes := r.PieceBytes()
+			_ = r.Job(slow.Scrub).Piece(bytes, func() error {
+				r.pass(c.latency + time.Duration(bytes*int64(time.Second)/c.bytesPerSecond))
+				return nil
+			})
+		}
+		if got := r.PieceBytes(); got < c.least || got > c.most {
+			t.Errorf("%+v: pieces of %d bytes", c, got)
+		}
+	}
+}
