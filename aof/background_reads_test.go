@@ -168,3 +168,38 @@ func TestScrubbingLetsGoOfARemovedCompressedSegment(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise each part of a slow backup would read and decode a whole stripe, and be slow again.
+func TestAStripeThatTookLongToReadIsKept(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var fs watchedFS
+		r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
+		for r.log.Segments() < 3 {
+			r.events(one, two)
+		}
+		r.cover()
+		r.compress()
+		c, err := r.log.Contents(nil)
+		testkit.Must(t, err)
+		piece := c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })]
+
+		reads := 0
+		fs.atRead = func() {
+			if reads++; reads == 1 {
+				time.Sleep(aof.StripeKept)
+			}
+		}
+		readsFor := func(block int64) int {
+			before := reads
+			_, err := r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), block*aof.BlockBytes, c.Index)
+			testkit.Must(t, err)
+			synctest.Wait()
+			return reads - before
+		}
+		first := readsFor(1)
+		mustEqual(t, []any{first > 0, readsFor(2)}, []any{true, 0})
+		time.Sleep(2 * aof.StripeKept)
+		mustEqual(t, readsFor(3), first)
+	})
+}

@@ -184,6 +184,9 @@ func (l *Log) Urgent(task slow.Task) bool { return l.urgent(task) }
 // DropsAtOnce is how many segments are removed before Reclaim looks again.
 const DropsAtOnce = dropsAtOnce
 
+// StripeKept is how long an unused stripe stays in memory.
+const StripeKept = stripeKept
+
 // IndexNext is the part of the indexer's step that makes one sidecar.
 func (l *Log) IndexNext() { l.indexer.indexNext() }
 

@@ -94,7 +94,8 @@ func (f cachedFile) ReadAt(p []byte, off int64) (int, error) {
 	if c.release == nil {
 		c.release = time.AfterFunc(stripeKept, c.empty)
 	}
-	c.release.Reset(stripeKept)
+	c.release.Stop() // a throttled read can take longer than a stripe is kept
+	defer c.release.Reset(stripeKept)
 	return use.ReadAt(p, off)
 }
 
