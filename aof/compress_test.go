@@ -159,6 +159,7 @@ func TestDecompressSurvivesAPowerCut(t *testing.T) {
 // Sidecars count, both for the disk and for the reads.
 func TestColdPartitionsAreSmallAndReadAlone(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	for _, partitions := range []int{64, 1000} {
 		r := newRig(t, (*aof.Options).Compressing, func(o *aof.Options) { o.SegmentBytes, o.TailBytes = 12<<20, 1 })
 		random := rand.New(rand.NewPCG(1, 2))

@@ -49,6 +49,7 @@ func TestRequestsSplitAnywhere(t *testing.T) {
 		c, r := f.dial()
 		for _, request := range requests {
 			for cut := 1; cut < len(request.text); cut++ {
+				_ = c.SetDeadline(time.Now().Add(testkit.HangGuard)) // all cuts together may take longer
 				fmt.Fprint(c, request.text[:cut])
 				f.letServerRead(cut)
 				fmt.Fprint(c, request.text[cut:])
