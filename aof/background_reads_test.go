@@ -186,7 +186,8 @@ func TestAStripeThatTookLongToReadIsKept(t *testing.T) {
 
 		reads := 0
 		fs.atRead = func() {
-			if reads++; reads == 1 {
+			reads++
+			if reads == 1 {
 				time.Sleep(aof.StripeKept)
 			}
 		}
