@@ -44,7 +44,9 @@ func TestAMissingSyncIsCaught(t *testing.T) {
 		args = append(args, "-rounds", "6", "-backend", "evio", "-bin", bin, "-dir", t.TempDir())
 		code := run(args, &out, &out)
 		t.Log(out.String())
-		if code != 1 || !strings.Contains(out.String(), "LOST") {
+		// If a later write has outlived the lost one, the server notices the gap itself, and does not start.
+		caught := strings.Contains(out.String(), "LOST") || strings.Contains(out.String(), "damaged log")
+		if code != 1 || !caught {
 			t.Errorf("exit status %d", code)
 		}
 	})
