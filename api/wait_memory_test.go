@@ -315,6 +315,7 @@ func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
 // Slow followers keep a shared chunk for as long as they like. That must cost their token, not the one that made it.
 func TestSlowFollowersDoNotKeepAnotherTokensMemory(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t) // it must end before the server hangs up on clients that read nothing
 	const path, left = "/broker/consume/t/g/0?offset=", 8 * mib
 	f := newFixture(t, "auto")
 	f.createTopic("t", 1)
