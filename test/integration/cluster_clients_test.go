@@ -139,14 +139,17 @@ func TestATransferFailsNoWaiter(t *testing.T) {
 		all := c.waiters(old, c.Nodes...)
 		c.Lead(c.Others(old)[0])
 		c.wakeWaiters()
-		if took := time.Since(began); took > 15*time.Second {
-			c.Crash(c.Nodes...)
-			return fmt.Errorf("the transfer took %v, so a poll may have timed out", took)
-		}
+		took := time.Since(began)
 		for i, client := range all {
-			if r, err := client.Receive("GET"); err != nil || r.Status != 200 || !bodyHas(r, "news") {
-				t.Errorf("waiter %d: %s, %v", i, &r, err)
+			r, err := client.Receive("GET")
+			if err == nil && r.Status == 200 && bodyHas(r, "news") {
+				continue
 			}
+			if took > 15*time.Second {
+				c.Crash(c.Nodes...)
+				return fmt.Errorf("the transfer took %v, so waiter %d may have timed out: %s, %v", took, i, &r, err)
+			}
+			t.Errorf("waiter %d: %s, %v", i, &r, err)
 		}
 		return nil
 	})
