@@ -101,19 +101,30 @@ func TestScrubbingLetsGoOfARemovedSegment(t *testing.T) {
 	})
 }
 
-// A commit may be waiting for that follower, and so may all who need Log.lookupMu.
-func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
-	t.Parallel()
-	var fs watchedFS
+// compressedLog has compressed segments, whose reads fs sees.
+func compressedLog(t *testing.T, fs *watchedFS) *rig {
 	r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
 	for r.log.Segments() < 3 {
 		r.events(one, two)
 	}
 	r.cover()
 	r.compress()
+	return r
+}
+
+// firstSegmentPiece is the oldest segment as a backup sees it, and the index up to which that reads.
+func (r *rig) firstSegmentPiece() (aof.Piece, uint64) {
 	c, err := r.log.Contents(nil)
-	testkit.Must(t, err)
-	piece := c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })]
+	testkit.Must(r.t, err)
+	return c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })], c.Index
+}
+
+// A commit may be waiting for that follower, and so may all who need Log.lookupMu.
+func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
+	t.Parallel()
+	var fs watchedFS
+	r := compressedLog(t, &fs)
+	piece, index := r.firstSegmentPiece()
 	mustEqual(t, []any{r.coldBytes() > 0, piece.Rewritten}, []any{true, false})
 
 	var follower sync.WaitGroup
@@ -132,7 +143,7 @@ func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
 			t.Error("the follower's entry waits for a throttled read")
 		}
 	}
-	_, err = r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), aof.BlockBytes, c.Index)
+	_, err := r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), aof.BlockBytes, index)
 	follower.Wait()
 	testkit.Must(t, err)
 	mustEqual(t, asked.Load(), true)
@@ -142,12 +153,7 @@ func TestAFollowerDoesNotWaitForABackupOfCompressedSegments(t *testing.T) {
 func TestScrubbingLetsGoOfARemovedCompressedSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fs watchedFS
-		r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
-		for r.log.Segments() < 3 {
-			r.events(one, two)
-		}
-		r.cover()
-		r.compress()
+		r := compressedLog(t, &fs)
 		first, reads := r.log.Verifiable()[0], 0
 		fs.atRead = func() { reads++ }
 		testkit.Must(t, r.log.Verify(first))
@@ -174,15 +180,8 @@ func TestAStripeThatTookLongToReadIsKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var fs watchedFS
-		r := newRig(t, (*aof.Options).Compressing, fs.wrap, func(o *aof.Options) { o.SegmentBytes = 128 << 10 })
-		for r.log.Segments() < 3 {
-			r.events(one, two)
-		}
-		r.cover()
-		r.compress()
-		c, err := r.log.Contents(nil)
-		testkit.Must(t, err)
-		piece := c.Pieces[slices.IndexFunc(c.Pieces, func(p aof.Piece) bool { return !p.IsCheckpoint() })]
+		r := compressedLog(t, &fs)
+		piece, index := r.firstSegmentPiece()
 
 		reads := 0
 		fs.atRead = func() {
@@ -193,7 +192,7 @@ func TestAStripeThatTookLongToReadIsKept(t *testing.T) {
 		}
 		readsFor := func(block int64) int {
 			before := reads
-			_, err := r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), block*aof.BlockBytes, c.Index)
+			_, err := r.log.ReadPiece(piece.Name, piece.ID, make([]byte, aof.BlockBytes), block*aof.BlockBytes, index)
 			testkit.Must(t, err)
 			synctest.Wait()
 			return reads - before
