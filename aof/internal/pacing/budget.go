@@ -41,6 +41,7 @@ type Budget struct {
 	commitBytes  average
 	usualNs      average      // the time of those that met no piece
 	delayPercent average      // by which the others took longer
+	latencyNs    average      // the disk's, without the time for transfers and queues
 	atDisk       atomic.Int32 // pieces
 	pieceAt      atomic.Int64 // when the last one ended
 	quietBytes   atomic.Int64 // the size of a piece while there are no commits
@@ -89,13 +90,25 @@ func (b *Budget) NoteCommit(took time.Duration, bytes int64) {
 	now := b.now()
 	b.commitAt.Store(int64(now))
 	b.commitBytes.add(bytes)
-	if b.atDisk.Load() == 0 && b.pieceAt.Load() < int64(now-took) {
+	alone := b.atDisk.Load() == 0 && b.pieceAt.Load() < int64(now-took)
+	b.noteLatency(int64(took), alone && bytes < PieceBytesMin)
+	if alone {
 		b.usualNs.add(int64(took))
 		return
 	}
 	// A single stall of the disk must not count for more than a few commits that are merely late.
 	const delayPercentMax = 100 * restFactorMax / restPerDelay
 	b.delayPercent.add(min(100*int64(took)/max(b.usualNs.Load(), 1)-100, delayPercentMax))
+}
+
+// noteLatency follows the quickest commits. Only a small one that met no piece can show that the latency has risen,
+// and a stall counts for little.
+func (b *Budget) noteLatency(tookNs int64, mayRise bool) {
+	if old := b.latencyNs.Load(); old == 0 || tookNs < old {
+		b.latencyNs.Store(tookNs)
+	} else if mayRise {
+		b.latencyNs.add(min(tookNs, 2*old))
+	}
 }
 
 // Lift ends all resting for good, as when the log is about to be closed.
@@ -134,7 +147,7 @@ func (b *Budget) PieceBytes() int64 {
 // noteSpeed fits quietBytes to the disk. It grows slowly, because the system's cache may have served the piece.
 func (b *Budget) noteSpeed(bytes int64, took time.Duration) {
 	if bytes >= PieceBytesMin { // A shorter one shows only the latency.
-		allowed := max(int64(quietPieceTime), 2*b.usualNs.Load()) // or a high latency would pass for a low bandwidth
+		allowed := max(int64(quietPieceTime), 2*b.latencyNs.Load()) // or a high latency would pass for a low bandwidth
 		fits := min(bytes*allowed/int64(max(took, 1)), b.quietBytes.Load()*5/4, quietPieceBytesMax)
 		b.quietBytes.Store(max(disk.BlockDown(fits), PieceBytesMin))
 	}

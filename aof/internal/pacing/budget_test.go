@@ -299,19 +299,34 @@ func TestReadsKeepUpWithCommitsThatOverlap(t *testing.T) {
 }
 
 func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
-	for _, c := range []struct {
+	const ms, block, large = time.Millisecond, disk.BlockBytes, 1 << 20
+	type commits struct {
+		count int
+		took  time.Duration
+		bytes int64
+	}
+	for name, c := range map[string]struct {
 		latency        time.Duration
 		bytesPerSecond int64
+		before         []commits
 		least, most    int64
 	}{
-		{time.Millisecond, 20e6, piece, 2 * piece},
-		{time.Millisecond, 125e6, 1 << 20, 1 << 20},
-		{25 * time.Millisecond, 125e6, 1 << 20, 1 << 20}, // smaller ones would be hardly quicker
+		"low bandwidth":              {ms, 20e6, []commits{{100, ms, block}}, piece, 2 * piece},
+		"low bandwidth, a bulk load": {ms, 20e6, []commits{{100, ms, block}, {100, 53 * ms, large}}, piece, 2 * piece},
+		"low bandwidth, a stall":     {ms, 20e6, []commits{{100, ms, block}, {1, 300 * ms, block}}, piece, 2 * piece},
+		"low bandwidth, a bad start": {ms, 20e6, []commits{{1, 300 * ms, block}, {1, ms, block}}, piece, 2 * piece},
+		"high bandwidth":             {ms, 125e6, []commits{{100, ms, block}}, large, large},
+		// Smaller pieces would be hardly quicker on these.
+		"high latency":               {25 * ms, 125e6, []commits{{100, 25 * ms, block}}, large, large},
+		"high latency, just started": {25 * ms, 125e6, []commits{{1, 25 * ms, block}}, large, large},
+		"latency that has risen":     {25 * ms, 125e6, []commits{{100, ms, block}, {100, 25 * ms, block}}, large, large},
 	} {
 		r := newRig(t)
-		for range 100 {
-			r.pass(c.latency)
-			r.NoteCommit(c.latency, r.commitBytes)
+		for _, some := range c.before {
+			for range some.count {
+				r.pass(some.took)
+				r.NoteCommit(some.took, some.bytes)
+			}
 		}
 		r.pass(pacing.QuietAfter)
 		for range 20 {
@@ -322,7 +337,7 @@ func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 			})
 		}
 		if got := r.PieceBytes(); got < c.least || got > c.most {
-			t.Errorf("%+v: pieces of %d bytes", c, got)
+			t.Errorf("%s: pieces of %d bytes, want %d to %d", name, got, c.least, c.most)
 		}
 	}
 }
