@@ -299,7 +299,11 @@ func TestReadsKeepUpWithCommitsThatOverlap(t *testing.T) {
 }
 
 func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
-	const ms, block, large = time.Millisecond, disk.BlockBytes, 1 << 20
+	const (
+		ms    = time.Millisecond
+		block = disk.BlockBytes
+		large = 1 << 20
+	)
 	type commits struct {
 		count int
 		took  time.Duration
@@ -317,9 +321,9 @@ func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 		"low bandwidth, a bad start": {ms, 20e6, []commits{{1, 300 * ms, block}, {1, ms, block}}, piece, 2 * piece},
 		"high bandwidth":             {ms, 125e6, []commits{{100, ms, block}}, large, large},
 		// Smaller pieces would be hardly quicker on these.
-		"high latency":               {25 * ms, 125e6, []commits{{100, 25 * ms, block}}, large, large},
-		"high latency, just started": {25 * ms, 125e6, []commits{{1, 25 * ms, block}}, large, large},
-		"latency that has risen":     {25 * ms, 125e6, []commits{{100, ms, block}, {100, 25 * ms, block}}, large, large},
+		"high latency":           {25 * ms, 125e6, []commits{{100, 25 * ms, block}}, large, large},
+		"high latency, at first": {25 * ms, 125e6, []commits{{1, 25 * ms, block}}, large, large},
+		"rising latency":         {25 * ms, 125e6, []commits{{100, ms, block}, {100, 25 * ms, block}}, large, large},
 	} {
 		r := newRig(t)
 		for _, some := range c.before {
