@@ -91,7 +91,7 @@ func (b *Budget) NoteCommit(took time.Duration, bytes int64) {
 	b.commitAt.Store(int64(now))
 	b.commitBytes.add(bytes)
 	alone := b.atDisk.Load() == 0 && b.pieceAt.Load() < int64(now-took)
-	b.noteLatency(int64(took), alone && bytes < PieceBytesMin)
+	b.noteLatency(int64(took), bytes, alone)
 	if alone {
 		b.usualNs.add(int64(took))
 		return
@@ -101,12 +101,15 @@ func (b *Budget) NoteCommit(took time.Duration, bytes int64) {
 	b.delayPercent.add(min(100*int64(took)/max(b.usualNs.Load(), 1)-100, delayPercentMax))
 }
 
-// noteLatency follows the quickest commits. Only a small one that met no piece can show that the latency has risen,
-// and a stall counts for little.
-func (b *Budget) noteLatency(tookNs int64, mayRise bool) {
-	if old := b.latencyNs.Load(); old == 0 || tookNs < old {
+// noteLatency averages the small commits that met no piece, in which a stall counts for little. Any other commit is
+// only an upper bound, applied with a margin so that jitter does not wear the estimate down.
+func (b *Budget) noteLatency(tookNs, bytes int64, alone bool) {
+	switch old := b.latencyNs.Load(); {
+	case alone && old == 0:
 		b.latencyNs.Store(tookNs)
-	} else if mayRise {
+	case 2*tookNs < old:
+		b.latencyNs.Store(2 * tookNs)
+	case alone && bytes < PieceBytesMin/4: // Larger ones may have queued behind each other.
 		b.latencyNs.add(min(tookNs, 2*old))
 	}
 }

@@ -298,10 +298,37 @@ func TestReadsKeepUpWithCommitsThatOverlap(t *testing.T) {
 	}
 }
 
+// idlePieceBytes is the size at which the pieces of an idle log settle on such a disk.
+func (r *rig) idlePieceBytes(latency time.Duration, bytesPerSecond int64) int64 {
+	r.pass(pacing.QuietAfter)
+	for range 20 {
+		bytes := r.PieceBytes()
+		_ = r.Job(slow.Scrub).Piece(bytes, func() error {
+			r.pass(latency + time.Duration(bytes*int64(time.Second)/bytesPerSecond))
+			return nil
+		})
+	}
+	return r.PieceBytes()
+}
+
+func TestWaitBehindAPieceIsNotTakenForLatency(t *testing.T) {
+	const wait = 53 * time.Millisecond
+	r := newRig(t)
+	_ = r.Job(slow.Scrub).Piece(r.PieceBytes(), func() error {
+		r.pass(wait)
+		r.NoteCommit(wait, disk.BlockBytes)
+		return nil
+	})
+	if got := r.idlePieceBytes(time.Millisecond, 20e6); got > 2*piece {
+		t.Errorf("pieces of %d bytes, want at most %d", got, 2*piece)
+	}
+}
+
 func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 	const (
 		ms    = time.Millisecond
 		block = disk.BlockBytes
+		batch = 120 << 10
 		large = 1 << 20
 	)
 	type commits struct {
@@ -317,6 +344,7 @@ func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 	}{
 		"low bandwidth":              {ms, 20e6, []commits{{100, ms, block}}, piece, 2 * piece},
 		"low bandwidth, a bulk load": {ms, 20e6, []commits{{100, ms, block}, {100, 53 * ms, large}}, piece, 2 * piece},
+		"low bandwidth, a queue":     {ms, 20e6, []commits{{100, ms, block}, {100, 12 * ms, batch}}, piece, 2 * piece},
 		"low bandwidth, a stall":     {ms, 20e6, []commits{{100, ms, block}, {1, 300 * ms, block}}, piece, 2 * piece},
 		"low bandwidth, a bad start": {ms, 20e6, []commits{{1, 300 * ms, block}, {1, ms, block}}, piece, 2 * piece},
 		"high bandwidth":             {ms, 125e6, []commits{{100, ms, block}}, large, large},
@@ -324,6 +352,7 @@ func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 		"high latency":           {25 * ms, 125e6, []commits{{100, 25 * ms, block}}, large, large},
 		"high latency, at first": {25 * ms, 125e6, []commits{{1, 25 * ms, block}}, large, large},
 		"rising latency":         {25 * ms, 125e6, []commits{{100, ms, block}, {100, 25 * ms, block}}, large, large},
+		"uneven latency":         {25 * ms, 125e6, []commits{{100, 33 * ms, large}, {1, 10 * ms, large}}, large, large},
 	} {
 		r := newRig(t)
 		for _, some := range c.before {
@@ -332,15 +361,7 @@ func TestPiecesOfAnIdleLogFitTheDisk(t *testing.T) {
 				r.NoteCommit(some.took, some.bytes)
 			}
 		}
-		r.pass(pacing.QuietAfter)
-		for range 20 {
-			bytes := r.PieceBytes()
-			_ = r.Job(slow.Scrub).Piece(bytes, func() error {
-				r.pass(c.latency + time.Duration(bytes*int64(time.Second)/c.bytesPerSecond))
-				return nil
-			})
-		}
-		if got := r.PieceBytes(); got < c.least || got > c.most {
+		if got := r.idlePieceBytes(c.latency, c.bytesPerSecond); got < c.least || got > c.most {
 			t.Errorf("%s: pieces of %d bytes, want %d to %d", name, got, c.least, c.most)
 		}
 	}
