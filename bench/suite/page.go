@@ -131,6 +131,9 @@ func (r record) problems() (list []string) {
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
 		}
+		if len(p.Runs) == 0 && isDisturbed(name, p.Stolen) { // It has no rounds to repeat, or to mark.
+			list = append(list, fmt.Sprintf("The host **disturbed** part `%s`: %.0f%% steal time.", name, p.Stolen))
+		}
 		failed := map[string]int64{}
 		for _, run := range p.Runs {
 			if run.Result.LeaderMoved {

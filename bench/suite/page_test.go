@@ -150,6 +150,7 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	http.StolenPercent, http.Repeats = 50, 2
 	http.LeaderMoved = true
 	r.Parts[librariesPart] = partRecord{Error: "no npm"}
+	r.Parts["pauses"] = partRecord{Stolen: 21}
 	http.Errors = map[string]int64{"503": 7, "socket": 0}
 	checkText(t, pageOf(t, r), false, "(socket;")
 	r.figures().results(loadPart, kafkaFranz, offered(headlineRate))[0].CompilerS = 5
@@ -157,7 +158,7 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	checkText(t, pageOf(t, r), true,
 		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed** (503; load: flat out)",
 		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |", "**leader changed** (load: flat out)", "`libraries` **failed**",
-		"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |",
+		"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |", "**disturbed** part `pauses`: 21%",
 		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
 	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {
 		t.Errorf("the chart has %d dots, want Ayder's four", dots)
