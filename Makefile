@@ -22,7 +22,8 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 # The race detector is for code that shares memory. The packages that are left out only compute, or mostly wait for
 # other programs.
 NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/schema)
-RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
+# The longest package starts first, so that the others run beside it.
+RACED     ?= ayder/test/integration $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
 # The packages that have files with the build tag sim.
 SIMULATED := ./netpoll ./test/testkit ./test/testkit/sim ./test/simulation
