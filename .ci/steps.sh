@@ -7,11 +7,11 @@ regular slow 280
 regular race 280
 regular simulation 130
 regular compat 40
-regular sqlite 20
 regular build 40
 regular lint 50
 
 extra modules 60
+extra sqlite 20
 extra manual 100
 extra damage 60
 extra new-seeds 170
@@ -46,9 +46,12 @@ readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|ma
 readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
 
 # The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
-# the simulation cannot, in real processes and on real disks, and those that bound what a write costs.
-readonly whole_servers='^ayder/(test/(integration|e2e)$|tools/)'
+# the simulation cannot, in real processes and on real disks, those that bound what a write costs, and the main ones of
+# access control and backups.
+readonly whole_servers='^ayder/((api|backup/archive|kafka|test/(integration|e2e))$|tools/)'
 readonly slow_files=(
+	api/{atomic_round,auth,leader_changes}_test.go
+	backup/archive/{archive,faults}_test.go
 	tools/{crashtest,histcheck}/*_test.go
 	test/e2e/{check,cluster,directory_linux,failing_disk_linux,kill,log_linux}_test.go
 	test/integration/{amplification,cluster_{failover,founding,membership},holes_install,log}_test.go
