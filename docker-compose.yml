@@ -1,4 +1,4 @@
-# One node with Prometheus and Grafana: docker compose up
+# One node with Prometheus and Grafana. In this directory, run: docker compose up (or docker-compose up)
 #
 #   ayder       http://localhost:1109   token dev
 #   kafka       127.0.0.1:9092          without a login; from other containers ayder:19092
@@ -27,9 +27,6 @@ services:
     shm_size: 2g
     # io_uring is not among the system calls that are allowed by default; without this line the server uses epoll.
     security_opt: ["seccomp=deploy/seccomp.json"]
-    ulimits:
-      nofile: 1048576
-      memlock: -1
     stop_grace_period: 30s
     restart: unless-stopped
 

@@ -1,4 +1,5 @@
-# Three nodes on one machine, with certificates made at the first start: docker compose -f deploy/compose-cluster.yml up
+# Three nodes on one machine, with certificates made at the first start. In this directory, where
+# docker-compose 1 looks for seccomp.json, run: docker compose -f compose-cluster.yml up
 #
 #   node1  http://localhost:1109    node2  http://localhost:2109    node3  http://localhost:3109    token change-me
 #
@@ -7,15 +8,11 @@
 # Kafka clients use 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094, or from other containers
 # node1:19092,node2:19092,node3:19092. They need no login as long as the anonymous token is one of the tokens.
 x-node: &node
-  build: {context: ..}
   image: ayder
   depends_on:
     certs: {condition: service_completed_successfully}
   security_opt: ["seccomp=./seccomp.json"]
   shm_size: 2g
-  ulimits:
-    nofile: 1048576
-    memlock: -1
   stop_grace_period: 30s
   restart: unless-stopped
 
@@ -43,6 +40,7 @@ services:
 
   node1:
     <<: *node
+    build: {context: ..} # for all three: BuildKit fails if several services build one image at once
     environment:
       <<: *environment
       RF_HA_NODE_ID: node1

@@ -199,12 +199,34 @@ func promQuery(addr, query string) []any {
 	return answer.Data.Result
 }
 
+var composeCommand = regexp.MustCompile("`(?:cd (\\S+) && )?docker compose (.*?)up`")
+
+// Compose reads each file with the arguments that the manual gives, and in its directory.
 func TestComposeFiles(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	compose := tool(t, "docker-compose")
-	mustRun(t, root, compose, "-f", "docker-compose.yml", "config", "-q")
-	mustRun(t, filepath.Join(root, "deploy"), compose, "-f", "compose-cluster.yml", "config", "-q")
+	commands := composeCommand.FindAllStringSubmatch(read(t, "deploy/README.md"), -1)
+	if len(commands) != 2 {
+		t.Fatalf("the manual has these commands: %q", commands)
+	}
+	for _, c := range commands {
+		mustRun(t, filepath.Join(root, c[1]), compose, append(strings.Fields(c[2]), "config", "-q")...)
+	}
+}
+
+// A rootless engine may not raise limits, and BuildKit fails if several services build one image.
+func TestComposeFilesStartOnAnyEngine(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"docker-compose.yml", "deploy/compose-cluster.yml"} {
+		shared, services, _ := strings.Cut(read(t, file), "\nservices:")
+		if strings.Contains(shared+services, "ulimits:") {
+			t.Errorf("%s raises limits", file)
+		}
+		if strings.Contains(shared, "build:") {
+			t.Errorf("%s has several services build one image", file)
+		}
+	}
 }
 
 var straced = regexp.MustCompile(`(?m)^\d+ +(?:<\.\.\. )?([a-z0-9_]+)(?:\(| resumed)`)
