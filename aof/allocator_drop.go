@@ -29,6 +29,7 @@ func (a *allocator) sparesDropped() bool { return a.dropped && a.l.thread != nil
 func (a *allocator) removeSpares(gone []*segment) error {
 	for _, s := range gone {
 		s.dropImage()
+		a.l.zeroer.unsynced.forget(s)
 		if err := s.file.Close(); err != nil {
 			return err
 		}

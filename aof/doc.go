@@ -8,7 +8,7 @@
 //	space.go       the capacity that is left; shortage.go and reserve_file.go: living with a full disk
 //	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
 //	segment.go     a file in use; image*.go: its copy in memory; segment_files.go: reading it
-//	allocator*.go  preallocated spares; zeros.go: zero-filling them; prefault.go: pages for the active image
+//	allocator*.go  preallocated spares; zeros*.go: zero-filling them; prefault.go: pages for the active image
 //	background.go  the budget that all work on the disk but commits and readers shares (internal/pacing)
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
 //	summary*.go    one index for many old segments

@@ -199,3 +199,6 @@ func (l *Log) UnderMaintenance(f func()) {
 
 // Prepared reports whether all spares are there, with their zeros.
 func (l *Log) Prepared() bool { return !l.allocator.spareWanted() && !l.zeroer.due() }
+
+// ZerosUnsynced reports whether a segment has zeros that wait for their sync.
+func (l *Log) ZerosUnsynced() bool { return l.queue.unsynced != nil }

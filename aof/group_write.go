@@ -42,10 +42,15 @@ type writeQueue struct {
 
 	zeroing     *segment // zeros are being written into it (zeros.go),
 	zeroingFrom int64    // from here on
+	unsynced    *segment // it has zeros that are not synced yet (zeros_unsynced.go)
 }
 
-// behindZeros reports whether w must wait, or zeros could land on its frames or take the error of its sync.
+// behindZeros reports whether w must wait, or zeros could land on its frames, take the error of its sync, or keep it
+// from being durable.
 func (q *writeQueue) behindZeros(w *groupWrite) bool {
+	if w.seg == q.unsynced {
+		return true
+	}
 	return w.seg == q.zeroing && (w.to > q.zeroingFrom || !disk.MayOverlap(w.seg.file))
 }
 

@@ -259,6 +259,7 @@ func (l *Log) Close() error {
 	l.EndReclaim()
 	l.allocator.stopAndWait()
 	l.zeroer.stopAndWait()
+	l.zeroer.unsynced.stopAndWait()
 	l.prefaulter.stopAndWait()
 	l.indexer.stopAndWait()
 	l.indexer.announcer.stopAndWait()

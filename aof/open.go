@@ -36,7 +36,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.files = segmentFiles{fs: l.fs, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
 	l.files.sidecarsMax = o.sidecarsMax
 	l.allocator = allocator{worker: newWorker(), l: l}
-	l.zeroer = zeroer{worker: newWorker(), l: l}
+	l.zeroer = zeroer{worker: newWorker(), l: l, unsynced: unsyncedZeros{worker: newWorker(), l: l}}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
@@ -57,6 +57,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		l.dirChecker.start()
 		l.allocator.start(l.allocator.step)
 		l.zeroer.start(l.zeroer.step)
+		l.zeroer.unsynced.start(l.zeroer.unsynced.step)
 		l.prefaulter.start(l.prefaulter.step)
 		l.indexer.start(l.indexer.step)
 		l.indexer.announcer.start(l.indexer.announce)

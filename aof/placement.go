@@ -91,6 +91,7 @@ func (l *Log) roll() (unused int64) {
 	l.indexer.nameLater(s)
 	l.allocator.kick()
 	l.prefaulter.noteRoll()
+	l.zeroer.unsynced.noteRoll(s)
 	return unused
 }
 

@@ -17,7 +17,8 @@ import (
 // A commit that catches up with a write of zeros waits for that one write (writeQueue.begin).
 type zeroer struct {
 	worker
-	l *Log
+	l        *Log
+	unsynced unsyncedZeros
 
 	// Under Log.mu.
 	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
@@ -48,6 +49,7 @@ func (z *zeroer) step() (again time.Duration) {
 	defer free()
 	job := z.l.budget.Begin(slow.NewSegment)
 	defer job.End()
+	defer z.unsynced.sync()
 	for err == nil && z.due() {
 		chunk := zeros[:zeroChunkBytes]
 		if b := z.l.budget; b.Idle() {
@@ -79,22 +81,13 @@ func (z *zeroer) write(zeros []byte) error {
 	l.mu.Lock()
 	s, from := z.next()
 	l.queue.zeroing, l.queue.zeroingFrom = s, from
-	spare := s != l.active
 	l.mu.Unlock()
 	if s == nil {
 		return nil
 	}
-	defer z.endWrite()
-	to := min(from+int64(len(zeros)), s.Size)
-	file, before := s.file, l.growth()
-	if spare {
-		// Each sync would commit the file system's journal, and commits that update their file's time wait for that.
-		// In the active segment, the next commit would have to do the sync itself.
-		var done func()
-		file, done = disk.WithoutSync(file, s.Path())
-		defer done()
-	}
-	err := disk.WriteBlocks(file, zeros[:to-from], from)
+	defer l.unblockCommit(&l.queue.zeroing)
+	to, before := min(from+int64(len(zeros)), s.Size), l.growth()
+	err := z.unsynced.write(s, zeros[:to-from], from)
 	if NoSpace(err) && l.allocator.withdrawSpare(s) {
 		return err
 	}
@@ -132,15 +125,15 @@ func (z *zeroer) next() (s *segment, from int64) {
 	return nil, 0
 }
 
-// endWrite starts the commit that has waited for the zeros, if there is one.
-func (z *zeroer) endWrite() {
-	l, q := z.l, &z.l.queue
+// unblockCommit clears writeQueue.zeroing or unsynced, and starts the commit that has waited for it, if there is one.
+func (l *Log) unblockCommit(blocker **segment) {
+	q := &l.queue
 	l.mu.Lock()
 	var writers uint64
 	if q.begun < len(q.writes) && q.behindZeros(&q.writes[q.begun]) {
 		writers = q.writes[q.begun].writers
 	}
-	q.zeroing = nil
+	*blocker = nil
 	l.awaitedWriters.Or(writers)
 	if l.thread != nil && l.failure.Load() == nil {
 		l.thread.begin()

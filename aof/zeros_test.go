@@ -157,6 +157,61 @@ func TestThreadWaitsForZerosInItsWay(t *testing.T) {
 	mustEqual(t, begun, true)
 }
 
+// Linux may skip the sync of a commit that merely overwrites, and leave the zeros' metadata in memory.
+func TestCommitsOnASparesZerosSurviveAPowerCut(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(4, 1000)
+	for range 20 {
+		r.put(1000)
+	}
+	last := r.log.LastIndex()
+	r.crash()
+	r.mustOpen()
+	mustEqual(t, r.log.LastIndex(), last)
+}
+
+func TestCommitWaitsForTheSyncOfASparesZeros(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	l, rolled := r.loops[0], false
+	r.fs.Pace(func(int) {
+		if rolled || !r.log.ZerosUnsynced() {
+			return
+		}
+		rolled, r.unasked = true, true
+		for segments := r.log.Segments(); r.log.Segments() == segments; {
+			l.sub.CompleteAll()
+			r.add(0, one, largeFrame)
+		}
+		mustEqual(t, l.sub.Held(), 0)
+		l.wakes = 0
+	})
+	r.log.Step()
+	mustEqual(t, rolled, true)
+	mustEqual(t, l.wakes, 1)
+	l.w.Flush()
+	mustEqual(t, l.sub.Held(), 1)
+}
+
+func TestASparesZerosShareOneSync(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	before := r.fs.Traffic().Syncs
+	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 2)
+	mustEqual(t, r.fs.Traffic().Syncs-before, 1)
+}
+
+func TestAFailedSyncOfZerosStopsTheLog(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	r.fs.FailSync(1)
+	r.log.Step()
+	mustBe(t, r.log.Err(), aof.ErrFailed)
+}
+
 // A failed write may have taken the error of a commit's sync with it.
 func TestFailedZerosStopTheLog(t *testing.T) {
 	r := newRig(t, byCommitSize)

@@ -130,6 +130,13 @@ func (n *inode) truncate(size int64) {
 	maps.DeleteFunc(n.unwritten, func(i int64, _ bool) bool { return i*pageBytes >= size })
 }
 
+// unmapped reports whether a page's first write has not been synced, so that the metadata on the disk does not lead to
+// it. A durable write does not change that: on a disk with FUA or without a cache, Linux takes it for a plain overwrite
+// unless the file system objects, and ext4 without a journal does not.
+func (n *inode) unmapped(page int64) bool {
+	return page < int64(len(n.dirty)) && n.dirty[page] != 0 && (n.unwritten[page] || page*pageBytes >= n.disk.size)
+}
+
 // persist puts p on the disk, and converts its pages.
 func (n *inode) persist(p []byte, off int64) {
 	n.disk.write(p, off)

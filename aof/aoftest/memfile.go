@@ -163,11 +163,21 @@ func (f *memFile) Reserve(off, size int64) error {
 	return err
 }
 
+// WithoutSync opens the file again without O_DSYNC.
+func (f *memFile) WithoutSync(string) aof.File {
+	if f.lock() != nil {
+		return nil
+	}
+	defer f.m.mu.Unlock()
+	f.m.opened[f.n]++
+	return &memFile{m: f.m, n: f.n, path: f.path, mode: aof.CreateBlocks, life: f.life}
+}
+
 // Unwritten is lseek(2) with SEEK_HOLE.
 func (f *memFile) Unwritten(from int64) int64 {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	for from < f.n.data.size && !f.n.unwritten[from/pageBytes] {
+	for from < f.n.data.size && (!f.n.unwritten[from/pageBytes] || f.n.unmapped(from/pageBytes)) {
 		from += pageBytes - from%pageBytes
 	}
 	return from
@@ -295,9 +305,14 @@ func (w *Pending) Finish() (int, error) {
 
 // store puts a part of the write on the disk.
 func (w *Pending) store(from, to int) {
-	if from < to {
-		w.f.n.persist(w.shot[from:to], w.off+int64(from))
-		w.f.n.data.write(w.shot[from:to], w.off+int64(from))
+	for n := w.f.n; from < to; from += pageBytes {
+		part, at := w.shot[from:min(from+pageBytes, to)], w.off+int64(from)
+		if n.unmapped(at / pageBytes) {
+			n.buffer(part, at)
+		} else {
+			n.persist(part, at)
+			n.data.write(part, at)
+		}
 	}
 }
 

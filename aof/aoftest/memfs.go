@@ -14,6 +14,7 @@ import (
 //
 //   - a sector of 512 bytes is written whole or not at all;
 //   - a write-through write that completed, and data before a Sync that returned nil, survive a crash;
+//   - but not such a write to blocks whose first write has yet to be synced;
 //   - names survive as of some moment at or after the last SyncDir: changes of names happen in order;
 //   - everything else may or may not have reached the disk, sector by sector;
 //   - blocks that are merely allocated read as zeros, and a write to them that is interrupted may leave stale data.

@@ -98,12 +98,16 @@ func TestOnlyDirectWritesGoWithoutSync(t *testing.T) {
 		f, err := d.open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC|unix.O_DSYNC)
 		testkit.Must(t, err)
 		for _, replaced := range []bool{false, true} {
-			other, done := WithoutSync(f, path)
-			flags, err := unix.FcntlInt(uintptr(Descriptor(other)), unix.F_GETFL, 0)
-			testkit.Must(t, err)
-			done()
-			if synced := flags&unix.O_DSYNC != 0; synced != (replaced || !MayOverlap(f)) {
-				t.Errorf("direct %t, replaced %t: synced %t", MayOverlap(f), replaced, synced)
+			other := WithoutSync(f, path)
+			if (other == nil) != (replaced || !MayOverlap(f)) {
+				t.Errorf("direct %t, replaced %t: opened %t", MayOverlap(f), replaced, other != nil)
+			}
+			if other != nil {
+				flags, err := unix.FcntlInt(uintptr(Descriptor(other)), unix.F_GETFL, 0)
+				if err != nil || flags&unix.O_DSYNC != 0 {
+					t.Errorf("flags %x, %v", flags, err)
+				}
+				testkit.Must(t, other.Close())
 			}
 			testkit.Must(t, os.Remove(path))
 			testkit.Must(t, os.WriteFile(path, nil, 0o600))

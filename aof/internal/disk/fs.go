@@ -56,7 +56,8 @@ const (
 	// that they may bypass the cache.
 	CreateBlocks
 	// WriteThrough writes an existing file in whole blocks from page-aligned memory; each write is
-	// durable when it returns.
+	// durable when it returns, provided that whatever was written to its blocks before has been synced. Linux may take
+	// it for a plain overwrite, and leave the metadata of that earlier write in memory.
 	WriteThrough
 	// Extend is Create, except that an old file keeps its content.
 	Extend
@@ -263,4 +264,16 @@ func Unwritten(f File, from int64) int64 {
 		return BlockUp(h.Unwritten(from))
 	}
 	return 0
+}
+
+// unsyncedWriter is a WriteThrough file that can be opened a second time, for writes that are not synced.
+type unsyncedWriter interface{ WithoutSync(path string) File }
+
+// WithoutSync opens f, whose name is path, for writes that are durable only after Sync. It returns nil if that is not
+// possible. Until that Sync, writes through f to the same blocks are not durable either: see WriteThrough.
+func WithoutSync(f File, path string) File {
+	if u, ok := as[unsyncedWriter](f); ok {
+		return u.WithoutSync(path)
+	}
+	return nil
 }

@@ -206,18 +206,21 @@ func MayOverlap(f File) bool {
 	return !isOS || file.direct
 }
 
-// WithoutSync returns a file through which direct writes to f, whose name is path, are not synced. It returns f itself
-// if there is none: writes through the page cache would all be left for the next synced write to wait for.
-func WithoutSync(f File, path string) (_ File, done func()) {
-	if file, isOS := f.(*osFile); isOS && file.direct {
-		if other, err := openBlocks(path, os.O_RDWR, false); err == nil {
-			if MayOverlap(other) && CheckName(f, path) == nil {
-				f = other
-			}
-			return f, func() { _ = other.Close() } // direct writes have reported their errors
-		}
+// WithoutSync implements unsyncedWriter. Writes through the page cache would all be left for the next synced write to
+// wait for, so it is only for direct ones.
+func (f *osFile) WithoutSync(path string) File {
+	if !f.direct {
+		return nil
 	}
-	return f, func() {}
+	other, err := openBlocks(path, os.O_RDWR, false)
+	if err != nil {
+		return nil
+	}
+	if !MayOverlap(other) || f.CheckName(path) != nil {
+		_ = other.Close() // it was not written
+		return nil
+	}
+	return other
 }
 
 // Descriptor is the descriptor of a file that OS has opened.
