@@ -85,6 +85,35 @@ func TestSmallPagesOfMoreBatchesThanTheCacheHolds(t *testing.T) {
 	}
 }
 
+func TestEachOfSeveralReadersOfABatchCostsAboutAsMuchAsOne(t *testing.T) {
+	t.Parallel()
+	const steps = batchRecords / 2
+	costOfARead := func(starts ...uint64) uint64 {
+		log, r := withBatches(t, batchesEach, batchStreams*batchBytes*2/3)
+		for step := range uint64(steps) {
+			for _, start := range starts {
+				for p := range uint32(batchStreams) {
+					mustBe(t, readBatches(t, r, p, start+step, 1, true), nil)
+				}
+			}
+		}
+		return log.Expanded().ExpandedBytes / uint64(len(starts)*steps*batchStreams)
+	}
+	alone := costOfARead(0)
+	for _, c := range []struct {
+		starts []uint64
+		times  uint64
+	}{
+		{[]uint64{0, 100}, 2},
+		{[]uint64{0, 33, 66, 99}, 2},
+		{[]uint64{110, 125, 140, 155, 170, 185}, 4}, // they go on to the next batch, so twice as many share the cache
+	} {
+		if cost := costOfARead(c.starts...); cost > c.times*alone {
+			t.Errorf("with readers at %v, a read decompresses %d bytes instead of %d", c.starts, cost, alone)
+		}
+	}
+}
+
 func TestALoopDecompressesLittleForAllPartitionsTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, r := withBatches(t, batchesEach, 0)

@@ -15,6 +15,7 @@ import (
 
 const (
 	entryBytes   = 320              // of an entry, besides its records
+	pieceBytes   = 64               // and of each of its pieces, with its position
 	spareDivisor = 4                // 1/n of the memory is buffers that wait for their next use
 	sweepEvery   = 10 * time.Second // an entry goes if nobody has used it between two sweeps
 )
@@ -55,8 +56,9 @@ type Cache struct {
 
 	mu       sync.Mutex
 	entries  map[key]*entry
-	recent   list.List // the last used comes first
-	sweeping bool      // the timer is set
+	recent   list.List         // the last used comes first
+	removed  map[key]positions // of entries that had several readers, some of whom will come back
+	sweeping bool              // the timer is set
 	stats    Stats
 }
 
@@ -75,20 +77,31 @@ type key struct {
 type entry struct {
 	key   key
 	base  uint64        // of the stored section, which a rewrite may change
-	ready chan struct{} // closed once body and err are set
+	ready chan struct{} // closed once pieces and err are set
 	err   error
 
-	// The records from first to before next. They are cropped only while the entry has no users.
-	first, next uint64
-	body        []byte
+	pieces []piece // at first one, with all records; they are cropped only while the entry has no users
 
 	// Under the cache's lock.
-	size     int
-	users    int
-	readFrom uint64        // where its last read began
-	passed   bool          // its last reader has gone on to the next section
-	used     bool          // since the last sweep
-	place    *list.Element // nil once it is removed
+	size      int
+	users     int
+	positions positions
+	passed    bool          // its last reader has gone on to the next section
+	used      bool          // since the last sweep
+	place     *list.Element // nil once it is removed
+}
+
+// piece is the records of a section from first to before next.
+type piece struct {
+	first, next uint64
+	body        []byte
+}
+
+func (p piece) has(offset uint64) bool { return p.first <= offset && offset < p.next }
+
+func (p piece) from(offset uint64) piece {
+	at, _ := record.SkipRecords(p.body, offset-p.first) // Expand has encoded them
+	return piece{offset, p.next, p.body[at:]}
 }
 
 // NewCache returns a cache for about so many bytes.
@@ -96,6 +109,7 @@ func NewCache(bytes int) *Cache {
 	return &Cache{
 		limit: bytes - bytes/spareDivisor, buffers: budget.NewBuffers(bytes / spareDivisor),
 		turns: make(chan struct{}, max(1, bytes/record.ExpandedBytesMax)), entries: map[key]*entry{},
+		removed: map[key]positions{},
 	}
 }
 
@@ -109,26 +123,30 @@ func (c *Cache) Visit(sec record.Section, w Want, fn func(record.Section) bool) 
 	}
 	defer c.release(e)
 	if isNew {
-		c.fill(e, sec, w.Effort)
-		v.Expanded = len(e.body)
+		v.Expanded = c.fill(e, sec, w.Effort)
 	}
 	<-e.ready
 	if e.err != nil {
 		return v, e.err
 	}
-	sec.Flags &^= record.FlagSectionCompressed
-	sec.Base, sec.Body = e.first, e.body
+	p, _ := e.pieceWith(w.Next)
 	if w.Next > w.From { // The sections of one read must not overlap.
-		sec.Base, sec.Body = w.Next, e.recordsFrom(w.Next)
+		p = p.from(w.Next)
 	}
-	sec.Count = uint32(e.next - sec.Base)
-	v.More, v.Next = fn(sec), e.next
+	sec.Flags &^= record.FlagSectionCompressed
+	sec.Base, sec.Body = p.first, p.body
+	sec.Count = uint32(p.next - p.first)
+	v.More, v.Next = fn(sec), p.next
 	return v, nil
 }
 
-func (e *entry) recordsFrom(offset uint64) []byte {
-	at, _ := record.SkipRecords(e.body, offset-e.first) // Expand has encoded them
-	return e.body[at:]
+func (e *entry) pieceWith(offset uint64) (piece, bool) {
+	for _, p := range e.pieces {
+		if p.has(offset) {
+			return p, true
+		}
+	}
+	return piece{}, false
 }
 
 func (c *Cache) acquire(sec *record.Section, w Want) (e *entry, isNew bool) {
@@ -139,15 +157,18 @@ func (c *Cache) acquire(sec *record.Section, w Want) (e *entry, isNew bool) {
 		before.passed = true
 	}
 	e = c.entries[k]
-	isNew = e == nil || e.base != sec.Base || w.Next < e.first || w.Next >= e.next
+	isNew = e == nil || e.base != sec.Base || !e.willHave(w.Next)
 	switch {
 	case isNew && w.Effort == LookOnly, !isNew && w.Effort != Wait && !e.isReady():
 		return nil, false
 	case isNew:
+		readers := c.removed[k]
 		if e != nil {
+			readers = e.positions
 			c.remove(e)
 		}
-		e = &entry{key: k, base: sec.Base, first: sec.Base, next: k.end, ready: make(chan struct{})}
+		e = &entry{key: k, base: sec.Base, positions: readers, ready: make(chan struct{})}
+		delete(c.removed, k)
 		c.entries[k], e.place = e, c.recent.PushFront(e)
 		c.resize(e, sec.PlainBytes())
 		c.sweepLater()
@@ -156,9 +177,18 @@ func (c *Cache) acquire(sec *record.Section, w Want) (e *entry, isNew bool) {
 	}
 	e.users++
 	e.used, e.passed = true, false
-	e.readFrom = max(w.From, e.first)
+	e.positions = e.positions.note(w.From)
 	c.makeRoom()
 	return e, isNew
+}
+
+// willHave reports whether the entry has a record of its section, or is being filled.
+func (e *entry) willHave(offset uint64) bool {
+	if !e.isReady() {
+		return true
+	}
+	_, ok := e.pieceWith(offset)
+	return ok
 }
 
 func (e *entry) isReady() bool {
@@ -170,25 +200,35 @@ func (e *entry) isReady() bool {
 	}
 }
 
-func (c *Cache) fill(e *entry, sec record.Section, effort Effort) {
+// fill returns how many bytes it has decompressed.
+func (c *Cache) fill(e *entry, sec record.Section, effort Effort) int {
 	defer close(e.ready)
 	if effort == Wait {
 		c.turns <- struct{}{}
 		defer func() { <-c.turns }()
 	}
 	plain, err := recordbatch.Expand(sec, c.buffers.Get(sec.PlainBytes()))
-	e.body, e.err = plain.Body, err
+	e.pieces, e.err = []piece{{sec.Base, e.key.end, plain.Body}}, err
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stats.ExpandedBytes += uint64(len(e.body))
+	c.stats.ExpandedBytes += uint64(len(plain.Body))
 	switch {
 	case e.place == nil:
 	case err != nil:
 		c.remove(e)
 	default:
-		c.resize(e, cap(e.body))
+		c.resize(e, e.bytes())
 		c.makeRoom()
 	}
+	return len(plain.Body)
+}
+
+// bytes is the memory of the entry's pieces.
+func (e *entry) bytes() (n int) {
+	for _, p := range e.pieces {
+		n += pieceBytes + cap(p.body)
+	}
+	return n
 }
 
 // resize counts the memory of an entry. Under mu.
@@ -206,6 +246,12 @@ func (c *Cache) remove(e *entry) {
 	e.place = nil
 	c.freeIfUnused(e)
 	c.stats.Bytes -= e.size
+	if len(e.positions) > 1 {
+		if len(c.removed) == removedMax {
+			clear(c.removed)
+		}
+		c.removed[e.key] = e.positions
+	}
 }
 
 func (c *Cache) release(e *entry) {
@@ -217,7 +263,13 @@ func (c *Cache) release(e *entry) {
 
 func (c *Cache) freeIfUnused(e *entry) {
 	if e.users == 0 && e.place == nil {
-		c.buffers.Put(e.body)
+		c.free(e)
+	}
+}
+
+func (c *Cache) free(e *entry) {
+	for _, p := range e.pieces {
+		c.buffers.Put(p.body)
 	}
 }
 
@@ -238,6 +290,7 @@ func (c *Cache) sweep() {
 	for _, e := range c.entries {
 		e.used = false
 	}
+	clear(c.removed)
 	c.sweeping = false
 	c.sweepLater()
 }
@@ -249,6 +302,7 @@ func (c *Cache) Clear() {
 	for c.recent.Len() > 0 {
 		c.remove(c.oldest())
 	}
+	clear(c.removed)
 }
 
 // Stats returns the figures of this moment.
