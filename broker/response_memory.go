@@ -28,7 +28,7 @@ func ResponseMemoryBytes(b budget.Budget) int { return max(b.Share(responseMemor
 // ResponseMemory is the memory for the answers of all protocols and loops.
 func (b *Broker) ResponseMemory() *budget.Semaphore { return b.responseMemory }
 
-// Buffers is the pool for large answers of all protocols and loops.
+// Buffers is the pool for large answers of all protocols and loops, and for Kafka's requests.
 func (b *Broker) Buffers() *budget.Buffers { return b.buffers }
 
 // ClaimMemory returns an empty claim on ResponseMemory for a token. All who have no token count as one.

@@ -49,7 +49,7 @@ type conn struct {
 
 // upload is a request that is gathered outside the connection's input, which is too small for it.
 type upload struct {
-	buffer *buffer
+	buffer []byte
 	size   int
 	memory *budget.Claim
 	began  int64
@@ -212,22 +212,23 @@ func (c *conn) beginUpload(h header, size int) (used int) {
 		memory.Release()
 		return 0
 	}
-	c.upload = &upload{buffer: newBuffer(size), size: size, memory: memory, began: l.net.Now()}
+	c.upload = &upload{buffer: l.server.newBuffer(size), size: size, memory: memory, began: l.net.Now()}
+	memory.Resize(max(need, cap(c.upload.buffer)))
 	return sizeBytes
 }
 
 // continueUpload adds to the upload, and runs it once it is whole.
 func (c *conn) continueUpload(buf []byte) (used int) {
 	u := c.upload
-	used = min(len(buf), u.size-len(u.buffer.b))
-	u.buffer.b = append(u.buffer.b, buf[:used]...)
-	if got := len(u.buffer.b); got < u.size {
+	used = min(len(buf), u.size-len(u.buffer))
+	u.buffer = append(u.buffer, buf[:used]...)
+	if got := len(u.buffer); got < u.size {
 		c.arriving = true
 		c.net.SetDeadline(u.began + int64(c.loop.server.options.HeadTimeout+time.Duration(got/bodyRateMin)*time.Second))
 		return used
 	}
 	c.upload = nil
-	c.run(u.buffer.b, u)
+	c.run(u.buffer, u)
 	return used
 }
 

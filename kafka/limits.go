@@ -25,7 +25,7 @@ const (
 	producesKept       = 1024     // for reuse, per loop
 	produceEntriesMax  = 16 << 10 // topics and partitions in a request
 	producePartsKept   = 16       // a request with more partitions is not reused
-	produceBufferKept  = 16 << 20 // a larger buffer is not reused
+	smallCheckersMax   = 64       // requests checked off the loops at once; a small budget has its share
 	produceInlineReuse = 4 << 10  // a request keeps a buffer up to this size to itself
 )
 

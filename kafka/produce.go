@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,9 +37,10 @@ type produce struct {
 	req            kmsg.ProduceRequest
 	writes         []write // one for each partition of req, in order
 
-	small          []byte        // the request, unless it is large
-	large, records *buffer       // the request if it is; what was decompressed
-	memory         *budget.Claim // for both, or nil
+	small, large []byte        // the request is in one of them
+	records      [][]byte      // what was decompressed, and is to be stored so
+	recordBytes  int           // their length
+	memory       *budget.Claim // for large and records, or nil
 
 	// Counted down by the loops. Both count the writes, and the loops that still look at them. unplaced has one more
 	// until the connection waits for it, and then unfinished has one more until it is zero: see awaitPlaced.
@@ -55,13 +55,14 @@ type produce struct {
 
 // write is one partition's batch. While it is under way it belongs to the partition's loop.
 type write struct {
-	produce *produce
-	loop    *loop
-	request broker.Request
-	topic   string
-	index   int32
-	batch   recordbatch.Batch
-	reader  recordbatch.Reader
+	produce   *produce
+	loop      *loop
+	request   broker.Request
+	topic     string
+	index     int32
+	batch     recordbatch.Batch
+	reader    recordbatch.Reader
+	sentBytes int // of the batch, even if that is malformed
 
 	compressed record.Compressed // the batch, if it is to be stored as it came; otherwise its Count is 0
 
@@ -74,24 +75,6 @@ type write struct {
 	placedAt  int64 // until then
 }
 
-// buffer is memory for a large request.
-type buffer struct{ b []byte }
-
-var buffers = sync.Pool{New: func() any { return new(buffer) }}
-
-func newBuffer(size int) *buffer {
-	b := buffers.Get().(*buffer)
-	b.b = slices.Grow(b.b[:0], size)
-	return b
-}
-
-func (b *buffer) free() {
-	if b != nil && cap(b.b) <= produceBufferKept {
-		invariant.Spoil(b.b)
-		buffers.Put(b)
-	}
-}
-
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
 	p.conn = c
@@ -101,9 +84,8 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	case u != nil:
 		p.large, p.memory = u.buffer, u.memory
 	case len(request) > produceInlineReuse:
-		p.large = newBuffer(len(request))
-		p.large.b = append(p.large.b, request...)
-		request = p.large.b
+		p.large = append(c.loop.server.newBuffer(len(request)), request...)
+		request = p.large
 	default:
 		p.small = append(p.small[:0], request...)
 		request = p.small
@@ -156,10 +138,12 @@ func (p *produce) decode(request []byte, r broker.Request) bool {
 		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic))
 		p.writes = slices.Grow(p.writes, len(t.Partitions))
 		for j := range t.Partitions {
-			w := write{produce: p, request: r, topic: t.Topic, index: t.Partitions[j].Partition, err: refused}
+			part := &t.Partitions[j]
+			w := write{produce: p, request: r, topic: t.Topic, index: part.Partition, err: refused}
 			if w.err == nil {
-				w.batch, w.err = recordbatch.Parse(t.Partitions[j].Records)
+				w.batch, w.err = recordbatch.Parse(part.Records)
 			}
+			w.sentBytes, part.Records = len(part.Records), nil // see forgetRecords
 			p.writes = append(p.writes, w)
 		}
 	}
@@ -207,39 +191,31 @@ func (p *produce) check() bool {
 			work += p.decompress(w)
 		}
 	}
-	if p.records != nil && len(p.records.b) == 0 { // No memory is reserved for it.
-		p.records.free()
-		p.records = nil
-	}
+	p.countBuffers()
 	return true
 }
 
 // decompress checks a compressed batch, and returns how many bytes that may have made.
 func (p *produce) decompress(w *write) int {
-	s := p.conn.loop.server
-	if p.records == nil {
-		p.records = newBuffer(0)
-	}
-	before := len(p.records.b)
-	grown, err := w.batch.Check(p.records.b, s.options.BatchBytesMax)
-	p.unchargedBytes += len(grown) - before
+	most, scratch := p.conn.loop.server.options.BatchBytesMax, scratches.Get().(*[]byte)
+	defer scratches.Put(scratch)
+	*scratch, w.err = w.batch.Check((*scratch)[:0], most)
+	defer invariant.Spoil(*scratch)
+	size := len(*scratch)
+	p.unchargedBytes += size
 	if w.batch.Codec() != recordbatch.None { // nobody knows how far it got
-		p.unchargedBytes += s.options.BatchBytesMax
+		p.unchargedBytes += most
 	}
-	w.err = err
-	if err != nil {
-		return s.options.BatchBytesMax
-	}
-	if w.keepCompressed() {
-		p.records.b = grown[:before]
-		return len(grown) - before
-	}
-	if len(grown) > inlineBytes && !p.reserve(w, len(grown)) {
-		w.batch, w.err = recordbatch.Batch{}, errUploads
+	switch {
+	case w.err != nil:
+		w.forgetRecords()
+		return most
+	case !w.keepCompressed() && !p.keepRecords(w, size):
+		w.forgetRecords()
+		w.err = errUploads
 		return produceBytesMax + 1
 	}
-	p.records.b = grown
-	return len(grown) - before
+	return size
 }
 
 // keepCompressed reports whether a batch that was checked is to be stored as it came.
@@ -248,24 +224,6 @@ func (w *write) keepCompressed() (kept bool) {
 		w.compressed, kept = w.batch.KeepCompressed()
 	}
 	return kept
-}
-
-// reserve gets memory for the request and for so many bytes that were decompressed.
-//
-// A request that holds memory already may exceed a tenant's share while anything is free. Its client can no longer make
-// it last, and if it were refused, the tenant's next request would take its place and be refused in the same way.
-func (p *produce) reserve(w *write, size int) bool {
-	uploads := p.conn.loop.server.broker.Uploads()
-	if p.memory == nil {
-		p.memory = uploads.Claim(&w.request)
-	}
-	if p.large != nil {
-		size += len(p.large.b)
-	}
-	if all := uploads.Writers.Stats(); p.memory.Bytes() > 0 && all.Used < all.Limit {
-		p.memory.Resize(size)
-	}
-	return p.memory.Reserve(size, nil)
 }
 
 // place hands each write to its partition's loop.
@@ -304,7 +262,7 @@ func (p *produce) place(wellFormed bool) {
 	}
 	c := p.conn
 	c.placing = p
-	if !away || c.net.Paused() || p.large != nil || p.records != nil {
+	if !away || c.net.Paused() || p.large != nil || len(p.records) > 0 {
 		c.awaitPlaced()
 	}
 	p.placeOn(home)
@@ -375,6 +333,7 @@ func (w *write) Refuse(_ *broker.Loop, err error, after *record.Batch) {
 func (w *write) conclude(batch *record.Batch, waits bool) {
 	p, l := w.produce, w.loop
 	w.placedAt = l.net.Now()
+	w.forgetRecords()
 	if !waits {
 		p.placed(l)
 		p.committed(l)
@@ -499,12 +458,7 @@ func (p *produce) committed(l *loop) {
 
 func (p *produce) letNextBegin() {
 	c := p.conn
-	p.large.free()
-	p.records.free()
-	p.memory.Release()
-	p.large = nil
-	p.records = nil
-	p.memory = nil
+	p.freeBuffers()
 	c.busy = false
 	c.net.Resume()
 	p.committed(c.loop)

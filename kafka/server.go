@@ -71,9 +71,13 @@ type Server struct {
 
 // NewServer returns a server for the loops of b.
 func NewServer(b *broker.Broker, o Options) *Server {
+	checkers := runtime.GOMAXPROCS(0)
+	if memory := b.Options().Memory; memory.Small() { // each holds a decoder and a decompressed batch
+		checkers = min(checkers, memory.Share(smallCheckersMax))
+	}
 	s := &Server{
 		options: o, broker: b, audit: audit.NewLog(o.Logger),
-		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
+		checkers: make(chan struct{}, checkers), forwards: make(chan struct{}, forwardsMax),
 	}
 	s.groups.attach(b, o)
 	s.replicas.Store(new(replicas))

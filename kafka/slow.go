@@ -42,16 +42,10 @@ type subject interface{ mainTopic() string }
 
 // mainTopic is the one with the largest batch.
 func (p *produce) mainTopic() (name string) {
-	most, writes := -1, p.writes
-	for i := range p.req.Topics {
-		for _, part := range p.req.Topics[i].Partitions {
-			if len(writes) == 0 { // it is malformed
-				return ""
-			}
-			if w := &writes[0]; w.partition != nil && len(part.Records) > most {
-				name, most = w.topic, len(part.Records)
-			}
-			writes = writes[1:]
+	most := -1
+	for i := range p.writes {
+		if w := &p.writes[i]; w.partition != nil && w.sentBytes > most {
+			name, most = w.topic, w.sentBytes
 		}
 	}
 	return name

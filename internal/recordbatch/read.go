@@ -150,6 +150,14 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 	return buf, nil
 }
 
+// MoveRecords appends the records to dst, which it returns. The batch then no longer refers to the buffer of Check.
+func (b *Batch) MoveRecords(dst []byte) []byte {
+	at := len(dst)
+	dst = append(dst, b.records...)
+	b.records = dst[at:]
+	return dst
+}
+
 func tooLarge(limit int) error {
 	return fmt.Errorf("%w: more than %d bytes before compression", ErrTooLarge, limit)
 }
