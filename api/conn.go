@@ -42,6 +42,7 @@ type conn struct {
 
 	needed    int                // size of the request coming in, once its head has told it
 	upload    *budget.Claim      // its memory, if it is large
+	envelopes *budget.Claim      // or if it is small, but has many messages
 	firstAt   int64              // when the first byte of the request coming in was read; 0: none yet
 	arrivedAt int64              // when that byte arrived
 	progress  httpparse.Progress // of its head
@@ -379,6 +380,7 @@ func (c *conn) answered(closes bool) {
 		if c.exclusive && c.needed == 0 { // else its forwardQueue has halted, and the claim is the next request's
 			c.release()
 		}
+		c.releaseEnvelopes()
 		c.exclusive = false
 		c.net.Hold(-1)
 		c.net.Watch(false)

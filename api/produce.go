@@ -81,6 +81,8 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 			}
 			return err
 		})
+	case l.awaitEnvelopeMemory(x):
+		return reply{later: true}, nil
 	default:
 		body := x.body
 		if binary { // Its envelopes refer to it, and may outlive this run.

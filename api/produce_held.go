@@ -20,10 +20,7 @@ var errNoRoomToHold = problem.OutOfOrder.With("The call in after is not stored y
 // wait for a batch. It returns errLater, or the refusal.
 func (l *loop) holdSuccessor(x *exchange, t *engine.Topic) error {
 	s, c := l.server, x.conn
-	until := x.complete + s.broker.Options().CommitTimeoutNs
-	if x.args.timeoutMs > 0 {
-		until = x.complete + x.args.timeoutMs*1e6
-	}
+	until := l.stallDeadline(x)
 	uploads := s.broker.Uploads().Writers.Stats()
 	switch {
 	case until <= now():

@@ -96,14 +96,19 @@ func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	l := x.on(b)
 	x.queued = slow.ForLog
 	k := broker.ParkedTask{Task: l.detach(x).exchange, Home: x.conn.loop.broker}
-	k.Deadline = x.complete + l.server.broker.Options().CommitTimeoutNs
-	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
-		k.Deadline = x.complete + x.args.timeoutMs*1e6
-	}
+	k.Deadline = l.stallDeadline(x)
 	if x.route.params.has(pReadTimeout) {
 		k.Timeout = time.Duration(cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs)) * time.Millisecond
 	}
 	return k
+}
+
+// stallDeadline is how long x may wait before it is in a batch.
+func (l *loop) stallDeadline(x *exchange) int64 {
+	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
+		return x.complete + x.args.timeoutMs*1e6
+	}
+	return x.complete + l.server.broker.Options().CommitTimeoutNs
 }
 
 // Abandon implements broker.Task. If the client has left, only a write continues, and only after a Wait.

@@ -1,17 +1,22 @@
 package api
 
 import (
+	"bytes"
+	"context"
 	"time"
 	"unsafe"
 
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/binarypage"
 	"ayder/internal/budget"
+	"ayder/internal/slow"
 )
 
 const (
 	smallRequestBytes = 64 << 10         // a request up to this size is served whatever others hold
 	decodedBytes      = 160              // that a decoded event or envelope takes besides its texts
+	envelopeBytesMax  = 256 << 20        // for those of all small requests that wait for the log
 	burstBytes        = 32 << 20         // when uploads have held this much,
 	freeAfterBurst    = 10 * time.Second // their memory goes back to the system this much later
 )
@@ -66,9 +71,62 @@ func (x *exchange) bodyBytesWith(n int) int {
 	return size + len(x.body) + n*decodedBytes
 }
 
+// awaitEnvelopeMemory reports whether x, whose small body is about to be decoded, has to wait, and will be rerun.
+//
+// The envelopes of short messages take many times their body. They have memory of their own, because an upload keeps
+// its share for as long as its client likes, and a small request must not wait for that.
+func (l *loop) awaitEnvelopeMemory(x *exchange) bool {
+	c, size := x.conn, x.envelopesMax()*decodedBytes
+	if size <= smallRequestBytes || c.loop != l || c.gone() {
+		return false
+	}
+	if c.envelopes == nil {
+		c.envelopes = l.server.envelopeMemory.Claim(x.Scope)
+	}
+	if c.envelopes.Reserve(size, nil) {
+		return false
+	}
+	k, claim := l.detach(x), l.server.envelopeMemory.Claim(x.Scope)
+	k.queued = slow.ForLog // for which those wait who have the memory
+	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(l.stallDeadline(x)-now()))
+	go func() {
+		defer cancel()
+		var err error
+		if claim.Wait(ctx, size) != nil {
+			err = problem.Overloaded
+		}
+		l.net.Post(func() {
+			c.releaseEnvelopes()
+			c.envelopes = claim
+			if c.gone() {
+				c.releaseEnvelopes()
+			}
+			l.rerunUnless(k, err)
+		})
+	}()
+	return true
+}
+
+// envelopesMax is the most envelopes that are made on the loop of a small body.
+func (x *exchange) envelopesMax() int {
+	count := 0
+	if a := &x.args; a.binary {
+		count = binarypage.Count(x.body)
+	} else if a.envelope || a.sender.readsBody() {
+		count = bytes.Count(x.body, []byte("\n")) + 1
+	}
+	return min(count, inlineLinesBytes/len(`{"value":1}`))
+}
+
+func (c *conn) releaseEnvelopes() {
+	c.envelopes.Release()
+	c.envelopes = nil
+}
+
 // release gives back what the connection has reserved. After a burst the collector must be triggered explicitly: in a
 // server that allocates nothing it runs only every two minutes, and returns memory even more slowly.
 func (c *conn) release() {
+	c.releaseEnvelopes()
 	if c.upload == nil {
 		return
 	}

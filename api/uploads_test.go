@@ -209,3 +209,32 @@ func TestAWaitingPollCountsItsOffsets(t *testing.T) {
 		waitFor(t, "the memory to be released", func() bool { return used() == 0 })
 	})
 }
+
+func TestSmallBatchesOfManyEnvelopesWaitForMemoryOfTheirOwn(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		const path = "/broker/topics/t/produce-ndjson?envelope=1"
+		memory, line := f.server.envelopeMemory, `{"value":1}`+"\n"
+		many := strings.Repeat(line, 2000)
+		uploads := f.broker.Uploads().Writers
+		uploads.Claim(nil).Resize(uploads.Stats().Limit)
+		others := memory.Claim(nil)
+		others.Resize(memory.Stats().Limit)
+		f.expect(200, "POST", path, strings.Repeat(line, 100))
+		f.expect(503, "POST", path+"&timeout_ms=1", many)
+
+		gone, _ := f.dial()
+		fmt.Fprint(gone, post(path, many))
+		c, r := f.dial()
+		fmt.Fprint(c, post(path, many), post(path, line))
+		waitFor(t, "two requests to wait", func() bool { return memory.Stats().Waiting == 2 })
+		gone.Close()
+		others.Release()
+		for _, want := range []string{`"count":2000`, `"count":1`} {
+			if status, text := answer(t, r, "POST"); status != 200 || !strings.Contains(text, want) {
+				t.Fatal(status, text)
+			}
+		}
+		waitFor(t, "all memory is back", func() bool { return memory.Stats().Used == 0 })
+	})
+}

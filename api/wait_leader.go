@@ -39,6 +39,7 @@ func (hs *heldRequests) add(x *exchange, change *broker.ChangeSignal, until int6
 	h.x.queued = why
 	connLoop := x.conn.loop
 	l.at(connLoop, func() {
+		h.x.conn.releaseEnvelopes() // the request that it waits for may need them
 		connLoop.held.waiting[h] = struct{}{}
 		connLoop.counters.Held.Add(1)
 		connLoop.broker.SetTimer(&h.timer, until, func(int64) { h.end(connLoop) })
