@@ -187,6 +187,9 @@ const DropsAtOnce = dropsAtOnce
 // StripeKept is how long an unused stripe stays in memory.
 const StripeKept = stripeKept
 
+// ExpireStripes is what the timer of the throttled work's stripes does.
+func (l *Log) ExpireStripes() { l.files.pacedStripes.expire() }
+
 // IndexNext is the part of the indexer's step that makes one sidecar.
 func (l *Log) IndexNext() { l.indexer.indexNext() }
 

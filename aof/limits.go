@@ -32,7 +32,7 @@ const (
 	compressRetryMs     = 60 * 60 * 1000 // until a segment that was left plain is looked at again
 	compressFreeDivisor = 4              // with less than 1/n of the disk free, it must keep up with the log:
 	compressQuota       = 2              // it reads each byte, and writes and reads back what is left of it
-	stripesKept         = 2              // in the stripeCache
+	stripesKept         = 2              // of the usual size, in a stripeCache: one for each of two followers
 	stripeKept          = time.Second
 )
 

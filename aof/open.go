@@ -35,6 +35,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	}
 	l.files = segmentFiles{fs: l.fs, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
 	l.files.sidecarsMax = o.sidecarsMax
+	l.files.stripes.limit, l.files.pacedStripes.limit = o.stripeCacheBytes()
 	l.allocator = allocator{worker: newWorker(), l: l}
 	l.zeroer = zeroer{worker: newWorker(), l: l, unsynced: unsyncedZeros{worker: newWorker(), l: l}}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}

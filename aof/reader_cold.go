@@ -3,6 +3,7 @@ package aof
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof/internal/cold"
@@ -54,8 +55,12 @@ func (r *Reader) findRun(sp span, offset, sinceMs uint64) (cold.Found, error) {
 // stripeCache serves those who come back for one small part of a cold segment after the other: followers and backups.
 // Each part would otherwise cost a whole stripe. It is emptied soon after its last use.
 type stripeCache struct {
+	limit int          // in bytes; the last stripe is kept even if it is larger
+	bytes atomic.Int64 // written under mu, which a read holds for long
+
 	mu      sync.Mutex
 	recent  []cachedStripe // the last used comes last
+	usedAt  time.Time
 	release *time.Timer
 }
 
@@ -87,20 +92,48 @@ func (f cachedFile) ReadAt(p []byte, off int64) (int, error) {
 		use = c.recent[i]
 		use.Reopen(f.File)
 		c.recent = slices.Delete(c.recent, i, i+1)
-	} else if len(c.recent) == stripesKept {
-		c.recent = slices.Delete(c.recent, 0, 1)
+	} else {
+		c.shrinkTo(c.limit - cold.StripeMemoryBytes)
 	}
-	c.recent = append(c.recent, use)
 	if c.release == nil {
-		c.release = time.AfterFunc(stripeKept, c.empty)
+		c.release = time.AfterFunc(stripeKept, c.expire)
 	}
 	c.release.Stop() // a throttled read can take longer than a stripe is kept
-	defer c.release.Reset(stripeKept)
+	defer c.keep(use)
 	return use.ReadAt(p, off)
 }
 
-func (c *stripeCache) empty() {
+// keep adds a stripe that has just been read. Under mu.
+func (c *stripeCache) keep(s cachedStripe) {
+	s.Trim()
+	c.shrinkTo(c.limit - s.Bytes())
+	c.recent = append(c.recent, s)
+	c.bytes.Add(int64(s.Bytes()))
+	c.usedAt = time.Now()
+	c.release.Reset(stripeKept)
+}
+
+// shrinkTo drops the least recently used stripes until so many bytes are left at most. Under mu.
+func (c *stripeCache) shrinkTo(most int) {
+	from, bytes := len(c.recent), 0
+	for from > 0 && bytes+c.recent[from-1].Bytes() <= most {
+		from--
+		bytes += c.recent[from].Bytes()
+	}
+	c.recent = slices.Delete(c.recent, 0, from)
+	c.bytes.Store(int64(bytes))
+}
+
+func (c *stripeCache) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.recent = nil
+	if time.Since(c.usedAt) >= stripeKept { // or else the timer has fired just before a read, which has set it again
+		c.shrinkTo(0)
+	}
+}
+
+// StripeBytes is the memory of the decoded parts of cold segments that are kept for followers and backups. It does not
+// block.
+func (l *Log) StripeBytes() int64 {
+	return l.files.stripes.bytes.Load() + l.files.pacedStripes.bytes.Load()
 }

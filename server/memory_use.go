@@ -80,6 +80,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }, local: true,
 	},
 	{
+		label: "stripes", noun: "decompressed parts of old segments", advice: "let followers and backups catch up",
+		bytes: func(s *Server) int64 { return s.store.log.StripeBytes() }, local: true,
+	},
+	{
 		label: "connections", noun: "connections", advice: "close idle connections, or lower --conns",
 		bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }, local: true,
 	},

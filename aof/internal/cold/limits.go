@@ -21,6 +21,9 @@ const (
 	pageEntries      = 256      // in a page of the directory
 )
 
+// StripeMemoryBytes is the most that a trimmed Plain holds, unless a large frame ends its stripe.
+const StripeMemoryBytes = stripeBytes + stripeBytes/2
+
 const (
 	gainDivisor  = 16        // a block is compressed only if that saves 1/n of it
 	windowBytes  = 256 << 10 // of zstd

@@ -65,6 +65,15 @@ func (p *Plain) Reopen(f disk.File) {
 	}
 }
 
+// Trim gives up the memory that only decoding needs, which is about as much as the stripe takes.
+func (p *Plain) Trim() {
+	p.decoded, p.runs = nil, nil
+	p.src.stored = nil
+}
+
+// Bytes is about the memory that p holds.
+func (p *Plain) Bytes() int { return tableBytes + cap(p.mem) + cap(p.decoded) + cap(p.src.stored) }
+
 // Size implements disk.File.
 func (p *Plain) Size() (int64, error) { return p.size, nil }
 
