@@ -41,10 +41,8 @@ type Budget struct {
 	commitBytes  average
 	usualNs      average      // the time of those that met no piece
 	delayPercent average      // by which the others took longer
-	latencyNs    average      // the disk's, without the time for transfers and queues
 	atDisk       atomic.Int32 // pieces
 	pieceAt      atomic.Int64 // when the last one ended
-	quietBytes   atomic.Int64 // the size of a piece while there are no commits
 
 	mu     sync.Mutex
 	nextAt time.Duration // when the rests of all pieces so far are over
@@ -80,7 +78,6 @@ func (a *average) add(sample int64) {
 func New(o Options) *Budget {
 	began := time.Now()
 	b := &Budget{o: o, now: func() time.Duration { return time.Since(began) }, sleep: time.Sleep}
-	b.quietBytes.Store(quietPieceBytesMax)
 	b.shrinker.init(b)
 	return b
 }
@@ -90,28 +87,13 @@ func (b *Budget) NoteCommit(took time.Duration, bytes int64) {
 	now := b.now()
 	b.commitAt.Store(int64(now))
 	b.commitBytes.add(bytes)
-	alone := b.atDisk.Load() == 0 && b.pieceAt.Load() < int64(now-took)
-	b.noteLatency(int64(took), bytes, alone)
-	if alone {
+	if b.atDisk.Load() == 0 && b.pieceAt.Load() < int64(now-took) {
 		b.usualNs.add(int64(took))
 		return
 	}
 	// A single stall of the disk must not count for more than a few commits that are merely late.
 	const delayPercentMax = 100 * restFactorMax / restPerDelay
 	b.delayPercent.add(min(100*int64(took)/max(b.usualNs.Load(), 1)-100, delayPercentMax))
-}
-
-// noteLatency averages the small commits that met no piece, in which a stall counts for little. Any other commit is
-// only an upper bound, applied with a margin so that jitter does not wear the estimate down.
-func (b *Budget) noteLatency(tookNs, bytes int64, alone bool) {
-	switch old := b.latencyNs.Load(); {
-	case alone && old == 0:
-		b.latencyNs.Store(tookNs)
-	case 2*tookNs < old:
-		b.latencyNs.Store(2 * tookNs)
-	case alone && bytes < PieceBytesMin/4: // Larger ones may have queued behind each other.
-		b.latencyNs.add(min(tookNs, 2*old))
-	}
 }
 
 // Lift ends all resting for good, as when the log is about to be closed.
@@ -142,18 +124,9 @@ func (b *Budget) Idle() bool {
 // PieceBytes is the size of the next piece, in whole blocks.
 func (b *Budget) PieceBytes() int64 {
 	if b.Idle() {
-		return b.quietBytes.Load()
+		return quietPieceBytes
 	}
 	return min(max(disk.BlockUp(b.commitBytes.Load()), PieceBytesMin), pieceBytesMax)
-}
-
-// noteSpeed fits quietBytes to the disk. It grows slowly, because the system's cache may have served the piece.
-func (b *Budget) noteSpeed(bytes int64, took time.Duration) {
-	if bytes >= PieceBytesMin { // A shorter one shows only the latency.
-		allowed := max(int64(quietPieceTime), 2*b.latencyNs.Load()) // or a high latency would pass for a low bandwidth
-		fits := min(bytes*allowed/int64(max(took, 1)), b.quietBytes.Load()*5/4, quietPieceBytesMax)
-		b.quietBytes.Store(max(disk.BlockDown(fits), PieceBytesMin))
-	}
 }
 
 // restFactor is how many times as long as a piece the rest after it is.
@@ -175,7 +148,6 @@ func (b *Budget) piece(j *Job, bytes int64, work func() error) error {
 	b.pieceAt.Store(int64(ended))
 	b.atDisk.Add(-1)
 	took := ended - began
-	b.noteSpeed(bytes, took)
 	cost := max(took+min(took*b.restFactor(), restMax), least)
 
 	b.mu.Lock()

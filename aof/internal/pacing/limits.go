@@ -12,9 +12,8 @@ const (
 	PieceBytesMin = 128 << 10
 	pieceBytesMax = 8 << 20
 	aheadBytesMax = 1 << 20 // to which a read is lengthened
-	// Without commits, pieces are as large as both of these allow, because a producer may come at any time.
-	quietPieceBytesMax = 1 << 20
-	quietPieceTime     = 10 * time.Millisecond
+	// quietPieceBytes is the size without commits. A producer may come at any time, and waits 13 ms for it at 20 MB/s.
+	quietPieceBytes = 256 << 10
 	// ShrinkFactor is how many times as much is freed at once. A discard takes less time than a write.
 	ShrinkFactor = 2
 
