@@ -501,7 +501,7 @@ paths:
                         value: {type: [string, 'null']}
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
-                        size: {type: integer, format: int64, description: size of the whole value in bytes}
+                        size: {type: integer, format: int64, description: 'size of the whole value in bytes, before compression'}
                         cut: {type: boolean, x-const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
                         header_pairs: {type: array, items: {type: array, items: {type: string}}, description: as in a consumed message}
@@ -1359,7 +1359,7 @@ paths:
                     required: [ok, state_bytes, positions, spec]
                     properties:
                       ok: {type: boolean, x-const: true}
-                      state_bytes: {type: integer, format: int64, description: size of its last saved state}
+                      state_bytes: {type: integer, format: int64, description: 'size of its last saved state, before compression'}
                       positions:
                         type: array
                         items:
@@ -2186,7 +2186,7 @@ paths:
                 partitions: {type: integer, format: int64, minimum: 1, maximum: 1024, default: 8}
                 mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
                 ttl_ms: {type: integer, format: int64, minimum: 0}
-                max_bytes: {type: integer, format: int64, minimum: 0, description: 'per partition; it also limits the memory of a rocket topic'}
+                max_bytes: {type: integer, format: int64, minimum: 0, description: 'per partition, before compression; it also limits the memory of a rocket topic'}
                 retain: {$ref: '#/components/schemas/Retain'}
                 compact: {type: boolean, default: false, description: 'keep only the newest message of each key. Retention then applies only if `ttl_ms` or `max_bytes` is given'}
       responses:
@@ -2231,7 +2231,7 @@ paths:
                             cluster: {$ref: '#/components/schemas/ItemCluster'}
                             messages: {type: integer, format: int64, description: in all partitions}
                             appended: {type: integer, format: int64, description: the sum of all `next_offset`s; retention does not reduce it}
-                            bytes: {type: integer, format: int64, description: their size in the log}
+                            bytes: {type: integer, format: int64, description: 'their size as encoded in the log, before compression'}
                   count: {type: integer, format: int64}
                   total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
                   truncated: {type: boolean, description: 'there are more: pass the last name as `after`'}
@@ -2272,11 +2272,11 @@ paths:
                             earliest_offset: {type: integer, format: int64, description: 'the floor: the first offset that is kept'}
                             next_offset: {type: integer, format: int64}
                             messages: {type: integer, format: int64}
-                            bytes: {type: integer, format: int64, description: as encoded in the log}
+                            bytes: {type: integer, format: int64, description: 'as encoded in the log, before compression'}
                             offset_at_time: {type: integer, format: int64, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
                             retention:
                               type: object
-                              description: the limits in effect for this partition; 0 means no limit
+                              description: the limits in effect for this partition; 0 means no limit. `max_bytes` counts before compression
                               required: [ttl_ms, max_bytes]
                               properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
                             own_retention:
@@ -2411,7 +2411,7 @@ paths:
                 properties:
                   ok: {type: boolean, x-const: true}
                   deleted_count: {type: integer, format: int64, description: messages that this call deleted}
-                  freed_bytes: {type: integer, format: int64, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
+                  freed_bytes: {type: integer, format: int64, description: "their size before compression, like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/retention:
@@ -2426,7 +2426,7 @@ paths:
 
         The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.
         For a delayed message it counts from when that is due, and the later messages of its partition stay as long.
-        `max_bytes` is per partition, counted like the topic's `bytes`. Messages are deleted in steps of about 1/64 of the
+        `max_bytes` is per partition and before compression, like the topic's `bytes`. Messages are deleted in steps of about 1/64 of the
         partition, and at least 4 KiB or one second. None expires early, but some may stay one step longer, and a partition may
         end up one step below `max_bytes`.
       x-role: admin
@@ -3277,7 +3277,7 @@ paths:
                 required: [ok, sealed_bytes_after, finished, limits_applied]
                 properties:
                   ok: {type: boolean, x-const: true}
-                  sealed_bytes_after: {type: integer, format: int64, description: 'size of the log on disk, spare segments included'}
+                  sealed_bytes_after: {type: integer, format: int64, description: 'size of the log on disk, after compression, spare segments included'}
                   finished: {type: boolean, description: false if it is still running after 10 s}
                   limits_applied: {type: boolean, x-const: false}
         default: {$ref: '#/components/responses/Error'}
@@ -3854,13 +3854,13 @@ components:
         count: {type: integer, format: int64}
         cause: {$ref: '#/components/schemas/SlowCause'}
         topic: {type: string}
-        request_bytes: {type: integer, format: int64}
-        response_bytes: {type: integer, format: int64}
+        request_bytes: {type: integer, format: int64, description: 'of the body as it was sent, so after any compression'}
+        response_bytes: {type: integer, format: int64, description: likewise}
         token: {type: string, description: 'its name, or its place in the list or the file, and its scope, as in `#3@write/team-`. Only for an `admin` without a prefix'}
         follower: {type: string, description: the id of the node that the leader waited for}
         filled_by:
           type: object
-          description: The topic that has most of the bytes in the large commits of that time.
+          description: The topic that has most of the bytes in the large commits of that time. `bytes` counts its batches as they are stored, so after any compression.
           required: [topic, bytes]
           properties: {topic: {type: string}, bytes: {type: integer, format: int64}}
         housekeeping:
@@ -3903,7 +3903,7 @@ components:
       properties:
         name: {type: string}
         id: {type: string, description: distinguishes files with the same name}
-        size: {type: integer, format: int64, description: how many bytes belong to the backup}
+        size: {type: integer, format: int64, description: 'how many bytes belong to the backup, with an old segment uncompressed and batches as they are stored'}
         first: {type: integer, format: int64, description: the first index that it covers}
         last: {type: integer, format: int64, description: the last index that it covers}
         reach: {type: integer, format: int64, description: 'for a checkpoint, the newest index that any part of it reflects; 0 for a segment'}
@@ -4234,7 +4234,7 @@ components:
         cas: {type: integer, format: int64}
         history: {$ref: '#/components/schemas/KeyHistory'}
         ttl_ms: {type: [integer, 'null'], format: int64, description: the time remaining}
-        size: {type: integer, format: int64, description: of the value in bytes}
+        size: {type: integer, format: int64, description: 'of the value in bytes, before compression'}
         role: {const: follower}
     KVPage:
       type: object
@@ -4403,7 +4403,7 @@ components:
         partitions: {type: integer, format: int64}
         mode: {enum: [sealed, rocket]}
         ttl_ms: {type: integer, format: int64, description: "the topic's own policy, 0: none"}
-        max_bytes: {type: integer, format: int64, description: likewise}
+        max_bytes: {type: integer, format: int64, description: 'likewise; per partition, before compression'}
         retain: {$ref: '#/components/schemas/Retain'}
         id: {type: integer, format: int64, description: 'its number in the log, which is never reused'}
         created_batch_id: {type: integer, format: int64, description: log index of the group commit that created it}

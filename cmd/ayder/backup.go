@@ -74,7 +74,8 @@ func restore(place *archive.Archive, from, dir string, target backup.Target) (*b
 	}
 	show := progress()
 	return place.Restore(context.Background(), aof.OS(), dir, target, func(done, total int64) {
-		show("fetched %d of %d MiB (%d%%)", done>>20, total>>20, 100*done/max(total, 1))
+		show("fetched %d of %d MiB (%d%%), before the backup's compression",
+			done>>20, total>>20, 100*done/max(total, 1))
 	})
 }
 

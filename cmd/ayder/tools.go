@@ -23,6 +23,7 @@ import (
 // dirTool is a command that works on directories.
 type dirTool struct {
 	manual.Command
+	notes string // that --help prints below the flags
 	flags *pflag.FlagSet
 	run   func(args []string) (status int, err error)
 }
@@ -63,6 +64,9 @@ func runTool(name string, args []string) (status int, ok bool) {
 		warn(warnings)
 		if errors.Is(err, pflag.ErrHelp) {
 			fmt.Printf("ayder %s %s\n\n%s.\n\n%s", t.Name, t.Args, t.Help, t.flags.FlagUsages())
+			if t.notes != "" {
+				fmt.Printf("\n%s\n", t.notes)
+			}
 			return 0, true
 		} else if err != nil {
 			return report(usageError{err}), true
@@ -83,6 +87,8 @@ func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s 
 func checkTool() *dirTool {
 	t := newTool("check", "DIR",
 		"Verify every checksum of a stopped server's data, or of a backup, which may be s3://BUCKET/PREFIX")
+	t.notes = "For a server's data, bytes counts batches as they are stored, but old segments before their\n" +
+		"compression. For a continuous backup, it counts the objects as they are stored, compressed."
 	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		if len(args) != 1 {
@@ -106,7 +112,7 @@ func checkTool() *dirTool {
 func checkArchive(place *archive.Archive) (int, error) {
 	show := progress()
 	r, err := place.Check(context.Background(), func(point, points int, bytes int64) {
-		show("checking point %d of %d, newest first; fetched %d MiB", point, points, bytes>>20)
+		show("checking point %d of %d, newest first; fetched %d MiB, compressed", point, points, bytes>>20)
 	})
 	if err != nil {
 		return 0, err
@@ -143,6 +149,8 @@ func statusOf(sound bool) int {
 
 func dumpTool() *dirTool {
 	t := newTool("dump", "DIR", "Print the frames of a stopped server's log, one line per section")
+	t.notes = "Sizes and positions count batches as they are stored, but old segments before their compression.\n" +
+		"A line that begins with \"compressed\" has the other size."
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("dump", args)
 		if err != nil {

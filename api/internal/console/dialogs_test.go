@@ -17,7 +17,8 @@ func TestRetentionPreviewKnowsAllPolicies(t *testing.T) {
 	p.sees("No stored message is deleted now.")
 	p.fill("Size limit per partition (MiB)", "")
 	p.sees("About 100 of 150 messages")
-	p.sees("at most 1 B per partition. Where this topic sets no limit, the policy for all topics applies.")
+	p.sees("at most 1 B per partition before compression. " +
+		"Where this topic sets no limit, the policy for all topics applies.")
 	p.sees("1 partition has limits of its own")
 	p.mustBeClean()
 }

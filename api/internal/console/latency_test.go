@@ -85,7 +85,7 @@ func TestOverviewShowsLatencyAndItsMainCause(t *testing.T) {
 	p.fill("Covering", "3600000")
 	for _, want := range []string{
 		"writes in the last 1 h, in steps of 1 min", "Main cause: follower", "10 of 12 requests over 10 ms",
-		"imports filled the commits with 2 MiB; waited for n3", "Also: gc (2)",
+		"imports filled the commits with 2 MiB as stored; waited for n3", "Also: gc (2)",
 	} {
 		p.sees(want)
 	}
@@ -167,7 +167,7 @@ func TestAFullSlowLog(t *testing.T) {
 	p.sees("commit 400 ms (own_disk 399 ms)\nunread 103 ms\n")
 	p.sees("Writes to imports had a part in 1,024 of them.")
 	p.sees("imports filled the commits with 1 MiB")
-	p.sees("events.v2, 2 KiB in\ntoken #2@write\nhousekeeping: checkpoint")
+	p.sees("events.v2, 2 KiB in as sent\ntoken #2@write\nhousekeeping: checkpoint")
 	p.until(`document.querySelector(".entries tbody tr").getBoundingClientRect().top < innerHeight`)
 	p.until(`document.querySelector(".lanes").ariaLabel.includes("paused: 256 requests, up to 503 ms.")`)
 	p.until(`document.querySelectorAll(".entries tbody tr").length === 10`)

@@ -21,7 +21,7 @@ import (
 
 var backupCommands = []command{
 	{
-		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun, nodes: true,
+		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun, nodes: true, notes: backupSizes + "\n",
 		help: "Back up a server's log into a directory; " +
 			"later runs copy only what is new (rocket topics are not included)",
 	},
@@ -74,6 +74,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes; "+
 				"removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
 				r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
+			s.explain(backupSizes)
 		}
 		if !r.OK() {
 			return errors.Join(errIncomplete, err, r.Print(damage))

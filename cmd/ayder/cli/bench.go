@@ -53,9 +53,9 @@ type benchTest struct {
 func bench(f *pflag.FlagSet) func(*session, []string) error {
 	var b benchmark
 	size, budget := sizeValue(100), sizeValue(256<<20)
-	f.Var(&size, "size", "of a message")
+	f.Var(&size, "size", "of a message, before compression")
 	f.DurationVar(&b.duration, "duration", 3*time.Second, "of each test")
-	f.Var(&budget, "max-bytes", "end a test early once it has written this much")
+	f.Var(&budget, "max-bytes", "end a test early once it has written this much, before compression")
 	writers := f.Uint16("writers", 64, "connections that write at the same time")
 	partitions := f.Uint16("partitions", 4, "of the topic")
 	prefix := f.String("prefix", "bench-", "of the topic's name")

@@ -323,6 +323,13 @@ func (s *session) notice(format string, args ...any) {
 	}
 }
 
+// explain is a notice that only a person needs. A script may read both streams as one, so it gets none.
+func (s *session) explain(text string) {
+	if s.Terminal {
+		s.notice("%s", text)
+	}
+}
+
 // warn tells the user of what is probably a mistake, even with --quiet.
 func (s *session) warn(format string, args ...any) {
 	fmt.Fprintf(s.Err, "ayder: warning: "+format+"\n", args...)

@@ -12,7 +12,7 @@ var healthCommands = []command{
 		help: "Check that a server is up, or with --ready that it accepts writes; exit code 0 or 1",
 	},
 	{
-		name: "doctor", count: [2]int{0, 0}, build: doctor, nodes: true,
+		name: "doctor", count: [2]int{0, 0}, build: doctor, nodes: true, notes: doctorNotes,
 		help: "Show every node's problems, why requests were slow, and advice on its host; exit code 1 for a problem",
 	},
 }

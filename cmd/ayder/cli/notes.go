@@ -5,7 +5,8 @@ package cli
 const produceNotes = `Without --format, bytes are stored unchanged. With it, or with --envelope, the input may be
 UTF-16, and byte order marks and carriage returns at line ends are dropped. gzip and zstd are
 recognized by their content. A line may have 17 MiB, and its message must fit the server's
---body-bytes. A batch that is too large for the server is split.
+--body-bytes. A batch that is too large for the server is split. The totals count bytes before
+compression.
 
 Lines above a CSV header are skipped with a warning if the header is certain. If it is not,
 nothing is stored, and --skip-lines says where the table begins. With --columns, the first line
@@ -24,6 +25,7 @@ turn, a thousand at a time. A compressed file or a complete JSON object needs no
 `
 
 const consumeNotes = `A format string takes \n, \r, \t, \\ and \x00, and a size is -1 if there is no key or value.
+Sizes are before compression.
 A table shows control characters escaped. A time without a zone in --since is local.
 
 With --follow, new partitions are noticed within two seconds, and --offset is ignored for a
@@ -44,6 +46,16 @@ repeated headers.
 
 With --pattern, --follow and --join also read the topics that are created later, from their first
 message. After a lost connection, --follow can repeat what it has printed in the last seconds.
+`
+
+const sizeNotes = `Sizes and max_bytes count messages before compression, so the disk may hold less. The metric
+ayder_log_disk_bytes has what all topics take there together.
+`
+
+const backupSizes = "Sizes are those of the copy, which has old segments uncompressed, and batches as they are stored."
+
+const doctorNotes = `A slow request's sizes are those of its body and response as they were sent, so after any
+compression.
 `
 
 const watchNotes = `It resumes after a lost connection. If it has missed changes, it prints the reason, compacted

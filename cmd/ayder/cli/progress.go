@@ -109,8 +109,12 @@ func (p *progress) line() string {
 	if p.messages == 1 {
 		noun = "message"
 	}
-	line := fmt.Sprintf("%s %d %s, %d bytes in %.1f s (%.0f/s)",
-		p.verb, p.messages, noun, p.bytes, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
+	unit := "bytes"
+	if p.ended && p.s.Terminal { // Scripts parse this line, and one that is redrawn must not wrap.
+		unit = "bytes before compression"
+	}
+	line := fmt.Sprintf("%s %d %s, %d %s in %.1f s (%.0f/s)",
+		p.verb, p.messages, noun, p.bytes, unit, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
 	switch {
 	case p.ended && p.repeated > 0:
 		return fmt.Sprintf("%s; skipped %d already stored", line, p.repeated)

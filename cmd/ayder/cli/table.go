@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
@@ -28,7 +29,11 @@ func (s *session) table(head string, rows []string) error {
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	return w.Flush()
+	err := w.Flush()
+	if err == nil && len(rows) > 0 && slices.Contains(columns, "BYTES") { // Only topics and partitions have it.
+		s.explain("Sizes are before compression, so the disk may hold less.")
+	}
+	return err
 }
 
 // view is one table in a response's output.

@@ -51,6 +51,24 @@ func TestTablesInAPipe(t *testing.T) {
 	}
 }
 
+func TestOnlyAPersonIsToldThatSizesAreUncompressed(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"topics":[{"topic":"t","bytes":7}],"partition_list":[{"bytes":7}]}`)
+	}))
+	defer server.Close()
+	for _, command := range []string{"topic list", "topic describe t"} {
+		for _, terminal := range []bool{false, true} {
+			var out, notices strings.Builder
+			code := Run(t.Context(), strings.Fields(command+" --server "+server.URL), func(string) string { return "" },
+				Streams{Out: &out, Err: &notices, Terminal: terminal})
+			told := strings.Contains(notices.String(), "before compression")
+			if code != 0 || told != terminal || !strings.HasSuffix(out.String(), " 7\n") {
+				t.Errorf("%s, terminal %v: exit status %d:\n%s%s", command, terminal, code, &out, &notices)
+			}
+		}
+	}
+}
+
 func TestHelpSaysThatLinksKeepUnfinishedMessages(t *testing.T) {
 	out, code := run(t, "127.0.0.1:0", "topic", "retention", "--help")
 	mustShow(t, strings.Join(strings.Fields(out), " "), code, 0, "links that push the topic")

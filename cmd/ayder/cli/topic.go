@@ -10,10 +10,10 @@ import (
 )
 
 var topicCommands = []command{
-	{name: "topic list", count: [2]int{0, 0}, help: "List the topics", build: topicList},
+	{name: "topic list", count: [2]int{0, 0}, help: "List the topics", build: topicList, notes: sizeNotes},
 	{name: "topic create", args: "NAME", count: [2]int{1, 1}, help: "Create a topic", build: topicCreate},
 	{
-		name: "topic describe", args: "TOPIC", count: [2]int{1, 1}, build: topicDescribe,
+		name: "topic describe", args: "TOPIC", count: [2]int{1, 1}, build: topicDescribe, notes: sizeNotes,
 		help: "Show a topic's settings and the offsets of its partitions",
 	},
 	{
@@ -31,7 +31,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic delete-before", args: "TOPIC PARTITION|all OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
-		help: "Delete a partition's messages below an offset",
+		help: "Delete a partition's messages below an offset", notes: sizeNotes,
 	},
 	{
 		name: "topic retention", args: "TOPIC|'*'", count: [2]int{1, 1}, build: topicRetention,
@@ -72,11 +72,15 @@ func retainFlag(f *pflag.FlagSet) *string {
 		"and all links that push the topic have copied")
 }
 
+func maxBytesFlag(f *pflag.FlagSet) *int64 {
+	return sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size before compression")
+}
+
 func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 	partitions := f.Uint32("partitions", 0, "number of partitions (default: the server's setting)")
 	mode := f.String("mode", "", "sealed (on disk before it is acknowledged) or rocket (in memory only)")
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
-	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
+	size := maxBytesFlag(f)
 	retain := retainFlag(f)
 	compact := f.Bool("compact", false, "keep only the newest message of each key")
 	return func(s *session, args []string) error {
@@ -171,7 +175,7 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
 	retain := retainFlag(f)
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
-	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
+	size := maxBytesFlag(f)
 	return func(s *session, args []string) error {
 		command := map[string]any{"topic": args[0]}
 		if f.Changed("partition") {

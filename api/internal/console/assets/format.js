@@ -22,6 +22,9 @@ export function bytes(n) {
   return `${unit ? exact.format(n) : whole.format(n)} ${units[unit]}`;
 }
 
+// uncompressed is for the sizes of messages, which the disk may hold in a fraction of that.
+export const uncompressed = (n) => `${bytes(n)} before compression`;
+
 // micros is a duration given in microseconds.
 export function micros(us) {
   if (us < 1000) return `${exact.format(us)} µs`;

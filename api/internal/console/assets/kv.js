@@ -78,7 +78,7 @@ async function showList({ main, signal, say }, namespace) {
 function keyTable() {
   return new Table('Keys', [
     { name: 'Key', node: (k) => h('a', { href: k.href }, readable(k)) },
-    { name: 'Size', num: true, text: (k) => bytes(k.size) },
+    { name: 'Uncompressed size', num: true, text: (k) => bytes(k.size) },
     { name: 'CAS', num: true, text: (k) => count(k.cas) },
     { name: 'Expires in', text: (k) => (k.ttl_ms === null ? 'never' : duration(k.ttl_ms)) },
   ], (k) => k.href, 'There is no such key.');
@@ -117,7 +117,7 @@ async function showKey({ main, signal, say }, namespace, key) {
 }
 
 function showValue(section, { base64, cas, ttl }, size) {
-  const facts = [['Size', bytes(size)], ['CAS', count(cas)], ['Expires in', ttl === null ? 'never' : duration(ttl)]];
+  const facts = [['Uncompressed size', bytes(size)], ['CAS', count(cas)], ['Expires in', ttl === null ? 'never' : duration(ttl)]];
   section.replaceChildren(
     h('dl', { class: 'facts' }, facts.map(([name, v]) => h('div', {}, h('dt', {}, name), h('dd', {}, v)))),
     ...valueView({ base64 }));

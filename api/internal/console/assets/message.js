@@ -29,7 +29,7 @@ export function messageRow(m, request, say) {
 function opened(m, topic, say) {
   const key = keyOf(m), headers = Object.entries(m.headers ?? {});
   const facts = new Facts({
-    Partition: String(m.partition), Offset: count(m.offset), Time: dateTime(m.ts_ms), Size: bytes(m.size),
+    Partition: String(m.partition), Offset: count(m.offset), Time: dateTime(m.ts_ms), 'Uncompressed size': bytes(m.size),
     Key: key ? key.text ?? `${key.base64} (base64)` : 'none',
   });
   const copied = m.decoded ?? m.value ?? m.value_b64;

@@ -23,7 +23,7 @@ export async function show({ main, signal }) {
   const topics = new Table('Largest topics', [
     { name: 'Topic', node: (t) => link('messages', t.topic) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
-    { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
+    { name: 'Uncompressed size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
   main.append(h('h1', {}, 'Overview'), notice.node, problemsPanel(signal), h('section', { class: 'activity', 'aria-label': 'Activity' }, activity.node, activity.memory, activity.backup),
     new HistoryPanel('Latency', signal, h('p', {}, h('a', { href: '#/latency' }, 'More about latency'))).node,
@@ -43,7 +43,7 @@ export async function show({ main, signal }) {
 // Activity is the figures that move, from two scrapes of /metrics.
 class Activity {
   constructor() {
-    this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
+    this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in, before compression', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
     this.memory = h('p', { hidden: true });
     this.backup = h('p', { hidden: true });
     this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Disk usage' }));

@@ -63,7 +63,7 @@ async function showPipeline({ main, signal, say }, name) {
     tiles.rows.spark.add(p.rows);
     text(errors, trouble(p));
     errors.hidden = !errors.textContent;
-    facts.update({ Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late), 'State size': bytes(p.state_bytes) });
+    facts.update({ Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late), 'Uncompressed state': bytes(p.state_bytes) });
     text(definition, layOut(p.spec.query ?? p.spec.join));
     output.href = address`#/messages/${p.spec.into}`;
     positions.update(p.positions);

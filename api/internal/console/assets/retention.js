@@ -6,7 +6,7 @@ import { address, get, post } from './api.js';
 import { form } from './dialog.js';
 import { reveal, timeInput } from './parts.js';
 import { worstGroups } from './lag.js';
-import { bytes, count, duration, localTime, plural, sum } from './format.js';
+import { bytes, count, duration, localTime, plural, sum, uncompressed } from './format.js';
 
 const units = [[864e5, 'days'], [36e5, 'hours'], [6e4, 'minutes']];
 const groupsChecked = 5, queuesChecked = 20;
@@ -15,7 +15,7 @@ export const finishedGo = 'Messages are deleted once all its queues have finishe
 
 // kept is a policy in words.
 export function kept({ ttl_ms, max_bytes }) {
-  return `${ttl_ms ? `Kept for ${duration(ttl_ms)}` : 'No time limit'}${max_bytes ? `, at most ${bytes(max_bytes)} per partition` : ''}.`;
+  return `${ttl_ms ? `Kept for ${duration(ttl_ms)}` : 'No time limit'}${max_bytes ? `, at most ${bytes(max_bytes)} per partition before compression` : ''}.`;
 }
 
 // retentionOf is what holds for a topic: a partition's own policy, or that for all topics, may come into it.
@@ -42,7 +42,7 @@ export function retentionFields({ ttl_ms = 0, max_bytes = 0, retain = 'all' }) {
   unit.value = size;
   finished.value = retain;
   return {
-    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes),
+    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes, 'It counts messages before compression.'),
       field('Jobs that all queues have finished', finished)],
     policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20), ...(finished.value !== retain && { retain: finished.value }) }),
   };
@@ -76,7 +76,7 @@ function losses(partitions, readers, about) {
   const unfinished = readers.queues.map((q) => [q.group, q.waiting + q.in_flight + q.delayed]).filter(([, n]) => n);
   const size = sum(partitions, (p) => (p.messages ? gone(p) * p.bytes / p.messages : 0));
   return [
-    `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${bytes(size)}) will be permanently deleted.`,
+    `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${uncompressed(size)}) will be permanently deleted.`,
     ...unread.map(([group, n]) => `The group ${group} has not read ${count(n)} of them.`),
     readers.more && `Only the ${groupsChecked} groups that are furthest behind were checked.`,
     ...unfinished.map(([queue, n]) => `The queue ${queue} has not finished ${plural(n, 'message')}. It loses any of them that are deleted.`),
@@ -142,5 +142,5 @@ export async function deleteOld({ topic, partitions: n }, view) {
       return answers;
     },
   });
-  return deleted && `Deleted ${plural(sum(deleted, (d) => d.deleted_count), 'message')} (${bytes(sum(deleted, (d) => d.freed_bytes))}).`;
+  return deleted && `Deleted ${plural(sum(deleted, (d) => d.deleted_count), 'message')} (${uncompressed(sum(deleted, (d) => d.freed_bytes))}).`;
 }

@@ -15,9 +15,9 @@ const commitParts = ['batching', 'own_disk', 'followers'];
 
 // culprits are phrases about who had a part in an entry of the slow log. The server leaves out what the token may not see.
 export const culprits = (e) => [
-  e.filled_by && `${e.filled_by.topic} filled the commits with ${bytes(e.filled_by.bytes)}`,
+  e.filled_by && `${e.filled_by.topic} filled the commits with ${bytes(e.filled_by.bytes)} as stored`,
   e.follower && `waited for ${e.follower}`,
-  [e.topic && `topic ${e.topic}`, e.request_bytes && `${bytes(e.request_bytes)} in`, e.response_bytes && `${bytes(e.response_bytes)} out`].filter(Boolean).join(', '),
+  [e.topic && `topic ${e.topic}`, e.request_bytes && `${bytes(e.request_bytes)} in as sent`, e.response_bytes && `${bytes(e.response_bytes)} out as sent`].filter(Boolean).join(', '),
   e.token && `token ${e.token}`,
   e.housekeeping && `housekeeping: ${e.housekeeping.join(', ')}`,
 ].filter(Boolean);

@@ -8,7 +8,7 @@ import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.j
 import { useTopic } from './names.js';
 import { groupTable, worstGroups } from './lag.js';
 import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.js';
-import { bytes, count, duration, plural, sum } from './format.js';
+import { bytes, count, duration, plural, sum, uncompressed } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
   const notice = new Notice(), closed = h('p', { class: 'notice info', hidden: true });
@@ -46,7 +46,7 @@ export async function showTopic({ main, signal, say }, name) {
     closed.hidden = !topic.closed;
     text(closed, topic.closed ? `This topic is closed, because it ${topic.closed}.` : '');
     tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
-    tiles.size.set(bytes(sum(list, (p) => p.bytes)), topic.mode === 'rocket' ? 'in memory only (rocket)' : 'on disk (sealed)');
+    tiles.size.set(bytes(sum(list, (p) => p.bytes)), `before compression · ${topic.mode === 'rocket' ? 'in memory only (rocket)' : 'durable (sealed)'}`);
     tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
     text(told.partitions, `Up to ${plural(list.length, 'member')} of a group can share the work.`);
     text(told.retention, retentionOf(topic));
@@ -63,7 +63,7 @@ function partitionTable(topic) {
     { name: 'Begin', num: true, text: (p) => count(p.earliest_offset) },
     { name: 'End', num: true, text: (p) => count(p.next_offset) },
     { name: 'Messages', num: true, text: (p) => count(p.messages) },
-    { name: 'Size', num: true, text: (p) => bytes(p.bytes) },
+    { name: 'Uncompressed size', num: true, text: (p) => bytes(p.bytes) },
   ], (p) => p.partition);
 }
 
@@ -96,7 +96,7 @@ async function remove({ topic, partition_list: list }, signal, say) {
   const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
   const gone = await confirm({
     title: 'Delete this topic?', name: topic, action: 'Delete the topic',
-    text: `${plural(sum(list, (p) => p.messages), 'message')} (${bytes(sum(list, (p) => p.bytes))}) will be permanently deleted${
+    text: `${plural(sum(list, (p) => p.messages), 'message')} (${uncompressed(sum(list, (p) => p.bytes))}) will be permanently deleted${
       total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`
       + (queues.length ? ` Its queues are deleted too: ${queues.map((q) => q.group).join(', ')}.` : ''),
     submit: () => call('DELETE', address`/broker/topics/${topic}`),

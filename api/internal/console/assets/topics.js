@@ -8,7 +8,7 @@ import { button, head, link, nameInput } from './parts.js';
 import { pagedList } from './list.js';
 import { showTopic } from './topic.js';
 import { finishedGo, kept, retentionFields } from './retention.js';
-import { bytes, count, plural, rate, sum } from './format.js';
+import { bytes, count, plural, rate, sum, uncompressed } from './format.js';
 
 const sorts = [['name', 'name'], ['-messages', 'most messages'], ['-bytes', 'largest size'], ['-partitions', 'most partitions']];
 
@@ -20,9 +20,9 @@ export async function show(context) {
     { name: 'Topic', node: (t) => h('span', {}, link('messages', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')]) },
     { name: 'Partitions', num: true, text: (t) => count(t.partitions) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
-    { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
+    { name: 'Uncompressed size', num: true, text: (t) => bytes(t.bytes) },
     { name: 'Messages in', num: true, text: (t) => rates.messages(t) },
-    { name: 'Bytes in', num: true, text: (t) => rates.bytes(t) },
+    { name: 'Uncompressed in', num: true, text: (t) => rates.bytes(t) },
   ], (t) => t.id, 'There is no topic yet. Create one, or produce to a name that does not exist.');
   const list = pagedList(context, { path: '/broker/topics', noun: 'topic', sorts, table, notice, prepare: (topics) => rates.note(topics) });
   context.main.append(head('Topics', button('Create a topic', () => create(context.say, list.refresh), 'primary')), notice.node, ...list.nodes);
@@ -77,7 +77,7 @@ async function create(say, refresh) {
     cost() {
       const n = Number(partitions.value), policy = retention.policy();
       if (mode.value === 'compact') return { says: [`Every message needs a key, and replaces the older ones of that key. ${kept(policy)}`, 'Partitions cannot be added once it has messages.'] };
-      const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || policy.retain || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
+      const room = policy.max_bytes ? `It will hold up to ${uncompressed(policy.max_bytes * n)}.` : policy.ttl_ms || policy.retain || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
       return {
         says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`, policy.retain && finishedGo,
           !(policy.ttl_ms && policy.max_bytes) && 'If there is a policy for all topics, it applies where you set no limit.'],
