@@ -197,9 +197,11 @@ func (c *client) header() http.Header {
 	return header
 }
 
+const unreachableHint = "; is the server running? Set its address with --server or AYDER_SERVER"
+
 func withHint(err error) error {
 	if errors.Is(err, ayder.ErrUnreachable) {
-		return fmt.Errorf("%w; is the server running? Set its address with --server or AYDER_SERVER", err)
+		return fmt.Errorf("%w%s", err, unreachableHint)
 	}
 	return err
 }

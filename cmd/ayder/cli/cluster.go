@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -119,7 +120,11 @@ func (s *session) waitingFor(whom string, passes func(error) bool) func(error) b
 		}
 		if time.Since(told) >= waitingEvery {
 			told = time.Now()
-			s.notice("waiting for %s: %s", whom, printable(err.Error()))
+			why := err.Error()
+			if s.server != serverDefault { // With an address that is set, the node is more likely starting.
+				why = strings.TrimSuffix(why, unreachableHint)
+			}
+			s.notice("waiting for %s: %s", whom, printable(why))
 		}
 		return true
 	}

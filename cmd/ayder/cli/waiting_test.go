@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	ayder "ayder/client"
 	"ayder/internal/backoff"
 )
 
@@ -83,5 +84,16 @@ func TestInterruptedBenchLeavesNoTopic(t *testing.T) {
 				t.Errorf("during %s: the topic exists: %t: %v", during, exists.Load(), err)
 			}
 		})
+	}
+}
+
+func TestWaitingDoesNotAdviseAnAddressThatIsSet(t *testing.T) {
+	for server, advised := range map[string]bool{serverDefault: true, "http://127.0.0.1:7001": false} {
+		var out strings.Builder
+		s := &session{Streams: Streams{Err: &out}, server: server}
+		s.waitingFor("a node", func(error) bool { return true })(withHint(ayder.ErrUnreachable))
+		if strings.Contains(out.String(), "--server") != advised {
+			t.Errorf("%s: %s", server, &out)
+		}
 	}
 }
