@@ -58,6 +58,7 @@ func TestManualSearchAnswersRealQuestions(t *testing.T) {
 		"troublesh":                     "/docs/problems",
 		"kafka limits":                  "/docs/reference-kafka#limits",
 		"compressing":                   "/docs/reference-storage#compressed-batches",
+		"compression":                   "/docs/operations#compression",
 		"nonesuch maximum message size": "/docs/reference-producing#maximum-message-size",
 	} {
 		if found := p.firstResults(query); !slices.Contains(found, want) {
