@@ -93,6 +93,12 @@ type TaskUsage = pacing.Usage
 // Housekeeping returns the counts of each task.
 func (l *Log) Housekeeping() [slow.TaskCount]TaskUsage { return l.budget.Usage() }
 
+// RestFactor is how many times as long as it has used the disk background work rests. It is 0 on an idle log.
+func (l *Log) RestFactor() int { return l.budget.RestFactor() }
+
+// FetchWindowBytes is how much may be read ahead at a time for readers of old messages.
+func (l *Log) FetchWindowBytes() int64 { return l.fetcher.WindowBytes() }
+
 // FreeingBytes is the space of removed files that has not been given back yet.
 func (l *Log) FreeingBytes() int64 { return l.budget.Freeing() }
 

@@ -34,7 +34,7 @@ type paceWindow struct {
 // observe takes the end of a commit, and the clients that were waiting for it or for later ones.
 func (p *pace) observe(submitted, at int64, clients int) {
 	w := &p.window
-	if submitted-w.began > 2*paceWindowNs { // the loop has been idle
+	if p.outdated(submitted) {
 		*p = pace{window: paceWindow{began: submitted}}
 	}
 	w.commits++
@@ -51,6 +51,17 @@ func (p *pace) observe(submitted, at int64, clients int) {
 		p.adjust(length)
 		*w = paceWindow{began: at, stalledUntil: w.stalledUntil}
 	}
+}
+
+// outdated reports that the loop has been idle, so that what its commits have met says nothing any more.
+func (p *pace) outdated(now int64) bool { return now-p.window.began > 2*paceWindowNs }
+
+// CommitSpacingNs is how far apart this loop's commits are kept, or 0.
+func (l *Loop) CommitSpacingNs() int64 {
+	if p := &l.batches.pace; !p.outdated(l.net.Now()) {
+		return p.spacingNs
+	}
+	return 0
 }
 
 // adjust ends a window.

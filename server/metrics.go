@@ -18,6 +18,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	m.Log.WriteWindow, m.Log.CommitWindow = log.Window().Size(), s.store.window().Size()
+	m.Log.RestFactor, m.Log.FetchWindowBytes = log.RestFactor(), log.FetchWindowBytes()
 	m.Log.FreeingBytes = uint64(log.FreeingBytes())
 	for task, usage := range log.Housekeeping() {
 		m.Log.Housekeeping[task] = metrics.TaskBytes(usage)

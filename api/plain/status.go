@@ -109,6 +109,7 @@ func observeLoops(r *Request, s *metrics.Sample) error {
 		recorder := r.Server.Recorders[l.Index()]
 		timings = append(timings, recorder.Snapshot(), recorder.Past())
 		s.Queues = append(s.Queues, l.Queues()...)
+		s.CommitSpacingNs = max(s.CommitSpacingNs, l.CommitSpacingNs())
 	})
 	s.Timing = timing.Merge(timings...)
 	return err

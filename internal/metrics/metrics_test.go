@@ -58,8 +58,10 @@ func fullSample() *Sample {
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
 		Log: Log{
 			LastIndex: 20, DurableIndex: 18, DiskBytes: 64 << 20, FreeBytes: 3 << 20, SizeBytes: 4 << 20,
-			AsideBytes: 5 << 20,
+			AsideBytes: 5 << 20, RestFactor: 8, FetchWindowBytes: 1 << 16,
 		},
+		CommitSpacingNs: 1_500_000,
+
 		Backend: "uring", BackendReason: "io_uring works here", Ready: true,
 	}
 	for i, c := range s.Counters {
@@ -120,6 +122,9 @@ func TestRenderedSeries(t *testing.T) {
 		"ayder_messages_appended_total 14\n",
 		"ayder_messages_consumed_total 6\n",
 		"ayder_commits_total 4\n",
+		"ayder_commit_spacing_seconds 0.0015\n",
+		"ayder_housekeeping_rest_factor 8\n",
+		"ayder_log_fetch_window_bytes 65536\n",
 		"ayder_commit_failures_total 2\n",
 		"# TYPE ayder_commit_sync_duration_seconds histogram\n",
 		`ayder_commit_sync_duration_seconds_bucket{le="0.00015"} 0`,

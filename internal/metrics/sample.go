@@ -38,6 +38,8 @@ type Sample struct {
 	Topics     int
 	Keys       int64 // of the key-value store, that live
 
+	CommitSpacingNs int64 // the largest of any loop
+
 	RocketBytes int64 // memory that the messages of rocket topics take
 
 	MemoryBudget int64 // bytes; 0: unknown
@@ -127,6 +129,9 @@ type Log struct {
 
 	ColdBytes, ColdPlainBytes int64 // size of the compressed segments, and of their originals
 
+	FetchWindowBytes int64 // that may be read ahead at a time
+
+	RestFactor   int // of housekeeping; 0: it does not rest
 	Housekeeping [slow.TaskCount]TaskBytes
 }
 

@@ -129,6 +129,14 @@ func (b *Budget) PieceBytes() int64 {
 	return min(max(disk.BlockUp(b.commitBytes.Load()), PieceBytesMin), pieceBytesMax)
 }
 
+// RestFactor is restFactor for the metrics. It is 0 while nothing rests.
+func (b *Budget) RestFactor() int {
+	if b.Idle() {
+		return 0
+	}
+	return int(b.restFactor())
+}
+
 // restFactor is how many times as long as a piece the rest after it is.
 func (b *Budget) restFactor() time.Duration {
 	return time.Duration(min(max(b.delayPercent.Load()*restPerDelay/100, restFactorMin), restFactorMax))

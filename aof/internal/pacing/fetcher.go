@@ -60,6 +60,9 @@ func (f *Fetcher) NoteCommit(took time.Duration, bytes int64) { f.window.note(co
 // NoteRead is called when a short read has ended that went to the disk by itself.
 func (f *Fetcher) NoteRead(took time.Duration) { f.window.note(readKind, took) }
 
+// WindowBytes is the cost of the reads that may be in flight now.
+func (f *Fetcher) WindowBytes() int64 { return f.window.size() }
+
 // Add queues what nobody has queued of some ranges of a file. It does not block.
 func (f *Fetcher) Add(q *Queue, path string, ranges ...Range) {
 	if f.fs == nil {
