@@ -13,7 +13,7 @@ import (
 // is kept because Raft asks for its term.) If there is only one checkpoint, DropBefore trusts the caller to rely on it;
 // Reclaim does not. FirstIndex and Stream report what is left. It blocks, and may be called from any goroutine.
 //
-// Files are removed oldest first, each after its sidecar, so a crash just leaves a log that starts a little earlier. A
+// Files are removed oldest first, after their sidecars, so a crash just leaves a log that starts a little earlier. A
 // reader in a removed segment retries its lookup. The bytes it holds stay valid, because images are reference-counted
 // and an open file survives being unlinked.
 func (l *Log) DropBefore(index uint64) error {
@@ -50,20 +50,35 @@ func (l *Log) drop(limit uint64) error {
 	return err
 }
 
-// removeSegments durably removes the files of segments that have left the log. One that cannot be removed holds up all
-// later ones, and is tried again by the next call: a start would take the gap after it for damage. Under maintenance.
+// removeSegments durably removes the files of segments that have left the log, replaced ones included. One that cannot
+// be removed holds up all later ones, and is tried again by the next call: a start would take the gap after it for
+// damage. Under maintenance.
 func (l *Log) removeSegments(gone []*segment) error {
-	if l.unremoved = append(l.unremoved, gone...); len(l.unremoved) == 0 {
-		return nil
-	}
-	defer l.o.Slow.Begin(slow.Delete).End()
-	for ; len(l.unremoved) > 0; l.unremoved = l.unremoved[1:] {
-		if err := l.files.remove(l.unremoved[0]); err != nil {
+	l.unremoved = append(l.unremoved, gone...)
+	if len(l.unreleased) > 0 {
+		if err := l.fs.SyncDir(l.dir); err != nil {
 			return err
 		}
 	}
-	l.unremoved = nil
-	return l.fs.SyncDir(l.dir)
+	for ; len(l.unreleased) > 0; l.unreleased = l.unreleased[1:] {
+		if err := l.unreleased[0](); err != nil {
+			return err
+		}
+	}
+	if len(l.unremoved) == 0 {
+		return nil
+	}
+	defer l.o.Slow.Begin(slow.Delete).End()
+	n, err := l.files.remove(l.unremoved...)
+	l.unremoved = slices.Delete(l.unremoved, 0, n)
+	return err
+}
+
+// retryRemovals removes what an error has left.
+func (l *Log) retryRemovals() error {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	return l.removeSegments(nil)
 }
 
 // segmentsBefore lists the sealed segments that end before limit, but never the log's last.

@@ -66,17 +66,8 @@ func ReadUpTo(fsys FS, path string, bytes int64) ([]byte, error) {
 // Truncate sets the length of a file, where that is possible.
 func Truncate(f File, size int64) error { return disk.Truncate(f, size) }
 
-// MakeDirs makes a directory, and those above it that are missing.
-func MakeDirs(fsys FS, dir string) error {
-	dir = filepath.Clean(dir)
-	_, err := fsys.Stat(dir)
-	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
-		if err = MakeDirs(fsys, parent); err == nil {
-			err = fsys.MakeDir(dir)
-		}
-	}
-	return err
-}
+// MakeDirs durably makes a directory, and those above it that are missing.
+func MakeDirs(fsys FS, dir string) error { return disk.MakeDirs(fsys, dir) }
 
 // GiveToOwner gives the matching files that root has made in dir to the owner of dir, where there are owners.
 func GiveToOwner(fsys FS, dir string, match func(name string) bool) error {
@@ -107,7 +98,10 @@ func Overwrite(fsys FS, path string, b []byte) error {
 	if size != int64(len(b)) {
 		return createWith(fsys, path, blocks)
 	}
-	return disk.WriteBlocks(f, blocks, 0)
+	if err := disk.WriteBlocks(f, blocks, 0); err != nil {
+		return err
+	}
+	return f.Sync() // a process that was killed may have left the file's first write unsynced, and so may a copy
 }
 
 // createWith makes the name durable first, so a file that has its full size never needs a directory sync, wherever a

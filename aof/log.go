@@ -71,7 +71,8 @@ type Log struct {
 	// maintenance is held for any operation on a segment other than appending and reading: renaming, installing its
 	// sidecar, dropping its image, truncating. It is taken before mu and before lookupMu.
 	maintenance invariant.CriticalLock
-	unremoved   []*segment // have left the log, but their files are still there; under maintenance
+	unremoved   []*segment     // have left the log, but their files are still there; under maintenance
+	unreleased  []func() error // of disk.KeepLinked, which wait for a sync of the directory; under maintenance
 	// lookupMu is held by readers during a lookup by index, and by operations that remove frames.
 	lookupMu invariant.CriticalLock
 

@@ -15,9 +15,9 @@ import (
 // Two facts about a log cannot be read from its frames: where it must begin (log_start.go), and how far it was known to
 // be committed when a checkpoint was made or space was reclaimed. Each is the name of an empty file, a marker.
 //
-// A marker is renamed just before the change that relies on it. Names reach the disk in order, so that takes neither a
-// sync nor space. Both facts stay true for good. A marker that is missing or behind, as a restore or an older release
-// leaves it, therefore just says less.
+// A marker is renamed, and the directory synced, just before the change that relies on it. That takes no space. Both
+// facts stay true for good. A marker that is missing or behind, as a restore or an older release leaves it, therefore
+// just says less.
 
 // markers are a log's two.
 type markers struct {
@@ -85,10 +85,12 @@ func (m *marker) raise(index uint64) error {
 	if index <= m.index {
 		return nil
 	}
-	switch err := m.move(index); {
-	case err == nil:
+	err := m.move(index)
+	if err == nil {
 		m.index = index
-	case !NoSpace(err):
+		err = m.l.fs.SyncDir(m.l.dir)
+	}
+	if err != nil && !NoSpace(err) {
 		return fmt.Errorf("note index %d as %s: %w", index, m.kind, err)
 	}
 	return nil

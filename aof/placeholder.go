@@ -259,7 +259,7 @@ func (r *recovery) splitAtCheckpoint() bool {
 	w.whole = true
 	side, err := w.writeFiles(func() error { return w.copyTail(r.files.Segments[i]) })
 	if err == nil {
-		err = errors.Join(l.fs.Rename(w.filePath(), path), l.fs.SyncDir(l.dir))
+		err = disk.Replace(l.fs, w.filePath(), path)
 	}
 	w.discard(side)
 	return err == nil

@@ -146,6 +146,9 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 			err = cmp.Or(r.compressSome(p.Compress, segs, o.CompressFor, &done), err)
 		}
 	}
+	if err == nil {
+		err = l.retryRemovals()
+	}
 	l.summarize()
 	l.budget.AwaitFreed()
 	done.Freed = fileBytes(segs) - fileBytes(r.successors(segs))

@@ -501,8 +501,8 @@ func TestReclaimOnABadDisk(t *testing.T) {
 	mustEqual(t, r.offsets(two), from(0, r.next[two]))
 }
 
-// Where no descriptor is left to sync names with, the files that a new one stands for go all the same: nobody would
-// remove them later.
+// Where no descriptor is left to sync names with, the files that a new one stands for must stay, because a power cut
+// could undo the rename. The next pass removes them.
 func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	fs := &poorFS{}
 	r := newRig(t, small, func(o *aof.Options) { fs.FS, o.FS = o.FS, fs })
@@ -512,8 +512,11 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	if _, err := r.log.Reclaim(floors{one: r.next[one] - 2}.live(), aof.ReclaimOptions{}); err == nil {
 		t.Fatal("no segment was rewritten")
 	}
-	mustEqual(t, countFiles(r.fs, ".aof"), r.log.Segments())
+	mustEqual(t, int64(countFiles(r.fs, ".aof")) > r.log.Segments(), true)
 	fs.noSync = ""
+	r.reclaim(floors{}.live())
+	mustEqual(t, countFiles(r.fs, ".aof"), r.log.Segments())
+	mustEqual(t, countFiles(r.fs, ".tmp"), 0)
 	r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two])})
 }
 

@@ -343,6 +343,11 @@ func (r *recovery) residueOf(s *format.Segment, pos int64, missing uint64) (form
 func (r *recovery) truncateTail() error {
 	l := r.l
 	l.segs = r.chain
+	if len(r.files.Leftovers) > 0 { // one may keep a file whose replacement a killed process has not synced
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return err
+		}
+	}
 	for _, path := range r.files.Leftovers {
 		if err := l.files.removeIfThere(path); err != nil { // a new sidecar may have used the name
 			return err
@@ -355,7 +360,7 @@ func (r *recovery) truncateTail() error {
 	}
 	for _, s := range r.files.Superseded {
 		l.o.Logger.Info("removed a segment that was replaced by a rewrite", "segment", s.Path())
-		if err := l.files.remove(&segment{Segment: s}); err != nil {
+		if _, err := l.files.remove(&segment{Segment: s}); err != nil {
 			return err
 		}
 	}

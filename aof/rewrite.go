@@ -397,15 +397,12 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	if err := l.expandSharedSummaries(w.in); err != nil {
 		return err
 	}
+	release := disk.KeepLinked(l.fs, w.out.Path())
 	if err := w.swapIn(side); err != nil {
-		return err
+		return errors.Join(err, release())
 	}
-	err := l.fs.SyncDir(l.dir)
-	if disk.Failed(err) {
-		return err
-	}
-	// also without a descriptor to sync with: names change in order, and nobody would come back for these files
-	return errors.Join(err, l.removeSegments(w.in[1:]))
+	l.unreleased = append(l.unreleased, release)
+	return l.removeSegments(w.in[1:])
 }
 
 // swapIn makes the new file part of the log, on disk and in memory.

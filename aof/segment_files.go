@@ -113,17 +113,35 @@ func (sf *segmentFiles) readAt(job *pacing.Job, s *segment, p []byte, off int64)
 	return disk.ReadTolerantly(sf.pacedStripes.plain(s, job.Reading(f)), p, off)
 }
 
-// remove closes and removes a segment, its sidecar first.
-func (sf *segmentFiles) remove(s *segment) error {
-	if s.file != nil {
-		if err := s.file.Close(); err != nil {
-			return err
+// remove durably removes segments in the order given, and returns how many are gone. A crash may keep any of several
+// unsynced removals, so each is synced: a start would take a gap, or a sidecar without its segment, for damage.
+func (sf *segmentFiles) remove(segs ...*segment) (gone int, err error) {
+	if len(segs) == 0 {
+		return 0, nil
+	}
+	for _, s := range segs {
+		if err := sf.removeIfThere(format.SidecarPath(sf.dir, s.First)); err != nil {
+			return 0, err
 		}
 	}
-	if err := sf.removeIfThere(format.SidecarPath(sf.dir, s.First)); err != nil {
-		return err
+	if err := sf.fs.SyncDir(sf.dir); err != nil {
+		return 0, err
 	}
-	return sf.removeIfThere(s.Path()) // its absence may be the damage
+	for i, s := range segs {
+		if f := s.file; f != nil {
+			s.file = nil
+			if err := f.Close(); err != nil {
+				return i, err
+			}
+		}
+		if err := sf.removeIfThere(s.Path()); err != nil { // its absence may be the damage
+			return i, err
+		}
+		if err := sf.fs.SyncDir(sf.dir); err != nil {
+			return i, err
+		}
+	}
+	return len(segs), nil
 }
 
 func (sf *segmentFiles) removeIfThere(path string) error {

@@ -154,6 +154,13 @@ func (s *stepFS) Rename(from, to string) error {
 	return s.MemFS.Rename(from, to)
 }
 
+func (s *stepFS) Link(from, to string) error {
+	if err := s.step(nothing); err != nil {
+		return err
+	}
+	return s.MemFS.Link(from, to)
+}
+
 func (s *stepFS) Remove(path string) error {
 	if err := s.step(nothing); err != nil {
 		return err

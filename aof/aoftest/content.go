@@ -104,6 +104,7 @@ type inode struct {
 	pending []*Pending // durable writes in flight
 	cached  cachedPages
 	changed time.Time // see MemFS.touch
+	counted int64     // the last count of the space in use that has included it, under any name
 
 	// unwritten has the pages that are merely allocated. They read as zeros, whatever the disk holds there, until a
 	// change of the metadata converts them.

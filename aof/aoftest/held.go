@@ -1,6 +1,12 @@
 package aoftest
 
-import "ayder/aof"
+import (
+	"errors"
+
+	"ayder/aof"
+)
+
+var errLinked = errors.New("the file has another name")
 
 // heldFile implements aof.Held. Unlike other open files, it keeps its space after it has lost its name.
 type heldFile struct{ *memFile }
@@ -24,7 +30,10 @@ func (f heldFile) Alone() (bool, error) {
 		return false, err
 	}
 	defer f.m.mu.Unlock()
-	return f.m.opened[f.n] == 1 && !f.m.named(f.n), nil
+	if f.m.named(f.n) {
+		return false, errLinked
+	}
+	return f.m.opened[f.n] == 1, nil
 }
 
 func (f heldFile) Close() error {

@@ -16,6 +16,7 @@ import (
 //   - a write-through write that completed, and data before a Sync that returned nil, survive a crash;
 //   - but not such a write to blocks whose first write has yet to be synced;
 //   - names survive as of some moment at or after the last SyncDir: changes of names happen in order;
+//   - but a file that has lost its last name since then may be gone even if that change is undone;
 //   - everything else may or may not have reached the disk, sector by sector;
 //   - blocks that are merely allocated read as zeros, and a write to them that is interrupted may leave stale data.
 //
@@ -29,6 +30,7 @@ type MemFS struct {
 	changes []nameChange      // between the two, in order
 	dirs    map[string]bool
 	touches int64           // see touch
+	counts  int64           // of the space in use, so far
 	opened  map[*inode]int  // how many descriptors each file has
 	held    map[*inode]bool // see Hold
 	life    int             // grows at every crash; files opened in an earlier life are dead
@@ -57,6 +59,7 @@ type MemFS struct {
 type nameChange struct {
 	from, to string
 	node     *inode
+	deletes  *inode // the file whose last name this takes, if any
 }
 
 // unlimited is the space of a file system that is never full.
@@ -109,13 +112,18 @@ func (m *MemFS) HeapBytes() (bytes int64) {
 }
 
 func (m *MemFS) used() (bytes int64) {
-	for _, n := range m.names {
-		bytes += n.data.size
-	}
-	for n := range m.held {
-		if !m.named(n) {
+	m.counts++
+	count := func(n *inode) {
+		if n.counted != m.counts {
+			n.counted = m.counts
 			bytes += n.data.size
 		}
+	}
+	for _, n := range m.names {
+		count(n)
+	}
+	for n := range m.held {
+		count(n)
 	}
 	return bytes
 }
@@ -215,7 +223,9 @@ func (m *MemFS) Clone() *MemFS {
 	c, files := NewMemFS(m.rng.Uint64()), clones{}
 	c.names, c.durable = files.ofAll(m.names), files.ofAll(m.durable)
 	for _, change := range m.changes {
-		c.changes = append(c.changes, nameChange{change.from, change.to, files.of(change.node)})
+		c.changes = append(c.changes, nameChange{
+			from: change.from, to: change.to, node: files.of(change.node), deletes: files.of(change.deletes),
+		})
 	}
 	c.dirs, c.touches = maps.Clone(m.dirs), m.touches
 	c.life = m.life + 1 // Nobody would finish its writes in flight, so they land as after Kill.
@@ -233,8 +243,15 @@ func (m *MemFS) Crash() {
 	defer m.mu.Unlock()
 	m.endLife()
 	m.queue = queue{}
-	for _, c := range m.changes[:m.rng.IntN(len(m.changes)+1)] {
+	kept := m.rng.IntN(len(m.changes) + 1)
+	for _, c := range m.changes[:kept] {
 		c.apply(m.durable)
+	}
+	for _, c := range m.changes[kept:] {
+		// Without a journal, ext4 writes the deleted inode along with any neighbour, and fsck then clears its entry.
+		if c.deletes != nil && m.rng.IntN(2) == 0 {
+			maps.DeleteFunc(m.durable, func(_ string, n *inode) bool { return n == c.deletes })
+		}
 	}
 	m.changes = nil
 	seen := map[*inode]bool{}
@@ -306,13 +323,17 @@ func (m *MemFS) syncFails() bool {
 }
 
 func (m *MemFS) change(c nameChange) {
-	if gone := m.names[cmp.Or(c.to, c.from)]; gone != nil && gone != c.node && !m.held[gone] {
-		m.traffic.BackgroundBytes += gone.data.size
-	}
+	gone := m.names[cmp.Or(c.to, c.from)]
 	if c.to != "" {
 		m.makeDir(filepath.Dir(c.to))
 	}
 	c.apply(m.names)
+	if gone != nil && !m.named(gone) {
+		c.deletes = gone
+		if !m.held[gone] {
+			m.traffic.BackgroundBytes += gone.data.size
+		}
+	}
 	m.changes = append(m.changes, c)
 }
 

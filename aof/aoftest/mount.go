@@ -89,7 +89,23 @@ func (o *mount) rename(from, to string, replace bool) error {
 	if !replace && m.names[to] != nil {
 		return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
 	}
-	m.change(nameChange{from, to, n})
+	m.change(nameChange{from: from, to: to, node: n})
+	return nil
+}
+
+func (o *mount) Link(from, to string) error {
+	if err := o.lock(); err != nil {
+		return err
+	}
+	m := o.m
+	defer m.mu.Unlock()
+	if m.names[from] == nil {
+		return &fs.PathError{Op: "link", Path: from, Err: fs.ErrNotExist}
+	}
+	if m.names[to] != nil {
+		return &fs.PathError{Op: "link", Path: to, Err: fs.ErrExist}
+	}
+	m.change(nameChange{to: to, node: m.names[from]})
 	return nil
 }
 
@@ -186,6 +202,9 @@ func (m *MemFS) Rename(from, to string) error { return m.always().Rename(from, t
 
 // RenameNew implements aof.FS.
 func (m *MemFS) RenameNew(from, to string) error { return m.always().RenameNew(from, to) }
+
+// Link implements aof.FS.
+func (m *MemFS) Link(from, to string) error { return m.always().Link(from, to) }
 
 // RemoveAll implements aof.FS.
 func (m *MemFS) RemoveAll(path string) error { return m.always().RemoveAll(path) }

@@ -119,7 +119,7 @@ func replaceFile(fsys aof.FS, path string, convert func(in aof.File, to string) 
 		_ = fsys.Remove(path + disk.TmpSuffix) // the next start does it too
 		return err
 	}
-	return fsys.Rename(path+disk.TmpSuffix, path)
+	return disk.Replace(fsys, path+disk.TmpSuffix, path)
 }
 
 // addRemains adds a second source for each damaged cold file. A block has sections of many frames, and their other

@@ -117,5 +117,5 @@ func (w *journal) writeHeader(path string, header []byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(disk.WriteBlocks(f, block, 0), f.Close())
+	return errors.Join(disk.WriteBlocks(f, block, 0), f.Sync(), f.Close()) // the file may be an unsynced copy
 }

@@ -3,6 +3,9 @@ package disk
 import (
 	"errors"
 	"io"
+	"io/fs"
+	"path/filepath"
+	"syscall"
 
 	"ayder/internal/atomicfile"
 )
@@ -11,6 +14,9 @@ const writeBytesMax = 1 << 20 // of one call in WriteSynced
 
 // TmpSuffix marks a file that is still being written.
 const TmpSuffix = ".tmp"
+
+// ReplacedSuffix, followed by TmpSuffix, marks the second name that KeepLinked gives to a file.
+const ReplacedSuffix = ".old"
 
 // ReadFile reads a whole file.
 func ReadFile(fsys FS, path string) ([]byte, error) {
@@ -32,7 +38,67 @@ func ReadFile(fsys FS, path string) ([]byte, error) {
 
 // WriteAtomically is atomicfile.Write under a name that ends in TmpSuffix. A path must have one writer at a time.
 func WriteAtomically(fsys FS, path string, parts ...[]byte) error {
-	return atomicfile.Write(AtomicFS{fsys}, path, path+TmpSuffix, parts...)
+	release := KeepLinked(fsys, path)
+	err := atomicfile.Write(AtomicFS{fsys}, path, path+TmpSuffix, parts...)
+	if Failed(err) { // perhaps in the sync of the directory
+		return err
+	}
+	return errors.Join(err, release())
+}
+
+// KeepLinked gives a file that is about to be replaced a second name, where that is possible. release takes it away
+// again, and must follow the sync of the directory.
+//
+// Without a journal, ext4 may write a deleted inode before its directory, along with a neighbour that is synced. After
+// a power cut, fsck would then clear the entry, and leave the new file under its temporary name.
+func KeepLinked(fsys FS, path string) (release func() error) {
+	second := path + ReplacedSuffix + TmpSuffix
+	err := fsys.Link(path, second)
+	if errors.Is(err, fs.ErrExist) && fsys.Remove(second) == nil { // a crash has left it
+		err = fsys.Link(path, second)
+	}
+	if err != nil {
+		return func() error { return nil }
+	}
+	return func() error {
+		if err := fsys.Remove(second); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+}
+
+// Replace durably renames a file that has been synced, in the place of another in the same directory.
+func Replace(fsys FS, from, to string) error {
+	release := KeepLinked(fsys, to)
+	if err := fsys.Rename(from, to); err != nil {
+		return errors.Join(err, release())
+	}
+	if err := fsys.SyncDir(filepath.Dir(to)); err != nil {
+		return err
+	}
+	return release()
+}
+
+// MakeDirs durably makes a directory, and those above it that are missing.
+func MakeDirs(fsys FS, dir string) error {
+	dir = filepath.Clean(dir)
+	parent := filepath.Dir(dir)
+	if info, err := fsys.Stat(dir); err == nil && !info.IsDir() {
+		return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
+	} else if err == nil || parent == dir {
+		return err
+	}
+	if err := MakeDirs(fsys, parent); err != nil {
+		return err
+	}
+	if err := fsys.MakeDir(dir); err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(parent); !errors.Is(err, fs.ErrPermission) { // one may write to it, but not read it
+		return err
+	}
+	return nil
 }
 
 // AtomicFS makes an atomicfile.FS of an FS.

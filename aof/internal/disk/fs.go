@@ -25,12 +25,16 @@ type FS interface {
 	Stat(path string) (fs.FileInfo, error)
 	// Open opens a file; the error wraps fs.ErrNotExist when a mode that does not create finds none.
 	Open(path string, mode Mode) (File, error)
-	// Rename gives a file another name, replacing what was there. Durable after SyncDir.
+	// Rename gives a file another name, replacing what was there. Durable after SyncDir. Until then, a crash may
+	// leave neither file under that name, unless KeepLinked protects the old one.
 	Rename(from, to string) error
 	// RenameNew is Rename that replaces nothing: the error wraps fs.ErrExist if the name is taken. A crash may leave
 	// the file with both names.
 	RenameNew(from, to string) error
-	// Remove deletes a file or an empty directory. Durable after SyncDir.
+	// Link gives a file another name, which must be free. Some file systems cannot.
+	Link(from, to string) error
+	// Remove deletes a file or an empty directory. Durable after SyncDir. Until then, a crash may keep any of several
+	// removals.
 	Remove(path string) error
 	// RemoveAll deletes a file, or a directory with all that is in it, if there is one. It follows no link.
 	RemoveAll(path string) error

@@ -18,8 +18,8 @@ const lockName = "LOCK"
 // Lock holds an exclusive flock(2) on dir/LOCK, which every release respects. On Linux it also marks the directory
 // itself, because people remove a LOCK that they take for stale. The kernel gives both up when the process ends,
 // however it ends.
-func (osFS) Lock(dir string) (io.Closer, error) {
-	if err := os.MkdirAll(dir, dirMode); err != nil {
+func (o osFS) Lock(dir string) (io.Closer, error) {
+	if err := MakeDirs(o, dir); err != nil {
 		return nil, err
 	}
 	l := &dirLock{path: dir}

@@ -91,6 +91,8 @@ func (osFS) RenameNew(from, to string) error {
 	return os.Rename(from, to) // FAT and some network file systems have no links
 }
 
+func (osFS) Link(from, to string) error { return os.Link(from, to) }
+
 func (osFS) Remove(path string) error { return os.Remove(path) }
 
 func (osFS) RemoveAll(path string) error { return os.RemoveAll(path) }

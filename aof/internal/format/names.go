@@ -101,7 +101,9 @@ func numberIn(name, prefix, suffix string) (uint64, bool) {
 
 // Owns reports whether a name in a log's directory is one that the log gives.
 func Owns(name string) bool {
-	name = strings.TrimSuffix(name, disk.TmpSuffix)
+	if rest, temporary := strings.CutSuffix(name, disk.TmpSuffix); temporary {
+		name = strings.TrimSuffix(rest, disk.ReplacedSuffix)
+	}
 	for _, n := range [...]struct{ prefix, suffix string }{
 		{"", SegmentSuffix},
 		{"", SidecarSuffix},

@@ -51,10 +51,16 @@ func (s *shrinker) init(b *Budget) {
 func (s *shrinker) after(path string, unlink func() error) error {
 	f := s.hold(path)
 	err := unlink()
-	if f != nil && (err != nil || !s.add(f)) {
+	if f != nil && (err != nil || f.hasOtherName() || !s.add(f)) {
 		_ = f.Close() // it was not written
 	}
 	return err
+}
+
+// hasOtherName is also true if that cannot be told. When the other name goes, its holder would wait for this one.
+func (f *unlinkedFile) hasOtherName() bool {
+	_, err := f.Alone()
+	return err != nil
 }
 
 func (s *shrinker) hold(path string) *unlinkedFile {
