@@ -16,7 +16,7 @@
 //	backup.go      the files for a backup; offered_files.go: for a follower; splice.go: taking them in
 //	open.go        recovery, with recover.go; log_start.go: telling a lost oldest segment from a dropped one
 //	checkpoint.go  the owner's state, so that recovery replays only the tail
-//	reclaim*.go    reclaiming disk space, with rewrite.go; also compress.go and erase.go
+//	reclaim*.go    reclaiming disk space, with rewrite*.go; also compress.go and erase.go
 //	scrub.go       finding damage; placeholder.go: opening despite it; refill.go: repairing it from replicas
 //
 // Package repair checks, dumps, repairs and restores logs that are not running. Both packages build on internal/format

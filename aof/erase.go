@@ -182,7 +182,8 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 	case kept == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
 		err = r.dropDead([]*segment{s}, func(*segment) bool { return false }, done)
 	default:
-		_, err = r.rewrite([]*segment{s}, s.Cold() && BlockBytes+kept >= l.o.coldBytesMin, e.Live, done)
+		mode := rewriteMode{cold: s.Cold() && BlockBytes+kept >= l.o.coldBytesMin, forced: true}
+		_, err = r.rewrite([]*segment{s}, mode, e.Live, done)
 	}
 	if err == nil && !s.removed.Load() { // rewrite leaves alone what it cannot read, or what is being refilled
 		err = ErrDamaged

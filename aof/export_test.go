@@ -106,7 +106,8 @@ func (t *Thread) Written(err error) {
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.
 func (l *Log) RewriteAll(live Liveness, _ ReclaimOptions) (done Reclaimed, err error) {
 	for _, s := range l.reclaimer.sealedSegments() {
-		if _, err := l.reclaimer.rewrite([]*segment{s}, s.Cold(), live, &done); err != nil {
+		mode := rewriteMode{cold: s.Cold(), forced: true}
+		if _, err := l.reclaimer.rewrite([]*segment{s}, mode, live, &done); err != nil {
 			return done, err
 		}
 	}

@@ -18,6 +18,9 @@ type FileInfo struct {
 	Name string `json:"name"`         // in the log's directory
 	Size int64  `json:"size"`         // bytes
 	ID   string `json:"id,omitempty"` // hexadecimal; no other content is offered under this name and id
+	// Cold asks the receiver to compress the segment whatever its age: it may be many times the size of the compressed
+	// batches from which it was rewritten.
+	Cold bool `json:"cold,omitempty"`
 }
 
 // Files lists a complete log from which another node can start: the segments, oldest first, and then the newest
@@ -35,9 +38,13 @@ func (l *Log) Files(committed func() uint64) (files []FileInfo, last uint64, err
 	for _, p := range c.Pieces {
 		switch {
 		case !p.IsCheckpoint():
-			files = append(files, FileInfo{p.Name, offeredSize(p.Size, p.Rewritten), fmt.Sprintf("%s%x", p.ID, p.Size)})
+			s, _ := l.pieceOf(p.First, p.ID)
+			files = append(files, FileInfo{
+				Name: p.Name, Size: offeredSize(p.Size, p.Rewritten), ID: fmt.Sprintf("%s%x", p.ID, p.Size),
+				Cold: s != nil && s.Cold() && l.mayHaveGrown(s),
+			})
 		case p.Last <= l.checkpoints.newest.Load(): // Open has skipped any later one as damaged
-			checkpoint = FileInfo{p.Name, p.Size, p.ID}
+			checkpoint = FileInfo{Name: p.Name, Size: p.Size, ID: p.ID}
 		}
 	}
 	if checkpoint.Name == "" {

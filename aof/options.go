@@ -45,6 +45,10 @@ type Options struct {
 	// Splice. Any goroutine; must not block. Nil: 0, so none is.
 	ColdBefore func() (timeMs uint64)
 
+	// CompressedBatches reports whether the log may have compressed sections. What a rewrite leaves of those is then
+	// kept in cold files, whatever ColdBefore says. Any goroutine; must not block. Nil: it has none.
+	CompressedBatches func() bool
+
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
 	// sidecar: the moment for a checkpoint. lastIndex is the segment's last. It may block.
 	OnSealed func(lastIndex uint64)
@@ -89,6 +93,9 @@ func (o Options) withDefaults() Options {
 	o.coldBytesMin = cmp.Or(o.coldBytesMin, coldBytesMin)
 	if o.ColdBefore == nil {
 		o.ColdBefore = func() uint64 { return 0 }
+	}
+	if o.CompressedBatches == nil {
+		o.CompressedBatches = func() bool { return false }
 	}
 	if o.FS == nil {
 		o.FS = OS()

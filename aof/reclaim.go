@@ -225,7 +225,7 @@ func (r *reclaimer) rewriteSome(
 			for _, k := range known[from:step.To] {
 				size += k.Live
 			}
-			left, err := r.rewrite(group, step.Cold && size >= l.o.coldBytesMin, live, done)
+			left, err := r.rewrite(group, rewriteMode{cold: step.Cold && size >= l.o.coldBytesMin}, live, done)
 			if err != nil {
 				return err
 			}
@@ -285,6 +285,11 @@ func (r *reclaimer) survey(live Liveness, o *ReclaimOptions, done *Reclaimed) ([
 			Cold: s.Cold(), Compressible: o.CompressAfter > 0 && l.compressible(s, beforeMs),
 			CompressIn: between(beforeMs, s.MaxTime+1),
 			Covered:    s.Last < limit && !o.Dry, Removable: s.Last < r.keepFrom, Unreadable: s.unreadable(),
+			Grows: s.wouldGrow(w.alive),
+		}
+		// Earlier releases have left such segments uncompressed, and may have filled the disk with them.
+		if o.state.Space != plan.Ample && l.mayHaveGrown(s) && l.compressible(s, beforeMs) {
+			k.Compressible, k.CompressIn = true, min(k.CompressIn, 0)
 		}
 		l.mu.Lock()
 		k.StartsFile = l.atSpliceBoundary(s)

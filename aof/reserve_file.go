@@ -36,7 +36,8 @@ const (
 )
 
 // targetBytes is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
-// quarter more than a segment, for RollIntoReserve, and less while there is little to copy.
+// quarter more than a segment, for RollIntoReserve, and less while there is little to copy. A rewrite that frees
+// space needs no more than its segment takes on the disk.
 func (r *reserveFile) targetBytes() (whole, checkpoints int64) {
 	l := r.l
 	step := disk.BlockUp(l.o.SegmentBytes / reserveStepDivisor)
@@ -46,7 +47,7 @@ func (r *reserveFile) targetBytes() (whole, checkpoints int64) {
 	sealed, largest := int64(0), l.o.SegmentBytes // segments from earlier starts may be larger
 	for _, s := range l.segs {
 		if s != l.active {
-			sealed, largest = sealed+s.Size, max(largest, s.Size)
+			sealed, largest = sealed+s.Size, max(largest, s.FileBytes())
 		}
 	}
 	return checkpoints + min(sealed, largest)*5/4/step*step, checkpoints

@@ -30,11 +30,14 @@ import (
 // leftovers (inventory.go recognizes them from a's header). The segments are swapped in memory at the same moment. A
 // reader in an old segment either continues with the file or image it holds, or finds it gone and retries its lookup.
 //
+// What is left of a segment can be larger than all of it was: see rewrite_growth.go.
+//
 // Rejected: rewriting in place (punching holes frees only whole blocks, and complicates every reader's position).
 type rewriter struct {
 	l      *Log
 	dir    string // of the new files
 	in     []*segment
+	first  uint64               // the index with which out begins
 	out    *segment             // the new one
 	index  *format.IndexBuilder // of out alone
 	file   File
@@ -51,6 +54,8 @@ type rewriter struct {
 	compressed bool         // the new file is to be cold
 	cold       *cold.Writer // then it takes the place of file and blocks
 
+	growth growth
+
 	rest      []*segment // a placeholder for the last indexes of in, if a refill leaves those for later
 	reading   *segment   // of in
 	whole     bool       // the new file lacks nothing: a refill is then an ordinary segment (refill.go)
@@ -59,90 +64,143 @@ type rewriter struct {
 
 func newRewriter(l *Log, task slow.Task, in ...*segment) *rewriter {
 	job := l.budget.Job(task)
-	return &rewriter{l: l, dir: l.dir, in: in, job: job, pause: l.pauser(job)}
+	return &rewriter{l: l, dir: l.dir, in: in, first: in[0].First, job: job, pause: l.pauser(job)}
 }
 
-// rewrite makes one file of a group, or of its first segments if they fill it, and returns how many are left. It may
-// use the reserve, because a disk can lack the space for a copy long before it counts as full.
-func (r *reclaimer) rewrite(group []*segment, compressed bool, live Liveness, done *Reclaimed) (left int, err error) {
+// rewriteMode says how segments are rewritten.
+type rewriteMode struct {
+	cold   bool // the new file is compressed
+	forced bool // the dead data must go, even if that takes space
+	growth growthRule
+}
+
+// rewriteOnce makes one file of a group, or of its first segments if they fill it, and returns the rewriter, whose in
+// are those. It may use the reserve, because a disk can lack the space for a copy long before it counts as full.
+func (r *reclaimer) rewriteOnce(group []*segment, mode rewriteMode, live Liveness, done *Reclaimed) (*rewriter, error) {
 	task := slow.Rewrite
-	compresses := compressed && !slices.ContainsFunc(group, (*segment).Cold)
+	compresses := mode.cold && !slices.ContainsFunc(group, (*segment).Cold)
 	if compresses {
 		task = slow.Compression
 	}
 	defer r.l.o.Slow.Begin(task).End()
 	bytes := max(group[0].FileBytes(), min(fileBytes(group), r.l.o.SegmentBytes)) // a merge ends at about that size
-	err = r.l.reserve.beforeSpares(bytes, func() error {
-		w := newRewriter(r.l, task, group...)
-		w.compressed, w.job.Quota = compressed, pacing.RewriteQuota
-		left, err = w.rewrite(live, done)
-		return err
+	var w *rewriter
+	err := r.l.reserve.beforeSpares(bytes, func() error {
+		w = newRewriter(r.l, task, group...)
+		w.compressed, w.job.Quota = mode.cold, pacing.RewriteQuota
+		w.growth = growth{rule: mode.growth, forced: mode.forced}
+		return w.rewrite(live)
 	}, r.l.reserve.remove)
 	if compresses && errors.Is(err, cold.ErrUnverified) { // the dead data must go all the same
 		done.NotCompressed = fmt.Errorf("aof: compress %s: %w", group[0].Path(), err)
-		return r.rewrite(group, false, live, done)
+		mode.cold = false
+		return r.rewriteOnce(group, mode, live, done)
 	}
-	return left, err
+	return w, err
 }
 
-func (w *rewriter) rewrite(live Liveness, done *Reclaimed) (left int, err error) {
-	l, group := w.l, w.in
-	if !group[0].replacing.CompareAndSwap(false, true) {
-		return 0, nil
+// rewrite returns nil without installing anything if a segment cannot be read, or has gone.
+func (w *rewriter) rewrite(live Liveness) error {
+	l, first := w.l, w.in[0]
+	if !first.replacing.CompareAndSwap(false, true) {
+		return nil
 	}
-	defer group[0].replacing.Store(false)
+	defer first.replacing.Store(false)
 	side, err := w.writeFiles(func() error { return w.copyAllLive(live) })
+	if err == nil {
+		err = w.checkSpace(w.out.FileBytes() + int64(len(side.Data)))
+	}
 	if err == nil {
 		err = w.install(side)
 	}
-	switch {
-	case err == nil:
-		done.Rewritten += len(w.in)
-		done.Files++
-		return len(group) - len(w.in), nil
-	case w.installed:
-		return 0, err
+	if err == nil || w.installed {
+		return err
 	}
 	w.discard(side)
 	if w.reading != nil && errors.Is(l.reportDamage(w.reading, err), ErrDamaged) {
-		return 0, nil // the next pass does without it
+		return nil // the next pass does without it
 	}
 	if w.reading != nil && errors.Is(err, record.ErrMalformed) {
 		l.o.Logger.Error("a segment is not rewritten", "segment", w.reading.Path(), "err", err)
 		w.reading.malformed = true
-		return 0, nil
+		return nil
 	}
 	if errors.Is(err, format.ErrGone) {
-		return 0, nil // dropped meanwhile
+		return nil // dropped meanwhile
 	}
-	return 0, err
+	return err
 }
 
 // paths of what is being made.
-func (w *rewriter) filePath() string {
-	return format.SegmentPath(w.dir, w.in[0].First) + disk.TmpSuffix
+func (w *rewriter) filePath() string { return newSegmentPath(w.dir, w.first) }
+func (w *rewriter) sidePath() string { return newSidecarPath(w.dir, w.first) }
+
+func newSegmentPath(dir string, first uint64) string {
+	return format.SegmentPath(dir, first) + disk.TmpSuffix
 }
 
-func (w *rewriter) sidePath() string {
-	return format.SegmentPath(w.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
+func newSidecarPath(dir string, first uint64) string {
+	return format.SegmentPath(dir, first) + format.SidecarSuffix + disk.TmpSuffix
 }
 
 // writeFiles writes the new segment and its sidecar under temporary names, durably. fill adds the frames.
-func (w *rewriter) writeFiles(fill func() error) (side *format.Sidecar, err error) {
-	first := w.in[0].First
+func (w *rewriter) writeFiles(fill func() error) (*format.Sidecar, error) {
+	err := w.beginFile()
+	if err == nil {
+		err = fill()
+	}
+	if err != nil {
+		return nil, errors.Join(err, w.closeFile())
+	}
+	return w.finishFiles()
+}
+
+// beginFile needs closeFile or finishFiles, also after an error.
+func (w *rewriter) beginFile() (err error) {
 	h := format.SegmentHeader{Seed: w.l.o.newSeed(), CreatedMs: uint64(time.Now().UnixMilli()), Log: w.l.id}
-	h.Extent = format.Extent{First: first, End: BlockBytes}
-	w.index = format.NewIndexBuilder(format.NewSegment(h, format.SegmentPath(w.l.dir, first), first))
+	h.Extent = format.Extent{First: w.first, End: BlockBytes}
+	w.index = format.NewIndexBuilder(format.NewSegment(h, format.SegmentPath(w.l.dir, w.first), w.first))
 	w.out = &segment{Segment: w.index.Segment, indexed: true}
 	w.out.Named = true
-	write := w.writeSegment
 	if w.compressed {
-		write = w.writeCold
+		w.out.Stored = format.StoredUnknown
+		w.cold, err = cold.NewWriter(w.job, w.filePath(), w.out.Seed, w.pause)
+		return err
 	}
-	if err := write(fill); err != nil {
+	if w.blocks, err = uring.Anon(zeroChunkBytes); err != nil {
+		return fmt.Errorf("aof: memory to rewrite a segment: %w", err)
+	}
+	w.at, w.fill = BlockBytes, 0 // the header comes last, when it is known
+	w.file, err = w.job.Open(w.filePath(), CreateBlocks)
+	return err
+}
+
+// finishFiles follows the last frame.
+func (w *rewriter) finishFiles() (_ *format.Sidecar, err error) {
+	w.completeHeader()
+	if w.compressed {
+		err = w.cold.Finish(w.out.Size, w.out.PutCold)
+	} else {
+		err = w.finishPlain()
+	}
+	if err = errors.Join(err, w.closeFile()); err != nil {
 		return nil, err
 	}
 	return w.writeSidecar()
+}
+
+func (w *rewriter) closeFile() (err error) {
+	if w.cold != nil {
+		err = w.cold.Close()
+	}
+	if w.file != nil {
+		err = w.file.Close()
+	}
+	if w.blocks != nil {
+		disk.MustFree(w.blocks)
+	}
+	w.cold, w.file, w.blocks = nil, nil, nil
+	return err
 }
 
 func (w *rewriter) writeSidecar() (*format.Sidecar, error) {
@@ -161,21 +219,7 @@ func (w *rewriter) writeSidecar() (*format.Sidecar, error) {
 	return mapped, nil
 }
 
-func (w *rewriter) writeSegment(fill func() error) (err error) {
-	w.blocks, err = uring.Anon(zeroChunkBytes)
-	if err != nil {
-		return fmt.Errorf("aof: memory to rewrite a segment: %w", err)
-	}
-	defer disk.MustFree(w.blocks)
-	w.at, w.fill = BlockBytes, 0 // the header comes last, when it is known
-	if w.file, err = w.job.Open(w.filePath(), CreateBlocks); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.file.Close()) }()
-	if err := fill(); err != nil {
-		return err
-	}
-	w.completeHeader()
+func (w *rewriter) finishPlain() error {
 	w.fill += copy(w.blocks[w.fill:], make([]byte, w.out.Size-w.out.End))
 	if err := w.flush(); err != nil {
 		return err
@@ -192,20 +236,6 @@ func (w *rewriter) writeSegment(fill func() error) (err error) {
 	return nil
 }
 
-func (w *rewriter) writeCold(fill func() error) (err error) {
-	if w.cold, err = cold.NewWriter(w.job, w.filePath(), w.out.Seed, w.pause); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.cold.Close()) }()
-	w.out.Stored = format.StoredUnknown
-	if err := fill(); err != nil {
-		return err
-	}
-	w.completeHeader()
-	return w.cold.Finish(w.out.Size, w.out.PutCold)
-}
-
-// completeHeader follows the last frame.
 func (w *rewriter) completeHeader() {
 	s := w.out
 	s.Last = s.Extent.Last
@@ -224,6 +254,7 @@ func (w *rewriter) copyAllLive(live Liveness) error {
 			break
 		}
 		w.out.Extent.Last, w.reading = s.Last, s
+		w.allowFor(s)
 		if err := w.copyLive(s, live); err != nil {
 			return err
 		}
@@ -291,6 +322,9 @@ func (w *rewriter) copyFrame(f *format.Frame) error {
 	if len(w.frame) > record.FrameBytesMax {
 		return fmt.Errorf("%d bytes of live data: %w", len(w.frame), record.ErrMalformed)
 	}
+	if err := w.makeRoom(f.Index, sections); err != nil {
+		return err
+	}
 	h := f.Header
 	h.Size, h.Sections = uint32(len(w.frame)), sections
 	record.PutHeader(w.frame, &h, w.out.Seed)
@@ -307,6 +341,10 @@ func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 	for ; i < len(all) && all[i].First < end; i++ {
 		from, to := max(all[i].First, sec.Base), min(all[i].Next, end)
 		part := *sec
+		if w.growth.rule == keepSections {
+			w.frame = part.AppendTo(w.frame)
+			return 1, nil
+		}
 		if from != sec.Base || to != end {
 			if *sec, err = w.plain.expand(*sec, w.pause); err != nil {
 				return 0, err
@@ -342,7 +380,6 @@ func (w *rewriter) appendFrame(h *record.Header) error {
 	pos := w.out.Extent.End
 	end := pos + int64(record.AlignedSize(len(w.frame)))
 	if end > SegmentBytesMax {
-		// the headers of what is left of its sections make it larger than it was
 		return fmt.Errorf("too large for one segment: %w", record.ErrMalformed)
 	}
 	w.out.Extent.End = end
@@ -383,85 +420,4 @@ func (w *rewriter) flush() error {
 	}
 	w.at, w.fill = w.at+n, 0
 	return w.pause()
-}
-
-// install puts the new file in the place of the old ones.
-func (w *rewriter) install(side *format.Sidecar) error {
-	l := w.l
-	if err := l.noteCommitted(); err != nil {
-		return err
-	}
-	defer l.closeReaders()
-	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
-	if err := l.expandSharedSummaries(w.in); err != nil {
-		return err
-	}
-	release := disk.KeepLinked(l.fs, w.out.Path())
-	if err := w.swapIn(side); err != nil {
-		return errors.Join(err, release())
-	}
-	l.unreleased = append(l.unreleased, release)
-	return l.removeSegments(w.in[1:])
-}
-
-// swapIn makes the new file part of the log, on disk and in memory.
-func (w *rewriter) swapIn(side *format.Sidecar) error {
-	l, first := w.l, w.in[0].First
-	l.lookupMu.Lock()
-	defer l.lookupMu.Unlock()
-	l.files.renameMu.Lock()
-	defer l.files.renameMu.Unlock()
-	if !w.inputIsCurrent() {
-		return format.ErrGone
-	}
-	if err := l.fs.Rename(w.filePath(), format.SegmentPath(l.dir, first)); err != nil {
-		return err
-	}
-	if err := l.fs.Rename(w.sidePath(), format.SidecarPath(l.dir, first)); err != nil {
-		l.o.Logger.Warn(
-			"cannot rename sidecar; it will be rebuilt at the next start", "segment", w.out.Path(), "err", err)
-	}
-	w.installed = true
-	l.files.keepSidecar(w.out, side)
-	w.replaceInList()
-	l.unindex(w.in, w.out)
-	for _, s := range w.in {
-		s.markRemoved()
-		s.dropImage()
-	}
-	l.frames.close()
-	return nil
-}
-
-// inputIsCurrent reports whether the old segments are still the log's, and may still become one.
-func (w *rewriter) inputIsCurrent() bool {
-	l, segs := w.l, w.in
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.Index(l.segs, segs[0])
-	return i >= 0 && len(l.segs)-i >= len(segs) && slices.Equal(l.segs[i:i+len(segs)], segs) &&
-		!slices.ContainsFunc(segs[1:], l.atSpliceBoundary)
-}
-
-// replaceInList puts the new segment in the place of the old ones.
-func (w *rewriter) replaceInList() {
-	l := w.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.Index(l.segs, w.in[0])
-	l.segs = slices.Concat(l.segs[:i], []*segment{w.out}, w.rest, l.segs[i+len(w.in):])
-	l.frames.forgetHints()
-	if !w.whole {
-		l.wholeFrom = l.durable.Load()
-	}
-}
-
-// discard removes the files of a failed rewrite. It is best effort, since the next start does it too.
-func (w *rewriter) discard(side *format.Sidecar) {
-	if side != nil {
-		side.Close()
-	}
-	_ = w.l.files.removeIfThere(w.filePath())
-	_ = w.l.files.removeIfThere(w.sidePath())
 }

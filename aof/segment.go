@@ -41,6 +41,7 @@ type segment struct {
 	refillAttempts int                         // to refill it; Refill's own
 	sample         sample                      // of its records; Reclaim's and RollIntoReserve's own
 	malformed      bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
+	aliveWhenGrown uint64                      // records, when a rewrite would have grown it; under reclaimer.mu
 	forecast       forecast                    // under reclaimer.mu
 
 	// lost is nil unless this is the placeholder of a lost front, which held nothing alive but these offsets. Constant.

@@ -3,6 +3,7 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -50,6 +51,7 @@ type splicer struct {
 	checkpoint uint64
 	names      []string
 	next       uint64 // the first index that names do not cover
+	keepCold   bool   // FileInfo.Cold of the segment that is being adopted
 }
 
 func (x *splicer) run() error {
@@ -68,6 +70,7 @@ func (x *splicer) run() error {
 		if last < x.next {
 			continue
 		}
+		x.keepCold = f.Cold
 		if err := x.fetchAndAdopt(f, func(path string) error { return x.adoptSegment(path, first, last) }); err != nil {
 			return err
 		}
@@ -173,6 +176,9 @@ func (x *splicer) startOver() { x.names, x.next = nil, x.firsts[0] }
 // atSpliceBoundary reports whether s must not be merged with the segment before it, because a splice keeps only that
 // one. Under l.mu.
 func (l *Log) atSpliceBoundary(s *segment) bool { return s.First == l.spliceBoundary }
+
+// keptBySplice reports whether s must not be split, because a splice knows it by one name. Under l.mu.
+func (l *Log) keptBySplice(s *segment) bool { return s.First < l.spliceBoundary }
 
 func (x *splicer) add(first, last uint64) {
 	x.names = append(x.names, format.SegmentPath("", first), format.SidecarPath("", first))
@@ -299,7 +305,11 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	if err := s.ScanAll(s.Walk(in), index.Add); err != nil {
 		return "", err
 	}
-	if s = index.Segment; last < x.checkpoint && x.l.worthCompressing(s, x.l.o.ColdBefore()) {
+	coldBefore := x.l.o.ColdBefore()
+	if x.keepCold {
+		coldBefore = math.MaxUint64
+	}
+	if s = index.Segment; last < x.checkpoint && x.l.worthCompressing(s, coldBefore) {
 		// Files travel uncompressed, and this disk may hold them only as the sender's does.
 		path = format.SegmentPath(x.Dir, first) + disk.TmpSuffix
 		if s, err = s.Compress(x.job, in, path, x.l.reclaimer.stopErr); err != nil {
@@ -314,6 +324,7 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
 	w := newRewriter(x.l, slow.CatchUp, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
 	w.dir, w.whole = x.Dir, last >= x.checkpoint
+	w.compressed = x.keepCold && !w.whole
 	side, err := w.writeFiles(func() error {
 		w.out.Extent.Last = last
 		for next := x.next; next <= last; {

@@ -102,7 +102,8 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 		LowMemory: c.Budget().Small(), KeepFrom: st.engine.HolesFrom, ColdBefore: st.coldBefore,
 		Slow: slowLog, OnCommit: st.wrote, KnownCommitted: max(st.engine.Reach(), st.installed),
-		ExpandedBytes: min(c.Budget().Share(2*aof.ExpandedBytesDefault), aof.ExpandedBytesDefault),
+		ExpandedBytes:     min(c.Budget().Share(2*aof.ExpandedBytesDefault), aof.ExpandedBytesDefault),
+		CompressedBatches: st.engine.CompressedInUse,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {

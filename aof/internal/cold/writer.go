@@ -74,6 +74,9 @@ func (w *Writer) Add(f *record.Frame, pos int64) error {
 	return w.err
 }
 
+// Bytes is the length of the file so far, without the stripe that is still in memory.
+func (w *Writer) Bytes() int64 { return int64(w.pos) }
+
 // Finish completes the file for a segment of size bytes, syncs it, and reads all of it back from the disk. header fills
 // in the first block around the table, given the file's length.
 func (w *Writer) Finish(size int64, header func(block []byte, length int64)) error {

@@ -43,6 +43,7 @@ type Segment struct {
 	Kept       bool // its frames must stay as they are, for another node; compression alone keeps them
 	Removable  bool // the log may begin after it
 	Unreadable bool // so it can go only when nothing in it is live
+	Grows      bool // it would take more space without its dead data, so it stays until more has died
 	StartsFile bool // it must not be merged with the one before
 }
 
@@ -91,7 +92,7 @@ func (s *Segment) onDisk(bytes int64) int64 {
 
 func (s *Segment) due() bool { return s.Compressible && s.CompressIn <= 0 }
 
-func (s *Segment) rewritable() bool { return !s.Kept && (!s.Unreadable || s.Live == 0) }
+func (s *Segment) rewritable() bool { return !s.Kept && (s.Live == 0 || (!s.Unreadable && !s.Grows)) }
 
 // Wasteful reports whether enough of a segment is dead to rewrite it.
 func (st State) Wasteful(s *Segment) bool {

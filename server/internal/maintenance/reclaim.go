@@ -170,7 +170,7 @@ func (r *reclaimer) affords(bytes int64) bool {
 // compressionDue reports whether segments have become old enough, or the last pass has left some.
 func (r *reclaimer) compressionDue() bool {
 	if r.m.CompressAfter == 0 || (r.now.Before(r.compressAt) && !r.compressing) {
-		return false
+		return r.compressing // a disk that lacks space has some compressed whatever the setting
 	}
 	before := r.due
 	r.due, r.compressAt = r.m.Log.DueForCompression(), r.now.Add(min(r.m.CompressAfter, compressPollInterval))
