@@ -14,8 +14,9 @@ import (
 // binary is a package's tests, built for the simulation.
 type binary struct {
 	*options
-	root string // of the module
-	path string
+	root  string // of the module
+	path  string
+	reach *reach // nil without -reach
 }
 
 // build compiles into scratch. The first build takes minutes, because every package depends on the runtime.
@@ -39,6 +40,9 @@ func build(o *options, scratch string) (*binary, error) {
 	files, err := goOverlay(filepath.Join(env.GOROOT, "src"))
 	if err == nil && o.plant != "" {
 		err = files.plant(b.root, o.plant)
+	}
+	if err == nil && o.measure {
+		b.reach, err = files.measure(b.root)
 	}
 	if err != nil {
 		return nil, err

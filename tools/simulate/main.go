@@ -7,6 +7,7 @@
 //	make simulate SIM='-seeds new -total 48h -table'   two simulated days, and which features have met which faults
 //	make simulate SIM='-seeds 1-100 -twice'        each run twice, which must give the same bytes
 //	make simulate SIM=-planted                     the faults of earlier releases, which random runs must find
+//	make simulate SIM='-run Random -seeds 1-200 -reach'   the share of runs that execute each rare branch
 //
 // The runtime is edited through go build's -overlay, so the installed Go stays as it is. It must be Go 1.26.
 package main
@@ -57,6 +58,7 @@ type options struct {
 	total, cpu                  time.Duration
 	cores                       int
 	twice, dump, table, planted bool
+	measure                     bool
 }
 
 func parse(f *flag.FlagSet, args []string) (o *options, err error) {
@@ -80,6 +82,7 @@ func parse(f *flag.FlagSet, args []string) (o *options, err error) {
 	f.BoolVar(&o.twice, "twice", false, "run each seed twice, and compare all that is sent and logged")
 	f.BoolVar(&o.dump, "dump", false, "log the beginning of all that is sent")
 	f.BoolVar(&o.table, "table", false, "print how often each workload was active during each fault")
+	f.BoolVar(&o.measure, "reach", false, "print the share of runs that execute each branch of "+branchesFile)
 	f.BoolVar(&o.planted, "planted", false, "search for each planted fault, or for those of -plant, with commas")
 	if err := f.Parse(args); err != nil {
 		return nil, err
@@ -152,6 +155,9 @@ func (b *binary) report(ctx context.Context, tests []string, out io.Writer) erro
 	var sum totals
 	err := b.runAll(ctx, tests, func(r *result) (more bool) {
 		sum.add(r)
+		if b.reach != nil {
+			b.reach.add(r.output)
+		}
 		if r.err != nil {
 			fmt.Fprintf(out, "FAIL %s, seed %d: %v\n     log: %s\n     repeat: %s\n",
 				r.test, r.seed, r.err, r.log, b.repeat(r))
@@ -165,6 +171,12 @@ func (b *binary) report(ctx context.Context, tests []string, out io.Writer) erro
 	})
 	if b.table {
 		sum.met.print(out)
+	}
+	if b.reach != nil {
+		b.reach.print(out)
+		path, errKeep := b.keep(blocksLog, b.reach.list())
+		fmt.Fprintln(out, "every block is in", path)
+		err = errors.Join(err, errKeep)
 	}
 	fmt.Fprintf(out, "from seed %d: %v\n", b.first, &sum)
 	if sum.failed > 0 {

@@ -47,6 +47,8 @@ type result struct {
 	cpu  time.Duration
 	peak int64 // resident memory, in KiB on Linux
 
+	output []byte // of its process
+
 	Simulated time.Duration
 	Met       table
 }
@@ -103,6 +105,7 @@ func (b *binary) plan(tests []string) iter.Seq[*result] {
 // run keeps the log of a run that fails, or is of the only seed.
 func (b *binary) run(ctx context.Context, r *result) error {
 	log, err := b.once(ctx, r)
+	r.output = log
 	if usage := usageLine.FindSubmatch(log); err != nil && usage != nil {
 		return fmt.Errorf("%w: %s", errUsage, usage[1])
 	}
@@ -118,9 +121,16 @@ func (b *binary) run(ctx context.Context, r *result) error {
 	if ctx.Err() != nil || errors.Is(err, errInterrupted) || (err == nil && b.first != b.last) {
 		return err
 	}
-	r.log = filepath.Join(logDir, fmt.Sprintf("%s-%d.log", cmp.Or(b.plant, r.test), r.seed))
-	return errors.Join(err, os.MkdirAll(filepath.Join(b.root, logDir), 0o755),
-		os.WriteFile(filepath.Join(b.root, r.log), log, 0o644))
+	var errKeep error
+	r.log, errKeep = b.keep(fmt.Sprintf("%s-%d.log", cmp.Or(b.plant, r.test), r.seed), log)
+	return errors.Join(err, errKeep)
+}
+
+// keep writes a file into logDir, and returns its path in the module.
+func (b *binary) keep(name string, content []byte) (path string, err error) {
+	path = filepath.Join(logDir, name)
+	return path, errors.Join(os.MkdirAll(filepath.Join(b.root, logDir), 0o755),
+		os.WriteFile(filepath.Join(b.root, path), content, 0o644))
 }
 
 func (b *binary) once(ctx context.Context, r *result) (log []byte, err error) {

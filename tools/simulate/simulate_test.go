@@ -188,3 +188,30 @@ func TestAnInterruptEndsTheRuns(t *testing.T) {
 		t.Errorf("%v: %s", err, &out)
 	}
 }
+
+func TestBranchesAreCountedByRun(t *testing.T) {
+	const source = "package aof\n\nfunc f(n int) {\n\tif n > 0 {\n\t\treturn\n\t}\n\tswitch {\n\tcase n < 0:\n" +
+		"\t\tn++\n\t\tn++\n\t}\n}\n"
+	blocks, err := findBlocks("aof/f.go", source)
+	testkit.Must(t, err)
+	text := instrument("aof/f.go", source, blocks)
+	if again, err := findBlocks("aof/f.go", text); err != nil || again[len(again)-1].line != 9 {
+		t.Errorf("%v:\n%s", err, text)
+	}
+	r, texts := &reach{blocks: map[string][]block{"aof/f.go": blocks}}, map[string]string{"aof/f.go": source}
+	testkit.Must(t, r.findBranches("Words.\n@ aof/f.go\nabove | n > 0\nbelow | case n < 0\n", texts))
+	if err := r.findBranches("@ aof/f.go\ntwice | n++\n", texts); !strings.Contains(fmt.Sprint(err), "2 times") {
+		t.Error(err)
+	}
+	r.add([]byte("REACHED aof/f.go 0\nREACHED aof/f.go 2\nREACHED aof/f.go 3\n"))
+	for range 19 {
+		r.add([]byte("REACHED aof/f.go 0\nsomething else\nREACHED aof/f.go 1\n"))
+	}
+	var out strings.Builder
+	r.print(&out)
+	for _, row := range []string{`aof: above +95%`, `aof: below +5% RARE`, `aof +0 +2 +2`} {
+		if !regexp.MustCompile("(?m)^" + row + "$").MatchString(out.String()) {
+			t.Errorf("no row is like %s:\n%s", row, &out)
+		}
+	}
+}
