@@ -85,6 +85,8 @@ const (
 
 // Inner limits.
 const (
+	summarySegments = format.SummarySegmentsMax
+
 	admitFramesMin         = 2               // largest frames for which Admit keeps capacity, for all writers together
 	writerInFlightMin      = 2               // the least window of a single node: a batch fills while one is written
 	threadInFlightMin      = 1               // under Raft, where a follower's disk may take only one write at a time

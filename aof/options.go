@@ -84,7 +84,7 @@ func (o Options) withDefaults() Options {
 	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
 	o.ExpandedBytes = cmp.Or(o.ExpandedBytes, ExpandedBytesDefault)
 	o.largeCommitBytes = cmp.Or(o.largeCommitBytes, largeCommitBytes)
-	o.summarySegments = cmp.Or(o.summarySegments, format.SummarySegmentsMax)
+	o.summarySegments = cmp.Or(o.summarySegments, summarySegments)
 	o.summaryRunsMin = cmp.Or(o.summaryRunsMin, summaryRunsMin)
 	o.sidecarsMax = cmp.Or(o.sidecarsMax, sidecarsMax)
 	o.WritersMax = cmp.Or(o.WritersMax, writersMaxDefault)

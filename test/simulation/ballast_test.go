@@ -17,9 +17,16 @@ const (
 	keptBallast    = "kept-ballast" // is one that keeps three segments
 )
 
-// ballast has each topic's message. What is kept compresses well. What is deleted does not, so a restore cannot make
-// room for a backup's surplus by compressing it.
-var ballast = map[string]string{keptBallast: string(make([]byte, ballastBytes)), deletedBallast: fixedNoise()}
+var ballastZeros, ballastNoise = string(make([]byte, ballastBytes)), fixedNoise()
+
+// ballast is a topic's message. What is kept compresses well. What is deleted does not, so a restore cannot make room
+// for a backup's surplus by compressing it.
+func (w *world) ballast(topic string) string {
+	if topic == keptBallast {
+		return ballastZeros[:w.sized(ballastBytes)]
+	}
+	return ballastNoise[:w.sized(ballastBytes)]
+}
 
 func fixedNoise() string {
 	b := make([]byte, ballastBytes)
@@ -29,14 +36,14 @@ func fixedNoise() string {
 
 func (s *site) createBallastTopics() {
 	const settings = `{"name":%q,"partitions":1,"max_bytes":%d}`
-	s.do("POST", "/broker/topics", fmt.Sprintf(settings, deletedBallast, 1_000_000))
-	s.do("POST", "/broker/topics", fmt.Sprintf(settings, keptBallast, 3*ballastPerSegment*ballastBytes))
+	s.do("POST", "/broker/topics", fmt.Sprintf(settings, deletedBallast, s.sized(1_000_000)))
+	s.do("POST", "/broker/topics", fmt.Sprintf(settings, keptBallast, 3*ballastPerSegment*s.sized(ballastBytes)))
 }
 
 func (s *site) writeBallast() error { return s.writeBallastTo(deletedBallast) }
 
 func (s *site) writeBallastTo(topic string) error {
-	return call(s.admin(), "POST", "/broker/topics/"+topic+"/produce", ballast[topic], nil)
+	return call(s.admin(), "POST", "/broker/topics/"+topic+"/produce", s.ballast(topic), nil)
 }
 
 func (s *site) fillSegments(count int) { s.fill(deletedBallast, count) }

@@ -72,6 +72,9 @@ func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
 		n.command, s.repaired = repair, true
 	} else { // The node may lose its newest entries, so any majority needs another whose log is longer.
 		s.do("POST", "/broker/topics/liveness/produce?partition=0", "x")
+		if oneIn(2) { // so that the others have only what is alive of the damaged frames
+			s.reclaim()
+		}
 	}
 	mended := do(upTo)
 	n.useDisk(n.disk)
@@ -177,18 +180,35 @@ func harmSidecar(n *node, _ time.Duration) {
 	n.takeDown()
 	if files := n.files(".idx", ".ckp"); len(files) > 1 {
 		name := pick(files...)
+		if indexes := n.files(".idx"); len(indexes) > 0 && oneIn(2) {
+			name = indexes[len(indexes)-1] // A start reads the others' summaries instead.
+		}
 		content, _ := n.disk.Get(name) // it is there
 		n.w.note("%s: %s is harmed", n.name, name)
 		if len(content) == 0 || (name != files[0] && oneIn(5)) {
 			n.disk.Delete(name)
 		} else {
-			content[rand.N(len(content))] ^= 1 << rand.N(8)
+			content[rand.N(min(len(content), pick(100, math.MaxInt)))] ^= 1 << rand.N(8)
 			n.disk.Put(name, content)
 		}
 	}
 	n.release()
 	n.w.await(n.name+" is ready", n.ready)
 	n.site.fillSegments(2) // which brings new checkpoints, before the other can be harmed too
+}
+
+// harmRaftState flips a bit in the first copy of a node's term and vote, unless a crash has torn the second.
+func harmRaftState(n *node, _ time.Duration) {
+	n.takeDown()
+	n.useDisk(n.snapshot())
+	name := path.Join(dataDir, "raft.state")
+	first, _ := n.disk.Get(name)
+	if second, is := n.disk.Get(path.Join(dataDir, "raft.reserve")); is && slices.Equal(first, second) {
+		first[rand.N(len(first))] ^= 1 << rand.N(8)
+		n.disk.Put(name, first)
+	}
+	n.release()
+	n.w.await(n.name+" is ready", n.ready)
 }
 
 var valuePattern = regexp.MustCompile(regexp.QuoteMeta(valueHead) + `(\d+),"text"`)

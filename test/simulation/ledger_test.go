@@ -73,23 +73,25 @@ func (l *ledger) record(a *attempt, at *client.Position, err error) {
 	}
 }
 
-// produce is a program that waits for each message or batch.
+// produce is a program that waits for each message or batch. Some calls have a deadline.
 func (l *ledger) produce(workload string) func(*client.Client) error {
 	return func(c *client.Client) error {
 		for l.pause(time.Second) {
 			batch, at := []*attempt{l.next()}, make([]client.Position, 1)
+			limited, cancel := context.WithTimeout(ctx, pick(time.Hour, time.Hour, between(ms, 5*time.Second)))
 			var err error
 			if oneIn(3) {
 				batch = append(batch, l.next(), l.next())
 				batch[1].with, batch[2].with = batch[0].message, batch[0].message
-				at, err = c.ProduceBatch(ctx, l.topic,
+				at, err = c.ProduceBatch(limited, l.topic,
 					[]client.Message{batch[0].forClient(), batch[1].forClient(), batch[2].forClient()})
 			} else {
-				at[0], err = c.Produce(ctx, l.topic, batch[0].forClient())
+				at[0], err = c.Produce(limited, l.topic, batch[0].forClient())
 			}
-			if err != nil && l.healthySince(batch[0].sent) {
+			if err != nil && limited.Err() == nil && l.healthySince(batch[0].sent) {
 				l.found("a produce fails without a fault: %v", err)
 			}
+			cancel()
 			for i, a := range batch {
 				if err != nil {
 					l.record(a, nil, err)
@@ -126,7 +128,7 @@ func (l *ledger) produceInBursts(c *client.Client) error {
 // produceInBackground is a program with the library's Producer, with or without a handler. It keeps no message whose
 // outcome it was not told. A producer without a handler stops at its first failure, so the program starts again.
 func (l *ledger) produceInBackground(c *client.Client) error {
-	b := l.newBackground(c, oneIn(3), pick(0, 0, 1, 4), pick(0, 3000))
+	b := l.newBackground(c, oneIn(3), pick(0, 0, 1, 4), pick(0, 0, 3000, 100, 100))
 	for l.writing {
 		for range 1 + rand.N(pick(12, 12, 60)) {
 			l.pause(pick(0, l.roundTrip/8, time.Millisecond, time.Second/4))
@@ -190,6 +192,7 @@ func (b *background) submitAttempt(a *attempt, invalid bool) error {
 		return err
 	}
 	b.pending = append(b.pending, submitted{a, s, invalid})
+	b.busy()
 	return nil
 }
 
@@ -226,7 +229,7 @@ func (b *background) flush() error {
 }
 
 // refusalFaults may make a background producer give up a valid message. It must ride out all others.
-var refusalFaults = slices.Concat([]string{"full-disk", "eio", "year-ahead"}, forkFaults)
+var refusalFaults = slices.Concat([]string{"full-disk", "eio", "year-ahead", "evicted-sessions"}, forkFaults)
 
 func (b *background) judge(s submitted, failure error) {
 	b.sentInvalid = b.sentInvalid || s.invalid

@@ -18,13 +18,14 @@ var errHandler = errors.New("the handler has failed")
 // work is a member's handler. A message counts only once that has finished, so a commit beyond one that has failed, or
 // is still running at a kill, leaves a message that the account lacks.
 func (a *account) work(group string, records ...client.Record) error {
+	a.busy()
 	a.pause(5 * time.Millisecond)
 	if group == lossyGroup {
 		a.dawdle()
 	} else if a.writing && oneIn(400) {
 		time.Sleep(between(time.Second, 15*time.Second))
 	}
-	if a.writing && oneIn(300) {
+	if a.writing && oneIn(a.sized(300)) {
 		return errHandler
 	}
 	for _, r := range records {
@@ -36,7 +37,7 @@ func (a *account) work(group string, records ...client.Record) error {
 // These loops return nil after a break, and are then run again.
 
 func (a *account) inRecords(c *client.Client, g client.Group) error {
-	g.CommitEachPage = oneIn(4)
+	g.CommitEachPage = oneIn(2)
 	for r, err := range c.Consume(ctx, g) {
 		if err != nil || a.work(g.Name, r) != nil {
 			return err
@@ -57,13 +58,13 @@ func (a *account) inBatches(c *client.Client, g client.Group) error {
 // inPool has handlers that outlast their hand-over, and their loop.
 func (a *account) inPool(c *client.Client, g client.Group) error {
 	g.ManualDone = true
-	g.MaxUnfinished, g.HandOver = pick(0, 3, 50), pick(0, time.Second)
+	g.MaxUnfinished, g.HandOver = pick(0, 1, 3, 50), pick(0, time.Second)
 	consumer := c.NewConsumer(g)
 	for r, err := range consumer.Records(ctx) {
 		if errors.Is(err, errHandler) && oneIn(2) {
 			return nil
 		}
-		if err != nil || (a.writing && oneIn(500)) {
+		if err != nil || (a.writing && oneIn(a.sized(500))) {
 			return err
 		}
 		go func() {

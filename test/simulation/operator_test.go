@@ -83,11 +83,8 @@ func (s *site) others(n *node) []*node {
 // stayAway keeps a node down until the others have reclaimed what it needs next. What it has missed often shows only
 // when it leads.
 func stayAway(n *node, d time.Duration) {
-	n.fallBehind(func() { time.Sleep(d / 4) })
-	n.comeBack()
-	if oneIn(2) {
-		n.cutPowerSoon() // while it fetches the leader's files
-	}
+	n.fallBehind(func() { time.Sleep(lateBy + d/4) }) // until the leader keeps nothing for it
+	n.w.beside(n.cutInstall, n.comeBack)
 	n.w.await(n.name+" is ready", n.ready)
 	if n != n.site.extra && oneIn(2) {
 		n.demandLead(pick(n.site.others(n)...))
@@ -128,6 +125,11 @@ func (n *node) fallBehind(meanwhile func()) {
 	meanwhile()
 	s.fillSegments(4) // of which a node spares the newest for its followers
 	s.reclaim()
+	if oneIn(2) { // which empties their caches of entries
+		for _, m := range s.others(n) {
+			m.crashNow()
+		}
+	}
 }
 
 // demandLead makes the node the leader, and demands that another takes a write from it. It need not lead for long,
@@ -175,7 +177,7 @@ func replaceNode(n *node, d time.Duration) {
 	n.wipe()
 	s.remove(n)
 	time.Sleep(d / 4)
-	s.add(n, n != s.extra)
+	s.beside(n.cutInstall, func() { s.add(n, n != s.extra) })
 	s.settle()
 }
 

@@ -21,7 +21,7 @@ func TestAPowerCutAfterARollLosesNoDurableWrite(t *testing.T) {
 	for _, pause := range []time.Duration{100 * time.Millisecond, time.Millisecond, 0} {
 		c := s.members[0].direct()
 		for range 7 * valuesPerSegment / 2 {
-			at, err := c.Produce(ctx, "t", client.Message{Value: []byte(ballast[deletedBallast][:valueBytes])})
+			at, err := c.Produce(ctx, "t", client.Message{Value: []byte(w.ballast(deletedBallast)[:valueBytes])})
 			w.must("a write", err)
 			if at.Offset != written {
 				w.found("a write gets offset %d after %d durable ones", at.Offset, written)

@@ -17,7 +17,7 @@ import (
 var (
 	clockFaults  = []string{"clock", "year-ahead"}
 	damageFaults = []string{"damage", "last-copy", "lost-file", "sidecar"}
-	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "wrong-copy"}
+	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "behind-backup", "wrong-copy"}
 )
 
 // causes are the faults of which a problem needs one. Any other kind needs just some fault.
@@ -34,11 +34,11 @@ var causes = map[health.Kind][]string{
 
 	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
 	health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
-	health.Idempotency: nil,
+	health.Idempotency: {"evicted-sessions"},
 }
 
 // lasting are the problems that stay when their cause has gone, because they tell of what was lost or done.
-var lasting = []health.Kind{health.Restored, health.Link, health.Move}
+var lasting = []health.Kind{health.Restored, health.Link, health.Move, health.Idempotency}
 
 // warnings are the faults of which a server's warning needs one, by a word in its message.
 var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults}

@@ -37,7 +37,8 @@ const (
 func TestRandom(t *testing.T) {
 	// These choices have a generator of their own, so that a change of the code leaves them as they are.
 	random := rand.New(rand.NewPCG(sim.Seed, 0))
-	th, size := themeOf(t, sim.Seed), sizeOf(random, sim.Seed)
+	th := themeOf(t, sim.Seed)
+	size := sizeOf(random, sim.Seed, th)
 	s := randomSetup(random, th)
 	nodes, err := strconv.Atoi(setting("SIM_NODES", "0"))
 	testkit.Must(t, err)
@@ -46,27 +47,37 @@ func TestRandom(t *testing.T) {
 	s.nodes, size.length = cmp.Or(nodes, s.nodes), cmp.Or(length, size.length)
 
 	names := sample(random, workloadNames()[1:], th.work, size.workloads) // the first always runs
-	names = choose(t, "SIM_WORK", workloadNames(), append(names, sample(random, strings.Fields(th.subject), "", 1)...))
+	names = slices.Concat(names, sample(random, strings.Fields(th.subject), "", 1), strings.Fields(th.drill))
+	names = choose(t, "SIM_WORK", workloadNames(), names)
 	chosen := choose(t, "SIM_FAULTS", faultNames(nodes), sample(random, faultNames(s.nodes), th.faults, size.faults))
-	s.fleetLimits = fitsFleetLimits(names, chosen)
-	var kinds []fault
-	for _, f := range faults {
-		if slices.Contains(chosen, f.name) && f.suits(s.nodes) {
-			kinds, names = append(kinds, f), append(names, f.needs)
-		}
+	kinds, drill := faultsNamed(chosen, s.nodes), faultsNamed(strings.Fields(th.drill), s.nodes)
+	if setting("SIM_FAULTS", "") != "" || length > 0 || sim.Seed%largeEvery == 0 {
+		drill = nil
+	}
+	s.fleetLimits = drill == nil && fitsFleetLimits(names, chosen)
+	for _, f := range slices.Concat(kinds, drill) {
+		names = append(names, f.needs)
+		s.fewSessions = s.fewSessions || f.name == "evicted-sessions"
 	}
 	s.backups = slices.Contains(names, "backup")
 
 	w := newWorld(t, s)
 	w.note("the theme is %s, and the size %+v", th.name, size)
 	w.pace.factor = scaled(random.Float64(), time.Second/2, 3*time.Second).Seconds()
+	if drill != nil { // It takes minutes, and most of its CPU time would go into the load.
+		w.pace.factor *= 5
+	}
 	w.pace.rushOneIn = 1 + random.IntN(4)
-	w.expected = kinds
+	w.expected = slices.Concat(kinds, drill)
 	w.watchRequests()
 	w.start(names...)
 	w.main.onFork = append(w.main.onFork, w.delayPrograms)
 	time.Sleep(size.healthy)
-	w.disturb(kinds, size.length)
+	if drill == nil {
+		w.disturb(kinds, size.length)
+	} else {
+		w.drill(drill, kinds)
+	}
 	w.finish()
 	w.checkBaseline()
 }
@@ -75,6 +86,7 @@ func randomSetup(random *rand.Rand, th theme) setup {
 	from := func(values ...int) int { return values[random.IntN(len(values))] }
 	roundTrip := scaled(random.Float64(), 50*time.Microsecond, 20*time.Millisecond)
 	latency := scaled(random.Float64(), 50*time.Microsecond, 10*time.Millisecond)
+	tiny := th.drill != "" || random.IntN(2) == 0
 	return setup{
 		nodes: from(th.nodes...), varied: true,
 		roundTrip: roundTrip, jitter: roundTrip / time.Duration(from(1, 4, 20)),
@@ -83,7 +95,7 @@ func randomSetup(random *rand.Rand, th theme) setup {
 			Latency: latency, Jitter: latency * 2 / time.Duration(from(1, 2, 10)), Depth: from(0, 1, 4, 32),
 			OperationsPerSecond: from(0, 0, 3000, 500), BytesPerSecond: int64(from(0, 500e6, 125e6)),
 		},
-		small: random.IntN(8) > 0, mixedTimeouts: random.IntN(4) == 0,
+		tiny: tiny, small: tiny || random.IntN(4) > 0, mixedTimeouts: random.IntN(4) == 0,
 	}
 }
 
@@ -129,14 +141,7 @@ func (w *world) start(names ...string) {
 // disturb makes faults for a time. Those of machines overlap. Beside them, an operator does one thing after another.
 func (w *world) disturb(kinds []fault, length time.Duration) {
 	end := time.Now().Add(length)
-	var ofMachines, ofOperator []fault
-	for _, f := range kinds {
-		if f.traits&operated == 0 {
-			ofMachines = append(ofMachines, f)
-		} else {
-			ofOperator = append(ofOperator, f)
-		}
-	}
+	ofMachines, ofOperator := byCause(kinds)
 	var tracks sync.WaitGroup
 	tracks.Go(func() { w.disturbMachines(inRounds(ofMachines), end) })
 	tracks.Go(func() {
@@ -145,13 +150,42 @@ func (w *world) disturb(kinds []fault, length time.Duration) {
 			if !sleepBefore(end, between(time.Second, pauseMax)) {
 				return
 			}
-			w.operating = true
-			w.inject(f, w.victim(), between(time.Second/2, longestFault(length)))
-			w.operating, w.operatedAt = false, time.Now()
+			w.operate(f, between(time.Second/2, longestFault(length)))
 		}
 	})
 	time.Sleep(length)
 	tracks.Wait()
+}
+
+func byCause(kinds []fault) (ofMachines, ofOperator []fault) {
+	for _, f := range kinds {
+		if f.traits&operated == 0 {
+			ofMachines = append(ofMachines, f)
+		} else {
+			ofOperator = append(ofOperator, f)
+		}
+	}
+	return ofMachines, ofOperator
+}
+
+func (w *world) operate(f fault, d time.Duration) {
+	w.operating = true
+	w.inject(f, w.victim(), d)
+	w.operating, w.operatedAt = false, time.Now()
+}
+
+// drill makes its faults one after the other, and those of an operator among the others. A third meet one of the rest.
+func (w *world) drill(all, others []fault) {
+	others, ofOperator := byCause(others)
+	for _, f := range shuffled(slices.Concat(all, ofOperator)) {
+		w.beside(func() {
+			if len(others) > 0 && oneIn(3) {
+				time.Sleep(rand.N(lateBy))
+				w.inject(pick(others...), w.victim(), between(20*time.Millisecond, lateBy))
+			}
+		}, func() { w.operate(f, between(2*time.Second, 8*time.Second)) })
+		time.Sleep(max(time.Until(w.calmAt), 0) + rand.N(2*restartPause))
+	}
 }
 
 // disturbMachines often has a fault hit a node that still suffers from the last, or has just recovered.

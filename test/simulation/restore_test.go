@@ -62,17 +62,13 @@ func (s *site) rebuild(index uint64, prepare func(first *node), restore func(aof
 	}, func() { s.interrupted(first, s.foundCluster) })
 }
 
-// interrupted waits for start, and half of the time cuts a node's power meanwhile.
+// interrupted waits for start, and mostly cuts a node's power meanwhile.
 func (s *site) interrupted(n *node, start func()) {
-	cut := make(chan struct{})
-	go func() {
-		defer close(cut)
-		if oneIn(2) {
+	s.beside(func() {
+		if !oneIn(4) {
 			n.cutPowerSoon()
 		}
-	}()
-	start()
-	<-cut
+	}, start)
 }
 
 // restoreSite goes back to the newest state of a continuous backup, or to an earlier one, and goes on in that store.
@@ -219,6 +215,35 @@ func copyBack(n *node, d time.Duration) {
 	time.Sleep(d)
 	s.takeDownAll()
 	s.goBack(index, putBack, s.startAll)
+}
+
+// copyBackBehindBackup is copyBack for a node that keeps its continuous backup. That has another history, and must not
+// be continued, even when the new one has grown longer. The operator then gives the node a new store.
+func copyBackBehindBackup(n *node, d time.Duration) {
+	s := n.site
+	n.flags = nil // With --restore-if-empty, it would refuse to start.
+	index, putBack := s.highestIndex(), s.snapshots()
+	time.Sleep(d)
+	s.awaitProgressOf("produce")
+	n.awaitBackup()
+	s.takeDownAll()
+	n.store.deliver(overtakenMax)
+	old := n.store.snapshot(n.store.latency)
+	old.doubted = true
+	reached, err := restoreTo(newDisk(), old.snapshot(0), backup.Target{})
+	s.must("the healthy backup of "+n.name, err)
+	s.goBack(index, func() {
+		putBack()
+		n.store = old
+	}, s.startAll)
+	s.saved = nil
+	within(patience, func() bool { return s.highestIndex() > reached })
+	time.Sleep(2 * backupEvery)
+	if now, err := restoreTo(newDisk(), old.snapshot(0), backup.Target{}); now != reached {
+		s.found("the backup of %s had index %d of another history, and now has %d: %v", n.name, reached, now, err)
+	}
+	n.store = newStore()
+	n.crash(false, 0)
 }
 
 // copyBackWrongOne goes back to snapshots that are too old, and after a while to newer ones. So a history comes back

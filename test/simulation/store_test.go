@@ -229,7 +229,10 @@ func harmStore(n *node, _ time.Duration) {
 	}
 	needed := slices.Sorted(maps.Keys(before.read))
 	name := needed[min(rand.N(len(needed)), rand.N(len(needed)))] // blobs are few, and sort first
-	o, how := s.objects[name], pick("deleted", "archived", "changed", "deleted with all others")
+	o, how := s.objects[name], pick("deleted", "archived", "changed", "deleted with all steps", "deleted with all")
+	if oneIn(4) {
+		how = "deleted with all steps" // The others seldom break the chain.
+	}
 	n.w.note("%s in the store of %s is %s", name, n.name, how)
 	switch how {
 	case "deleted":
@@ -240,6 +243,10 @@ func harmStore(n *node, _ time.Duration) {
 		data := bytes.Clone(o.data)
 		data[rand.N(len(data))] ^= 1 << rand.N(8)
 		s.objects[name] = object{data: data}
+	case "deleted with all steps":
+		maps.DeleteFunc(s.objects, func(other string, _ object) bool {
+			return other == name || strings.HasPrefix(other, "steps/")
+		})
 	default:
 		clear(s.objects)
 	}

@@ -18,76 +18,92 @@ type theme struct {
 
 	// These are lists with spaces. A run has one workload of subject, and some of work and faults; empty: any.
 	subject, work, faults string
+
+	// drill has workloads that each run has, and faults that it goes through in a random order, beside the others.
+	drill string
 }
 
 var anything = theme{name: "anything", nodes: []int{1, 1, 3}}
 
+// Each rare path needs a fault of its own, so a run with a few faults reaches few of them. These themes go through
+// many, and have three turns each.
+var (
+	catchingUp = theme{
+		name: "catching up", nodes: []int{3, 3, 3, 3, 3, 5},
+		work:   "compaction keys errands background compressed",
+		faults: "missed-change transfer checkpoint kill power",
+		drill: "absence absence wipe damage damage last-copy last-copy lost-file sidecar overflow raft-state " +
+			"behind-backup",
+	}
+	handOvers = theme{
+		name: "hand-overs", nodes: []int{3},
+		work:   "bursts claims errands linearizable",
+		faults: "kill freeze busy transfer reset slow-disk",
+		drill: "workers stranded-leader stranded-leader failed-transfer failed-transfer failed-transfer " +
+			"brief-leader stalled-leader stalled-leader hung-disk kill cut-roll bad-gateway frozen-member " +
+			"evicted-sessions evicted-sessions",
+	}
+	restores = theme{
+		name: "restores", nodes: []int{1},
+		work:   "retention keys bursts",
+		faults: "rude-store full-store power-in-backup stop behind-backup",
+		drill: "readers restore restore-if-empty harmed-store harmed-store rude-store power-in-backup " +
+			"damage sidecar cut-roll cut-rewrite cut-rewrite erase stalled-leader frozen-member",
+	}
+)
+
 // themes take turns from seed to seed.
 var themes = []theme{
-	anything,
+	anything, catchingUp, handOvers, restores,
 	{
-		"commits",
-		[]int{1, 1, 3},
-		"background bursts kafka-producer compressed",
-		"background bursts claims linearizable atomic patient",
-		"kill power freeze blackout leader-late one-witness slow-disk full-disk eio reset checkpoint grow",
+		name: "commits", nodes: []int{1, 1, 3},
+		subject: "background bursts kafka-producer compressed",
+		work:    "background bursts claims linearizable atomic patient",
+		faults:  "kill power freeze blackout leader-late one-witness slow-disk full-disk eio reset checkpoint grow",
 	},
 	{
-		"elections",
-		[]int{3, 3, 3, 5},
-		"claims linearizable errands",
-		"bursts background atomic errands patient",
-		"power freeze busy transfer isolate cut split one-witness full-disk",
+		name: "elections", nodes: []int{3, 3, 3, 5},
+		subject: "claims linearizable errands",
+		work:    "bursts background atomic errands patient",
+		faults:  "power freeze busy transfer isolate cut split one-witness full-disk",
 	},
 	{
-		"fleets",
-		[]int{1, 1, 1, 3},
-		"fleet fleet gateway",
-		"background bursts patient claims",
-		"freeze kill stop slow-disk reset transfer bad-gateway",
+		name: "fleets", nodes: []int{1, 1, 1, 3},
+		subject: "fleet fleet gateway",
+		work:    "background bursts patient claims",
+		faults:  "freeze kill stop slow-disk reset transfer bad-gateway",
 	},
 	{
-		"forks",
-		[]int{1, 1, 1, 3},
-		"keys edge readers",
-		"keys members patterns readers events keyed-events kafka-readers",
-		"restore restore-if-empty restore-copy copy-back wrong-copy reset client-freeze",
+		name: "forks", nodes: []int{1, 1, 1, 3},
+		subject: "keys edge readers",
+		work:    "keys members patterns readers events keyed-events kafka-readers",
+		faults:  "restore restore-if-empty restore-copy copy-back wrong-copy reset client-freeze",
 	},
 	{
-		"groups",
-		[]int{1, 1, 1, 3},
-		"members rebalances",
-		"members rebalances patterns kafka-readers bursts background compressed",
-		"kill stop reset freeze transfer checkpoint grow client-kill client-freeze",
+		name: "groups", nodes: []int{1, 1, 1, 3},
+		subject: "members rebalances",
+		work:    "members rebalances patterns kafka-readers bursts background compressed",
+		faults:  "kill stop reset freeze transfer checkpoint grow client-kill client-freeze",
 	},
-	anything,
+	anything, catchingUp, handOvers, restores,
 	{
-		"catching up",
-		[]int{3, 3, 3, 3, 3, 5},
-		"",
-		"compaction keys errands background compressed",
-		"absence missed-change wipe damage last-copy transfer checkpoint",
+		name: "queues and runners", nodes: []int{1, 1, 1, 3},
+		subject: "workers leases errands push",
+		work:    "workers leases pipeline schedule link-push link-pull compressed",
+		faults:  "kill power stop reset transfer isolate checkpoint client-kill",
 	},
 	{
-		"queues and runners",
-		[]int{1, 1, 1, 3},
-		"workers leases errands push",
-		"workers leases pipeline schedule link-push link-pull compressed",
-		"kill power stop reset transfer isolate checkpoint client-kill",
+		name: "old data", nodes: []int{1, 1, 1, 1, 3},
+		subject: "retention compaction",
+		work:    "rereads members events keyed-events kafka-readers",
+		faults:  "checkpoint erase kill reset slow-disk client-kill client-freeze",
 	},
+	catchingUp, handOvers, restores,
 	{
-		"old data",
-		[]int{1, 1, 1, 1, 3},
-		"retention compaction",
-		"rereads members events keyed-events kafka-readers",
-		"checkpoint erase kill reset slow-disk client-kill client-freeze",
-	},
-	{
-		"backups",
-		[]int{1},
-		"backup",
-		"retention compaction keys bursts",
-		"rude-store full-store power-in-backup harmed-store checkpoint erase stop",
+		name: "backups", nodes: []int{1},
+		subject: "backup",
+		work:    "retention compaction keys bursts",
+		faults:  "rude-store full-store power-in-backup harmed-store checkpoint erase stop",
 	},
 }
 
@@ -95,7 +111,7 @@ var themes = []theme{
 func themeOf(t *testing.T, seed uint64) theme {
 	known := slices.Concat(workloadNames(), faultNames(0))
 	for _, th := range themes {
-		for name := range strings.FieldsSeq(th.subject + " " + th.work + " " + th.faults) {
+		for name := range strings.FieldsSeq(th.subject + " " + th.work + " " + th.faults + " " + th.drill) {
 			if !slices.Contains(known, name) {
 				t.Fatalf("the theme %q names %s, which is neither a workload nor a fault", th.name, name)
 			}
@@ -113,9 +129,12 @@ type runSize struct {
 	healthy, length   time.Duration // before the faults, and with them
 }
 
-func sizeOf(r *rand.Rand, seed uint64) runSize {
+func sizeOf(r *rand.Rand, seed uint64, th theme) runSize {
 	if seed%largeEvery == 0 {
 		return runSize{workloads: 3 + r.IntN(5), faults: 5 + r.IntN(6), length: 2 * time.Minute}
+	}
+	if th.drill != "" {
+		return runSize{workloads: r.IntN(2), faults: 1 + r.IntN(2), healthy: time.Second, length: 30 * time.Second}
 	}
 	return runSize{
 		workloads: 1 + r.IntN(2), faults: 1 + r.IntN(3),

@@ -56,6 +56,12 @@ type setup struct {
 
 	// small makes the writers' large messages a sixteenth of their size. Those take most of a run's CPU time.
 	small bool
+
+	// tiny gives the servers limits that a short run meets. It needs small.
+	tiny bool
+
+	// fewSessions leaves the servers memory for a hundred sessions.
+	fewSessions bool
 }
 
 // world is one run. It needs no lock, because one goroutine runs at a time, until it blocks.
@@ -70,13 +76,16 @@ type world struct {
 	clients  map[clientKey]*client.Client
 
 	// What has gone wrong.
-	expected   []fault        // all that the run may have
-	made       map[string]int // faults, by name
-	calmAt     time.Time      // when the last fault of a machine ends
-	operating  bool           // an operator's fault is under way
-	operatedAt time.Time      // when the last has ended
-	truce      bool           // no new one may begin
-	logged     chan *node     // gets a node of the main site when its server logs, if somebody waits
+	expected   []fault           // all that the run may have
+	made       map[string]int    // faults, by name
+	calmAt     time.Time         // when the last fault of a machine ends
+	operating  bool              // an operator's fault is under way
+	operatedAt time.Time         // when the last has ended
+	truce      bool              // no new one may begin
+	logged     chan *node        // gets a node of the main site when its server logs, if somebody waits
+	busied     chan *sim.Process // likewise, a program that has begun something
+
+	shortWriteOneIn int // of a disk's durable writes; 0: none
 
 	// The load, and its model.
 	writing   bool
@@ -106,12 +115,15 @@ func newWorld(t *testing.T, s setup) *world {
 	w := &world{
 		T: t, setup: s, began: time.Now(), writing: true, pace: pace{factor: 1, rushBegins: make(chan struct{})},
 		made: map[string]int{}, lastDid: map[string]time.Time{}, clients: map[clientKey]*client.Client{},
-		logged: make(chan *node), resumed: map[string]bool{},
+		logged: make(chan *node), resumed: map[string]bool{}, busied: make(chan *sim.Process),
 	}
 	t.Cleanup(w.summarize)
 	w.note("the world is %+v", s)
 	if !s.varied {
 		netpoll.SimTurn = func() time.Duration { return 0 }
+	}
+	if s.tiny {
+		w.shrinkLimits()
 	}
 	sim.Net.SetDelay(0, s.jitter)
 	w.main = w.newSite("n", mainPort, s.nodes)

@@ -41,6 +41,9 @@ func build(o *options, scratch string) (*binary, error) {
 	if err == nil && o.plant != "" {
 		err = files.plant(b.root, o.plant)
 	}
+	if err == nil && o.pkg == simulationPackage {
+		err = files.varyLimits(b.root)
+	}
 	if err == nil && o.measure {
 		b.reach, err = files.measure(b.root)
 	}

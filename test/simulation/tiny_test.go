@@ -1,0 +1,62 @@
+//go:build sim
+
+package simulation
+
+import (
+	"math/rand/v2"
+	_ "unsafe" // for go:linkname
+
+	"ayder/server/config"
+)
+
+// tinyDivisor divides the segments, bodies, batches and ballast of a tiny world. The settings allow no such segments,
+// but with them a run can afford to fill, rewrite and copy dozens.
+const tinyDivisor = 8
+
+// In the product these are constants. tools/simulate/limits.go makes variables of them.
+var (
+	//go:linkname summarySegments ayder/aof.summarySegments
+	summarySegments int
+	//go:linkname summaryRunsMin ayder/aof.summaryRunsMin
+	summaryRunsMin int
+	//go:linkname sidecarsMax ayder/aof.sidecarsMax
+	sidecarsMax int
+	//go:linkname inlineBytes ayder/backup/archive.inlineBytes
+	inlineBytes int64
+	//go:linkname stepsMin ayder/backup/archive.stepsMin
+	stepsMin int64
+	//go:linkname brokerBatchBytes ayder/broker.BatchBytes
+	brokerBatchBytes int
+	//go:linkname cacheEntries ayder/raftlog.cacheEntries
+	cacheEntries int
+)
+
+// shrinkLimits makes most limits so small that a short run meets them. Each keeps its value in some runs, because one
+// limit can hide what lies behind another.
+func (w *world) shrinkLimits() {
+	brokerBatchBytes /= tinyDivisor // or a frame would not fit a segment
+	summaryRunsMin = 1
+	summarySegments = pick(summarySegments, 2, 2, 3)
+	sidecarsMax = pick(sidecarsMax, 2)
+	inlineBytes = pick(inlineBytes, 16<<10, 1<<10)
+	stepsMin = pick(stepsMin, 3+rand.Int64N(10))
+	cacheEntries = pick(cacheEntries, 2, 4, 16)
+	w.shortWriteOneIn = pick(0, 3, 20)
+	w.note("summaries have %d segments, %d sidecars are open, steps inline %d bytes, points follow %d steps, "+
+		"%d entries are cached, and one write in %d is short",
+		summarySegments, sidecarsMax, inlineBytes, stepsMin, cacheEntries, w.shortWriteOneIn)
+}
+
+// sized is a size in this world.
+func (w *world) sized(bytes int) int {
+	if w.tiny {
+		return bytes / tinyDivisor
+	}
+	return bytes
+}
+
+func (w *world) resize(c *config.Config) {
+	for _, size := range []*int64{&c.SegmentBytes, &c.BodyBytesMax, &c.TailBytes} {
+		*size = int64(w.sized(int(*size)))
+	}
+}
