@@ -114,13 +114,14 @@ func cutRewrite(n *node, d time.Duration) {
 func (n *node) cutInstall() {
 	dir := path.Join(dataDir, raftlog.InstallDir)
 	n.narrowLine(n.w.sized(16<<20), 3*lateBy)
-	if !n.awaitState(3*lateBy, n.has(dir, ".part")) {
+	fetches := n.has(dir, ".part")
+	if !n.awaitState(3*lateBy, fetches) {
 		return
 	}
-	for range pick(0, 1, 1, 2) {
-		time.Sleep(n.w.roundTrip + between(ms, 100*ms))
+	for left := rand.N(5); left > 0 && n.awaitState(time.Second, fetches); left-- {
+		time.Sleep(rand.N(n.w.roundTrip + 20*ms))
 		n.suffer("reset", func(n *node, _ time.Duration) { sim.Net.Reset(n.name) }, 0)
-		time.Sleep(200 * ms)
+		time.Sleep(50 * ms)
 	}
 	if !oneIn(4) && n.awaitState(lateBy, n.has(dir, ".idx")) {
 		n.crashNow()

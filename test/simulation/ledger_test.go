@@ -128,10 +128,13 @@ func (l *ledger) produceInBursts(c *client.Client) error {
 // produceInBackground is a program with the library's Producer, with or without a handler. It keeps no message whose
 // outcome it was not told. A producer without a handler stops at its first failure, so the program starts again.
 func (l *ledger) produceInBackground(c *client.Client) error {
-	b := l.newBackground(c, oneIn(3), pick(0, 0, 1, 4), pick(0, 0, 3000, 100, 100))
-	for l.writing {
+	begin := func() *background {
+		return l.newBackground(c, oneIn(3), pick(0, 0, 1, 4), pick(0, 0, 3000, 100, 100))
+	}
+	for b := begin(); l.pause(time.Second); {
+		longest := pick(time.Millisecond, time.Second/4)
 		for range 1 + rand.N(pick(12, 12, 60)) {
-			l.pause(pick(0, l.roundTrip/8, time.Millisecond, time.Second/4))
+			l.pause(pick(0, l.roundTrip/8, time.Millisecond, longest))
 			if b.submit(oneIn(100)) != nil {
 				break
 			}
@@ -140,6 +143,9 @@ func (l *ledger) produceInBackground(c *client.Client) error {
 			return err
 		} else if err == nil {
 			l.did("background")
+			if oneIn(8) { // so that a run meets several settings
+				b = begin()
+			}
 		}
 	}
 	return nil

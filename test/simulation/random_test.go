@@ -58,6 +58,9 @@ func TestRandom(t *testing.T) {
 	for _, f := range slices.Concat(kinds, drill) {
 		names = append(names, f.needs)
 		s.fewSessions = s.fewSessions || f.name == "evicted-sessions"
+		if f.traits&bulky != 0 {
+			s.tiny, s.small = true, true
+		}
 	}
 	s.backups = slices.Contains(names, "backup")
 

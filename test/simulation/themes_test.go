@@ -48,7 +48,7 @@ var (
 		work:   "retention keys bursts",
 		faults: "rude-store full-store power-in-backup stop behind-backup",
 		drill: "readers restore restore-if-empty harmed-store harmed-store rude-store power-in-backup " +
-			"damage sidecar cut-roll cut-rewrite cut-rewrite erase stalled-leader frozen-member",
+			"damage sidecar cut-roll cut-rewrite cut-rewrite erase stalled-leader stalled-leader frozen-member",
 	}
 )
 

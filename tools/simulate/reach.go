@@ -111,7 +111,8 @@ func findBlocks(file, text string) (blocks []block, err error) {
 	for node := range ast.Preorder(tree) {
 		begins := true
 		for _, statement := range statementsOf(node) {
-			if at := positions.Position(statement.Pos()); begins {
+			if begins {
+				at := positions.Position(statement.Pos())
 				line, _, _ := strings.Cut(text[at.Offset:], "\n")
 				blocks = append(blocks, block{offset: at.Offset, line: at.Line, text: line})
 			}
