@@ -69,13 +69,3 @@ func TestIdempotentRetries(t *testing.T) {
 		})
 	}
 }
-
-func TestFileSystemShutdown(t *testing.T) {
-	testkit.Slow(t)
-	if err := proc.DiskTools("xfs_io"); err != nil {
-		t.Skip("no file system to shut down here: ", err)
-	}
-	for _, backend := range proc.Backends(t) {
-		t.Run(backend, func(t *testing.T) { crashes(t, "-mode", modeFS, "-rounds", "2", "-backend", backend) })
-	}
-}

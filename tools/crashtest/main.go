@@ -1,7 +1,7 @@
 // Command crashtest repeatedly kills a server under load, and checks that no acknowledged write is lost.
 //
-//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-raft]
-//	          [-backend uring|evio] [-seed N]
+//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|ext4-nojournal|xfs]
+//	          [-write-through] [-waves | -rolls N] [-raft] [-backend uring|evio] [-seed N]
 //
 // In every round, connections produce unique messages, single ones and NDJSON batches, into several
 // partitions, until at a random moment the server crashes:
@@ -13,7 +13,8 @@
 //	            mounted again: what a power loss leaves behind
 //
 // With -waves, large and small messages take turns, so the crash finds commits in blocks that are merely allocated, and
-// zeros being written ahead of them.
+// zeros being written ahead of them. With -rolls and few connections, it finds commits in segments that were filled
+// with zeros while they were spares.
 //
 // After the restart the whole log is read through the consume call and compared with what was sent and what was
 // answered (audit.go). The exit status is 1 if an acknowledged message is missing, moved or altered, or if there is a
@@ -28,6 +29,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,16 +46,18 @@ var run = program.Program[options]{
 // options are one run's.
 type options struct {
 	program.Workplace
-	rounds  int
-	conns   int
-	seed    uint64
-	mode    string
-	fs      string
-	waves   bool
-	raft    bool
-	backend string
-	args    []string
-	loadMax time.Duration // longest time between the first produce and the crash
+	rounds       int
+	conns        int
+	seed         uint64
+	mode         string
+	fs           string
+	writeThrough bool
+	waves        bool
+	rolls        int
+	raft         bool
+	backend      string
+	args         []string
+	loadMax      time.Duration // longest time between the first produce and the crash
 }
 
 const (
@@ -61,6 +65,14 @@ const (
 	modeIdempotent = "idempotent"
 	modeFS         = "fs"
 )
+
+const (
+	fsJournalled   = "ext4"
+	fsUnjournalled = "ext4-nojournal"
+	fsXFS          = "xfs"
+)
+
+var fileSystems = []string{fsJournalled, fsUnjournalled, fsXFS}
 
 // serverArgs make the log roll often and keep little of it in memory, so that recovery and reading
 // see many segments.
@@ -71,8 +83,10 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.conns, "conns", 16, "connections that produce at the same time")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.StringVar(&o.mode, "mode", modeKill, "kill9, idempotent or fs")
-	f.StringVar(&o.fs, "fs", "ext4", "the file system of mode fs: ext4, with a journal, or xfs")
+	f.StringVar(&o.fs, "fs", fsJournalled, "the file system of mode fs: "+strings.Join(fileSystems, ", "))
+	f.BoolVar(&o.writeThrough, "write-through", false, "the disk of mode fs has no volatile cache")
 	f.BoolVar(&o.waves, "waves", false, "large and small messages take turns")
+	f.IntVar(&o.rolls, "rolls", 0, "each crash waits until the log has begun so many new segments")
 	f.BoolVar(&o.raft, "raft", false, "the server is a cluster of one node")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)
@@ -94,8 +108,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("unexpected argument %q", rest[0])
 	case o.mode != modeKill && o.mode != modeIdempotent && o.mode != modeFS:
 		return fmt.Errorf("unknown mode %q: want kill9, idempotent or fs", o.mode)
-	case o.fs != "ext4" && o.fs != "xfs":
-		return fmt.Errorf("unknown file system %q: want ext4 or xfs", o.fs)
+	case !slices.Contains(fileSystems, o.fs):
+		return fmt.Errorf("unknown file system %q: want one of %s", o.fs, strings.Join(fileSystems, ", "))
 	case o.rounds < 1 || o.conns < 1 || o.conns > nameFieldMax || o.rounds > nameFieldMax:
 		return fmt.Errorf("rounds and conns are from 1 to %d", nameFieldMax)
 	case o.loadMax < loadMin:

@@ -20,18 +20,26 @@ type powerLoss struct {
 }
 
 func newPowerLoss(o *options, work string) (crash, error) {
-	if err := proc.DiskTools("xfs_io", "mkfs."+o.fs); err != nil {
+	newDisk, tool := proc.NewJournalledDisk, "mkfs.ext4"
+	switch o.fs {
+	case fsUnjournalled:
+		newDisk, tool = proc.NewUnjournalledDisk, "e2fsck"
+	case fsXFS:
+		newDisk, tool = proc.NewXFSDisk, "mkfs.xfs"
+	}
+	if err := proc.DiskTools("xfs_io", "findmnt", tool); err != nil {
 		return nil, fmt.Errorf("mode fs is not possible here: %w", err)
 	}
 	dir, err := os.MkdirTemp(work, "disk-")
 	if err != nil {
 		return nil, err
 	}
-	newDisk := proc.NewJournalledDisk
-	if o.fs == "xfs" {
-		newDisk = proc.NewXFSDisk
-	}
 	d, err := newDisk(dir, diskBytes)
+	if err == nil && o.writeThrough {
+		if err := d.SetWriteThrough(); err != nil {
+			return nil, errors.Join(err, d.Unmount())
+		}
+	}
 	return powerLoss{d, o.raft}, err
 }
 
@@ -50,7 +58,7 @@ func (p powerLoss) trigger(s *proc.Server, round int) error {
 			err = errors.Join(err, termErr)
 		}
 	}
-	return errors.Join(err, s.Kill(), p.disk.Remount())
+	return errors.Join(err, s.Kill(), p.disk.PowerCycle())
 }
 
 // refusesWrites checks what a server without a disk answers.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -145,6 +146,7 @@ func (t *trial) load(number int) (time.Duration, *audit.Faults, error) {
 // awaitCrash returns when it is time for the crash. Waves go by requests, so that a slow machine gets as far: even
 // rounds end among the large messages, odd ones among the small.
 func (t *trial) awaitCrash(number int, p *producer) {
+	t.awaitRolls()
 	if !t.waves {
 		time.Sleep(loadMin + time.Duration(t.random.Int64N(int64(t.loadMax-loadMin)+1)))
 		return
@@ -155,6 +157,20 @@ func (t *trial) awaitCrash(number int, p *producer) {
 	}
 	for goal := from + t.random.Int64N(to-from); p.sent.Load() < goal; {
 		time.Sleep(time.Millisecond)
+	}
+}
+
+// awaitRolls counts the names of new segments, since older ones may be merged meanwhile.
+func (t *trial) awaitRolls() {
+	newest := ""
+	for left := t.rolls; left > 0 && t.server.Alive(); time.Sleep(10 * time.Millisecond) {
+		names, _ := filepath.Glob(filepath.Join(t.crash.dataDir(), "*.aof")) // the pattern is valid
+		if n := len(names); n > 0 && names[n-1] > newest {
+			if newest != "" {
+				left--
+			}
+			newest = names[n-1]
+		}
 	}
 }
 

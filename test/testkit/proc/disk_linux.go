@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"ayder/test/testkit"
 )
@@ -21,6 +22,9 @@ import (
 type Disk struct {
 	Mount string // where it is mounted
 	image string // the file; empty for one in memory
+
+	writeThrough bool // see SetWriteThrough
+	needsFsck    bool // after a power cut
 }
 
 // NewMemoryDisk mounts a file system of the given size that lives in memory (tmpfs) below dir. It
@@ -42,6 +46,17 @@ func NewDisk(dir string, bytes int64) (*Disk, error) {
 // NewJournalledDisk is NewDisk with a journal, whatever this machine's defaults are.
 func NewJournalledDisk(dir string, bytes int64) (*Disk, error) {
 	return newDisk(dir, bytes, "mkfs.ext4", "-q", "-F", "-O", "has_journal,extent")
+}
+
+// NewUnjournalledDisk is NewDisk without a journal. Each inode has a block of its own, so that the sync of one file
+// does not make up for a missing sync of another.
+func NewUnjournalledDisk(dir string, bytes int64) (*Disk, error) {
+	d, err := newDisk(dir, bytes, "mkfs.ext4", "-q", "-F", "-O", "^has_journal,extent",
+		"-b", "4096", "-I", "4096", "-N", "4096", "-E", "lazy_itable_init=0")
+	if d != nil {
+		d.needsFsck = true
+	}
+	return d, err
 }
 
 // NewXFSDisk is NewDisk with an XFS, which needs at least 300 MiB.
@@ -86,7 +101,31 @@ func DiskTools(tools ...string) error {
 	return nil
 }
 
-func (d *Disk) mount() error { return command("mount", "-o", "loop", d.image, d.Mount) }
+func (d *Disk) mount() error {
+	if err := command("mount", "-o", "loop", d.image, d.Mount); err != nil || !d.writeThrough {
+		return err
+	}
+	return d.setCache("write through")
+}
+
+// SetWriteThrough has the device say that it has no volatile cache, as many cloud disks do. Linux then skips the sync
+// of some direct writes, as it does on a disk with FUA.
+func (d *Disk) SetWriteThrough() error {
+	if err := d.setCache("write through"); err != nil {
+		return err
+	}
+	d.writeThrough = true
+	return nil
+}
+
+func (d *Disk) setCache(mode string) error {
+	device, err := exec.Command("findmnt", "-no", "SOURCE", d.Mount).Output()
+	if err != nil {
+		return fmt.Errorf("find the device of %s: %w", d.Mount, err)
+	}
+	path := filepath.Join("/sys/block", filepath.Base(strings.TrimSpace(string(device))), "queue/write_cache")
+	return os.WriteFile(path, []byte(mode), 0)
+}
 
 // Shutdown stops the file system under whatever uses it. With flushLog the journal is written out
 // first (FSOP_GOING_FLAGS_LOGFLUSH), else it is cut off as it stands (FSOP_GOING_FLAGS_NOLOGFLUSH).
@@ -101,14 +140,38 @@ func (d *Disk) Shutdown(flushLog bool) error {
 // Unmount detaches the disk. A process that was killed may hold files for a moment longer: io_uring
 // ends in the background.
 func (d *Disk) Unmount() (err error) {
+	var restoring error
+	if d.writeThrough { // the setting would stay with the loop device
+		restoring = d.setCache("write back")
+	}
 	testkit.Within(umountWait, func() bool { err = command("umount", d.Mount); return err == nil })
-	return err
+	return errors.Join(restoring, err)
 }
 
 // Remount detaches the disk and attaches it again, as a machine that comes back would.
 func (d *Disk) Remount() error {
 	if err := d.Unmount(); err != nil {
 		return err
+	}
+	return d.mount()
+}
+
+// PowerCycle is Remount for a disk that was shut down, with only what had reached the device by then. Unmounting would
+// add the metadata that ext4 still has in memory.
+func (d *Disk) PowerCycle() error {
+	cut := d.image + ".cut"
+	if err := errors.Join(command("cp", "--sparse=always", d.image, cut), d.Unmount()); err != nil {
+		return err
+	}
+	if err := os.Rename(cut, d.image); err != nil {
+		return err
+	}
+	if d.needsFsck {
+		const corrected = 1
+		fsck := exec.Command("e2fsck", "-fy", d.image)
+		if out, err := fsck.CombinedOutput(); err != nil && fsck.ProcessState.ExitCode() != corrected {
+			return fmt.Errorf("e2fsck: %w: %s", err, out)
+		}
 	}
 	return d.mount()
 }
