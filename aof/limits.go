@@ -39,7 +39,7 @@ const (
 // Limits of background work.
 const (
 	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
-	spareChunkBytes    = 1 << 20              // its limit while the spare is being made, or the log is idle
+	spareChunkBytes    = 1 << 20              // while the spare is being made, and the most on an idle log
 	unindexedMin       = 2                    // full segments without a sidecar that may hold up the next spare
 	zerosFreeDivisor   = 16                   // no zeros are written with less than 1/n of a segment free
 	indexLateDivisor   = 4                    // indexing no longer rests once 1/n of the next segment is full

@@ -17,8 +17,8 @@ type Liveness interface {
 	// Count returns how many offsets in [first, next) of s are live. It is called for every stream of every segment on
 	// each pass, and for single offsets, so it must be cheap.
 	Count(s record.Stream, first, next uint64) uint64
-	// Alive appends those offsets to dst, as ascending, non-adjacent ranges. It is called for segments that are about
-	// to be rewritten.
+	// Alive appends those offsets to dst, as ascending, non-adjacent ranges. It is called for each section of a
+	// segment that is being rewritten.
 	Alive(dst []Range, s record.Stream, first, next uint64) []Range
 }
 

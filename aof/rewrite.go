@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 
 	"ayder/aof/internal/cold"
@@ -48,8 +47,9 @@ type rewriter struct {
 	fill   int    // bytes in blocks
 	frame  []byte
 	plain  expandBuffer
-	alive  map[record.Stream][]Range // in the segment that is being read
-	read   int64                     // bytes of frames since the last rest
+	live   Liveness
+	alive  []Range // of one section: those of a whole segment could take many times its size
+	read   int64   // bytes of frames since the last rest
 
 	compressed bool         // the new file is to be cold
 	cold       *cold.Writer // then it takes the place of file and blocks
@@ -152,6 +152,7 @@ func (w *rewriter) writeFiles(fill func() error) (*format.Sidecar, error) {
 	if err != nil {
 		return nil, errors.Join(err, w.closeFile())
 	}
+	w.frame = nil // it may be large, and so is what verifying a cold file takes
 	return w.finishFiles()
 }
 
@@ -199,7 +200,8 @@ func (w *rewriter) closeFile() (err error) {
 	if w.blocks != nil {
 		disk.MustFree(w.blocks)
 	}
-	w.cold, w.file, w.blocks = nil, nil, nil
+	w.cold = nil
+	w.file, w.blocks = nil, nil
 	return err
 }
 
@@ -248,6 +250,7 @@ func (w *rewriter) completeHeader() {
 
 // copyAllLive adds what is alive in the old segments, or in as many as fill the file.
 func (w *rewriter) copyAllLive(live Liveness) error {
+	w.live = live
 	for i, s := range w.in {
 		if i > 0 && w.full(s) {
 			w.in = w.in[:i]
@@ -255,7 +258,7 @@ func (w *rewriter) copyAllLive(live Liveness) error {
 		}
 		w.out.Extent.Last, w.reading = s.Last, s
 		w.allowFor(s)
-		if err := w.copyLive(s, live); err != nil {
+		if err := w.copyLive(s); err != nil {
 			return err
 		}
 	}
@@ -270,18 +273,13 @@ func (w *rewriter) full(s *segment) bool {
 }
 
 // copyLive adds what is alive in one segment.
-func (w *rewriter) copyLive(s *segment, live Liveness) error {
-	w.alive = make(map[record.Stream][]Range)
+func (w *rewriter) copyLive(s *segment) error {
 	runs, err := w.l.table(s)
 	if err != nil {
 		return err
 	}
-	for _, r := range runs {
-		if all := live.Alive(nil, r.Stream, r.First, r.Next); len(all) > 0 {
-			w.alive[r.Stream] = all
-		}
-	}
-	if len(w.alive) == 0 {
+	lives := func(r *format.StreamRun) bool { return w.live.Count(r.Stream, r.First, r.Next) > 0 }
+	if !slices.ContainsFunc(runs, lives) {
 		return nil // it need not even be readable
 	}
 	file, err := w.l.openForPass(w.job, s)
@@ -333,18 +331,17 @@ func (w *rewriter) copyFrame(f *format.Frame) error {
 
 // copySection adds the parts of a section that are alive, each as a section, and returns how many there are.
 func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
-	all := w.alive[sec.Stream]
 	end := sec.Base + uint64(sec.Count)
-	i := sort.Search(len(all), func(i int) bool { return all[i].Next > sec.Base })
+	w.alive = w.live.Alive(w.alive[:0], sec.Stream, sec.Base, end)
+	if w.growth.rule == keepSections && len(w.alive) > 0 {
+		w.frame = sec.AppendTo(w.frame)
+		return 1, nil
+	}
 	pos, offset := 0, sec.Base
 	compressed := sec.IsCompressed()
-	for ; i < len(all) && all[i].First < end; i++ {
-		from, to := max(all[i].First, sec.Base), min(all[i].Next, end)
+	for _, run := range w.alive {
+		from, to := run.First, run.Next
 		part := *sec
-		if w.growth.rule == keepSections {
-			w.frame = part.AppendTo(w.frame)
-			return 1, nil
-		}
 		if from != sec.Base || to != end {
 			if *sec, err = w.plain.expand(*sec, w.pause); err != nil {
 				return 0, err

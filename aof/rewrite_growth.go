@@ -137,7 +137,7 @@ func (w *rewriter) allowFor(s *segment) {
 // makeRoom precedes the frame in w.frame, which has this index and so many sections.
 func (w *rewriter) makeRoom(index uint64, sections uint32) error {
 	g, size := &w.growth, int64(record.AlignedSize(len(w.frame)))
-	if g.rule == splitFiles && w.out.Extent.Frames > 0 && w.out.Extent.End+size > w.l.o.SegmentBytes && w.maySplit() {
+	if w.mustSplitFor(size) {
 		if err := w.splitAt(index); err != nil {
 			return err
 		}
@@ -167,10 +167,15 @@ func (w *rewriter) checkSpace(bytes int64) error {
 	return errGrows
 }
 
-func (w *rewriter) maySplit() bool {
-	w.l.mu.Lock()
-	defer w.l.mu.Unlock()
-	return !w.l.keptBySplice(w.in[0])
+// mustSplitFor reports whether a frame of this size needs another file.
+func (w *rewriter) mustSplitFor(size int64) bool {
+	l, x := w.l, &w.out.Extent
+	if w.growth.rule != splitFiles || x.Frames == 0 || x.End+size <= l.o.SegmentBytes {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.keptBySplice(w.in[0])
 }
 
 // splitAt ends the new file before an index, and begins the next.

@@ -20,7 +20,8 @@ const growthSegment = 64 << 10
 var scattered = set(func(offset uint64) bool { return offset%3 != 0 })
 
 func withCompressedBatches(o *aof.Options) {
-	o.SegmentBytes, o.FrameBytesMax, o.TailBytes = growthSegment, growthSegment/2, 3*growthSegment
+	o.SegmentBytes, o.FrameBytesMax = growthSegment, growthSegment/2
+	o.TailBytes = 3 * growthSegment
 	o.CompressedBatches = func() bool { return true }
 	o.CheckpointBytes = func() int64 { return 100 }
 }
@@ -112,7 +113,8 @@ func TestCompactingCompressedBatchesFreesSpace(t *testing.T) {
 // repeats has values that shrink only beside each other, and are too long to share a block of a cold file.
 func repeats(t *testing.T) (r *rig, live set) {
 	r = newRig(t, withCompressedBatches, func(o *aof.Options) {
-		o.SegmentBytes, o.FrameBytesMax, o.TailBytes = 256<<10, 128<<10, 1<<20
+		o.SegmentBytes, o.FrameBytesMax = 256<<10, 128<<10
+		o.TailBytes = 1 << 20
 	})
 	random := rand.NewChaCha8([32]byte{})
 	r.batches(1, 12, func() []byte {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sort"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -155,14 +154,12 @@ func (w *rewriter) indexedFrames(s *segment) (frames []indexedFrame) {
 		if err != nil {
 			return nil
 		}
-		alive := w.alive[run.Stream]
 		for k, e := range entries {
 			next := run.Next
 			if k+1 < len(entries) {
 				next = entries[k+1].Base
 			}
-			n := sort.Search(len(alive), func(n int) bool { return alive[n].Next > e.Base })
-			live := n < len(alive) && alive[n].First < next
+			live := w.live.Count(run.Stream, e.Base, next) > 0
 			frames = append(frames, indexedFrame{e.Frame, live, run.Stream, e.Base})
 		}
 	}

@@ -234,7 +234,8 @@ func (p *pendingBatch) fits(size int) bool {
 	if p.shortage != aof.NoShortage {
 		most = p.loop.broker.options.ShortBatchBytes
 	}
-	return p.batch.Fits(size, most) && len(p.waiters) < waitersMax
+	expandedMax := max(p.loop.broker.options.Memory.Share(expandedBatchBytes), BatchBytes)
+	return p.batch.Fits(size, most) && p.batch.ExpandedSize() <= expandedMax && len(p.waiters) < waitersMax
 }
 
 // fitsUpkeep reports whether a full batch may take size more bytes of the loop's own work. That does not queue up as

@@ -12,6 +12,10 @@ const (
 	QueryTimeout = 30 * time.Second // unless the client asks for another
 )
 
+// expandedBatchBytes is BatchBytes before compression, on a large machine. Compaction and erasing may store a frame's
+// messages uncompressed, and then everything that walks the segment holds that frame in memory, up to three times.
+const expandedBatchBytes = 8 << 20
+
 // Limits of a loop. A full queue produces an error response; it never grows.
 const (
 	batchBytesKept    = 4 << 20                  // memory that a large batch keeps between uses

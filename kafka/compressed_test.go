@@ -108,3 +108,21 @@ func TestASessionGetsWholeBatchesInTurn(t *testing.T) {
 	}
 	want(t, "records", got, partitions*count)
 }
+
+// A rewrite may store a frame's messages uncompressed, and must then hold it in memory.
+func TestACommitHasFewMegabytesBeforeCompression(t *testing.T) {
+	t.Parallel()
+	const partitions, batchRecords = 16, 1600 // about 850 kB each
+	s := run(t, servertest.Options{Args: []string{"--loops=1", "--memory-limit=1GiB"}})
+	p := dial(t, s.kafka)
+	p.create("t", partitions)
+	lastFrame := func() uint64 { return s.Connect(t).MustProduce(t, "t", 0, []byte("x")).BatchID }
+	before := lastFrame()
+	request := producing("t", slices.Repeat([][]byte{zstdEvents(0, batchRecords)}, partitions)...)
+	for _, got := range ask[*kmsg.ProduceResponse](p, request).Topics[0].Partitions {
+		want(t, "error", got.ErrorCode, 0)
+	}
+	if frames := lastFrame() - before - 1; frames < partitions/3 {
+		t.Errorf("13 MB are in %v frames", frames)
+	}
+}

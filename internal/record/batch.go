@@ -37,6 +37,7 @@ type Batch struct {
 	buf      []byte // frame header space, then sections
 	whole    []byte // the frame that holds these sections among others; nil: buf is the frame
 	sections uint32
+	saved    int // bytes, by compressed sections
 	open     int // where the open records section starts, 0 if none
 	stream   Stream
 	next     uint64 // the offset that would continue the open section
@@ -61,6 +62,7 @@ func (b *Batch) Reset(keepBytes int) {
 	b.Index = 0
 	b.TimeMs = 0
 	b.sections = 0
+	b.saved = 0
 	b.open = 0
 	b.Term = 0
 	b.Kind = 0
@@ -135,6 +137,9 @@ func (b *Batch) Empty() bool { return b.sections == 0 && b.Kind == 0 }
 
 // Bytes is the frame as Seal left it: header and payload.
 func (b *Batch) Bytes() []byte { return b.buf }
+
+// ExpandedSize is what Size would be if the sections that AppendCompressed has added were not compressed.
+func (b *Batch) ExpandedSize() int { return len(b.buf) + b.saved }
 
 // Fits reports whether extra more bytes of records or body keep the frame within max bytes.
 func (b *Batch) Fits(extra, max int) bool {

@@ -106,6 +106,7 @@ func (s *Section) PlainBytes() int {
 func (b *Batch) AppendCompressed(s Stream, offset uint64, c *Compressed) {
 	at := b.beginSection(SectionRecords, s, offset, uint32(c.Count))
 	b.buf, b.open = c.AppendTo(b.buf), 0
+	b.saved += c.RecordBytes + len(c.Idem) - c.Size()
 	h := b.buf[at:]
 	binary.LittleEndian.PutUint32(h, uint32(len(h)))
 	h[5] = FlagSectionCompressed

@@ -36,7 +36,8 @@ func produceCompressible(t *testing.T, kafka, topic string, key func(uint64) str
 	defer c.Close()
 	failure := kgo.AbortingFirstErrPromise(c)
 	for n := range uint64(compressibleCount) {
-		c.Produce(t.Context(), &kgo.Record{Topic: topic, Key: []byte(key(n)), Value: compressibleValue}, failure.Promise())
+		r := &kgo.Record{Topic: topic, Key: []byte(key(n)), Value: compressibleValue}
+		c.Produce(t.Context(), r, failure.Promise())
 	}
 	testkit.Must(t, failure.Err())
 }
@@ -104,6 +105,7 @@ func TestSmallMemoryAndVolumeHoldCompressibleData(t *testing.T) {
 	mustHave(leader.Process())
 
 	c.Start(late)
+	c.WaitLog(late, "fetching the leader's files")
 	c.Lead(late)
 	mustHave(late.Process())
 

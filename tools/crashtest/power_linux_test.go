@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -40,7 +39,8 @@ func TestPowerCuts(t *testing.T) {
 	onAllDisks(t, func(t *testing.T, args ...string) {
 		turn++
 		backend := backends[(turn+turn/2)%len(backends)] // so that each meets both kinds of cache
-		crashes(t, slices.Concat(args, rolling, []string{"-rounds", testkit.BriefOrLong("1", "6"), "-backend", backend})...)
+		args = append(args, "-rounds", testkit.BriefOrLong("1", "6"), "-backend", backend)
+		crashes(t, append(args, rolling...)...)
 	})
 }
 

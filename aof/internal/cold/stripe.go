@@ -37,8 +37,9 @@ type sectionRef struct {
 // add appends a frame after so many zeros.
 func (s *sorter) add(f *record.Frame, gap int, seed uint64) error {
 	at := len(s.mem) + gap
-	if at > stepBytes && cap(s.mem) < stripeBytes { // growing in steps would take five times the memory
-		s.mem = append(stripeBuffer(nil, stripeBytes), s.mem...)
+	// Growing in steps would take five times the memory.
+	if size := max(stripeBytes, at+int(f.Size)); at+int(f.Size) > stepBytes && cap(s.mem) < size {
+		s.mem = append(stripeBuffer(nil, size), s.mem...)
 	}
 	s.mem = append(s.mem, make([]byte, gap+record.AlignedSize(int(f.Size)))...)
 	copy(s.mem[at+record.FrameHeaderBytes:], f.Payload)
