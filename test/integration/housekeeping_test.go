@@ -36,6 +36,15 @@ func housekeptBytes(t *testing.T, s *servertest.Server, task string) float64 {
 	return cleanerMetric(t, s, `housekeeping_bytes_total\{task="`+task+`"\}`)
 }
 
+// hasWorked asks the cleaner itself, because its bytes count as housekeeping only if it reads a whole file.
+func hasWorked(t *testing.T, s *servertest.Server, task string) bool {
+	t.Helper()
+	if task == "compaction" {
+		return cleanerMetric(t, s, "cleaner_read_bytes_total") > 0
+	}
+	return housekeptBytes(t, s, task) > 0
+}
+
 // The disk in memory takes no time, so only the budget keeps background work from doing a whole file at once.
 func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 	testkit.Slow(t)
@@ -76,7 +85,7 @@ func TestLittleIsDoneBetweenTwoCommits(t *testing.T) {
 		if i == 2*segment/message { // only now, because a scan after the first waits for checkpoints
 			mustPost(t, c, "/broker/topics/state/compaction", `{"compact":true}`)
 		}
-		if i%100 == 0 && len(undone) > 0 && housekeptBytes(t, s, undone[0]) > 0 {
+		if i%100 == 0 && len(undone) > 0 && hasWorked(t, s, undone[0]) {
 			undone = undone[1:]
 		}
 		if i > 30*segment/message {
