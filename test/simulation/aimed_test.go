@@ -33,8 +33,10 @@ func (n *node) suffer(name string, do func(*node, time.Duration), d time.Duratio
 	do(n, d)
 }
 
+// crashNow is mostly a kill, because a power cut often undoes the step that it was aimed at.
 func (n *node) crashNow() {
-	n.suffer("power", func(n *node, d time.Duration) { n.crash(oneIn(2), d) }, rand.N(restartPause))
+	name := pick("kill", "kill", "power")
+	n.suffer(name, func(n *node, d time.Duration) { n.crash(name == "power", d) }, rand.N(restartPause))
 }
 
 // awaitState reports whether a condition comes true in a time. It looks at each write and sync, and so returns while
@@ -123,7 +125,7 @@ func (n *node) cutInstall() {
 		n.suffer("reset", func(n *node, _ time.Duration) { sim.Net.Reset(n.name) }, 0)
 		time.Sleep(50 * ms)
 	}
-	if !oneIn(4) && n.awaitState(lateBy, n.has(dir, ".idx")) {
+	if !oneIn(6) && n.awaitState(2*lateBy, n.has(dir, ".idx")) {
 		n.crashNow()
 	}
 	if oneIn(2) {
@@ -233,12 +235,20 @@ func freezeMember(n *node, d time.Duration) {
 	}()
 }
 
-// stallLeader freezes it as a background producer begins to send, so that batches pile up behind the first.
+// stallLeader freezes it as a background producer begins to send, so that batches pile up behind the first. It wakes
+// with late goroutines, so some still propose while others learn that it is deposed.
 func stallLeader(n *node, d time.Duration) {
 	if n.w.awaitBusy("background", 2*lateBy) != nil && !n.w.truce {
 		d = lateBy + min(d, lateBy)
-		n.w.troubleFor(d)
-		cmp.Or(n.site.leader(), n).process.Freeze(d)
+		n.w.troubleFor(d + time.Second/4)
+		leader := cmp.Or(n.site.leader(), n)
+		p := leader.process
+		p.Freeze(d)
+		for range 4 {
+			leader.post("/broker/topics/liveness/produce?partition=0", "x")
+		}
+		p.Starve(3, 5*ms)
+		time.AfterFunc(d+time.Second/4, func() { p.Starve(0, 0) })
 	}
 }
 
@@ -275,7 +285,10 @@ func evictSessions(n *node, _ time.Duration) {
 		if p == nil {
 			return
 		}
-		time.Sleep(s.roundTrip / 2)
+		for _, m := range s.members {
+			block(m.name, p.Machine, 2*time.Second)
+		}
+		time.Sleep(s.roundTrip + 10*ms)
 		p.Freeze(2 * lateBy)
 		time.Sleep(time.Second)
 		sim.Net.Reset(p.Machine)

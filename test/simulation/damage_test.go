@@ -72,7 +72,7 @@ func (n *node) harm(do func(upTo uint64) (mended func() bool)) {
 		n.command, s.repaired = repair, true
 	} else { // The node may lose its newest entries, so any majority needs another whose log is longer.
 		s.do("POST", "/broker/topics/liveness/produce?partition=0", "x")
-		if oneIn(2) { // so that the others have only what is alive of the damaged frames
+		if !oneIn(3) { // so that the others have only what is alive of the damaged frames
 			s.reclaim()
 		}
 	}
@@ -183,13 +183,18 @@ func harmSidecar(n *node, _ time.Duration) {
 		if indexes := n.files(".idx"); len(indexes) > 0 && oneIn(2) {
 			name = indexes[len(indexes)-1] // A start reads the others' summaries instead.
 		}
-		content, _ := n.disk.Get(name) // it is there
+		sound, _ := n.disk.Get(name) // it is there
+		content := slices.Clone(sound)
 		n.w.note("%s: %s is harmed", n.name, name)
 		if len(content) == 0 || (name != files[0] && oneIn(5)) {
 			n.disk.Delete(name)
 		} else {
 			content[rand.N(min(len(content), pick(100, math.MaxInt)))] ^= 1 << rand.N(8)
 			n.disk.Put(name, content)
+		}
+		// A restore or an install leaves one checkpoint, and the log cannot replace that.
+		if index, _, _ := aof.LoadCheckpoint(n.disk, dataDir, nil); index == 0 && path.Ext(name) == ".ckp" {
+			n.disk.Put(name, sound)
 		}
 	}
 	n.release()

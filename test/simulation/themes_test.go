@@ -30,25 +30,26 @@ var anything = theme{name: "anything", nodes: []int{1, 1, 3}}
 var (
 	catchingUp = theme{
 		name: "catching up", nodes: []int{3, 3, 3, 3, 3, 5},
-		work:   "compaction keys errands background compressed",
+		work:   "compaction keys errands compressed",
 		faults: "missed-change transfer checkpoint kill power",
 		drill: "absence absence wipe damage damage last-copy last-copy lost-file sidecar overflow raft-state " +
-			"behind-backup",
+			"behind-backup stalled-leader stalled-leader",
 	}
 	handOvers = theme{
 		name: "hand-overs", nodes: []int{3},
 		work:   "bursts claims errands linearizable",
 		faults: "kill freeze busy transfer reset slow-disk",
 		drill: "workers stranded-leader stranded-leader failed-transfer failed-transfer failed-transfer " +
-			"brief-leader stalled-leader stalled-leader hung-disk kill cut-roll bad-gateway frozen-member " +
-			"evicted-sessions evicted-sessions",
+			"failed-transfer brief-leader stalled-leader stalled-leader stalled-leader hung-disk kill cut-roll " +
+			"bad-gateway frozen-member evicted-sessions evicted-sessions",
 	}
 	restores = theme{
 		name: "restores", nodes: []int{1},
 		work:   "retention keys bursts",
 		faults: "rude-store full-store power-in-backup stop behind-backup",
 		drill: "readers restore restore-if-empty harmed-store harmed-store rude-store power-in-backup " +
-			"damage sidecar cut-roll cut-rewrite cut-rewrite erase stalled-leader stalled-leader frozen-member",
+			"damage sidecar cut-roll cut-rewrite cut-rewrite erase frozen-member " +
+			"stalled-leader stalled-leader stalled-leader",
 	}
 )
 
