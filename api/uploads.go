@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/binarypage"
 	"ayder/internal/budget"
@@ -78,6 +79,9 @@ func (x *exchange) bodyBytesWith(n int) int {
 func (l *loop) awaitEnvelopeMemory(x *exchange) bool {
 	c, size := x.conn, x.envelopesMax()*decodedBytes
 	if size <= smallRequestBytes || c.loop != l || c.gone() {
+		return false
+	}
+	if t := l.engine.Topic(x.args.topic); t != nil && t.Mode() == engine.Rocket { // which never waits for a disk
 		return false
 	}
 	if c.envelopes == nil {

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"ayder/broker"
+	"ayder/internal/budget"
 	"ayder/test/testkit"
 )
 
@@ -236,5 +237,29 @@ func TestSmallBatchesOfManyEnvelopesWaitForMemoryOfTheirOwn(t *testing.T) {
 			}
 		}
 		waitFor(t, "all memory is back", func() bool { return memory.Stats().Used == 0 })
+	})
+}
+
+const envelopesT = "/broker/topics/t/produce-ndjson?envelope=1"
+
+var manyEnvelopes = strings.Repeat(`{"value":1}`+"\n", 2000)
+
+// useUpEnvelopeMemory does what batches do that wait for a stalled disk.
+func (f *fixture) useUpEnvelopeMemory() *budget.Claim {
+	claim := f.server.envelopeMemory.Claim(nil)
+	claim.Resize(f.server.envelopeMemory.Stats().Limit)
+	return claim
+}
+
+func TestARocketTopicDoesNotWaitForTheMemoryOfEnvelopes(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":4,"mode":"rocket"}`)
+		for p := range 4 { // Each takes a range of offsets from the log.
+			f.expect(200, "POST", fmt.Sprint(envelopesT, "&partition=", p), manyEnvelopes)
+		}
+		f.useUpEnvelopeMemory()
+		for p := range 4 {
+			f.expect(200, "POST", fmt.Sprint(envelopesT, "&partition=", p), manyEnvelopes)
+		}
 	})
 }
