@@ -100,11 +100,12 @@ func (l *loop) awaitEnvelopeMemory(x *exchange) bool {
 			err = problem.Overloaded
 		}
 		l.net.Post(func() {
+			if k.Abandon(l.broker, true) {
+				claim.Release()
+				return
+			}
 			c.releaseEnvelopes()
 			c.envelopes = claim
-			if c.gone() {
-				c.releaseEnvelopes()
-			}
 			l.rerunUnless(k, err)
 		})
 	}()

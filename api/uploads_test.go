@@ -263,3 +263,23 @@ func TestARocketTopicDoesNotWaitForTheMemoryOfEnvelopes(t *testing.T) {
 		}
 	})
 }
+
+// Its client may have written something newer since.
+func TestABatchThatWaitsForMemoryIsDroppedIfItsClientLeaves(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		memory, others := f.server.envelopeMemory, f.useUpEnvelopeMemory()
+		before := f.connections()
+		c, _ := f.dial()
+		fmt.Fprint(c, post(envelopesT, manyEnvelopes))
+		waitFor(t, "the batch to wait", func() bool { return memory.Stats().Waiting == 1 })
+		testkit.Must(t, c.(*net.TCPConn).SetLinger(0))
+		c.Close()
+		waitFor(t, "the server to notice", func() bool { return f.connections() <= before })
+		others.Release()
+		waitFor(t, "the wait to end", func() bool { return memory.Stats().Used == 0 })
+		if m := f.expect(200, "POST", produceT, "newer"); m["offset"] != 0.0 {
+			t.Error(m)
+		}
+	})
+}
