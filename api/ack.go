@@ -110,6 +110,9 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	if x.audit != nil && a.refusal == nil && !a.duplicate {
 		x.audit.parked(b)
 	}
+	if a.rest.exchange == nil {
+		x.dropEnvelopes()
+	}
 	l.broker.Park(b, w)
 	return reply{later: true}, nil
 }

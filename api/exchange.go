@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/internal/slow"
@@ -54,7 +55,8 @@ type progress struct {
 	poll     *memberPoll
 	durable  durableProgress
 
-	compressed *compressedLines // once a worker has tried to compress lines
+	compressed    *compressedLines // once a worker has tried to compress lines
+	envelopeClaim *budget.Claim    // its connection's, which releases it at the latest
 }
 
 // meta is the request data needed to render a response.

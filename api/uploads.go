@@ -88,6 +88,7 @@ func (l *loop) awaitEnvelopeMemory(x *exchange) bool {
 		c.envelopes = l.server.envelopeMemory.Claim(x.Scope)
 	}
 	if c.envelopes.Reserve(size, nil) {
+		x.envelopeClaim = c.envelopes
 		return false
 	}
 	k, claim := l.detach(x), l.server.envelopeMemory.Claim(x.Scope)
@@ -121,6 +122,14 @@ func (x *exchange) envelopesMax() int {
 		count = bytes.Count(x.body, []byte("\n")) + 1
 	}
 	return min(count, inlineLinesBytes/len(`{"value":1}`))
+}
+
+// dropEnvelopes is called on any loop once all messages of x are in a batch. Others need not wait for its commit.
+func (x *exchange) dropEnvelopes() {
+	if x.envelopeClaim != nil {
+		x.lines.Envelopes = nil
+		x.envelopeClaim.Release()
+	}
 }
 
 func (c *conn) releaseEnvelopes() {

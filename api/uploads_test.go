@@ -283,3 +283,27 @@ func TestABatchThatWaitsForMemoryIsDroppedIfItsClientLeaves(t *testing.T) {
 		}
 	})
 }
+
+// A commit can take as long as its client likes, as when it is to reach a node that is down.
+func TestABatchThatHasWaitedKeepsNoMemoryUntilItsCommit(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(4)
+		memory := f.server.envelopeMemory
+		for _, where := range []string{"partition=0", "partition=1", "partition=2", "partition=3", "route=key"} {
+			others := f.useUpEnvelopeMemory()
+			f.log.Set(func(m *memLog) { m.Hold = true })
+			c, r := f.dial()
+			fmt.Fprint(c, post(envelopesT+"&timeout_ms=60000&"+where, manyEnvelopes))
+			waitFor(t, "the batch to wait", func() bool { return memory.Stats().Waiting == 1 })
+			others.Release()
+			waitFor(t, "its commit to begin", func() bool { return f.log.Commits() == 1 })
+			if used := memory.Stats().Used; used > 0 {
+				t.Errorf("%s: %d bytes are reserved", where, used)
+			}
+			f.log.Release()
+			if status, text := answer(t, r, "POST"); status != 200 || !strings.Contains(text, `"count":2000`) {
+				t.Fatal(status, text)
+			}
+		}
+	})
+}
